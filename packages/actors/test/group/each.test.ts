@@ -149,6 +149,15 @@ describe('each', () => {
     expect((await shared().inspect()).log?.groups).toContainEqual({ topic: topic.name, group: 'g', lag: 0, deliveries })
   })
 
+  test('begins with a consumer that has its partitions before the topic of its dead letters is open', async () => {
+    const topic = await topicOf(['a1', 'a2'])
+    const consumer = topic.consumer('g', { follow: false })
+    expect(await consumer.lag()).toBe(2)
+    const given: string[] = []
+    await consumer.each(({ value }) => void given.push(value), { deadLetters: `${topic.name}.dead` })
+    expect(given).toEqual(['a1', 'a2'])
+  })
+
   test('without dead letters, rejects with the last error when the other calls have ended, and loses nothing', async () => {
     const topic = await topicOf(['a1', 'b1', 'c1'])
     const calls = new Calls()

@@ -84,8 +84,10 @@ export class HeldPartitions<Value> {
     }
   }
 
+  /** False until `deliverTo`: `each` takes turns while it waits for the topic of its dead letters. */
   get canOffer(): boolean {
-    return this.#partitions.some((partition) => this.#offers!.canOffer(partition))
+    const offers = this.#offers
+    return offers !== undefined && this.#partitions.some((partition) => offers.canOffer(partition))
   }
 
   offer(): Promise<void> {
