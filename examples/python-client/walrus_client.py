@@ -51,7 +51,8 @@ class Connection:
         self._file = self._socket.makefile("rb")
         self._socket.sendall(b"WLN1")
         self._send({"version": VERSION})
-        if self._receive()["version"] != VERSION:
+        node = self._receive()
+        if not node.get("versionMin", node["version"]) <= VERSION <= node["version"]:
             raise WalrusError("INVALID_ARGUMENT", self._receive()["refused"])
 
     def call(self, name: str, *arguments: Any) -> Any:

@@ -1,7 +1,7 @@
 import { type Remote, systemErrorCode, WalrusError } from '@walrus-log/core'
 import { OPENING } from '../links/frame.js'
 import { Links } from '../links/links.js'
-import { type Address, PROTOCOL_VERSION } from '../links/messages.js'
+import { type Address, VERSIONS } from '../links/messages.js'
 import type { KnownNode, NodeCalls } from '../links/node-calls.js'
 import type { NodeMachine, Timer } from '../machine.js'
 
@@ -37,7 +37,7 @@ export class NodeConnections {
     this.#seeds = seeds
     this.#links = new Links({
       machine,
-      hello: () => ({ version: PROTOCOL_VERSION, node: 0, generation: 0, disk: '', cluster: '' }),
+      hello: () => ({ ...VERSIONS, node: 0, generation: 0, disk: '', cluster: '' }),
       check: () => undefined,
       onMessage: () => {},
       answer: () => Promise.reject(new Error('a program answers no calls')),

@@ -3,7 +3,7 @@ import { type NodeMachine, thisMachine } from '../machine.js'
 import { OPENING } from './frame.js'
 import type { Address } from './link.js'
 import { Links, reasonOf } from './links.js'
-import { PROTOCOL_VERSION } from './messages.js'
+import { VERSIONS } from './messages.js'
 import type { NodeCalls } from './node-calls.js'
 
 const ASK_MS = 10_000
@@ -29,7 +29,7 @@ async function ask(
 ): Promise<unknown> {
   const links = new Links({
     machine,
-    hello: () => ({ version: PROTOCOL_VERSION, node: 0, generation: 0, disk: '', cluster: '' }),
+    hello: () => ({ ...VERSIONS, node: 0, generation: 0, disk: '', cluster: '' }),
     check: () => undefined,
     onMessage: () => {},
     answer: () => Promise.reject(new Error('the command answers no calls')),

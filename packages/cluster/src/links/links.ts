@@ -12,7 +12,7 @@ import type { NodeMachine, Timer } from '../machine.js'
 import { encodeMessage } from './frame.js'
 import { nameOf } from './hosts.js'
 import { type Address, type Ending, Link } from './link.js'
-import type { Hello, NodeMessage, Refusal } from './messages.js'
+import type { Hello, NodeMessage, Refusal, Versions } from './messages.js'
 import type { NodeCalls } from './node-calls.js'
 
 export interface LinksOptions {
@@ -114,9 +114,9 @@ export class Links {
     const link: Link = make({
       onHello: (hello) => {
         node = hello.node
-        const own = this.#options.hello()
-        isOtherVersion = hello.version !== own.version
-        const refusal = isOtherVersion ? otherVersion(own, hello) : check(hello)
+        const ofVersion = otherVersion(this.#options.hello(), hello)
+        isOtherVersion = ofVersion !== undefined
+        const refusal = ofVersion ?? check(hello)
         if (refusal === undefined) this.#greeted.set(link, hello)
         // Both sides know it, and an older one would say less. A command tells it itself.
         else if (isOtherVersion && node !== 0) onRefused(refusal)
@@ -262,8 +262,7 @@ export class Links {
               ...events,
               onHello: (greeting) => {
                 timer?.cancel()
-                const own = hello()
-                const refusal = greeting.version === own.version ? check(greeting) : otherVersion(own, greeting)
+                const refusal = otherVersion(hello(), greeting) ?? check(greeting)
                 if (refusal !== undefined) reject(new WalrusError('INVALID_ARGUMENT', refusal.reason))
                 else machine.soon(() => this.#ask(link!, call, args, timeoutMs).then(resolve, reject))
                 return refusal
@@ -332,11 +331,13 @@ const notThere = (node: number, address: Address): Refusal => ({
   isFinal: false,
 })
 
-/** Names no node, so that each one says it once, however many others there are. */
-export const otherVersion = (...hellos: Pick<Hello, 'version'>[]): Refusal => {
-  const versions = hellos.map(({ version }) => version).sort((one, other) => one - other)
+/** Why two sides cannot talk, if they have no version in common. Names no node, so that each one says it once, however many others there are. */
+export function otherVersion(own: Versions, other: Versions): Refusal | undefined {
+  const [older, newer] = [own, other].sort((one, next) => one.version - next.version)
+  const { version, versionMin = version } = newer
+  if (Number.isSafeInteger(other.version) && versionMin <= older.version) return undefined
   return {
-    reason: `versions ${versions.join(' and ')} of the protocol between nodes do not understand each other; stop all nodes, and start them and 'walrus cluster' with the same version of walrus, which programs need too`,
+    reason: `versions ${Number(older.version)} and ${Number(version)} of the protocol between nodes do not understand each other; go from one release to the next, or stop all nodes, and start them and 'walrus cluster' with the same version of walrus, which programs need too`,
     isFinal: false,
   }
 }

@@ -3,10 +3,16 @@ import type { CopyMessage } from '../partition/messages.js'
 import type { Settled, Submission } from '../partition/submission.js'
 import type { Message as RaftMessage } from '../raft/raft.js'
 
-/** Who is at the other end of a connection; the first message each way. */
-export interface Hello {
-  /** Of this protocol. */
+/** The versions of this protocol that one side speaks. Two sides talk if they have one in common. */
+export interface Versions {
+  /** The newest one. */
   version: number
+  /** The oldest one; left out: the newest one alone. */
+  versionMin?: number
+}
+
+/** Who is at the other end of a connection; the first message each way. */
+export interface Hello extends Versions {
   node: number
   /** Counts the node's starts. */
   generation: number
@@ -33,8 +39,11 @@ export interface Refusal {
 /** Where nodes are, as one of them knows. The entry of a later life counts. */
 export type Places = Record<number, { generation: number; host: string; port: number }>
 
-/** Goes up with each change that a node of the version before would not understand. */
+/** Goes up with each change that a node of the version before must not pass over. See "Changing the protocol" in CONTRIBUTING.md. */
 export const PROTOCOL_VERSION = 3
+
+/** What this build speaks. */
+export const VERSIONS: Versions = { version: PROTOCOL_VERSION, versionMin: PROTOCOL_VERSION }
 
 /** What nodes say to one another. Any of it may be lost; a call is repeated by who needs the answer. */
 export type NodeMessage =

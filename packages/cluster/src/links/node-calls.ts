@@ -267,7 +267,7 @@ export function runNodeCall(methods: NodeMethods, name: string, args: readonly u
   if (!Object.hasOwn(FORMS, name)) {
     throw new WalrusError(
       'UNKNOWN_MESSAGE',
-      `this node does not know the call '${name}'; run the same version of walrus on all nodes`,
+      `this node does not know the call '${name}'; ask again when all nodes have the newer version of walrus`,
     )
   }
   const known = name as keyof NodeCalls

@@ -153,13 +153,10 @@ class ProgramConnection {
     answerCall(methods, [kind, id, 'run', []], (answer) => this.#send(answer, frameBytes + waitingBytes))
   }
 
-  #greet({ version }: Hello): void {
-    const own = this.#options.hello()
-    this.#isGreeted = version === own.version
-    if (!this.#isGreeted)
-      this.#socket.end(
-        encodeMessage({ refused: otherVersion(own, { version: Number(version) }).reason, isFinal: false }),
-      )
+  #greet(hello: Hello): void {
+    const refusal = otherVersion(this.#options.hello(), hello)
+    this.#isGreeted = refusal === undefined
+    if (refusal !== undefined) this.#socket.end(encodeMessage({ refused: refusal.reason, isFinal: false }))
   }
 
   #send(answer: AnswerMessage, callBytes: number): void {

@@ -1,5 +1,5 @@
 import { WalrusError } from '@walrus-log/core'
-import { type Address, type Hello, PROTOCOL_VERSION, type Refusal } from '../links/messages.js'
+import { type Address, type Hello, type Refusal, VERSIONS } from '../links/messages.js'
 import type { Machine } from '../machine.js'
 import type { Catalog } from '../metadata/catalog.js'
 import { beginLife, type Identity, writeIdentity } from './identity.js'
@@ -47,7 +47,7 @@ export class Standing {
 
   hello(): Hello {
     const { node, generation, disk, cluster } = this.#identity
-    return { version: PROTOCOL_VERSION, node, generation, disk, cluster, ...(this.at && { at: this.at }) }
+    return { ...VERSIONS, node, generation, disk, cluster, ...(this.at && { at: this.at }) }
   }
 
   /** Why another node is not to be talked to, if it is not. */

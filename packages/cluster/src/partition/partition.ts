@@ -222,7 +222,7 @@ export class Partition implements CopyState {
       if (message.type === 'fed') this.#receiveFed(node, message)
       else if (message.type === 'feed') this.#receiveFeed(node, message)
       else if (message.type === 'damaged') this.#role instanceof Holding && this.#role.damaged(node)
-      else if (node === this.lease?.holder) this.#recoveryTurn.vacant(message.lease)
+      else if (message.type === 'vacant' && node === this.lease?.holder) this.#recoveryTurn.vacant(message.lease)
     })
   }
 

@@ -2,8 +2,8 @@ import { once } from 'node:events'
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net'
 import { afterEach, expect, onTestFinished, test, vi } from 'vitest'
 import { encodeMessage } from '#cluster/links/frame.js'
-import { Links } from '#cluster/links/links.js'
-import { type NodeMessage, PROTOCOL_VERSION } from '#cluster/links/messages.js'
+import { Links, otherVersion } from '#cluster/links/links.js'
+import { type NodeMessage, PROTOCOL_VERSION, type Versions } from '#cluster/links/messages.js'
 import { type NodeMethods, runNodeCall } from '#cluster/links/node-calls.js'
 import { thisMachine } from '#cluster/machine.js'
 import { until } from './node-processes.js'
@@ -108,6 +108,20 @@ test('nodes of different versions do not talk, and each of them is told what to 
     expect(reason).toContain(`versions ${PROTOCOL_VERSION} and 99 of the protocol`)
     expect(reason).toContain("start them and 'walrus cluster' with the same version")
   }
+})
+
+test.each([
+  [{ version: 5 }, true],
+  [{ version: 4 }, true],
+  [{ version: 6, versionMin: 5 }, true],
+  [{ version: 9, versionMin: 1 }, true],
+  [{ version: 3, versionMin: 1 }, false],
+  [{ version: 6 }, false],
+  [{ version: 7, versionMin: 6 }, false],
+  [{ version: '5' }, false],
+  [{}, false],
+])('who speaks versions 4 and 5 talks to %j: %s', (other, isTalkedTo) => {
+  expect(otherVersion({ version: 5, versionMin: 4 }, other as Versions) === undefined).toBe(isTalkedTo)
 })
 
 test('what a node says after it was refused is not heard', async () => {
