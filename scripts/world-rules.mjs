@@ -96,7 +96,7 @@ export const WORLD_RULES = [
   ),
   inStory(
     'has hung up',
-    rule('an entry whose client has gone is not sent on', ['node/sender', 'return «signal.aborted»', 'false']),
+    rule('an entry whose client has gone is not sent on', ['node/puts', '«signal.aborted» ||', 'false']),
   ),
   rule(
     'no node is removed where the others are too few',
@@ -194,13 +194,10 @@ export const WORLD_RULES = [
       'this.#log.close()',
     ]),
   ),
-  inStory(
-    'gets a snapshot',
-    rule(
-      'a snapshot of the metadata begins no lease anew',
-      ['metadata/catalog', '«chain.length > known»', 'true'],
-      ['node/sender', '«lease > this.#lease»', 'true'],
-    ),
+  inTest(
+    'metadata/catalog',
+    'from a snapshot',
+    rule('a snapshot of the metadata begins no lease anew', ['metadata/catalog', '«chain.length > known»', 'true']),
   ),
   inStory(
     'a lease: drained',
@@ -229,9 +226,9 @@ export const WORLD_RULES = [
   inStory(
     'before a restart',
     rule('an answer to an earlier life acknowledges nothing', [
-      'node/sender',
-      '«producer !== this.#producer»',
-      'false',
+      'node/puts',
+      '«namelessProducer(options.machine)»',
+      '2 ** 52',
     ]),
   ),
 ]

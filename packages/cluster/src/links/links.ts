@@ -40,7 +40,7 @@ const CONNECTIONS_MAX = 1000
 const TRIAL_MS = 5000
 
 /** What may be large, or many, and would hold up the rest. */
-const LOADS: ReadonlySet<NodeMessage['to']> = new Set(['copy', 'holder', 'sender'])
+const LOADS: ReadonlySet<NodeMessage['to']> = new Set(['copy'])
 
 export interface AskOptions {
   timeoutMs?: number

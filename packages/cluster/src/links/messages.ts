@@ -1,6 +1,5 @@
 import type { AnswerMessage, CallMessage } from '@walrus-log/core'
 import type { CopyMessage } from '../partition/messages.js'
-import type { Settled, Submission } from '../partition/submission.js'
 import type { Message as RaftMessage } from '../raft/raft.js'
 
 /** The versions of this protocol that one side speaks. Two sides talk if they have one in common. */
@@ -54,10 +53,6 @@ export type NodeMessage =
   | { to: 'beat'; places: Places; isWell: boolean; hears?: readonly number[] }
   | { to: 'raft'; message: RaftMessage }
   | { to: 'copy'; partition: string; message: CopyMessage }
-  /** Records of the sender's clients, for a partition's holder. */
-  | { to: 'holder'; partition: string; submission: Submission }
-  /** What became of them. */
-  | { to: 'sender'; partition: string; settled: Settled }
   /** One of `NodeCalls`. */
   | { to: 'answerer'; call: CallMessage }
   | { to: 'asker'; answer: AnswerMessage }

@@ -215,6 +215,7 @@ export class ClusterNode {
       copies: parts.copies,
       majority: this.#majority,
       isAlive,
+      here: () => parts.programs.methods,
       status: () => parts.peer.ask.status(),
     })
     parts.programs = new ProgramDoor({

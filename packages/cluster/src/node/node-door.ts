@@ -1,20 +1,19 @@
 import { checkName, isWalrusError, type Remote, WalrusError } from '@walrus-log/core'
 import type { Door, FetchedEntry, NodeMetrics, TopicState } from '../door/door.js'
 import type { Links } from '../links/links.js'
-import type { NodeCalls, PartitionStatus, Taken, TakeRequest } from '../links/node-calls.js'
+import type { NodeCalls, PartitionStatus, ProgramBatch, Taken, TakeRequest } from '../links/node-calls.js'
 import { type Machine, pause } from '../machine.js'
 import { type Catalog, type Lease, partitionKey, partitionOf } from '../metadata/catalog.js'
 import type { Batches } from '../partition/copy-log.js'
 import { majorityOf, recordCounts } from '../partition/lease.js'
 import type { CopyStatus } from '../partition/partition.actor.js'
-import type { Settled, Submission } from '../partition/submission.js'
 import { nextValue, noValues, type Values, valuesOf } from '../partition/values.js'
 import type { Metadata } from '../peers/metadata.js'
 import type { RaftStatus } from '../raft/raft.js'
 import type { Copies } from './copies.js'
 import { CursorKeeper } from './cursor-keeper.js'
 import type { Majority } from './majority.js'
-import { producerOf, Sender } from './sender.js'
+import { Puts } from './puts.js'
 import { SharedCursor } from './shared-cursor.js'
 import { CURSORS_PARTITION, CURSORS_TOPIC, isOwnTopic, type Topics, topicDeleted } from './topics.js'
 import { Waits } from './waits.js'
@@ -30,15 +29,19 @@ export interface NodeDoorOptions {
   copies: Copies
   majority: Majority
   isAlive: (node: number) => boolean
+  /** What this node answers to programs. */
+  here: () => Pick<Remote<NodeCalls>, 'append'>
   status: () => Promise<RaftStatus>
 }
 
 const AGAIN_MS = 50
+/** Longer than a holder keeps a batch waiting. */
+const APPEND_MS = 12_000
 
 /** What this node does for clients, whoever holds the topic. */
 export class NodeDoor implements Door {
   readonly #options: NodeDoorOptions
-  readonly #senders = new Map<string, Sender>()
+  readonly #puts = new Map<string, Puts>()
   readonly #cursors = new Map<string, SharedCursor>()
   #requestLast = 0
   #keeper: { lease: number; keeper: Promise<CursorKeeper> } | undefined
@@ -75,9 +78,9 @@ export class NodeDoor implements Door {
     if (required !== undefined) await required
     const partition = catalog.keyOf(topic, 0)
     // One that an earlier version has taken has no files anywhere.
-    if (!this.#senders.has(partition)) checkName('topic', topic)
+    if (!this.#puts.has(partition)) checkName('topic', topic)
     if (majority.isMissing && this.#isStuck(partition)) throw majority.signal.reason
-    await this.#senderOf(partition).put(payload, signal)
+    await this.#putsOf(partition).put(payload, signal)
   }
 
   /** Whether too few of its copies answer to commit anything. */
@@ -91,30 +94,22 @@ export class NodeDoor implements Door {
     return this.#options.topics.require(topic, this.#options.majority.signal)
   }
 
-  #senderOf(partition: string): Sender {
-    let sender = this.#senders.get(partition)
-    if (sender === undefined) {
-      const { node, generation, machine } = this.#options
-      const { number } = this.#leaseOf(partition)
-      const send = (submission: Submission): void => this.#submit(partition, submission)
-      sender = new Sender({
-        machine,
-        producer: producerOf(node, generation),
-        lease: number,
-        send,
-        onCommitted: (ms) => this.waits.add(ms),
-      })
-      this.#senders.set(partition, sender)
+  #putsOf(partition: string): Puts {
+    let puts = this.#puts.get(partition)
+    if (puts === undefined) {
+      this.#requireOpen()
+      const append = (batch: ProgramBatch): Promise<number> => this.#append(partition, batch)
+      puts = new Puts({ machine: this.#options.machine, append, onCommitted: (ms) => this.waits.add(ms) })
+      this.#puts.set(partition, puts)
     }
-    return sender
+    return puts
   }
 
-  /** To the holder of the newest lease that is known here. */
-  #submit(partition: string, submission: Submission): void {
-    const { node, links, copies } = this.#options
+  /** At the holder of the newest lease that is known here. */
+  async #append(partition: string, batch: ProgramBatch): Promise<number> {
+    const { node, links, here } = this.#options
     const { holder } = this.#leaseOf(partition)
-    if (holder !== node) links.send(holder, { to: 'holder', partition, submission })
-    else void copies.existing(partition).then((copy) => copy?.tell.submit(node, submission))
+    return (holder === node ? here() : links.to(holder, APPEND_MS, true)).append(partition, batch)
   }
 
   #leaseOf(partition: string): Lease {
@@ -123,24 +118,20 @@ export class NodeDoor implements Door {
     return lease
   }
 
-  settled(partition: string, settled: Settled): void {
-    this.#senders.get(partition)?.settled(settled)
-  }
-
   /** The partition has another lease: what was sent to the holder before may be lost. */
   leased(partition: string): void {
-    const { number, first } = this.#leaseOf(partition)
-    this.#senders.get(partition)?.leased(number)
+    const { first } = this.#leaseOf(partition)
+    this.#puts.get(partition)?.leased()
     this.#lost(partition, first)
   }
 
   /** Whoever waits for a topic that is deleted hears of that. */
   dropDeleted(): void {
     const { catalog } = this.#options
-    for (const [partition, sender] of this.#senders) {
+    for (const [partition, puts] of this.#puts) {
       if (!catalog.isDeleted(partition)) continue
-      sender.close(topicDeleted(partition))
-      this.#senders.delete(partition)
+      puts.close(topicDeleted(partition))
+      this.#puts.delete(partition)
     }
     for (const [id, cursor] of this.#cursors) {
       if (!catalog.isDeleted(partitionKey(id, 0))) continue
@@ -405,7 +396,8 @@ export class NodeDoor implements Door {
 
   close(): void {
     this.#isClosed = true
-    for (const sender of this.#senders.values()) sender.close()
+    for (const puts of this.#puts.values()) puts.close()
+    this.#puts.clear()
     for (const cursor of this.#cursors.values()) cursor.close()
   }
 }

@@ -14,7 +14,6 @@ export const NODE_DEFAULTS = {
   checkMs: 10_000,
 } as const
 
-/** Each life of each node has a producer's id of its own. */
 export const NODE_ID_MAX = 500_000
 
 /** A node's settings, all of them. See `docs/cluster.md`. */

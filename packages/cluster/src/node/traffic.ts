@@ -8,7 +8,6 @@ import type { RaftUser } from '../peers/raft.actor.js'
 import { takeIn } from './joining.js'
 import type { NodeParts } from './node-parts.js'
 import type { FilledNodeOptions } from './options.js'
-import { PROGRAMS } from './program-appends.js'
 import type { Standing } from './standing.js'
 import { topicDeleted } from './topics.js'
 
@@ -55,11 +54,7 @@ export class Traffic {
       },
       sendCopy: (partition, node, message) => void this.#parts.links.send(node, { to: 'copy', partition, message }),
       propose: (partition, lease) => this.#propose(partition, lease),
-      settle: (partition, node, settled) => {
-        if (node === this.#options.nodeId) this.#parts.door.settled(partition, settled)
-        else if (node === PROGRAMS) this.#parts.programs.appends.settled(partition, settled)
-        else this.#parts.links.send(node, { to: 'sender', partition, settled })
-      },
+      settle: (partition, _node, settled) => this.#parts.programs.appends.settled(partition, settled),
       failed: (partition, message) => this.copyFailed(partition, message),
       trim: (partition, lease, before) => void this.#parts.topics.trim(partition, lease, before).catch(() => {}),
       upkeepFailed: (partition, message) => this.upkeepFailed(partition, message),
@@ -98,18 +93,7 @@ export class Traffic {
     if (this.isClosing && message.to !== 'raft' && message.to !== 'copy') return
     if (message.to === 'beat') this.#parts.neighbours?.heard(from, message)
     else if (message.to === 'raft') this.#parts.peer?.tell.receive(message.message)
-    else if (message.to === 'sender') this.#parts.door?.settled(message.partition, message.settled)
-    else if (message.to === 'holder') void this.#submit(from, message)
     else if (message.to === 'copy') void this.#receiveCopy(from, message)
-  }
-
-  async #submit(from: number, { partition, submission }: Extract<NodeMessage, { to: 'holder' }>): Promise<void> {
-    const copy = await this.#parts.copies?.existing(partition)
-    if (copy !== undefined) copy.tell.submit(from, submission)
-    else {
-      const settled = { producer: submission.producer, refused: 'not-holder' as const }
-      this.#parts.links.send(from, { to: 'sender', partition, settled })
-    }
   }
 
   async #receiveCopy(from: number, { partition, message }: Extract<NodeMessage, { to: 'copy' }>): Promise<void> {

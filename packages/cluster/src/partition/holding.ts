@@ -107,10 +107,6 @@ export class Holding {
   submit(node: number, { producer, batch, isPlaced, isFirst, lease = this.#lease.number }: Submission): void {
     const { log, services } = this.#state
     if (!this.isOpen || lease !== this.#lease.number) return services.settle(node, { producer, refused: 'not-holder' })
-    if (batch.length === 0) {
-      const sequence = log.producers.lastSequence(producer) + 1
-      return services.settle(node, { producer, sequence, lease })
-    }
     const region = checkBatches(batch, 0)
     const isOne = region !== undefined && batchLength(region, 0) === batch.length
     if (!isOne || !isBatchOfNamed(region, 0) || batchProducerId(region, 0) !== producer)

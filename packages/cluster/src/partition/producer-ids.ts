@@ -6,15 +6,19 @@ import {
   Region,
   stampBatch,
 } from '@walrus-log/core'
+import type { Machine } from '../machine.js'
 
 /*
  * All producers of a cluster have ids from `NAMED_PRODUCER_ID_MIN` on, and are known by their batches, so that one that comes again is found.
  * A name has the id that it has in a log on one host, 52 bits of its hash. The others meet one of these by as little chance as two names do:
  *
- *   from 0           a node's own, for the clients of its text protocol (`Sender`)
+ *   from 0           nodes of earlier versions, for the clients of their text protocol
  *   from 2^51        the keepers of cursors
- *   from 2^51 + 2^50 programs' producers without a name, random; only these have epoch 0
+ *   from 2^51 + 2^50 producers without a name, of programs and nodes, random; only these have epoch 0
  */
+
+export const namelessProducer = (machine: Pick<Machine, 'randomBytes'>): number =>
+  NAMED_PRODUCER_ID_MIN + 2 ** 51 + 2 ** 50 + machine.randomBytes(6).readUIntBE(0, 6)
 
 /**
  * Who marks in a partition that a name was opened anew. Its epoch is the one below which the name's batches are refused. The mark is a batch

@@ -2,7 +2,6 @@
 export interface Submission {
   /** The producer's id, which the batch names too. */
   producer: number
-  /** Empty: a question, how many of the producer's records there are. */
   batch: Uint8Array
   /** Taken in this lease only, by whoever knows what came before it. */
   lease?: number
@@ -31,6 +30,4 @@ export interface Settled {
   refusedAt?: number
   /** Where the batches are that end with these sequences, as `ProducerTable.check` tells it. */
   places?: [sequence: number, offset: number][]
-  /** Answers a question in this lease: the producer's records from `sequence` on are not in the log, unless they are sent again. */
-  lease?: number
 }

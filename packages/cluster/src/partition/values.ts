@@ -4,9 +4,18 @@ import {
   batchRecordCount,
   batchRecordOffset,
   decodeRecords,
+  encodeBatch,
   Region,
+  stampBatch,
 } from '@walrus-log/core'
 import type { Batches } from './copy-log.js'
+
+/** A batch as a holder takes it. */
+export function batchOf(...[records, producer]: Parameters<typeof encodeBatch>): Uint8Array {
+  const { region, length } = encodeBatch(records, producer)
+  stampBatch(region, 0, { baseOffset: 0, acknowledgedOffset: 0, leaseEpoch: 0, segmentId: 0 })
+  return region.u8.subarray(0, length)
+}
 
 /** Values of committed records, from offset `first` on; undefined: there is no record at that offset. */
 export interface Values {

@@ -75,6 +75,8 @@ describe('The catalog', () => {
     expect(catalog.chains.get(partition)!.map(({ number, first }) => [number, first])).toEqual(
       leases.map(([, { first }], place) => [place + 1, first]),
     )
+    // The next snapshot names the same leases, which are no news.
+    expect(catalog.update(restored.keys())).toEqual(new Set())
   })
 
   it('finds the partition of a topic whose name has strokes', () => {

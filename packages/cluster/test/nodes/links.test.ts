@@ -48,7 +48,7 @@ async function connected(node = 2, version = PROTOCOL_VERSION) {
 }
 
 const beat: NodeMessage = { to: 'beat', places: {}, isWell: true }
-const load: NodeMessage = { to: 'sender', partition: 't/0', settled: { producer: 1 } }
+const load: NodeMessage & { to: 'copy' } = { to: 'copy', partition: 't/0', message: { type: 'damaged' } }
 
 test('what has to come soon does not wait behind records', async () => {
   const { one, two, sockets } = await connected()
@@ -57,7 +57,7 @@ test('what has to come soon does not wait behind records', async () => {
     two.heard.filter((message) => JSON.stringify(message).includes(`"${round}"`)).map(({ to }) => to)
   const send = (round: number): boolean =>
     one.links.send(2, { ...beat, places: { [round]: { generation: 1, host: '', port: 1 } } }) &&
-    one.links.send(2, { to: 'sender', partition: String(round), settled: { producer: 1 } })
+    one.links.send(2, { ...load, partition: String(round) })
   await until('it is connected', async () => send(100))
   const kinds = []
   for (const [index, socket] of sockets.entries()) {
@@ -69,7 +69,7 @@ test('what has to come soon does not wait behind records', async () => {
     socket.resume()
     await until('the rest arrives', async () => arrived(round).length === 2)
   }
-  expect(kinds.sort()).toEqual(['beat', 'sender'])
+  expect(kinds.sort()).toEqual(['beat', 'copy'])
 })
 
 test('an answer does not say that the other node can connect to this one', async () => {

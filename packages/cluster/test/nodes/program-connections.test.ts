@@ -63,7 +63,7 @@ test.each([
   ['a length that is too great', Buffer.from([255, 255, 255, 255])],
   ['a length of nothing', Buffer.alloc(4)],
   ['no message', encodeMessage(null)],
-  ["a node's message", encodeMessage({ to: 'holder', partition: 1 })],
+  ["a node's message", encodeMessage({ to: 'copy', partition: 1 })],
   ['a call without arguments', encodeMessage({ to: 'answerer', call: ['call', 1, 'ping'] })],
 ])('a frame with %s ends its connection, and no other', async (_what, frame) => {
   const { open, requireServing, connections } = await serve()

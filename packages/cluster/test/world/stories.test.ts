@@ -99,14 +99,14 @@ test('two nodes that are removed at the same moment leave no topic without its c
 })
 
 test('a node that cannot write the metadata loses its leases, also those in which it has nothing to write', async () => {
-  const { world, requireNew, ask, holderOf } = await quietClusterOf(3)
+  const { world, ask, holderOf } = await quietClusterOf(3)
   await world.pass(2000)
   const keeper = await holderOf('__shared_cursors')
-  const other = await holderOf('trips')
-  expect(other).not.toBe(keeper)
+  const other = world.nodes[keeper.id % 3]
+  await ask(other, 'REGISTER orders', 'PUT orders one')
   keeper.isHanging = true
-  await ask(other, 'REGISTER orders')
-  await requireNew(other)
+  await ask(other, 'REGISTER prices')
+  expect(await ask(other, 'GET orders')).toEqual(['OK one'])
 })
 
 test('a node that forgot --join learns it also where the member that it is told of is silent at first', async () => {
