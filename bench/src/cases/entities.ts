@@ -133,16 +133,16 @@ async function runRestart(settings: Settings): Promise<Figure[]> {
   await makeHistory(full, keys, each)
   await makeHistory(empty, 1, 1)
   const count = Math.min(settings.rounds, ROUNDS_MAX)
-  const rounds = async (before: number, after: number): Promise<Restart[][]> => {
+  /** Each opening that is measured follows a process that has paid, and has closed the log or not. */
+  const rounds = async (closes: boolean): Promise<Restart[][]> => {
     const results: Restart[][] = []
+    const request = { directory: full, keys, payments, closes }
+    await restart(request)
     for (let round = 0; round < count; round++) {
-      const { result } = await settings.patience.quietly(async () => {
-        if (round === 0 && before > 0) await restart({ directory: full, keys, payments: before })
-        return [
-          await restart({ directory: full, keys, payments: after }),
-          await restart({ directory: empty, keys: 1, payments: 0 }),
-        ]
-      })
+      const { result } = await settings.patience.quietly(async () => [
+        await restart(request),
+        await restart({ directory: empty, keys: 1, payments: 0, closes }),
+      ])
       if (result[0].cents < each) throw new Error(`a customer has ${result[0].cents} cents of ${each}`)
       settings.progress(
         `entities-restart: ${result[0].seconds.toFixed(2)} s, ${(result[0].residentBytes / 1e6).toFixed(0)} MB`,
@@ -151,21 +151,24 @@ async function runRestart(settings: Settings): Promise<Figure[]> {
     }
     return results
   }
-  const asleep = await rounds(0, 0)
-  const killed = await rounds(payments, payments)
+  const closed = await rounds(true)
+  const killed = await rounds(false)
   await Promise.all([full, empty].map((directory) => rm(directory, { recursive: true })))
   const size = `${keys.toLocaleString('en-US')} keys, ${(keys * each).toLocaleString('en-US')} events`
-  return [
+  const timeOf = (name: string, results: Restart[][], after: string): Figure =>
     figureOf({
-      name: 'entities-restart/seconds',
+      name,
       unit: 's',
       against: 'the same with one key',
-      values: killed.map(([{ seconds }]) => seconds),
-      baselines: killed.map(([, { seconds }]) => seconds),
+      values: results.map(([{ seconds }]) => seconds),
+      baselines: results.map(([, { seconds }]) => seconds),
       on: 'value',
       target: atMost(3),
-      note: `${size}, after kill -9: from Walrus.open until all four partitions have answered; files in the page cache`,
-    }),
+      note: `${size}, after ${after}: from Walrus.open until all four partitions have answered; files in the page cache`,
+    })
+  return [
+    timeOf('entities-restart/closed', closed, 'close()'),
+    timeOf('entities-restart/killed', killed, 'kill -9'),
     figureOf({
       name: 'entities-restart/cpu',
       unit: 's',
@@ -178,7 +181,7 @@ async function runRestart(settings: Settings): Promise<Figure[]> {
       name: 'entities-restart/memory',
       unit: 'bytes/key',
       against: null,
-      values: asleep.map(([many, one]) => (many.residentBytes - one.residentBytes) / keys),
+      values: closed.map(([many, one]) => (many.residentBytes - one.residentBytes) / keys),
       target: atMost(100),
       note: 'of a sleeping key: how much more the process has than with one key',
     }),
@@ -187,6 +190,7 @@ async function runRestart(settings: Settings): Promise<Figure[]> {
 
 export const entitiesRestart: Case = {
   name: 'entities-restart',
-  about: 'a million sleeping entities: their memory, and the time until they answer again after kill -9',
+  about:
+    'a million sleeping entities: their memory, and the time until they answer again after close() and after kill -9',
   run: runRestart,
 }

@@ -1,12 +1,19 @@
 import { partitionOfKey, Walrus } from '@walrus-log/actors'
-import { keyOf, openCustomers, TOPIC } from './customers.js'
+import { callsPerSecond, keyOf, openCustomers, PATIENT, TOPIC } from './customers.js'
 
 /**
- * Makes a log in which each of `keys` customers has paid one cent `each` times, and sleeps. Plain producers write it, in the form of
- * docs/entities.md, because entities would take many times as long.
+ * Makes a log in which each of `keys` customers has paid one cent `each` times, and sleeps. Each one makes its last payment as an entity,
+ * so the states lie as keepers and compaction leave them.
  */
 export async function makeHistory(directory: string, keys: number, each: number): Promise<void> {
   await using walrus = await Walrus.open(directory)
+  await writePayments(walrus, keys, each - 1)
+  const customers = await openCustomers(walrus, {})
+  await callsPerSecond(keys, (number) => customers.get(keyOf(number)).ask.with(PATIENT).pay(1))
+}
+
+/** By plain producers, in the form of docs/entities.md, because entities would take many times as long. */
+async function writePayments(walrus: Walrus, keys: number, each: number): Promise<void> {
   await openCustomers(walrus, { threads: 0 })
   const [events, states] = [await walrus.topic(TOPIC), await walrus.topic(`${TOPIC}.states`)]
   const { partitions } = events.config

@@ -2,12 +2,14 @@ import { setTimeout as pause } from 'node:timers/promises'
 import { Walrus } from '@walrus-log/actors'
 import { callsPerSecond, keyOf, openCustomers, PATIENT } from './customers.js'
 
-/** A process that opens the customers of a log, says how that went, and waits to be killed. It is started with `--expose-gc`. */
+/** A process that opens the customers of a log, says how that went, and waits to be killed, with the log open or closed. It is started with `--expose-gc`. */
 export interface RestartRequest {
   directory: string
   keys: number
   /** So many payments follow the opening, to keys all over the log, so that the kill leaves events behind the checkpoint. */
   payments: number
+  /** Whether it closes the log after them. */
+  closes: boolean
 }
 
 export interface Restart {
@@ -26,7 +28,7 @@ const ASKED = 64
 /** Has no factor in common with a number of keys. */
 const STRIDE = 7_919
 
-const { directory, keys, payments } = JSON.parse(process.argv[2]) as RestartRequest
+const { directory, keys, payments, closes } = JSON.parse(process.argv[2]) as RestartRequest
 const startMs = performance.now()
 const cpuBefore = process.cpuUsage()
 const walrus = await Walrus.open(directory)
@@ -39,6 +41,7 @@ globalThis.gc!()
 await pause(200)
 const residentBytes = process.memoryUsage.rss()
 await callsPerSecond(payments, (index) => askOf(index).pay(1))
+if (closes) await walrus.close()
 process.send!({
   seconds,
   cpuSeconds: (user + system) / 1e6,

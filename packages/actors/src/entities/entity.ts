@@ -46,6 +46,11 @@ class Handling implements Asker, Cause {
     this.id = id
   }
 
+  /** An answer that leaves at once is copied as it does. */
+  get takesOriginal(): boolean {
+    return this.id === undefined && this.message.envelope !== undefined
+  }
+
   resolve(value: unknown): void {
     this.store.onHandled(this, value, undefined)
   }
@@ -60,7 +65,7 @@ class Handling implements Asker, Cause {
  * actor's journal. Owned by its keeper.
  *
  * Invariants: at most one `#cell` lives; messages reach it in the order of `take`; `#open` counts the messages that were taken and whose
- * answers have not left, and `#appends` the events that are not settled.
+ * answers have not left.
  */
 export class Entity implements JournalStore {
   /** The keeper's: its neighbours in the order of their last messages, and when it had one. */
@@ -77,7 +82,6 @@ export class Entity implements JournalStore {
   /** Messages that are done once, until their answers are durable: by their ids, and by the numbers of their asks. */
   #byId: Map<MessageId, Handling> | undefined
   #byAsk: Map<number, Handling> | undefined
-  #appends = 0
   /** Why this life's events are not appended any more. */
   #refusal: Error | undefined
   #failure: { error: Error; untilMs: number; pauseMs: number } | undefined
@@ -154,7 +158,7 @@ export class Entity implements JournalStore {
   #onEnded(): void {
     this.#cell = undefined
     // One that was killed has not waited for its events, which its next life has to see.
-    if (this.#appends > 0) {
+    if (this.entry.appends > 0) {
       this.#isLoading = true
       void this.close()!.then(() => {
         this.#isLoading = false
@@ -231,7 +235,12 @@ export class Entity implements JournalStore {
     const { message, id } = handling
     handling.isOver = true
     const error = failure && this.#refusalOf(message.method, failure)
-    if (id === undefined) return this.#reply(message, answer, error)
+    if (id === undefined) this.#reply(message, answer, error)
+    else this.#onHandledOnce(handling, answer, error)
+  }
+
+  #onHandledOnce(handling: Handling, answer: unknown, error: Error | undefined): void {
+    const { message } = handling
     this.#byAsk!.delete(handling.ask)
     // Nobody looks at what a record is answered with.
     if (message.source !== undefined)
@@ -260,7 +269,7 @@ export class Entity implements JournalStore {
 
   #finish(handling: Handling, answer: unknown, error: Error | undefined, isStored = false): void {
     // Its events may still be on their way, and a repeat has to find them.
-    if (error !== undefined && this.#appends > 0)
+    if (error !== undefined && this.entry.appends > 0)
       return void this.#home.store.eventsSettled().then(() => this.#finishNow(handling, answer, error, isStored))
     this.#finishNow(handling, answer, error, isStored)
   }
@@ -274,13 +283,17 @@ export class Entity implements JournalStore {
     else this.#reply(message, answer, error)
   }
 
-  #reply({ envelope, method, call }: Message, answer: unknown, failure: Error | undefined): void {
-    const { kernel, store } = this.#home
-    if (envelope !== undefined) {
-      if (failure === undefined) kernel.post.answer(envelope, answer)
-      else kernel.post.refuse(envelope, failure)
-      return this.#close()
-    }
+  #reply(message: Message, answer: unknown, failure: Error | undefined): void {
+    const { envelope } = message
+    if (envelope === undefined) return this.#replyByLog(message, answer, failure)
+    const { post } = this.#home.kernel
+    if (failure === undefined) post.answer(envelope, answer)
+    else post.refuse(envelope, failure)
+    this.#close()
+  }
+
+  #replyByLog({ method, call }: Message, answer: unknown, failure: Error | undefined): void {
+    const { store } = this.#home
     // Its sender sends it to the next keeper, which knows whether it was done.
     if (this.#home.failure !== undefined) return this.#close()
     const bytes = failure ?? this.#encoded(method, answer)
@@ -332,29 +345,23 @@ export class Entity implements JournalStore {
 
   append(decision: Decision): void {
     const values = this.#encodedEvents(decision.events)
-    if (values === undefined) {
-      const refusal = this.#refusal
-      return queueMicrotask(() => decision.settle(refusal))
-    }
-    this.#appends++
+    if (values === undefined) return refuseSoon(decision, this.#refusal!)
     const headers = decision.cause && headersOf(decision.cause as Handling, decision)
-    this.#home.store.appendEvents(this.entry, values, headers, decision.state, (error) => {
-      this.#appends--
-      decision.settle(error)
-    })
+    this.#home.store.appendEvents(this.entry, values, headers, decision)
   }
 
   /** Undefined where they cannot be stored, or earlier ones could not, which these have seen. */
   #encodedEvents(events: readonly unknown[]): Uint8Array[] | undefined {
     if (this.#refusal !== undefined) return undefined
+    const values = new Array<Uint8Array>(events.length)
     let bytes = 0
     try {
-      return events.map((event) => {
+      for (let index = 0; index < events.length; index++) {
         bytes += this.entry.keyBytes.length + EVENT_BYTES_BESIDE
-        const value = encodeInPool(event, bytes)
-        bytes += value.length
-        return value
-      })
+        values[index] = encodeInPool(events[index], bytes)
+        bytes += values[index].length
+      }
+      return values
     } catch (error) {
       this.#refusal = toError(error)
       return undefined
@@ -363,12 +370,16 @@ export class Entity implements JournalStore {
 
   close(): Promise<void> | undefined {
     this.#refusal ??= lifeOver()
-    return this.#appends === 0 ? undefined : this.#home.store.eventsSettled()
+    return this.entry.appends === 0 ? undefined : this.#home.store.eventsSettled()
   }
 }
 
 /** More than the headers of an event take. */
 const EVENT_BYTES_BESIDE = 1024
+
+function refuseSoon(decision: Decision, error: Error): void {
+  queueMicrotask(() => decision.settle(error))
+}
 
 function headersOf({ message: { source, offset }, id }: Handling, { isAtOnce, events }: Decision): EventHeaders {
   if (source !== undefined) return { source, offset }

@@ -11,7 +11,7 @@ import type { Alarm } from '../runtime/timer-queue.js'
 import { Entity, type Home } from './entity.js'
 import { encodeValue, type Kind, keeperName, keyText } from './kind.js'
 import type { StoredRecord } from './kind-log.js'
-import { type InboxHeaders, type InboxValue, type Mark, Message } from './messages.js'
+import { type InboxHeaders, type InboxValue, Message, type NearArgs } from './messages.js'
 import { PartitionStore } from './partition-store.js'
 
 export interface KeeperArgs {
@@ -19,6 +19,8 @@ export interface KeeperArgs {
   partition: number
   /** The partition is open, and takes messages. */
   onOpen(): void
+  /** It has taken the inbox's messages below this offset, or passed over them. */
+  onTaken(offset: number): void
 }
 
 /** The actor that has one partition of a kind. The awake entities are its children. If it fails, it ends. */
@@ -37,7 +39,7 @@ const SLEEP_TRIES = 4
 /**
  * Passes each message to the entity of its key, and has entities fall asleep.
  *
- * Invariants: a key has at most one entity in `#entities`; the list from `#oldest` to `#newest` has those that were not told to sleep
+ * Invariants: a key's one entity is the `holder` of its entry; the list from `#oldest` to `#newest` has those that were not told to sleep
  * since their last message, in the order of these messages, and `#awake` counts them.
  */
 class Keeper implements MessageRouter, Home {
@@ -48,11 +50,12 @@ class Keeper implements MessageRouter, Home {
   readonly #args: KeeperArgs
   readonly #definition: AnyDefinition
   readonly #options: FilledOptions
-  readonly #entities = new Map<string, Entity>()
   readonly #over = new AbortController()
   #oldest: Entity | undefined
   #newest: Entity | undefined
   #awake = 0
+  /** With those that are falling asleep. */
+  #entities = 0
   /** How many sweeps there were: the clock of `usedAt`. */
   #sweeps = 0
   #alarm: Alarm | undefined
@@ -68,7 +71,7 @@ class Keeper implements MessageRouter, Home {
     this.#args = args
     const around = { nowMs: () => services.nowMs(), random: () => services.random() }
     this.store = new PartitionStore(kind, partition, around, (error) => this.#fail(error))
-    const setUp = setUpJournaled(kind.options, ({ name }) => this.#entities.get(name)!)
+    const setUp = setUpJournaled(kind.options, ({ name }) => this.store.entryOf(name).holder as Entity)
     this.#definition = defineActor<object, unknown>(setUp, { reentrant: true, children: kind.options.children })
     const { supervision } = kind.settings
     this.#options = fillOptions({ supervision, mailbox: { bytes: ENTITY_MAILBOX_BYTES } }, OPTIONS_OF_DEFINITIONS)
@@ -112,9 +115,9 @@ class Keeper implements MessageRouter, Home {
     cell.handled++
     const { method, args, bytes } = envelope
     this.kernel.post.begin(cell, envelope)
-    const key = args[args.length - 2]
-    if (typeof key !== 'string') this.kernel.deadLetters.unknownMessage(envelope, cell)
-    else this.#take(key, new Message(method, args.slice(0, -2), args[args.length - 1] as Mark, bytes, envelope))
+    const [key, mark, given] = args as NearArgs
+    if (typeof key !== 'string' || !Array.isArray(given)) this.kernel.deadLetters.unknownMessage(envelope, cell)
+    else this.#take(key, new Message(method, given, mark, bytes, envelope))
     return true
   }
 
@@ -127,18 +130,20 @@ class Keeper implements MessageRouter, Home {
   }
 
   onAsleep(entity: Entity): void {
-    if (this.#entities.get(entity.entry.key) !== entity) return
+    if (entity.entry.holder !== entity) return
     this.#unlist(entity)
-    this.#entities.delete(entity.entry.key)
+    this.#entities--
     this.store.letGo(entity.entry)
   }
 
   async #followInbox(): Promise<void> {
     const { inbox } = this.kind.log.partitions[this.#args.partition]
     this.#greet()
+    this.#args.onTaken(this.store.inboxEnd)
     for await (const batch of inbox.read(this.store.inboxEnd, this.#over.signal)) {
       if (this.isClosing) return
       for (const record of batch) this.#takeRecord(record)
+      this.#args.onTaken(this.store.inboxEnd)
     }
   }
 
@@ -161,11 +166,12 @@ class Keeper implements MessageRouter, Home {
   }
 
   #take(key: string, message: Message): void {
-    let entity = this.#entities.get(key)
-    if (entity === undefined) {
-      entity = new Entity(this, this.store.hold(key))
-      this.#entities.set(key, entity)
+    const entry = this.store.entryOf(key)
+    if (entry.holder === undefined) {
+      entry.holder = new Entity(this, entry)
+      this.#entities++
     }
+    const entity = entry.holder as Entity
     this.#touch(entity)
     entity.take(message)
     for (let tries = SLEEP_TRIES; this.#awake > this.kind.settings.awakeMax && tries > 0; tries--) this.#tryOldest()
@@ -189,7 +195,7 @@ class Keeper implements MessageRouter, Home {
         this.#tryOldest()
       }
       this.store.rest()
-      this.#alarm = this.#entities.size > 0 ? this.#sweepLater() : undefined
+      this.#alarm = this.#entities > 0 ? this.#sweepLater() : undefined
     })
   }
 

@@ -29,6 +29,8 @@ export interface Member {
   /** Rejects if the group has put this member out. */
   share(): Promise<readonly Held[]>
   release(held: Held): Promise<void>
+  /** Moves the group's cursors, by which `stats` tells how many messages no keeper has taken. Nobody begins to read at them. */
+  commit(cursors: readonly InboxCursor[]): Promise<void>
   /** Does not reject. */
   leave(): Promise<void>
 }
@@ -38,6 +40,13 @@ export interface Held {
   readonly generation: number
   /** It is to be released. */
   readonly isRevoked: boolean
+}
+
+/** How far the keeper of that grant has read its inbox. */
+export interface InboxCursor {
+  readonly partition: number
+  readonly generation: number
+  readonly offset: number
 }
 
 export interface LogPartition {
@@ -68,6 +77,7 @@ export interface PartitionWriter {
 /** Records with the same key and headers, of which all are kept or none. */
 export interface NewRecords {
   readonly key: Uint8Array | undefined
+  /** Nobody changes them. */
   readonly headers: Record<string, unknown> | undefined
   /** As msgpack. */
   readonly values: readonly Uint8Array[]

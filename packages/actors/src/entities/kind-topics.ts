@@ -6,7 +6,7 @@ import type { OpenConsumer } from '../log/groups/group-client.js'
 import { lookUpRecords, type RecordLookup } from '../log/read/record-lookup.js'
 import type { TopicOptions } from '../log/shared/options.js'
 import type { Topic } from '../log/topic.js'
-import { CODECS } from '../log/values/codec.js'
+import { CODECS, EncodedHeaders } from '../log/values/codec.js'
 import type { ContextParts } from '../runtime/kernel/context-types.js'
 import type { Settings } from './entities-options.js'
 import type { KindLog, LogPartition, Member, NewRecords, PartitionWriter, StoredBatch } from './kind-log.js'
@@ -55,14 +55,13 @@ export async function openKindLog(
   }
 }
 
-/** As a consumer of the inbox that reads and commits nothing by its group: all it wants is its share. */
+/** As a consumer of the inbox whose keepers read for themselves. */
 async function join(inbox: Topic<unknown>, onChange: () => void): Promise<Member> {
   const { client, access, place } = inbox.parts
   const { groups } = access
   const { name: topic, createdMs } = place.config
   await groups.link()
-  // Makes the log of cursors, which has the group's grants.
-  await groups.writer()
+  const cursorWriter = await groups.writer()
   const request = { client: client.client, life: groups.life, group: NAME, topic, createdMs }
   const member = await client.control.joinGroup({ ...request, from: 'start', ends: undefined })
   const membership = { group: NAME, topic, member }
@@ -77,6 +76,7 @@ async function join(inbox: Topic<unknown>, onChange: () => void): Promise<Member
   return {
     share: () => client.control.groupShare(membership),
     release: ({ partition, generation }) => client.control.releasePartitions(membership, [{ partition, generation }]),
+    commit: (cursors) => cursorWriter.write(cursors.map((cursor) => ({ ...cursor, group: NAME, topic, createdMs }))),
     leave,
   }
 }
@@ -144,6 +144,8 @@ class TopicPartition implements LogPartition {
   }
 }
 
+type Headers = Record<string, unknown>
+
 /** A named producer is given each record's sequence, so that none is accepted if one before it is missing. */
 class ProducerWriter implements PartitionWriter {
   readonly #producer: Producer<Uint8Array>
@@ -151,6 +153,7 @@ class ProducerWriter implements PartitionWriter {
   #sequenceNext: number | undefined
   #batchBytes = 0
   #offsetNext = 0
+  #headers: { given: Headers; encoded: EncodedHeaders } | undefined
 
   constructor(producer: Producer<Uint8Array>, sequenceNext: number | undefined, batchBytesMax: number) {
     this.#producer = producer
@@ -165,7 +168,7 @@ class ProducerWriter implements PartitionWriter {
     try {
       for (let index = 0; index < records.length; index++) {
         const { key, headers, values } = records[index]
-        const options = { key, headers, sequence: this.#sequenceNext }
+        const options = { key, headers: headers && this.#encoded(headers), sequence: this.#sequenceNext }
         const isLast = index === records.length - 1
         count += values.length
         if (this.#sequenceNext !== undefined) this.#sequenceNext += values.length
@@ -190,11 +193,16 @@ class ProducerWriter implements PartitionWriter {
     await this.#producer.close().catch(ignore)
   }
 
+  #encoded(given: Headers): Headers {
+    if (this.#headers?.given !== given) this.#headers = { given, encoded: new EncodedHeaders(given) }
+    return this.#headers.encoded as unknown as Headers
+  }
+
   #maybeEndBatch(bytes: number): void {
     this.#batchBytes += bytes + RECORD_BYTES_BESIDE
     if (this.#batchBytes < this.#batchBytesMax) return
     this.#batchBytes = 0
-    this.#producer.ready().catch(ignore)
+    this.#producer.endBatch()
   }
 }
 

@@ -46,13 +46,11 @@ export function encodeValue(value: unknown, bytesBeside = 0): Uint8Array {
   return bytes
 }
 
-/** The same for bytes that nobody keeps for long: they lie in Node's pool, which takes half the time. */
+/** The same for bytes that nobody keeps for long: they share the packer's buffer with others, which saves a copy. */
 export function encodeInPool(value: unknown, bytesBeside: number): Uint8Array {
   const packed = CODECS.msgpack.prepare(isFlat(value) ? value : withStoredMaps(value)) as Uint8Array
   if (packed.length + bytesBeside > BYTES_MAX) throw recordTooLargeError(packed.length + bytesBeside)
-  const bytes = Buffer.allocUnsafe(packed.length)
-  bytes.set(packed)
-  return bytes
+  return packed
 }
 
 /** As most events are: a plain object without another object in it. */

@@ -1,6 +1,6 @@
 // What senders and keepers say to each other.
 //
-// On one host a message is an ask of the kernel to the partition's keeper, whose last two arguments are the key and the `Mark`. The
+// On one host a message is an ask of the kernel to the partition's keeper, with `NearArgs`. The
 // refusal `ACTOR_STOPPED` says that nobody has begun with it, so the sender gives it to the next keeper.
 //
 // Where processes share the log, a message is a record in the partition's inbox, and its answer a record among the answers:
@@ -15,6 +15,8 @@ import type { Envelope } from '../runtime/kernel/envelope.js'
 
 /** What makes a message one that is done once: its id, or the source and offset of a subscription's record. */
 export type Mark = string | [source: string, offset: number] | undefined
+
+export type NearArgs = [key: string, mark: Mark, args: unknown[]]
 
 /** Of a record in the inbox, whose key is the entity's. */
 export type InboxHeaders = { epoch: number; call: number }

@@ -3,13 +3,12 @@ import type { Asker } from '../runtime/kernel/asks.js'
 import { bytesOfCopied, bytesUnlessCopied } from '../runtime/kernel/envelope.js'
 import type { Kernel } from '../runtime/kernel/kernel.js'
 import { isActorRef, type Ref } from '../runtime/kernel/ref.js'
-import type { Mark } from './messages.js'
+import type { Mark, NearArgs } from './messages.js'
 import { Call, Route } from './route.js'
 
 class NearCall extends Call {
   method = ''
-  /** With the key and the mark behind them. */
-  args!: unknown[]
+  args!: NearArgs
   bytes = 0
 }
 
@@ -69,7 +68,7 @@ export class NearRoute extends Route {
     const bytes = bytesUnlessCopied(given, isActorRef)
     const copied = bytes < 0 ? this.kernel.outbox.copy(given) : undefined
     call.method = method
-    call.args = [...(copied?.args ?? given), key, mark]
+    call.args = [key, mark, copied?.args ?? given]
     call.bytes = key.length + (copied === undefined ? bytes : bytesOfCopied(copied.bytes))
     return call
   }

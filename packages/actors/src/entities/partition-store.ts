@@ -1,4 +1,5 @@
 import { WalrusError } from '@walrus-log/core'
+import type { Decision } from '../journal/journal-store.js'
 import type { RecordLookup } from '../log/read/record-lookup.js'
 import { toError } from '../runtime/kernel/errors.js'
 import { isThenable } from '../runtime/kernel/lifecycle.js'
@@ -27,7 +28,10 @@ export class Entry {
   isChanged = false
   /** States on their way. */
   saves = 0
-  isHeld = false
+  /** Commands whose events are on their way. */
+  appends = 0
+  /** The keeper's entity, from `entryOf` until `letGo`. */
+  holder: object | undefined
 
   constructor(key: string) {
     this.key = key
@@ -84,6 +88,8 @@ export class PartitionStore {
   #checkpoint!: Checkpoint
   #eventsEnd = 0
   #answersEnd = 0
+  /** States that share the object are spared its encoding. */
+  #plainHeaders: StateHeaders = { at: 0 }
   #moving: Promise<void> | undefined
   #trimmable = { answers: 0, inbox: 0, sinceMs: 0 }
   #failure: Error | undefined
@@ -112,7 +118,7 @@ export class PartitionStore {
     this.#eventsEnd = found.checkpoint.events
     this.#answersEnd = found.checkpoint.answers
     for (const [key, from] of found.checkpoint.behind)
-      Object.assign(this.#entryOf(key), { behindFrom: from, unreadTo: found.checkpoint })
+      Object.assign(this.entryOf(key), { behindFrom: from, unreadTo: found.checkpoint })
     await this.#replay('events', eventsEnds.next)
     await this.#replay('answers', answersEnds.next)
   }
@@ -131,7 +137,7 @@ export class PartitionStore {
         moveTo(offset + 1)
         if (key === null || isRedriven(record)) continue
         const isWanted = what === 'events' || record.headers?.['id'] !== undefined
-        const entry = isWanted ? this.#entryOf(keyText(key)) : this.#entries.get(keyText(key))
+        const entry = isWanted ? this.entryOf(keyText(key)) : this.#entries.get(keyText(key))
         if (entry === undefined) continue
         entry.memory = undefined
         entry[what] ??= []
@@ -143,16 +149,9 @@ export class PartitionStore {
     moveTo(end)
   }
 
-  /** The key's entry, which stays until `letGo`. */
-  hold(key: string): Entry {
-    const entry = this.#entryOf(key)
-    entry.isHeld = true
-    return entry
-  }
-
   /** Nothing of the entity is in flight. Its entry goes when its state is stored; until then its next life begins from memory. */
   letGo(entry: Entry): void {
-    entry.isHeld = false
+    entry.holder = undefined
     if (entry.isChanged) this.#save(entry)
     this.#maybeDrop(entry)
   }
@@ -169,23 +168,19 @@ export class PartitionStore {
     return loading && this.#whileLoading(entry, loading)
   }
 
-  /** `done` is called when the events are durable and in the entry's memory, or with why they may not be. */
-  appendEvents(
-    entry: Entry,
-    values: Uint8Array[],
-    headers: EventHeaders | undefined,
-    state: unknown,
-    done: Appended,
-  ): void {
+  /** The decision is settled when its events, which `values` has, are durable and in the entry's memory; or with why they may not be. */
+  appendEvents(entry: Entry, values: Uint8Array[], headers: EventHeaders | undefined, decision: Decision): void {
+    entry.appends++
     this.#events.append({ key: entry.keyBytes, headers, values }, (error, end) => {
+      entry.appends--
       if (error === undefined) {
-        if (headers === undefined) entry.memory!.state = state
-        else entry.memory!.noteEvents(headers, values, state, Date.now())
+        if (headers === undefined) entry.memory!.state = decision.state
+        else entry.memory!.noteEvents(headers, values, decision.state, Date.now())
         entry.isChanged = true
         this.#eventsEnd = end
         this.#maybeMoveCheckpoint()
       }
-      done(error, end)
+      decision.settle(error)
     })
   }
 
@@ -223,7 +218,8 @@ export class PartitionStore {
     this.#lookup.rest()
   }
 
-  #entryOf(key: string): Entry {
+  /** The caller gives it a holder, or something that is unsaved. */
+  entryOf(key: string): Entry {
     let entry = this.#entries.get(key)
     if (entry === undefined) {
       entry = new Entry(key)
@@ -233,7 +229,7 @@ export class PartitionStore {
   }
 
   #maybeDrop(entry: Entry): void {
-    if (!entry.isHeld && entry.saves === 0 && !isUnsaved(entry)) this.#entries.delete(entry.key)
+    if (entry.holder === undefined && entry.saves === 0 && !isUnsaved(entry)) this.#entries.delete(entry.key)
   }
 
   #whileLoading(entry: Entry, loading: Promise<void>): Promise<void> {
@@ -316,10 +312,12 @@ export class PartitionStore {
       return
     }
     const { value, done } = stored
-    const headers: StateHeaders = done === undefined ? { at: this.#eventsEnd } : { at: this.#eventsEnd, done }
+    const at = this.#eventsEnd
+    if (this.#plainHeaders.at !== at) this.#plainHeaders = { at }
+    const headers: StateHeaders = done === undefined ? this.#plainHeaders : { at, done }
     markSaved(entry)
     entry.saves++
-    this.#states.appendAlone({ key: keyBytes, headers, values: [value] }, (error, end) => {
+    this.#states.append({ key: keyBytes, headers, values: [value] }, (error, end) => {
       if (error !== undefined) return
       entry.saves--
       this.#table.set(keyBytes, end - 1)
@@ -357,7 +355,8 @@ export class PartitionStore {
     const [events, answers] = [this.#eventsEnd, this.#answersEnd]
     const entries = [...this.#entries.values()].filter((entry) => isUnsaved(entry) && entry.unreadTo === undefined)
     for (let from = 0; from < entries.length && this.#failure === undefined; from += SAVES_AT_ONCE) {
-      await Promise.all(entries.slice(from, from + SAVES_AT_ONCE).map((entry) => this.#loadAndSave(entry)))
+      const saving = entries.slice(from, from + SAVES_AT_ONCE).map((entry) => this.#loadAndSave(entry))
+      await Promise.all(saving.filter((loading) => loading !== undefined))
       await this.#states.settled()
     }
     if (this.#failure !== undefined) throw this.#failure

@@ -6,7 +6,7 @@ import { toError } from '../runtime/kernel/errors.js'
 import type { ActorRef } from '../runtime/kernel/ref.js'
 import { keeper } from './keeper.js'
 import { type Kind, warn } from './kind.js'
-import type { Held, Member } from './kind-log.js'
+import type { Held, InboxCursor, Member } from './kind-log.js'
 
 export interface RunnerProtocol {
   /** Answers when the partitions that it has now are open: with why one could not be, or undefined. */
@@ -46,6 +46,8 @@ const STOP_MS = 10_000
 /** Before what has failed is tried again; it doubles while nothing opens. */
 const PAUSE_MS = 50
 const PAUSE_MS_MAX = 5_000
+/** The group's cursors follow the keepers so much later, because only those who watch the lag need them. */
+const COMMIT_MS = 1_000
 
 interface Kept {
   readonly ref: ActorRef<object>
@@ -60,6 +62,8 @@ class Runner {
   readonly #keepers = new Map<number, Kept>()
   /** By partition: the pause after its last failure. */
   readonly #pausesMs = new Map<number, number>()
+  /** By partition. */
+  readonly #uncommitted = new Map<number, InboxCursor>()
   #member: Promise<Member> | undefined
   #mayOpen = false
   #isOver = false
@@ -87,7 +91,30 @@ class Runner {
   async leave(): Promise<void> {
     this.#isOver = true
     await this.#adjusting
-    await this.#giveUpMembership()
+    await Promise.all([this.#commit(), this.#giveUpMembership()])
+  }
+
+  #commitSoon(cursor: InboxCursor): void {
+    const { timers } = this.#context
+    this.#uncommitted.set(cursor.partition, cursor)
+    if (!this.#isOver && !timers.has('commit')) timers.once('commit', COMMIT_MS, () => void this.#commit())
+  }
+
+  /** Does not reject: a commit that fails is tried again. */
+  async #commit(): Promise<void> {
+    const cursors = [...this.#uncommitted.values()]
+    if (cursors.length === 0) return
+    const isCommitted = await this.#member
+      ?.then((member) => member.commit(cursors))
+      .then(
+        () => true,
+        () => false,
+      )
+    for (const cursor of cursors) {
+      if (this.#uncommitted.get(cursor.partition) !== cursor) continue
+      if (isCommitted) this.#uncommitted.delete(cursor.partition)
+      else this.#commitSoon(cursor)
+    }
   }
 
   #membership(): Promise<Member> {
@@ -175,10 +202,11 @@ class Runner {
       this.#context.timers.once(`sound ${partition}`, PAUSE_MS_MAX, () => this.#pausesMs.delete(partition))
       this.#maybeTellOpen()
     }
+    const onTaken = (offset: number): void => this.#commitSoon({ partition, generation, offset })
     let ref: ActorRef<object>
     try {
       ref = this.#context.spawn(keeper, {
-        args: { kind: this.#kind, partition, onOpen },
+        args: { kind: this.#kind, partition, onOpen, onTaken },
         supervision: { onFailure: 'stop' },
       })
     } catch {

@@ -65,12 +65,9 @@ async function pullBack(states: LogPartition, writer: TurnWriter, table: KeyTabl
     for (const record of batch.copy()) {
       const { key, offset } = record
       if (key === null || table.get(key) !== offset || atOf(record) <= eventsEnd) continue
-      writer.appendAlone(
-        { key, headers: { ...record.headers, at: eventsEnd }, values: [record.bytes!] },
-        (error, end) => {
-          if (error === undefined) table.set(key, end - 1)
-        },
-      )
+      writer.append({ key, headers: { ...record.headers, at: eventsEnd }, values: [record.bytes!] }, (error, end) => {
+        if (error === undefined) table.set(key, end - 1)
+      })
     }
   }
 }

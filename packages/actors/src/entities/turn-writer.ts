@@ -2,7 +2,7 @@ import { toError } from '../runtime/kernel/errors.js'
 import { queueMicrotask } from '../runtime/timers.js'
 import type { NewRecords, PartitionWriter } from './kind-log.js'
 
-/** `end`: the offset behind the records, and behind those that were acknowledged with them. */
+/** `end`: the offset behind the records. It may be higher if somebody else has appended to the partition too. */
 export type Appended = (error: Error | undefined, end: number) => void
 
 /** So many go on their way before the turn ends, so that the disk works meanwhile. */
@@ -34,15 +34,8 @@ export class TurnWriter {
     if (this.#records.length >= GATHERED_MAX) this.#send()
   }
 
-  /** For whoever has to know the offset of the records. */
-  appendAlone(records: NewRecords, done: Appended): void {
-    this.#records.push(records)
-    this.#told.push(done)
-    this.#send()
-  }
-
   appendAndWait(records: NewRecords): Promise<void> {
-    return new Promise((resolve, reject) => this.appendAlone(records, (error) => (error ? reject(error) : resolve())))
+    return new Promise((resolve, reject) => this.append(records, (error) => (error ? reject(error) : resolve())))
   }
 
   /** Resolves when all appends so far are told. */
@@ -62,7 +55,12 @@ export class TurnWriter {
     this.#records = []
     this.#told = []
     const tell = (end: number): void => {
-      for (const done of told) done(this.#failure, end)
+      let own = end
+      for (const { values } of records) own -= values.length
+      for (let index = 0; index < told.length; index++) {
+        own += records[index].values.length
+        told[index](this.#failure, own)
+      }
     }
     const appended = this.#failure === undefined ? this.#writer.append(records) : Promise.reject(this.#failure)
     this.#last = appended.then(tell, (error) => {

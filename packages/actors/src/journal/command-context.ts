@@ -4,7 +4,7 @@ import type { ActorContext, Timers } from '../runtime/kernel/context-types.js'
 export type AnyContext = ActorContext<any, any>
 
 /** What a journaled actor's life does in the place of the kernel. */
-interface Commands {
+export interface Commands {
   /** Makes a command of a handler. */
   wrap(handler: unknown): unknown
   /** Runs code as one command. */
@@ -14,28 +14,40 @@ interface Commands {
 }
 
 /** The context that commands are given: what `become` is told, and timers call, are commands too. */
-export function commandContext(context: AnyContext, { wrap, run, pause, resume }: Commands): AnyContext {
-  const become = (table: object): void => {
-    const wrapped: Record<string, unknown> = {}
-    for (const [name, handler] of Object.entries(table)) wrapped[name] = wrap(handler)
-    context.become(wrapped as never)
+export function commandContext(context: AnyContext, commands: Commands): AnyContext {
+  return new Proxy(context, new Traps(commands))
+}
+
+/** Makes a member when it is taken, because most entities take none. */
+class Traps implements ProxyHandler<AnyContext> {
+  readonly #commands: Commands
+
+  constructor(commands: Commands) {
+    this.#commands = commands
   }
-  const timers = (): Timers => {
-    const { once, every, cancel, has } = context.timers
-    return {
-      once: (key, delayMs, call) => once(key, delayMs, () => run(call)),
-      every: (key, periodMs, call) => every(key, periodMs, () => run(call)),
-      cancel,
-      has,
-    }
+
+  get(context: AnyContext, name: string | symbol): unknown {
+    const commands = this.#commands
+    if (name === 'become') return (table: object) => become(context, commands, table)
+    if (name === 'timers') return timersOf(context, commands)
+    if (name === 'pause') return () => commands.pause()
+    if (name === 'resume') return () => commands.resume()
+    return Reflect.get(context, name, context)
   }
-  return new Proxy(context, {
-    get(_context, name) {
-      if (name === 'become') return become
-      if (name === 'timers') return timers()
-      if (name === 'pause') return pause
-      if (name === 'resume') return resume
-      return Reflect.get(context, name, context)
-    },
-  })
+}
+
+function become(context: AnyContext, commands: Commands, table: object): void {
+  const wrapped: Record<string, unknown> = {}
+  for (const [name, handler] of Object.entries(table)) wrapped[name] = commands.wrap(handler)
+  context.become(wrapped as never)
+}
+
+function timersOf(context: AnyContext, commands: Commands): Timers {
+  const { once, every, cancel, has } = context.timers
+  return {
+    once: (key, delayMs, call) => once(key, delayMs, () => commands.run(call)),
+    every: (key, periodMs, call) => every(key, periodMs, () => commands.run(call)),
+    cancel,
+    has,
+  }
 }

@@ -1,13 +1,14 @@
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { WalrusError } from '@walrus-log/core'
-import type { Hooks } from '../runtime/kernel/definition.js'
+import type { End, Hooks } from '../runtime/kernel/definition.js'
 import { toError } from '../runtime/kernel/errors.js'
+import { LaterAnswer } from '../runtime/kernel/later-answer.js'
 import { isThenable } from '../runtime/kernel/lifecycle.js'
-import { type AnyContext, commandContext } from './command-context.js'
-import { type Commit, Commits } from './commits.js'
-import type { Cause, JournalStore, Unanswered } from './journal-store.js'
+import type { ActorRef } from '../runtime/kernel/ref.js'
+import { type AnyContext, type Commands, commandContext } from './command-context.js'
+import { type Commit, Commits, type Waiter } from './commits.js'
+import type { Cause, Decision, JournalStore, Unanswered } from './journal-store.js'
 import type { AnyOptions, Journal } from './journaled-options.js'
-import { Persisted } from './persisted.js'
 
 type Table = Record<string, unknown>
 type Then = (state: unknown) => unknown
@@ -31,7 +32,7 @@ const causes = new AsyncLocalStorage<Cause | undefined>()
  * One life of a journaled actor: its state is recovered, then each command is handled at once, and answered when what was
  * decided up to it is durable.
  */
-class JournaledLife {
+class JournaledLife implements Commands {
   readonly #options: AnyOptions
   readonly #context: AnyContext
   readonly #store: JournalStore
@@ -39,8 +40,8 @@ class JournaledLife {
   #hooks: Table | undefined
   /** Whether a message with a `Cause` has come. */
   #hasCauses = false
-  /** What `persist` returned last: a handler that returns it is answered by it. */
-  #lastPersisted: Persisted | undefined
+  /** What `persist` returned last within the present command: a handler that returns it is answered by it. */
+  #lastPersisted: LaterAnswer | undefined
   /** How often the present state was asked for. */
   #looks = 0
   #isOver = false
@@ -67,7 +68,7 @@ class JournaledLife {
   }
 
   #begin(behaviour: Table, state: unknown): unknown {
-    this.#commits = this.#commitsFrom(state)
+    this.#commits = new Commits(state, this.#store)
     const journal = {
       state: () => {
         this.#looks++
@@ -76,16 +77,15 @@ class JournaledLife {
       persist: (events: unknown, then?: Then) => this.#persist(asList(events), then),
       whenDurable: (then: Then) => this.#persist([], then),
     }
-    const handlers: Table = this.#options.commands(this.#commandContext(), journal as Journal<unknown, unknown>)
+    const handlers: Table = this.#options.commands(
+      commandContext(this.#context, this),
+      journal as Journal<unknown, unknown>,
+    )
     for (const name of Object.keys(handlers)) {
       if (HOOKS.has(name)) this.#hooks = { ...this.#hooks, [name]: handlers[name] }
-      else behaviour[name] = this.#wrapped(handlers[name])
+      else behaviour[name] = this.wrap(handlers[name])
     }
     return this.hook('onStart')
-  }
-
-  #commitsFrom(state: unknown): Commits<unknown, unknown> {
-    return new Commits(state, (before, event, ahead) => this.#store.apply(before, event, ahead))
   }
 
   has(hook: string): boolean {
@@ -95,7 +95,7 @@ class JournaledLife {
   /** Calls what the user has given of that name, as one command. */
   hook(name: string, ...args: unknown[]): unknown {
     const hook = this.#hooks?.[name]
-    return typeof hook === 'function' ? this.run(() => hook.apply(this.#hooks, args)) : undefined
+    return typeof hook === 'function' ? this.#command(hook as Handler, this.#hooks, args, undefined) : undefined
   }
 
   /** The life is over: waits for what is in flight. */
@@ -109,14 +109,18 @@ class JournaledLife {
     if (this.#commits !== undefined && this.#commits.failure === undefined) this.#commits.fail(ended())
   }
 
+  run(code: () => unknown): unknown {
+    return this.#command(code, undefined, [], undefined)
+  }
+
   /** The user's code, as one command: the events that it persists while it runs are appended together. */
-  run(code: () => unknown, cause?: Cause): unknown {
+  #command(code: Handler, self: unknown, args: unknown[], cause: Cause | undefined): unknown {
     const commits = this.#commits
-    if (commits === undefined || commits.isCollecting) return code()
+    if (commits === undefined || commits.isCollecting) return code.apply(self, args)
     commits.begin()
     let result: unknown
     try {
-      result = this.#within(cause, code)
+      result = this.#within(cause, code, self, args)
     } catch (error) {
       commits.abort(toError(error))
       throw error
@@ -126,9 +130,9 @@ class JournaledLife {
   }
 
   /** All code of the user's runs in here, because it would otherwise take the cause of whoever had its thread before. */
-  #within<Result>(cause: Cause | undefined, code: () => Result): Result {
+  #within(cause: Cause | undefined, code: Handler, self: unknown, args: unknown[]): unknown {
     if (cause !== undefined) this.#hasCauses = true
-    return this.#hasCauses ? causes.run(cause, code) : code()
+    return this.#hasCauses ? causes.run(cause, Reflect.apply, code, self, args) : code.apply(self, args)
   }
 
   /** The message that the running code works for. */
@@ -144,21 +148,21 @@ class JournaledLife {
    * Runs a handler whose events are stored, to get the answer that a crash has prevented. It sees the state of that time, and
    * what it persists at once is not appended. It goes on only if those are the stored events.
    */
-  #runForAnswer(code: () => unknown, cause: Cause, unanswered: Unanswered): unknown {
+  #runForAnswer(code: Handler, self: unknown, args: unknown[], cause: Cause, unanswered: Unanswered): unknown {
     const present = this.#commits
-    const past = this.#commitsFrom(unanswered.before)
+    const past = new Commits<unknown, unknown>(unanswered.before, this.#store)
     let result: unknown
     this.#commits = past
     past.begin()
     try {
-      result = this.#within(cause, code)
+      result = this.#within(cause, code, self, args)
       unanswered.isFound = true
     } catch {
       // It did not throw the first time.
     }
     this.#commits = present
     const commit = past.end()
-    unanswered.isFound &&= commit !== undefined && unanswered.hasEvents(commit.events)
+    unanswered.isFound &&= commit !== undefined && unanswered.hasEvents(commit.events!)
     if (unanswered.isFound) {
       past.settle(commit!)
       return result
@@ -168,37 +172,48 @@ class JournaledLife {
     return undefined
   }
 
-  #wrapped(handler: unknown): unknown {
+  wrap(handler: unknown): unknown {
     if (typeof handler !== 'function') return handler
     const life = this
     return function (this: unknown, ...args: unknown[]): unknown {
-      // One that is called by another one is part of that one's command.
-      if (life.#commits?.isCollecting) return (handler as Handler).apply(this, args)
-      return life.#handle(() => (handler as Handler).apply(this, args))
+      return life.#handle(handler as Handler, this, args)
     }
   }
 
-  #handle(code: () => unknown): unknown {
+  #handle(code: Handler, self: unknown, args: unknown[]): unknown {
+    // One that is called by another one is part of that one's command.
+    if (this.#commits?.isCollecting) return code.apply(self, args)
     const cause = this.#store.inHand()
     let result: unknown
     try {
-      result = cause?.unanswered ? this.#runForAnswer(code, cause, cause.unanswered) : this.run(code, cause)
+      result = cause?.unanswered
+        ? this.#runForAnswer(code, self, args, cause, cause.unanswered)
+        : this.#command(code, self, args, cause)
     } catch (error) {
       return this.#failLater(error)
     }
-    if (result === this.#lastPersisted && result !== undefined) return result
-    if (!isThenable(result)) return this.#require().isDurable ? result : this.#durably(result)
+    const persisted = this.#lastPersisted
+    this.#lastPersisted = undefined
+    if (result === persisted && result !== undefined) return result
+    if (isThenable(result)) return this.#afterPromise(result)
+    return this.#require().isDurable ? result : this.#durably(result)
+  }
+
+  #afterPromise(result: PromiseLike<unknown>): Promise<unknown> {
     return Promise.resolve(result).then(
       (value) => this.#durably(value),
       (error) => this.#failLater(error),
     )
   }
 
-  /** The value, when all that was decided up to now is durable. */
+  /** The value, which is no promise, when all that was decided up to now is durable. */
   #durably(value: unknown): Promise<unknown> {
-    return new Promise((resolve, reject) => {
-      this.#require().wait({ release: () => resolve(value), fail: reject })
+    const answer = new LaterAnswer()
+    this.#require().wait({
+      release: () => LaterAnswer.give(answer, value),
+      fail: (error) => LaterAnswer.refuse(answer, error, ignore),
     })
+    return answer
   }
 
   /**
@@ -206,7 +221,7 @@ class JournaledLife {
    * for the next life.
    */
   #failLater(error: unknown): Promise<never> {
-    this.#pause(FAILING)
+    this.pause(FAILING)
     return new Promise((_resolve, reject) => {
       const fail = async (): Promise<void> => {
         for (let turn = 0; turn < ANSWER_TURNS; turn++) await undefined
@@ -218,17 +233,17 @@ class JournaledLife {
     })
   }
 
-  #pause(why: number): void {
+  pause(why = USER): void {
     this.#pausedBy |= why
     this.#context.pause()
   }
 
-  #resume(why: number): void {
-    this.#pausedBy &= ~why
+  resume(): void {
+    this.#pausedBy &= ~USER
     if (this.#pausedBy === 0) this.#context.resume()
   }
 
-  #persist(events: readonly unknown[], then: Then | undefined): Promise<unknown> {
+  #persist(events: unknown[], then: Then | undefined): Promise<unknown> {
     const commits = this.#require()
     const cause = this.#causeNow()
     const isAlone = !commits.isCollecting
@@ -240,52 +255,43 @@ class JournaledLife {
       throw error
     }
     // Nothing is released before the command has ended.
-    const persisted: Persisted = new Persisted((resolve, reject) => {
-      commits.wait({
-        release: (state) => {
-          const looks = this.#looks
-          try {
-            const answer = then && (this.#hasCauses ? this.#within(cause, () => then(state)) : then(state))
-            // What was made of the present state may tell of events that are not durable yet; what is still being made may look at it later.
-            if (looks === this.#looks && !isThenable(answer)) return resolve(answer)
-            resolve(Promise.resolve(answer).then((value) => this.#durably(value)))
-          } catch (error) {
-            reject(error)
-          }
-          this.#failIfLost(persisted, commits)
-        },
-        fail: (error) => {
-          reject(error)
-          // The actor fails already, by its command or its append.
-          persisted.whenLost(ignore)
-        },
-      })
-    })
-    this.#lastPersisted = persisted
+    const persisted = new LaterAnswer()
+    commits.wait(new Persisting(this, persisted, then, cause))
     if (isAlone) this.#append(commits.end(), cause, false)
+    else this.#lastPersisted = persisted
     return persisted
   }
 
+  /** The events of a `persist` are durable, and `state` is the one after them. */
+  onDurable({ answer, call, cause }: Persisting, state: unknown): void {
+    const looks = this.#looks
+    let value: unknown
+    try {
+      if (call) value = this.#hasCauses ? this.#within(cause, call, undefined, [state]) : call(state)
+    } catch (error) {
+      return LaterAnswer.refuse(answer, error, this.#failIfLost())
+    }
+    // What was made of the present state may tell of events that are not durable yet; what is still being made may look at it later.
+    if (looks === this.#looks && !isThenable(value)) LaterAnswer.give(answer, value)
+    else LaterAnswer.follow(answer, this.#afterwardsDurably(value), this.#failIfLost())
+  }
+
+  #afterwardsDurably(value: unknown): Promise<unknown> {
+    return Promise.resolve(value).then((made) => this.#durably(made))
+  }
+
   /** For what `then` throws, where nobody waits for it. */
-  #failIfLost(persisted: Persisted, commits: Commits<unknown, unknown>): void {
-    persisted.whenLost((error) => {
-      if (commits.failure === undefined) this.#failLater(error).catch((late) => this.#context.fail(late))
-    })
+  #failIfLost(): (error: unknown) => void {
+    return (error) => {
+      if (this.#commits!.failure === undefined) this.#failLater(error).catch((late) => this.#context.fail(late))
+    }
   }
 
   #append(commit: Commit<unknown, unknown> | undefined, cause: Cause | undefined, isAtOnce: boolean): void {
-    if (commit === undefined) return
-    const { state } = this.#commits!
-    this.#store.append({
-      events: commit.events,
-      state,
-      cause,
-      isAtOnce,
-      settle: (error) => this.#settle(commit, error),
-    })
+    if (commit !== undefined) this.#store.append(new Appending(this, commit, this.#commits!.state, cause, isAtOnce))
   }
 
-  #settle(commit: Commit<unknown, unknown>, error: Error | undefined): void {
+  onAppended(commit: Commit<unknown, unknown>, error: Error | undefined): void {
     const failure = this.#commits!.settle(commit, error)
     if (failure === undefined || this.#isOver) return
     if (!this.#endIfFenced(failure)) this.#context.fail(failure, 'restart')
@@ -298,15 +304,6 @@ class JournaledLife {
     return isFenced
   }
 
-  #commandContext(): AnyContext {
-    return commandContext(this.#context, {
-      wrap: (handler) => this.#wrapped(handler),
-      run: (code) => this.run(code),
-      pause: () => this.#pause(USER),
-      resume: () => this.#resume(USER),
-    })
-  }
-
   #require(): Commits<unknown, unknown> {
     if (this.#commits !== undefined) return this.#commits
     throw new WalrusError(
@@ -316,19 +313,93 @@ class JournaledLife {
   }
 }
 
+/** A `persist` that waits for the disk. */
+class Persisting implements Waiter<unknown> {
+  readonly #life: JournaledLife
+  readonly answer: LaterAnswer
+  /** The user's `then`. */
+  readonly call: Then | undefined
+  readonly cause: Cause | undefined
+
+  constructor(life: JournaledLife, answer: LaterAnswer, call: Then | undefined, cause: Cause | undefined) {
+    this.#life = life
+    this.answer = answer
+    this.call = call
+    this.cause = cause
+  }
+
+  release(state: unknown): void {
+    this.#life.onDurable(this, state)
+  }
+
+  /** The actor fails already, by its command or its append. */
+  fail(error: Error): void {
+    LaterAnswer.refuse(this.answer, error, ignore)
+  }
+}
+
+class Appending implements Decision {
+  readonly #life: JournaledLife
+  readonly #commit: Commit<unknown, unknown>
+  readonly state: unknown
+  readonly cause: Cause | undefined
+  readonly isAtOnce: boolean
+
+  constructor(
+    life: JournaledLife,
+    commit: Commit<unknown, unknown>,
+    state: unknown,
+    cause: Cause | undefined,
+    isAtOnce: boolean,
+  ) {
+    this.#life = life
+    this.#commit = commit
+    this.state = state
+    this.cause = cause
+    this.isAtOnce = isAtOnce
+  }
+
+  get events(): readonly unknown[] {
+    return this.#commit.events!
+  }
+
+  settle(error: Error | undefined): void {
+    this.#life.onAppended(this.#commit, error)
+  }
+}
+
+/** A life's hooks. Its handlers become own members as it starts. */
+class Behaviour implements Hooks {
+  readonly #life: JournaledLife
+
+  constructor(life: JournaledLife) {
+    this.#life = life
+  }
+
+  onStart(): unknown {
+    return this.#life.start(this as unknown as Table)
+  }
+
+  onRestart(error: Error): unknown {
+    return closing(this.#life, 'onRestart', error)
+  }
+
+  onStop(end: End): unknown {
+    return closing(this.#life, 'onStop', end)
+  }
+
+  onEnded(ref: ActorRef<object>, end: End): unknown {
+    return this.#life.hook('onEnded', ref, end)
+  }
+
+  onReceiveTimeout(): unknown {
+    return this.#life.hook('onReceiveTimeout')
+  }
+}
+
 /** The actor that is one life after the other, each with the journal that `storeOf` gives. */
 export function setUpJournaled(options: AnyOptions, storeOf: (context: AnyContext) => JournalStore) {
-  return (context: AnyContext): Hooks => {
-    const life = new JournaledLife(options, context, storeOf(context))
-    const behaviour: Hooks & Table = {
-      onStart: () => life.start(behaviour),
-      onRestart: (error) => closing(life, 'onRestart', error),
-      onStop: (end) => closing(life, 'onStop', end),
-      onEnded: (ref, end) => life.hook('onEnded', ref, end),
-      onReceiveTimeout: () => life.hook('onReceiveTimeout'),
-    }
-    return behaviour
-  }
+  return (context: AnyContext): Hooks => new Behaviour(new JournaledLife(options, context, storeOf(context)))
 }
 
 function closing(life: JournaledLife, hook: string, why: unknown): Promise<unknown> | undefined {
@@ -346,8 +417,9 @@ function ended(): WalrusError {
 
 const HOOKS: ReadonlySet<string> = new Set(['onStart', 'onRestart', 'onStop', 'onEnded', 'onReceiveTimeout'])
 
-function asList(events: unknown): readonly unknown[] {
-  return Array.isArray(events) ? events : [events]
+/** An array of its own. */
+function asList(events: unknown): unknown[] {
+  return Array.isArray(events) ? [...events] : [events]
 }
 
 function ignore(): void {}

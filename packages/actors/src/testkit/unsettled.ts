@@ -25,7 +25,7 @@ export function unsettledIn(kernels: readonly Kernel[]): string {
 function unsettledOf(cell: Cell): string | undefined {
   const { current, extras, state } = cell
   if (cell.isBusy || cell.inFlight > 0) {
-    const inHand = current === null ? [...(extras?.overlapping ?? [])] : [current]
+    const inHand = current === null ? cell.overlapping : [current]
     const names = inHand.length > 0 ? inHand.map(({ method }) => method) : [HOOKS[state] ?? 'what it does by itself']
     return `has not finished ${[...new Set(names)].join(' and ')}`
   }

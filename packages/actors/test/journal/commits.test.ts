@@ -10,7 +10,7 @@ function decide(commands: number): {
   open: Commit<readonly number[], number>[]
 } {
   const told: Told[] = []
-  const commits = new Commits<readonly number[], number>([], (state, event) => [...state, event])
+  const commits = new Commits<readonly number[], number>([], { apply: (state, event) => [...state, event] })
   const open: Commit<readonly number[], number>[] = []
   const wait = (of: number) =>
     commits.wait({
@@ -93,9 +93,11 @@ test('a command that throws leaves nothing behind', () => {
 })
 
 test('an event that apply refuses is not added, nor those given with it', () => {
-  const commits = new Commits<number, number>(0, (state, event) => {
-    if (event < 0) throw new RangeError('negative')
-    return state + event
+  const commits = new Commits<number, number>(0, {
+    apply(state, event) {
+      if (event < 0) throw new RangeError('negative')
+      return state + event
+    },
   })
   commits.begin()
   commits.add([1])

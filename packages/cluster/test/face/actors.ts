@@ -59,5 +59,6 @@ export function actorTests(host: Host): void {
         keys.map((key) => fee(key) + 10 + round),
       )
     }
+    expect((await (await walrus.topic('accounts.inbox')).stats()).groups).toMatchObject([{ group: 'entities', lag: 0 }])
   })
 }

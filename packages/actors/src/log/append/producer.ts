@@ -144,6 +144,15 @@ export class Producer<Value = unknown> implements Waiter, OpenProducer {
     return this.#records.sendEncoded(bytes, options)
   }
 
+  /**
+   * Has the next record begin a batch.
+   *
+   * @internal
+   */
+  endBatch(): void {
+    this.#records.closeAll()
+  }
+
   /** Resolves when there is room for `send`, and a named producer's name is open. Rejects if there never will be. */
   async ready(options?: CallOptions): Promise<void> {
     await unlessAborted(signalOf(options), this.#whenReady())

@@ -40,7 +40,7 @@ class OpaqueFound extends Error {
 }
 
 /**
- * The bytes are msgpackr's own and valid until it packs again. Throws `INVALID_ARGUMENT` with the place of what would not come back, and
+ * The bytes are a view of msgpackr's buffer, which it fills once and which stays as long as they do. Throws `INVALID_ARGUMENT` with the place of what would not come back, and
  * msgpackr's own errors. `name`: what the caller knows the value as.
  */
 export function pack(value: unknown, name: string): Uint8Array {

@@ -5,6 +5,8 @@ import { NumberTable } from './number-table.js'
 
 /** What is done with an answer. */
 export interface Asker {
+  /** An actor of its thread need not copy the answer, because `resolve` does so. */
+  readonly takesOriginal?: boolean
   resolve(value: unknown): void
   reject(error: unknown): void
 }
@@ -110,6 +112,10 @@ export class Asks {
       ask.onSettled = whenAborted(signal, () => this.reject(ask.number, signal.reason))
     }
     return ask.number
+  }
+
+  takesOriginal(number: number): boolean {
+    return this.#pending.get(number)?.asker.takesOriginal === true
   }
 
   resolve(number: number, value: unknown): void {

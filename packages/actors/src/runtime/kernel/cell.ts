@@ -37,6 +37,13 @@ export interface Watcher {
   readonly watch: number
 }
 
+/** A message whose handler overlaps with others, in a list of them. */
+export interface Overlap {
+  readonly envelope: Envelope
+  earlier: Overlap | null
+  later: Overlap | null
+}
+
 /** What few actors have. */
 export class Extras {
   remoteParent: Address | undefined
@@ -67,8 +74,6 @@ export class Extras {
   lastMessageMs = 0
   /** It takes no messages until it says so. */
   isPaused = false
-  /** Messages whose handlers overlap, in a reentrant actor. */
-  overlapping: Set<Envelope> | undefined
   abort: AbortController | undefined
   roomWaiters: (() => void)[] | undefined
   /** Why it is to be restarted. */
@@ -121,6 +126,8 @@ export class Cell {
   localBytes = 0
   /** The message in hand, until it is answered, or taken by `stash` or `forward`. */
   current: Envelope | null = null
+  /** The same in a reentrant actor, which may have many: the newest one. */
+  overlap: Overlap | null = null
   behaviour: (Hooks & Table) | null = null
   table: Table | null = null
   children: Set<Child> | null = null
@@ -188,6 +195,31 @@ export class Cell {
       this.tail ??= envelopes[index]
       this.depth++
     }
+  }
+
+  addOverlap(overlap: Overlap): void {
+    overlap.earlier = this.overlap
+    if (this.overlap !== null) this.overlap.later = overlap
+    this.overlap = overlap
+  }
+
+  /** False: it was not in the list. */
+  removeOverlap(overlap: Overlap): boolean {
+    const { earlier, later } = overlap
+    if (later !== null) later.earlier = earlier
+    else if (this.overlap === overlap) this.overlap = earlier
+    else return false
+    if (earlier !== null) earlier.later = later
+    overlap.earlier = null
+    overlap.later = null
+    return true
+  }
+
+  /** The messages whose handlers overlap, in their order. */
+  get overlapping(): Envelope[] {
+    const envelopes: Envelope[] = []
+    for (let overlap = this.overlap; overlap !== null; overlap = overlap.earlier) envelopes.push(overlap.envelope)
+    return envelopes.reverse()
   }
 
   /** Takes no more messages; stops behind those that it has. */

@@ -1,6 +1,8 @@
-import { type Cell, type Extras, RUNNING, SUSPENDED } from './cell.js'
+import type { Asker } from './asks.js'
+import { type Cell, type Extras, type Overlap, RUNNING, SUSPENDED } from './cell.js'
 import { type Due, type Envelope, STOP, TIMER } from './envelope.js'
 import { failedError, toError } from './errors.js'
+import { LaterAnswer } from './later-answer.js'
 import { isThenable } from './lifecycle.js'
 import type { KernelParts } from './parts.js'
 
@@ -223,39 +225,14 @@ export class Dispatcher {
       result.then(undefined, ignore)
       return
     }
-    const { isReentrant } = cell.definition
-    const isInHand = cell.current === envelope
+    const open = new OpenHandler(this.#kernel, cell, envelope)
     cell.inFlight++
-    if (isReentrant) {
-      cell.current = null
-      if (isInHand) {
-        cell.more.overlapping ??= new Set()
-        cell.more.overlapping.add(envelope)
-      }
-    } else cell.isBusy = true
-    result.then(
-      (value) => this.#settle(cell, generation, envelope, value, undefined),
-      (error) => this.#settle(cell, generation, envelope, undefined, toError(error)),
-    )
-  }
-
-  #settle(cell: Cell, generation: number, envelope: Envelope, value: unknown, error: Error | undefined): void {
-    if (cell.generation !== generation) return
-    const kernel = this.#kernel
-    cell.inFlight--
-    let isInHand: boolean
-    if (cell.definition.isReentrant) isInHand = cell.extras?.overlapping?.delete(envelope) ?? false
+    if (!cell.definition.isReentrant) cell.isBusy = true
     else {
-      isInHand = cell.current === envelope
+      if (cell.current === envelope) cell.addOverlap(open)
       cell.current = null
-      cell.isBusy = false
     }
-    if (isInHand && envelope.ask !== 0) {
-      if (error === undefined) kernel.post.answer(envelope, value)
-      else kernel.post.refuse(envelope, failedError(envelope.method, error))
-    }
-    if (error !== undefined) kernel.lifecycle.fail(cell, error)
-    if (cell.state !== SUSPENDED) kernel.schedule(cell)
+    LaterAnswer.tell(result, open)
   }
 
   /** Handlers are own properties; what the prototypes have, and the hooks, are no messages. */
@@ -267,6 +244,55 @@ export class Dispatcher {
     this.#lastMethod = method
     this.#lastHandler = handler
     return handler
+  }
+}
+
+/** A handler whose promise has not settled. */
+class OpenHandler implements Asker, Overlap {
+  earlier: Overlap | null = null
+  later: Overlap | null = null
+  readonly envelope: Envelope
+  readonly #kernel: KernelParts
+  readonly #cell: Cell
+  readonly #generation: number
+
+  constructor(kernel: KernelParts, cell: Cell, envelope: Envelope) {
+    this.envelope = envelope
+    this.#kernel = kernel
+    this.#cell = cell
+    this.#generation = cell.generation
+  }
+
+  resolve(value: unknown): void {
+    this.#settle(value, undefined)
+  }
+
+  reject(error: unknown): void {
+    this.#settle(undefined, toError(error))
+  }
+
+  #settle(value: unknown, error: Error | undefined): void {
+    const cell = this.#cell
+    if (cell.generation !== this.#generation) return
+    const kernel = this.#kernel
+    const { envelope } = this
+    const { isReentrant } = cell.definition
+    cell.inFlight--
+    let isInHand: boolean
+    if (isReentrant) isInHand = cell.removeOverlap(this)
+    else {
+      isInHand = cell.current === envelope
+      cell.current = null
+      cell.isBusy = false
+    }
+    if (isInHand && envelope.ask !== 0) {
+      if (error === undefined) kernel.post.answer(envelope, value)
+      else kernel.post.refuse(envelope, failedError(envelope.method, error))
+    }
+    if (error !== undefined) kernel.lifecycle.fail(cell, error)
+    // In a reentrant actor that runs, only messages wait for a handler.
+    if (isReentrant && cell.state === RUNNING && cell.head === null) return
+    if (cell.state !== SUSPENDED) kernel.schedule(cell)
   }
 }
 

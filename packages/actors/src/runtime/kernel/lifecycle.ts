@@ -351,12 +351,13 @@ export class Lifecycle {
     cell.generation++
     cell.isBusy = false
     cell.inFlight = 0
-    const { current, extras } = cell
+    const { current } = cell
     cell.current = null
     if (current !== null) this.#kernel.post.refuse(current, errorOf(current.method))
-    if (extras?.overlapping === undefined) return
-    for (const envelope of extras.overlapping) this.#kernel.post.refuse(envelope, errorOf(envelope.method))
-    extras.overlapping = undefined
+    if (cell.overlap === null) return
+    const { overlapping } = cell
+    cell.overlap = null
+    for (const envelope of overlapping) this.#kernel.post.refuse(envelope, errorOf(envelope.method))
   }
 
   /** The thread takes part no more, and its actors have no more turns: what waits for them is counted, who waits for room is woken. */

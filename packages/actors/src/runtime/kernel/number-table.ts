@@ -30,11 +30,15 @@ export class NumberTable<Value extends { readonly number: number }> {
     this.count++
   }
 
+  get(number: number): Value | undefined {
+    const value = this.#slots[this.#slotOf(number)]
+    return value !== null && value.number === number ? value : undefined
+  }
+
   take(number: number): Value | undefined {
-    const slot = this.#slotOf(number)
-    const value = this.#slots[slot]
-    if (value === null || value.number !== number) return undefined
-    this.#slots[slot] = null
+    const value = this.get(number)
+    if (value === undefined) return undefined
+    this.#slots[this.#slotOf(number)] = null
     this.count--
     return value
   }

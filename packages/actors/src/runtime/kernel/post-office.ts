@@ -230,7 +230,8 @@ export class PostOffice implements Post {
     const { from, ask } = envelope
     try {
       if (from !== this.#thread) this.#outbox.answer(from, ask, value)
-      else this.#asks.resolve(ask, isValue(value) ? value : this.#outbox.copy([value]).args[0])
+      else if (isValue(value) || this.#asks.takesOriginal(ask)) this.#asks.resolve(ask, value)
+      else this.#asks.resolve(ask, this.#outbox.copy([value]).args[0])
     } catch (error) {
       this.refuse(
         envelope,

@@ -25,7 +25,7 @@ interface Message {
  * - no answer shows less than was known when its message was sent;
  * - a message with an id is done once, and all its answers are the same;
  * - a sender's messages to a key keep their order;
- * - when nothing fails any more, every message of a living process is answered.
+ * - when nothing fails any more, every message of a living process is answered, and the group's lag comes down to 0.
  */
 export class JournalStory {
   readonly #world: World
@@ -169,8 +169,15 @@ export class JournalStory {
   }
 
   async #rest(): Promise<void> {
-    for (let rounds = 0; this.#processes.some((process) => this.#open.get(process)); rounds++) {
-      assert(rounds < 300, 'messages are never answered')
+    await this.#goOnWhile(
+      () => this.#processes.some((process) => this.#open.get(process)),
+      'messages are never answered',
+    )
+  }
+
+  async #goOnWhile(holds: () => boolean, never: string): Promise<void> {
+    for (let rounds = 0; holds(); rounds++) {
+      assert(rounds < 300, never)
       do await this.#passTime(0)
       while (this.#stepSome())
       await this.#passTime(200)
@@ -211,6 +218,7 @@ export class JournalStory {
       await this.#rest()
     }
     if (this.#broken.length > 0) throw this.#broken[0]
+    await this.#goOnWhile(() => world.lag() !== 0, 'the lag stays')
     for (const { key, answer } of this.#messages.slice(-world.keys.length))
       this.#check(key, answer as string[] | undefined)
   }

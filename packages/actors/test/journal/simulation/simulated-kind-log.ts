@@ -1,6 +1,7 @@
 import { WalrusError } from '@walrus-log/core'
 import type {
   Held,
+  InboxCursor,
   KindLog,
   LogPartition,
   Member,
@@ -54,6 +55,8 @@ export class SimulatedKindLog {
   #seats: Seat[] = []
   readonly #holders: ({ seat: Seat; generation: number; isRevoked: boolean } | undefined)[] = []
   #generation = 0
+  /** By partition: the latest one of the highest generation. */
+  readonly #cursors: InboxCursor[] = []
 
   constructor(random: Random, partitions: number, isShared: boolean) {
     this.#random = random
@@ -85,6 +88,11 @@ export class SimulatedKindLog {
         ({ key, offset }) => newest.get(key!.join()) === offset || this.#random() < 0.2,
       )
     }
+  }
+
+  /** Messages in the inboxes that the group has not committed. */
+  get lag(): number {
+    return this.partitions.reduce((sum, { inbox }, at) => sum + inbox.next - (this.#cursors[at]?.offset ?? 0), 0)
   }
 
   /** The group takes the process for dead. */
@@ -204,6 +212,7 @@ export class SimulatedKindLog {
 
   #join(seat: Seat): Promise<Member> {
     const { link } = seat
+    const commits: Channel = { link, requests: [], replies: [] }
     const share = (): Held[] => {
       if (!this.#seats.includes(seat)) throw new WalrusError('CONSUMER_FENCED', 'it was put out')
       return this.#holders.flatMap((holder, partition) => (holder?.seat === seat ? [{ ...holder, partition }] : []))
@@ -218,9 +227,17 @@ export class SimulatedKindLog {
       return {
         share: () => this.#call(link, share),
         release: (held) => this.#call(link, () => release(held)),
+        commit: (cursors) => this.#call(commits, () => this.#commit(cursors)),
         leave: () => this.#call(link, () => this.#leave(seat)),
       }
     })
+  }
+
+  #commit(cursors: readonly InboxCursor[]): void {
+    if (this.#random() < 10 * this.failureRate) throw new WalrusError('DISK_FULL', 'no room')
+    for (const cursor of cursors)
+      if (cursor.generation >= (this.#cursors[cursor.partition]?.generation ?? 0))
+        this.#cursors[cursor.partition] = cursor
   }
 
   #leave(seat: Seat): void {

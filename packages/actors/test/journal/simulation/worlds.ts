@@ -83,6 +83,8 @@ export interface World {
   heal(): void
   /** Undefined where old ones are removed. */
   events(key: string): unknown[] | undefined
+  /** Of the group that shares the partitions out. */
+  lag(): number
 }
 
 const FOR_EVER = Number.POSITIVE_INFINITY
@@ -130,6 +132,7 @@ export function ownJournals(random: Random): World {
       failureRate = 0
     },
     events: (key) => (keepEvents ? log.events(`journal.${key}`) : undefined),
+    lag: () => 0,
   }
 }
 
@@ -202,6 +205,7 @@ export function entities(random: Random, isShared: boolean): World {
       }
     },
     compact: () => log.compact(),
+    lag: () => log.lag,
     heal() {
       log.failureRate = 0
       unreadableRate = 0
