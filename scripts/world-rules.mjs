@@ -64,12 +64,12 @@ export const WORLD_RULES = [
   rule('cut only the stale', 'nothing of the open lease is cut'),
   rule('read by epoch', 'a copy shows what has the epoch of the log'),
 
-  rule('a GET that is repeated moves the cursor once', ['node/cursor-keeper', 'if («known !== undefined»)', 'false']),
+  rule('a GET that is repeated moves the cursor once', ['groups/get-member', 'asked = «lead === 0» ?', 'false']),
   inStory(
     'waits long',
     rule('a keeper of cursors waits for moves under way', [
-      'node/cursor-keeper',
-      '|| «status.committed < status.next»',
+      'groups/kept-cursors',
+      '«(await cursors.#status()).committed < next»',
       'false',
     ]),
   ),
@@ -89,10 +89,42 @@ export const WORLD_RULES = [
     'a lease: restarted',
     rule('a recovery has everything on its own disk', 'a recovery has everything on its own disk'),
   ),
-  rule(
-    'GETs of a connection keep their order',
-    ['node/cursor-keeper', '(«this.#turns.get(topic)» ?? Promise.resolve())', 'undefined'],
-    ['node/shared-cursor', 'await «taken»?.catch', 'undefined'],
+  rule('GETs of a connection keep their order', [
+    'node/gets',
+    '«this.#waiting.unshift(...gets)»',
+    'this.#waiting.push(...gets)',
+  ]),
+  rule('requests for entries have their turns', [
+    'groups/get-member',
+    '#inOrder = «inOrder()»',
+    '((action) => action())',
+  ]),
+  rule('the cursor is committed before an entry is given out', [
+    'groups/get-member',
+    'await «committed»;',
+    'void committed.catch(() => {})',
+  ]),
+  rule('the next keeper knows for whom the cursor has moved', [
+    'groups/get-member',
+    '«cursors.receiptOf(key, node)»',
+    'undefined',
+  ]),
+  inStory(
+    'was shortened',
+    rule('a shorter log of cursors says for whom they have moved', [
+      'groups/kept-cursors',
+      '«[...this.#receipts.values()]»',
+      '[]',
+    ]),
+  ),
+  inTest(
+    'released/former-cursors',
+    'earlier version',
+    rule('GET waits for the cursors of an earlier version', [
+      'node/group-door',
+      '«catalog.topics.has(FORMER_CURSORS_TOPIC)»',
+      'false',
+    ]),
   ),
   inStory(
     'has hung up',
@@ -118,7 +150,7 @@ export const WORLD_RULES = [
     ),
   ),
   rule('a lease that is lost while cursors are shortened ends no process', [
-    'node/cursor-keeper',
+    'groups/kept-cursors',
     'shorten().catch(«() => { }»)',
     'undefined',
   ]),

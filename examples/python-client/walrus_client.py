@@ -14,7 +14,7 @@ from typing import Any, Callable, Iterator, NamedTuple
 import msgpack
 import xxhash
 
-VERSION = 3
+VERSION = 4
 FRAME_BYTES_MAX = 80 * 1024 * 1024
 ANSWER_SECONDS = 12
 PASSING = re.compile(r"ASK_TIMEOUT|NOT_CONNECTED|CLOSED|MAILBOX_FULL|ACTOR_STOPPED|DISK_FULL|E[A-Z]+")

@@ -33,11 +33,13 @@ export {
   cursorKeyText,
   decodeCursor,
   encodeCursor,
+  groupKeyText,
   placeCursor,
 } from './cursor/cursor.js'
 export {
   COMMIT_BYTES_MAX,
   CURSOR_TOPIC,
+  CURSOR_TOPIC_REQUEST,
   commitsMax,
   cursorBatches,
   cursorCopies,
@@ -93,6 +95,7 @@ export {
   watermarkKeyAt,
   watermarkPlaces,
 } from './format/watermarks-file.js'
+export { inOrder } from './in-order.js'
 export { errorsOf, fieldsOf, isError, tagOf } from './is-error.js'
 export { keyText, toBase64, toJson, toUtf8 } from './json-text.js'
 export * from './limits.js'

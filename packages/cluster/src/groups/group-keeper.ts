@@ -6,7 +6,9 @@ import {
   type Ends,
   type GroupCursors,
   type GroupStart,
+  groupKeyText,
   groupsOf,
+  type Share,
   WalrusError,
 } from '@walrus-log/core'
 import type { Machine, Timer } from '../machine.js'
@@ -113,7 +115,7 @@ export class GroupKeeper {
     const start = { from, ends: ends ?? undefined }
     if (shares !== null) await this.#options.cursors.catchUp()
     if (this.#members.get(id) !== member) return
-    const group = this.#groups.get(keyOf(state)) ?? this.#makeGroup(state, partitions)
+    const group = this.#groups.get(groupKeyText(state)) ?? this.#makeGroup(state, partitions, this.#options)
     if (shares === null) await group.group.join(id, start)
     else group.group.claim(id, start, shares)
     if (this.#members.get(id) === member) member.group = group
@@ -136,8 +138,27 @@ export class GroupKeeper {
     member.wake()
   }
 
-  #makeGroup({ group, topic, createdMs }: DistantMember, partitions: number): Group {
-    const { cursors, claimed, endsOf } = this.#options
+  /**
+   * Makes a group of the topic's first partition, whose only member lives here and ends with this keeper. So no earlier member is waited
+   * for. Resolves to its share.
+   */
+  async enlist(key: CursorKey, endsOf: GroupKeeperOptions['endsOf']): Promise<Share> {
+    const { group } = this.#makeGroup(key, 1, { endsOf })
+    await group.join(0, { from: 'start' })
+    return (await group.share(0))[0]
+  }
+
+  /** Forgets such a group. */
+  dismiss(key: CursorKey): void {
+    this.#groups.delete(groupKeyText(key))
+  }
+
+  #makeGroup(
+    { group, topic, createdMs }: Omit<CursorKey, 'partition'>,
+    partitions: number,
+    { claimed, endsOf }: Pick<GroupKeeperOptions, 'endsOf'> & { claimed?: Promise<void> },
+  ): Group {
+    const { cursors } = this.#options
     const key = { group, topic, createdMs }
     const made: Group = {
       moves: [],
@@ -150,11 +171,11 @@ export class GroupKeeper {
         notify: (_start, id) => this.#members.get(id)?.wake(),
         onMoved: (partition, from, to, reason) => made.moves.push({ partition, from, to, reason }),
         onIdle: () => {
-          if (this.#groups.get(keyOf(key)) === made) this.#groups.delete(keyOf(key))
+          if (this.#groups.get(groupKeyText(key)) === made) this.#groups.delete(groupKeyText(key))
         },
       }),
     }
-    this.#groups.set(keyOf(key), made)
+    this.#groups.set(groupKeyText(key), made)
     return made
   }
 
@@ -162,7 +183,7 @@ export class GroupKeeper {
   async groups(topic: string | undefined): Promise<GroupCursors[]> {
     const { cursors } = this.#options
     await cursors.catchUp()
-    return groupsOf(cursors.table, topic, (key) => this.#groups.get(keyOf(key))?.group.members.size ?? 0)
+    return groupsOf(cursors.table, topic, (key) => this.#groups.get(groupKeyText(key))?.group.members.size ?? 0)
   }
 
   /** Grants nothing any more. Members are told `error`, and go to the next keeper. */
@@ -175,5 +196,3 @@ export class GroupKeeper {
     for (const { group } of this.#groups.values()) group.end(error)
   }
 }
-
-const keyOf = ({ group, topic, createdMs }: Omit<CursorKey, 'partition'>): string => `${group}/${topic}/${createdMs}`

@@ -8,25 +8,42 @@ import {
   commitsMax,
   cursorBatches,
   cursorCopies,
+  cursorKeyText,
   decodeCursor,
-  encodeBatch,
   encodeCursor,
+  inOrder,
   isWalrusError,
   NAMED_PRODUCER_ID_MIN,
-  stampBatch,
   WalrusError,
 } from '@walrus-log/core'
 import { type Machine, pause } from '../machine.js'
 import { PIECE_BYTES } from '../partition/copy-log.js'
 import type { CopyStatus, PartitionCopy } from '../partition/partition.actor.js'
-import { valuesOf } from '../partition/values.js'
+import { batchOf, valuesOf } from '../partition/values.js'
 
 const APPEND_MS = 10_000
 const LOOK_MS = 10
+/** After so many commits of its own it looks whether the log is too long. */
+const LOOK_COMMITS = 1000
+
+/** For which request of a node a commit of `GET` was made, and where its entries begin. The record's key has these numbers. */
+export interface Receipt {
+  node: number
+  generation: number
+  request: number
+  first: number
+}
+
+const RECEIPT = /^\d+ \d+ \d+ \d+$/
+const keyOf = ({ node, generation, request, first }: Receipt): Uint8Array =>
+  Buffer.from(`${node} ${generation} ${request} ${first}`)
+
+/** Which cursors are those of deleted topics, as of the call. */
+type DeadKeys = () => Promise<(key: CursorKey) => boolean>
 
 /**
  * The log of all groups' cursors, on the node that holds its partition, for one lease. Programs append their commits to it as to any
- * partition; grants are written here, and only in that lease.
+ * partition; grants and the commits of `GET` are written here, and only in that lease.
  *
  * Invariant: `table` has all records below `#readTo`. Once `isOver`, nothing is written.
  */
@@ -37,16 +54,23 @@ export class KeptCursors implements Cursors {
   readonly #machine: Machine
   readonly #copy: ActorRef<PartitionCopy>
   readonly #lease: number
+  readonly #deadKeys: DeadKeys
   readonly #producer: number
+  /** The last one for each node and topic, below `#readTo`. */
+  readonly #receipts = new Map<string, { cursor: CursorEntry; receipt: Receipt }>()
+  #commits = 0
+  #takesCommits = true
+  #lastCommit: Promise<void> = Promise.resolve()
   #sequence = 0
   #readTo = 0
   #shortenAt = 0
   /** Of the cursors that were read since the log was made shorter, but for the copies of that time. */
   #readBytes = 0
   /** Calls that read or shorten run one after the other. */
-  #work: Promise<unknown> = Promise.resolve()
+  readonly #inOrder = inOrder()
 
-  private constructor(machine: Machine, copy: ActorRef<PartitionCopy>, lease: number) {
+  private constructor(machine: Machine, copy: ActorRef<PartitionCopy>, lease: number, deadKeys: DeadKeys) {
+    this.#deadKeys = deadKeys
     this.#machine = machine
     this.#copy = copy
     this.#lease = lease
@@ -54,10 +78,15 @@ export class KeptCursors implements Cursors {
   }
 
   /** Rejects with `ASK_TIMEOUT` where this node does not hold the lease. */
-  static async open(machine: Machine, copy: ActorRef<PartitionCopy>, lease: number): Promise<KeptCursors> {
-    const cursors = new KeptCursors(machine, copy, lease)
+  static async open(
+    machine: Machine,
+    copy: ActorRef<PartitionCopy>,
+    lease: number,
+    deadKeys: DeadKeys,
+  ): Promise<KeptCursors> {
+    const cursors = new KeptCursors(machine, copy, lease, deadKeys)
     const { first, next } = await cursors.#status()
-    // A keeper before this one may have grants under way in the same lease: they count as soon as they are committed.
+    // A keeper before this one may have grants and commits under way in the same lease: they count as soon as they are committed.
     for (let restMs = LOOK_MS; (await cursors.#status()).committed < next; restMs = Math.min(2 * restMs, APPEND_MS))
       await pause(machine, restMs)
     await cursors.catchUp()
@@ -81,38 +110,74 @@ export class KeptCursors implements Cursors {
     for (this.#readTo = Math.max(this.#readTo, first); this.#readTo < committed; ) {
       const batches = await this.#copy.ask.read(this.#readTo, PIECE_BYTES).catch(() => undefined)
       if (batches === undefined) throw notKept()
-      for (const [index, value] of valuesOf(batches).values.entries()) this.#take(value, batches.first + index)
+      const keys = valuesOf(batches, 'key').values
+      for (const [index, value] of valuesOf(batches).values.entries())
+        if (value !== undefined) this.#take(value, keys[index]!, batches.first + index)
       this.#readTo = batches.next
     }
   }
 
-  #take(value: Uint8Array | undefined, offset: number): void {
-    this.#readBytes += value?.length ?? 0
+  #take(value: Uint8Array, key: Uint8Array, offset: number): void {
+    this.#readBytes += value.length
     try {
-      if (value !== undefined) this.table.maybeTake(decodeCursor(value, offset))
+      const cursor = decodeCursor(value, offset)
+      this.table.maybeTake(cursor)
+      if (key.length > 0) this.#takeReceipt(cursor, Buffer.from(key).toString())
     } catch (error) {
       // Any client can append here. What is no cursor moves none, and must not stop all groups for good.
       if (!isWalrusError(error)) throw error
     }
   }
 
+  #takeReceipt(cursor: CursorEntry, text: string): void {
+    if (!RECEIPT.test(text)) return
+    const [node, generation, request, first] = text.split(' ').map(Number)
+    const name = `${cursorKeyText(cursor)} ${node}`
+    // A copy may stand behind a newer commit.
+    if (cursor.version > (this.#receipts.get(name)?.cursor.version ?? -1))
+      this.#receipts.set(name, { cursor, receipt: { node, generation, request, first } })
+  }
+
+  /** The node's last request for which the cursor has moved, as far as the log is read. */
+  receiptOf(key: CursorKey, node: number): (Receipt & { range: [first: number, next: number] }) | undefined {
+    const found = this.#receipts.get(`${cursorKeyText(key)} ${node}`)
+    return found && { ...found.receipt, range: [found.receipt.first, found.cursor.offset] }
+  }
+
   write(cursors: readonly Omit<CursorEntry, 'version'>[]): Promise<void> {
     return this.#append(cursors.map((cursor) => encodeCursor(cursor)))
   }
 
-  async #append(values: readonly Uint8Array[]): Promise<void> {
-    for (const batch of cursorBatches(values)) {
+  /** Resolves when the cursor is durable, and counts. */
+  async commit(cursor: Omit<CursorEntry, 'version'>, receipt: Receipt): Promise<void> {
+    if (!this.#takesCommits) throw notKept()
+    this.#lastCommit = this.#append([encodeCursor(cursor)], [keyOf(receipt)])
+    // Where this node has lost the lease meanwhile, the next keeper does it.
+    if (++this.#commits % this.#sooner(LOOK_COMMITS) === 0) this.shorten().catch(() => {})
+    await this.#lastCommit
+  }
+
+  /** Refuses further commits, and resolves when those under way are in the log. */
+  endCommits(): Promise<void> {
+    this.#takesCommits = false
+    return this.#lastCommit
+  }
+
+  /** `keys`: those of the first values. */
+  async #append(values: readonly Uint8Array[], keys: Uint8Array[] = []): Promise<void> {
+    for (const some of cursorBatches(values)) {
       if (this.isOver) throw notKept()
-      const records = batch.map((value) => ({ value }))
-      const { region, length } = encodeBatch(records, {
-        producerId: this.#producer,
-        producerEpoch: 1,
-        sequenceFirst: this.#sequence,
-        timestampMs: this.#machine.dateMs(),
-      })
-      this.#sequence += records.length
-      stampBatch(region, 0, { baseOffset: 0, acknowledgedOffset: 0, leaseEpoch: 0, segmentId: 0 })
-      const submission = { producer: this.#producer, batch: region.u8.subarray(0, length), lease: this.#lease }
+      const batch = batchOf(
+        some.map((value) => ({ value, key: keys.shift() ?? null })),
+        {
+          producerId: this.#producer,
+          producerEpoch: 1,
+          sequenceFirst: this.#sequence,
+          timestampMs: this.#machine.dateMs(),
+        },
+      )
+      this.#sequence += some.length
+      const submission = { producer: this.#producer, batch, lease: this.#lease }
       const appended = this.#copy.ask.with({ timeout: APPEND_MS }).append(submission)
       // It may be in the log or not: the next keeper finds that out from there.
       if (!(await appended.catch(() => false))) this.isOver = true
@@ -121,31 +186,35 @@ export class KeptCursors implements Cursors {
   }
 
   /** If the log is too long, copies what is alive to its end and forgets what is said again by that. Resolves to where it is too long again. */
-  shorten(deadKeys: () => Promise<(key: CursorKey) => boolean>): Promise<number> {
+  shorten(): Promise<number> {
     return this.#inOrder(async () => {
       await this.#catchUp()
       const before = this.#readTo
       if (before < this.#shortenAt && this.#readBytes < COMMIT_BYTES_MAX) return this.#shortenAt
       // Asked for only now: a cursor that has been read speaks of a topic that was there by then.
-      this.table.forget(await deadKeys())
-      const copies = cursorCopies(this.table).map((entry) => encodeCursor(entry, entry.version))
-      await this.#append(copies)
+      const isDead = await this.#deadKeys()
+      this.table.forget(isDead)
+      for (const [name, { cursor }] of this.#receipts) if (isDead(cursor)) this.#receipts.delete(name)
+      const receipts = [...this.#receipts.values()]
+      const kept = [...receipts.map(({ cursor }) => cursor), ...cursorCopies(this.table)]
+      const copies = kept.map((entry) => encodeCursor(entry, entry.version))
+      await this.#append(
+        copies,
+        receipts.map(({ receipt }) => keyOf(receipt)),
+      )
       this.#readBytes = -copies.reduce((bytes, { length }) => bytes + length, 0)
       this.#copy.tell.forget(before)
-      this.#shortenAt = before + this.table.size + this.#commitsMax
+      this.#shortenAt = before + copies.length + this.#commitsMax
       return this.#shortenAt
     })
   }
 
   get #commitsMax(): number {
-    const count = commitsMax(this.table)
-    return this.#machine.sooner?.(count) ?? count
+    return this.#sooner(commitsMax(this.table))
   }
 
-  #inOrder<Result>(action: () => Promise<Result>): Promise<Result> {
-    const result = this.#work.then(action)
-    this.#work = result.catch(() => {})
-    return result
+  #sooner(count: number): number {
+    return this.#machine.sooner?.(count) ?? count
   }
 }
 

@@ -39,7 +39,7 @@ export interface Refusal {
 export type Places = Record<number, { generation: number; host: string; port: number }>
 
 /** Goes up with each change that a node of the version before must not pass over. See "Changing the protocol" in CONTRIBUTING.md. */
-export const PROTOCOL_VERSION = 3
+export const PROTOCOL_VERSION = 4
 
 /** What this build speaks. */
 export const VERSIONS: Versions = { version: PROTOCOL_VERSION, versionMin: PROTOCOL_VERSION }

@@ -40,12 +40,7 @@ export interface NodeCalls {
   changeMembers(change: MembersChange): Proposed
 
   // Of a partition's holder.
-  take(request: TakeRequest): Taken
-  committed(partition: string): number
   copyStatus(partition: string): CopyStatus
-
-  /** Of the one who keeps the cursors: clients get the topic's entries from `to` on, if they have had any behind it. */
-  rewind(topic: string, to: number): null
 
   // Of any copy.
   /** null: this node has none. */
@@ -83,6 +78,8 @@ export interface NodeCalls {
   leave(member: number): null
   groups(topic: string | null): GroupCursors[]
   shortenCursors(): number
+  /** Of a node, for its clients' `GET`s. */
+  take(partition: string, request: TakeRequest): Taken
   /** Of a rescue: groups get the partition's records from `to` on, if they have had any behind it. */
   rewindGroups(topic: string, partition: number, to: number): null
 }
@@ -175,24 +172,20 @@ export interface Joined {
   places: Places
 }
 
-/** A node asks for the next entries of a topic, for some of its clients. It repeats the request, as it is, until it is answered. */
+/** A node asks for the next entries of a topic. It repeats the request, by the same number, until it is answered. */
 export interface TakeRequest {
-  /** See `Catalog.idOf`. */
-  topic: string
-  count: number
-  /** No entry is left between the cursor and this offset. */
-  passed?: number
   node: number
   generation: number
-  /** Counts the node's requests. */
+  /** Counts the requests of this life of the node for the topic. */
   request: number
+  /** So many at most. */
+  count: number
+  /** Of the cursors' partition. */
+  lease: number
 }
 
-/** These entries are the asker's, and nobody else's. */
-export interface Taken {
-  first: number
-  count: number
-}
+/** Entries that are the asker's, and nobody else's. If these are too few, there may be more. null: there is nothing newer. */
+export type Taken = Uint8Array[] | null
 
 const count = z.int().nonnegative()
 const node = z.int().positive()
@@ -233,12 +226,7 @@ const FORMS: { [Name in keyof NodeCalls]: z.ZodType } = {
   propose: z.tuple([z.instanceof(Uint8Array)]),
   readIndex: z.tuple([]),
   changeMembers: z.tuple([membersChange]),
-  take: z.tuple([
-    z.object({ topic: z.string(), count, passed: count.optional(), node, generation: count, request: count }),
-  ]),
-  committed: z.tuple([z.string()]),
   copyStatus: z.tuple([z.string()]),
-  rewind: z.tuple([z.string(), count]),
   copyHere: z.tuple([z.string()]),
   read: z.union([z.tuple([z.string(), count]), z.tuple([z.string(), count, count])]),
   nodes: z.tuple([]),
@@ -259,6 +247,10 @@ const FORMS: { [Name in keyof NodeCalls]: z.ZodType } = {
   leave: z.tuple([count]),
   groups: z.tuple([z.string().nullable()]),
   shortenCursors: z.tuple([]),
+  take: z.tuple([
+    z.string(),
+    z.object({ node, generation: count, request: count, count: z.int().positive(), lease: count }),
+  ]),
   rewindGroups: z.tuple([z.string(), count, count]),
 }
 

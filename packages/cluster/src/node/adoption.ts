@@ -16,7 +16,7 @@ import {
 } from '@walrus-log/core'
 import type { NodeMachine } from '../machine.js'
 import { type LeaseEntry, leaseKey, partitionKey, type TopicEntry, topicKey, trimmedKey } from '../metadata/catalog.js'
-import { COPIES_WANTED, CURSORS_TOPIC } from './topics.js'
+import { COPIES_WANTED, FORMER_CURSORS_TOPIC } from './topics.js'
 
 // How a log on one host becomes the first node of a cluster:
 //
@@ -28,7 +28,7 @@ import { COPIES_WANTED, CURSORS_TOPIC } from './topics.js'
 
 const ADOPTED_FILE = '.adopted'
 /** A node's own files and topics have these names. */
-const TAKEN_NAMES = ['raft', 'node.json', 'node.json.tmp', CURSORS_TOPIC]
+const TAKEN_NAMES = ['raft', 'node.json', 'node.json.tmp', FORMER_CURSORS_TOPIC]
 
 type Register = [key: string, value: unknown]
 

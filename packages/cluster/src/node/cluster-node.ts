@@ -22,6 +22,7 @@ import type { RaftUser } from '../peers/raft.actor.js'
 import type { RaftStatus } from '../raft/raft.js'
 import { finishAdoption } from './adoption.js'
 import { Copies } from './copies.js'
+import { moveFormerCursors } from './former-cursors.js'
 import { GroupDoor } from './group-door.js'
 import { astrayError, belong, founding } from './joining.js'
 import { KeepingDoor } from './keeping-door.js'
@@ -215,7 +216,7 @@ export class ClusterNode {
       copies: parts.copies,
       majority: this.#majority,
       isAlive,
-      here: () => parts.programs.methods,
+      here: () => ({ append: parts.programs.methods.append, take: parts.groups.methods.take }),
       status: () => parts.peer.ask.status(),
     })
     parts.programs = new ProgramDoor({
@@ -272,6 +273,7 @@ export class ClusterNode {
       other: { opening: OPENING, accept: (socket) => connections.accept(socket) },
     })
     await this.#register(own)
+    void moveFormerCursors(machine, parts)
     finishAdoption(machine.fs, this.#directory)
   }
 

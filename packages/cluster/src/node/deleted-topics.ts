@@ -1,4 +1,4 @@
-import { systemErrorCode, type TopicConfig, TopicStore, type WatermarkPlaces } from '@walrus-log/core'
+import { inOrder, systemErrorCode, type TopicConfig, TopicStore, type WatermarkPlaces } from '@walrus-log/core'
 import type { Machine } from '../machine.js'
 import { type Catalog, partitionKey, topicId } from '../metadata/catalog.js'
 import { markFileOf } from '../partition/synced-mark.js'
@@ -25,7 +25,7 @@ export class DeletedTopics {
   /** By name: the last attempt. */
   readonly #removals = new Map<string, Promise<void>>()
   /** One at a time, because each one also finishes those that were interrupted. */
-  #turn: Promise<unknown> = Promise.resolve()
+  readonly #inOrder = inOrder()
   #isClosed = false
 
   constructor(options: DeletedTopicsOptions) {
@@ -35,11 +35,9 @@ export class DeletedTopics {
   /** Begins when no copy has the files any more, and tries again until they are gone. */
   remove(topic: string, released?: Promise<unknown>): void {
     const { machine, onKept } = this.#options
-    const removal = Promise.allSettled([released, this.#removals.get(topic)]).then(() => {
-      const removed = this.#turn.then(() => this.#remove(topic))
-      this.#turn = removed.catch(() => {})
-      return removed
-    })
+    const removal = Promise.allSettled([released, this.#removals.get(topic)]).then(() =>
+      this.#inOrder(() => this.#remove(topic)),
+    )
     this.#removals.set(topic, removal)
     removal.catch((error) => {
       if (this.#isClosed) return

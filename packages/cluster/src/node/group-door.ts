@@ -1,13 +1,15 @@
 import type { Attendance, DistantMember } from '@walrus-log/actors'
-import { CURSOR_TOPIC, type CursorKey, checkName, cursorWithin, type Ends, WalrusError } from '@walrus-log/core'
+import { type CursorKey, checkName, cursorWithin, type Ends, WalrusError } from '@walrus-log/core'
+import { GET_GROUP, GetMember } from '../groups/get-member.js'
 import { GroupKeeper, SILENT_MS } from '../groups/group-keeper.js'
 import { KeptCursors, notKept } from '../groups/kept-cursors.js'
+import type { Taken, TakeRequest } from '../links/node-calls.js'
 import { type Machine, pause } from '../machine.js'
-import { type Catalog, partitionKey } from '../metadata/catalog.js'
+import { type Catalog, partitionOf } from '../metadata/catalog.js'
 import type { Copies } from './copies.js'
 import type { Majority } from './majority.js'
 import type { NodeDoor } from './node-door.js'
-import type { Topics } from './topics.js'
+import { CURSORS_PARTITION, FORMER_CURSORS_TOPIC, type Topics, topicDeleted } from './topics.js'
 
 export interface GroupDoorOptions {
   machine: Machine
@@ -22,11 +24,14 @@ export interface GroupDoorOptions {
 interface Kept {
   cursors: KeptCursors
   keeper: GroupKeeper
+  /** By the keys of their partitions. */
+  members: Map<string, GetMember>
 }
 
-const PARTITION = partitionKey(CURSOR_TOPIC, 0)
+/** What `GET` reads ahead. */
+const READ_BYTES = 256 * 1024
 
-/** What this node does for consumers of programs, while it holds the partition of the cursors: it has one keeper at a time. */
+/** What this node does for consumers of programs and for `GET`, while it holds the partition of the cursors: it has one keeper at a time. */
 export class GroupDoor {
   readonly #options: GroupDoorOptions
   #kept: Promise<Kept> | undefined
@@ -38,16 +43,17 @@ export class GroupDoor {
 
   readonly methods = {
     attend: (member: DistantMember) => this.#attend(member),
+    take: (partition: string, request: TakeRequest) => this.#take(partition, request),
     leave: (id: number) => this.#with(async ({ keeper }) => keeper.leave(id)).then(() => null),
     groups: (topic: string | null) => this.#with(({ keeper }) => keeper.groups(topic ?? undefined)),
-    shortenCursors: () => this.#with(({ cursors }) => cursors.shorten(() => this.#deadKeys())),
+    shortenCursors: () => this.#with(({ cursors }) => cursors.shorten()),
     rewindGroups: (topic: string, partition: number, to: number) => this.#rewind(topic, partition, to),
   }
 
   /** How many records each group has not committed, where this node keeps the groups. */
   async lags(): Promise<{ topic: string; group: string; lag: number }[]> {
     const { catalog, node, door } = this.#options
-    if (catalog.chains.get(PARTITION)?.at(-1)?.holder !== node) return []
+    if (catalog.chains.get(CURSORS_PARTITION)?.at(-1)?.holder !== node) return []
     const groups = await this.methods.groups(null)
     const living = groups.filter(({ topic, createdMs }) => catalog.topics.get(topic)?.createdMs === createdMs)
     return Promise.all(
@@ -63,23 +69,31 @@ export class GroupDoor {
 
   /** The partition has another lease. */
   leased(partition: string): void {
-    if (partition === PARTITION) this.close()
+    if (partition === CURSORS_PARTITION) this.close()
   }
 
   /** Ends the keeper. Its members may be at work, and the next keeper waits for them. */
   close(): void {
     const { machine, node, catalog } = this.#options
     void this.#kept?.then(
-      ({ keeper }) => keeper.close(notKept()),
+      ({ cursors, keeper }) => {
+        // The next keeper may be in the same lease.
+        cursors.isOver = true
+        keeper.close(notKept())
+      },
       () => {},
     )
     this.#kept = undefined
-    if (catalog.chains.get(PARTITION)?.at(-1)?.holder === node) this.#claimed = pause(machine, SILENT_MS)
+    if (catalog.chains.get(CURSORS_PARTITION)?.at(-1)?.holder === node) this.#claimed = pause(machine, SILENT_MS)
   }
 
   async #attend(member: DistantMember): Promise<Attendance | null> {
     const { catalog, topics, majority } = this.#options
     checkName('group', member.group)
+    if (member.group === GET_GROUP) {
+      const message = `the group ${GET_GROUP} is that of the text protocol's GET; take another name`
+      throw new WalrusError('INVALID_ARGUMENT', message, { field: 'group' })
+    }
     const isKnown = (): boolean => catalog.topics.get(member.topic)?.createdMs === member.createdMs
     if (!isKnown()) await topics.refresh(majority.signal)
     if (!isKnown()) throw new WalrusError('UNKNOWN_TOPIC', `topic ${member.topic} was deleted; create it again`)
@@ -87,9 +101,51 @@ export class GroupDoor {
     return this.#with(({ keeper }) => keeper.attend(member, partitions))
   }
 
+  async #take(partition: string, request: TakeRequest): Promise<Taken> {
+    const { catalog, topics, majority } = this.#options
+    if (!catalog.chains.has(partition)) await topics.refresh(majority.signal)
+    // A keeper knows nothing of what was `EMPTY` in another lease.
+    if (request.lease !== catalog.chains.get(CURSORS_PARTITION)?.at(-1)?.number) throw notKept()
+    if (catalog.topics.has(FORMER_CURSORS_TOPIC)) throw notKept()
+    return this.#with((kept) => (kept.members.get(partition) ?? this.#makeMember(partition, kept)).take(request))
+  }
+
+  #makeMember(partition: string, { cursors, keeper, members }: Kept): GetMember {
+    const { catalog, door } = this.#options
+    const { topic, partition: number } = partitionOf(partition)
+    if (!catalog.chains.has(partition) || number !== 0) throw topicDeleted(partition)
+    const key = { group: GET_GROUP, topic, createdMs: catalog.topics.get(topic)!.createdMs, partition: 0 }
+    const trimmed = (): number => catalog.trimmed(partition)
+    // Other copies may have records that the holder's files lack.
+    const endsOf = async (): Promise<Ends> => ({ ...(await door.endsOf(partition)), first: 0 })
+    const member = new GetMember({
+      key,
+      cursors,
+      trimmed,
+      join: () => keeper.enlist(key, endsOf),
+      endOf: (wanted) => door.endOf(partition, wanted),
+      read: (from) => door.read(partition, from, READ_BYTES),
+    })
+    members.set(partition, member)
+    return member
+  }
+
+  dropDeleted(): void {
+    const drop = ({ keeper, members }: Kept): void => {
+      for (const [partition, { key }] of members) {
+        if (!this.#options.catalog.isDeleted(partition)) continue
+        members.delete(partition)
+        keeper.dismiss(key)
+      }
+    }
+    void this.#kept?.then(drop, () => {})
+  }
+
   /** With a new generation, so that the partition is granted anew, and what its member still commits does not count. */
   async #rewind(topic: string, partition: number, to: number): Promise<null> {
     await this.#with(async ({ cursors }) => {
+      // `GET` gives out what it has committed, so that has to count.
+      await cursors.endCommits()
       await cursors.catchUp()
       const meant = [...cursors.table.entries()].filter(
         (entry) => entry.topic === topic && entry.partition === partition,
@@ -97,9 +153,8 @@ export class GroupDoor {
       await cursors.write(
         meant.map((entry) => ({ ...entry, ...cursorWithin(entry, 0, to), generation: entry.generation + 1 })),
       )
-    })
-    // The next keeper learns the generations from the log.
-    this.close()
+      // The next keeper learns the generations from the log.
+    }).finally(() => this.close())
     return null
   }
 
@@ -120,27 +175,15 @@ export class GroupDoor {
   }
 
   async #open(): Promise<Kept> {
-    const { machine, node, catalog, copies } = this.#options
-    const lease = catalog.chains.get(PARTITION)?.at(-1)
-    const copy = await copies.existing(PARTITION)
+    const { machine, node, catalog, copies, door } = this.#options
+    const lease = catalog.chains.get(CURSORS_PARTITION)?.at(-1)
+    const copy = await copies.existing(CURSORS_PARTITION)
     if (lease?.holder !== node || copy === undefined) throw notKept()
-    const cursors = await KeptCursors.open(machine, copy, lease.number)
+    const cursors = await KeptCursors.open(machine, copy, lease.number, () => this.#deadKeys())
     // Before the first cursor there was no member.
     const claimed = cursors.table.size === 0 ? Promise.resolve() : this.#claimed
-    const endsOf = (topic: string, partition: number): Promise<Ends> => this.#endsOf(topic, partition)
-    return { cursors, keeper: new GroupKeeper({ machine, cursors, claimed, endsOf }) }
-  }
-
-  /** Asks whoever the metadata names after the question came: only that one knows of all that is committed. */
-  async #endsOf(topic: string, number: number): Promise<Ends> {
-    const { catalog, topics, majority, door } = this.#options
-    await topics.refresh(majority.signal)
-    const partition = catalog.keyOf(topic, number)
-    const lease = catalog.chains.get(partition)?.at(-1)
-    if (lease === undefined)
-      throw new WalrusError('UNKNOWN_TOPIC', `the topic of ${partition} was deleted; create it again`)
-    const { first, committed } = await door.at(lease.holder).copyStatus(partition)
-    return { first, next: Math.max(committed, lease.first) }
+    const endsOf = (topic: string, partition: number): Promise<Ends> => door.endsOf(catalog.keyOf(topic, partition))
+    return { cursors, keeper: new GroupKeeper({ machine, cursors, claimed, endsOf }), members: new Map() }
   }
 
   async #deadKeys(): Promise<(key: CursorKey) => boolean> {

@@ -79,12 +79,8 @@ async function ofClients({ door: { waits } }: Measured): Promise<Metric[]> {
   ]
 }
 
-async function ofGroups({ door, groups }: Measured): Promise<Metric[]> {
-  const [ofGets, ofPrograms] = await Promise.all([door.lags(), groups.lags().catch(() => [])])
-  const lags = [
-    ...ofGets.map(([topic, value]) => ({ labels: { topic }, value })),
-    ...ofPrograms.map(({ lag, ...labels }) => ({ labels, value: lag })),
-  ]
+async function ofGroups({ groups }: Measured): Promise<Metric[]> {
+  const lags = (await groups.lags()).map(({ lag, ...labels }) => ({ labels, value: lag }))
   return [metric('walrus_group_lag_records', 'Records that no consumer has got', lags)]
 }
 

@@ -1,9 +1,9 @@
-import { checkName, isWalrusError, type Remote, WalrusError } from '@walrus-log/core'
+import { checkName, type Ends, type Remote, systemErrorCode, WalrusError } from '@walrus-log/core'
 import type { Door, FetchedEntry, NodeMetrics, TopicState } from '../door/door.js'
 import type { Links } from '../links/links.js'
-import type { NodeCalls, PartitionStatus, ProgramBatch, Taken, TakeRequest } from '../links/node-calls.js'
+import type { NodeCalls, PartitionStatus, ProgramBatch, Taken } from '../links/node-calls.js'
 import { type Machine, pause } from '../machine.js'
-import { type Catalog, type Lease, partitionKey, partitionOf } from '../metadata/catalog.js'
+import type { Catalog, Lease } from '../metadata/catalog.js'
 import type { Batches } from '../partition/copy-log.js'
 import { majorityOf, recordCounts } from '../partition/lease.js'
 import type { CopyStatus } from '../partition/partition.actor.js'
@@ -11,11 +11,10 @@ import { nextValue, noValues, type Values, valuesOf } from '../partition/values.
 import type { Metadata } from '../peers/metadata.js'
 import type { RaftStatus } from '../raft/raft.js'
 import type { Copies } from './copies.js'
-import { CursorKeeper } from './cursor-keeper.js'
+import { Gets } from './gets.js'
 import type { Majority } from './majority.js'
 import { Puts } from './puts.js'
-import { SharedCursor } from './shared-cursor.js'
-import { CURSORS_PARTITION, CURSORS_TOPIC, isOwnTopic, type Topics, topicDeleted } from './topics.js'
+import { CURSORS_PARTITION, isOwnTopic, type Topics, topicDeleted } from './topics.js'
 import { Waits } from './waits.js'
 
 export interface NodeDoorOptions {
@@ -29,8 +28,8 @@ export interface NodeDoorOptions {
   copies: Copies
   majority: Majority
   isAlive: (node: number) => boolean
-  /** What this node answers to programs. */
-  here: () => Pick<Remote<NodeCalls>, 'append'>
+  /** What this node answers where it is the holder. */
+  here: () => Pick<Remote<NodeCalls>, 'append' | 'take'>
   status: () => Promise<RaftStatus>
 }
 
@@ -42,12 +41,10 @@ const APPEND_MS = 12_000
 export class NodeDoor implements Door {
   readonly #options: NodeDoorOptions
   readonly #puts = new Map<string, Puts>()
-  readonly #cursors = new Map<string, SharedCursor>()
-  #requestLast = 0
-  #keeper: { lease: number; keeper: Promise<CursorKeeper> } | undefined
+  readonly #gets = new Map<string, Gets>()
   /** Up to where partitions are known to have entries. */
   readonly #ends = new Map<string, number>()
-  #isClosed = false
+  isClosed = false
   /** How long batches of entries of this node's clients wait until they are committed. */
   readonly waits = new Waits()
 
@@ -57,11 +54,8 @@ export class NodeDoor implements Door {
 
   /** What other nodes ask of this one. */
   readonly methods = {
-    take: (request: TakeRequest) => this.#takeHere(request),
-    committed: (partition: string) => this.#committedHere(partition),
     copyStatus: (partition: string) => this.#statusHere(partition),
     copyHere: async (partition: string) => (await this.#options.copies.existing(partition))?.ask.status() ?? null,
-    rewind: (topic: string, to: number) => this.#rewindHere(topic, to),
     read: (partition: string, from: number, bytesMax?: number) => this.#readHere(partition, from, bytesMax),
   }
 
@@ -77,10 +71,9 @@ export class NodeDoor implements Door {
     const required = this.#require(topic)
     if (required !== undefined) await required
     const partition = catalog.keyOf(topic, 0)
-    // One that an earlier version has taken has no files anywhere.
-    if (!this.#puts.has(partition)) checkName('topic', topic)
+    if (!this.#puts.has(partition)) this.#requireUsable(topic)
     if (majority.isMissing && this.#isStuck(partition)) throw majority.signal.reason
-    await this.#putsOf(partition).put(payload, signal)
+    await this.putsOf(partition).put(payload, signal)
   }
 
   /** Whether too few of its copies answer to commit anything. */
@@ -94,7 +87,7 @@ export class NodeDoor implements Door {
     return this.#options.topics.require(topic, this.#options.majority.signal)
   }
 
-  #putsOf(partition: string): Puts {
+  putsOf(partition: string): Puts {
     let puts = this.#puts.get(partition)
     if (puts === undefined) {
       this.#requireOpen()
@@ -120,137 +113,63 @@ export class NodeDoor implements Door {
 
   /** The partition has another lease: what was sent to the holder before may be lost. */
   leased(partition: string): void {
-    const { first } = this.#leaseOf(partition)
     this.#puts.get(partition)?.leased()
-    this.#lost(partition, first)
+    // An operator may have given records up.
+    this.#ends.delete(partition)
   }
 
   /** Whoever waits for a topic that is deleted hears of that. */
   dropDeleted(): void {
     const { catalog } = this.#options
-    for (const [partition, puts] of this.#puts) {
-      if (!catalog.isDeleted(partition)) continue
-      puts.close(topicDeleted(partition))
-      this.#puts.delete(partition)
-    }
-    for (const [id, cursor] of this.#cursors) {
-      if (!catalog.isDeleted(partitionKey(id, 0))) continue
-      cursor.close(topicDeleted(partitionKey(id, 0)))
-      this.#cursors.delete(id)
+    for (const waiting of [this.#puts, this.#gets]) {
+      for (const [partition, requests] of waiting) {
+        if (!catalog.isDeleted(partition)) continue
+        requests.close(topicDeleted(partition))
+        waiting.delete(partition)
+      }
     }
     for (const partition of this.#ends.keys()) if (catalog.isDeleted(partition)) this.#ends.delete(partition)
   }
 
-  /** An operator may have given up what was known to be behind `end`. */
-  #lost(partition: string, end: number): void {
-    if ((this.#ends.get(partition) ?? 0) > end) this.#ends.set(partition, end)
-    this.#cursors.get(partition.slice(0, partition.lastIndexOf('/')))?.forget(end)
-  }
-
   async get(topic: string, signal: AbortSignal): Promise<Uint8Array | undefined> {
+    const { machine, catalog, majority } = this.#options
     // Those that wait already go on: the cursor may have moved for them.
-    this.#options.majority.signal.throwIfAborted()
+    majority.signal.throwIfAborted()
     await this.#require(topic)
-    const id = this.#options.catalog.idOf(topic)
-    let cursor = this.#cursors.get(id)
-    if (cursor === undefined) {
-      const { node, generation, machine } = this.#options
-      const options = {
-        machine,
-        node,
-        generation,
-        take: (request: TakeRequest) => this.#take(request),
-        read: (from: string, offset: number) => this.#read(partitionKey(from, 0), offset),
-      }
-      cursor = new SharedCursor(id, options, () => ++this.#requestLast)
-      this.#cursors.set(id, cursor)
+    const partition = catalog.keyOf(topic, 0)
+    let gets = this.#gets.get(partition)
+    if (gets === undefined) {
+      this.#requireUsable(topic)
+      gets = new Gets(machine, (request, count) => this.#take(partition, request, count))
+      this.#gets.set(partition, gets)
     }
-    return cursor.next(signal)
+    return gets.next(signal)
   }
 
-  async #take(asked: TakeRequest): Promise<Taken> {
-    const { node, topics, links, catalog } = this.#options
-    const request = { ...asked, passed: Math.max(asked.passed ?? 0, catalog.trimmed(partitionKey(asked.topic, 0))) }
-    await topics.ensure(CURSORS_TOPIC)
-    const { holder } = this.#leaseOf(CURSORS_PARTITION)
-    return holder === node ? this.#takeHere(request) : links.to(holder).take(request)
-  }
-
-  async #takeHere(request: TakeRequest): Promise<Taken> {
-    return this.#withKeeper((keeper) =>
-      // Whoever still waits asks again: nobody is to get entries for a client that has gone meanwhile.
-      keeper.take(request, (topic, wanted) => this.#endOf(partitionKey(topic, 0), wanted, 1)),
-    )
-  }
-
-  async #withKeeper<Result>(use: (keeper: CursorKeeper) => Promise<Result>): Promise<Result> {
-    const { number } = this.#leaseOf(CURSORS_PARTITION)
-    const copy = await this.#options.copies.existing(CURSORS_PARTITION)
-    if (copy === undefined) throw new WalrusError('ASK_TIMEOUT', 'this node has no cursors; ask again')
-    if (this.#keeper?.lease !== number)
-      this.#keeper = { lease: number, keeper: CursorKeeper.open(this.#options.machine, copy, number) }
-    const { keeper } = this.#keeper
-    try {
-      return await use(await keeper)
-    } catch (error) {
-      // The next question begins with what is in the log by then.
-      const isOver = await keeper.then(
-        ({ isOver }) => isOver,
-        () => true,
-      )
-      if (isOver && this.#keeper?.keeper === keeper) this.#keeper = undefined
-      throw error
-    }
-  }
-
-  async #rewindHere(topic: string, to: number): Promise<null> {
-    this.#lost(partitionKey(topic, 0), to)
-    await this.#withKeeper((keeper) => keeper.rewind(topic, to))
-    return null
-  }
-
-  /** How many entries of each topic no client has got, where this node keeps the cursors. */
-  async lags(): Promise<[topic: string, entries: number][]> {
-    const { catalog, node } = this.#options
-    if (catalog.chains.get(CURSORS_PARTITION)?.at(-1)?.holder !== node) return []
-    const cursors = await this.#withKeeper(async (keeper) => [...keeper.cursors])
-    const lags = cursors.map(async ([id, cursor]): Promise<[string, number][]> => {
-      if (catalog.isDeleted(partitionKey(id, 0))) return []
-      const { topic } = partitionOf(partitionKey(id, 0))
-      const { first, next } = await this.partitionStatus(topic, 0)
-      return next === null ? [] : [[topic, Math.max(next - Math.max(cursor, first ?? 0), 0)]]
-    })
-    return (await Promise.all(lags)).flat()
+  /** From the member of `GET`, which is where the cursors are kept. */
+  async #take(partition: string, request: number, count: number): Promise<Taken> {
+    const { node, generation, topics, links, here } = this.#options
+    await topics.ensureCursors()
+    const { holder, number: lease } = this.#leaseOf(CURSORS_PARTITION)
+    return (holder === node ? here() : links.to(holder)).take(partition, { node, generation, request, count, lease })
   }
 
   /** Up to where there are entries, as of now unless `wanted` are known to be there. */
-  async #endOf(partition: string, wanted: number, attemptsMax?: number): Promise<number> {
+  async endOf(partition: string, wanted: number): Promise<number> {
     const known = this.#ends.get(partition) ?? 0
     if (known >= wanted) return known
-    const end = await this.#committed(partition, attemptsMax)
-    this.#ends.set(partition, Math.max(end, this.#ends.get(partition) ?? 0))
-    return end
+    const { next } = await this.endsOf(partition)
+    this.#ends.set(partition, Math.max(next, this.#ends.get(partition) ?? 0))
+    return next
   }
 
   /** Asks whoever the metadata names after the question came: only that one knows of all that is committed. */
-  async #committed(partition: string, attemptsMax = Number.POSITIVE_INFINITY): Promise<number> {
-    const { node, metadata, links, majority } = this.#options
-    for (let attempt = 1; ; attempt++) {
-      this.#requireOpen()
-      await metadata.refresh(majority.signal)
-      const { holder } = this.#leaseOf(partition)
-      try {
-        if (holder === node) return await this.#committedHere(partition)
-        return await links.to(holder).committed(partition)
-      } catch (error) {
-        if (!isWalrusError(error) || error.code !== 'ASK_TIMEOUT' || attempt === attemptsMax) throw error
-        await pause(this.#options.machine, AGAIN_MS)
-      }
-    }
-  }
-
-  async #committedHere(partition: string): Promise<number> {
-    return (await this.#statusHere(partition)).committed
+  async endsOf(partition: string): Promise<Ends> {
+    const { metadata, majority } = this.#options
+    await metadata.refresh(majority.signal)
+    const lease = this.#leaseOf(partition)
+    const { first, committed } = await this.at(lease.holder).copyStatus(partition)
+    return { first, next: Math.max(committed, lease.first) }
   }
 
   /** As the holder of the newest lease knows it. */
@@ -261,33 +180,27 @@ export class NodeDoor implements Door {
     throw new WalrusError('ASK_TIMEOUT', `this node does not hold ${partition} now; ask again`)
   }
 
-  /** Committed values from an offset on, from this node's copy if that has them. */
-  async #read(partition: string, from: number): Promise<Values> {
+  /** Committed values from an offset on, from this node's copy if that has them. Rejects with `ASK_TIMEOUT` where no copy gives them now. */
+  async read(partition: string, from: number, bytesMax?: number): Promise<Values> {
     const { node, catalog } = this.#options
-    for (let attempt = 0; ; attempt++) {
-      this.#requireOpen()
-      const { holder, copies } = this.#leaseOf(partition)
-      const trimmed = catalog.trimmed(partition)
-      if (from < trimmed) return noValues(from, trimmed)
-      const others = [holder, ...copies].filter((copy) => copy !== node)
-      const asked = attempt === 0 || others.length === 0 ? node : others[(attempt - 1) % others.length]
+    const { holder, copies } = this.#leaseOf(partition)
+    const trimmed = catalog.trimmed(partition)
+    if (from < trimmed) return noValues(from, trimmed)
+    const firsts: number[] = []
+    for (const asked of new Set([node, holder, ...copies])) {
       try {
-        const batches = await this.at(asked).read(partition, from)
+        const other = this.at(asked)
+        const batches = await (bytesMax ? other.read(partition, from, bytesMax) : other.read(partition, from))
         if (batches) return valuesOf(batches)
       } catch (error) {
+        const code = systemErrorCode(error)
+        if (code === 'SEGMENT_CORRUPT') throw error
         // Records that were taken out of one copy's files are in the others.
-        const isMissingHere = isWalrusError(error) && error.code === 'OFFSET_OUT_OF_RANGE'
-        if (isMissingHere && attempt >= others.length) {
-          // Or they were trimmed, which this node has not heard yet.
-          await this.#refreshIfPossible()
-          if (from >= catalog.trimmed(partition)) throw error
-        }
-        // The shared cursor may have moved for these records, and a copy that has stopped begins anew.
-        const isPassing = isWalrusError(error) && (error.code === 'ASK_TIMEOUT' || error.code === 'ACTOR_STOPPED')
-        if (!isMissingHere && !isPassing) throw error
+        if (code === 'OFFSET_OUT_OF_RANGE' && copies.includes(asked)) firsts.push((error as WalrusError).first!)
       }
-      if (attempt > 0) await pause(this.#options.machine, AGAIN_MS)
     }
+    if (firsts.length === copies.length) return noValues(from, Math.min(...firsts))
+    throw new WalrusError('ASK_TIMEOUT', `no copy gives the records of ${partition} from ${from} on now; ask again`)
   }
 
   /** What a node answers, this one or another. */
@@ -330,20 +243,26 @@ export class NodeDoor implements Door {
     }
   }
 
-  async fetch(topic: string, number: number, offset: number): Promise<FetchedEntry | undefined> {
+  async fetch(topic: string, number: number, offset: number, signal: AbortSignal): Promise<FetchedEntry | undefined> {
     await this.#require(topic)
     const partition = this.#options.catalog.keyOf(topic, 0)
     const chain = this.#options.catalog.chains.get(partition)
     const lease = chain?.[number - chain[0].number]
     if (lease === undefined) return undefined
-    for (let at = lease.first + offset; at < (await this.#endOf(partition, at + 1)); ) {
-      const read = await this.#read(partition, at)
-      const payload = read.values[at - read.first]
-      if (payload !== undefined) return { next: at - lease.first + 1, payload }
-      // There may be no record at that offset, and further ones behind it.
-      at = nextValue(read, at)
+    for (let at = lease.first + offset; ; ) {
+      try {
+        if (at >= (await this.endOf(partition, at + 1))) return undefined
+        const read = await this.read(partition, at)
+        const payload = read.values[at - read.first]
+        if (payload !== undefined) return { next: at - lease.first + 1, payload }
+        // There may be no record at that offset, and further ones behind it.
+        at = nextValue(read, at)
+      } catch (error) {
+        if (systemErrorCode(error) !== 'ASK_TIMEOUT' || signal.aborted) throw error
+        await pause(this.#options.machine, AGAIN_MS)
+        this.#requireOpen()
+      }
     }
-    return undefined
   }
 
   async state(topic: string): Promise<TopicState> {
@@ -390,14 +309,22 @@ export class NodeDoor implements Door {
     }
   }
 
+  #requireUsable(topic: string): void {
+    this.#requireOpen()
+    // One that an earlier version has taken has no files anywhere.
+    checkName('topic', topic)
+    this.#leaseOf(this.#options.catalog.keyOf(topic, 0))
+  }
+
   #requireOpen(): void {
-    if (this.#isClosed) throw new WalrusError('CLOSED', 'this node is closing; ask another one')
+    if (this.isClosed) throw new WalrusError('CLOSED', 'this node is closing; ask another one')
   }
 
   close(): void {
-    this.#isClosed = true
-    for (const puts of this.#puts.values()) puts.close()
-    this.#puts.clear()
-    for (const cursor of this.#cursors.values()) cursor.close()
+    this.isClosed = true
+    for (const waiting of [this.#puts, this.#gets]) {
+      for (const requests of waiting.values()) requests.close()
+      waiting.clear()
+    }
   }
 }

@@ -9,7 +9,7 @@ import type { Ends } from '../partition/waiting-calls.js'
 import type { Copies } from './copies.js'
 import type { Majority } from './majority.js'
 import { PROGRAMS, ProgramAppends, refusal } from './program-appends.js'
-import { CURSORS_TOPIC, isOwnTopic, type Topics, topicDeleted } from './topics.js'
+import { FORMER_CURSORS_TOPIC, isOwnTopic, type Topics, topicDeleted } from './topics.js'
 
 export interface ProgramDoorOptions {
   machine: Machine
@@ -63,7 +63,7 @@ export class ProgramDoor {
 
   async #openTopic(name: string, request: TopicRequest): Promise<TopicConfig> {
     checkName('topic', name)
-    if (name === CURSORS_TOPIC)
+    if (name === FORMER_CURSORS_TOPIC)
       throw new WalrusError('INVALID_ARGUMENT', `${name} is the cluster's own topic; take another name`)
     return this.#options.topics.open(name, request, this.#options.majority.signal)
   }

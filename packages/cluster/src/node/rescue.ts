@@ -6,7 +6,7 @@ import type { CopyStatus } from '../partition/partition.actor.js'
 import type { Metadata } from '../peers/metadata.js'
 import type { Neighbours } from './neighbours.js'
 import type { NodeDoor } from './node-door.js'
-import { CURSORS_PARTITION, CURSORS_TOPIC, isOwnTopic } from './topics.js'
+import { CURSORS_PARTITION, FORMER_CURSORS_TOPIC, isOwnTopic } from './topics.js'
 
 export interface RescueOptions {
   catalog: Catalog
@@ -57,16 +57,13 @@ export async function rescue(
     silent: isHolding ? [] : lease.copies.filter((copy) => !statuses.has(copy)),
     damaged: lease.copies.filter((copy) => statuses.get(copy)?.end === null),
   }
-  // Clients share a cursor in the first partition of a topic.
-  const isShared = partition.endsWith('/0') && !isOwnTopic(topic)
-  const cursors = isShared ? catalog.chains.get(CURSORS_PARTITION)?.at(-1) : undefined
-  const groups = isOwnTopic(topic) ? undefined : catalog.chains.get(catalog.keyOf(CURSOR_TOPIC, 0))?.at(-1)
-  if (cursors !== undefined) await requireCursors(CURSORS_TOPIC, 'GET has', cursors, options)
-  if (groups !== undefined) await requireCursors(CURSOR_TOPIC, 'consumer groups have', groups, options)
+  const groups = isOwnTopic(topic) ? undefined : catalog.chains.get(CURSORS_PARTITION)?.at(-1)
+  if (groups !== undefined) await requireCursors(groups, options)
+  if (!isOwnTopic(topic) && catalog.topics.has(FORMER_CURSORS_TOPIC))
+    throw refused(`${FORMER_CURSORS_TOPIC}, which notes how far GET has come, is still in use; rescue that first`)
   if (loseFrom === null) return plan
   if (end < loseFrom) throw refused(`the longest copy of ${partition} that answers ends at ${end} now; look again`)
   // Clients may have got entries that are lost: they are to get those that come in their place.
-  if (cursors !== undefined) await options.door.at(cursors.holder).rewind(partition.slice(0, -'/0'.length), end)
   if (groups !== undefined) await options.groupsAt(groups.holder).rewindGroups(topic, number, end)
   const { generation } = catalog.nodes.get(node)!
   const next: LeaseEntry = { holder: node, generation, first: end, copies: [node] }
@@ -97,10 +94,12 @@ async function statusesOf(
 const wholeCopies = ({ copies, first }: Lease, statuses: ReadonlyMap<number, CopyStatus>): number[] =>
   copies.filter((copy) => (statuses.get(copy)?.end ?? -1) >= first)
 
-async function requireCursors(topic: string, who: string, lease: Lease, options: RescueOptions): Promise<void> {
-  const whole = wholeCopies(lease, await statusesOf(options.catalog.keyOf(topic, 0), lease, options))
+async function requireCursors(lease: Lease, options: RescueOptions): Promise<void> {
+  const whole = wholeCopies(lease, await statusesOf(CURSORS_PARTITION, lease, options))
   if (isMajoritySilent(lease.copies, whole.length))
-    throw refused(`${topic}, which notes how far ${who} come, is stuck too; rescue that first`)
+    throw refused(
+      `${CURSOR_TOPIC}, which notes how far GET and consumer groups have come, is stuck too; rescue that first`,
+    )
 }
 
 const refused = (message: string): WalrusError => new WalrusError('INVALID_ARGUMENT', message, { field: 'topic' })

@@ -1,6 +1,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import {
   CURSOR_TOPIC,
+  CURSOR_TOPIC_REQUEST,
   changedTopicConfig,
   newTopicConfig,
   type TopicConfig,
@@ -23,12 +24,12 @@ import {
 } from '../metadata/catalog.js'
 import type { Metadata } from '../peers/metadata.js'
 
-/** Where the cursors are that clients share: a topic like others, but for its name, which no client can give. */
-export const CURSORS_TOPIC = '__shared_cursors'
-export const CURSORS_PARTITION = partitionKey(CURSORS_TOPIC, 0)
+export const CURSORS_PARTITION = partitionKey(CURSOR_TOPIC, 0)
+/** Where earlier versions kept the cursors of `GET`. */
+export const FORMER_CURSORS_TOPIC = '__shared_cursors'
 
 /** Whether the cluster itself keeps something in it, and clients have no business there. */
-export const isOwnTopic = (topic: string): boolean => topic === CURSORS_TOPIC || topic === CURSOR_TOPIC
+export const isOwnTopic = (topic: string): boolean => topic === FORMER_CURSORS_TOPIC || topic === CURSOR_TOPIC
 
 export const COPIES_WANTED = 3
 
@@ -92,6 +93,11 @@ export class Topics {
       if (this.#catalog.topics.has(topic)) return
       await this.#set(topic, { partitions: 1, copies: COPIES_WANTED, createdMs: this.#createdMs(topic) }, signal)
     }
+  }
+
+  /** Makes the topic of the groups' cursors, unless it is there. */
+  async ensureCursors(): Promise<void> {
+    if (!this.#catalog.topics.has(CURSOR_TOPIC)) await this.open(CURSOR_TOPIC, CURSOR_TOPIC_REQUEST)
   }
 
   /** The topic as a program wants it, which is made where there is none. Throws as `TopicStore.open` does. */

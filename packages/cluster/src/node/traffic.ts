@@ -161,8 +161,9 @@ export class Traffic {
   }
 
   #dropDeleted(): void {
-    const { catalog, door, programs } = this.#parts
+    const { catalog, door, groups, programs } = this.#parts
     door.dropDeleted()
+    groups.dropDeleted()
     programs.appends.drop((partition) => catalog.isDeleted(partition))
     for (const known of [this.#held, this.#failures, this.#upkeepFailures]) {
       for (const partition of known.keys()) if (catalog.isDeleted(partition)) known.delete(partition)

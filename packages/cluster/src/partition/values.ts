@@ -23,14 +23,14 @@ export interface Values {
   values: (Uint8Array | undefined)[]
 }
 
-export function valuesOf({ bytes, first }: Batches): Values {
+export function valuesOf({ bytes, first }: Batches, part: 'value' | 'key' = 'value'): Values {
   const region = Region.allocate(bytes.length)
   region.u8.set(bytes)
   const values: Values['values'] = []
   for (let at = 0; at < bytes.length; at += batchLength(region, at)) {
     // Some batches have fewer records than they span.
-    for (const [index, { value }] of decodeRecords(region, at).entries())
-      values[batchRecordOffset(region, at, index) - first] = value ?? new Uint8Array()
+    for (const [index, record] of decodeRecords(region, at).entries())
+      values[batchRecordOffset(region, at, index) - first] = record[part] ?? new Uint8Array()
     values.length = batchBaseOffset(region, at) + batchRecordCount(region, at) - first
   }
   return { first, values }

@@ -21,6 +21,8 @@ export function programTests(host: ClusterHost): void {
     await meters.consumer('g').close()
     const text = new TextConnection((await host.nodes()).places.get(2)!.clientPort)
     expect(await text.ask('GET meters', 'GET meters', 'GET meters')).toEqual(['OK one', 'OK two', 'EMPTY'])
+    expect((await meters.stats()).groups).toMatchObject([{ group: '__get', members: 1, lag: 0 }, { group: 'g' }])
+    await expect(meters.consumer('__get').read(1)).rejects.toMatchObject({ code: 'INVALID_ARGUMENT', field: 'group' })
     const answers = await text.ask('PUT __cursors x', 'PUT __shared_cursors x', 'GET __cursors', 'REGISTER __cursors')
     expect(answers.map((answer) => answer.slice(0, 3))).toEqual(['ERR', 'ERR', 'ERR', 'ERR'])
     text.socket.destroy()

@@ -99,7 +99,7 @@ test('clients of all nodes share a cursor, also when a node is killed', async ()
   expect(all).toEqual(entries.slice(0, 300).sort())
 
   // It may die with entries in hand that it has not given out; nobody gets them, and nobody gets one twice.
-  const [killed, ...others] = [await nodes.holderOf('__shared_cursors', 1), ...IDS].filter(
+  const [killed, ...others] = [await nodes.holderOf('__cursors', 1), ...IDS].filter(
     (id, place, ids) => ids.indexOf(id) === place,
   ) as [number, number, number]
   await nodes.kill(killed)

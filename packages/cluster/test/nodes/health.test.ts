@@ -70,7 +70,7 @@ test('a node tells what it has written, who has the lease, and what nobody has g
   const lines = text.split('\n')
   expect(lines).toContain('walrus_log_records_total{topic="trips",partition="0"} 3')
   expect(lines).toContain('walrus_lease_held{topic="trips",partition="0"} 1')
-  expect(lines).toContain('walrus_group_lag_records{topic="trips"} 2')
+  expect(lines).toContain('walrus_group_lag_records{topic="trips",group="__get"} 2')
   expect(lines).toContain('walrus_group_lag_records{topic="trips",group="billing"} 1')
   expect(lines).toContain('walrus_raft_leader 1')
   expect(lines).toContain('walrus_log_acks_total 3')

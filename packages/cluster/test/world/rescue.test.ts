@@ -55,12 +55,12 @@ test.each([1, 2])(
     expect((await partition()).next).toBe(null)
 
     // The cursors of GET may have had their copies on the same nodes.
-    const cursors = await rescue('__shared_cursors', null).catch(() => undefined)
+    const cursors = await rescue('__cursors', null).catch(() => undefined)
     if (cursors !== undefined) {
       await expect(rescue('trips', null)).rejects.toThrow(
-        '__shared_cursors, which notes how far GET has come, is stuck',
+        '__cursors, which notes how far GET and consumer groups have come, is stuck',
       )
-      await rescue('__shared_cursors', cursors.end)
+      await rescue('__cursors', cursors.end)
     }
     const plan = { node: late.id, end: 2, silent: expect.arrayContaining([holder.id, other.id]) }
     expect(await rescue('trips', null)).toMatchObject(plan)

@@ -89,7 +89,7 @@ export class SimulatedNet {
 
   #connect(socket: SimulatedSocket, address: string, againMs: number): void {
     const { owner } = socket
-    const to = Number(/^10\.0\.0\.(\d+):/.exec(address)![1])
+    const to = Number(/^10\.0\.0\.(\d+):/.exec(address)?.[1] ?? 0)
     this.agenda.after(this.delayMs(), owner, () => {
       if (socket.destroyed) return
       const isBetweenNodes = address.endsWith(`:${RAFT_PORT}`)

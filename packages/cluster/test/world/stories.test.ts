@@ -19,7 +19,7 @@ async function clusterOf(count: number, seed = 1): Promise<{ world: World }> {
 test('a node ends at once when it is removed, also while it waits for a commit', async () => {
   const { world } = await clusterOf(3)
   const { topics } = await world.settled('the status', world.at(world.nodes[0]).status())
-  const { holder } = topics.find(({ name }) => name === '__shared_cursors')!.partitions[0]
+  const { holder } = topics.find(({ name }) => name === '__cursors')!.partitions[0]
   const node = world.nodes[holder - 1]
   node.isHanging = true
   await world.pass(300)
@@ -101,7 +101,7 @@ test('two nodes that are removed at the same moment leave no topic without its c
 test('a node that cannot write the metadata loses its leases, also those in which it has nothing to write', async () => {
   const { world, ask, holderOf } = await quietClusterOf(3)
   await world.pass(2000)
-  const keeper = await holderOf('__shared_cursors')
+  const keeper = await holderOf('__cursors')
   const other = world.nodes[keeper.id % 3]
   await ask(other, 'REGISTER orders', 'PUT orders one')
   keeper.isHanging = true
@@ -184,7 +184,7 @@ test('no entry goes to two clients where the keeper of the cursors waits long fo
   const { world, ask, holderOf } = await quietClusterOf(3)
   // Until nodes that have just joined hear each other, they may take each other's leases.
   await world.pass(2000)
-  const keeper = await holderOf('__shared_cursors')
+  const keeper = await holderOf('__cursors')
   const others = world.nodes.filter((node) => node !== keeper)
   expect(await ask(keeper, 'PUT trips one', 'PUT trips two', 'PUT trips three', 'GET trips')).toContain('OK one')
   // The move is written, and waits for the others' disks longer than the keeper waits for it.
@@ -317,7 +317,7 @@ test('an entry is not acknowledged by the answer to one that its node sent befor
 test('a node that ends while the cursor moves for a client says that the outcome is unknown', async () => {
   const { world, ask, holderOf } = await quietClusterOf(3)
   await world.pass(2000)
-  const keeper = await holderOf('__shared_cursors')
+  const keeper = await holderOf('__cursors')
   const node = world.nodes[keeper.id % 3]
   await ask(node, 'PUT trips one')
   keeper.slowMs = 2500
@@ -325,4 +325,26 @@ test('a node that ends while the cursor moves for a client says that the outcome
   await world.pass(100)
   node.node!.door.close()
   await expect(world.settled('it is answered', got)).rejects.toMatchObject({ code: 'UNKNOWN_OUTCOME' })
+})
+
+test('a node that has not heard of its entry gets it from the next keeper, after the log of cursors was shortened', async () => {
+  const { world, ask, holderOf } = await quietClusterOf(3, undefined, 2)
+  await world.pass(2000)
+  const keeper = await holderOf('__cursors')
+  const node = world.nodes[keeper.id % 3]
+  await ask(node, 'REGISTER orders', ...Array.from({ length: 30 }, (_, index) => `PUT orders ${index}`), 'GET orders')
+  keeper.slowMs = 200
+  const client = new Client(world, node)
+  client.insist()
+  const answer = client.ask('GET orders')
+  await world.pass(100)
+  world.pause(node)
+  world.net.reset(node.host, true)
+  keeper.slowMs = 0
+  for (let index = 2; index < 30; index++) expect(await ask(keeper, 'GET orders')).toEqual([`OK ${index}`])
+  await world.settled('the keeper has ended', world.stop(keeper))
+  world.start(keeper)
+  await world.until('it serves', () => keeper.node !== undefined)
+  world.goOn(node)
+  expect(await world.settled('it is answered', answer)).toBe('OK 1')
 })

@@ -136,7 +136,7 @@ export class WorldStory {
   #happen([name, , action]: WorldEvent, node: WorldNode): (() => void) | undefined {
     const { world } = this
     const other = oneOf(world.random, world.nodes)
-    const topics = [...this.#traffic.map(({ ledger }) => ledger.topic), '__shared_cursors']
+    const topics = [...this.#traffic.map(({ ledger }) => ledger.topic), '__cursors']
     const what = `node ${node.id} ${name}${name.includes('another') ? ` (${other.id})` : ''}`
     this.counts.set(name, (this.counts.get(name) ?? 0) + 1)
     world.say(`EVENT: ${what}`)

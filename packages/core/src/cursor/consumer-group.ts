@@ -1,4 +1,5 @@
 import { WalrusError } from '../errors.js'
+import { inOrder } from '../in-order.js'
 import { offsetInAll, requireOffset } from '../log/offset-in-all.js'
 import { type Grant, GroupAssignment } from './assignment.js'
 import { type CursorEntry, type CursorKey, type CursorMove, type CursorTable, placeCursor } from './cursor.js'
@@ -76,7 +77,7 @@ export class ConsumerGroup<Member extends GroupStart> {
   readonly #granted: Omit<CursorEntry, 'version'>[] = []
   #assignment: GroupAssignment | undefined
   /** Joins and advances run one after the other. */
-  #work: Promise<unknown> = Promise.resolve()
+  readonly #inOrder = inOrder()
   /** Joins and advances that have not ended. */
   #pending = 0
   /** The last advance failed with it: members that ask are told, and it is tried again. */
@@ -89,7 +90,7 @@ export class ConsumerGroup<Member extends GroupStart> {
 
   /** Resolves when the member has what was free for it. */
   join(number: number, member: Member): Promise<void> {
-    return this.#inOrder(async () => {
+    return this.#run(async () => {
       await this.#options.log.catchUp()
       await this.#requireStart(member.from)
       this.#enter(number, member)
@@ -120,7 +121,7 @@ export class ConsumerGroup<Member extends GroupStart> {
   }
 
   async share(number: number): Promise<Share[]> {
-    if (this.#failure !== undefined) await this.#inOrder(() => this.#advance())
+    if (this.#failure !== undefined) await this.#run(() => this.#advance())
     if (this.#end !== undefined) throw this.#end
     if (!this.members.has(number) || this.#assignment === undefined) throw consumerFenced(this.#options.key.group)
     return this.#assignment.held(number).map((held) => {
@@ -148,7 +149,7 @@ export class ConsumerGroup<Member extends GroupStart> {
   }
 
   #advanceLater(): void {
-    this.#inOrder(() => this.#advance()).catch(() => {
+    this.#run(() => this.#advance()).catch(() => {
       for (const [number, member] of this.members) this.#options.notify(member, number)
     })
   }
@@ -223,14 +224,14 @@ export class ConsumerGroup<Member extends GroupStart> {
     return this.#options.log.table.get({ ...this.#options.key, partition })
   }
 
-  #inOrder<Result>(action: () => Promise<Result>): Promise<Result> {
+  #run<Result>(action: () => Promise<Result>): Promise<Result> {
     this.#pending++
-    const result = this.#work.then(action).finally(() => {
-      this.#pending--
-      if (this.#pending === 0 && this.members.size === 0) this.#options.onIdle()
-    })
-    this.#work = result.catch(() => {})
-    return result
+    return this.#inOrder(() =>
+      action().finally(() => {
+        this.#pending--
+        if (this.#pending === 0 && this.members.size === 0) this.#options.onIdle()
+      }),
+    )
   }
 }
 

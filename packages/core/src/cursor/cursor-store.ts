@@ -5,6 +5,7 @@ import { emptyRecordParts, readRecord } from '../format/record.js'
 import { Region } from '../format/region.js'
 import { READ_CHUNK_BYTES } from '../limits.js'
 import { loadState, writeState } from '../log/state-file.js'
+import type { TopicRequest } from '../log/topic-store.js'
 import { indexFileName, segmentBases, segmentFileName } from '../segment/segment-name.js'
 import { SegmentReader } from '../segment/segment-reader.js'
 import type { FileSystem } from '../storage/file-system.js'
@@ -24,6 +25,14 @@ import { type CursorEntry, type CursorTable, decodeCursor } from './cursor.js'
 
 /** The topic that cursors are kept in. It is like any other, but for that nobody else may use it. */
 export const CURSOR_TOPIC = '__cursors'
+
+/** Small segments, because the log is made shorter by whole ones. */
+export const CURSOR_TOPIC_REQUEST: TopicRequest = {
+  partitions: 1,
+  codec: 'bytes',
+  durability: 'disk',
+  segmentBytes: 1024 * 1024,
+}
 
 /** The log is made shorter after so many commits: some 3 MB, which are read in a few milliseconds at the next open. */
 const COMMITS_MAX = 16_384

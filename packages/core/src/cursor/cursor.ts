@@ -36,9 +36,10 @@ const FIXED_BYTES = 32
 const OWN_VERSION = Number.MAX_SAFE_INTEGER
 
 /** Names hold no slash, so that the parts are told apart. */
-export function cursorKeyText({ group, topic, createdMs, partition }: CursorKey): string {
-  return `${group}/${topic}/${createdMs}/${partition}`
-}
+export const groupKeyText = ({ group, topic, createdMs }: Omit<CursorKey, 'partition'>): string =>
+  `${group}/${topic}/${createdMs}`
+
+export const cursorKeyText = (key: CursorKey): string => `${groupKeyText(key)}/${key.partition}`
 
 /** The value of a cursor log's record. `copiedFrom`: the version of what is copied; a new cursor has none. */
 export function encodeCursor(cursor: Omit<CursorEntry, 'version'>, copiedFrom = OWN_VERSION): Uint8Array {

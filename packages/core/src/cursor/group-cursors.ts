@@ -1,4 +1,4 @@
-import type { CursorEntry, CursorKey, CursorTable } from './cursor.js'
+import { type CursorEntry, type CursorKey, type CursorTable, groupKeyText } from './cursor.js'
 
 /** Where a group stands in a topic. */
 export interface GroupCursors extends Omit<CursorKey, 'partition'> {
@@ -18,7 +18,7 @@ export function groupsOf(
   for (const entry of table.entries()) {
     if (topic !== undefined && entry.topic !== topic) continue
     const { group, createdMs } = entry
-    const key = `${group}/${entry.topic}/${createdMs}`
+    const key = groupKeyText(entry)
     if (!groups.has(key))
       groups.set(key, { group, topic: entry.topic, createdMs, members: membersOf(entry), cursors: [] })
     groups.get(key)!.cursors.push(entry)

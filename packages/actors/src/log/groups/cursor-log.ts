@@ -1,11 +1,12 @@
 import {
   CURSOR_TOPIC,
+  CURSOR_TOPIC_REQUEST,
   type CursorEntry,
   type CursorKey,
   CursorTable,
   commitsMax,
   cursorCopies,
-  type TopicRequest,
+  inOrder,
   WalrusError,
 } from '@walrus-log/core'
 import type { LogClient } from '../client/log-client.js'
@@ -14,15 +15,7 @@ import { highWatermark } from '../read/reader.js'
 import { readFirstOffset } from '../shared/shared-partition.js'
 import { CursorWriter } from './cursor-writer.js'
 
-export { CURSOR_TOPIC }
-
-/** Small segments, because the log is made shorter by whole ones. */
-export const CURSOR_TOPIC_REQUEST: TopicRequest = {
-  partitions: 1,
-  codec: 'bytes',
-  durability: 'disk',
-  segmentBytes: 1024 * 1024,
-}
+export { CURSOR_TOPIC, CURSOR_TOPIC_REQUEST }
 
 /** What the host does on threads that may wait for a disk. */
 export interface CursorFiles {
@@ -41,7 +34,7 @@ export class CursorLog {
   #writer: CursorWriter | undefined
   #readTo: number | undefined
   /** Calls that read or shorten run one after the other. */
-  #work: Promise<unknown> = Promise.resolve()
+  readonly #inOrder = inOrder()
 
   constructor(client: LogClient, files: CursorFiles, place: TopicPlace) {
     this.#client = client
@@ -90,12 +83,6 @@ export class CursorLog {
     // Grants make the log longer too, also where nobody ever commits.
     this.#writer ??= new CursorWriter(this.#client, { place: this.place, compactAt: this.compactAt })
     return this.#writer
-  }
-
-  #inOrder<Result>(action: () => Promise<Result>): Promise<Result> {
-    const result = this.#work.then(action)
-    this.#work = result.catch(() => {})
-    return result
   }
 }
 

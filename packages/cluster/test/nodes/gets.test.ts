@@ -1,0 +1,141 @@
+import { setImmediate as turn } from 'node:timers/promises'
+import type { ActorRef } from '@walrus-log/actors'
+import { WalrusError } from '@walrus-log/core'
+import { expect, test } from 'vitest'
+import { GetMember, type GetMemberOptions } from '#cluster/groups/get-member.js'
+import { KeptCursors } from '#cluster/groups/kept-cursors.js'
+import type { Taken } from '#cluster/links/node-calls.js'
+import { thisMachine } from '#cluster/machine.js'
+import { Gets } from '#cluster/node/gets.js'
+import type { PartitionCopy } from '#cluster/partition/partition.actor.js'
+
+const KEY = { group: '__get', topic: 'trips', createdMs: 1, partition: 0 }
+const textsOf = (values: Taken): string | null => values?.map(String).join() ?? null
+
+/** The member of a topic of 100 entries, each of which is its offset. */
+function begin(options: Partial<GetMemberOptions> = {}) {
+  const commits: number[] = []
+  const member = new GetMember({
+    key: KEY,
+    cursors: { commit: async ({ offset }) => void commits.push(offset), receiptOf: () => undefined },
+    join: async () => ({ partition: 0, generation: 1, offset: 0, isRevoked: false }),
+    endOf: async () => 100,
+    trimmed: () => 0,
+    read: async (first) => ({ first, values: [Buffer.from(String(first))] }),
+    ...options,
+  })
+  const take = (request: number, node = 2, count = 2): Promise<string | null> =>
+    member.take({ node, generation: 1, request, count, lease: 1 }).then(textsOf, ({ code }) => code)
+  return { take, commits }
+}
+
+test('a request that is repeated, while it waits or later, gets the entries of the first, and moves the cursor once', async () => {
+  const { take, commits } = begin({ endOf: () => turn(100) })
+  expect(await Promise.all([take(1), take(1), take(1, 3)])).toEqual(['0,1', '0,1', '2,3'])
+  expect(await take(1)).toBe('0,1')
+  expect(commits).toEqual([2, 4])
+})
+
+test('requests have their turns as they came, also where the end is known to the later one', async () => {
+  const ends = [turn(100), Promise.resolve(100)]
+  const { take } = begin({ endOf: () => ends.shift()! })
+  expect(await Promise.all([take(1, 2), take(1, 3)])).toEqual(['0,1', '2,3'])
+})
+
+test('no entries are taken for a request that has failed, was given up, or comes once more after EMPTY', async () => {
+  let end: number | undefined
+  const { take, commits } = begin({
+    endOf: async () => end ?? Promise.reject(new WalrusError('ASK_TIMEOUT', 'the holder is silent; ask again')),
+  })
+  expect(await take(1)).toBe('ASK_TIMEOUT')
+  end = 0
+  expect(await take(1)).toBe(null)
+  end = 100
+  expect(await take(1)).toBe(null)
+  expect(await Promise.all([take(2), take(3)])).toEqual(['ASK_TIMEOUT', '0,1'])
+  expect(await take(2)).toBe('ASK_TIMEOUT')
+  expect(commits).toEqual([2])
+})
+
+test('neither entries nor EMPTY are given out on the strength of a commit that fails', async () => {
+  const commit = () => turn().then(() => Promise.reject(new WalrusError('ASK_TIMEOUT', 'the lease is lost; ask again')))
+  const { take } = begin({ cursors: { commit, receiptOf: () => undefined }, endOf: async () => 2 })
+  expect(await Promise.all([take(1), take(1, 3)])).toEqual(['ASK_TIMEOUT', 'ASK_TIMEOUT'])
+})
+
+test('an answer has about a megabyte at most', async () => {
+  const { take, commits } = begin({ read: async (first) => ({ first, values: [Buffer.alloc(400_000)] }) })
+  await take(1, 2, 100)
+  expect(commits).toEqual([3])
+})
+
+test('a keeper that loses its lease while it makes its log shorter leaves that to the next one', async () => {
+  let isHolding = true
+  const status = async () => ({ isHolding, lease: 1, first: 0, committed: 0, next: 0 })
+  const copy = { ask: { status, with: () => ({ append: async () => true }) } } as unknown as ActorRef<PartitionCopy>
+  const cursors = await KeptCursors.open({ ...thisMachine, sooner: () => 1 }, copy, 1, async () => () => false)
+  const commit = () =>
+    cursors.commit({ ...KEY, generation: 1, offset: 1 }, { node: 1, generation: 1, request: 1, first: 0 })
+  isHolding = false
+  await commit().catch(() => {})
+  await turn()
+  await expect(commit()).rejects.toThrow('ask again')
+})
+
+/** A node's `GET`s, whose requests the test answers. */
+function beginGets() {
+  const asked: { request: number; count: number; answer: (values: string[] | null | Error) => Promise<void> }[] = []
+  const gets = new Gets(
+    { ...thisMachine, after: (_ms, action) => thisMachine.after(0, action) },
+    (request, count) =>
+      new Promise((resolve, reject) => {
+        const answer = async (values: string[] | null | Error): Promise<void> => {
+          if (values instanceof Error) reject(values)
+          else resolve(values?.map((value) => Buffer.from(value)) ?? null)
+        }
+        asked.push({ request, count, answer })
+      }),
+  )
+  const get = (signal = new AbortController().signal): Promise<string> => gets.next(signal).then(String)
+  const next = async () => {
+    while (asked.length === 0) await turn()
+    return asked.shift()!
+  }
+  return { gets, get, next }
+}
+
+test('while a request is under way further GETs wait, behind those for which it has brought too few entries', async () => {
+  const { get, next } = beginGets()
+  const answers = [get(), get()]
+  const first = await next()
+  answers.push(get(), get())
+  await first.answer(['a'])
+  const second = await next()
+  await second.answer(['b', 'c'])
+  await (await next()).answer(null)
+  expect([first.count, second.count]).toEqual([2, 3])
+  expect(await Promise.all(answers)).toEqual(['a', 'b', 'c', 'undefined'])
+})
+
+test('a request is repeated by its number, for the clients that are still there', async () => {
+  const { get, next } = beginGets()
+  const client = new AbortController()
+  void get(client.signal)
+  const answer = get()
+  const first = await next()
+  client.abort()
+  await first.answer(new WalrusError('ASK_TIMEOUT', 'the keeper is silent; ask again'))
+  const again = await next()
+  expect(again).toMatchObject({ request: first.request, count: 1 })
+  await again.answer(['a'])
+  expect(await answer).toBe('a')
+})
+
+test('a GET that is under way while its topic is deleted hears of that', async () => {
+  const { gets, get, next } = beginGets()
+  const deleted = new WalrusError('UNKNOWN_TOPIC', 'unknown topic trips')
+  const answer = get()
+  await next()
+  gets.close(deleted)
+  await expect(answer).rejects.toBe(deleted)
+})

@@ -1,0 +1,11 @@
+/** Runs the action when all that were given before it have ended, well or not. */
+export type InOrder = <Result>(action: () => Promise<Result>) => Promise<Result>
+
+export function inOrder(): InOrder {
+  let last: Promise<unknown> = Promise.resolve()
+  return (action) => {
+    const result = last.then(action)
+    last = result.catch(() => {})
+    return result
+  }
+}
