@@ -62,7 +62,12 @@ const OTHER_CHECKS = [
 ]
 /** Where a built file stands below the root. @param {string} file */
 export const builtFile = (file) =>
-  join('packages', /^(partition|raft|peers|metadata|links|node|groups)\//.test(file) ? 'cluster' : 'core', 'dist', file)
+  join(
+    'packages',
+    /^(partition|raft|peers|metadata|links|node|door|groups|client|command)\//.test(file) ? 'cluster' : 'core',
+    'dist',
+    file,
+  )
 
 /** @param {string} file @param {string} text @returns {Mutant[]} */
 function syncsOf(file, text) {

@@ -54,19 +54,30 @@ async function bySeeds(number) {
   return undefined
 }
 
+const vitest = join(root, 'node_modules/vitest/vitest.mjs')
+/** Without some rules a test never ends. */
+const TEST_MS = 20_000
+/** Whether tests pass with all rules. @type {Map<string, boolean>} */
+const sound = new Map()
+
 /** @param {[string, string]} test @param {number} number */
 function byTest([file, name], number) {
   /** @param {number} chosen */
   const passes = (chosen) =>
     spawnSync(
       process.execPath,
-      [join(root, 'node_modules/vitest/vitest.mjs'), 'run', `packages/cluster/test/${file}.test.ts`, '-t', name],
+      [vitest, 'run', `packages/cluster/test/${file}.test.ts`, '-t', name, '--testTimeout', String(TEST_MS)],
       {
         cwd: place,
         env: { ...process.env, WALRUS_MUTANT: String(chosen) },
       },
     ).status === 0
-  return !passes(number) && passes(0) ? `${file}.test.ts, the test with '${name}'` : undefined
+  if (passes(number)) return undefined
+  const test = `${file}.test.ts, the test with '${name}'`
+  if (!sound.has(test)) sound.set(test, passes(0))
+  if (sound.get(test)) return test
+  process.stderr.write(`${test} fails with all rules, too\n`)
+  return undefined
 }
 
 let missed = 0

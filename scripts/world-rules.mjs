@@ -137,8 +137,8 @@ export const WORLD_RULES = [
   ),
   rule('no node is removed where a topic needs it', ['node/operations', 'if («short.length === 0»)', 'true']),
   inTest(
-    'peers/raft-store',
-    'named producers',
+    'world/operators',
+    'of its journal',
     rule('the journal claims no named producers', ['peers/raft-store', 'isNameless: «true»', 'false']),
   ),
   inStory(
@@ -161,11 +161,7 @@ export const WORLD_RULES = [
     'true',
   ]),
   inStory('for minutes', rule('a silent node is dialled anew', ['node/neighbours', '«links.renew(id)»', '0'])),
-  inTest(
-    'nodes/links',
-    'address of another one',
-    rule('a node is not taken for the one that had its address', ['links/links', '(«hello.node === node» ?', 'true']),
-  ),
+  rule('a node is not taken for the one that had its address', ['links/links', '(«hello.node === node» ?', 'true']),
   inStory(
     'full just then',
     rule('a node that moves is dialled though the disk is full', [
@@ -175,6 +171,176 @@ export const WORLD_RULES = [
     ]),
   ),
 
+  // Bounds on what a node holds and does.
+  inTest(
+    'world/limits',
+    'wait for a leader',
+    rule('one looks for a leader for all who wait', [
+      'peers/metadata',
+      'return «this.#leading»;',
+      'pause(this.#machine, PAUSE_MS)',
+    ]),
+  ),
+  inTest(
+    'world/limits',
+    'wait for a leader',
+    rule('a wish that is repeated is proposed once', ['peers/metadata', '«this.#wishes.get(text)»', 'undefined']),
+  ),
+  inTest(
+    'world/limits',
+    'wait for a leader',
+    rule('a question without an answer waits for a leader', [
+      'peers/metadata',
+      'await «this.#led()»;',
+      'pause(this.#machine, PAUSE_MS)',
+    ]),
+  ),
+  rule('copies share a bound on open files', [
+    'partition/partition.actor',
+    'BoundedFileSystem(machine.fs, «filesMax»)',
+    'Infinity',
+  ]),
+  inTest(
+    'world/limits',
+    'slow network',
+    rule('heartbeats do not wait behind records', ['links/links', '«LOADS.has(message.to)»', 'false']),
+  ),
+  inTest(
+    'world/limits',
+    'last connection',
+    rule('a connection too many is told so', [
+      'door/start-door',
+      'return «refuse(machine, socket, connectionsMax)»',
+      'socket.destroy()',
+    ]),
+  ),
+  inTest(
+    'world/limits',
+    'last connection',
+    rule('a client whose host has vanished loses its place', [
+      'door/start-door',
+      '...«KEEP_ALIVE»',
+      '{ keepAlive: true }',
+    ]),
+  ),
+  inTest(
+    'world/limits',
+    'all clients together',
+    rule('entries that wait have a bound for all clients', [
+      'door/client-connection',
+      '«waiting.bytes + payload.length > waiting.bytesMax»',
+      'false',
+    ]),
+  ),
+  inTest(
+    'world/limits',
+    'all clients together',
+    rule('entries of clients that have gone do not pile up', [
+      'node/puts',
+      '#waiting = «awaited(this.#waiting)»',
+      'this.#waiting',
+    ]),
+  ),
+  inTest(
+    'world/limits',
+    'first byte',
+    rule('a read finds its place in the open segment', ['segment/segment-reader', '«parts.length === 0»', 'true']),
+  ),
+
+  // What a node says, and what it refuses.
+  rule('a node is up when it has caught up', ['node/operations', '«behind.has(id)»', 'false']),
+  inTest(
+    'world/operators',
+    'without a majority',
+    rule('a status without a majority names all members', ['node/operations', 'strangers = «hasMajority»', 'true']),
+  ),
+  inTest(
+    'world/operators',
+    'is idle',
+    rule('a copy that is gone is not said to lack nothing', ['node/operations', '«records > 0» ||', 'true']),
+  ),
+  rule('the name of a topic is checked', ['node/node-door', "«checkName('topic', topic)»;\n        await", '0']),
+  inTest(
+    'world/operators',
+    'was trimmed',
+    rule('a node reads from others what its copy lacks', [
+      'node/node-door',
+      '«new Set([node, holder, ...copies])»',
+      '[node]',
+    ]),
+  ),
+  inTest(
+    'world/operators',
+    'could not reach',
+    rule(
+      'a node does not advertise what is no destination',
+      ['node/joining', '«requireReachable(own.host, join)»;', '0'],
+      ['node/joining', '«isWildcard(own) || isWildcard(host)»', 'false'],
+    ),
+  ),
+  inTest(
+    'world/operators',
+    'does not exist',
+    rule('a name that does not exist is named', ['links/link', "«systemErrorCode(last) === 'ENOTFOUND'»", 'false']),
+  ),
+  inTest(
+    'world/operators',
+    'several addresses',
+    rule('of a name with several addresses the last error counts', [
+      'links/link',
+      '«error instanceof AggregateError»',
+      'false',
+    ]),
+  ),
+  rule('a node whose own actor has ended ends too', [
+    'node/cluster-node',
+    'if («this.#closing === undefined»)\n                this.#standing.end',
+    'false',
+  ]),
+  rule('a log that cannot be written ends no node', [
+    'command/output',
+    '«this.#onFailed(error)»',
+    '(() => { throw error })()',
+  ]),
+  rule('lines that nobody reads are dropped', [
+    'command/output',
+    '«this.#waiting.length < this.#system.linesMax»',
+    'true',
+  ]),
+
+  // No simulated node has a process, a terminal or a command line.
+  inTest(
+    'nodes/hosts',
+    'terminal has gone',
+    rule('SIGHUP is as SIGTERM', ['command/serve', "process.on(«'SIGHUP'»", "'none'"]),
+  ),
+  inTest(
+    'command/node-log',
+    'terminal is stopped',
+    rule('a terminal is written to without waiting', ['command/output', '«!fs.fstatSync(2).isFile()»', 'false']),
+  ),
+  inTest(
+    'nodes/hosts',
+    'IPv6',
+    rule('an address of IPv6 is printed in brackets', ['links/hosts', "«host.includes(':')»", 'false']),
+  ),
+  inTest(
+    'door/flow',
+    'both addresses',
+    rule('a node listens at both addresses of localhost', ['door/start-door', "«host === 'localhost'»", 'false']),
+  ),
+  inTest(
+    'command/ask',
+    'say that they wait',
+    rule('a command says what it waits for', ['command/ask', '}, «PATIENCE_MS»)', '1e9']),
+  ),
+  inTest(
+    'command/text',
+    'option values',
+    rule('seconds have a bound', ['command/option-values', '«seconds > SECONDS_MAX»', 'false']),
+  ),
+
+  // Faults that the simulation itself has found.
   inStory(
     'between two of them',
     rule('requests keep their order behind a new topic', [

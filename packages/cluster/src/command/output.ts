@@ -86,8 +86,15 @@ export class Output {
   }
 }
 
-/** What waits for a slow reader, or disk. */
-const WAITING_LINES_MAX = 1000
+/** What a log needs of its host. Simulations hand in their own. */
+export interface LogSystem {
+  /** So many lines wait for a slow reader, or disk. */
+  linesMax: number
+  write(file: number, bytes: Buffer, done: (error: NodeJS.ErrnoException | null, written: number) => void): void
+  after(ms: number, action: () => void): unknown
+}
+
+const THIS_SYSTEM: LogSystem = { linesMax: 1000, write: fs.write, after: (ms, action) => setTimeout(action, ms) }
 /** Before what was not taken is offered again. */
 const AGAIN_MS = 100
 /** At the end of the process, for a reader that still reads. */
@@ -101,17 +108,24 @@ export class LineLog {
   readonly #file: number
   readonly #lostOf: (count: number) => string
   readonly #onFailed: (error: Error) => void
-  #waiting: string[] = []
+  readonly #system: LogSystem
+  readonly #waiting: string[] = []
   #dropped = 0
   #isWriting = false
   #hasFailed = false
   #wake: () => void = () => {}
 
   /** `lostOf`: the line that says how many were lost. `onFailed` is called when a write fails behind one that did not. */
-  constructor(file: number, lostOf: (count: number) => string, onFailed: (error: Error) => void = () => {}) {
+  constructor(
+    file: number,
+    lostOf: (count: number) => string,
+    onFailed: (error: Error) => void = () => {},
+    system = THIS_SYSTEM,
+  ) {
     this.#file = file
     this.#lostOf = lostOf
     this.#onFailed = onFailed
+    this.#system = system
   }
 
   /**
@@ -128,35 +142,35 @@ export class LineLog {
   }
 
   line(text: string): void {
-    if (this.#waiting.length < WAITING_LINES_MAX) this.#waiting.push(`${text}\n`)
+    if (this.#waiting.length < this.#system.linesMax) this.#waiting.push(`${text}\n`)
     else this.#dropped++
     this.#write()
   }
 
   #write(): void {
     if (this.#isWriting) return
-    if (this.#waiting.length === 0) return this.#wake()
+    const count = this.#waiting.length
+    if (count === 0) return this.#wake()
     this.#isWriting = true
-    const lines = this.#waiting.splice(0)
+    const goOn = (): void => {
+      this.#isWriting = false
+      this.#write()
+    }
     const dropped = this.#dropped
     const lost = dropped === 0 ? '' : `${this.#lostOf(dropped)}\n`
-    const bytes = Buffer.from(lost + lines.join(''))
-    fs.write(this.#file, bytes, (error, written) => {
-      this.#isWriting = false
-      if (error?.code === 'EAGAIN') {
-        this.#waiting = [...lines, ...this.#waiting]
-        setTimeout(() => this.#write(), AGAIN_MS)
-        return
-      }
+    const bytes = Buffer.from(lost + this.#waiting.join(''))
+    this.#system.write(this.#file, bytes, (error, written) => {
+      if (error?.code === 'EAGAIN') return void this.#system.after(AGAIN_MS, goOn)
+      this.#waiting.splice(0, count)
       if (error) {
-        this.#dropped += lines.length
+        this.#dropped += count
         if (!this.#hasFailed) this.#onFailed(error)
       } else {
         this.#dropped -= dropped
         if (written < bytes.length) this.#waiting.unshift(bytes.toString('utf8', written))
       }
       this.#hasFailed = error !== null
-      this.#write()
+      goOn()
     })
   }
 

@@ -149,7 +149,7 @@ export interface PartitionStatus {
   next: number | null
   /** Nodes whose copies have not caught up. */
   behind: readonly number[]
-  /** How many records each node lacks that has a copy, or is about to get one; those that have not answered the holder are left out. */
+  /** How many records each node lacks that has a copy, or is about to get one; a node is left out where nobody knows. */
   lags: Readonly<Record<number, number>>
 }
 

@@ -1,6 +1,6 @@
 import { systemErrorCode, WalrusError } from '@walrus-log/core'
 import { nameOf } from '../links/hosts.js'
-import type { ClusterStatus, NodeState } from '../links/node-calls.js'
+import type { ClusterStatus, NodeState, PartitionStatus } from '../links/node-calls.js'
 import { type Machine, pause } from '../machine.js'
 import { type Catalog, type LeaseEntry, type NodeEntry, nodeKey, partitionOf } from '../metadata/catalog.js'
 import { isMajoritySilent } from '../partition/lease.js'
@@ -43,11 +43,11 @@ export class Operations {
   }
 
   async #status(): Promise<ClusterStatus> {
-    const { catalog, neighbours, status, door } = this.#options
+    const { catalog, neighbours, status } = this.#options
     const { leader, members } = await status()
     const topics = await Promise.all(
       [...catalog.topics].map(async ([name, { partitions, copies }]) => {
-        const places = Array.from({ length: partitions }, (_, partition) => door.partitionStatus(name, partition))
+        const places = Array.from({ length: partitions }, (_, partition) => this.#partitionStatus(name, partition))
         return { name, copiesWanted: copies, partitions: await Promise.all(places) }
       }),
     )
@@ -73,6 +73,14 @@ export class Operations {
       }),
     ]
     return { hasMajority, nodes: nodes.sort((one, other) => one.id - other.id), topics }
+  }
+
+  /** The holder of an idle topic asks its copies nothing, so it still has the word of a node that is gone that it lacks nothing. */
+  async #partitionStatus(topic: string, partition: number): Promise<PartitionStatus> {
+    const { door, neighbours } = this.#options
+    const status = await door.partitionStatus(topic, partition)
+    const lags = Object.entries(status.lags).filter(([id, records]) => records > 0 || neighbours.isAlive(Number(id)))
+    return { ...status, lags: Object.fromEntries(lags) }
   }
 
   async #require(node: number): Promise<NodeEntry> {

@@ -128,9 +128,13 @@ const FILES_MAX = 384
 /** For a simulation that watches the rules. */
 export type OnCopy = (key: string, partition: Partition) => void
 
-/** The copies that a thread has share their open files. There is a thread for each core but one. */
-export function partitionCopyOn(machine: Machine, segmentBytesMax: number = SEGMENT_BYTES_MAX, onMade?: OnCopy) {
-  const filesMax = Math.max(Math.floor(FILES_MAX / Math.max(availableParallelism() - 1, 1)), FILES_OF_A_COPY)
+/** The copies that a thread has share `filesMax` open files. There is a thread for each core but one. */
+export function partitionCopyOn(
+  machine: Machine,
+  segmentBytesMax: number = SEGMENT_BYTES_MAX,
+  onMade?: OnCopy,
+  filesMax = Math.max(Math.floor(FILES_MAX / Math.max(availableParallelism() - 1, 1)), FILES_OF_A_COPY),
+) {
   const fs = new BoundedFileSystem(machine.fs, filesMax)
   return defineActor<PartitionCopy, PartitionCopyOptions>(
     (context) => copyOf({ ...machine, fs }, segmentBytesMax, onMade, context),

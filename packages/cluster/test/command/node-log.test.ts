@@ -1,11 +1,12 @@
-import { execFileSync } from 'node:child_process'
-import { closeSync, constants, existsSync, openSync, readSync } from 'node:fs'
+import { execFileSync, spawn, spawnSync } from 'node:child_process'
+import { once } from 'node:events'
+import { closeSync, constants, existsSync, openSync, readFileSync, readSync } from 'node:fs'
 import path from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
 import { LineLog } from '#cluster/command/output.js'
 import { until } from '../nodes/node-processes.js'
 import { temporaryDirectory } from '../support/temporary.js'
-import { type RunningCommand, startWalrus } from '../support/walrus-command.js'
+import { commandFile, type RunningCommand, startWalrus } from '../support/walrus-command.js'
 
 test('lines that nobody reads hold up nothing, and are counted for whoever reads again', async () => {
   const pipe = path.join(temporaryDirectory(), 'pipe')
@@ -35,6 +36,27 @@ test('lines that nobody reads hold up nothing, and are counted for whoever reads
   const there = lines.filter((line) => line.startsWith('line '))
   expect(there.length + dropped.reduce((sum: number, count) => sum + Number(count), 0)).toBeGreaterThanOrEqual(written)
   expect(there.length).toBeLessThan(written)
+})
+
+/** `script` of util-linux runs a command in a terminal. */
+const hasScript = spawnSync('script', ['--version']).stdout?.includes('util-linux') === true
+const CTRL_S = '\x13'
+
+test.runIf(hasScript)('a node ends by SIGTERM though its terminal is stopped', async () => {
+  const cwd = temporaryDirectory()
+  const command = 'read line; echo $$ >out; exec "$NODE" "$WALRUS" serve --client-port 0 --raft-port 0 >>out'
+  const env = { ...process.env, SHELL: '/bin/sh', NODE: process.execPath, WALRUS: commandFile }
+  const terminal = spawn('script', ['--quiet', '--return', '--command', command, '/dev/null'], { cwd, env })
+  const ended = once(terminal, 'exit')
+  // The node gets SIGHUP then.
+  onTestFinished(() => void terminal.kill('SIGKILL'))
+  terminal.stdin.write(`${CTRL_S}\n`)
+  const pid = await until(
+    'it is ready',
+    async () => /^(\d+)\n.*is ready/.exec(readFileSync(path.join(cwd, 'out'), 'utf8'))?.[1],
+  )
+  process.kill(Number(pid), 'SIGTERM')
+  expect(await ended).toEqual([0, null])
 })
 
 test.skipIf(!existsSync('/dev/full'))('a full disk is told once, and the log goes on', async () => {

@@ -47,7 +47,7 @@ function begin(
     peerGroup: { remove: async () => {} },
     neighbours: { isAlive: (id: number) => !silent.includes(id) },
     status: async () => ({ leader: 1, members: members.map((id) => ({ id, isVoter: true, context: `h:${id}` })) }),
-    door: { partitionStatus: async () => ({ behind }) },
+    door: { partitionStatus: async () => ({ behind, lags: {} }) },
   }
   const { methods } = new Operations(options as unknown as OperationsOptions)
   const addTopic = (): boolean => apply({ set: [[topicKey('trips'), { partitions: 1, copies: 3, createdMs: 1 }]] })

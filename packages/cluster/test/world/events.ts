@@ -2,7 +2,7 @@ import { chooseFaults } from '../../../core/test/simulation/run-seeds.js'
 import { below, type Random } from '../../../core/test/support/random.js'
 import { NOBODY } from './agenda.js'
 import { isWell } from './checks.js'
-import type { Client } from './clients.js'
+import { Client } from './clients.js'
 import type { World, WorldNode } from './world.js'
 
 /** What an event happens to. */
@@ -39,6 +39,10 @@ export const EVENTS: WorldEvent[] = [
   ['dies at a call to its disk', 1.5, dieSoon],
   ['loses its power with all others', 0.5, ({ world }) => down(world, world.nodes, true)],
   ['changes its address with another', 0.4, swap],
+  ['is down while a new node has its address', 0.7, succeed],
+  ['loses its own actor', 0.4, ({ node }) => void node.program?.endOwnActor()],
+  ['and all others have logs that nobody reads', 0.7, stopReading],
+  ['is asked for a topic that cannot be', 0.3, registerWrong],
   ['is restarted at once', 1.5, restart],
   ['is stopped', 1, stop],
   ['goes on while all others stand still', 0.5, ({ world, node }) => still(world, othersOf(world, node))],
@@ -110,6 +114,29 @@ function swap({ world, node, other }: Scene): () => void {
       [node.host, other.host] = [other.host, node.host]
     mend()
   }
+}
+
+function succeed({ world, node }: Scene): (() => void) | undefined {
+  if (world.nodes.length >= NODES_MAX || !world.serving.includes(node)) return undefined
+  const { host } = node
+  const mend = down(world, [node], false)
+  world.move(node)
+  if (node.host !== host) world.add(false, { host })
+  return mend
+}
+
+function stopReading({ world }: Scene): () => void {
+  for (const node of world.nodes) node.isUnread = true
+  return () => {
+    for (const node of world.nodes) node.isUnread = false
+  }
+}
+
+async function registerWrong({ world, node }: Scene): Promise<void> {
+  const name = oneOf(world.random, ['prod/orders', '..', '.hidden', 'trips~1', 'x'.repeat(300)])
+  const client = new Client(world, node)
+  if ((await client.ask(`REGISTER ${name}`)) === 'OK') world.fail(new Error(`node ${node.id} has made a topic ${name}`))
+  client.leave()
 }
 
 function dieSoon({ world, node }: Scene): () => void {

@@ -1,4 +1,4 @@
-import { TestSystem } from '@walrus-log/actors'
+import { type ActorRef, TestSystem } from '@walrus-log/actors'
 import { answerCall, type FileSystem, type OpenFile } from '@walrus-log/core'
 import { type Actors, type NodeMachine, pause } from '#cluster/machine.js'
 import { choresOn } from '#cluster/partition/chores.js'
@@ -16,14 +16,17 @@ type ActorOptions = Parameters<NodeMachine['startActors']>[0]
 const HANGING_MS = 200
 const CHORE_MS_MAX = 100
 const STOP_MS_MAX = 10_000
-/** Small, so that some are filled, and yet enough for a snapshot of the metadata. */
-const JOURNAL_SEGMENT_BYTES = 16 * 1024
+/** Beside those of its copies, a node opens some files for a moment. */
+const FILES_BESIDE = 2
 
 /** How the nodes of a world are set up, and how fast their disks are. */
 export interface Ways {
   leaseEntriesMax: number
   leaseCheckMs: number
   segmentBytes: number
+  journalSegmentBytes: number
+  /** Open files of a node's copies. */
+  filesMax: number
   syncMsMax: number
   /** The same for the journal of the metadata, which waits behind no records. */
   journalSyncMsMax: number
@@ -44,7 +47,7 @@ export interface ProgramOptions {
   ways: Ways
   onCopy?: OnCopy
   onPeer?: (raft: Raft) => void
-  /** One of its actors has failed. */
+  /** One of its actors has failed, or it has too many files open. */
   onFailed?: (error: Error) => void
 }
 
@@ -59,6 +62,12 @@ export class Program implements Owner {
   readonly #seed: number
   #system: TestSystem | undefined
   #onEvent: NonNullable<ActorOptions>['onEvent']
+  /** The first actor that it has started in its own thread. */
+  #ownActor: ActorRef<object> | undefined
+  /** Outside of the metadata's journal. */
+  #filesOpen = 0
+  /** Of all its files. */
+  bytesRead = 0
   #told = 0
   #wakesAtMs = Number.POSITIVE_INFINITY
 
@@ -79,6 +88,7 @@ export class Program implements Owner {
     const machine: NodeMachine = {
       fs: withLateSyncs(
         disk,
+        (path, mode) => this.#open(path, mode),
         (path) => (path.includes('/raft/') ? random() * ways.journalSyncMsMax : random() * ways.syncMsMax + slowMs()),
         isHanging,
         after,
@@ -110,6 +120,33 @@ export class Program implements Owner {
     this.machine = machine
   }
 
+  #open(path: string, mode: Parameters<FileSystem['open']>[1]): OpenFile {
+    const { disk, ways, onFailed } = this.#options
+    const file = disk.open(path, mode)
+    const { read } = file
+    let counted = path.includes('raft') ? 0 : 1
+    this.#filesOpen += counted
+    if (this.#filesOpen > ways.filesMax + FILES_BESIDE)
+      onFailed?.(
+        new Error(`host ${this.host} has ${this.#filesOpen} files open, and its copies may have ${ways.filesMax}`),
+      )
+    file.read = (target, offset, length, position) => {
+      const bytes = read(target, offset, length, position)
+      this.bytesRead += bytes
+      return bytes
+    }
+    file.close = () => {
+      this.#filesOpen -= counted
+      counted = 0
+    }
+    return file
+  }
+
+  /** As its supervisor does when it has failed too often. */
+  endOwnActor(): void {
+    this.machine.soon(() => this.#ownActor && void this.#system!.kernel(0).kill(this.#ownActor))
+  }
+
   #startActors(options: ActorOptions): Actors {
     const { machine } = this
     const { ways, onCopy, onPeer } = this.#options
@@ -120,18 +157,20 @@ export class Program implements Owner {
       settle: tick,
       laneBytes: 64 * 1024 * 1024,
       modules: {
-        [moduleUrl('peers/raft.actor.js')]: raftPeerOn(machine, JOURNAL_SEGMENT_BYTES, onPeer),
-        [moduleUrl('partition/partition.actor.js')]: partitionCopyOn(machine, ways.segmentBytes, onCopy),
+        [moduleUrl('peers/raft.actor.js')]: raftPeerOn(machine, ways.journalSegmentBytes, onPeer),
+        [moduleUrl('partition/partition.actor.js')]: partitionCopyOn(machine, ways.segmentBytes, onCopy, ways.filesMax),
       },
     })
     this.#system = system
     this.#onEvent = options?.onEvent
     const kernel = system.kernel(0)
     return {
-      spawn: (what: never, ...rest: never[]) =>
-        typeof what === 'string' || (what as object) instanceof URL
-          ? kernel.spawn(what, ...(rest as []))
-          : system.spawn(what, ...(rest as [])),
+      spawn: (what: never, ...rest: never[]) => {
+        if (typeof what === 'string' || (what as object) instanceof URL) return kernel.spawn(what, ...(rest as []))
+        const ref = system.spawn(what, ...(rest as []))
+        this.#ownActor ??= ref
+        return ref
+      },
       watch: (ref: never) => kernel.watch(ref),
       // What has not stopped by then is ended all the same.
       close: () => Promise.race([system.stopAll(), pause(machine, STOP_MS_MAX)]),
@@ -181,6 +220,7 @@ const moduleUrl = (name: string): string => import.meta.resolve(`#cluster/${name
 /** A disk whose syncs take their time. */
 function withLateSyncs(
   disk: SimulatedDisk,
+  open: FileSystem['open'],
   syncMs: (path: string) => number,
   isHanging: () => boolean,
   after: NodeMachine['after'],
@@ -202,7 +242,7 @@ function withLateSyncs(
     },
   })
   return {
-    open: (path, mode) => late(disk.open(path, mode), path),
+    open: (path, mode) => late(open(path, mode), path),
     list: (directory) => disk.list(directory),
     makeDirectory: (directory) => disk.makeDirectory(directory),
     syncDirectory: (directory) => disk.syncDirectory(directory),

@@ -100,6 +100,16 @@ export class Rules {
     return this.#histories.get(partition)?.offsets.get(value)
   }
 
+  /** The offset behind the last committed record of each partition. */
+  get ends(): Map<string, number> {
+    return new Map([...this.#histories].map(([key, { committed }]) => [key, committed.length]))
+  }
+
+  /** Whether the node has ever had that committed record on its disk. */
+  hasHad(node: number, partition: string, offset: number): boolean {
+    return this.#histories.get(partition)!.committed[offset].disks.has(node)
+  }
+
   #watchPeer(raft: Raft): void {
     const take = raft.take.bind(raft)
     raft.take = () => {

@@ -1,4 +1,4 @@
-import type { Server, Socket } from 'node:net'
+import type { Server, ServerOpts, Socket } from 'node:net'
 import { Duplex } from 'node:stream'
 import type { Address } from '#cluster/links/messages.js'
 import type { NodeMachine } from '#cluster/machine.js'
@@ -13,6 +13,9 @@ export const RAFT_PORT = 6000
 /** Before what has not arrived is sent again; each time twice as long. */
 const AGAIN_MS_MIN = 200
 const AGAIN_MS_MAX = 120_000
+/** After so long a system asks whether a silent host is still there, unless it is told a time; and so long it goes on asking. */
+const KEEP_ALIVE_MS = 7_200_000
+const PROBING_MS = 10_000
 
 interface Piece {
   what: Buffer | 'end' | 'reset'
@@ -24,12 +27,13 @@ interface Piece {
 interface Listener {
   owner: Owner
   accept: (socket: Socket) => void
+  options: ServerOpts
 }
 
 /**
  * Connections as TCP has them: what is written arrives in order, however late, or the connection ends. While the way is cut, the sender
  * tries again more and more rarely. Between nodes, whole messages may be lost or come twice, because nodes say that this does no harm; but
- * for those by which the two greet each other.
+ * for those by which the two greet each other. Host 7 is at `10.0.0.7`, and has the name `host-7`, whose first address nobody can use.
  */
 export class SimulatedNet {
   /** Ways by which nothing comes, as `from>to`. */
@@ -39,6 +43,8 @@ export class SimulatedNet {
   /** Hosts behind a firewall: their own connections work, and those of other nodes to them do not. */
   readonly walled = new Set<number>()
   delayMsMax = 5
+  /** Of each connection. */
+  bytesPerMs = Number.POSITIVE_INFINITY
   lossRate = 0
   repeatRate = 0
   lateRate = 0
@@ -83,26 +89,33 @@ export class SimulatedNet {
       return socket as unknown as Socket
     }
     const createServer = (...args: unknown[]): Server =>
-      new SimulatedServer(owner, args.at(-1) as Listener['accept'], this.#listeners) as unknown as Server
+      new SimulatedServer(
+        { owner, accept: args.at(-1), options: args.at(-2) ?? {} } as Listener,
+        this.#listeners,
+      ) as unknown as Server
     return { connect, createServer } as unknown as NodeMachine['net']
   }
 
   #connect(socket: SimulatedSocket, address: string, againMs: number): void {
     const { owner } = socket
-    const to = Number(/^10\.0\.0\.(\d+):/.exec(address)?.[1] ?? 0)
+    const [, name, number, port] = /^(10\.0\.0\.|host-)(\d+):(\d+)$/.exec(address) ?? []
+    const to = Number(number)
     this.agenda.after(this.delayMs(), owner, () => {
       if (socket.destroyed) return
+      if (name === undefined) return void socket.destroy(systemError('ENOTFOUND'))
       const isBetweenNodes = address.endsWith(`:${RAFT_PORT}`)
       if (this.isCut(owner.host, to) || this.isCut(to, owner.host) || (isBetweenNodes && this.walled.has(to))) {
         this.agenda.after(againMs, owner, () => this.#connect(socket, address, Math.min(2 * againMs, AGAIN_MS_MAX)))
         return
       }
-      const listener = this.#listeners.get(address)
+      const listener = this.#listeners.get(`10.0.0.${to}:${port}`)
       if (listener === undefined || listener.owner.isOver) {
-        socket.destroy(Object.assign(new Error(`connect ECONNREFUSED ${address}`), { code: 'ECONNREFUSED' }))
+        const errors = [systemError('EADDRNOTAVAIL'), systemError('ECONNREFUSED')]
+        socket.destroy(name === 'host-' ? Object.assign(new AggregateError(errors), errors[0]) : errors[1])
         return
       }
       const accepted = new SimulatedSocket(this, listener.owner)
+      accepted.setKeepAlive(listener.options.keepAlive, listener.options.keepAliveInitialDelay)
       this.#sockets.add(accepted)
       accepted.join(socket)
       this.agenda.after(0, listener.owner, () => {
@@ -134,20 +147,22 @@ export class SimulatedNet {
       if (socket.owner !== owner) continue
       this.#sockets.delete(socket)
       if (hasPower) socket.sendReset()
+      else socket.vanish()
     }
   }
 }
 
+/** Without a stack, which would take longer than all else that happens to a connection. */
+const systemError = (code: string): Error => ({ name: 'Error', message: code, code }) as Error
+
 class SimulatedServer {
   maxConnections = 0
-  readonly #owner: Owner
-  readonly #accept: Listener['accept']
+  readonly #listener: Listener
   readonly #listeners: Map<string, Listener>
   #at: { address: string; port: number; family: string } | undefined
 
-  constructor(owner: Owner, accept: Listener['accept'], listeners: Map<string, Listener>) {
-    this.#owner = owner
-    this.#accept = accept
+  constructor(listener: Listener, listeners: Map<string, Listener>) {
+    this.#listener = listener
     this.#listeners = listeners
   }
 
@@ -161,7 +176,7 @@ class SimulatedServer {
 
   listen(port: number, address: string, onListening: () => void): this {
     this.#at = { address, port, family: 'IPv4' }
-    this.#listeners.set(`${address}:${port}`, { owner: this.#owner, accept: this.#accept })
+    this.#listeners.set(`${address}:${port}`, this.#listener)
     onListening()
     return this
   }
@@ -192,6 +207,7 @@ export class SimulatedSocket extends Duplex {
   #writes = 0
   #early: (() => void) | undefined
   #isEnding = false
+  #keepAliveMs: number | undefined
 
   constructor(net: SimulatedNet, owner: Owner) {
     super({ allowHalfOpen: false })
@@ -215,8 +231,16 @@ export class SimulatedSocket extends Duplex {
     return this
   }
 
-  setKeepAlive(): this {
+  setKeepAlive(isOn = false, afterMs = 0): this {
+    this.#keepAliveMs = isOn ? afterMs || KEEP_ALIVE_MS : undefined
     return this
+  }
+
+  /** Its host is gone without a word. The other end finds that out only if its system asks. */
+  vanish(): void {
+    const other = this.#other
+    if (other === undefined || other.#keepAliveMs === undefined) return
+    this.#net.agenda.after(other.#keepAliveMs + PROBING_MS, other.owner, () => other.arrive('reset'))
   }
 
   setTimeout(): this {
@@ -268,8 +292,8 @@ export class SimulatedSocket extends Duplex {
 
   #put(what: Piece['what'], onSent?: () => void): void {
     if (this.#other === undefined) return
-    const { agenda } = this.#net
-    const atMs = Math.max(this.#way.at(-1)?.atMs ?? 0, agenda.nowMs + this.#net.delayMs())
+    const { agenda, bytesPerMs } = this.#net
+    const atMs = Math.max(this.#way.at(-1)?.atMs ?? 0, agenda.nowMs + this.#net.delayMs()) + what.length / bytesPerMs
     this.#way.push({ what, atMs, onSent })
     this.#wayBytes += what.length
     if (!this.#isMoving) this.#move(atMs - agenda.nowMs)
@@ -306,7 +330,7 @@ export class SimulatedSocket extends Duplex {
 
   arrive(what: Piece['what']): void {
     if (this.destroyed) return
-    if (what === 'reset') this.destroy(Object.assign(new Error('read ECONNRESET'), { code: 'ECONNRESET' }))
+    if (what === 'reset') this.destroy(systemError('ECONNRESET'))
     else if (this.readableEnded || this.#isEnding) return
     else if (what === 'end') {
       this.#isEnding = true

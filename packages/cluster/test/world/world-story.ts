@@ -4,6 +4,7 @@ import { NOBODY } from './agenda.js'
 import { isWell, requireGivenOnce, requireKept } from './checks.js'
 import { newLedger, Traffic } from './clients.js'
 import { chosen, EVENTS, OUTAGES, oneOf, type Scene, start, type WorldEvent } from './events.js'
+import { monitor } from './monitor.js'
 import { Rules } from './rules.js'
 import { World, type WorldNode } from './world.js'
 
@@ -19,6 +20,8 @@ const LONG_SHARE = 1 / 25
 const LASTING_SHARE = 1 / 4
 /** So many end with a node that stays away. */
 const OUTAGE_SHARE = 1 / 8
+/** In so many somebody looks at the status while things fail. */
+const MONITORED_SHARE = 1 / 3
 
 /** Further users of a story's cluster. */
 export interface Load {
@@ -49,6 +52,8 @@ export class WorldStory {
     ways.leaseEntriesMax = oneOf(random, [3, 10, 10, 1000])
     ways.leaseCheckMs = oneOf(random, [250, 1000])
     ways.segmentBytes = oneOf(random, [4096, 16_384])
+    ways.journalSegmentBytes = oneOf(random, [4096, 16_384])
+    ways.filesMax = oneOf(random, [3, 384, 384, 384])
     ways.syncMsMax = oneOf(random, [1, 10, 100, 300])
     ways.journalSyncMsMax = oneOf(random, [1, 1, 10, 100])
     ways.entriesMax = oneOf(random, [3, 10, 100_000])
@@ -62,11 +67,14 @@ export class WorldStory {
     try {
       await this.#begin()
       this.#load = loadOf?.(this.world)
+      if (this.world.random() < MONITORED_SHARE) monitor(this.world, this.#rules).catch(fail)
       await this.#disturb()
       await this.#heal()
       if (this.world.random() < OUTAGE_SHARE) await this.#requireOneDispensable()
       await this.#requireKept()
       if (this.#load) await this.world.settled('the programs have had everything', this.#load.check(), HEALED_MS)
+      const logs = this.world.serving.map(({ log }) => log!.requireCounted())
+      await this.world.settled('the logs are written', Promise.all(logs))
       await this.#requireIdle()
       await setImmediate()
       await this.world.pass(0)

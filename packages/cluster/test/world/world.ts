@@ -2,10 +2,11 @@ import { clusterAt } from '#cluster/links/ask-cluster.js'
 import type { Address } from '#cluster/links/messages.js'
 import { ClusterNode } from '#cluster/node/cluster-node.js'
 import { textOf } from '#cluster/node/node-log.js'
-import type { NodeEvent } from '#cluster/node/options.js'
+import type { FilledNodeOptions, NodeEvent } from '#cluster/node/options.js'
 import { type Random, randomOf } from '../../../core/test/support/random.js'
 import { SimulatedDisk } from '../../../core/test/support/simulated-disk.js'
 import { Agenda, NOBODY } from './agenda.js'
+import { SimulatedLog } from './log.js'
 import { Program, type ProgramOptions, ticks, type Ways } from './program.js'
 import type { Rules } from './rules.js'
 import { RAFT_PORT, SimulatedNet } from './sockets.js'
@@ -19,6 +20,8 @@ const USUAL: Ways = {
   leaseEntriesMax: 50,
   leaseCheckMs: 1000,
   segmentBytes: 16_384,
+  journalSegmentBytes: 16_384,
+  filesMax: 384,
   syncMsMax: 10,
   journalSyncMsMax: 10,
   entriesMax: 100_000,
@@ -43,6 +46,12 @@ export interface WorldNode {
   isHanging: boolean
   /** How much longer the syncs of its topics take. */
   slowMs: number
+  /** Of its present life, or of the last one. */
+  log: SimulatedLog | undefined
+  /** Nobody takes what it writes to its log, as after Ctrl-S. */
+  isUnread: boolean
+  /** In place of the usual ones, from its next start on. */
+  flags: Partial<FilledNodeOptions>
   /** It is to join by an address at which nobody answers. */
   isMisled: boolean
   /** Why its last life ended. */
@@ -76,6 +85,8 @@ export class World {
   isCalm = false
   /** Operators' commands that have no answer yet. */
   commands = 0
+  /** When a node last went on after it had stood still. */
+  wentOnMs = Number.NEGATIVE_INFINITY
   #failure: Error | undefined
 
   constructor(seed: number, trace?: (line: string) => void) {
@@ -109,7 +120,7 @@ export class World {
   }
 
   /** A new node, which founds a cluster or joins that of the others; unless `--join` is forgotten. */
-  add(isJoinForgotten = false): WorldNode {
+  add(isJoinForgotten = false, given: Partial<WorldNode> = {}): WorldNode {
     const host = ++this.#hosts
     const node: WorldNode = {
       id: this.nodes.length + 1,
@@ -122,10 +133,14 @@ export class World {
       isLost: false,
       isHanging: false,
       slowMs: 0,
+      log: undefined,
+      isUnread: false,
+      flags: {},
       isMisled: false,
       ending: '',
       isAlone: this.nodes.length === 0 || isJoinForgotten,
       isAstray: isJoinForgotten,
+      ...given,
     }
     this.nodes.push(node)
     this.start(node)
@@ -145,7 +160,9 @@ export class World {
       },
       ...(node.isAstray ? {} : this.rules?.watch(id)),
     })
+    const log = new SimulatedLog(node, program.machine)
     node.program = program
+    node.log = log
     node.ending = ''
     node.isMisled = false
     this.say(`node ${id} starts`)
@@ -165,7 +182,9 @@ export class World {
       peers: others.map(raftAddress),
       leaseEntriesMax: this.ways.leaseEntriesMax,
       leaseCheckMs: this.ways.leaseCheckMs,
+      ...node.flags,
       onEvent: (event: NodeEvent) => {
+        log.line(textOf(event))
         this.say(`node ${id}: ${textOf(event)}`)
         if (event.type === 'contradicted') this.fail(new Error(`node ${id}: ${textOf(event)}`))
         if (event.type === 'joining') node.isMisled = event.reason.startsWith('nobody answers')
@@ -245,6 +264,7 @@ export class World {
     if (program === undefined || !program.isStopped) return
     this.say(`node ${node.id} goes on`)
     program.isStopped = false
+    this.wentOnMs = this.agenda.nowMs
     for (const action of this.#waiting.get(program) ?? []) this.agenda.after(0, program, action)
     this.#waiting.delete(program)
   }

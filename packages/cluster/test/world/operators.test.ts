@@ -1,0 +1,87 @@
+import { writeState } from '@walrus-log/core'
+import { expect, test } from 'vitest'
+import { exitCodeOfHealth, healthOf } from '#cluster/command/cluster-health.js'
+import { quietCluster } from './quiet-cluster.js'
+import { RAFT_PORT } from './sockets.js'
+
+// What operators do to nodes, and what they are told.
+
+test('a node that starts without a majority names all members, and its status is a failure for a monitor', async () => {
+  const { world, statusAt } = await quietCluster(3)
+  const [, , last] = world.nodes
+  for (const node of world.nodes) world.kill(node, false)
+  world.start(last)
+  await world.pass(4000)
+  const status = await statusAt(last)
+  expect(status.nodes.map(({ state }) => state)).toEqual(['gone', 'gone', 'up'])
+  expect(status.hasMajority).toBe(false)
+  expect(exitCodeOfHealth(healthOf(status))).toBe(1)
+})
+
+test('the status does not say that the copy of a node that is gone lacks nothing, though its topic is idle', async () => {
+  const { world, statusAt, holderOf } = await quietCluster(3)
+  const holder = await holderOf('trips')
+  const [gone, there] = world.nodes.filter((node) => node !== holder)
+  world.kill(gone, false)
+  await world.pass(1000)
+  const { topics } = await statusAt(holder)
+  expect(topics.find(({ name }) => name === 'trips')!.partitions[0].lags).toEqual({ [there.id]: 0 })
+})
+
+test('a node whose copy was trimmed while it was stopped gives its clients what the others have', async () => {
+  const { world, ask, holderOf, requireWell } = await quietCluster(3)
+  const node = world.nodes[(await holderOf('trips')).id % 3]
+  await ask(node, 'PUT trips one', 'PUT trips two')
+  await world.pass(500)
+  await world.settled('it has stopped', world.stop(node))
+  const { disk, id } = node
+  writeState(disk, `/data/node-${id}/trips/0`, { offsetFirst: 3 })
+  world.start(node)
+  await world.until('it serves', () => node.node !== undefined)
+  await requireWell()
+  expect(await ask(node, 'FETCH trips 1 1', 'GET trips', 'GET trips')).toEqual(['OK 2 one', 'OK one', 'OK two'])
+})
+
+test('a node starts again whose disk was full for a moment whenever a segment of its journal was sealed', async () => {
+  const { world, requireNew } = await quietCluster(1, { entriesMax: 2 })
+  const [node] = world.nodes
+  const { disk } = node
+  const change = (): Promise<unknown> => world.settled('the metadata has changed', world.at(node).undoDrain(node.id))
+  const hasFirstSegment = (): boolean => disk.exists('/data/node-1/raft/00000000000000000000.log')
+  disk.trace = (call) => {
+    if (/write .* of \d+\.\w+\.tmp$/.test(call)) disk.coming.set('disk full', 0)
+  }
+  // A snapshot makes that segment superfluous.
+  while (hasFirstSegment()) await change()
+  expect(disk.timesFull).toBeGreaterThan(0)
+  disk.trace = undefined
+  world.kill(node, false)
+  world.start(node)
+  await world.until('it serves', () => node.node !== undefined, 5000)
+  await requireNew()
+})
+
+test('a node that others could not reach does not join, and names the flag', async () => {
+  const { world } = await quietCluster(1)
+  const node = world.add(false, { flags: { raftAdvertiseHost: '0.0.0.0' }, isWanted: false })
+  await world.pass(500)
+  expect(node.ending).toContain('--raft-advertise-host')
+})
+
+test('a node that is to join a name that does not exist says so', async () => {
+  const { world, lines } = await quietCluster(1)
+  world.add(false, { flags: { join: [{ host: 'nowhere', port: RAFT_PORT }] } })
+  await world.pass(500)
+  expect(lines.join('\n')).toContain('the system knows no host nowhere')
+})
+
+test('a node that has ended is missed at once, also where its name has several addresses', async () => {
+  const { world, statusAt } = await quietCluster(2)
+  const named = world.add(false, { host: 99, flags: { raftAdvertiseHost: 'host-99' } })
+  await world.pass(3000)
+  const state = async (): Promise<string> => (await statusAt(world.nodes[0])).nodes[2].state
+  expect(await state()).toBe('up')
+  world.kill(named, false)
+  await world.pass(500)
+  expect(await state()).toBe('gone')
+})
