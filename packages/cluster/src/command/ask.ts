@@ -7,6 +7,7 @@ import type { NodeCalls } from '../links/node-calls.js'
 import type { CommandAction } from './action.js'
 import type { CommandContext } from './context.js'
 import { EXIT_OK } from './exit-code.js'
+import { CLUSTER_DEFAULT, clusterFlag } from './hints.js'
 import { parseAddress, parseSeconds, parseTopicWord } from './option-values.js'
 
 // The subcommands that ask a node of a cluster, in the words of its text protocol.
@@ -27,7 +28,7 @@ const JSON_OBJECT = /^\{/
 export function clusterOption(): Option {
   return new Option('--cluster <host:port>', 'the client port of any node')
     .argParser(parseAddress)
-    .default({ host: '127.0.0.1', port: 8080 }, '127.0.0.1:8080')
+    .default(CLUSTER_DEFAULT, nameOf(CLUSTER_DEFAULT))
 }
 
 export function timeoutOption(): Option {
@@ -121,7 +122,7 @@ export async function awaitAnswer<Answer>(
 ): Promise<Answer> {
   const told = setTimeout(() => {
     context?.stderr.line(
-      `${nameOf(cluster)} has not answered yet; still waiting ('walrus cluster status' shows who is away)`,
+      `${nameOf(cluster)} has not answered yet; still waiting ('walrus cluster status${clusterFlag(cluster)}' shows who is away)`,
     )
   }, PATIENCE_MS)
   let limit: NodeJS.Timeout | undefined

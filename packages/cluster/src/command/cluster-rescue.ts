@@ -4,6 +4,7 @@ import type { CommandAction } from './action.js'
 import { ALIVE_S, awaitAnswer, type ClusterOptions, clusterOption, nodeAt, timeoutOption } from './ask.js'
 import type { CommandContext } from './context.js'
 import { EXIT_OK, EXIT_USAGE } from './exit-code.js'
+import { clusterFlag } from './hints.js'
 import { count } from './numbers.js'
 import { parseCount, parseTopicWord } from './option-values.js'
 
@@ -30,19 +31,25 @@ export function addRescue(cluster: Command, context: CommandContext, action: Com
         const node = await nodeAt(options)
         const rescued = node.rescue(topic, partition, loseFrom ?? null)
         const rescue = await awaitAnswer(rescued, { cluster: options.cluster }, context)
+        const flag = clusterFlag(options.cluster)
         if (loseFrom === undefined) {
-          for (const line of planLines(topic, partition, rescue)) context.stdout.line(line)
+          for (const line of planLines(topic, partition, rescue, flag)) context.stdout.line(line)
           return EXIT_USAGE
         }
         context.stdout.line(
-          `${topic}/${partition} goes on at offset ${rescue.end} on node ${rescue.node}; other nodes get copies now, which 'walrus cluster wait' waits for`,
+          `${topic}/${partition} goes on at offset ${rescue.end} on node ${rescue.node}; other nodes get copies now, which 'walrus cluster wait${flag}' waits for`,
         )
         return EXIT_OK
       }),
     )
 }
 
-function planLines(topic: string, partition: number, { node, end, acknowledged, silent, damaged }: Rescue): string[] {
+function planLines(
+  topic: string,
+  partition: number,
+  { node, end, acknowledged, silent, damaged }: Rescue,
+  flag: string,
+): string[] {
   const known =
     acknowledged > end ? `${count(acknowledged - end)} acknowledged records, offsets ${end} to ${acknowledged - 1}` : ''
   const unknown =
@@ -53,7 +60,7 @@ function planLines(topic: string, partition: number, { node, end, acknowledged, 
     `To go on with it loses ${lost}.`,
     ...(silent.length > 0 ? [`If the disks of ${nodesText(silent)} are still there, start them instead.`] : []),
     ...(damaged.length > 0 ? [`The files of ${nodesText(damaged)} cannot be used, and will be kept beside.`] : []),
-    `Nothing was done. To do it: walrus cluster rescue ${topic}${partition === 0 ? '' : ` --partition ${partition}`} --lose-from ${end}`,
+    `Nothing was done. To do it: walrus cluster rescue ${topic}${partition === 0 ? '' : ` --partition ${partition}`} --lose-from ${end}${flag}`,
   ]
 }
 

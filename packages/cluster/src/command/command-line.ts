@@ -9,6 +9,7 @@ import { createContext } from './context.js'
 import { addDelete } from './delete.js'
 import { addDump } from './dump.js'
 import { EXIT_FAILED, EXIT_INTERRUPTED, EXIT_OK, EXIT_USAGE, exitCodeOf } from './exit-code.js'
+import { type GivenCluster, withCluster } from './hints.js'
 import { addIngest } from './ingest.js'
 import { addDirectoryOptions, addLogOptions, refuseCluster } from './log-options.js'
 import type { Output } from './output.js'
@@ -28,6 +29,7 @@ const OF_A_NODE = "run it on a node's host, with the node's --data-dir as --dir,
 export async function runCommandLine(argv: readonly string[], context = createContext()): Promise<number> {
   const { stdout, stderr } = context
   let exitCode = EXIT_OK
+  let cluster: GivenCluster
   const program = new Command('walrus')
     .description('A durable append-only log: put data in, look at it, read it.')
     .version(version())
@@ -37,6 +39,9 @@ export async function runCommandLine(argv: readonly string[], context = createCo
       writeErr: (text) => void stderr.write(text),
       getOutHelpWidth: () => stdout.columns ?? 100,
       getErrHelpWidth: () => stderr.columns ?? 100,
+    })
+    .hook('preAction', (_program, command) => {
+      cluster = command.opts()['cluster']
     })
     .exitOverride()
   const action: CommandAction = async (run) => {
@@ -61,7 +66,8 @@ export async function runCommandLine(argv: readonly string[], context = createCo
   try {
     await program.parseAsync(argv)
   } catch (error) {
-    exitCode = failed(error, stderr, program.opts<{ verbose?: boolean }>().verbose || Boolean(context.env['DEBUG']))
+    const isVerbose = program.opts<{ verbose?: boolean }>().verbose || Boolean(context.env['DEBUG'])
+    exitCode = failed(error, stderr, isVerbose, cluster)
   }
   await stdout.end()
   const { failure } = stdout
@@ -86,7 +92,7 @@ function nameHelp(command: Command, words: string): void {
   for (const part of command.commands) nameHelp(part, `${words} ${part.name()}`)
 }
 
-function failed(error: unknown, stderr: Output, isVerbose: boolean): number {
+function failed(error: unknown, stderr: Output, isVerbose: boolean, cluster: GivenCluster): number {
   if (error instanceof CommanderError) {
     // Help and the version come as errors too, with code 0. commander has written what there is to say.
     return error.exitCode === 0 ? EXIT_OK : EXIT_USAGE
@@ -94,7 +100,8 @@ function failed(error: unknown, stderr: Output, isVerbose: boolean): number {
   // Ctrl-C, where a subcommand has no more to say of it.
   if (error instanceof Error && error.name === 'AbortError') return EXIT_INTERRUPTED
   const message = error instanceof Error ? messageOf(error) : String(error)
-  stderr.line(stderr.colours.red(isVerbose && error instanceof Error ? (error.stack ?? message) : message))
+  const text = isVerbose && error instanceof Error ? (error.stack ?? message) : message
+  stderr.line(stderr.colours.red(withCluster(text, cluster)))
   return error instanceof Error ? exitCodeOf(error) : EXIT_FAILED
 }
 

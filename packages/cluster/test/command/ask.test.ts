@@ -3,6 +3,7 @@ import { writeFileSync } from 'node:fs'
 import { connect, createServer, type Socket } from 'node:net'
 import path from 'node:path'
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
+import { CLUSTER_DEFAULT, withCluster } from '#cluster/command/hints.js'
 import { parseAddress } from '#cluster/command/option-values.js'
 import { encodeMessage } from '#cluster/links/frame.js'
 import { temporaryDirectory } from '../support/temporary.js'
@@ -56,7 +57,9 @@ describe('walrus register, put, get, state, metrics', () => {
     const { ask, door } = await cluster()
     await door.register('t')
     door.put = async () => void vi.advanceTimersByTime(3000)
-    const waiting = expect.stringMatching(/^127.0.0.1:\d+ has not answered yet; still waiting/)
+    const waiting = expect.stringMatching(
+      /^(127.0.0.1:\d+) has not answered yet; still waiting \('walrus cluster status --cluster \1' shows/,
+    )
     expect(await ask('put', 't', 'x')).toEqual({ code: 0, stdout: 'OK\n', stderr: waiting })
     door.put = () => {
       vi.advanceTimersByTime(2000)
@@ -65,6 +68,20 @@ describe('walrus register, put, get, state, metrics', () => {
     const late = expect.stringMatching(/^UNKNOWN_OUTCOME: 127.0.0.1:\d+ has not answered within 2 s/)
     expect(await ask('put', 't', 'x', '--timeout', '2')).toEqual({ code: 1, stdout: '', stderr: late })
     vi.useRealTimers()
+  })
+
+  it('name their cluster in the commands that an error advises', async () => {
+    const { ask, door } = await cluster()
+    door.register = () =>
+      Promise.reject(new Error("look with 'walrus cluster status', or run 'walrus cluster drain 2' or 'walrus verify'"))
+    expect((await ask('register', 't')).stderr).toMatch(
+      /'walrus cluster status (--cluster 127.0.0.1:\d+)', or run 'walrus cluster drain 2 \1' or 'walrus verify'\n$/,
+    )
+    expect(withCluster("'walrus cluster wait'", ['[::1]:8081', '[::1]:8082'])).toBe(
+      "'walrus cluster wait --cluster [::1]:8081'",
+    )
+    for (const given of [undefined, CLUSTER_DEFAULT])
+      expect(withCluster("'walrus cluster wait'", given)).toBe("'walrus cluster wait'")
   })
 
   it('put takes the payload from standard input', async () => {
