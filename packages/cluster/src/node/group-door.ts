@@ -1,5 +1,5 @@
 import type { Attendance, DistantMember } from '@walrus-log/actors'
-import { type CursorKey, checkName, cursorWithin, type Ends, WalrusError } from '@walrus-log/core'
+import { type CursorKey, checkName, cursorLag, cursorWithin, type Ends, WalrusError } from '@walrus-log/core'
 import { GET_GROUP, GetMember } from '../groups/get-member.js'
 import { GroupKeeper, SILENT_MS } from '../groups/group-keeper.js'
 import { KeptCursors, notKept } from '../groups/kept-cursors.js'
@@ -58,9 +58,9 @@ export class GroupDoor {
     const living = groups.filter(({ topic, createdMs }) => catalog.topics.get(topic)?.createdMs === createdMs)
     return Promise.all(
       living.map(async ({ topic, group, cursors }) => {
-        const lags = cursors.map(async ({ partition, offset }) => {
-          const { first, next } = await door.partitionStatus(topic, partition)
-          return Math.max((next ?? 0) - Math.max(offset, first ?? 0), 0)
+        const lags = cursors.map(async (cursor) => {
+          const { first, next } = await door.partitionStatus(topic, cursor.partition)
+          return cursorLag(cursor, first ?? 0, next ?? 0)
         })
         return { topic, group, lag: (await Promise.all(lags)).reduce((sum, lag) => sum + lag, 0) }
       }),

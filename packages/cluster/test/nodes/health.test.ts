@@ -66,12 +66,24 @@ test('a node tells what it has written, who has the lease, and what nobody has g
   const billing = (await walrus.topic('trips')).consumer('billing', { checkpoint: 'manual' })
   await billing.read(2)
   await billing.commit()
+  // The first record is not handled, and the two behind it are.
+  const mailing = (await walrus.topic('trips')).consumer('mail')
+  const running = mailing.each(({ offset }) => offset === 0 && new Promise(() => {}), { parallel: 3 })
+  await until('two are handled', async () => mailing.stats().lag === 1)
+  await Promise.all([mailing.close(), running])
+  const { groups } = await (await walrus.topic('trips')).stats()
+  expect(groups.map(({ group, lag }) => [group, lag])).toEqual([
+    ['__get', 2],
+    ['billing', 1],
+    ['mail', 1],
+  ])
   const [, text] = await ask(nodes, 1, 'metrics')
   const lines = text.split('\n')
   expect(lines).toContain('walrus_log_records_total{topic="trips",partition="0"} 3')
   expect(lines).toContain('walrus_lease_held{topic="trips",partition="0"} 1')
   expect(lines).toContain('walrus_group_lag_records{topic="trips",group="__get"} 2')
   expect(lines).toContain('walrus_group_lag_records{topic="trips",group="billing"} 1')
+  expect(lines).toContain('walrus_group_lag_records{topic="trips",group="mail"} 1')
   expect(lines).toContain('walrus_raft_leader 1')
   expect(lines).toContain('walrus_log_acks_total 3')
 })

@@ -1,4 +1,5 @@
 import { type CursorEntry, type CursorKey, type CursorTable, groupKeyText } from './cursor.js'
+import { type Cursor, cursorWithin, openCount } from './marks.js'
 
 /** Where a group stands in a topic. */
 export interface GroupCursors extends Omit<CursorKey, 'partition'> {
@@ -6,6 +7,12 @@ export interface GroupCursors extends Omit<CursorKey, 'partition'> {
   members: number
   /** In the order of their partitions. */
   cursors: CursorEntry[]
+}
+
+/** How many records a committed cursor has not handled, of a partition that has the offsets [first, next). */
+export function cursorLag(cursor: Cursor, first: number, next: number): number {
+  const { offset, marks } = cursorWithin(cursor, first, next)
+  return marks === undefined ? next - offset : openCount(marks) + next - marks.end
 }
 
 /** All groups that have a cursor in that topic, or in any, in the order of their names. */

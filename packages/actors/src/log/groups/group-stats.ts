@@ -1,4 +1,4 @@
-import { type Cursor, cursorWithin, type GroupCursors, openCount } from '@walrus-log/core'
+import { type Cursor, cursorLag, cursorWithin, type GroupCursors, openCount } from '@walrus-log/core'
 import type { GroupLag } from '../../runtime/system/snapshot.js'
 import type { GroupStats } from '../client/group-messages.js'
 import type { LogClient } from '../client/log-client.js'
@@ -43,11 +43,10 @@ export async function groupLags(
 
 /** Adds what a committed cursor says of a partition that has the offsets [first, next). */
 function addCursor(stats: GroupStats, partition: number, cursor: Cursor, first: number, next: number): void {
-  const { offset, marks } = cursorWithin(cursor, first, next)
-  const waiting = marks === undefined ? 0 : openCount(marks)
-  const lag = waiting + next - (marks?.end ?? offset)
+  const { marks } = cursorWithin(cursor, first, next)
+  const lag = cursorLag(cursor, first, next)
   const deliveries = marks && {
-    waiting,
+    waiting: openCount(marks),
     retrying: marks.retries.length / 3,
     failed: marks.failed,
     deadLetters: marks.dead,
