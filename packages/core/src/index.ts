@@ -1,3 +1,4 @@
+export { unlessAborted, whenAborted } from './abort-calls.js'
 export { type BackupOptions, type BackupProgress, type BackupReport, backupLog } from './backup/backup-log.js'
 export {
   type AnswerMessage,

@@ -1,4 +1,4 @@
-import { checkName, type TopicConfig } from '@walrus-log/core'
+import { checkName, type TopicConfig, unlessAborted } from '@walrus-log/core'
 import { Producer } from './append/producer.js'
 import type { TopicSlot, TopicStats, TrimmedPartition } from './client/calls.js'
 import type { LogClient } from './client/log-client.js'
@@ -11,7 +11,7 @@ import type { Batch } from './read/batch.js'
 import type { Gap } from './read/gap.js'
 import { highWatermark, type ReadAccess, readTopic } from './read/reader.js'
 import { readOnlyError } from './shared/errors.js'
-import { signalOf, unlessAborted } from './shared/giving-up.js'
+import { signalOf } from './shared/giving-up.js'
 import {
   type CallOptions,
   type ConsumerOptions,

@@ -1,7 +1,6 @@
-import { WalrusError } from '@walrus-log/core'
+import { WalrusError, whenAborted } from '@walrus-log/core'
 import type { Consumer } from '../log/groups/consumer.js'
 import type { LogRecord } from '../log/read/batch.js'
-import { whenAborted } from '../runtime/abort-calls.js'
 import type { End } from '../runtime/kernel/definition.js'
 import { toError } from '../runtime/kernel/errors.js'
 import type { ActorRef } from '../runtime/kernel/ref.js'

@@ -5,6 +5,7 @@ import {
   ownWords,
   shown,
   type TopicConfig,
+  unlessAborted,
   WalrusError,
 } from '@walrus-log/core'
 import type { EntitiesOptions } from '../entities/entities-options.js'
@@ -23,7 +24,7 @@ import type { ScanOptions } from '../log/read/scan.js'
 import type { ScanPools } from '../log/read/scan-pool.js'
 import { deletedTopicError, unknownTopicError } from '../log/shared/errors.js'
 import { loadFileSystem } from '../log/shared/file-system.js'
-import { signalOf, unlessAborted } from '../log/shared/giving-up.js'
+import { signalOf } from '../log/shared/giving-up.js'
 import {
   type CallOptions,
   checkOpenOptions,

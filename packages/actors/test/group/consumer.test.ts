@@ -374,6 +374,29 @@ describe('a consumer', () => {
     expect(valuesOf(await topic.consumer('g').read())).toEqual(range(0, 3))
   })
 
+  test('a read that does not wait takes no record if its signal aborts, however late, and peek ends too', async () => {
+    const consumer = (await newTopic(3)).consumer('g', { checkpoint: 'manual' })
+    await consumer.lag()
+    const outcomes = new Set<string>()
+    for (let ticks = 0; !outcomes.has('given'); ticks++) {
+      // What is read is at hand from now on, so the read takes a number of ticks.
+      await consumer.peek()
+      const stop = new AbortController()
+      const read = consumer.read({ max: 2, signal: stop.signal }).then(valuesOf, ({ message }) => message)
+      for (let tick = 0; tick < ticks; tick++) await (tick < 100 ? null : turn())
+      stop.abort(new Error('enough'))
+      const outcome = await read
+      outcomes.add(outcome === 'enough' ? outcome : 'given')
+      expect(valuesOf(await consumer.peek())).toEqual(outcome === 'enough' ? range(0, 3) : range(2, 3))
+    }
+    expect([...outcomes]).toEqual(['enough', 'given'])
+    const stop = new AbortController()
+    const peeked = consumer.peek({ signal: stop.signal })
+    stop.abort(new Error('enough'))
+    await expect(peeked).rejects.toThrow('enough')
+    await consumer.close()
+  })
+
   test('takes back a part of what it gave, and commits the other', async () => {
     const topic = await shared().topic<number>(newName(), { codec: 'json', partitions: 2 })
     for (const partition of [0, 1]) await topic.producer({ partition }).appendBatch([0, 1, 2, 3])

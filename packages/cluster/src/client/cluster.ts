@@ -1,4 +1,5 @@
 import { ActorSystem, defineActor, Walrus } from '@walrus-log/actors'
+import { unlessAborted } from '@walrus-log/core'
 import { isWildcard, nameOf } from '../links/hosts.js'
 import type { Address } from '../links/messages.js'
 import { linesOf } from '../node/node-log.js'
@@ -54,7 +55,7 @@ export const Cluster = {
           .with(PATIENT)
           .close()
           .finally(() => system.close())
-      const { client, raft } = await unlessAborted(node.ask.with(PATIENT).start(), connecting.signal)
+      const { client, raft } = await unlessAborted(connecting.signal, node.ask.with(PATIENT).start())
       const own = isWildcard(client.host) ? { ...client, host: client.host === '::' ? '::1' : '127.0.0.1' } : client
       const walrus = await connect([own], connecting)
       const closeLog = walrus.close.bind(walrus)
@@ -90,19 +91,10 @@ async function connect(seeds: Address[], { signal, timeoutMs, ...options }: Fill
     destination: { module, data, name: seeds.map(nameOf).join() },
   })
   try {
-    await unlessAborted(walrus.topics(), signal)
+    await walrus.topics({ signal })
     return walrus
   } catch (error) {
     await walrus.close()
     throw error
   }
-}
-
-function unlessAborted<Value>(work: Promise<Value>, signal: AbortSignal | undefined): Promise<Value> {
-  return new Promise((resolve, reject) => {
-    const giveUp = (): void => reject(signal?.reason)
-    if (signal?.aborted) giveUp()
-    signal?.addEventListener('abort', giveUp)
-    void work.then(resolve, reject).finally(() => signal?.removeEventListener('abort', giveUp))
-  })
 }

@@ -1,13 +1,12 @@
 import { isMainThread } from 'node:worker_threads'
-import { WalrusError } from '@walrus-log/core'
-import { whenAborted } from '../../runtime/abort-calls.js'
+import { unlessAborted, WalrusError, whenAborted } from '@walrus-log/core'
 import { setImmediate } from '../../runtime/timers.js'
 import type { LogClient } from '../client/log-client.js'
 import type { TopicPlace } from '../client/place.js'
 import type { LogRecord } from '../read/batch.js'
 import type { ReadAccess } from '../read/reader.js'
 import { closedError, deletedTopicError } from '../shared/errors.js'
-import { signalOf, unlessAborted } from '../shared/giving-up.js'
+import { signalOf } from '../shared/giving-up.js'
 import {
   type CallOptions,
   type ConsumeFrom,
@@ -120,12 +119,23 @@ export class Consumer<Value = unknown> implements AsyncIterable<LogRecord<Value>
   async read(limits?: number | ConsumeWait): Promise<LogRecord<Value>[]> {
     const { wait, signal, ...given } = checkConsumeWait(typeof limits === 'object' ? limits : { max: limits })
     const wanted = wantedOf(given)
+    let isTaken = false
     const take = async () => {
       await this.#session.settle(wait)
-      return this.#session.held.takeMany(wanted)
+      const records = await this.#session.held.takeMany(wanted)
+      // Its caller has gone.
+      if (signal?.aborted) this.#session.putBack()
+      signal?.throwIfAborted()
+      isTaken = records.length > 0
+      return records
     }
-    if (!wait) return this.#ask(take)
-    return (await this.#waitFor(true, signal, async () => nonEmpty(await take()))) ?? []
+    const read = wait ? this.#waitFor(true, signal, async () => nonEmpty(await take())) : this.#ask(take, false, signal)
+    // Records that are in hand are given, however soon the signal aborts.
+    return (
+      (await (signal
+        ? unlessAborted(signal, read).catch((error) => (isTaken ? read : Promise.reject(error)))
+        : read)) ?? []
+    )
   }
 
   /**
@@ -155,10 +165,12 @@ export class Consumer<Value = unknown> implements AsyncIterable<LogRecord<Value>
   /** What `read` would give now. Moves nothing, and counts nothing as handled. */
   async peek(limits?: number | ConsumeLimits): Promise<LogRecord<Value>[]> {
     const wanted = wantedOf(limits)
-    return this.#look(() => {
+    const signal = typeof limits === 'object' ? signalOf(limits) : undefined
+    const peeked = this.#look(() => {
       this.#session.requireNoDeliveries()
       return this.#session.held.peek(wanted)
     })
+    return unlessAborted(signal, peeked)
   }
 
   /**

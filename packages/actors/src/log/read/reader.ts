@@ -1,6 +1,5 @@
 import { isMainThread } from 'node:worker_threads'
-import { type FileSystem, offsetInAll, WalrusError } from '@walrus-log/core'
-import { whenAborted } from '../../runtime/abort-calls.js'
+import { type FileSystem, offsetInAll, WalrusError, whenAborted } from '@walrus-log/core'
 import { KeepAlive } from '../../runtime/lanes/doorbell.js'
 import type { SharedWaits } from '../../runtime/lanes/shared-waits.js'
 import type { LogClient } from '../client/log-client.js'

@@ -1,7 +1,6 @@
 import { availableParallelism } from 'node:os'
 import { pathToFileURL } from 'node:url'
-import { decodeError, isError, isWalrusError, WalrusError } from '@walrus-log/core'
-import { whenAborted } from '../../runtime/abort-calls.js'
+import { decodeError, isError, isWalrusError, WalrusError, whenAborted } from '@walrus-log/core'
 import { check } from '../../runtime/check-options.js'
 import * as z from '../../runtime/schema.js'
 import type { LogClient } from '../client/log-client.js'

@@ -1,5 +1,4 @@
 import { WalrusError } from '@walrus-log/core'
-import { whenAborted } from '../../runtime/abort-calls.js'
 import { check } from '../../runtime/check-options.js'
 import { abortSignal, type CallOptions } from './options.js'
 
@@ -18,14 +17,4 @@ export function signalOf(options: CallOptions | undefined): AbortSignal | undefi
   const signal = check(abortSignal, given, 'signal')
   signal.throwIfAborted()
   return signal
-}
-
-/** Settles as `work` does, or rejects with the signal's reason as soon as that aborts. The work goes on then. */
-export function unlessAborted<Value>(signal: AbortSignal | undefined, work: Promise<Value>): Promise<Value> {
-  if (signal === undefined) return work
-  return new Promise((resolve, reject) => {
-    if (signal.aborted) reject(signal.reason)
-    const letGo = signal.aborted ? undefined : whenAborted(signal, () => reject(signal.reason))
-    void work.then(resolve, reject).finally(letGo)
-  })
 }

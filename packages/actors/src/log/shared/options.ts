@@ -281,25 +281,28 @@ export type ConsumeLimits = {
   max?: number | undefined
   /** So many bytes of keys and values; one record is given however large it is. */
   maxBytes?: number | undefined
+  /** Ends the call: it rejects with the signal's reason, and gives no records. */
+  signal?: AbortSignal | undefined
 }
 
 const consumeLimits = z.later(() =>
-  z.optionsOf<ConsumeLimits>()({ max: z.optional(z.whole(1)), maxBytes: z.optional(z.whole(0)) }),
+  z.optionsOf<ConsumeLimits>()({
+    max: z.optional(z.whole(1)),
+    maxBytes: z.optional(z.whole(0)),
+    signal: z.optional(abortSignal()),
+  }),
 )
 
 /** What `consumer.read` may be told. */
 export type ConsumeWait = ConsumeLimits & {
   /** Waits for a record. Then the array is empty only if the consumer was closed. */
   wait?: boolean | undefined
-  /** Ends the wait: the call rejects with the signal's reason, and gives no records. */
-  signal?: AbortSignal | undefined
 }
 
 const consumeWait = z.later(() =>
   z.optionsOf<ConsumeWait>()({
     ...consumeLimits().shape,
     wait: z._default(z.boolean(), false),
-    signal: z.optional(abortSignal()),
   }),
 )
 

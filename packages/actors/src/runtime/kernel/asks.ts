@@ -1,5 +1,4 @@
-import { WalrusError } from '@walrus-log/core'
-import { whenAborted } from '../abort-calls.js'
+import { WalrusError, whenAborted } from '@walrus-log/core'
 import type { Address } from './address.js'
 import { NumberTable } from './number-table.js'
 

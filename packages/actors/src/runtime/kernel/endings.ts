@@ -1,4 +1,4 @@
-import { whenAborted } from '../abort-calls.js'
+import { whenAborted } from '@walrus-log/core'
 import type { Alarm } from '../timer-queue.js'
 import { type Address, addressKey } from './address.js'
 import { checkNames, checkSignal } from './checks.js'

@@ -13,6 +13,16 @@ export function whenAborted(signal: AbortSignal, call: () => void): () => void {
   }
 }
 
+/** Settles as `work` does, or rejects with the signal's reason as soon as that aborts. The work goes on then. */
+export function unlessAborted<Value>(signal: AbortSignal | undefined, work: Promise<Value>): Promise<Value> {
+  if (signal === undefined) return work
+  return new Promise((resolve, reject) => {
+    if (signal.aborted) reject(signal.reason)
+    const letGo = signal.aborted ? undefined : whenAborted(signal, () => reject(signal.reason))
+    void work.then(resolve, reject).finally(letGo)
+  })
+}
+
 function listen(signal: AbortSignal): Set<() => void> {
   const calls = new Set<() => void>()
   callsOf.set(signal, calls)
