@@ -397,6 +397,15 @@ export const WORLD_RULES = [
     'from a snapshot',
     rule('a snapshot of the metadata begins no lease anew', ['metadata/catalog', '«chain.length > known»', 'true']),
   ),
+  inTest(
+    'partition/copy-log',
+    'directory is gone',
+    rule('a copy knows that it had records, also after a loss of power', [
+      'partition/synced-mark',
+      '«this.#isKept» || offset',
+      'true',
+    ]),
+  ),
   inStory(
     'a lease: drained',
     rule('a holder that follows itself has everything on its own disk', [

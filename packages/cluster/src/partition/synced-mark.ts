@@ -19,7 +19,8 @@ const UNUSED = { baseOffset: 0, position: 0, offsetFirst: 0, leaseEpoch: 0, open
  * records are lost that this node has acknowledged to others, however whole the segments look.
  *
  * The mark is raised without a sync. A crash of the process leaves it there, and a loss of power may bring an older one back, which
- * claims less. Before records are taken away, it is lowered, and synced. Owned by the copy's thread.
+ * claims less. Only its first rise from 0 is synced, because a copy whose directory is gone would else pass for one that never had a record.
+ * Before records are taken away, it is lowered, and synced. Owned by the copy's thread.
  */
 export class SyncedMark {
   readonly #fs: FileSystem
@@ -27,6 +28,8 @@ export class SyncedMark {
   readonly #region = Region.allocate(WATERMARK_BYTES)
   #open: OpenFile | undefined
   #offset = 0
+  /** Whether it is above 0 after a loss of power. */
+  #isKept = false
 
   constructor(fs: FileSystem, file: string) {
     this.#fs = fs
@@ -37,17 +40,24 @@ export class SyncedMark {
   load(): number {
     this.close()
     this.#offset = 0
+    this.#isKept = false
     if (!this.#fs.exists(this.#file)) return 0
     this.#open = this.#fs.open(this.#file, 'write')
     this.#open.read(this.#region.u8, 0, WATERMARK_BYTES, 0)
     this.#offset = decodeWatermark(this.#region, 0)?.offset ?? 0
+    this.#isKept = this.#offset > 0
     return this.#offset
   }
 
   raise(offset: number): void {
     this.#offset = offset
     try {
-      this.#write(offset)
+      const file = this.#write(offset)
+      if (this.#isKept || offset === 0) return
+      file.sync()
+      const directory = path.dirname(this.#file)
+      for (const made of [directory, path.dirname(directory)]) this.#fs.syncDirectory(made)
+      this.#isKept = true
     } catch {
       // The older mark claims less, and the next one is on its way.
     }
@@ -55,6 +65,7 @@ export class SyncedMark {
 
   lower(offset: number): void {
     if (this.#offset <= offset) return
+    this.#isKept &&= offset > 0
     this.#write(offset).sync()
     this.#offset = offset
   }

@@ -2,6 +2,7 @@ import { encodeBatch, INDEX_PART_INTERVAL_BYTES } from '@walrus-log/core'
 import { describe, expect, it, onTestFinished } from 'vitest'
 import { CopyLog, PIECE_BYTES } from '#cluster/partition/copy-log.js'
 import { CountingFileSystem } from '../../../core/test/support/counting-file-system.js'
+import { randomOf } from '../../../core/test/support/random.js'
 import { SimulatedDisk } from '../../../core/test/support/simulated-disk.js'
 import { temporaryDirectory } from '../support/temporary.js'
 
@@ -75,4 +76,21 @@ it('a copy is closed without an error where its disk fails, because other copies
   disk.rates.set('metadata error', 2)
   log.close()
   expect(disk.counts.get('metadata error')).toBe(1)
+})
+
+it('a copy whose directory is gone knows that it had records, also after a loss of power', async () => {
+  for (let seed = 1; seed <= 10; seed++) {
+    const disk = new SimulatedDisk()
+    const place = { directory: '/node/trips', markFile: '/node/.synced/trips.0' }
+    const copy = () => new CopyLog({ fs: disk, ...place, partition: 0, segmentBytes: SMALL_BYTES, now: () => 1 })
+    const log = copy()
+    log.open()
+    append(log, 1, 10)
+    await new Promise((resolve) => log.sync(resolve))
+    disk.restart()
+    disk.removeTree(place.directory)
+    disk.syncDirectory('/node')
+    disk.losePower(randomOf(seed))
+    expect(() => copy().open(), `seed ${seed}`).toThrow('SEGMENT_CORRUPT')
+  }
 })
