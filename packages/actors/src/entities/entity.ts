@@ -9,6 +9,7 @@ import { queueMicrotask } from '../runtime/timers.js'
 import type { Begun, EventHeaders, MessageId } from './entity-memory.js'
 import { encodeInPool, encodeValue, type Kind } from './kind.js'
 import type { Message } from './messages.js'
+import type { NearAnswers } from './near-answers.js'
 import type { AnswerHeaders, Entry, PartitionStore } from './partition-store.js'
 
 /** What an entity needs of its keeper. */
@@ -16,6 +17,7 @@ export interface Home {
   readonly kernel: KernelParts
   readonly kind: Kind
   readonly store: PartitionStore
+  readonly answers: NearAnswers
   /** The keeper takes no more messages. */
   readonly isClosing: boolean
   /** Why it ends, if it has failed. */
@@ -104,8 +106,8 @@ export class Entity implements JournalStore {
   take(message: Message): void {
     this.#open++
     if (this.#waiting === undefined && this.#cell?.isClosed === false) return this.#deliver(message)
-    this.#waiting ??= []
-    this.#waiting.push(message)
+    if (this.#waiting === undefined) this.#waiting = [message]
+    else this.#waiting.push(message)
     this.#wake()
   }
 
@@ -142,17 +144,19 @@ export class Entity implements JournalStore {
     if (this.#home.isClosing) return this.#refuseWaiting(undefined)
     const cell = this.#home.spawn(this.entry.key)
     this.#cell = cell
-    cell.more.finished = () => this.#onEnded()
-    cell.more.started = (error, isEnded) => {
-      if (error === undefined) this.#failure = undefined
-      if (error === undefined || isEnded) return
-      // The kernel tells this in place of the end.
-      this.#pause(error)
-      this.#onEnded()
-    }
+    cell.finished = this.#onEnded.bind(this)
+    cell.started = this.#onStarted.bind(this)
     const waiting = this.#waiting!
     this.#waiting = undefined
     for (const message of waiting) this.#deliver(message)
+  }
+
+  #onStarted(error: Error | undefined, isEnded: boolean): void {
+    if (error === undefined) this.#failure = undefined
+    if (error === undefined || isEnded) return
+    // The kernel tells this in place of the end.
+    this.#pause(error)
+    this.#onEnded()
   }
 
   #onEnded(): void {
@@ -185,8 +189,7 @@ export class Entity implements JournalStore {
     for (const message of waiting) {
       if (cause !== undefined) this.#reply(message, undefined, failedError(message.method, cause))
       else {
-        if (message.envelope !== undefined)
-          this.#home.kernel.post.refuse(message.envelope, stoppedError(message.method))
+        if (message.envelope !== undefined) this.#home.answers.refuse(message, stoppedError(message.method))
         this.#close()
       }
     }
@@ -197,8 +200,7 @@ export class Entity implements JournalStore {
     const id = source === undefined ? (message.id ?? message.call) : `${source}@${offset}`
     const handling = new Handling(this, message, id)
     if (id !== undefined && this.#isRepeat(handling, id)) return
-    const { kernel } = this.#home
-    handling.ask = kernel.post.request(kernel.refOf(this.#cell!), method, message.args, message.bytes, handling)
+    handling.ask = this.#home.kernel.post.requestOfChild(this.#cell!, method, message.args, message.bytes, handling)
     if (handling.ask === 0) return this.#reply(message, undefined, mailboxFull(method))
     if (id === undefined) return
     this.#byId ??= new Map()
@@ -284,11 +286,9 @@ export class Entity implements JournalStore {
   }
 
   #reply(message: Message, answer: unknown, failure: Error | undefined): void {
-    const { envelope } = message
-    if (envelope === undefined) return this.#replyByLog(message, answer, failure)
-    const { post } = this.#home.kernel
-    if (failure === undefined) post.answer(envelope, answer)
-    else post.refuse(envelope, failure)
+    if (message.envelope === undefined) return this.#replyByLog(message, answer, failure)
+    if (failure === undefined) this.#home.answers.answer(message, answer)
+    else this.#home.answers.refuse(message, failure)
     this.#close()
   }
 

@@ -11,7 +11,8 @@ import type { Alarm } from '../runtime/timer-queue.js'
 import { Entity, type Home } from './entity.js'
 import { encodeValue, type Kind, keeperName, keyText } from './kind.js'
 import type { StoredRecord } from './kind-log.js'
-import { type InboxHeaders, type InboxValue, Message, type NearArgs } from './messages.js'
+import { type InboxHeaders, type InboxValue, Message, messagesOf } from './messages.js'
+import { NearAnswers } from './near-answers.js'
 import { PartitionStore } from './partition-store.js'
 
 export interface KeeperArgs {
@@ -46,6 +47,7 @@ class Keeper implements MessageRouter, Home {
   readonly kernel: KernelParts
   readonly kind: Kind
   readonly store: PartitionStore
+  readonly answers: NearAnswers
   readonly #cell: Cell
   readonly #args: KeeperArgs
   readonly #definition: AnyDefinition
@@ -67,6 +69,7 @@ class Keeper implements MessageRouter, Home {
     const { services } = kernel
     this.kernel = kernel
     this.kind = kind
+    this.answers = new NearAnswers(kernel)
     this.#cell = cell
     this.#args = args
     const around = { nowMs: () => services.nowMs(), random: () => services.random() }
@@ -112,12 +115,11 @@ class Keeper implements MessageRouter, Home {
 
   route(cell: Cell, envelope: Envelope): boolean {
     cell.take()
-    cell.handled++
-    const { method, args, bytes } = envelope
     this.kernel.post.begin(cell, envelope)
-    const [key, mark, given] = args as NearArgs
-    if (typeof key !== 'string' || !Array.isArray(given)) this.kernel.deadLetters.unknownMessage(envelope, cell)
-    else this.#take(key, new Message(method, given, mark, bytes, envelope))
+    const messages = messagesOf(envelope)
+    cell.handled += messages?.length ?? 1
+    if (messages === undefined) this.kernel.deadLetters.unknownMessage(envelope, cell)
+    else for (const message of messages) this.#take(message)
     return true
   }
 
@@ -152,7 +154,8 @@ class Keeper implements MessageRouter, Home {
     this.store.inboxEnd = record.offset + 1
     if (epoch !== this.store.epoch) return this.#greet()
     const [method, args, mark] = record.value as InboxValue
-    this.#take(keyText(record.key!), new Message(method, args, mark, bytesOfCopied(record.bytes!.length), call!))
+    const bytes = bytesOfCopied(record.bytes!.length)
+    this.#take(new Message(keyText(record.key!), method, args, mark, bytes, undefined, call!))
   }
 
   /** Tells senders the epoch. One that is on its way lies behind all that their messages could know. */
@@ -165,8 +168,8 @@ class Keeper implements MessageRouter, Home {
     })
   }
 
-  #take(key: string, message: Message): void {
-    const entry = this.store.entryOf(key)
+  #take(message: Message): void {
+    const entry = this.store.entryOf(message.key)
     if (entry.holder === undefined) {
       entry.holder = new Entity(this, entry)
       this.#entities++

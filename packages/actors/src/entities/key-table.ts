@@ -1,98 +1,141 @@
 const SLOTS_FIRST = 1024
 /** Above this share of taken slots the table doubles: a key takes 21 to 43 bytes. */
 const LOAD_MAX = 0.75
+/** So many keys are put in together, because the processor then waits for their slots' memory at the same time. */
+const QUEUED_MAX = 64
+
+/** Slots of 16 bytes, so that each lies in one cache line: two words of a hash, and an offset that is one more than it is. */
+class Slots {
+  readonly count: number
+  /** Of slot n at 4n and 4n + 1. */
+  readonly hashes: Int32Array
+  /** Of slot n at 2n + 1. */
+  readonly offsets: Float64Array
+
+  constructor(count: number) {
+    this.count = count
+    // A page that is read before it is written costs two faults.
+    this.hashes = new Int32Array(4 * count).fill(0)
+    this.offsets = new Float64Array(this.hashes.buffer)
+  }
+
+  /** The hash's slot, or the free one where it would go. */
+  find(low: number, high: number): number {
+    const { hashes, offsets } = this
+    const mask = this.count - 1
+    let slot = low & mask
+    while (offsets[2 * slot + 1] !== 0 && (hashes[4 * slot] !== low || hashes[4 * slot + 1] !== high))
+      slot = (slot + 1) & mask
+    return slot
+  }
+
+  /** Takes over what the first `count` slots of others have. Returns how many of their keys are new. */
+  take({ hashes, offsets }: Slots, count: number): number {
+    let added = 0
+    for (let from = 0; from < count; from++) {
+      if (offsets[2 * from + 1] === 0) continue
+      const slot = this.find(hashes[4 * from], hashes[4 * from + 1])
+      if (this.offsets[2 * slot + 1] === 0) added++
+      this.hashes[4 * slot] = hashes[4 * from]
+      this.hashes[4 * slot + 1] = hashes[4 * from + 1]
+      this.offsets[2 * slot + 1] = offsets[2 * from + 1]
+    }
+    return added
+  }
+}
 
 /**
  * The offset of each key's newest state, without the keys: a slot has 64 bits of a key's hash, and the offset. Whoever reads a state
  * compares its key, because two of a million keys have the same hash in one table out of 40 million. The hash has a secret, so that
  * nobody can look for such keys. Pure.
  *
- * Invariants: `size <= LOAD_MAX * slots`; a key lies in the first slot from its hash on that was free; 0 in `#offsets` is a free slot.
+ * Invariants: `#size <= LOAD_MAX * #slots.count`; a key lies in the first slot from its hash on that was free; the offset of a free slot
+ * is 0; the first `#queued` slots of `#queue` are newer than `#slots`.
  */
 export class KeyTable {
-  size = 0
-  readonly #secret: readonly [number, number]
-  /** Two words a slot. */
-  #hashes = new Int32Array(2 * SLOTS_FIRST)
-  /** Each one more than it is. */
-  #offsets = new Float64Array(SLOTS_FIRST)
+  readonly #secret: Int32Array
+  readonly #queue = new Slots(QUEUED_MAX)
+  #queued = 0
+  #slots = new Slots(SLOTS_FIRST)
+  #size = 0
 
   constructor(secret: readonly [number, number]) {
-    this.#secret = secret
+    this.#secret = Int32Array.from(secret)
+  }
+
+  get size(): number {
+    this.#putQueued()
+    return this.#size
   }
 
   /** -1: the key has no state. */
   get(key: Uint8Array): number {
-    halfSipHash(key, this.#secret[0], this.#secret[1], hash)
-    return this.#offsets[this.#slotOf(hash[0], hash[1])] - 1
+    this.#putQueued()
+    halfSipHash(key, 0, key.length, this.#secret, hash, 0)
+    return this.#slots.offsets[2 * this.#slots.find(hash[0], hash[1]) + 1] - 1
   }
 
-  set(key: Uint8Array, offset: number): void {
-    if (this.size >= LOAD_MAX * this.#offsets.length) this.#grow()
-    halfSipHash(key, this.#secret[0], this.#secret[1], hash)
-    const slot = this.#slotOf(hash[0], hash[1])
-    if (this.#offsets[slot] === 0) this.size++
-    this.#put(slot, hash[0], hash[1], offset + 1)
+  /** The key is all of the bytes, or `length` of them from `from` on. */
+  set(bytes: Uint8Array, offset: number, from = 0, length = bytes.length): void {
+    halfSipHash(bytes, from, length, this.#secret, this.#queue.hashes, 4 * this.#queued)
+    this.#queue.offsets[2 * this.#queued + 1] = offset + 1
+    if (++this.#queued === QUEUED_MAX) this.#putQueued()
   }
 
-  /** The hash's slot, or the free one where it would go. */
-  #slotOf(low: number, high: number): number {
-    const [hashes, offsets] = [this.#hashes, this.#offsets]
-    const mask = offsets.length - 1
-    let slot = low & mask
-    while (offsets[slot] !== 0 && (hashes[2 * slot] !== low || hashes[2 * slot + 1] !== high)) slot = (slot + 1) & mask
-    return slot
-  }
-
-  #put(slot: number, low: number, high: number, stored: number): void {
-    this.#hashes[2 * slot] = low
-    this.#hashes[2 * slot + 1] = high
-    this.#offsets[slot] = stored
-  }
-
-  #grow(): void {
-    const [hashes, offsets] = [this.#hashes, this.#offsets]
-    this.#hashes = new Int32Array(2 * hashes.length)
-    this.#offsets = new Float64Array(2 * offsets.length)
-    for (let slot = 0; slot < offsets.length; slot++) {
-      const [low, high] = [hashes[2 * slot], hashes[2 * slot + 1]]
-      if (offsets[slot] !== 0) this.#put(this.#slotOf(low, high), low, high, offsets[slot])
+  #putQueued(): void {
+    if (this.#queued === 0) return
+    const slots = this.#slots
+    if (this.#size + this.#queued > LOAD_MAX * slots.count) {
+      this.#slots = new Slots(2 * slots.count)
+      this.#slots.take(slots, slots.count)
     }
+    this.#size += this.#slots.take(this.#queue, this.#queued)
+    this.#queued = 0
   }
 }
 
 const hash = new Int32Array(2)
 
-const rotate = (word: number, bits: number): number => (word << bits) | (word >>> (32 - bits))
-
-/** HalfSipHash-2-4 with 64 bits of output, the algorithm of Jean-Philippe Aumasson and Daniel J. Bernstein. It needs only 32-bit words. */
-export function halfSipHash(bytes: Uint8Array, k0: number, k1: number, into: Int32Array): void {
-  let [v0, v1, v2, v3] = [k0, k1 ^ 0xee, k0 ^ 0x6c79_6765, k1 ^ 0x7465_6462]
-  const { length } = bytes
+/**
+ * HalfSipHash-2-4, the algorithm of Jean-Philippe Aumasson and Daniel J. Bernstein, which needs only 32-bit words. Writes its two words
+ * from `into[to]` on.
+ */
+export function halfSipHash(
+  bytes: Uint8Array,
+  from: number,
+  length: number,
+  secret: Int32Array,
+  into: Int32Array,
+  to: number,
+): void {
+  let v0 = secret[0]
+  let v1 = secret[1] ^ 0xee
+  let v2 = secret[0] ^ 0x6c79_6765
+  let v3 = secret[1] ^ 0x7465_6462
   // A step for each word, of which the last has the rest and the length; then one for each half of the output.
   const words = (length >>> 2) + 1
   for (let step = 0; step < words + 2; step++) {
-    const at = 4 * step
+    const at = from + 4 * step
     let word = 0
     if (step < words - 1) word = bytes[at] | (bytes[at + 1] << 8) | (bytes[at + 2] << 16) | (bytes[at + 3] << 24)
     else if (step < words) {
       word = length << 24
-      for (let rest = at; rest < length; rest++) word |= bytes[rest] << (8 * (rest - at))
+      for (let rest = at; rest < from + length; rest++) word |= bytes[rest] << (8 * (rest - at))
     } else if (step === words) v2 ^= 0xee
     else v1 ^= 0xdd
     v3 ^= word
     for (let round = step < words ? 2 : 4; round > 0; round--) {
       v0 = (v0 + v1) | 0
-      v1 = rotate(v1, 5) ^ v0
+      v1 = ((v1 << 5) | (v1 >>> 27)) ^ v0
       v2 = (v2 + v3) | 0
-      v3 = rotate(v3, 8) ^ v2
-      v0 = (rotate(v0, 16) + v3) | 0
-      v3 = rotate(v3, 7) ^ v0
+      v3 = ((v3 << 8) | (v3 >>> 24)) ^ v2
+      v0 = (((v0 << 16) | (v0 >>> 16)) + v3) | 0
+      v3 = ((v3 << 7) | (v3 >>> 25)) ^ v0
       v2 = (v2 + v1) | 0
-      v1 = rotate(v1, 13) ^ v2
-      v2 = rotate(v2, 16)
+      v1 = ((v1 << 13) | (v1 >>> 19)) ^ v2
+      v2 = (v2 << 16) | (v2 >>> 16)
     }
     v0 ^= word
-    if (step >= words) into[step - words] = v1 ^ v3
+    if (step >= words) into[to + step - words] = v1 ^ v3
   }
 }

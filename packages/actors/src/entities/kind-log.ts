@@ -86,6 +86,8 @@ export interface NewRecords {
 /** Valid until the next one is pulled, unless it is a copy. */
 export interface StoredBatch extends Iterable<StoredRecord> {
   copy(): StoredBatch
+  /** Shows each key where it lies, and returns the last record. */
+  visitKeys(visit: (bytes: Uint8Array, at: number, length: number, offset: number) => void): StoredRecord | undefined
 }
 
 export interface StoredRecord {

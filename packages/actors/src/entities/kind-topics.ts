@@ -181,6 +181,8 @@ class ProducerWriter implements PartitionWriter {
     } catch (error) {
       return Promise.reject(error)
     }
+    // A writer among many is called for each record, and leaves it to the producer to gather them.
+    if (this.#sequenceNext !== undefined) this.#endBatch()
     return last!.then((acks) => {
       const { offset } = Array.isArray(acks) ? acks.at(-1)! : acks
       // The log may not remember the place of a batch that had to be sent again.
@@ -200,7 +202,10 @@ class ProducerWriter implements PartitionWriter {
 
   #maybeEndBatch(bytes: number): void {
     this.#batchBytes += bytes + RECORD_BYTES_BESIDE
-    if (this.#batchBytes < this.#batchBytesMax) return
+    if (this.#batchBytes >= this.#batchBytesMax) this.#endBatch()
+  }
+
+  #endBatch(): void {
     this.#batchBytes = 0
     this.#producer.endBatch()
   }

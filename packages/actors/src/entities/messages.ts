@@ -1,7 +1,7 @@
 // What senders and keepers say to each other.
 //
-// On one host a message is an ask of the kernel to the partition's keeper, with `NearArgs`. The
-// refusal `ACTOR_STOPPED` says that nobody has begun with it, so the sender gives it to the next keeper.
+// On one host a batch of messages is an ask of the kernel to the partition's keeper, which answers it with `Outcomes`, once or in parts.
+// The refusal `ACTOR_STOPPED` says that nobody has begun with a message, so the sender gives it to the next keeper.
 //
 // Where processes share the log, a message is a record in the partition's inbox, and its answer a record among the answers:
 //
@@ -16,7 +16,19 @@ import type { Envelope } from '../runtime/kernel/envelope.js'
 /** What makes a message one that is done once: its id, or the source and offset of a subscription's record. */
 export type Mark = string | [source: string, offset: number] | undefined
 
-export type NearArgs = [key: string, mark: Mark, args: unknown[]]
+/** For some messages of a batch: the place in the batch and the answer, or `~place` and the error. */
+export type Outcomes = unknown[]
+
+export const BATCH_METHOD = 'take'
+
+/** A message as its sender has it. */
+export interface Sendable {
+  readonly key: string
+  readonly method: string
+  readonly args: readonly unknown[]
+  readonly mark: Mark
+  readonly bytes: number
+}
 
 /** Of a record in the inbox, whose key is the entity's. */
 export type InboxHeaders = { epoch: number; call: number }
@@ -24,6 +36,7 @@ export type InboxValue = [method: string, args: unknown[], mark: Mark]
 
 /** A message as its keeper has it. */
 export class Message {
+  readonly key: string
   readonly method: string
   readonly args: unknown[]
   /** What it counts for in the entity's mailbox. */
@@ -31,18 +44,61 @@ export class Message {
   readonly id: string | undefined
   readonly source: string | undefined
   readonly offset: number
-  /** Whom to answer: an asker in this process, or the sender of that number in the inbox. */
+  /** Whom to answer: the sender of a batch, in which it has that place, or the sender of that number in the inbox. */
   readonly envelope: Envelope | undefined
+  readonly place: number
   readonly call: number | undefined
 
-  constructor(method: string, args: unknown[], mark: Mark, bytes: number, from: Envelope | number) {
+  constructor(
+    key: string,
+    method: string,
+    args: unknown[],
+    mark: Mark,
+    bytes: number,
+    envelope: Envelope | undefined,
+    number: number,
+  ) {
+    this.key = key
     this.method = method
     this.args = args
     this.bytes = bytes
     this.id = typeof mark === 'string' ? mark : undefined
     this.source = typeof mark === 'object' ? mark[0] : undefined
     this.offset = typeof mark === 'object' ? mark[1] : 0
-    this.envelope = typeof from === 'number' ? undefined : from
-    this.call = typeof from === 'number' ? from : undefined
+    this.envelope = envelope
+    this.place = envelope === undefined ? 0 : number
+    this.call = envelope === undefined ? number : undefined
   }
+}
+
+/** A batch is the arguments of one ask. For each message: key, method unless it is the one before, mark, bytes, how many arguments, and those. */
+export function addToBatch(
+  batch: unknown[],
+  { key, method, mark, bytes, args }: Sendable,
+  methodBefore: string | undefined,
+): void {
+  batch.push(key, method === methodBefore ? null : method, mark ?? null, bytes, args.length)
+  for (let index = 0; index < args.length; index++) batch.push(args[index])
+}
+
+const HEAD = 5
+
+/** Undefined: it is no batch, because somebody has found the keeper by its name. */
+export function messagesOf(envelope: Envelope): Message[] | undefined {
+  const batch = envelope.args
+  if (envelope.method !== BATCH_METHOD) return undefined
+  const messages: Message[] = []
+  let method: unknown
+  for (let at = 0; at < batch.length; ) {
+    const key = batch[at]
+    const count = batch[at + 4]
+    method = batch[at + 1] ?? method
+    if (typeof key !== 'string' || typeof method !== 'string' || typeof count !== 'number' || !(count >= 0))
+      return undefined
+    const args = count === 1 ? [batch[at + HEAD]] : batch.slice(at + HEAD, at + HEAD + count)
+    const mark = (batch[at + 2] ?? undefined) as Mark
+    messages.push(new Message(key, method, args, mark, batch[at + 3] as number, envelope, messages.length))
+    at += HEAD + count
+  }
+  return messages
 }

@@ -3,39 +3,64 @@ import type { Asker } from '../runtime/kernel/asks.js'
 import { bytesOfCopied, bytesUnlessCopied } from '../runtime/kernel/envelope.js'
 import type { Kernel } from '../runtime/kernel/kernel.js'
 import { isActorRef, type Ref } from '../runtime/kernel/ref.js'
-import type { Mark, NearArgs } from './messages.js'
+import { queueMicrotask } from '../runtime/timers.js'
+import { addToBatch, BATCH_METHOD, type Mark, type Outcomes, type Sendable } from './messages.js'
 import { Call, Route } from './route.js'
 
-class NearCall extends Call {
+class NearCall extends Call implements Sendable {
+  key = ''
   method = ''
-  args!: NearArgs
+  args!: unknown[]
+  mark: Mark
   bytes = 0
 }
 
-/** One sending of a call. */
-class Sent implements Asker {
-  readonly #route: NearRoute
-  readonly #call: NearCall
+/** A batch is sent before the turn ends when it has so many messages, so that the keeper works meanwhile. */
+const BATCH_MAX = 128
+/** An eighth of the keeper's mailbox. A larger message goes alone. */
+const BATCH_BYTES_MAX = 32 * 1024
 
-  constructor(route: NearRoute, call: NearCall) {
+/** One sending of a batch. Its ask is open until each call has its outcome. */
+class Sent implements Asker {
+  readonly takesMany = true
+  ask = 0
+  readonly #route: NearRoute
+  /** Undefined: it has its outcome. */
+  readonly #calls: (NearCall | undefined)[]
+  #left: number
+
+  constructor(route: NearRoute, calls: NearCall[]) {
     this.#route = route
-    this.#call = call
+    this.#calls = calls
+    this.#left = calls.length
   }
 
   resolve(value: unknown): void {
-    this.#route.onAnswer(this.#call, value)
+    const outcomes = value as Outcomes
+    for (let at = 0; at < outcomes.length; at += 2) {
+      const signed = outcomes[at] as number
+      const place = signed < 0 ? ~signed : signed
+      const call = this.#calls[place]!
+      this.#calls[place] = undefined
+      if (signed < 0) this.#route.onRefusal(call, outcomes[at + 1])
+      else this.#route.onAnswer(call, outcomes[at + 1])
+    }
+    this.#left -= outcomes.length / 2
+    if (this.#left === 0) this.#route.onBatchOver(this.ask)
   }
 
   reject(error: unknown): void {
-    this.#route.onRefusal(this.#call, error)
+    for (const call of this.#calls) if (call !== undefined) this.#route.onRefusal(call, error)
+    this.#route.onBatchOver(this.ask)
   }
 }
 
 /**
- * To a keeper in this process, which is found by its name. Messages wait here while there is none, or its mailbox is full.
+ * To a keeper in this process, which is found by its name. The messages of a turn go in batches. They wait here while there is no
+ * keeper, or its mailbox is full.
  *
- * Invariant: all messages in flight went to `#used`. Another keeper gets none before these are answered or handed back, so that none
- * overtakes an earlier one.
+ * Invariant: all `#inFlight` batches went to `#used`. Another keeper gets none before their messages are answered or handed back, so that
+ * none overtakes an earlier one.
  */
 export class NearRoute extends Route {
   readonly #unsubscribe: () => void
@@ -46,6 +71,7 @@ export class NearRoute extends Route {
   /** What `#used` has not begun with. */
   #handedBack: NearCall[] = []
   #waitsForRoom = false
+  #isSendDue = false
 
   constructor(kernel: Kernel, name: string) {
     super(kernel)
@@ -67,22 +93,27 @@ export class NearRoute extends Route {
     const call = new NearCall(this, asker)
     const bytes = bytesUnlessCopied(given, isActorRef)
     const copied = bytes < 0 ? this.kernel.outbox.copy(given) : undefined
+    call.key = key
     call.method = method
-    call.args = [key, mark, copied?.args ?? given]
+    call.args = copied?.args ?? given
+    call.mark = mark
     call.bytes = key.length + (copied === undefined ? bytes : bytesOfCopied(copied.bytes))
     return call
   }
 
   protected post(call: NearCall): void {
-    if (this.#waiting.length === 0 && this.#handedBack.length === 0 && this.#trySend(call)) return
     // Without a keeper, messages that were given up would pile up.
     if (this.#waiting.length > 2 * this.open) this.#waiting = this.#waiting.filter(({ isOver }) => !isOver)
     this.#waiting.push(call)
+    if (this.#inFlight === 0 || this.#waiting.length >= BATCH_MAX) this.#sendWaiting()
+    else if (!this.#isSendDue) {
+      this.#isSendDue = true
+      queueMicrotask(this.#sendDue)
+    }
   }
 
   onAnswer(call: NearCall, value: unknown): void {
     if (!call.isOver) this.kernel.asks.resolve(call.ask, value)
-    if (--this.#inFlight === 0) this.#sendWaiting()
   }
 
   onRefusal(call: NearCall, error: unknown): void {
@@ -90,30 +121,16 @@ export class NearRoute extends Route {
       if (this.#keeper === this.#used) this.#keeper = undefined
       this.#handedBack.push(call)
     } else if (!call.isOver) this.kernel.asks.reject(call.ask, error)
+  }
+
+  onBatchOver(ask: number): void {
+    this.kernel.asks.drop(ask)
     if (--this.#inFlight === 0) this.#sendWaiting()
   }
 
-  #trySend(call: NearCall): boolean {
-    const keeper = this.#keeper
-    const { post, asks } = this.kernel
-    if (keeper === undefined || this.#waitsForRoom || (keeper !== this.#used && this.#inFlight > 0)) return false
-    if (post.isGone(keeper) || (keeper.cell as { isClosed: boolean } | null)?.isClosed) return false
-    this.#used = keeper
-    this.#inFlight++
-    try {
-      if (post.request(keeper, call.method, call.args, call.bytes, new Sent(this, call)) !== 0) return true
-    } catch (error) {
-      this.#inFlight--
-      asks.reject(call.ask, error)
-      return true
-    }
-    this.#inFlight--
-    this.#waitsForRoom = true
-    post.whenReady(keeper, () => {
-      this.#waitsForRoom = false
-      this.#sendWaiting()
-    })
-    return false
+  readonly #sendDue = (): void => {
+    this.#isSendDue = false
+    this.#sendWaiting()
   }
 
   #sendWaiting(): void {
@@ -123,11 +140,61 @@ export class NearRoute extends Route {
       this.#handedBack = []
     }
     const waiting = this.#waiting
-    if (waiting.length === 0) return
+    if (waiting.length === 0 || !this.#maySend()) return
     // A refusal may come within the sending, and finds nothing to send then.
     this.#waiting = []
     let sent = 0
-    while (sent < waiting.length && (waiting[sent].isOver || this.#trySend(waiting[sent]))) sent++
-    this.#waiting = this.#waiting.concat(waiting.slice(sent))
+    while (sent < waiting.length && this.#maySend()) {
+      const end = endOfBatch(waiting, sent)
+      if (!this.#trySend(waiting.slice(sent, end).filter(({ isOver }) => !isOver))) break
+      sent = end
+    }
+    if (sent < waiting.length) this.#waiting = this.#waiting.concat(waiting.slice(sent))
   }
+
+  #maySend(): boolean {
+    const keeper = this.#keeper
+    if (keeper === undefined || this.#waitsForRoom || (keeper !== this.#used && this.#inFlight > 0)) return false
+    return !this.kernel.post.isGone(keeper) && !(keeper.cell as { isClosed: boolean } | null)?.isClosed
+  }
+
+  /** False: the keeper's mailbox is full. */
+  #trySend(calls: NearCall[]): boolean {
+    if (calls.length === 0) return true
+    const keeper = this.#keeper!
+    const { post, asks } = this.kernel
+    const batch: unknown[] = []
+    let bytes = 0
+    for (let place = 0; place < calls.length; place++) {
+      addToBatch(batch, calls[place], place === 0 ? undefined : calls[place - 1].method)
+      bytes += calls[place].bytes
+    }
+    const sent = new Sent(this, calls)
+    this.#used = keeper
+    this.#inFlight++
+    try {
+      sent.ask = post.request(keeper, BATCH_METHOD, batch, bytes, sent)
+    } catch (error) {
+      this.#inFlight--
+      for (const { ask } of calls) asks.reject(ask, error)
+      return true
+    }
+    if (sent.ask !== 0) return true
+    this.#inFlight--
+    this.#waitsForRoom = true
+    post.whenReady(keeper, () => {
+      this.#waitsForRoom = false
+      this.#sendWaiting()
+    })
+    return false
+  }
+}
+
+function endOfBatch(calls: readonly NearCall[], from: number): number {
+  let end = from + 1
+  for (let bytes = calls[from].bytes; end < calls.length && end - from < BATCH_MAX; end++) {
+    bytes += calls[end].bytes
+    if (bytes > BATCH_BYTES_MAX) break
+  }
+  return end
 }

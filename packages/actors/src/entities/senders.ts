@@ -171,12 +171,15 @@ class KeyRef implements EntityRef<object> {
 
 const NO_OPTIONS: EntityAskOptions = Object.freeze({})
 const ASK_OPTIONS = ['id', 'timeout', 'signal']
+/** Most refs are got for one message. */
+const FOR_ONE_CALL = { keepsMethods: false }
 
 const makeAsk = defineFace<KeyRef, EntityAskOptions>(
   (ref, options, method) =>
     (...args) =>
       ref.request(method, args, options.id, options),
   (ref, options): object => makeAsk(ref, checkAskOptions(options)),
+  FOR_ONE_CALL,
 )
 
 const makeTell = defineFace<KeyRef, undefined>(
@@ -186,6 +189,7 @@ const makeTell = defineFace<KeyRef, undefined>(
   () => {
     throw new WalrusError('INVALID_ARGUMENT', "an entity's tell has no options; ask waits for room, and takes an id")
   },
+  FOR_ONE_CALL,
 )
 
 function checkAskOptions(options: unknown): EntityAskOptions {

@@ -20,8 +20,6 @@ export interface Checkpoint extends Position {
 /** No text has this byte. */
 export const CHECKPOINT_KEY = Uint8Array.of(0xff)
 
-const isCheckpoint = (key: Uint8Array): boolean => key[0] === CHECKPOINT_KEY[0]
-
 /** Reads a partition of states, which the caller has taken: where each key's newest one is, and the newest checkpoint. */
 export async function readStates(
   states: LogPartition,
@@ -33,15 +31,16 @@ export async function readStates(
   const table = new KeyTable([(random() * 2 ** 32) | 0, (random() * 2 ** 32) | 0])
   let found: Checkpoint = { events: 0, answers: 0, behind: [] }
   let isAhead = false
+  let checkpointAt = -1
+  const visit = (bytes: Uint8Array, at: number, length: number, offset: number): void => {
+    if (length > 0 && bytes[at] === CHECKPOINT_KEY[0]) checkpointAt = offset
+    else table.set(bytes, offset, at, length)
+  }
   // From 0, so that it throws if states were trimmed away.
   for await (const batch of states.read(0)) {
-    let last: StoredRecord | undefined
-    for (last of batch) {
-      const { key } = last
-      if (key === null) continue
-      if (isCheckpoint(key)) found = last.value as Checkpoint
-      else table.set(key, last.offset)
-    }
+    checkpointAt = -1
+    const last = batch.visitKeys(visit)
+    if (checkpointAt >= 0) found = [...batch].find(({ offset }) => offset === checkpointAt)!.value as Checkpoint
     // `at` grows within a batch.
     if (last !== undefined && atOf(last) > eventsEnd) isAhead = true
   }

@@ -10,7 +10,7 @@ import {
 } from '#actors/index.js'
 import { errorOf, expectRefusal, openLog, readAll, temporaryDirectory } from '../log/fixture.js'
 import { newName, sharedLog } from '../shared-log.js'
-import { CUSTOMER, openCustomers, PATIENT } from './fixture.js'
+import { CUSTOMER, type Customers, openCustomers, PATIENT } from './fixture.js'
 
 interface Tally {
   add(n: unknown): number
@@ -146,6 +146,40 @@ test('asks wait for room, and an entity that takes no messages holds up no other
   expect(tell.add(1)).toBe(true)
   expect((await Promise.all(asks)).every((sum, index) => sum === index + 1)).toBe(true)
 })
+
+test.each(['its own thread', 'another one'])(
+  'messages that travel together to %s have outcomes of their own, and arguments and answers are copied',
+  async (where) => {
+    const definition = where === 'another one' ? CUSTOMER : (await import('../workers/entity-customer.js')).default
+    const customers = (await shared().entities(definition as URL, small())) as unknown as Customers
+    const ask = (key: string) => customers.get(key).ask.with(PATIENT)
+    const given = { list: [1] }
+    const large = 'x'.repeat(100_000)
+    const asks = [
+      ask('a').pay(1),
+      ask('b').echo(given),
+      ask('a').unsendable(),
+      ask('c').echo(large),
+      (ask('b') as unknown as { nothing(): Promise<void> }).nothing(),
+      ask('c').echo(new Error('an answer')),
+      ask('c').echo(undefined, null, -0),
+      ...Array.from({ length: 300 }, () => ask('a').pay(1)),
+    ]
+    given.list.push(2)
+    expect(await Promise.allSettled(asks)).toMatchObject([
+      { value: 1 },
+      { value: [{ list: [1] }] },
+      { reason: { code: 'ACTOR_FAILED', field: 'answer' } },
+      { value: [large] },
+      { reason: { code: 'UNKNOWN_MESSAGE' } },
+      { value: [{ message: 'an answer' }] },
+      { value: [undefined, null, -0] },
+      ...Array.from({ length: 300 }, (_, index) => ({ value: index + 2 })),
+    ])
+    Object.assign(await ask('a').look(), { cents: 0 })
+    expect(await ask('a').look()).toEqual({ count: 301, cents: 301 })
+  },
+)
 
 describe('a message with an id', () => {
   test('is done once and gets the first answer: at once, after a sleep, and in the next process', async () => {

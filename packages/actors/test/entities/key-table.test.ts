@@ -5,10 +5,12 @@ test('the hash gives the values that its authors have published', () => {
   const hashOf = (length: number): string => {
     const hash = new Int32Array(2)
     halfSipHash(
-      Uint8Array.from({ length }, (_, index) => index),
-      0x0302_0100,
-      0x0706_0504,
+      Uint8Array.from({ length: 20 }, (_, index) => index - 1),
+      1,
+      length,
+      Int32Array.of(0x0302_0100, 0x0706_0504),
       hash,
+      0,
     )
     return Buffer.from(hash.buffer).toString('hex')
   }

@@ -8,7 +8,8 @@ import { defineJournaledActor } from '#actors/index.js'
  * @typedef {{ count: number, cents: number }} State
  * @typedef {{ n: number, cents: number }} Event
  * @typedef {{ pay(cents: number): number, spend(cents: number): number | 'too little', look(): State, where(): number,
- *   onRecords(records: readonly { value: number }[]): void, exit(): void }} Customer
+ *   onRecords(records: readonly { value: number }[]): void, exit(): void, echo(...args: unknown[]): unknown[],
+ *   unsendable(): unknown }} Customer
  */
 
 /** @type {import('#actors/index.js').JournaledOptions<Customer, State, Event, undefined>} */
@@ -27,6 +28,8 @@ const customer = {
     onRecords(records) {
       for (const { value } of records) void persist({ n: state().count, cents: value })
     },
+    echo: (...args) => args,
+    unsendable: () => () => {},
     exit: () => process.exit(1),
   }),
 }

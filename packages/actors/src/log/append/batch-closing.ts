@@ -5,6 +5,8 @@ import type { PartitionLane } from '../lanes/partition-lane.js'
 export interface OpenBatches {
   /** Whether `closeDue` is to be called at the end of this turn. */
   isCloseDue: boolean
+  /** Whether its sender has gathered the records already, and ends their batch itself. */
+  readonly isGathered: boolean
   readonly closeDue: () => void
 }
 
@@ -17,7 +19,7 @@ export interface OpenBatches {
  * close all.
  */
 export function closeWhenDue(lane: PartitionLane, batches: OpenBatches): void {
-  if (lane.isLookDue() && lane.isWriterIdle) lane.publish()
+  if (lane.isLookDue() && !batches.isGathered && lane.isWriterIdle) lane.publish()
   else if (!batches.isCloseDue) {
     batches.isCloseDue = true
     queueMicrotask(batches.closeDue)

@@ -145,11 +145,13 @@ export class Producer<Value = unknown> implements Waiter, OpenProducer {
   }
 
   /**
-   * Has the next record begin a batch.
+   * For a sender that gathers records itself: the writer gets those that were sent. From now on a sleeping writer is not woken for the
+   * first record of a batch, because it would sync that one alone while the others wait.
    *
    * @internal
    */
   endBatch(): void {
+    this.#records.isGathered = true
     this.#records.closeAll()
   }
 

@@ -40,6 +40,7 @@ export class RecordWriter implements OpenBatches {
   /** The lane that all records go to, once it is open, where there is only one. */
   #only: PartitionLane | undefined
   isCloseDue = false
+  isGathered = false
   /** The partition that the last record went to; -1 before the first. */
   lastPartition = -1
   readonly lanes: (PartitionLane | undefined)[]

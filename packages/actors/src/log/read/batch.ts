@@ -343,6 +343,26 @@ export class Batch<Value = unknown> implements Iterable<LogRecord<Value>> {
     return new Batch<Value>(region, 0, length, this.partition, this.codec, Math.max(from, this.baseOffset))
   }
 
+  /**
+   * Shows each key where it lies, without a view of it. Returns the last record.
+   *
+   * @internal
+   */
+  visitKeys(
+    visit: (bytes: Uint8Array, at: number, length: number, offset: number) => void,
+  ): LogRecord<Value> | undefined {
+    const { i32, u8 } = this.region
+    const records = new RecordIterator(this, this.region, this.#at, this.#skip)
+    for (let left = this.count; left > 0; left--) {
+      const { at } = records
+      const { offset } = records.next().value!
+      const length = i32[(at >>> 2) + 1]
+      if (length !== -1) visit(u8, at + 16, length, offset)
+      if (left === 1) return new LogRecord(this, at, offset)
+    }
+    return undefined
+  }
+
   [Symbol.iterator](): Iterator<LogRecord<Value>, undefined> {
     return new RecordIterator(this, this.region, this.#at, this.#skip)
   }

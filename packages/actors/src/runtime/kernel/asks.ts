@@ -6,6 +6,8 @@ import { NumberTable } from './number-table.js'
 export interface Asker {
   /** An actor of its thread need not copy the answer, because `resolve` does so. */
   readonly takesOriginal?: boolean
+  /** Its ask may be answered again and again, until it is dropped or refused. */
+  readonly takesMany?: boolean
   resolve(value: unknown): void
   reject(error: unknown): void
 }
@@ -118,7 +120,10 @@ export class Asks {
   }
 
   resolve(number: number, value: unknown): void {
-    this.#take(number)?.asker.resolve(value)
+    const asker = this.#pending.get(number)?.asker
+    if (asker === undefined) return
+    if (asker.takesMany !== true) this.#take(number)
+    asker.resolve(value)
   }
 
   reject(number: number, error: unknown): void {
@@ -131,7 +136,7 @@ export class Asks {
     ask?.asker.reject(errorOf(ask.to, ask.method))
   }
 
-  /** It was never sent. */
+  /** It was never sent, or has all its answers. */
   drop(number: number): void {
     this.#take(number)
   }

@@ -55,10 +55,6 @@ export class Extras {
   parentPath = ''
   /** Names of children that were given one. */
   names: Set<string> | undefined
-  /** Told once, when the actor has started, or could not; `isEnded`: because somebody wanted its end. */
-  started: ((error: Error | undefined, isEnded: boolean) => void) | undefined
-  /** Told at its end: it could not start. */
-  finished: (() => void) | undefined
   /** Turns of the actor that go before its messages. */
   system: (() => unknown)[] | undefined
   stash: Envelope[] | undefined
@@ -133,6 +129,10 @@ export class Cell {
   children: Set<Child> | null = null
   history: readonly number[] | null = null
   ref: Ref | null = null
+  /** Told once, when the actor has started, or could not; `isEnded`: because somebody wanted its end. */
+  started: ((error: Error | undefined, isEnded: boolean) => void) | undefined
+  /** Told at its end. */
+  finished: (() => void) | undefined
   extras: Extras | null = null
   handled = 0
   restarts = 0

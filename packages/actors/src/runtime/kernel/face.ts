@@ -4,10 +4,12 @@ type Method = (...args: unknown[]) => unknown
  * Objects whose methods are messages: `tell` and `ask`. A protocol is only a type, so nobody lists the messages. The
  * first use of a name goes through a proxy, which makes an accessor for that name. The first use of the name on one
  * object goes through the accessor, which makes a method there. Later calls find the method. It needs no `this`.
+ * Objects that are made for one call are better off without `keepsMethods`.
  */
 export function defineFace<Target, Options>(
   makeMethod: (target: Target, options: Options, method: string) => Method,
   makeOther: (target: Target, options: unknown) => object,
+  { keepsMethods = true } = {},
 ): (target: Target, options: Options) => object {
   const accessors: object = Object.create(new Proxy(Object.create(null), { get: addAccessor }))
 
@@ -26,7 +28,7 @@ export function defineFace<Target, Options>(
 
     static method(face: Face, name: string): Method {
       const method = makeMethod(face.#target, face.#options, name)
-      Object.defineProperty(face, name, { value: method })
+      if (keepsMethods) Object.defineProperty(face, name, { value: method })
       return method
     }
   }

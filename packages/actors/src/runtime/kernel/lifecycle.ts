@@ -204,14 +204,14 @@ export class Lifecycle {
 
   /** Whoever waits for the first start learns how it went; one that failed is over, and has ended before that is told. */
   #settleStart(cell: Cell, error: Error | undefined): boolean {
-    const started = cell.extras?.started
+    const { started } = cell
     if (started === undefined) return false
-    cell.extras!.started = undefined
+    cell.started = undefined
     if (error === undefined) {
       started(undefined, false)
       return true
     }
-    cell.extras!.finished = () => started(error, false)
+    cell.finished = () => started(error, false)
     this.#leaveToParent(cell)
     this.kill(cell, error)
     return true
@@ -219,16 +219,17 @@ export class Lifecycle {
 
   /** It ends before it has started. */
   #giveUpStart(cell: Cell, error: Error | undefined): void {
-    const started = cell.extras?.started
+    const { started } = cell
     if (started === undefined) return
-    cell.extras!.started = undefined
+    cell.started = undefined
     this.#leaveToParent(cell)
     started(error ?? stoppedError('onStart'), true)
   }
 
   /** The parent in another thread learns by the answer to its spawn how that went. Of one that is there again, it decides what comes next. */
   #leaveToParent(cell: Cell): void {
-    const extras = cell.extras!
+    const { extras } = cell
+    if (extras === null) return
     extras.leftTo = extras.isKnownToParent ? extras.remoteParent?.thread : undefined
     extras.remoteParent = undefined
   }
@@ -314,7 +315,7 @@ export class Lifecycle {
       const message = control(CHILD_ENDED, cell.slot, cell.life, endToSend(end))
       kernel.sendControl(remote.thread, message)
     }
-    extras?.finished?.()
+    cell.finished?.()
     kernel.onEnded(cell)
   }
 

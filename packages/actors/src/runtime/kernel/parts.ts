@@ -31,7 +31,7 @@ export interface KernelParts {
     refuse(envelope: Envelope, error: Error): void
     forward(envelope: Envelope, to: Ref): boolean
     pass(envelope: Envelope, to: Ref, onAnswered?: () => void): boolean
-    request(to: Ref, method: string, args: unknown[], bytes: number, asker: Asker): number
+    requestOfChild(child: Cell, method: string, args: unknown[], bytes: number, asker: Asker): number
     whenReady(to: Ref, wake: () => void): void
     isGone(to: Ref): boolean
     bytesWaiting(to: Ref): number

@@ -91,6 +91,14 @@ export class PostOffice implements Post {
     return isTaken ? ask : 0
   }
 
+  /** The same from a parent to its child, which so needs no ref. */
+  requestOfChild(child: Cell, method: string, args: unknown[], bytes: number, asker: Asker): number {
+    const ask = this.#asks.add(this.#kernel.addressOf(child.parent!), method, asker, 0, Number.POSITIVE_INFINITY)
+    if (this.#put(child, method, args, bytes, this.#thread, ask)) return ask
+    this.#asks.drop(ask)
+    return 0
+  }
+
   ready(to: Ref): Promise<void> {
     // What waits for room goes first: until it has gone, nothing else is taken, whatever room there is.
     return to.waiting === undefined ? this.#ready(to) : to.waiting.then(() => this.ready(to))

@@ -203,7 +203,7 @@ export class Spawner {
     const cell = this.#make(parent, definition, child.name, child.args, child.options)
     const ref = this.#kernel.refOf(cell)
     await new Promise<void>((resolve, reject) => {
-      cell.more.started = (error) => (error === undefined ? resolve() : reject(spawnFailed(url, error)))
+      cell.started = (error) => (error === undefined ? resolve() : reject(spawnFailed(url, error)))
     })
     return ref
   }
@@ -283,7 +283,7 @@ export class Spawner {
     cell.more.parentPath = spec.path
     cell.more.isKnownToParent = at !== undefined
     cell.restarts = spec.restarts
-    cell.more.started = (error, isEnded) => {
+    cell.started = (error, isEnded) => {
       if (error === undefined) {
         kernel.sendControl(from, control(SPAWNED, request, slot, life))
         cell.more.isKnownToParent = true

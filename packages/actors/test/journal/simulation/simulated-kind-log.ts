@@ -202,7 +202,14 @@ export class SimulatedKindLog {
       signal?.throwIfAborted()
       if (records.length > 0) {
         next = records.at(-1)!.offset + 1
-        const batch: StoredBatch = { [Symbol.iterator]: () => records.values(), copy: () => batch }
+        const batch: StoredBatch = {
+          [Symbol.iterator]: () => records.values(),
+          copy: () => batch,
+          visitKeys(visit) {
+            for (const { key, offset } of records) if (key !== null) visit(key, 0, key.length, offset)
+            return records.at(-1)
+          },
+        }
         yield batch
       } else if (signal === undefined) return
       else if (!stored.records.some(({ offset }) => offset >= next))
