@@ -6,7 +6,7 @@ import { dirname, join } from 'node:path'
 import { createInterface } from 'node:readline'
 
 const manifest = createRequire(import.meta.url).resolve('@walrus-log/cluster/package.json')
-const COMMAND = join(dirname(manifest), 'dist/command/main.js')
+export const COMMAND = join(dirname(manifest), 'dist/command/main.js')
 
 export interface ServedNode {
   process: ChildProcess
@@ -40,15 +40,8 @@ export class ServedCluster {
     throw new Error(`node ${id} did not start`)
   }
 
-  /** Asks a node in the text protocol. */
-  async ask(id: number, request: string): Promise<string> {
-    const socket = connect({ host: '127.0.0.1', port: this.nodes.get(id)!.clientPort })
-    const length = Buffer.alloc(4)
-    length.writeUInt32LE(Buffer.byteLength(request))
-    socket.write(Buffer.concat([length, Buffer.from(request)]))
-    const [answer] = (await once(socket, 'data')) as [Buffer]
-    socket.destroy()
-    return answer.toString('utf8', 4)
+  ask(id: number, request: string): Promise<string> {
+    return askNode(this.nodes.get(id)!.clientPort, request)
   }
 
   async holderOf(topic: string): Promise<number> {
@@ -70,4 +63,15 @@ export class ServedCluster {
   async end(): Promise<void> {
     for (const id of [...this.nodes.keys()]) await this.kill(id)
   }
+}
+
+/** One request of the text protocol, to the node at that port of this host. */
+export async function askNode(port: number, request: string): Promise<string> {
+    const socket = connect({ host: '127.0.0.1', port })
+    const length = Buffer.alloc(4)
+    length.writeUInt32LE(Buffer.byteLength(request))
+    socket.write(Buffer.concat([length, Buffer.from(request)]))
+    const [answer] = (await once(socket, 'data')) as [Buffer]
+    socket.destroy()
+    return answer.toString('utf8', 4)
 }

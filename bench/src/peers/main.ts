@@ -2,6 +2,7 @@ import { existsSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { UsageError } from '../arguments.js'
 import { HELP, parseArguments } from './arguments.js'
+import { compareClusters } from './clusters/main.js'
 import { openPage } from './page/write-page.js'
 import { PEERS } from './peer/peers.js'
 import { readResults } from './resume.js'
@@ -13,6 +14,7 @@ import { WORKLOADS } from './workload.js'
 const PARTIAL = 'benchmarks.partial.json'
 
 async function main(): Promise<void> {
+  if (process.argv[2] === 'clusters') return print(await compareClusters(process.argv.slice(3), progress))
   const names = { peers: PEERS.map(({ name }) => name), workloads: WORKLOADS.map(({ name }) => name) }
   const chosen = parseArguments(process.argv.slice(2), names)
   if (chosen.help) return print(HELP.trimEnd())

@@ -9,10 +9,10 @@ import type { SetUpTools } from '../set-up/tools.js'
 import type { Durability, Workload } from '../workload.js'
 import { ONE_TOPIC } from './one-topic.js'
 
-const VERSION = '4.1.0'
+export const VERSION = '4.1.0'
 /** As its own start scripts give the broker, and its clients where nothing else is said. */
-const HEAP = ['-Xms1g', '-Xmx1g']
-const JVM = [
+export const HEAP = ['-Xms1g', '-Xmx1g']
+export const JVM = [
   '-server',
   '-XX:+UseG1GC',
   '-XX:MaxGCPauseMillis=20',
@@ -30,7 +30,7 @@ const FLUSH: Record<Durability, string> = {
 }
 /** Until both virtual machines have compiled what is hot: their rate still doubles within the first seconds. */
 const WARM_UP_SECONDS = 8
-const CLUSTER_ID = '5L6g3nShT-eMCtK--X86sw'
+export const CLUSTER_ID = '5L6g3nShT-eMCtK--X86sw'
 
 export const kafka: readonly Peer[] = [
   kafkaPeer(
@@ -64,8 +64,7 @@ function kafkaPeer(
     title,
     about,
     async setUp(tools): Promise<InstalledPeer> {
-      const folder = await prepareKafka(tools)
-      const classPath = `${join(folder, 'lib')}/*:${join(folder, 'classes')}`
+      const classPath = classPathOf(await prepareKafka(tools))
       return {
         version: VERSION,
         cannot: {
@@ -94,12 +93,14 @@ export function clientMebibytes(mode: Mode, { producers, payload, durability }: 
   return CLIENT_MEBIBYTES + buffers + Math.floor((3 * VALUES * payload.most) / 2 ** 20)
 }
 
-function prepareKafka(tools: SetUpTools): Promise<string> {
+export const classPathOf = (folder: string): string => `${join(folder, 'lib')}/*:${join(folder, 'classes')}`
+
+export function prepareKafka(tools: SetUpTools): Promise<string> {
   return tools.prepared('kafka', async (folder) => {
     const copy = ['-q', '-B', 'dependency:copy-dependencies', '-DoutputDirectory=lib', '-DincludeScope=runtime']
     await tools.run('mvn', copy, { cwd: folder })
     mkdirSync(join(folder, 'classes'))
-    await tools.run('javac', ['-cp', 'lib/*', '-d', 'classes', 'Driver.java', 'Tail.java'], { cwd: folder })
+    await tools.run('javac', ['-cp', 'lib/*', '-d', 'classes', 'Driver.java', 'Tail.java', 'ClusterDriver.java'], { cwd: folder })
   })
 }
 

@@ -1,10 +1,11 @@
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Peer } from '../peer.js'
+import type { SetUpTools } from '../set-up/tools.js'
 import type { Durability } from '../workload.js'
 import { ONE_TOPIC } from './one-topic.js'
 
-const VERSION = '2.15.2'
+export const VERSION = '2.15.2'
 /** Without a sync: longer than any run. Its own default syncs every two minutes. */
 const SYNC_INTERVAL: Record<Durability, string> = { none: '24h', each: 'always', second: '1s' }
 const FILE_STORE_BYTES = 2 ** 40
@@ -17,13 +18,7 @@ export const nats: Peer = {
   about:
     'A file stream a producer, one replica, a connection each; the official Go client, publishing asynchronously. It syncs record by record; its batches, which that client cannot send yet, are not used.',
   async setUp(tools) {
-    const folder = await tools.prepared('nats', async (made) => {
-      const environment = { GOFLAGS: '-mod=readonly' }
-      await tools.run('go', ['build', '-o', 'bin/', '.', 'github.com/nats-io/nats-server/v2'], {
-        cwd: made,
-        environment,
-      })
-    })
+    const folder = await prepareNats(tools)
     return {
       version: VERSION,
       cannot: { loop: 'its client here is that of Go', topics: ONE_TOPIC },
@@ -54,4 +49,11 @@ export const nats: Peer = {
       },
     }
   },
+}
+
+export function prepareNats(tools: SetUpTools): Promise<string> {
+  return tools.prepared('nats', async (cwd) => {
+    const environment = { GOFLAGS: '-mod=readonly' }
+    await tools.run('go', ['build', '-o', 'bin/', '.', 'github.com/nats-io/nats-server/v2'], { cwd, environment })
+  })
 }

@@ -1,0 +1,150 @@
+// The clients of all clusters that have one in Go: driver SYSTEM ADDRESS,ADDRESS,ADDRESS. It speaks src/peers/clusters/orders.ts.
+package main
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"log"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+)
+
+type system interface {
+	// Makes the topic, and finds the node that writes it.
+	create(topic string) error
+	// One client, with a connection of its own to that node.
+	connect(topic string, client int) (send sender, close func())
+	// Gives all entries of the topic, of which there should be so many.
+	read(topic string, count int, take func([]byte))
+}
+
+// Keeps up to `depth` entries under way until `next` gives nil, and returns when all are acknowledged.
+type sender func(depth int, next func() []byte)
+
+var systems = map[string]func(addresses []string) system{}
+
+const valueBytes, headBytes, fillings = 1024, 12, 251
+
+var letters = func() []byte {
+	made := make([]byte, valueBytes+fillings)
+	for at, state := 0, 1; at < len(made); at++ {
+		state = state * 75 % 65537
+		made[at] = byte('a' + state%26)
+	}
+	return made
+}()
+
+func filling(client, number int) []byte {
+	return letters[(client+number)%fillings:][:valueBytes-headBytes]
+}
+
+func valueOf(client, number int) []byte {
+	value := make([]byte, headBytes, valueBytes)
+	for at, digits := headBytes-1, client*1e9+number; at >= 0; at, digits = at-1, digits/10 {
+		value[at] = byte('0' + digits%10)
+	}
+	return append(value, filling(client, number)...)
+}
+
+type result struct {
+	Count   int     `json:"count"`
+	Seconds float64 `json:"seconds"`
+}
+
+func main() {
+	target := systems[os.Args[1]](strings.Split(os.Args[2], ","))
+	var counts []int
+	for orders := json.NewDecoder(os.Stdin); orders.More(); {
+		var order struct {
+			Do, Topic      string
+			Clients, Depth int
+			Seconds        float64
+		}
+		check(orders.Decode(&order))
+		var answer result
+		switch order.Do {
+		case "create":
+			for tries := 1; ; tries++ {
+				if err := target.create(order.Topic); err == nil || tries == 300 {
+					check(err)
+					break
+				}
+				time.Sleep(100 * time.Millisecond)
+			}
+		case "write":
+			counts = make([]int, order.Clients)
+			answer = write(target, order.Topic, counts, order.Depth, time.Duration(order.Seconds*float64(time.Second)))
+		case "read":
+			answer = readBack(target, order.Topic, counts)
+		}
+		check(json.NewEncoder(os.Stdout).Encode(answer))
+	}
+}
+
+func write(target system, topic string, counts []int, depth int, duration time.Duration) result {
+	senders := make([]sender, len(counts))
+	for client := range senders {
+		send, close := target.connect(topic, client)
+		defer close()
+		senders[client] = send
+	}
+	sendUntil := func(end time.Time) {
+		var all sync.WaitGroup
+		for client, send := range senders {
+			all.Go(func() {
+				send(depth, func() []byte {
+					if counts[client] > 0 && time.Now().After(end) {
+						return nil
+					}
+					counts[client]++
+					return valueOf(client, counts[client]-1)
+				})
+			})
+		}
+		all.Wait()
+	}
+	sendUntil(time.Time{})
+	start := time.Now()
+	sendUntil(start.Add(duration))
+	return result{sum(counts) - len(counts), time.Since(start).Seconds()}
+}
+
+func readBack(target system, topic string, counts []int) result {
+	next := make([]int, len(counts))
+	start := time.Now()
+	target.read(topic, sum(counts), func(value []byte) {
+		digits := must(strconv.Atoi(string(value[:headBytes])))
+		client, number := digits/1e9, digits%1e9
+		if number != next[client] || !bytes.Equal(value[headBytes:], filling(client, number)) {
+			log.Fatalf("entry %d of client %d is due, and %.40s came", next[client], client, value)
+		}
+		next[client]++
+	})
+	if !slices.Equal(next, counts) {
+		check(fmt.Errorf("%d entries are there, and %d were acknowledged", sum(next), sum(counts)))
+	}
+	return result{sum(counts), time.Since(start).Seconds()}
+}
+
+func sum(counts []int) (all int) {
+	for _, count := range counts {
+		all += count
+	}
+	return all
+}
+
+func check(err error) {
+	if err != nil {
+		log.Fatal(err)
+	}
+}
+
+func must[Value any](value Value, err error) Value {
+	check(err)
+	return value
+}

@@ -1,0 +1,122 @@
+import com.fasterxml.jackson.databind.JsonNode;
+import com.fasterxml.jackson.databind.ObjectMapper;
+import java.time.Duration;
+import java.util.*;
+import java.util.concurrent.*;
+import org.apache.kafka.clients.admin.Admin;
+import org.apache.kafka.clients.admin.NewTopic;
+import org.apache.kafka.clients.consumer.KafkaConsumer;
+import org.apache.kafka.clients.producer.KafkaProducer;
+import org.apache.kafka.clients.producer.ProducerRecord;
+import org.apache.kafka.common.TopicPartition;
+import org.apache.kafka.common.serialization.ByteArrayDeserializer;
+import org.apache.kafka.common.serialization.ByteArraySerializer;
+
+/** The clients of a cluster of brokers, whose addresses are its argument. It speaks src/peers/clusters/orders.ts. */
+public final class ClusterDriver {
+  static final int VALUE_BYTES = 1024, HEAD_BYTES = 12, FILLINGS = 251;
+  static final long NUMBERS = 1_000_000_000L;
+  static final byte[] LETTERS = new byte[VALUE_BYTES + FILLINGS];
+  static String addresses;
+  /** How many entries each client has written last. */
+  static int[] counts;
+
+  record Result(long count, double seconds) {}
+
+  public static void main(String[] words) throws Exception {
+    Thread.setDefaultUncaughtExceptionHandler((thread, error) -> fail(error));
+    addresses = words[0];
+    for (int at = 0, state = 1; at < LETTERS.length; at++) LETTERS[at] = (byte) ('a' + (state = state * 75 % 65537) % 26);
+    var json = new ObjectMapper();
+    for (var lines = new Scanner(System.in); lines.hasNextLine();) {
+      JsonNode order = json.readTree(lines.nextLine());
+      String topic = order.get("topic").asText();
+      System.out.println(json.writeValueAsString(switch (order.get("do").asText()) {
+        case "create" -> create(topic);
+        case "write" -> write(topic, order.get("clients").asInt(), order.get("depth").asInt(), order.get("seconds").asDouble());
+        default -> readBack(topic);
+      }));
+    }
+  }
+
+  static void fail(Throwable error) {
+    error.printStackTrace();
+    Runtime.getRuntime().halt(1);
+  }
+
+  static Result create(String topic) throws Exception {
+    var wanted = new NewTopic(topic, 1, (short) 3).configs(Map.of("min.insync.replicas", "2", "flush.messages", "1"));
+    try (var admin = Admin.create(Map.<String, Object>of("bootstrap.servers", addresses))) {
+      for (int tries = 0; tries < 600 && admin.describeCluster().nodes().get().size() < 3; tries++) Thread.sleep(100);
+      admin.createTopics(List.of(wanted)).all().get();
+    }
+    return new Result(0, 0);
+  }
+
+  static Result write(String topic, int clients, int depth, double seconds) throws Exception {
+    Map<String, Object> settings = depth == 1
+        ? Map.of("bootstrap.servers", addresses, "linger.ms", 0)
+        : Map.of("bootstrap.servers", addresses, "linger.ms", 5, "batch.size", 262_144);
+    counts = new int[clients];
+    var producers = new ArrayList<KafkaProducer<byte[], byte[]>>();
+    while (producers.size() < clients) producers.add(new KafkaProducer<>(settings, new ByteArraySerializer(), new ByteArraySerializer()));
+    sendUntil(System.nanoTime(), producers, topic, depth);
+    long start = System.nanoTime();
+    sendUntil(start + (long) (seconds * 1e9), producers, topic, depth);
+    var result = new Result(Arrays.stream(counts).sum() - clients, (System.nanoTime() - start) / 1e9);
+    for (var producer : producers) producer.close();
+    return result;
+  }
+
+  static void sendUntil(long end, List<KafkaProducer<byte[], byte[]>> producers, String topic, int depth) throws Exception {
+    var threads = new ArrayList<Thread>();
+    for (var producer : producers) {
+      int client = threads.size();
+      threads.add(new Thread(() -> {
+        var room = new Semaphore(depth);
+        for (room.acquireUninterruptibly(); counts[client] == 0 || System.nanoTime() < end; room.acquireUninterruptibly()) {
+          producer.send(new ProducerRecord<>(topic, valueOf(client, counts[client]++)), (place, error) -> {
+            if (error != null) fail(error);
+            room.release();
+          });
+        }
+        room.acquireUninterruptibly(depth - 1);
+      }));
+    }
+    for (var thread : threads) thread.start();
+    for (var thread : threads) thread.join();
+  }
+
+  static byte[] valueOf(int client, int number) {
+    var value = new byte[VALUE_BYTES];
+    long digits = client * NUMBERS + number;
+    for (int at = HEAD_BYTES - 1; at >= 0; at--, digits /= 10) value[at] = (byte) ('0' + digits % 10);
+    System.arraycopy(LETTERS, (client + number) % FILLINGS, value, HEAD_BYTES, VALUE_BYTES - HEAD_BYTES);
+    return value;
+  }
+
+  static Result readBack(String topic) {
+    Map<String, Object> settings = Map.of("bootstrap.servers", addresses, "max.poll.records", 5000, "max.partition.fetch.bytes", 16 << 20);
+    var partition = List.of(new TopicPartition(topic, 0));
+    var next = new int[counts.length];
+    try (var consumer = new KafkaConsumer<>(settings, new ByteArrayDeserializer(), new ByteArrayDeserializer())) {
+      consumer.assign(partition);
+      consumer.seekToBeginning(partition);
+      long end = consumer.endOffsets(partition).get(partition.get(0));
+      long start = System.nanoTime();
+      for (long count = 0; count < end;) {
+        for (var entry : consumer.poll(Duration.ofSeconds(10))) {
+          byte[] value = entry.value();
+          long digits = 0;
+          for (int at = 0; at < HEAD_BYTES; at++) digits = digits * 10 + value[at] - '0';
+          int client = (int) (digits / NUMBERS), from = (client + next[client]) % FILLINGS;
+          if (digits % NUMBERS != next[client]++ || !Arrays.equals(value, HEAD_BYTES, value.length, LETTERS, from, from + VALUE_BYTES - HEAD_BYTES))
+            throw new IllegalStateException("entry " + count + " is not the one that was due");
+          count++;
+        }
+      }
+      if (!Arrays.equals(next, counts)) throw new IllegalStateException("other entries are there than were acknowledged");
+      return new Result(end, (System.nanoTime() - start) / 1e9);
+    }
+  }
+}

@@ -1,0 +1,209 @@
+import { execFile } from 'node:child_process'
+import { writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { fileURLToPath } from 'node:url'
+import { promisify } from 'node:util'
+import { COMMAND } from '../../nodes.js'
+import * as kafka from '../peer/kafka.js'
+import * as nats from '../peer/nats.js'
+import type { Command, ServerPlan } from '../peer.js'
+import { SetUpError, type SetUpTools } from '../set-up/tools.js'
+
+export const WORKLOADS = ['1', '16', '100', 'pipelined', 'kill'] as const
+export type Workload = (typeof WORKLOADS)[number]
+
+/** Where three nodes are: they share a directory, and each has a port for clients and one for the others. */
+export interface Places {
+  directory: string
+  clients: number[]
+  peers: number[]
+}
+
+export interface Contender {
+  /** As `--only` takes it. */
+  name: string
+  title: string
+  /** How it is used, and when it syncs; for the page. */
+  about: string
+  workloads: readonly Workload[]
+  /** For each workload, until its compiler has done most of its work. */
+  warmUpSeconds: number
+  /** Entries under way of a client that does not wait for each, where that is not a thousand. */
+  depth?: number
+  /** Its files are compared in the place of a read. */
+  isBare?: boolean
+  /** Throws `SetUpError` with the reason where it cannot be built. `index` counts the nodes from 0 on. */
+  setUp(tools: SetUpTools): Promise<{ node(index: number, places: Places): ServerPlan; driver(places: Places): Command }>
+}
+
+const WRITES = ['1', '16', '100', 'pipelined'] as const
+const ETCD_VERSION = '3.7.4'
+
+const at = (port: number): string => `127.0.0.1:${port}`
+const beside = (file: string): string => fileURLToPath(new URL(file, import.meta.url))
+const command = (file: string, ...words: (string | number)[]): Command => ({ file, arguments: words.map(String) })
+const flags = (given: object): string[] => Object.entries(given).map(([name, value]) => `--${name}=${value}`)
+
+async function buildGo(tools: SetUpTools, name: string, what: string): Promise<string> {
+  const environment = { GOFLAGS: '-mod=readonly' }
+  const build = (cwd: string) => tools.run('go', ['build', '-o', 'built', what], { cwd, environment })
+  return join(await tools.prepared(name, async (folder) => void (await build(folder))), 'built')
+}
+
+async function goDriver(tools: SetUpTools, system: string): Promise<(places: Places) => Command> {
+  const file = await buildGo(tools, 'cluster-driver', '.')
+  return ({ clients }) => command(file, system, clients.map(at).join())
+}
+
+/** The original has the same flags. */
+const servedBy =
+  (file: string, ...words: string[]) =>
+  (index: number, { directory, clients, peers }: Places): ServerPlan => {
+    const own = { 'node-id': index + 1, 'data-dir': directory, 'client-port': clients[index], 'raft-port': peers[index] }
+    return { command: command(file, ...words, ...flags(index === 0 ? own : { ...own, join: at(peers[0]) })) }
+  }
+
+const bareBy =
+  (file: string, ...words: string[]) =>
+  (index: number, { clients }: Places): ServerPlan => ({
+    command: command(file, ...words, index + 1, ...(index === 0 ? clients : [clients[index]])),
+    // A copy takes whoever connects for the first node.
+    ...(index > 0 && { isReady: async () => true }),
+  })
+
+export const CONTENDERS: readonly Contender[] = [
+  {
+    name: 'bare',
+    title: 'bare loop in C',
+    about: 'sends, writes, syncs and answers, and does nothing else: no checksum, offset, topic or recovery. Clients in Go',
+    workloads: WRITES,
+    warmUpSeconds: 0.1,
+    isBare: true,
+    async setUp(tools) {
+      const build = async (cwd: string) => void (await tools.run('cc', ['-O2', '-o', 'bare', 'bare.c'], { cwd }))
+      const folder = await tools.prepared('bare-cluster', build)
+      return { node: bareBy(join(folder, 'bare')), driver: await goDriver(tools, 'bare') }
+    },
+  },
+  {
+    name: 'bare-node',
+    title: 'bare loop in Node',
+    about: 'the same, with one thread in each node, which blocks in its sync. Clients in Go',
+    workloads: WRITES,
+    warmUpSeconds: 0.5,
+    isBare: true,
+    setUp: async (tools) => ({
+      node: bareBy(process.execPath, beside('bare-node.js')),
+      driver: await goDriver(tools, 'bare'),
+    }),
+  },
+  {
+    name: 'walrus',
+    title: 'Walrus for Node, programs',
+    about:
+      '`walrus serve` as it comes. Each client is a producer of its own; all are in one program, which has one connection for records to each node',
+    workloads: WORKLOADS,
+    warmUpSeconds: 3,
+    setUp: async () => ({
+      node: servedBy(process.execPath, COMMAND, 'serve'),
+      driver: ({ clients }) => command(process.execPath, beside('program-driver.js'), ...clients.map(at)),
+    }),
+  },
+  {
+    name: 'walrus-text',
+    title: 'Walrus for Node, text protocol',
+    about: 'the same nodes. Clients in Go, read back by `GET`',
+    workloads: ['1', '16', '100'],
+    warmUpSeconds: 3,
+    setUp: async (tools) => ({
+      node: servedBy(process.execPath, COMMAND, 'serve'),
+      driver: await goDriver(tools, 'text'),
+    }),
+  },
+  {
+    name: 'kafka',
+    title: `Kafka ${kafka.VERSION}`,
+    about:
+      'brokers that are controllers too, with heaps of 1 GiB as by its own scripts. `flush.messages=1`, `acks=all`: it waits for the syncs of all three copies, where the others wait for two. Its Java client; `linger.ms` 0, or 5 with batches of 256 KiB when it pipelines',
+    workloads: WRITES,
+    warmUpSeconds: 10,
+    async setUp(tools) {
+      const classes = kafka.classPathOf(await kafka.prepareKafka(tools))
+      const java = (...words: string[]) => command('java', ...kafka.JVM, '-cp', classes, ...words)
+      const node = (index: number, { directory, clients, peers }: Places): ServerPlan => {
+        const file = join(directory, `${index}.properties`)
+        const settings = [
+          'process.roles=broker,controller',
+          `node.id=${index}`,
+          `controller.quorum.voters=${peers.map((port, id) => `${id}@${at(port)}`)}`,
+          `listeners=PLAINTEXT://${at(clients[index])},CONTROLLER://${at(peers[index])}`,
+          'controller.listener.names=CONTROLLER',
+          `log.dirs=${join(directory, `${index}`)}`,
+        ]
+        async function before(): Promise<void> {
+          writeFileSync(file, settings.join('\n'))
+          const format = java('kafka.tools.StorageTool', 'format', '-t', kafka.CLUSTER_ID, '-c', file)
+          await promisify(execFile)(format.file, format.arguments)
+        }
+        return { command: java(...kafka.HEAP, 'kafka.Kafka', file), before }
+      }
+      return { node, driver: ({ clients }) => java('-Xmx1g', 'ClusterDriver', clients.map(at).join()) }
+    },
+  },
+  {
+    name: 'nats',
+    title: `NATS JetStream ${nats.VERSION}`,
+    about: 'file streams with three replicas, and `sync_interval: always`. Its Go client',
+    workloads: WRITES,
+    warmUpSeconds: 0.1,
+    async setUp(tools) {
+      const server = join(await nats.prepareNats(tools), 'bin/nats-server')
+      const node = (index: number, { directory, clients, peers }: Places): ServerPlan => {
+        const file = join(directory, `${index}.conf`)
+        const settings = {
+          server_name: `${index}`,
+          listen: at(clients[index]),
+          jetstream: { store_dir: join(directory, `${index}`), sync_interval: 'always' },
+          cluster: { name: 'bench', listen: at(peers[index]), routes: peers.map((port) => `nats://${at(port)}`) },
+        }
+        return { command: command(server, '-c', file), before: async () => writeFileSync(file, JSON.stringify(settings)) }
+      }
+      return { node, driver: await goDriver(tools, 'nats') }
+    },
+  },
+  {
+    name: 'etcd',
+    title: `etcd ${ETCD_VERSION}`,
+    about:
+      'as it comes, which syncs its log. An entry is a new key. Its Go client; 400 entries under way each, because it refuses more than 5,000 in all',
+    workloads: WRITES,
+    warmUpSeconds: 0.1,
+    depth: 400,
+    async setUp(tools) {
+      const server = await buildGo(tools, 'etcd', 'go.etcd.io/etcd/server/v3')
+      const node = (index: number, { clients, peers }: Places): ServerPlan => {
+        const [client, peer] = [clients, peers].map((ports) => `http://${at(ports[index])}`)
+        const settings = {
+          name: index,
+          'listen-client-urls': client,
+          'advertise-client-urls': client,
+          'listen-peer-urls': peer,
+          'initial-advertise-peer-urls': peer,
+          'initial-cluster': peers.map((port, name) => `${name}=http://${at(port)}`),
+        }
+        return { command: command(server, ...flags(settings)) }
+      }
+      return { node, driver: await goDriver(tools, 'etcd') }
+    },
+  },
+  {
+    name: 'original',
+    title: 'Walrus (Rust)',
+    about: '`distributed-walrus`, which keeps an entry on one node only',
+    workloads: ['1', '16', '100'],
+    warmUpSeconds: 0.1,
+    async setUp() {
+      throw new SetUpError('its cluster is in no package registry, and peers are built from registries only')
+    },
+  },
+]

@@ -1,0 +1,91 @@
+// The clients of our cluster as one program, whose arguments are the nodes' addresses: see `orders.ts`.
+import { createInterface } from 'node:readline'
+import type { Producer } from '@walrus-log/actors'
+import { Cluster } from '@walrus-log/cluster'
+import type { Answer, Order } from './orders.js'
+
+const VALUE_BYTES = 1024
+const HEAD_BYTES = 12
+const FILLINGS = 251
+const NUMBERS = 1e9
+const ZERO = 48
+
+const letters = Buffer.alloc(VALUE_BYTES + FILLINGS)
+for (let at = 0, state = 1; at < letters.length; at++) {
+  state = (state * 75) % 65_537
+  letters[at] = 97 + (state % 26)
+}
+/** A producer has taken a value's bytes when its call returns, so only the heads are written anew. */
+const values = Array.from({ length: FILLINGS }, (_, from) =>
+  Buffer.concat([Buffer.alloc(HEAD_BYTES), letters.subarray(from)], VALUE_BYTES),
+)
+
+function valueFor(client: number, number: number): Buffer {
+  const value = values[(client + number) % FILLINGS]
+  for (let at = 2, digits = client; at >= 0; at--, digits = (digits / 10) | 0) value[at] = ZERO + (digits % 10)
+  for (let at = HEAD_BYTES - 1, digits = number; at > 2; at--, digits = (digits / 10) | 0)
+    value[at] = ZERO + (digits % 10)
+  return value
+}
+
+const walrus = await Cluster.connect(process.argv.slice(2))
+/** How many entries each client has written last. */
+let counts: number[] = []
+const sum = (some: readonly number[]): number => some.reduce((all, count) => all + count, 0)
+
+async function write({ topic, clients, depth, seconds }: Extract<Order, { do: 'write' }>): Promise<Answer> {
+  const opened = await walrus.topic<Uint8Array>(topic)
+  const producers = Array.from({ length: clients }, () => opened.producer())
+  await Promise.all(producers.map((producer, client) => producer.append(valueFor(client, 0))))
+  counts = producers.map(() => 1)
+  const startMs = performance.now()
+  const endMs = startMs + seconds * 1000
+  let waitMsMax = 0
+  async function waitForEach(producer: Producer<Uint8Array>, client: number): Promise<void> {
+    for (let sentMs = performance.now(); sentMs < endMs; ) {
+      await producer.append(valueFor(client, counts[client]++))
+      const nowMs = performance.now()
+      waitMsMax = Math.max(waitMsMax, nowMs - sentMs)
+      sentMs = nowMs
+    }
+  }
+  /** A lane holds a little less than a thousand of these entries. */
+  async function keepFull(producer: Producer<Uint8Array>, client: number): Promise<void> {
+    while (performance.now() < endMs) {
+      while (producer.send(valueFor(client, counts[client]))) counts[client]++
+      await producer.ready()
+    }
+    await producer.flush()
+  }
+  await Promise.all(producers.map(depth === 1 ? waitForEach : keepFull))
+  const answer = { count: sum(counts) - clients, seconds: (performance.now() - startMs) / 1000, waitMsMax }
+  await Promise.all(producers.map((producer) => producer.close()))
+  return answer
+}
+
+async function readBack(topic: string): Promise<Answer> {
+  const opened = await walrus.topic<Uint8Array>(topic)
+  const next = counts.map(() => 0)
+  const startMs = performance.now()
+  for await (const batch of opened.read()) {
+    for (const { bytes, offset } of batch) {
+      let digits = 0
+      for (let at = 0; at < HEAD_BYTES; at++) digits = digits * 10 + bytes![at] - ZERO
+      const client = Math.floor(digits / NUMBERS)
+      if (!valueFor(client, next[client]++).equals(bytes!)) throw new Error(`entry ${offset} is not the one that was due`)
+    }
+  }
+  if (`${next}` !== `${counts}`) throw new Error(`${sum(next)} entries are there, and ${sum(counts)} were acknowledged`)
+  return { count: sum(next), seconds: (performance.now() - startMs) / 1000 }
+}
+
+async function obey(order: Order): Promise<Answer> {
+  if (order.do === 'write') return write(order)
+  if (order.do === 'read') return readBack(order.topic)
+  await walrus.topic(order.topic, { codec: 'bytes' })
+  return { count: 0, seconds: 0 }
+}
+
+for await (const line of createInterface(process.stdin))
+  process.stdout.write(`${JSON.stringify(await obey(JSON.parse(line)))}\n`)
+await walrus.close()

@@ -1,0 +1,99 @@
+import { mkdirSync } from 'node:fs'
+import { createInterface } from 'node:readline'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { askNode } from '../../nodes.js'
+import type { ServerPlan } from '../peer.js'
+import { Child, freePort, startServer } from '../run/child.js'
+import { usageOf } from '../run/processes.js'
+import type { SetUpTools } from '../set-up/tools.js'
+import type { Contender, Places, Workload } from './contenders.js'
+import type { Answer, Order } from './orders.js'
+
+/** Of one round. Entries a second by workload, and of the reader; `pause` in seconds; `memory` in MiB. */
+export type Figures = Partial<Record<Exclude<Workload, 'kill'> | 'read' | 'pause' | 'memory', number>>
+
+const PIPELINES = 10
+const DEPTH = 1000
+const KILL_CLIENTS = 16
+const KILL_AFTER_SECONDS = 0.5
+/** Until a node that has started is known to the others, so that a new topic has a copy on it. */
+const SETTLE_MS = 3000
+const SILENCE_SECONDS_MAX = 300
+
+/** Three nodes of a contender, and its driver. */
+export class RunningCluster {
+  readonly contender: Contender
+  readonly #places: Places
+  readonly #plans: ServerPlan[] = []
+  readonly #nodes: Child[] = []
+  #driver: Child | undefined
+  #answers!: AsyncIterator<string>
+  #topics = 0
+
+  constructor(contender: Contender, directory: string) {
+    this.contender = contender
+    this.#places = { directory, clients: [], peers: [] }
+  }
+
+  async start(tools: SetUpTools): Promise<void> {
+    const { node, driver } = await this.contender.setUp(tools)
+    const places = this.#places
+    mkdirSync(places.directory)
+    const ports = new Set<number>()
+    while (ports.size < 6) ports.add(await freePort())
+    places.clients = [...ports].slice(0, 3)
+    places.peers = [...ports].slice(3)
+    this.#plans.push(...places.clients.map((_, index) => node(index, places)))
+    for (const plan of this.#plans) await plan.before?.()
+    const started = await Promise.allSettled(this.#plans.map((_, index) => this.#startNode(index)))
+    for (const outcome of started) if (outcome.status === 'rejected') throw outcome.reason
+    if (!this.contender.isBare) await sleep(SETTLE_MS)
+    this.#driver = new Child(`the driver of ${this.contender.name}`, driver(places), places.directory)
+    this.#answers = createInterface(this.#driver.process.stdout!)[Symbol.asyncIterator]()
+  }
+
+  async #startNode(index: number): Promise<void> {
+    const { directory, clients } = this.#places
+    this.#nodes[index] = await startServer(this.contender.name, this.#plans[index], directory, clients[index])
+  }
+
+  /** Writes a new topic for so long, and reads it back. */
+  async measure(workload: Workload, seconds: number): Promise<Figures> {
+    const topic = `topic-${++this.#topics}`
+    await this.#ask({ do: 'create', topic })
+    if (workload === 'kill') return this.#killHolder(topic, seconds)
+    const isPipelined = workload === 'pipelined'
+    const [clients, depth] = isPipelined ? [PIPELINES, this.contender.depth ?? DEPTH] : [Number(workload), 1]
+    const written = await this.#ask({ do: 'write', topic, clients, depth, seconds })
+    const read = await this.#ask({ do: 'read', topic })
+    const figures = { [workload]: written.count / written.seconds }
+    if (!isPipelined || this.contender.isBare) return figures
+    const bytes = usageOf(this.#nodes.map(({ id }) => id))?.residentBytesMax
+    return { ...figures, read: read.count / read.seconds, ...(bytes && { memory: bytes / 2 ** 20 }) }
+  }
+
+  async #killHolder(topic: string, seconds: number): Promise<Figures> {
+    const index = JSON.parse(await askNode(this.#places.clients[0], `STATE ${topic}`)).leader_node - 1
+    const [{ waitMsMax }] = await Promise.all([
+      this.#ask({ do: 'write', topic, clients: KILL_CLIENTS, depth: 1, seconds: KILL_AFTER_SECONDS + seconds }),
+      sleep(KILL_AFTER_SECONDS * 1000).then(() => this.#nodes[index].kill()),
+    ])
+    await this.#ask({ do: 'read', topic })
+    await this.#startNode(index)
+    await sleep(SETTLE_MS)
+    return { pause: waitMsMax! / 1000 }
+  }
+
+  async #ask(order: Order): Promise<Answer> {
+    const driver = this.#driver!
+    const limit = setTimeout(() => driver.killGroup(), (SILENCE_SECONDS_MAX + ('seconds' in order ? order.seconds : 0)) * 1000)
+    driver.process.stdin!.write(`${JSON.stringify(order)}\n`)
+    const { value, done } = await this.#answers.next()
+    clearTimeout(limit)
+    return done ? driver.failure() : JSON.parse(value)
+  }
+
+  async end(): Promise<void> {
+    await Promise.all([this.#driver, ...this.#nodes].map((child) => child?.kill()))
+  }
+}
