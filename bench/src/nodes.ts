@@ -67,11 +67,11 @@ export class ServedCluster {
 
 /** One request of the text protocol, to the node at that port of this host. */
 export async function askNode(port: number, request: string): Promise<string> {
-    const socket = connect({ host: '127.0.0.1', port })
-    const length = Buffer.alloc(4)
-    length.writeUInt32LE(Buffer.byteLength(request))
-    socket.write(Buffer.concat([length, Buffer.from(request)]))
-    const [answer] = (await once(socket, 'data')) as [Buffer]
-    socket.destroy()
-    return answer.toString('utf8', 4)
+  const socket = connect({ host: '127.0.0.1', port })
+  const length = Buffer.alloc(4)
+  length.writeUInt32LE(Buffer.byteLength(request))
+  socket.write(Buffer.concat([length, Buffer.from(request)]))
+  const [answer] = (await once(socket, 'data')) as [Buffer]
+  socket.destroy()
+  return answer.toString('utf8', 4)
 }

@@ -97,6 +97,7 @@ export {
   watermarkPlaces,
 } from './format/watermarks-file.js'
 export { inOrder } from './in-order.js'
+export { freeBytes } from './free-bytes.js'
 export { errorsOf, fieldsOf, isError, tagOf } from './is-error.js'
 export { keyText, toBase64, toJson, toUtf8 } from './json-text.js'
 export * from './limits.js'

@@ -10,10 +10,12 @@ const SPACE = 32
 
 /** `work` is done once for all that a turn of the event loop has brought. */
 function onceATurn(work: () => void): () => void {
-  let due: NodeJS.Immediate | undefined
+  let isDue = false
   return () => {
-    due ??= setImmediate(() => {
-      due = undefined
+    if (isDue) return
+    isDue = true
+    setImmediate(() => {
+      isDue = false
       work()
     })
   }

@@ -33,7 +33,9 @@ export interface Contender {
   /** Its files are compared in the place of a read. */
   isBare?: boolean
   /** Throws `SetUpError` with the reason where it cannot be built. `index` counts the nodes from 0 on. */
-  setUp(tools: SetUpTools): Promise<{ node(index: number, places: Places): ServerPlan; driver(places: Places): Command }>
+  setUp(
+    tools: SetUpTools,
+  ): Promise<{ node(index: number, places: Places): ServerPlan; driver(places: Places): Command }>
 }
 
 const WRITES = ['1', '16', '100', 'pipelined'] as const
@@ -59,7 +61,12 @@ async function goDriver(tools: SetUpTools, system: string): Promise<(places: Pla
 const servedBy =
   (file: string, ...words: string[]) =>
   (index: number, { directory, clients, peers }: Places): ServerPlan => {
-    const own = { 'node-id': index + 1, 'data-dir': directory, 'client-port': clients[index], 'raft-port': peers[index] }
+    const own = {
+      'node-id': index + 1,
+      'data-dir': directory,
+      'client-port': clients[index],
+      'raft-port': peers[index],
+    }
     return { command: command(file, ...words, ...flags(index === 0 ? own : { ...own, join: at(peers[0]) })) }
   }
 
@@ -75,7 +82,8 @@ export const CONTENDERS: readonly Contender[] = [
   {
     name: 'bare',
     title: 'bare loop in C',
-    about: 'sends, writes, syncs and answers, and does nothing else: no checksum, offset, topic or recovery. Clients in Go',
+    about:
+      'sends, writes, syncs and answers, and does nothing else: no checksum, offset, topic or recovery. Clients in Go',
     workloads: WRITES,
     warmUpSeconds: 0.1,
     isBare: true,
@@ -166,7 +174,10 @@ export const CONTENDERS: readonly Contender[] = [
           jetstream: { store_dir: join(directory, `${index}`), sync_interval: 'always' },
           cluster: { name: 'bench', listen: at(peers[index]), routes: peers.map((port) => `nats://${at(port)}`) },
         }
-        return { command: command(server, '-c', file), before: async () => writeFileSync(file, JSON.stringify(settings)) }
+        return {
+          command: command(server, '-c', file),
+          before: async () => writeFileSync(file, JSON.stringify(settings)),
+        }
       }
       return { node, driver: await goDriver(tools, 'nats') }
     },

@@ -69,7 +69,8 @@ async function measureAll(chosen: Chosen, progress: (line: string) => void): Pro
   await withEach(async (cluster, own) => {
     progress(`starting ${cluster.contender.name}`)
     await cluster.start(tools)
-    for (const workload of own) if (workload !== 'kill') await cluster.measure(workload, cluster.contender.warmUpSeconds)
+    for (const workload of own)
+      if (workload !== 'kill') await cluster.measure(workload, cluster.contender.warmUpSeconds)
   })
   for (let round = 0; round < rounds; round++) {
     progress(`round ${round + 1} of ${rounds}`)
@@ -81,7 +82,9 @@ async function measureAll(chosen: Chosen, progress: (line: string) => void): Pro
         Object.assign(figures, await cluster.measure(workload, seconds))
       }
       results.rounds[name] = [...(results.rounds[name] ?? []), figures]
-      progress(`  ${name} ${JSON.stringify(figures, (_, value) => (value.toPrecision ? +value.toPrecision(3) : value))}`)
+      progress(
+        `  ${name} ${JSON.stringify(figures, (_, value) => (value.toPrecision ? +value.toPrecision(3) : value))}`,
+      )
     })
   }
   await Promise.all(clusters.map((cluster) => cluster.end()))

@@ -72,7 +72,8 @@ async function readBack(topic: string): Promise<Answer> {
       let digits = 0
       for (let at = 0; at < HEAD_BYTES; at++) digits = digits * 10 + bytes![at] - ZERO
       const client = Math.floor(digits / NUMBERS)
-      if (!valueFor(client, next[client]++).equals(bytes!)) throw new Error(`entry ${offset} is not the one that was due`)
+      if (!valueFor(client, next[client]++).equals(bytes!))
+        throw new Error(`entry ${offset} is not the one that was due`)
     }
   }
   if (`${next}` !== `${counts}`) throw new Error(`${sum(next)} entries are there, and ${sum(counts)} were acknowledged`)

@@ -86,7 +86,10 @@ export class RunningCluster {
 
   async #ask(order: Order): Promise<Answer> {
     const driver = this.#driver!
-    const limit = setTimeout(() => driver.killGroup(), (SILENCE_SECONDS_MAX + ('seconds' in order ? order.seconds : 0)) * 1000)
+    const limit = setTimeout(
+      () => driver.killGroup(),
+      (SILENCE_SECONDS_MAX + ('seconds' in order ? order.seconds : 0)) * 1000,
+    )
     driver.process.stdin!.write(`${JSON.stringify(order)}\n`)
     const { value, done } = await this.#answers.next()
     clearTimeout(limit)

@@ -100,7 +100,9 @@ export function prepareKafka(tools: SetUpTools): Promise<string> {
     const copy = ['-q', '-B', 'dependency:copy-dependencies', '-DoutputDirectory=lib', '-DincludeScope=runtime']
     await tools.run('mvn', copy, { cwd: folder })
     mkdirSync(join(folder, 'classes'))
-    await tools.run('javac', ['-cp', 'lib/*', '-d', 'classes', 'Driver.java', 'Tail.java', 'ClusterDriver.java'], { cwd: folder })
+    await tools.run('javac', ['-cp', 'lib/*', '-d', 'classes', 'Driver.java', 'Tail.java', 'ClusterDriver.java'], {
+      cwd: folder,
+    })
   })
 }
 

@@ -24,9 +24,12 @@ import type { Address } from '../links/messages.js'
 import type { NodeCalls } from '../links/node-calls.js'
 import { type NodeMachine, pause } from '../machine.js'
 import { partitionKey } from '../metadata/catalog.js'
+import type { Batches } from '../partition/copy-log.js'
 import type { Ends } from '../partition/waiting-calls.js'
+import { GatheredAppends } from './gathered-appends.js'
 import { Memberships } from './memberships.js'
 import { isPassing, NodeConnections } from './node-connections.js'
+import { SpreadReads } from './spread-reads.js'
 import { type Place, TopicPlaces } from './topic-places.js'
 
 /** Before a call is made again: at once at first, because most often another node just has the lease. */
@@ -34,10 +37,6 @@ const AGAIN_MS_MIN = 5
 const AGAIN_MS_MAX = 160
 /** After that a member's silence says that it has left. */
 const LEAVE_MS = 5000
-/** A reader that is so many records behind reads from the other copies, which hear a moment later how far the log is committed. */
-const BEHIND_RECORDS = 256
-/** It goes to another copy after so many reads. */
-const READS_IN_TURN = 4
 
 /** Its holder keeps the groups. */
 const CURSORS = { topic: CURSOR_TOPIC, partition: 0 }
@@ -61,7 +60,8 @@ export class ClusterDestination implements Destination {
   readonly #connections: NodeConnections
   readonly #places: TopicPlaces
   readonly #memberships = new Memberships((wanted) => this.#attend(wanted))
-  #reads: number
+  readonly #appends = new GatheredAppends()
+  readonly #spread: SpreadReads
   #isClosed = false
 
   constructor(machine: NodeMachine, seeds: readonly Address[], timeoutMs: number) {
@@ -70,7 +70,7 @@ export class ClusterDestination implements Destination {
     this.#seeds = seeds
     this.#connections = new NodeConnections(machine, seeds)
     this.#places = new TopicPlaces(this.#connections)
-    this.#reads = Math.floor(machine.random() * 1000)
+    this.#spread = new SpreadReads(machine)
   }
 
   missing(): readonly number[] {
@@ -137,7 +137,9 @@ export class ClusterDestination implements Destination {
     try {
       if (known === undefined) throw new WalrusError('NOT_CONNECTED', 'no holder is known yet; ask again')
       const key = partitionKey(known.id, place.partition)
-      return await this.#connections.ask(known.holders[place.partition], (holder) => holder.append(key, batch), true)
+      return await this.#appends.add(key, batch, (firsts, batches) =>
+        this.#connections.ask(known.holders[place.partition], (holder) => holder.appendAll(key, firsts, batches), true),
+      )
     } catch (error) {
       // The batch comes again when its holder may be known.
       if (isPassing(error)) await this.#lookFor(place)
@@ -153,24 +155,24 @@ export class ClusterDestination implements Destination {
   }
 
   async read(place: DistantPartition, offset: number, bytesMax: number, end: number): Promise<Uint8Array | undefined> {
-    const read: Call<Uint8Array> = async (node, key) => {
-      const batches = await node.read(key, offset, bytesMax)
-      if (batches !== null) return batches.bytes
-      throw new WalrusError('ASK_TIMEOUT', 'the copy does not know yet that these records are committed; ask again')
-    }
-    const spread = end - offset > BEHIND_RECORDS ? await this.#askFollower(place, read) : undefined
-    return spread ?? this.#persist(place, read, { what: `a read of ${place.topic}` }, true)
+    const what = `${place.topic} ${place.createdMs} ${place.partition} ${bytesMax}`
+    const ask = (turn: number, from: number) => this.#askFollower(place, turn, readOf(from, bytesMax))
+    const batches =
+      (await this.#spread.read({ what, offset, end, ask })) ??
+      (await this.#persist(place, readOf(offset, bytesMax), { what: `a read of ${place.topic}` }, true))
+    return batches.bytes
   }
 
   /** Undefined: there is none, or it cannot do it. */
-  async #askFollower<Result>(place: Place, call: Call<Result>): Promise<Result | undefined> {
+  async #askFollower<Result>(place: Place, turn: number, call: Call<Result>): Promise<Result | undefined> {
     const known = this.#places.get(place)
     const followers =
       known?.followers[place.partition].filter((node) => this.#connections.isConnected(node, true)) ?? []
     if (known === undefined || followers.length === 0) return undefined
-    const follower = followers[Math.floor(this.#reads++ / READS_IN_TURN) % followers.length]
     const key = partitionKey(known.id, place.partition)
-    return this.#connections.ask(follower, (node) => call(node, key), true).catch(() => undefined)
+    return this.#connections
+      .ask(followers[turn % followers.length], (node) => call(node, key), true)
+      .catch(() => undefined)
   }
 
   ends(partition: DistantPartition, beyond?: number): Promise<Ends> {
@@ -276,5 +278,13 @@ export class ClusterDestination implements Destination {
   async close(): Promise<void> {
     this.#isClosed = true
     await this.#connections.close()
+  }
+}
+
+function readOf(offset: number, bytesMax: number): Call<Batches> {
+  return async (node, key) => {
+    const batches = await node.read(key, offset, bytesMax)
+    if (batches !== null) return batches
+    throw new WalrusError('ASK_TIMEOUT', 'the copy does not know yet that these records are committed; ask again')
   }
 }

@@ -1,8 +1,11 @@
+import type { Writable } from 'node:stream'
 import { crc32 } from 'node:zlib'
+import { freeBytes } from '@walrus-log/core'
 import { FrameReader } from '../door/frame.js'
 import { Packr } from '../packr.js'
 
-// Between nodes: frames both ways, each a length, the CRC-32 of what follows, and a message in msgpack.
+// Between nodes: frames both ways, each a length, the CRC-32 of what follows, and a message in msgpack. The batches of a feed
+// stand last, and are left out of the CRC, because the copy checks their own checksums.
 
 /** As large as a record may be, with what is around it. */
 export const FRAME_BYTES_MAX = 80 * 1024 * 1024
@@ -14,25 +17,120 @@ export const OPENING = Buffer.from('WLN1')
 /** Clients in other languages write large numbers as integers of 64 bits. */
 const packr = new Packr({ useRecords: false, moreTypes: false, int64AsType: 'number' })
 
+/** Bytes from here on are not copied into their frame; for fewer, a second piece to write costs more than the copy. */
+const LOAD_BYTES_MIN = 16 * 1024
+/** In msgpack, bytes stand behind a tag and their length: of one byte where there are none, and of four behind this tag. */
+const NO_BYTES = { value: new Uint8Array(0), packedBytes: 2 }
+const MANY_BYTES = { tag: 0xc6, headBytes: 5 }
+
 export function encodeMessage(message: unknown): Buffer {
   const body = packr.pack(message)
   const frame = Buffer.allocUnsafe(HEADER_BYTES + body.length)
   frame.writeUInt32LE(4 + body.length, 0)
-  frame.writeUInt32LE(crc32(body), 4)
+  frame.writeUInt32LE(crc32(body.subarray(0, body.length - fedBytesOf(message))), 4)
   frame.set(body, HEADER_BYTES)
   return frame
 }
 
+/**
+ * Writes a message's frame, and returns its length. Many bytes that stand last in the message are written from where they are, and have to
+ * stay unchanged. `onSent` is told the length when the system has all of it.
+ */
+export function writeMessage(socket: Writable, message: unknown, onSent?: (bytes: number) => void): number {
+  const split = splitLoad(message)
+  const head = split === undefined ? encodeMessage(message) : headOf(split, fedBytesOf(message) > 0)
+  const bytes = head.length + (split?.load.length ?? 0)
+  const sent = onSent && (() => onSent(bytes))
+  if (split === undefined) socket.write(head, sent)
+  else {
+    socket.cork()
+    socket.write(head)
+    socket.write(split.load, sent)
+    socket.uncork()
+  }
+  return bytes
+}
+
+/** A message's last value, and the message with no bytes in its place. */
+interface Split {
+  rest: unknown
+  load: Uint8Array
+}
+
+function splitLoad(value: unknown): Split | undefined {
+  if (value instanceof Uint8Array)
+    return value.length >= LOAD_BYTES_MIN ? { rest: NO_BYTES.value, load: value } : undefined
+  if (Array.isArray(value)) {
+    const split = splitLoad(value.at(-1))
+    return split && { rest: [...value.slice(0, -1), split.rest], load: split.load }
+  }
+  if (typeof value !== 'object' || value === null) return undefined
+  const key = Object.keys(value).at(-1)
+  const split = key === undefined ? undefined : splitLoad((value as Record<string, unknown>)[key])
+  return split && { rest: { ...value, [key!]: split.rest }, load: split.load }
+}
+
+/** The frame up to where the load begins. */
+function headOf({ rest, load }: Split, isFed: boolean): Buffer {
+  const body = packr.pack(rest).subarray(0, -NO_BYTES.packedBytes)
+  const head = Buffer.allocUnsafe(HEADER_BYTES + body.length + MANY_BYTES.headBytes)
+  head.set(body, HEADER_BYTES)
+  head.writeUInt32BE(load.length, head.writeUInt8(MANY_BYTES.tag, HEADER_BYTES + body.length))
+  head.writeUInt32LE(head.length - 4 + load.length, 0)
+  const checksum = crc32(head.subarray(HEADER_BYTES))
+  head.writeUInt32LE(isFed ? checksum : crc32(load, checksum), 4)
+  return head
+}
+
+/** So many of a message's last bytes are the batches of a feed. */
+function fedBytesOf(message: unknown): number {
+  const { to, message: feed } = (message ?? {}) as { to?: unknown; message?: { batches?: unknown } }
+  return to === 'copy' && feed?.batches instanceof Uint8Array ? feed.batches.length : 0
+}
+
+/** How a message to a copy begins, behind the tag and size of its map. Others are not unpacked before they are checked. */
+const TO_COPY = { at: 7, bytes: Buffer.concat([packr.pack('to'), packr.pack('copy')]) }
+
 /** Throws where the other side does not speak this protocol, or something was damaged on its way. */
 export function decodeMessage(body: Buffer | 'refused'): unknown {
-  if (body === 'refused' || body.length < 5 || crc32(body.subarray(4)) !== body.readUInt32LE(0))
-    throw new Error('what came is no message of a node')
-  return packr.unpack(body.subarray(4))
+  if (body !== 'refused' && body.length > 4) {
+    const isToCopy = TO_COPY.bytes.every((byte, at) => body[TO_COPY.at + at] === byte)
+    const message = isToCopy ? packr.unpack(body.subarray(4)) : undefined
+    if (crc32(body.subarray(4, body.length - fedBytesOf(message))) === body.readUInt32LE(0))
+      return message ?? packr.unpack(body.subarray(4))
+  }
+  throw new Error('what came is no message of a node')
 }
+
+/** Cuts a socket's chunks into frames, and frees each chunk that lies in the middle of a long frame. */
+export class LongFrames extends FrameReader {
+  #whole: Buffer | undefined
+
+  constructor() {
+    super(FRAME_BYTES_MAX)
+  }
+
+  override add(chunk: Buffer): void {
+    super.add(chunk)
+    this.#whole = chunk
+  }
+
+  override next(): Buffer | 'refused' | undefined {
+    const body = super.next()
+    const whole = this.#whole
+    this.#whole = undefined
+    if (body !== undefined || whole === undefined) return body
+    super.add(NO_CHUNK)
+    freeBytes(whole)
+    return undefined
+  }
+}
+
+const NO_CHUNK = Buffer.alloc(0)
 
 /** Puts what a socket gives together to messages. */
 export class MessageReader {
-  readonly #frames = new FrameReader(FRAME_BYTES_MAX)
+  readonly #frames = new LongFrames()
 
   /** The messages that are whole by now. Throws as `decodeMessage` does. */
   add(chunk: Buffer): unknown[] {

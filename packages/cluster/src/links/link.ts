@@ -1,6 +1,6 @@
 import type { Socket } from 'node:net'
 import { systemErrorCode } from '@walrus-log/core'
-import { encodeMessage, MessageReader } from './frame.js'
+import { encodeMessage, MessageReader, writeMessage } from './frame.js'
 import type { Hello, NodeMessage, Refusal } from './messages.js'
 
 export type { Address } from './messages.js'
@@ -95,9 +95,9 @@ export class Link {
   }
 
   /** Returns whether the message is on its way; it may be lost all the same. */
-  send(frame: Buffer): boolean {
+  send(message: NodeMessage, onSent?: () => void): boolean {
     if (!this.isReady || this.#socket.writableLength > WAITING_BYTES_MAX) return false
-    this.#socket.write(frame)
+    writeMessage(this.#socket, message, onSent)
     return true
   }
 

@@ -9,7 +9,6 @@ import {
   WalrusError,
 } from '@walrus-log/core'
 import type { NodeMachine, Timer } from '../machine.js'
-import { encodeMessage } from './frame.js'
 import { nameOf } from './hosts.js'
 import { type Address, type Ending, Link } from './link.js'
 import type { Hello, NodeMessage, Refusal, Versions } from './messages.js'
@@ -72,7 +71,7 @@ export class Links {
   /** Connections that were not refused, with what the other side has said of itself. */
   readonly #greeted = new Map<Link, Hello>()
   readonly #calls = new Calls<NodeCalls, Asked>(({ link }, call) => {
-    if (!link.send(encodeMessage({ to: 'answerer', call }))) throw notAnswered('the connection is too busy')
+    if (!link.send({ to: 'answerer', call })) throw notAnswered('the connection is too busy')
   })
   readonly #heardMs = new Map<number, number>()
   #server: Server | undefined
@@ -154,7 +153,7 @@ export class Links {
   #answer(link: Link, call: CallMessage): void {
     const [, , name] = call
     const methods = { [name]: (...args: readonly unknown[]) => this.#options.answer(name, args) }
-    answerCall(methods, call, (answer) => void link.send(encodeMessage({ to: 'asker', answer })))
+    answerCall(methods, call, (answer) => void link.send({ to: 'asker', answer }))
   }
 
   /** Whom this node talks to from now on. */
@@ -209,10 +208,10 @@ export class Links {
     }
   }
 
-  /** Returns false where the message is certainly lost. */
-  send(node: number, message: NodeMessage): boolean {
+  /** Returns false where the message is certainly lost. Else `onSent` is called later, when its bytes are not needed any more. */
+  send(node: number, message: NodeMessage, onSent?: () => void): boolean {
     const link = this.#ways.get(node)?.[LOADS.has(message.to) ? 1 : 0].link
-    return link?.isReady === true && link.send(encodeMessage(message))
+    return link?.isReady === true && link.send(message, onSent)
   }
 
   /**

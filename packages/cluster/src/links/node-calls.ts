@@ -9,6 +9,7 @@ import {
 } from '@walrus-log/core'
 import type { Batches } from '../partition/copy-log.js'
 import type { CopyStatus } from '../partition/partition.actor.js'
+import type { Outcome } from '../partition/submission.js'
 import type { Ends } from '../partition/waiting-calls.js'
 import { membersChange } from '../peers/shapes.js'
 import type { MembersChange, Proposed } from '../raft/raft.js'
@@ -62,6 +63,8 @@ export interface NodeCalls {
   // Of a program, to a partition's holder: others reject with `ASK_TIMEOUT`.
   /** Answered with the batch's offset when that is committed. */
   append(partition: string, batch: ProgramBatch): number
+  /** The same for batches that lie one behind the other, each with its `isFirst`. Answered when all are committed, or refused. */
+  appendAll(partition: string, firsts: boolean[], batches: Uint8Array): Outcome[]
   /** Answered when the metadata says that the committed records before are forgotten. */
   trim(partition: string, before: number): Ends
   /** Of the first committed record of that time or later; the end if there is none. */
@@ -237,10 +240,8 @@ const FORMS: { [Name in keyof NodeCalls]: z.ZodType } = {
   trim: z.tuple([z.string(), count]),
   offsetOfTime: z.tuple([z.string(), z.int()]),
   sizeOf: z.tuple([z.string()]),
-  append: z.tuple([
-    z.string(),
-    z.object({ producer: count, sequence: count, batch: z.instanceof(Uint8Array), isFirst: z.boolean().optional() }),
-  ]),
+  append: z.tuple([z.string(), z.object({ batch: z.instanceof(Uint8Array), isFirst: z.boolean().optional() })]),
+  appendAll: z.tuple([z.string(), z.array(z.boolean()), z.instanceof(Uint8Array)]),
   openProducer: z.tuple([z.string(), count, count]),
   ends: z.tuple([z.string(), z.union([count, z.null()])]),
   attend: z.tuple([member]),

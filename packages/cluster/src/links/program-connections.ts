@@ -1,8 +1,8 @@
 import type { Socket } from 'node:net'
-import { type AnswerMessage, answerCall, type CallMessage, WalrusError } from '@walrus-log/core'
-import { FrameReader } from '../door/frame.js'
+import { type AnswerMessage, answerCall, type CallMessage, freeBytes, WalrusError } from '@walrus-log/core'
 import type { Machine, Timer } from '../machine.js'
-import { decodeMessage, encodeMessage, FRAME_BYTES_MAX } from './frame.js'
+import type { Batches } from '../partition/copy-log.js'
+import { decodeMessage, encodeMessage, LongFrames, writeMessage } from './frame.js'
 import { otherVersion } from './links.js'
 import type { Hello } from './messages.js'
 
@@ -72,7 +72,7 @@ class ProgramConnection {
   readonly #socket: Socket
   readonly #options: ProgramConnectionsOptions & ProgramLimits
   readonly #onCount: (bytes: number) => void
-  readonly #frames = new FrameReader(FRAME_BYTES_MAX)
+  readonly #frames = new LongFrames()
   /** Received, and no whole frame that was dealt with. */
   #unreadBytes = 0
   #heardMs: number
@@ -150,7 +150,10 @@ class ProgramConnection {
     const waitingBytes = name === 'read' ? READ_BYTES : CALL_BYTES
     this.#count(waitingBytes)
     const methods = { run: () => this.#options.answer(name, args) }
-    answerCall(methods, [kind, id, 'run', []], (answer) => this.#send(answer, frameBytes + waitingBytes))
+    answerCall(methods, [kind, id, 'run', []], (answer) => {
+      this.#send(answer, frameBytes + waitingBytes, name === 'read')
+      if (name === 'appendAll') freeBytes(args.at(-1))
+    })
   }
 
   #greet(hello: Hello): void {
@@ -159,14 +162,14 @@ class ProgramConnection {
     if (refusal !== undefined) this.#socket.end(encodeMessage({ refused: refusal.reason, isFinal: false }))
   }
 
-  #send(answer: AnswerMessage, callBytes: number): void {
+  #send(answer: AnswerMessage, callBytes: number, isRead: boolean): void {
     if (!this.#socket.writable) return
-    const frame = encodeMessage({ to: 'asker', answer })
-    this.#socket.write(frame, () => {
-      this.#count(-frame.length)
+    const frameBytes = writeMessage(this.#socket, { to: 'asker', answer }, (sentBytes) => {
+      if (isRead) freeBytes((answer[2] as Partial<Batches> | null)?.bytes)
+      this.#count(-sentBytes)
       if (this.#isPaused) this.#read()
     })
-    this.#count(frame.length - callBytes)
+    this.#count(frameBytes - callBytes)
   }
 
   end(): void {

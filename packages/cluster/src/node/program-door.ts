@@ -5,10 +5,11 @@ import type { Machine } from '../machine.js'
 import { type Catalog, topicConfigOf } from '../metadata/catalog.js'
 import { majorityOf } from '../partition/lease.js'
 import type { PartitionCopy } from '../partition/partition.actor.js'
+import type { Outcome } from '../partition/submission.js'
 import type { Ends } from '../partition/waiting-calls.js'
 import type { Copies } from './copies.js'
 import type { Majority } from './majority.js'
-import { PROGRAMS, ProgramAppends, refusal } from './program-appends.js'
+import { ProgramAppends, refusal } from './program-appends.js'
 import { FORMER_CURSORS_TOPIC, isOwnTopic, type Topics, topicDeleted } from './topics.js'
 
 export interface ProgramDoorOptions {
@@ -39,6 +40,8 @@ export class ProgramDoor {
     openTopic: (name: string, request: TopicRequest) => this.#openTopic(name, request),
     whereIs: (topic: string, createdMs?: number) => this.#whereIs(topic, createdMs),
     append: (partition: string, batch: ProgramBatch) => this.#append(partition, batch),
+    appendAll: (partition: string, firsts: boolean[], batches: Uint8Array) =>
+      this.#appendAll(partition, firsts, batches),
     openProducer: (partition: string, producer: number, epochMin: number) =>
       this.#openProducer(partition, producer, epochMin),
     ends: (partition: string, beyond: number | null) => this.#ends(partition, beyond),
@@ -97,7 +100,13 @@ export class ProgramDoor {
     return copy
   }
 
-  async #append(partition: string, { producer, sequence, batch, isFirst }: ProgramBatch): Promise<number> {
+  async #append(partition: string, { batch, isFirst = false }: ProgramBatch): Promise<number> {
+    const [outcome] = await this.#appendAll(partition, [isFirst], batch)
+    if (typeof outcome === 'string') throw refusal(partition, outcome)
+    return outcome
+  }
+
+  async #appendAll(partition: string, firsts: boolean[], batches: Uint8Array): Promise<Outcome[]> {
     const { majority, catalog, isAlive } = this.#options
     if (majority.isMissing) {
       const { copies = [] } = catalog.chains.get(partition)?.at(-1) ?? {}
@@ -105,10 +114,10 @@ export class ProgramDoor {
       if (copies.filter(isAlive).length < majorityOf(copies)) throw majority.signal.reason
     }
     const copy = await this.#copyOf(partition)
-    const committed = this.appends.add(partition, producer, sequence, this.#options.machine.nowMs())
-    // Where the copy has ended meanwhile, the program asks again.
-    void copy.tell.with({ onFull: 'wait' }).submit(PROGRAMS, { producer, batch, isPlaced: true, isFirst })
-    return committed
+    return this.appends.add(partition, this.#options.machine.nowMs(), (call) => {
+      // Where the copy has ended meanwhile, the program asks again.
+      void copy.tell.with({ onFull: 'wait' }).submit(call, firsts, batches)
+    })
   }
 
   async #openProducer(partition: string, producer: number, epochMin: number): Promise<OpenedProducer> {

@@ -1,8 +1,9 @@
-import { WalrusError, type WatermarkPlaces } from '@walrus-log/core'
+import { freeBytes, WalrusError, type WatermarkPlaces } from '@walrus-log/core'
 import type { NodeMessage, Places } from '../links/messages.js'
 import { type NodeMethods, runNodeCall } from '../links/node-calls.js'
 import { leaseKey } from '../metadata/catalog.js'
 import type { Lease } from '../partition/lease.js'
+import type { Addressed } from '../partition/outbox.js'
 import type { CopyUser } from '../partition/partition.actor.js'
 import type { RaftUser } from '../peers/raft.actor.js'
 import { takeIn } from './joining.js'
@@ -52,13 +53,22 @@ export class Traffic {
       hangs: (isHanging) => {
         this.isPeerHanging = isHanging
       },
-      sendCopy: (partition, node, message) => void this.#parts.links.send(node, { to: 'copy', partition, message }),
+      sendCopies: (partition, messages, batches) => this.#sendCopies(partition, messages, batches),
       propose: (partition, lease) => this.#propose(partition, lease),
-      settle: (partition, _node, settled) => this.#parts.programs.appends.settled(partition, settled),
+      settle: (call, settled) => this.#parts.programs.appends.settled(call, settled),
       failed: (partition, message) => this.copyFailed(partition, message),
       trim: (partition, lease, before) => void this.#parts.topics.trim(partition, lease, before).catch(() => {}),
       upkeepFailed: (partition, message) => this.upkeepFailed(partition, message),
       watermarkPlace: (topic, createdMs, partition) => this.watermarks.take(topic, createdMs, partition),
+    }
+  }
+
+  #sendCopies(partition: string, messages: Addressed[], batches: Uint8Array | undefined): void {
+    let writes = 0
+    const onSent = batches && (() => --writes === 0 && freeBytes(batches))
+    for (const [node, message] of messages) {
+      if (message.type === 'feed' && batches !== undefined) message.batches = batches
+      if (this.#parts.links.send(node, { to: 'copy', partition, message }, onSent)) writes++
     }
   }
 
@@ -100,6 +110,7 @@ export class Traffic {
     // A topic that this node does not know yet will be known when this is said again.
     if (this.#parts.catalog?.chains.has(partition))
       (await this.#parts.copies.of(partition))?.tell.receive(from, message)
+    if (message.type === 'feed') freeBytes(message.batches)
   }
 
   /** What another node calls. */

@@ -1,12 +1,10 @@
 import {
   assert,
   type Beginning,
-  batchBaseOffset,
   batchEpoch,
   batchLength,
   batchRecordCount,
   beginPartition,
-  checkBatch,
   cutPartition,
   dropHalfBegun,
   type FileSystem,
@@ -17,7 +15,7 @@ import {
   PartitionLog,
   type ProducerTable,
   putAside,
-  Region,
+  type Region,
   type RolledSegment,
   removeForgotten,
   SEGMENT_HEADER_BYTES,
@@ -27,6 +25,7 @@ import {
 } from '@walrus-log/core'
 import { type Batches, CopyReader, epochOfLast, PIECE_BYTES, placeOf } from './copy-reader.js'
 import { Loan } from './loan.js'
+import { StagedBatches } from './staged-batches.js'
 import { syncSegments } from './sync-segments.js'
 import { SyncedMark } from './synced-mark.js'
 
@@ -62,6 +61,9 @@ const ROLLED_OF_A_LENGTH = 64
 /** Ends of batches that are remembered until they are committed. */
 const POINTS_MAX = 1000
 
+/** Writes up to here find blocks ahead of them, which shortens their syncs; for larger ones that would cost more than it saves. */
+const SMALL_BYTES_MAX = 8 * 1024
+
 /**
  * A partition's files as one of several copies has them: batches keep the offset and the epoch that their first writer gave
  * them, the end can be cut at any batch, and all can be read that is written. Synchronous but for `sync`; owned by one thread.
@@ -80,6 +82,9 @@ export class CopyLog {
   /** Undefined until the files could be opened. */
   #log!: PartitionLog
   readonly #reader: CopyReader
+  readonly #staged = new StagedBatches()
+  /** What was written during `writeTogether`. */
+  #together: Batches[] | undefined
   /** Where appends have ended, in their order; the first one is where `pointBelow` has come to. */
   #points: KnownGood[] = []
   /** Undefined until the files could be opened. */
@@ -109,6 +114,7 @@ export class CopyLog {
     this.#life++
     this.#isSyncing = false
     this.rolled.length = 0
+    this.#staged.take()
     if (!isNameless) dropHalfBegun(fs, directory)
     this.#log = PartitionLog.open({
       fs,
@@ -204,27 +210,46 @@ export class CopyLog {
     const log = this.#log
     const first = this.next
     const stretch = 2 ** Math.floor(this.rolled.length / ROLLED_OF_A_LENGTH)
-    let staged = 0
-    const write = (to: number): void => {
-      if (to > staged) log.writeStagedSpan(region.u8, staged, to - staged)
-      staged = to
-    }
     for (let at = 0; at < bytes; at += batchLength(region, at)) {
       const batchesEpoch = epoch ?? batchEpoch(region, at)
       assert(batchesEpoch >= this.epochLast, 'epochs never fall')
       log.leaseEpoch = batchesEpoch
       if (!log.fits(batchLength(region, at), batchRecordCount(region, at), stretch)) {
-        write(at)
+        this.#write()
         log.roll()
       }
       this.#epochLast = batchesEpoch
       log.stage(region, at)
+      this.#staged.add(region, at)
     }
-    write(bytes)
     this.counted.records += this.next - first
     this.counted.bytes += bytes
+    if (this.#together === undefined) this.#write()
+  }
+
+  /** Has one write do for all that `appends` appends, which calls nothing else here. Returns the batches, in the memory that they came in. */
+  writeTogether(appends: () => void): Batches[] {
+    const written: Batches[] = []
+    this.#together = written
+    try {
+      appends()
+      this.#write()
+      return written
+    } finally {
+      this.#together = undefined
+    }
+  }
+
+  #write(): void {
+    const pieces = this.#staged.take()
+    if (pieces.length === 0) return
+    const views = pieces.map(({ bytes }) => bytes)
+    if (!this.#options.isNameless && views[0].length <= SMALL_BYTES_MAX) this.#log.fillAhead()
+    this.#log.writeStaged(views)
+    this.#together?.push(...pieces)
     if (this.#points.length === POINTS_MAX) this.#points.pop()
     this.#points.push(this.#written())
+    this.#reader.noteEnd(this.#written())
   }
 
   /** The last place up to `offset` where an append has ended, of those behind the one that was found last. Undefined: there is none. */
@@ -406,6 +431,12 @@ export class CopyLog {
    * Whole batches, from the one that has `offset` on, below `end`: `bytesMax` of them, or one. Undefined: nothing is written there.
    */
   read(offset: number, end = this.next, bytesMax = PIECE_BYTES): Batches | undefined {
+    const batches = this.look(offset, end, bytesMax)
+    return batches && { ...batches, bytes: batches.bytes.slice() }
+  }
+
+  /** The same without a copy: the next read overwrites the bytes. */
+  look(offset: number, end: number, bytesMax: number): Batches | undefined {
     const written = { baseOffset: this.#log.openBaseOffset, position: this.#log.positionWritten }
     const batches = this.#reader.read(offset, end, bytesMax, written)
     // A full segment may be replaced at any time, and a bounded file system opens files again by their names.
@@ -424,20 +455,4 @@ export class CopyLog {
       // A disk that fails keeps what was reserved ahead, until the next open.
     }
   }
-}
-
-/**
- * Puts bytes that came from elsewhere into memory where batches can be stamped. Undefined where they are not whole batches, one
- * behind the other, whose stamps go on from `offset`.
- */
-export function checkBatches(bytes: Uint8Array, offset: number): Region | undefined {
-  const region = Region.allocate(bytes.length)
-  if (region.byteLength !== bytes.length) return undefined
-  region.u8.set(bytes)
-  let next = offset
-  for (let at = 0; at < bytes.length; at += batchLength(region, at)) {
-    if (checkBatch(region, at, bytes.length - at) !== 'sound' || batchBaseOffset(region, at) !== next) return undefined
-    next += batchRecordCount(region, at)
-  }
-  return region
 }

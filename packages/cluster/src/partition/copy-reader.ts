@@ -20,7 +20,7 @@ import {
   walkHeaders,
 } from '@walrus-log/core'
 
-/** Whole batches as they stand in a file, in memory of their own. */
+/** Whole batches as they stand in a file. */
 export interface Batches {
   bytes: Uint8Array
   /** Offset of the first one. */
@@ -34,26 +34,26 @@ export const PIECE_BYTES = 1024 * 1024
 
 /** Readers that stand at different places: more than a partition has copies. */
 const PLACES_MAX = 16
+/** A copy that was fed from memory until a moment ago stands where one of the last writes has ended. */
+const ENDS_MAX = 64
 
 /** Reads a copy's files for all who are fed from them, and remembers where each one has stopped. Owned by the copy's thread. */
 export class CopyReader {
   readonly #reader: SegmentReader
   /** Where readers stopped, by offset. */
   readonly #places = new Map<number, ReadPosition>()
-  #last: { offset: number; batches: Batches } | undefined
+  #ends: ReadPosition[] = []
   #window = Region.allocateHashed(PIECE_BYTES)
 
   constructor(fs: FileSystem, directory: string) {
     this.#reader = new SegmentReader(fs, directory)
   }
 
-  /** See `CopyLog.read`. */
+  /** See `CopyLog.look`. */
   read(offset: number, end: number, bytesMax: number, written: WrittenEnd): Batches | undefined {
     if (offset >= end) return undefined
-    const last = this.#last
-    if (last?.offset === offset && last.batches.next <= end && last.batches.bytes.length <= bytesMax)
-      return last.batches
-    let from = this.#places.get(offset) ?? this.#reader.locate(offset)
+    let from =
+      this.#places.get(offset) ?? this.#ends.find((end) => end.offset === offset) ?? this.#reader.locate(offset)
     for (;;) {
       const fill = this.#reader.fill(from, this.#window, end, true, written)
       if (fill.bytesNeeded !== undefined) {
@@ -66,11 +66,9 @@ export class CopyReader {
       const begin = findBatch(this.#window, fill.bytes, offset)
       const first = batchBaseOffset(this.#window, begin)
       const { end: to, next } = this.#fitting(begin, fill, bytesMax)
-      const batches = { bytes: this.#window.u8.slice(begin, to), first, next }
+      const batches = { first, next, bytes: this.#window.view(begin, to - begin) }
       if (this.#window.byteLength > 2 * PIECE_BYTES) this.#window = Region.allocateHashed(PIECE_BYTES)
       this.#remember({ ...from, offset: next, position: from.position - (fill.bytes - to) })
-      // Several copies are fed with the same; who takes less is alone with it.
-      if (to === fill.bytes) this.#last = { offset, batches }
       return batches
     }
   }
@@ -82,6 +80,11 @@ export class CopyReader {
     let end = begin + batchLength(window, begin)
     while (end + batchLength(window, end) <= begin + bytesMax) end += batchLength(window, end)
     return { end, next: end === bytes ? next.offset : batchBaseOffset(window, end) }
+  }
+
+  /** A write has ended there. */
+  noteEnd(end: ReadPosition): void {
+    if (this.#ends.push(end) > ENDS_MAX) this.#ends.shift()
   }
 
   #remember(place: ReadPosition): void {
@@ -97,8 +100,8 @@ export class CopyReader {
 
   /** Forgets all that it knows of the files, too. */
   close(): void {
-    this.#last = undefined
     this.#places.clear()
+    this.#ends = []
     this.#reader.close()
   }
 }

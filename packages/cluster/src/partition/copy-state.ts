@@ -1,7 +1,6 @@
 import type { CopyLog } from './copy-log.js'
 import type { Chain, Lease } from './lease.js'
 import type { CopyMessage } from './messages.js'
-import type { Settled } from './submission.js'
 
 /** A node of the cluster, as far as a partition has to know it. */
 export interface NodeView {
@@ -37,8 +36,6 @@ export interface CopyServices {
   send(node: number, message: CopyMessage): void
   /** Asks the metadata for the next lease; the chain that comes of it, or of somebody else's wish, comes by `addLeases`. */
   propose(lease: Lease): void
-  /** Tells who sent records what became of them. */
-  settle(node: number, settled: Settled): void
   random(): number
 }
 

@@ -1,7 +1,9 @@
 import { batchLength, encodeProducers, fillerFrom, type StoredProducer, systemErrorCode } from '@walrus-log/core'
-import { type Batches, checkBatches } from './copy-log.js'
+import { checkBatches } from './checked-batches.js'
+import type { Batches } from './copy-log.js'
 import type { CopyState } from './copy-state.js'
 import type { Fed, Feed } from './messages.js'
+import { RecentBatches } from './recent-batches.js'
 
 /** Pieces under way to one copy: enough to fill the time of a sync, few enough that what waits becomes one larger piece. */
 const PIECES_MAX = 8
@@ -31,8 +33,8 @@ interface Place {
 }
 
 /**
- * One writer's end of the streams to the other copies of a partition. What they get is read from the files, so that a slow copy
- * holds up nobody and takes no memory.
+ * One writer's end of the streams to the other copies of a partition. What is not committed yet they get from memory, and the rest from
+ * the files, so that a slow copy holds up nobody and takes no memory.
  *
  * Invariant: answers count only if they name the place's session, so that what a copy said to another writer never does.
  */
@@ -40,6 +42,7 @@ export class Feeding {
   readonly #state: CopyState
   readonly #writer: Writer
   readonly #places = new Map<number, Place>()
+  readonly #recent = new RecentBatches()
 
   constructor(state: CopyState, writer: Writer) {
     this.#state = state
@@ -96,21 +99,39 @@ export class Feeding {
     return true
   }
 
-  /** Sends what copies lack, as far as they keep up. */
+  /** The writer has appended these. */
+  keep(batches: Batches): void {
+    this.#recent.add(batches)
+  }
+
+  /** Their memory is not used any more, as far as they are committed. */
+  drop(committed: number): void {
+    this.#recent.drop(committed)
+  }
+
+  /** Sends what copies lack, as far as they keep up. They have their pieces in turn, so that the same one is made once. */
   pump(committed: number): void {
     const { log } = this.#state
     for (const [node, place] of this.#places) {
       if (place.sent !== undefined && place.sent < log.first && place.sent < log.base)
         this.#offerBeginning(node, place, committed)
-      while (place.sent !== undefined && place.underWay.length < PIECES_MAX) {
-        const from = place.sent
-        const batches = this.#read(place, () => log.read(from))
-        if (batches === undefined) break
-        this.#feed(node, place, committed, { batches: bytesFrom(batches, from) })
-        place.sent = batches.next
-        place.underWay.push(batches.next)
-      }
     }
+    for (let isMore = true; isMore; ) {
+      isMore = false
+      for (const [node, place] of this.#places) if (this.#maybeSendPiece(node, place, committed)) isMore = true
+    }
+  }
+
+  #maybeSendPiece(node: number, place: Place, committed: number): boolean {
+    const { log } = this.#state
+    const from = place.sent
+    if (from === undefined || from >= log.next || place.underWay.length >= PIECES_MAX) return false
+    const batches = this.#recent.from(from) ?? this.#read(place, () => log.read(from))
+    if (batches === undefined) return false
+    this.#feed(node, place, committed, { batches: bytesFrom(batches, from) })
+    place.sent = batches.next
+    place.underWay.push(batches.next)
+    return true
   }
 
   /** What is forgotten here, the copy does without. Its answer says where it stands then. */

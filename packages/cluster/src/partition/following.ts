@@ -1,5 +1,5 @@
 import { type Beginning, decodeProducers } from '@walrus-log/core'
-import { checkBatches } from './copy-log.js'
+import { checkBatches } from './checked-batches.js'
 import type { CopyState } from './copy-state.js'
 import type { Fed, Feed } from './messages.js'
 import { agreedEnd } from './stale-tail.js'

@@ -1,23 +1,22 @@
 import {
   ADMIT,
   assert,
-  batchLength,
   batchProducerEpoch,
   batchProducerId,
   batchRecordCount,
   batchSequenceFirst,
   FENCED,
-  isBatchOfNamed,
   OUT_OF_SEQUENCE,
+  type Region,
 } from '@walrus-log/core'
-import { checkBatches } from './copy-log.js'
+import { submittedBatches } from './checked-batches.js'
 import type { CopyState } from './copy-state.js'
 import { Feeding } from './feeding.js'
 import { type Lease, majorityOf } from './lease.js'
 import type { Fed } from './messages.js'
 import { NextLease } from './next-lease.js'
 import { fenceOf } from './producer-ids.js'
-import type { Refusal, Submission } from './submission.js'
+import type { Outcome, Settled, Submission } from './submission.js'
 
 /** How long a lease that is to end waits for a node that is about to become a copy, and for a majority. */
 const JOIN_BEATS = 2
@@ -25,16 +24,14 @@ const STUCK_BEATS = 10
 /** After so many leases of a partition they become twice as long: the metadata keeps them all, and is to stay small for good. */
 const LEASES_OF_A_LENGTH = 1000
 
-/** Records that are in the log, and not committed yet. */
+/** A submission whose records are in the log, and not committed yet. */
 interface Waiting {
   /** Offset behind them. */
   end: number
-  node: number
-  producer: number
-  /** Sequence behind them. */
-  sequence: number
-  /** Of the first one, if the sender wants to know it. */
-  offset?: number
+  outcomes: Outcome[]
+  done: (settled: Settled) => void
+  /** Names its first batch, if it had no new one. */
+  repeated?: string
 }
 
 /**
@@ -52,7 +49,7 @@ export class Holding {
   readonly #feeding: Feeding
   readonly #nextLease: NextLease
   #committed: number
-  #waiting: Waiting[] = []
+  readonly #waiting: Waiting[] = []
   /** When it took its last record; undefined: it takes more. */
   #closedMs: number | undefined
   #hasProposed = false
@@ -104,30 +101,45 @@ export class Holding {
     return this.#closedMs !== undefined && nowMs > this.#closedMs + STUCK_BEATS * limits.beatMs
   }
 
-  submit(node: number, { producer, batch, isPlaced, isFirst, lease = this.#lease.number }: Submission): void {
-    const { log, services } = this.#state
-    if (!this.isOpen || lease !== this.#lease.number) return services.settle(node, { producer, refused: 'not-holder' })
-    const region = checkBatches(batch, 0)
-    const isOne = region !== undefined && batchLength(region, 0) === batch.length
-    if (!isOne || !isBatchOfNamed(region, 0) || batchProducerId(region, 0) !== producer)
-      return services.settle(node, { producer, refused: 'malformed' })
-    const sequenceFirst = batchSequenceFirst(region, 0)
-    const recordCount = batchRecordCount(region, 0)
-    const epoch = batchProducerEpoch(region, 0)
-    const sequence = sequenceFirst + recordCount
-    const refuse = (refused: Refusal): void =>
-      services.settle(node, { producer, refused, ...(isPlaced && { refusedAt: sequence }) })
-    if (epoch < log.producers.epochOf(fenceOf(producer))) return refuse('fenced')
-    // A producer without a name has given batches up, or was forgotten because it had been silent for hours.
-    const isBack = isFirst === true && epoch === 0 && sequenceFirst > log.producers.lastSequence(producer)
-    const answer = isBack ? ADMIT : log.producers.check(producer, epoch, sequenceFirst, recordCount)
-    if (answer === OUT_OF_SEQUENCE || answer === FENCED) return refuse('sequence')
-    if (answer === ADMIT) log.append(region, batch.length, this.epoch)
-    else if (this.#waiting.some((one) => one.producer === producer && one.sequence >= sequence)) return
+  /** Appends those of the batches that are next of their producers, with one write. */
+  submit({ batches, firsts, lease = this.#lease.number }: Submission, done: Waiting['done']): void {
+    const { log } = this.#state
+    if (!this.isOpen || lease !== this.#lease.number) return done('not-holder')
+    const regions = submittedBatches(batches, firsts.length)
+    if (regions === undefined) return done('malformed')
+    // It waits from here on, so that `end` answers it if the write fails.
+    const waiting: Waiting = { end: log.next, outcomes: [], done }
+    this.#waiting.push(waiting)
+    const written = log.writeTogether(() => {
+      for (const [index, region] of regions.entries()) waiting.outcomes.push(this.#admit(region, firsts[index]))
+    })
+    for (const piece of written) this.#feeding.keep(piece)
     // What is there already is committed at the latest with all that is there now.
-    const offset = answer === ADMIT ? log.next - recordCount : answer
-    this.#waiting.push({ end: log.next, node, producer, sequence, ...(isPlaced && { offset }) })
-    if (answer !== ADMIT) this.#settle()
+    waiting.end = log.next
+    if (written.length > 0) return
+    if (waiting.outcomes.every((outcome) => typeof outcome === 'string'))
+      return this.#waiting.pop()!.done(waiting.outcomes)
+    // Whoever sends a batch again and again waits only once.
+    const repeated = `${batchProducerId(regions[0], 0)} ${batchSequenceFirst(regions[0], 0)}`
+    const earlier = this.#waiting.findIndex((other) => other.repeated === repeated)
+    waiting.repeated = repeated
+    if (earlier >= 0) this.#waiting.splice(earlier, 1)[0].done('not-holder')
+    this.#settle()
+  }
+
+  #admit(region: Region, isFirst: boolean): Outcome {
+    const { log } = this.#state
+    const producer = batchProducerId(region, 0)
+    const sequenceFirst = batchSequenceFirst(region, 0)
+    const epoch = batchProducerEpoch(region, 0)
+    if (epoch < log.producers.epochOf(fenceOf(producer))) return 'fenced'
+    // A producer without a name has given batches up, or was forgotten because it had been silent for hours.
+    const isBack = isFirst && epoch === 0 && sequenceFirst > log.producers.lastSequence(producer)
+    const answer = isBack ? ADMIT : log.producers.check(producer, epoch, sequenceFirst, batchRecordCount(region, 0))
+    if (answer === OUT_OF_SEQUENCE || answer === FENCED) return 'sequence'
+    const offset = log.next
+    if (answer === ADMIT) log.append(region, region.byteLength, this.epoch)
+    return answer === ADMIT ? offset : answer
   }
 
   answered(node: number, message: Fed): void {
@@ -163,21 +175,14 @@ export class Holding {
     if (committed <= this.#committed) return
     this.#committed = committed
     this.#state.commit(committed)
+    this.#feeding.drop(committed)
     this.#settle()
   }
 
   #settle(): void {
     const count = this.#waiting.findIndex(({ end }) => end > this.#committed)
     const settled = this.#waiting.splice(0, count === -1 ? this.#waiting.length : count)
-    // The last one of a producer speaks for those before it.
-    const last = new Map<number, Waiting & { places: [number, number][] }>()
-    for (const waiting of settled) {
-      const places = last.get(waiting.producer)?.places ?? []
-      if (waiting.offset !== undefined) places.push([waiting.sequence, waiting.offset])
-      last.set(waiting.producer, { ...waiting, places })
-    }
-    for (const { node, producer, sequence, places } of last.values())
-      this.#state.services.settle(node, { producer, sequence, ...(places.length > 0 && { places }) })
+    for (const { outcomes, done } of settled) done(outcomes)
   }
 
   turn(): void {
@@ -225,8 +230,6 @@ export class Holding {
   /** What is not committed is refused: whoever sent it finds out from the next holder. */
   end(): void {
     this.close()
-    const waiting = new Map(this.#waiting.map(({ node, producer }) => [producer, node]))
-    this.#waiting = []
-    for (const [producer, node] of waiting) this.#state.services.settle(node, { producer, refused: 'not-holder' })
+    for (const { done } of this.#waiting.splice(0)) done('not-holder')
   }
 }

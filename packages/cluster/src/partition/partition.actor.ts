@@ -2,6 +2,7 @@ import { availableParallelism } from 'node:os'
 import { type ActorContext, type ActorRef, defineActor } from '@walrus-log/actors'
 import {
   BoundedFileSystem,
+  freeBytes,
   type OpenPlace,
   SEGMENT_BYTES_MAX,
   systemErrorCode,
@@ -18,11 +19,12 @@ import type { NodeView, PartitionLimits } from './copy-state.js'
 import { CopyWatermark } from './copy-watermark.js'
 import type { Chain, Lease } from './lease.js'
 import type { CopyMessage } from './messages.js'
+import { type Addressed, Outbox } from './outbox.js'
 import { Partition } from './partition.js'
-import type { Settled, Submission } from './submission.js'
+import type { Settled } from './submission.js'
 import { markFileOf } from './synced-mark.js'
 import { Upkeep } from './upkeep.js'
-import { type Ends, HERE, type OpenedHere, WaitingCalls } from './waiting-calls.js'
+import { type Ends, type OpenedHere, type OwnBatch, WaitingCalls } from './waiting-calls.js'
 
 /** A node's copy of a partition. It may share its thread with others. */
 export interface PartitionCopy {
@@ -35,10 +37,11 @@ export interface PartitionCopy {
   openPlace(): OpenPlace | undefined
   setNodes(nodes: [id: number, view: NodeView][]): void
   receive(node: number, message: CopyMessage): void
-  submit(node: number, submission: Submission): void
+  /** See `Submission`. The answer comes by `CopyUser.settle`, with the number of the call. */
+  submit(call: number, firsts: boolean[], batches: Uint8Array): void
   status(): CopyStatus
   /** Resolves to true when the batch is committed; false: this node does not write in that lease any more. */
-  append(submission: Submission): Promise<boolean>
+  append(own: OwnBatch): Promise<boolean>
   /** Opens a producer's name: refuses its older epochs from now on, in later leases too. */
   openProducer(producer: number, epochMin: number): Promise<OpenedHere>
   /** Where the log begins and ends, if this node holds the lease. See `WaitingCalls.ends`. */
@@ -78,9 +81,10 @@ export interface CopyStatus {
 
 /** The node's own part, in its main thread. */
 export interface CopyUser {
-  sendCopy(partition: string, node: number, message: CopyMessage): void
+  /** `batches` belong to each of the messages, which are feeds then. */
+  sendCopies(partition: string, messages: Addressed[], batches?: Uint8Array): void
   propose(partition: string, lease: Lease): void
-  settle(partition: string, node: number, settled: Settled): void
+  settle(call: number, settled: Settled): void
   /** Asks the metadata to forget records that were committed in that lease, or before. */
   trim(partition: string, lease: number, before: number): void
   upkeepFailed(partition: string, message: string): void
@@ -180,6 +184,9 @@ function copyOf(
     now: dateMs,
     markFile: markFileOf(directory, key),
   })
+  const patient = user.tell.with({ onFull: 'wait' })
+  // What does not fit is said again with the next beat.
+  const outbox = new Outbox((messages, batches) => void user.tell.sendCopies(key, messages, batches))
   const partition = new Partition({
     node,
     generation,
@@ -187,13 +194,8 @@ function copyOf(
     limits,
     resigned,
     services: {
-      // What does not fit is said again with the next beat.
-      send: (to, message) => void user.tell.sendCopy(key, to, message),
+      send: (to, message) => outbox.add(to, message),
       propose: (lease) => void user.tell.propose(key, lease),
-      settle: (to, settled) => {
-        if (to === HERE) calls.settled(settled)
-        else void user.tell.with({ onFull: 'wait' }).settle(key, to, settled)
-      },
       random: machine.random,
     },
   })
@@ -235,7 +237,7 @@ function copyOf(
   let failureTold: string | null = null
   const tellFailure = (): void => {
     const failure = failureText()
-    if (failure !== failureTold) void user.tell.with({ onFull: 'wait' }).failed(key, failure)
+    if (failure !== failureTold) void patient.failed(key, failure)
     failureTold = failure
   }
   tellFailure()
@@ -255,6 +257,7 @@ function copyOf(
       if (signal.aborted || watermark === undefined) return
       try {
         partition.turn(machine.nowMs())
+        outbox.flush()
         upkeep.turn()
         if (partition.failure === undefined) watermark.publish(log, partition.committed)
         tellFailure()
@@ -320,13 +323,17 @@ function copyOf(
       // It is said again.
       if (watermark === undefined) return
       partition.receive(from, message)
+      if (message.type === 'feed') freeBytes(message.batches)
       turnLater()
     },
-    submit(from, submission) {
-      partition.submit(from, submission)
+    submit(call, firsts, batches) {
+      partition.submit({ batches, firsts }, (settled) => {
+        void patient.settle(call, settled)
+        freeBytes(batches)
+      })
       turnLater()
     },
-    append: async (submission) => (await calls.append(submission)) === undefined,
+    append: async (own) => (await calls.append(own)) === undefined,
     openProducer: (producer, epochMin) => calls.openProducer(producer, epochMin),
     ends: (beyond) => calls.ends(beyond),
     status() {

@@ -8,7 +8,7 @@ import type { CopyMessage, Fed, Feed } from './messages.js'
 import { Recovering } from './recovering.js'
 import { RecoveryTurn } from './recovery-turn.js'
 import { agreedEnd } from './stale-tail.js'
-import type { Submission } from './submission.js'
+import type { Settled, Submission } from './submission.js'
 import { lacksLease, newestEpoch, takesFrom } from './writer-admission.js'
 
 /** How often files that have failed are tried again: to open them may mean to read much. */
@@ -166,10 +166,10 @@ export class Partition implements CopyState {
     throw new WalrusError('SEGMENT_CORRUPT', `${lost}; keep the files`, { offset: agreed })
   }
 
-  /** Committed batches from `from` on. Undefined: this copy has none there, or they are damaged, and others have them. */
+  /** Committed batches from `from` on, which the next read overwrites. Undefined: this copy has none there, or they are damaged, and others have them. */
   read(from: number, bytesMax: number): Batches | undefined {
     try {
-      return this.failure === undefined ? this.log.read(from, this.committed, bytesMax) : undefined
+      return this.failure === undefined ? this.log.look(from, this.committed, bytesMax) : undefined
     } catch (error) {
       // Damage that no other copy can mend is the reader's to know. A disk that fails may be read later.
       if (systemErrorCode(error) === 'SEGMENT_CORRUPT' && this.lease?.copies.length === 1) throw error
@@ -207,14 +207,14 @@ export class Partition implements CopyState {
     this.#guard(action)
   }
 
-  /** Records from a node's clients. */
-  submit(node: number, submission: Submission): void {
-    this.#guard(() => {
-      if (this.#role instanceof Holding) this.#role.submit(node, submission)
-      else this.services.settle(node, { producer: submission.producer, refused: 'not-holder' })
-    })
+  /** `done` is called once, maybe at once. */
+  submit(submission: Submission, done: (settled: Settled) => void): void {
+    const role = this.#role
+    if (role instanceof Holding) this.#guard(() => role.submit(submission, done))
+    else done('not-holder')
   }
 
+  /** Keeps nothing of the message's memory. */
   receive(node: number, message: CopyMessage): void {
     if (message.type === 'feed') this.trim(message.trimmed ?? 0)
     if (this.#isDamaged && message.type === 'feed') this.#maybeReplace(node, message)
@@ -237,7 +237,8 @@ export class Partition implements CopyState {
     const lease = this.lease
     if (lease === undefined || feed.lease > lease.number) {
       // What the metadata says comes here too, most often within a moment.
-      this.#early = { node, feed }
+      const { batches: _, ...word } = feed
+      this.#early = { node, feed: word }
       return
     }
     if (!takesFrom(node, feed, lease, this.log)) return this.#refuse(node, feed, lease)

@@ -1,33 +1,23 @@
-/** Records that a node sends to a partition's holder for its clients: one closed batch of a named producer. */
+/** Closed batches of producers, for a partition's holder. */
 export interface Submission {
-  /** The producer's id, which the batch names too. */
-  producer: number
-  batch: Uint8Array
+  /** One behind the other, in memory that the partition may stamp, and keep until it has answered. */
+  batches: Uint8Array
+  /** For each of them: whether all earlier batches of its producer were answered, or given up. */
+  firsts: readonly boolean[]
   /** Taken in this lease only, by whoever knows what came before it. */
-  lease?: number
-  /** The sender wants to know what becomes of each batch, and where it is. */
-  isPlaced?: boolean
-  /** All earlier batches of the producer were answered, or given up. */
-  isFirst?: boolean | undefined
+  lease?: number | undefined
 }
 
 /**
  * `not-holder`: send to the holder of the newest lease. `sequence`: records before these have not come. `fenced`: the producer's name was
- * opened anew, and nothing more is taken from this one. `malformed`: it is no whole batch of that producer.
+ * opened anew, and nothing more is taken from this one. `malformed`: these are not so many whole batches of producers.
+ *
+ * Who hears of a refusal sends again, in order, from the first batch that is not committed: what is there already is found to be.
  */
 export type Refusal = 'not-holder' | 'sequence' | 'fenced' | 'malformed'
 
-/**
- * What became of a producer's records, as far as that is known now. Who hears of a refusal sends again, in order, from the first
- * record that is not committed: what is there already is found to be.
- */
-export interface Settled {
-  producer: number
-  /** All records with a lower sequence are committed. */
-  sequence?: number
-  refused?: Refusal
-  /** Only the batch is refused that ends with this sequence, not all that is under way. */
-  refusedAt?: number
-  /** Where the batches are that end with these sequences, as `ProducerTable.check` tells it. */
-  places?: [sequence: number, offset: number][]
-}
+/** Where a batch is, as `ProducerTable.check` tells it, or why it was not taken. */
+export type Outcome = number | Extract<Refusal, 'sequence' | 'fenced'>
+
+/** The one answer to a submission: each batch's outcome, once all that were taken are committed, or a refusal of all. */
+export type Settled = Outcome[] | Extract<Refusal, 'not-holder' | 'malformed'>

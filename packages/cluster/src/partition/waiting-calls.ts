@@ -1,9 +1,7 @@
-import { batchSequenceFirst } from '@walrus-log/core'
 import type { Machine } from '../machine.js'
-import { checkBatches } from './copy-log.js'
 import type { Partition } from './partition.js'
 import { encodeFence, fenceOf } from './producer-ids.js'
-import type { Refusal, Settled, Submission } from './submission.js'
+import type { Refusal, Submission } from './submission.js'
 
 /** `epoch` is a newer one than any before it in this partition. */
 export interface OpenedHere {
@@ -21,13 +19,9 @@ export interface Ends {
 /** So long whoever follows the log's end is not answered while it stands still. */
 const FOLLOW_MS = 5000
 
-/** In a node's place: this copy's own node, which waits for an answer. */
-export const HERE = -1
-
-interface Append {
-  producer: number
-  sequence: number
-  resolve: (refused?: Refusal) => void
+/** A batch of this copy's own node. */
+export interface OwnBatch extends Pick<Submission, 'lease'> {
+  batch: Uint8Array
 }
 
 interface Follower {
@@ -41,7 +35,7 @@ export class WaitingCalls {
   readonly #partition: Partition
   readonly #machine: Pick<Machine, 'nowMs' | 'dateMs'>
   readonly #turnLater: () => void
-  #appends: Append[] = []
+  readonly #appends = new Set<(refused?: Refusal) => void>()
   #followers: Follower[] = []
   #isOver = false
 
@@ -51,24 +45,18 @@ export class WaitingCalls {
     this.#turnLater = turnLater
   }
 
-  /** What the partition says of batches that were appended here. */
-  settled({ producer, sequence = 0, refused }: Settled): void {
-    const isOver = (append: Append): boolean =>
-      append.producer === producer && (refused !== undefined || append.sequence < sequence)
-    const over = this.#appends.filter(isOver)
-    this.#appends = this.#appends.filter((append) => !isOver(append))
-    for (const { resolve } of over) resolve(refused)
-  }
-
   /** Resolves when the batch is committed, or refused. */
-  append(submission: Submission): Promise<Refusal | undefined> {
+  append({ batch, lease }: OwnBatch): Promise<Refusal | undefined> {
     if (this.#isOver) return Promise.resolve('not-holder')
-    const { producer, batch } = submission
-    const sequence = batchSequenceFirst(checkBatches(batch, 0)!, 0)
-    const settled = new Promise<Refusal | undefined>((resolve) => this.#appends.push({ producer, sequence, resolve }))
-    this.#partition.submit(HERE, submission)
     this.#turnLater()
-    return settled
+    return new Promise((resolve) => {
+      this.#appends.add(resolve)
+      this.#partition.submit({ batches: batch, firsts: [false], lease }, (settled) => {
+        const [outcome] = typeof settled === 'string' ? [settled] : settled
+        this.#appends.delete(resolve)
+        resolve(typeof outcome === 'string' ? outcome : undefined)
+      })
+    })
   }
 
   async openProducer(producer: number, epochMin: number): Promise<OpenedHere> {
@@ -78,7 +66,7 @@ export class WaitingCalls {
     const epoch = Math.max(epochMin, producers.epochOf(fence) + 1, producers.epochOf(producer) + 1)
     const lastSequence = producers.lastSequence(producer)
     const batch = encodeFence(producer, epoch, producers.lastSequence(fence) + 1, this.#machine.dateMs())
-    return { refused: await this.append({ producer: fence, batch }), epoch, lastSequence }
+    return { refused: await this.append({ batch }), epoch, lastSequence }
   }
 
   /** With `beyond`: once there is a record at that offset, or after a while. Undefined: this node does not hold the lease. */
@@ -96,7 +84,7 @@ export class WaitingCalls {
   /** Nothing is waited for any more. */
   end(): void {
     this.#isOver = true
-    for (const { resolve } of this.#appends.splice(0)) resolve('not-holder')
+    for (const resolve of this.#appends) resolve('not-holder')
     for (const { resolve } of this.#followers.splice(0)) resolve()
   }
 

@@ -1,7 +1,7 @@
 import { encodeBatch, NAMED_PRODUCER_ID_MIN, stampBatch, type TopicRequest } from '@walrus-log/core'
 import { describe, expect, it } from 'vitest'
 import { NAMELESS_MS } from '#cluster/partition/upkeep.js'
-import { DIRECTORY, PartitionStory, type StoryNode } from './partition-story.js'
+import { DIRECTORY, PartitionStory, type StoryNode, submitOne } from './partition-story.js'
 
 const COMPACTED = { cleanup: 'compact', deleteGraceMs: 0 } as const
 
@@ -117,16 +117,16 @@ describe('A producer without a name', () => {
       story.time.skip(share * NAMELESS_MS)
       story.pass(100)
     }
-    partition.submit(0, { producer, batch: batchOf(0) })
+    submitOne(partition, batchOf(0))
     passHours(0.5)
     passHours(0.9)
     expect(known()).toEqual([0, 1])
     passHours(0.2)
     expect(known()).toEqual([-1, 1])
     // The batch before it may have been lost on its way.
-    partition.submit(0, { producer, batch: batchOf(2) })
+    submitOne(partition, batchOf(2))
     expect(known()).toEqual([-1, 1])
-    partition.submit(0, { producer, batch: batchOf(1), isFirst: true })
+    submitOne(partition, batchOf(1), { isFirst: true })
     expect(known()).toEqual([1, 1])
   })
 })

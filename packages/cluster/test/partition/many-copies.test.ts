@@ -14,9 +14,9 @@ test.skipIf(!existsSync(FILES))('many topics take records while a few hundred fi
   onTestFinished(() => system.close())
   const user = system.spawn(
     defineActor<CopyUser>(() => ({
-      sendCopy() {},
-      propose() {},
+      sendCopies() {},
       settle() {},
+      propose() {},
       failed() {},
       trim() {},
       upkeepFailed() {},

@@ -4,7 +4,6 @@ import type { NodeView, PartitionLimits } from '#cluster/partition/copy-state.js
 import type { Lease } from '#cluster/partition/lease.js'
 import type { CopyMessage } from '#cluster/partition/messages.js'
 import { Partition } from '#cluster/partition/partition.js'
-import type { Settled } from '#cluster/partition/submission.js'
 import type { Upkeep } from '#cluster/partition/upkeep.js'
 import { below, type Random, randomOf } from '../../../core/test/support/random.js'
 import { SimulatedDisk } from '../../../core/test/support/simulated-disk.js'
@@ -151,12 +150,6 @@ export class PartitionStory {
           if (!this.isLost(id, to, message)) this.network.send(id, to, () => this.#of(to)?.receive(id, message))
         },
         propose: (lease) => this.#propose(node, lease),
-        settle: (_client, settled) => {
-          this.trace?.(`${this.time.nowMs.toFixed(1)} ${id} settles ${JSON.stringify(settled)}`)
-          // Nobody else may have heard of it when this node dies.
-          if (settled.sequence !== undefined) this.#check(node)
-          this.network.send(id, 0, () => this.#settled(settled))
-        },
         random: this.#random,
       },
     })
@@ -351,16 +344,30 @@ export class PartitionStory {
     if (producer.sent > 0 && nowMs - producer.sentMs > 300) producer.sent = 0
     if (nowMs < producer.restsUntilMs) return
     const holder = this.chain.at(-1)!.holder
-    for (const { batch } of producer.open.slice(producer.sent)) {
-      this.network.send(0, holder, () => this.#of(holder)?.submit(0, { producer: producer.id, batch }))
+    const unsent = producer.open.slice(producer.sent)
+    while (unsent.length > 0) {
+      const together = unsent.splice(0, unsent.length === 1 ? 1 : 1 + below(this.#random, 3))
+      this.network.send(0, holder, () => this.#submit(holder, producer, together))
       producer.sentMs = nowMs
     }
     producer.sent = producer.open.length
   }
 
-  #settled({ producer: id, sequence, refused }: Settled): void {
-    const producer = this.producers.find((producer) => producer.id === id)
-    if (producer === undefined) return
+  #submit(holder: number, producer: Producer, open: Producer['open']): void {
+    const submission = { batches: Buffer.concat(open.map(({ batch }) => batch)), firsts: open.map(() => false) }
+    this.#of(holder)?.submit(submission, (settled) => {
+      this.trace?.(`${this.time.nowMs.toFixed(1)} ${holder} settles ${producer.id} ${JSON.stringify(settled)}`)
+      const outcomes = typeof settled === 'string' ? [settled] : settled
+      const sequence = open[outcomes.findLastIndex((outcome) => typeof outcome === 'number')]?.sequenceEnd
+      // Nobody else may have heard of it when this node dies.
+      if (sequence !== undefined) this.#check(this.nodes[holder - 1])
+      const refused = outcomes.find((outcome) => typeof outcome === 'string')
+      this.network.send(holder, 0, () => this.#settled(producer, sequence, refused))
+    })
+  }
+
+  #settled(producer: Producer, sequence: number | undefined, refused: string | undefined): void {
+    const { id } = producer
     if (refused !== undefined && producer.sent > 0) {
       producer.sent = 0
       producer.restsUntilMs = this.time.nowMs + 40
@@ -503,4 +510,13 @@ function withLateSyncs(node: StoryNode, time: VirtualTime, random: Random): File
     removeTree: (directory) => disk.removeTree(directory),
     exists: (path) => disk.exists(path),
   }
+}
+
+/** Gives one batch to a partition, and does not listen to its answer. */
+export function submitOne(
+  partition: Partition,
+  batch: Uint8Array,
+  given: { isFirst?: boolean; lease?: number } = {},
+): void {
+  partition.submit({ batches: new Uint8Array(batch), firsts: [given.isFirst ?? false], lease: given.lease }, () => {})
 }

@@ -3,7 +3,7 @@ import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import { describe, expect, it } from 'vitest'
 import type { Feed } from '#cluster/partition/messages.js'
-import { DIRECTORY, MARK_FILE, PartitionStory, type StoryNode } from './partition-story.js'
+import { DIRECTORY, MARK_FILE, PartitionStory, type StoryNode, submitOne } from './partition-story.js'
 
 /** Copies of one partition, of which node 1 has the first lease. Nothing happens to them but what a test does. */
 const copiesOn = (nodes: number, copies = nodes): PartitionStory =>
@@ -89,9 +89,9 @@ describe('The holder of a lease', () => {
     story.fill(1)
     for (const node of others) story.stop(node, false)
     story.put()
-    const [{ id, open }] = story.producers
+    const [{ open }] = story.producers
     const repeat = (times: number): number => {
-      for (let time = 0; time < times; time++) holder.partition!.submit(0, { producer: id, batch: open[0].batch })
+      for (let time = 0; time < times; time++) submitOne(holder.partition!, open[0].batch)
       return heapBytes()
     }
     const before = repeat(1000)
@@ -104,13 +104,13 @@ describe('The holder of a lease', () => {
     story.until('there is another lease', () => story.chain.length === 2)
     story.pass(100)
     const { partition } = story.nodes[0]
-    const { id, open } = story.producers[0]
+    const { open } = story.producers[0]
     story.producers[0].restsUntilMs = Number.POSITIVE_INFINITY
     story.put()
-    partition!.submit(0, { producer: id, batch: open[0].batch, lease: 1 })
+    submitOne(partition!, open[0].batch, { lease: 1 })
     story.pass(100)
     expect(partition!.log.next).toBe(LEASE_RECORDS)
-    partition!.submit(0, { producer: id, batch: open[0].batch, lease: 2 })
+    submitOne(partition!, open[0].batch, { lease: 2 })
     expect(partition!.log.next).toBe(LEASE_RECORDS + 1)
   })
 })
@@ -146,10 +146,10 @@ describe('A lease that is full', () => {
     story.pass(200)
     story.put()
     story.pass(200)
-    const { id, open } = story.producers[0]
+    const { open } = story.producers[0]
     for (const { partition } of story.nodes) {
       // Nor does the node that is to have the next one.
-      partition!.submit(0, { producer: id, batch: open[0].batch })
+      submitOne(partition!, open[0].batch)
       expect(partition!.log.next).toBe(LEASE_RECORDS)
     }
     story.hearWishes()

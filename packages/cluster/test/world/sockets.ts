@@ -205,6 +205,7 @@ export class SimulatedSocket extends Duplex {
   #isMoving = false
   #againMs = AGAIN_MS_MIN
   #writes = 0
+  #head: Buffer | undefined
   #early: (() => void) | undefined
   #isEnding = false
   #keepAliveMs: number | undefined
@@ -259,11 +260,15 @@ export class SimulatedSocket extends Duplex {
 
   override _read(): void {}
 
-  override _write(chunk: Buffer, _encoding: string, onSent: () => void): void {
+  override _write(piece: Buffer, _encoding: string, onSent: () => void): void {
     if (this.connecting) {
-      this.#early = () => this._write(chunk, _encoding, onSent)
+      this.#early = () => this._write(piece, _encoding, onSent)
       return
     }
+    // A message between nodes may be written in two pieces, and has one fate.
+    const chunk = Buffer.concat(this.#head === undefined ? [piece] : [this.#head, piece])
+    this.#head = this.dialledNode !== 0 && chunk.length < 4 + chunk.readUInt32LE(0) ? chunk : undefined
+    if (this.#head !== undefined) return onSent()
     const { random, lossRate, repeatRate } = this.#net
     const isSafe = this.dialledNode === 0 || this.#writes++ < 1
     const times = isSafe ? 1 : random() < lossRate ? 0 : random() < repeatRate ? 2 : 1
@@ -336,6 +341,6 @@ export class SimulatedSocket extends Duplex {
       this.#isEnding = true
       this.#net.isStirred = true
       this.push(null)
-    } else this.push(what)
+    } else this.push(Buffer.from(what))
   }
 }

@@ -5,8 +5,8 @@ import {
   batchLength,
   batchRecordCount,
   type CallMessage,
+  freeBytes,
   ownWords,
-  Region,
   systemErrorCode,
   WalrusError,
 } from '@walrus-log/core'
@@ -261,18 +261,19 @@ export class ForwardingLoop {
     const batches =
       offset < highWatermark ? await destination.read(partition.place, offset, into.bytes, highWatermark) : undefined
     if (batches === undefined) return { ok: true, bytes: 0, start, next: start }
-    const region = Region.allocate(batches.length)
-    region.u8.set(batches)
+    // The batches are looked at where they are to be. Of a single one that is too long, the header says so.
+    const region = memory.arena
+    region.put(into.at, batches.subarray(0, into.bytes))
+    const { length } = batches
+    freeBytes(batches)
     let [bytes, next] = [0, offset]
     // Others may have appended since the reader looked where it is to end.
-    while (bytes < batches.length && batchBaseOffset(region, bytes) < highWatermark) {
-      const end = bytes + batchLength(region, bytes)
-      if (end > into.bytes && bytes > 0) break
-      next = batchBaseOffset(region, bytes) + batchRecordCount(region, bytes)
-      bytes = end
+    while (bytes < length && batchBaseOffset(region, into.at + bytes) < highWatermark) {
+      const at = into.at + bytes
+      bytes += batchLength(region, at)
+      if (bytes > into.bytes) return { ok: true, bytes: 0, start, next: start, bytesNeeded: bytes }
+      next = batchBaseOffset(region, at) + batchRecordCount(region, at)
     }
-    if (bytes > into.bytes) return { ok: true, bytes: 0, start, next: start, bytesNeeded: bytes }
-    memory.arena.u8.set(batches.subarray(0, bytes), into.at)
     return { ok: true, bytes, start, next: { ...start, offset: next } }
   }
 

@@ -14,6 +14,7 @@ import { isSleeping, ring } from '../../runtime/lanes/doorbell.js'
 import { LaneWriter } from '../../runtime/lanes/lane-writer.js'
 import { AtomicWords } from '../../runtime/lanes/layout.js'
 import {
+  HEADER_FORWARDED_AT,
   LANE_ACKS_COUNT_AT,
   laneAt,
   WRITER_DOORBELL_AT,
@@ -87,6 +88,8 @@ export class PartitionLane {
   readonly #writer: LaneWriter
   readonly #writerAt: number
   readonly #inline: InlineTurns | undefined
+  /** It is a thread that writes files. One that forwards looks asleep whenever it waits for its sockets, and each call costs it a round trip. */
+  readonly #isWriterNear: boolean
   readonly #inFlight: BatchesInFlight
   readonly #large: LargeSends
   readonly #properties: BatchProperties
@@ -116,6 +119,7 @@ export class PartitionLane {
     this.#writer = new LaneWriter(memory.arena, new AtomicWords(words), lanePlace(words, lane), RECORD_FRAMING)
     this.#writerAt = writerAt(options.writer)
     this.#inline = options.inline
+    this.#isWriterNear = options.inline === undefined && words[HEADER_FORWARDED_AT] !== 1
     this.#batchBytes = Math.min(BATCH_PUBLISH_BYTES, this.#writer.entryBytesMax)
     this.#properties = {
       recordCount: 0,
@@ -249,7 +253,7 @@ export class PartitionLane {
 
   /** Whether the writer sleeps, so that a batch had better be published than gathered. */
   get isWriterIdle(): boolean {
-    return this.#inline === undefined && isSleeping(this.#memory.words, this.#writerAt + WRITER_DOORBELL_AT)
+    return this.#isWriterNear && isSleeping(this.#memory.words, this.#writerAt + WRITER_DOORBELL_AT)
   }
 
   get hasWriterFailed(): boolean {

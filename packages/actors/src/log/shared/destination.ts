@@ -105,7 +105,7 @@ export interface Destination {
   /** Refuses whoever had the name before, in these partitions. */
   openProducer(name: string, partitions: readonly DistantPartition[]): Promise<NamedProducer>
   /**
-   * Appends a closed batch, whose bytes it has taken when it returns. Resolves to the batch's offset once that is acknowledged, or to what
+   * Appends a closed batch, whose bytes it takes in a microtask at the latest. Resolves to the batch's offset once that is acknowledged, or to what
    * `ProducerTable.check` says of one that was there. Batches of a producer come in their order. If one is not taken, all that are not
    * acknowledged come again, but for these refusals: `PRODUCER_FENCED`, `UNKNOWN_TOPIC`, and `OUT_OF_SEQUENCE` for the first of them.
    * `NOT_CONNECTED` says that this attempt has stored nothing.
@@ -113,7 +113,7 @@ export interface Destination {
   append(partition: DistantPartition, batch: ProducedBatch): Promise<number>
   /**
    * Acknowledged batches from the one on that has `offset`, up to `bytesMax`, or a single one; undefined: there are none yet. The partition is
-   * known to reach `end`.
+   * known to reach `end`. Their memory is the caller's.
    */
   read(partition: DistantPartition, offset: number, bytesMax: number, end: number): Promise<Uint8Array | undefined>
   /** As of now; with `beyond`, once there is a record at that offset, or after a while. */
