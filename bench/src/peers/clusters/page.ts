@@ -1,9 +1,102 @@
+/** Pure. */
+import { median } from '../../figure.js'
+import { table } from '../page/markdown.js'
 import type { Machine } from '../results.js'
+import { AIMS, type Aim, REASONS } from './aims.js'
+import { CONTENDERS } from './contenders.js'
 import type { Figures } from './running-cluster.js'
+
+/** What a run has found, as its JSON holds it. */
 export interface ClusterResults {
   machine: Machine
+  /** How long each workload wrote. */
   seconds: number
+  /** By contender. */
   rounds: Record<string, Figures[]>
+  /** Why contenders were not measured, or not to the end. */
   failures: Record<string, string>
 }
-export const pageOf = (_results: ClusterResults): string => ''
+
+const COLUMNS: Record<keyof Figures, string> = {
+  1: '1 client waits',
+  16: '16 wait',
+  100: '100 wait',
+  pipelined: '10 pipeline',
+  read: 'one reader',
+  memory: 'memory, MiB',
+  pause: 'pause, s',
+}
+
+const shown = (value: number): string => value.toLocaleString('en', { maximumSignificantDigits: value < 1 ? 2 : 3 })
+const titleOf = (name: string): string => CONTENDERS.find((contender) => contender.name === name)!.title
+
+/** A figure of each round that has it; with `against`, divided by the same round's figure of that one. */
+function valuesOf({ rounds }: ClusterResults, name: string, figure: keyof Figures, against?: string): number[] {
+  const below = (round: number) => (against === undefined ? 1 : rounds[against]?.[round]?.[figure])
+  return (rounds[name] ?? []).map((figures, round) => figures[figure]! / below(round)!).filter(Number.isFinite)
+}
+
+function aimRow(results: ClusterResults, { name, figure, against, least, most }: Aim): string[] {
+  const values = valuesOf(results, name, figure, against)
+  const what = [`${titleOf(name).replace(/.*, /, '')}: ${COLUMNS[figure]}`, against ? titleOf(against) : '']
+  const aim = least === undefined ? `at most ${shown(most!)}` : shown(least)
+  if (values.length === 0) return [...what, aim, '', '', 'not measured']
+  const spread = `${shown(median(values))} (${shown(Math.min(...values))}..${shown(Math.max(...values))})`
+  const ofNode = against === 'bare' ? valuesOf(results, 'bare-node', figure, against) : []
+  // No single pause may be longer.
+  const value = figure === 'pause' ? Math.max(...values) : median(values)
+  const factor = least === undefined ? value / most! : least / value
+  const isOutOfReach = ofNode.length > 0 && median(ofNode) < least!
+  const missed = `**no**, by a factor of ${factor.toFixed(factor < 1.1 ? 2 : 1)}${isOutOfReach ? '; nor by the bare loop in Node' : ''}`
+  return [...what, aim, spread, ofNode.length > 0 ? shown(median(ofNode)) : '', factor <= 1 ? 'yes' : missed]
+}
+
+export function pageOf(results: ClusterResults): string {
+  const { machine, seconds, rounds, failures } = results
+  const measured = CONTENDERS.filter(({ name }) => name in rounds)
+  const figures = Object.keys(COLUMNS) as (keyof Figures)[]
+  const medians = measured.map(({ name, title }) => [
+    title,
+    ...figures
+      .map((figure) => valuesOf(results, name, figure))
+      .map((all) => (all.length > 0 ? shown(median(all)) : '')),
+  ])
+  const count = Math.max(0, ...Object.values(rounds).map(({ length }) => length))
+  const failed = Object.entries(failures).map(
+    ([name, why]) =>
+      `- **${titleOf(name)}** is not measured${name in rounds ? ' to the end' : ''}: ${why.split('\n')[0]}.`,
+  )
+  return `# Clusters, side by side
+
+Three nodes of each system and their clients, all on one machine and one disk. \`npm run bench:peers -- clusters --out docs\` writes this page
+from [benchmarks-clusters.json](benchmarks-clusters.json). Read the ratios, because absolute numbers are this machine's.
+
+${machine.date}. ${machine.processor}, ${machine.cores} cores, ${Math.round(machine.memoryBytes / 2 ** 30)} GiB of memory, ${machine.system}, ${machine.fileSystem}, Node ${machine.node}.
+Medians of ${count} rounds, in which each workload writes for ${seconds} s.
+
+## Entries a second
+
+${table(['', ...Object.values(COLUMNS)], medians)}
+
+## Aims
+
+A ratio is the median of the rounds' ratios, with the least and the most of them. One of the two aims of the reader is enough.
+
+${table(
+  ['work', 'against', 'aim', 'Walrus for Node', 'bare loop in Node', 'reached'],
+  AIMS.map((aim) => aimRow(results, aim)),
+)}
+
+${REASONS}
+
+## How it is measured
+
+- An entry has 1,024 bytes. It goes to a new topic with one partition and three copies, and is acknowledged when a majority has synced it.
+- A client *waits* for each acknowledgement, or *pipelines* with 1,000 entries under way. Clients talk to the node that writes the topic.
+- Everything is read back, and compared byte by byte and in each client's order. *One reader* is the rate of that, for what was pipelined.
+- *Memory* is the most that each of the three nodes ever had resident, added up.
+- The *pause* is the longest wait of 16 clients while the node that writes is killed by SIGKILL. It is measured for programs only.
+- All clusters are started and warmed up first. A round then measures each of them once, while the others run idle.
+
+${[...measured.map(({ title, about }) => `- **${title}**: ${about}.`), ...failed].join('\n')}`
+}
