@@ -34,6 +34,8 @@ export interface LinksOptions {
 /** So long an answer is waited for. */
 const ASK_MS = 2000
 const REDIAL_MS = 200
+/** After a connection that has served for a while: by then a process that was killed has closed its port too, and is known to be gone. */
+const FIRST_REDIAL_MS = 20
 const CONNECTIONS_MAX = 1000
 /** So long a connection has to show that there is somebody. */
 const TRIAL_MS = 5000
@@ -193,7 +195,9 @@ export class Links {
       (ending) => {
         if (this.#ways.get(node)?.includes(way) !== true) return
         if (ending === 'nobody' && this.#heardMs.delete(node)) this.#options.onGone(node)
-        way.redial = this.#options.machine.after(REDIAL_MS, () => this.#dial(node, way))
+        const { machine } = this.#options
+        const hasServed = way.link?.isGreeted && machine.nowMs() - way.dialledMs > REDIAL_MS
+        way.redial = machine.after(hasServed ? FIRST_REDIAL_MS : REDIAL_MS, () => this.#dial(node, way))
       },
     )
   }

@@ -318,6 +318,8 @@ function copyOf(
     setNodes(nodes) {
       partition.setNodes(new Map(nodes))
       turnLater()
+      // That turn may have a beat. Then the next look comes just when the next beat is due.
+      machine.soon(() => signal.aborted || lookLater())
     },
     receive(from, message) {
       // It is said again.

@@ -141,6 +141,9 @@ export class Partition implements CopyState {
   }
 
   setNodes(nodes: ReadonlyMap<number, NodeView>): void {
+    const holder = this.lease?.holder ?? this.node
+    // The wait for a holder that has gone begins with a beat.
+    if (this.nodes.get(holder)?.isAlive && !nodes.get(holder)?.isAlive) this.#beatAtMs = 0
     this.nodes = nodes
   }
 

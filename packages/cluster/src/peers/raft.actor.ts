@@ -37,6 +37,9 @@ const TICK_MS = 500
 /** A peer that is silent is missed after 2 to 4.5 s. */
 const ELECTION_TICKS = 5
 const HEARTBEAT_TICKS = 2
+/** Once the leader's process has ended, elections are so much faster for a second. Slow disks or ways have the usual time after that. */
+const HURRIED_TICK_MS = 40
+const HURRIED_TICKS = 25
 /** Before a snapshot: a peer that lacks no more needs none. */
 const ENTRIES_KEPT = 1000
 
@@ -92,6 +95,14 @@ export const raftPeerOn = (machine: Machine, segmentBytes: number = SEGMENT_BYTE
       isHanging = raft.isHanging
       turn()
     })
+    const hurry = (gone: number, ticksLeft: number): void => {
+      timers.once('hurry', HURRIED_TICK_MS, () => {
+        if (![0, gone].includes(raft.status.leader)) return
+        raft.hurry()
+        turn()
+        if (ticksLeft > 1) hurry(gone, ticksLeft - 1)
+      })
+    }
     signal.addEventListener('abort', () => peer.close())
     // One that is alone leads at once.
     raft.tick()
@@ -123,7 +134,9 @@ export const raftPeerOn = (machine: Machine, segmentBytes: number = SEGMENT_BYTE
         turnLater()
       },
       miss(node) {
-        if (raft.status.leader === node) for (let tick = 0; tick < ELECTION_TICKS; tick++) raft.tick()
+        if (raft.status.leader !== node) return
+        for (let tick = 0; tick < ELECTION_TICKS; tick++) raft.hurry()
+        hurry(node, HURRIED_TICKS)
         turnLater()
       },
       status: () => raft.status,

@@ -3,7 +3,7 @@
 //   const stored = restore(writes of former lives)
 //   const raft = new Raft({ id, stored, random: Math.random, founding })
 //   for each event:
-//     raft.tick() | receive(message) | propose(data) | changeMembers(change) | read(id) | transferLead(to) | compact(index, data) | persisted(number)
+//     raft.tick() | hurry() | receive(message) | propose(data) | changeMembers(change) | read(id) | transferLead(to) | compact(index, data) | persisted(number)
 //     const { write, messages, restore, apply, reads } = raft.take()
 //
 // What the user owes for each output is said at the fields of `Output`. Several events may come before one `take`: their entries and messages
@@ -145,6 +145,11 @@ export class Raft {
     gate.tick()
     if (role.kind === 'leader') tickLeader(this.#state, role)
     else tickElection(this.#state)
+  }
+
+  /** A tick for the election alone, where the leader is known to be gone. */
+  hurry(): void {
+    if (this.#state.role.kind !== 'leader') tickElection(this.#state)
   }
 
   /** Says what is wrong with a message that no peer should send. It is ignored, and belongs into the user's log. */

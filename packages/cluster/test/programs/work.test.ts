@@ -1,0 +1,75 @@
+import { expect, onTestFinished, test, vi } from 'vitest'
+import { CopyLog } from '#cluster/partition/copy-log.js'
+import { CopyReader } from '#cluster/partition/copy-reader.js'
+import { Partition } from '#cluster/partition/partition.js'
+import { quietCluster } from '../world/quiet-cluster.js'
+import { ConnectedProgram } from './connected-program.js'
+import { settingOf } from './programs.js'
+
+// What programs cost the nodes, and how long they wait: counted, and in virtual time.
+
+async function withPrograms() {
+  const cluster = await quietCluster(3, { leaseEntriesMax: 1_000_000, segmentBytes: 1024 * 1024 })
+  const { world } = cluster
+  const setting = settingOf(world, 30_000)
+  const programs = [new ConnectedProgram(setting), new ConnectedProgram(setting)]
+  const done = <Value>(promise: Promise<Value>): Promise<Value> => world.settled('it is done', promise)
+  const [[place]] = await done(Promise.all(programs.map((program) => program.open('jobs'))))
+  const producer = await done(programs[0].producer(place))
+  await done(producer.append(Buffer.from('first'))!)
+  onTestFinished(() => void vi.restoreAllMocks())
+  return { ...cluster, programs, place, producer, done }
+}
+
+test('two readers that are behind give two nodes half of the work each, and the holder none', async () => {
+  const { world, programs, place, producer, done, holderOf } = await withPrograms()
+  const rounds = 16
+  for (let round = 0; round < rounds; round++)
+    await done(Promise.all(Array.from({ length: 32 }, () => producer.append(Buffer.alloc(100, 'x')))))
+  await world.pass(500)
+  const end = 1 + rounds * 32
+  const read = vi.spyOn(Partition.prototype, 'read')
+  async function readAll({ destination }: ConnectedProgram): Promise<void> {
+    for (let offset = 1; offset < end; ) {
+      const bytes = Buffer.from((await destination.read(place, offset, 8 * 216, end))!)
+      expect(Number(bytes.readBigUInt64LE(0))).toBe(offset)
+      offset += bytes.length / 216
+    }
+  }
+  await done(Promise.all(programs.map(readAll)))
+  const holder = await holderOf('jobs')
+  const readsOf = (id: number): number => read.mock.contexts.filter((copy) => (copy as Partition).node === id).length
+  expect(world.nodes.map(({ id }) => readsOf(id))).toEqual(world.nodes.map((node) => (node === holder ? 0 : 64)))
+})
+
+test('batches of one moment are written together, and reach the other copies without a read', async () => {
+  const { world, programs, place, producer, done } = await withPrograms()
+  const [fenced] = [await done(programs[0].producer(place, 'name')), await done(programs[1].producer(place, 'name'))]
+  await world.pass(500)
+  const [writes, reads] = [vi.spyOn(CopyLog.prototype, 'writeTogether'), vi.spyOn(CopyReader.prototype, 'read')]
+  // Long enough that their memory is freed wherever they pass.
+  const value = Buffer.alloc(14_000, 'y')
+  const appends = [producer, producer, producer, fenced, producer, producer].map((one) => one.append(value))
+  expect(await done(Promise.all(appends))).toMatchObject([3, 4, 5, { code: 'PRODUCER_FENCED' }, 6, 7])
+  await world.pass(500)
+  expect([writes.mock.calls.length, reads.mock.calls.length]).toEqual([1, 0])
+  expect(await done(programs[1].read(place, 3, 8))).toEqual(Array(5).fill(value.toString()))
+})
+
+test('a program waits less than a second when the holder is killed, also if that leads the metadata', async () => {
+  const { world, producer, done, holderOf, statusAt, requireWell } = await withPrograms()
+  let leaders = 0
+  for (let kill = 0; kill < 6; kill++) {
+    const holder = await holderOf('jobs')
+    if ((await statusAt(holder)).nodes[holder.id - 1].isLeader) leaders++
+    world.kill(holder, false)
+    const killedMs = world.agenda.nowMs
+    expect(await done(producer.append(Buffer.from('next'))!)).toBe(kill + 1)
+    expect(world.agenda.nowMs - killedMs).toBeLessThan(750)
+    world.start(holder)
+    await world.until('it serves again', () => world.serving.length === 3)
+    await requireWell()
+    await world.pass(2000)
+  }
+  expect(leaders).toBeGreaterThan(0)
+})
