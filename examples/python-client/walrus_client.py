@@ -144,7 +144,7 @@ class Topic:
         """Returns the record's offset when a majority has it; None if a repeat was found to be there, and nobody knows where."""
         batch = encode_batch(self._producer, self._sequences[partition], value, key, headers)
         self._sequences[partition] += 1
-        sent = {"producer": self._producer, "sequence": self._sequences[partition], "batch": batch, "isFirst": True}
+        sent = {"batch": batch, "isFirst": True}
         offset = self._call(partition, "append", sent)
         return int(offset) if offset == int(offset) else None
 

@@ -4,7 +4,9 @@ import {
   ADMIT,
   batchLength,
   batchProducerEpoch,
+  batchProducerId,
   batchRecordCount,
+  batchSequenceFirst,
   NAMED_PRODUCER_ID_MIN,
   NodeFileSystem,
   newTopicConfig,
@@ -67,12 +69,13 @@ export default function keptInFiles(data) {
       epoch: 1,
       lastSequences: [log.producers.lastSequence(NAMED_PRODUCER_ID_MIN)],
     }),
-    async append(_partition, { producer, sequence, batch }) {
+    async append(_partition, { batch }) {
       const region = Region.allocate(batch.length)
       region.u8.set(batch)
       if (refusesAt.includes(++taken)) throw new WalrusError('ASK_TIMEOUT', 'nobody answers; ask again')
       const records = batchRecordCount(region, 0)
-      const answer = log.producers.check(producer, batchProducerEpoch(region, 0), sequence - records, records)
+      const [producer, epoch] = [batchProducerId(region, 0), batchProducerEpoch(region, 0)]
+      const answer = log.producers.check(producer, epoch, batchSequenceFirst(region, 0), records)
       if (answer >= 0) return answer
       if (answer !== ADMIT) throw new WalrusError('OUT_OF_SEQUENCE', 'something is missing; send it first')
       if (!log.fits(batchLength(region, 0), records)) log.roll()

@@ -177,8 +177,7 @@ export class KeptCursors implements Cursors {
         },
       )
       this.#sequence += some.length
-      const submission = { producer: this.#producer, batch, lease: this.#lease }
-      const appended = this.#copy.ask.with({ timeout: APPEND_MS }).append(submission)
+      const appended = this.#copy.ask.with({ timeout: APPEND_MS }).append({ batch, lease: this.#lease })
       // It may be in the log or not: the next keeper finds that out from there.
       if (!(await appended.catch(() => false))) this.isOver = true
     }

@@ -88,9 +88,6 @@ export interface NodeCalls {
 }
 
 export interface ProgramBatch {
-  producer: number
-  /** Behind the batch's last record. */
-  sequence: number
   /** Closed, and stamped with zeros. */
   batch: Uint8Array
   /** All earlier batches of the producer were answered, or given up. */

@@ -110,7 +110,7 @@ export class Puts {
       puts.map(({ value }) => ({ value })),
       { producerId: producer, producerEpoch: 0, sequenceFirst, timestampMs: machine.dateMs() },
     )
-    append({ producer, sequence: sequenceFirst + puts.length, batch, isFirst: open === this.#open[0] }).then(
+    append({ batch, isFirst: open === this.#open[0] }).then(
       () => this.#committed(open),
       () => round === this.#round && this.#open.includes(open) && this.#rest(),
     )

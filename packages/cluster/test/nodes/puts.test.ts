@@ -1,4 +1,4 @@
-import { ADMIT, batchSequenceFirst, decodeRecords, ProducerTable, Region } from '@walrus-log/core'
+import { ADMIT, batchProducerId, batchSequenceFirst, decodeRecords, ProducerTable, Region } from '@walrus-log/core'
 import { afterEach, beforeEach, expect, test, vi } from 'vitest'
 import type { ProgramBatch } from '#cluster/links/node-calls.js'
 import { thisMachine } from '#cluster/machine.js'
@@ -29,11 +29,11 @@ function begin(machine = thisMachine) {
   }
   const log: string[] = []
   const table = new ProducerTable()
-  const store = ({ batch, producer, isFirst }: ProgramBatch): boolean => {
+  const store = ({ batch, isFirst }: ProgramBatch): boolean => {
     const region = Region.allocate(batch.length)
     region.u8.set(batch)
     const values = decodeRecords(region, 0).map(({ value }) => Buffer.from(value!).toString())
-    const first = batchSequenceFirst(region, 0)
+    const [producer, first] = [batchProducerId(region, 0), batchSequenceFirst(region, 0)]
     const isBack = isFirst && first > table.lastSequence(producer)
     const answer = isBack ? ADMIT : table.check(producer, 0, first, values.length)
     if (answer !== ADMIT) return answer >= 0

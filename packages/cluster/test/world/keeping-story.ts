@@ -184,7 +184,7 @@ export class KeepingStory {
       )
       stampBatch(region, 0, { baseOffset: 0, acknowledgedOffset: 0, leaseEpoch: 0, segmentId: 0 })
       known.sequence += records.length
-      const batch = { producer: id, sequence: known.sequence, batch: region.u8.slice(0, length), isFirst: true }
+      const batch = { batch: region.u8.slice(0, length), isFirst: true }
       const offset = await this.#insist((cluster) => cluster.append(known.place, batch))
       if (known.sequence > records.length && offset !== known.records.length)
         throw new Error(`a batch is at ${offset}, not at ${known.records.length}`)

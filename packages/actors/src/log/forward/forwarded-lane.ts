@@ -1,9 +1,7 @@
 import {
   type BatchStamp,
   batchLength,
-  batchProducerId,
   batchRecordCount,
-  batchSequenceFirst,
   type Region,
   stampBatch,
   systemErrorCode,
@@ -114,9 +112,7 @@ export class ForwardedLane {
     sent.push(batch)
     this.#bytes += batch.bytes
     stampBatch(region, at, UNSTAMPED)
-    const sequence = batchSequenceFirst(region, at) + batch.recordCount
-    const { isFirst } = batch
-    const produced = { producer: batchProducerId(region, at), sequence, batch: region.view(at, batch.bytes), isFirst }
+    const produced = { batch: region.view(at, batch.bytes), isFirst: batch.isFirst }
     if (this.#doubts.length === 0) this.#sinceMs = this.#options.clock.nowMs()
     this.#doubts[sent.length - 1] ??= { attempts: 0 }
     const doubt = this.#doubts[sent.length - 1]

@@ -1,6 +1,7 @@
 import type { MessagePort } from 'node:worker_threads'
 import {
   answerCall,
+  BATCH_HEADER_BYTES,
   batchBaseOffset,
   batchLength,
   batchRecordCount,
@@ -261,18 +262,20 @@ export class ForwardingLoop {
     const batches =
       offset < highWatermark ? await destination.read(partition.place, offset, into.bytes, highWatermark) : undefined
     if (batches === undefined) return { ok: true, bytes: 0, start, next: start }
-    // The batches are looked at where they are to be. Of a single one that is too long, the header says so.
+    // The batches are looked at where they are to be, as far as they fit.
     const region = memory.arena
-    region.put(into.at, batches.subarray(0, into.bytes))
-    const { length } = batches
+    const length = Math.min(batches.length, into.bytes)
+    region.put(into.at, batches.subarray(0, length))
     freeBytes(batches)
     let [bytes, next] = [0, offset]
     // Others may have appended since the reader looked where it is to end.
-    while (bytes < length && batchBaseOffset(region, into.at + bytes) < highWatermark) {
-      const at = into.at + bytes
-      bytes += batchLength(region, at)
-      if (bytes > into.bytes) return { ok: true, bytes: 0, start, next: start, bytesNeeded: bytes }
+    for (let at = into.at; bytes + BATCH_HEADER_BYTES <= length && batchBaseOffset(region, at) < highWatermark; ) {
+      const end = bytes + batchLength(region, at)
+      if (end > length && bytes === 0) return { ok: true, bytes: 0, start, next: start, bytesNeeded: end }
+      if (end > length) break
       next = batchBaseOffset(region, at) + batchRecordCount(region, at)
+      bytes = end
+      at = into.at + end
     }
     return { ok: true, bytes, start, next: { ...start, offset: next } }
   }

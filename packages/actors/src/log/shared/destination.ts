@@ -47,10 +47,6 @@ export interface OpenedTopic {
 
 /** A closed batch on its way. */
 export interface ProducedBatch {
-  /** Id of the one that made it. */
-  producer: number
-  /** Behind the batch's last record. */
-  sequence: number
   /** Its bytes, stamped with zeros. */
   batch: Uint8Array
   /** All earlier batches of the producer were answered. */
