@@ -63,8 +63,8 @@ export type NodeEvent =
 /** Rollovers come no closer after each other, whatever the settings. */
 const LEASE_CHECK_MS_MIN = 100
 const BEAT_MS = 250
-/** Less than a beat, so that the first copy in turn begins one beat after it has missed the holder. */
-const RECOVER_MS = 200
+/** So the first copy in turn begins one beat after it has missed the holder, and the second one two. */
+const RECOVER_MS = BEAT_MS
 
 /** `isOwn`: a topic of the cluster itself, whose leases stay as long as they can. */
 export function limitsOf(

@@ -85,7 +85,8 @@ describe('A trim', () => {
     fill(story, 10)
     story.pass(300)
     story.stop(last, false)
-    fill(story, 10, 2)
+    // The first lease is not full yet.
+    fill(story, 8, 2)
     story.trim(15)
     for (const node of [holder, other]) story.stop(node, false)
     story.told.length = 15

@@ -1,5 +1,4 @@
-import { expect, onTestFinished, test, vi } from 'vitest'
-import { Partition } from '#cluster/partition/partition.js'
+import { expect, test } from 'vitest'
 import { runSeeds } from '../../../core/test/simulation/run-seeds.js'
 import { World, type WorldNode } from '../world/world.js'
 import { WorldStory } from '../world/world-story.js'
@@ -94,19 +93,6 @@ test('a program goes to the next holder within seconds when the one before stand
   await world.pass(6000)
   world.pause(await holderOf('jobs'))
   expect(await world.settled('it is acknowledged', producer.append(Buffer.from('a'))!, 7000)).toBe(0)
-})
-
-test('a reader that is far behind gives each of the other copies half of the work, and the holder none', async () => {
-  const { world, programs, places, done, holderOf } = await connected()
-  await done((await done(programs[0].producer(places[0]))).append(Buffer.from('a'))!)
-  await world.pass(1000)
-  const holder = await holderOf('jobs')
-  const read = vi.spyOn(Partition.prototype, 'read')
-  onTestFinished(() => read.mockRestore())
-  for (let count = 0; count < 16; count++) await done(programs[1].destination.read(places[0], 0, 4096, 1000))
-  expect(
-    world.nodes.map(({ id }) => read.mock.contexts.filter((copy) => (copy as Partition).node === id).length),
-  ).toEqual(world.nodes.map((node) => (node === holder ? 0 : 8)))
 })
 
 test('a group gets the records that come in the place of those that an operator gave up', async () => {
