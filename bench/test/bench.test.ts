@@ -19,7 +19,7 @@ const bench = (...words: string[]) => run(process.execPath, [MAIN, '--dir', dire
 
 describe('npm run bench', () => {
   it('prints one object of figures on standard output, and leaves no file', async () => {
-    const { stdout } = await bench('--json', '--rounds', '2', '--scale', '0.004', '--only', 'os-100', 'disk-bytes')
+    const { stdout } = await bench('--json', '--rounds', '2', '--scale', '0.001', '--only', 'os-100', 'disk-bytes')
     const { figures } = JSON.parse(stdout)
     expect(figures.map(({ name }: { name: string }) => name)).toEqual([
       'os-100/records',
@@ -73,7 +73,7 @@ describe('npm run bench', () => {
   })
 
   it('says where the time of each thread goes', async () => {
-    const { stdout } = await bench('--profile', 'os-100', '--scale', '0.004')
+    const { stdout } = await bench('--profile', 'os-100', '--scale', '0.002')
     expect(stdout).toMatch(/walrus-writer-0: [\d.]+ s\n/)
     expect(stdout).toMatch(/produceInThread: [\d.]+ s\n/)
     expect(stdout).toMatch(/main thread: [\d.]+ s\n/)

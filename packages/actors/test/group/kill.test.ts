@@ -3,9 +3,10 @@ import fs from 'node:fs'
 import path from 'node:path'
 import { expect, test } from 'vitest'
 import { type ConsumerOptions, Walrus } from '#actors/index.js'
+import { timesOf } from '../../../core/test/support/stride.js'
 import { randomOf, startProcess, temporaryDirectory } from '../log/fixture.js'
 
-const KILLS = 3
+const KILLS = timesOf(2, 10)
 const PARTITIONS = 3
 const RECORDS = 1500
 

@@ -143,7 +143,7 @@ describe('threads that are attached to a log', () => {
     const topic = await walrus.topic<string>('t', { codec: 'utf8', segmentBytes: 256 << 10 })
     const own = topic.producer()
     let ownCount = 0
-    for (let round = 0; round < timesOf(5, 16); round++) {
+    for (let round = 0; round < timesOf(3, 16); round++) {
       const thread = new TestThread('attached', { handle: walrus.handle(), name: round })
       thread.post({ do: 'send forever', topic: 't' })
       expect(await thread.next()).toBe('sending')

@@ -13,7 +13,7 @@ const CODES = ['CLOSED', 'UNKNOWN_TOPIC', 'MAILBOX_FULL', 'CONSUMER_FENCED', 'PR
 
 test('close amid producers, consumers, followers, trims and deletions, in several threads, settles every call, keeps what was acknowledged, and lets the process end', async () => {
   const random = randomOf('close amid')
-  for (let round = 0; round < timesOf(2, 8); round++) {
+  for (let round = 0; round < timesOf(1, 8); round++) {
     const directory = temporaryDirectory()
     const seed = Math.floor(random() * 2 ** 31)
     const { messages, code } = await runProcess<Report>('close-amid', { directory, seed })

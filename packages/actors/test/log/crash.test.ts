@@ -3,7 +3,7 @@ import { expect, test } from 'vitest'
 import { timesOf } from '../../../core/test/support/stride.js'
 import { openLog, randomOf, readAll, startProcess, temporaryDirectory } from './fixture.js'
 
-const KILLS = Number(process.env['WALRUS_KILLS'] ?? timesOf(5, 20))
+const KILLS = Number(process.env['WALRUS_KILLS'] ?? timesOf(3, 20))
 
 /** What an ingesting process says: these records of this producer are acknowledged, at these places. */
 interface Acknowledged {

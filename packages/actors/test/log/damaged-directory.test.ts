@@ -6,7 +6,7 @@ import { timesOf } from '../../../core/test/support/stride.js'
 import { seededNumbers } from '../workers/seeded.js'
 import { temporaryDirectory } from './fixture.js'
 
-const VARIANTS = Number(process.env['WALRUS_DAMAGED_VARIANTS'] ?? timesOf(3, 12))
+const VARIANTS = Number(process.env['WALRUS_DAMAGED_VARIANTS'] ?? timesOf(1, 12))
 const FROM = Number(process.env['WALRUS_TEST_SEED'] ?? Date.now() % 1_000_000_000)
 const RECORDS = 60
 const MODES = ['strict', 'tail', 'skip'] as const

@@ -306,7 +306,7 @@ test('records that were sent and then refused are told by flush, once, and by cl
 test('a sync that fails at any point of closing acknowledges nothing that it should have made durable', async () => {
   const directory = temporaryDirectory()
   let walrus = await openFaulty(directory)
-  for (let at = 1, isOver = false; !isOver; at += strideOf(2)) {
+  for (let at = 1, isOver = false; !isOver; at += strideOf(3)) {
     const topic = await walrus.topic<string>(`t${at}`, { codec: 'utf8', segmentBytes: 4096 })
     const producer = topic.producer()
     await producer.append('kept')

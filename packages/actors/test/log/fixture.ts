@@ -13,6 +13,7 @@ import {
   WalrusError,
   type WalrusErrorCode,
 } from '#actors/index.js'
+import { timesOf } from '../../../core/test/support/stride.js'
 
 export { randomOf, SEED } from '../support/random.js'
 
@@ -33,7 +34,7 @@ export async function openLog(
   options: OpenOptions = {},
   face: Pick<typeof Walrus, 'open'> = Walrus,
 ): Promise<Walrus> {
-  const walrus = await face.open(directory, { durability: 'os', writerThreadsMax: 2, ...options })
+  const walrus = await face.open(directory, { durability: 'os', writerThreadsMax: timesOf(1, 2), ...options })
   onTestFinished(() => walrus.close().catch(() => {}))
   return walrus
 }

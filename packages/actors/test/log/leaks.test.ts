@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest'
+import { timesOf } from '../../../core/test/support/stride.js'
 import { runProcess, temporaryDirectory } from './fixture.js'
 
 interface Held {
@@ -12,7 +13,7 @@ interface Held {
 type Message = { part: string; times: number; before: Held; after: Held } | { part: 'end'; warnings: string[] }
 
 /** `WALRUS_TEST_LEAKS=200 npx vitest run <file>` opens as many logs, and ten times as many of everything else. */
-const OPENS = Number(process.env['WALRUS_TEST_LEAKS'] ?? 5)
+const OPENS = Number(process.env['WALRUS_TEST_LEAKS'] ?? timesOf(3, 5))
 
 /** What a thing that was opened and closed may leave on the heap, by what garbage is collected when: far less than it is. */
 const HEAP_BYTES_MAX = 2048

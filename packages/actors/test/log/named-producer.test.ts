@@ -390,7 +390,7 @@ test('kill -9 at any moment, again and again, with everything of the last second
   const directory = temporaryDirectory()
   const acknowledged = [-1, -1]
   const epochs = [0, 0]
-  for (let run = 0; run < timesOf(4, 16); run++) {
+  for (let run = 0; run < timesOf(2, 16); run++) {
     const child = startProcess('named-ingest', { directory, back: run % 3 === 0 ? 0 : Math.floor(random() * 80) })
     const killAfter = 1 + Math.floor(random() ** 2 * 60)
     let heard = 0

@@ -1,5 +1,6 @@
 import { describe, expect, test } from 'vitest'
 import { type Producer, type Topic, WalrusError } from '#actors/index.js'
+import { timesOf } from '../../../core/test/support/stride.js'
 import { type Fault, Faults } from './faults.js'
 import { openLog, randomOf, temporaryDirectory } from './fixture.js'
 
@@ -163,12 +164,13 @@ async function dieWith(fault: Fault, durability: 'os' | 'disk'): Promise<void> {
 }
 
 describe('a writer that dies with named producers and large batches in flight loses, doubles and reorders nothing', () => {
-  test.each([
+  const deaths = [
     ['os', 'before'],
+    ['disk', 'after'],
     ['os', 'after'],
     ['disk', 'before'],
-    ['disk', 'after'],
-  ] as const)('by its exit, durability %s, %s a call', async (durability, when) => {
+  ] as const
+  test.each(deaths.slice(0, timesOf(2, 4)))('by its exit, durability %s, %s a call', async (durability, when) => {
     const at = Math.floor(randomOf(`death ${durability} ${when}`)() * 20) + 1
     await dieWith({ action: 'exit 1', at, when, times: 3, roles: ['writer'] }, durability)
   })

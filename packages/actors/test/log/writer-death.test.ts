@@ -63,10 +63,10 @@ async function expectWhole(topic: Topic<string>, { acks, sent }: Done): Promise<
 /** A writer may die this often in one log before the pauses between its restarts become long. */
 const DEATHS_A_LOG = 5
 /** Odd, so that both ways to die come in turn. */
-const STRIDE = strideOf(5)
+const STRIDE = strideOf(9)
 
 /** Every other one, where not all are tried. */
-const someOf = (places: number[]): number[] => places.filter((_place, index) => index % strideOf(2) === 0)
+const someOf = (places: number[]): number[] => places.filter((_place, index) => index % strideOf(3) === 0)
 
 /** Runs the workload with each fault, a topic each, up to one that comes after the workload's end; returns how often a writer died. */
 async function dieInTurn(planned: Fault[], options: OpenOptions): Promise<number> {

@@ -41,11 +41,14 @@ import {
 import { SharedMemory } from '#actors/runtime/memory/shared-memory.js'
 import { SlotBits, setBit } from '#actors/runtime/memory/slot-bits.js'
 import { performance } from '#actors/runtime/timers.js'
+import { timesOf } from '../../../core/test/support/stride.js'
 import { explore, pretendWorkerThread, steppedRegion, steppedWords } from '../support/interleave.js'
 
 // A log of one lane's slot, which is taken to one partition and then to another, by one producer. The partitions' first
 // batches have offset 0 both, so that the one partition's acknowledged point says nothing of the other's.
 type Stores = 'at-once' | 'late'
+/** Each of these searches takes seconds: a run of all tests has the stores that are seen latest. */
+const STORES = (['late', 'at-once'] as const).slice(0, timesOf(1, 2))
 const LANES = 1
 const WRITER = 0
 const FIRST = 0
@@ -210,12 +213,9 @@ function exploreHolder(snapshotOf: (table: LaneTable, words: Int32Array) => Writ
 describe("a lane's slot that is taken to another partition, under every interleaving", () => {
   const snapshot = (table: LaneTable): WrittenSnapshot => table.snapshot(FIRST)
 
-  it.each(['at-once', 'late'] as const)(
-    'is settled by what its own partition has acknowledged (stores %s)',
-    (stores) => {
-      expect(exploreHolder(snapshot, stores)).toBeGreaterThan(500)
-    },
-  )
+  it.each(STORES)('is settled by what its own partition has acknowledged (stores %s)', (stores) => {
+    expect(exploreHolder(snapshot, stores)).toBeGreaterThan(500)
+  })
 
   it('would be settled by the other one, if counts were taken without a second look, which the search finds', () => {
     const tooSoon = (table: LaneTable, words: Int32Array): WrittenSnapshot => {
@@ -225,27 +225,24 @@ describe("a lane's slot that is taken to another partition, under every interlea
     expect(() => exploreHolder(tooSoon, 'at-once')).toThrow('expected +0 to be 1')
   })
 
-  it.each(['at-once', 'late'] as const)(
-    'is written where it leads, though a bit is taken late (stores %s)',
-    (stores) => {
-      const { memory, raw, region, explored } = smallMemory()
-      const produce = (): void => {
-        const published = liveAgain(memory)
-        const isSettled = (): boolean => Atomics.load(memory.words, laneAt(0) + LANE_SETTLED_AT) === published
-        while (!isSettled()) sleepUntilRung(memory.words, clientAt(0) + CLIENT_DOORBELL_AT, isSettled)
-      }
-      const states = explore({
-        sides: [
-          { name: 'producer', run: produce },
-          { name: 'writer', run: () => write(memory) },
-        ],
-        words: explored,
-        region,
-        plain: raw,
-        stores,
-        atEnd: ([, slot]) => expect([slot, movesOf(raw, SECOND)]).toEqual([SECOND, 1]),
-      })
-      expect(states).toBeGreaterThan(500)
-    },
-  )
+  it.each(STORES)('is written where it leads, though a bit is taken late (stores %s)', (stores) => {
+    const { memory, raw, region, explored } = smallMemory()
+    const produce = (): void => {
+      const published = liveAgain(memory)
+      const isSettled = (): boolean => Atomics.load(memory.words, laneAt(0) + LANE_SETTLED_AT) === published
+      while (!isSettled()) sleepUntilRung(memory.words, clientAt(0) + CLIENT_DOORBELL_AT, isSettled)
+    }
+    const states = explore({
+      sides: [
+        { name: 'producer', run: produce },
+        { name: 'writer', run: () => write(memory) },
+      ],
+      words: explored,
+      region,
+      plain: raw,
+      stores,
+      atEnd: ([, slot]) => expect([slot, movesOf(raw, SECOND)]).toEqual([SECOND, 1]),
+    })
+    expect(states).toBeGreaterThan(500)
+  })
 })

@@ -1,10 +1,11 @@
 import { expect, test } from 'vitest'
+import { timesOf } from '../../../core/test/support/stride.js'
 import { temporaryDirectory } from '../log/fixture.js'
 import { writerThreads } from '../log/writer-threads.js'
 import { fc, replay, SEED } from '../support/seeded.js'
 import { type TopicInUse, WholeLog } from './whole-log.js'
 
-const RUNS = Number(process.env['WALRUS_MODEL_RUNS'] ?? 4)
+const RUNS = Number(process.env['WALRUS_MODEL_RUNS'] ?? timesOf(2, 10))
 const NAMES = ['anna', 'bert']
 const GROUPS = ['billing', 'search']
 

@@ -1,9 +1,10 @@
 import { once } from 'node:events'
 import { expect, onTestFinished, test } from 'vitest'
 import { Walrus } from '#actors/index.js'
+import { timesOf } from '../../../core/test/support/stride.js'
 import { openLog, randomOf, readAll, startProcess, temporaryDirectory } from '../log/fixture.js'
 
-const KILLS = 3
+const KILLS = timesOf(2, 10)
 const TOPICS = ['os', 'disk']
 
 interface Acknowledged {

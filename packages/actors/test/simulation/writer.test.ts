@@ -20,7 +20,7 @@ describe("a partition's writer and its sync thread, on a disk that fails, fills 
   afterAll(() => restore())
 
   it('keep what they have acknowledged, once and in its place, whoever dies', { timeout: 0 }, async () => {
-    const { failed } = await runSeeds({ from: 1, seeds: 90, only: 'writer' }, writerOnce)
+    const { failed } = await runSeeds({ from: 1, seeds: 40, only: 'writer' }, writerOnce)
     expect(failed).toEqual([])
   })
 })

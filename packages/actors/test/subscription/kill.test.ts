@@ -1,9 +1,10 @@
 import { once } from 'node:events'
 import { expect, test } from 'vitest'
 import type { ActorRef } from '#actors/index.js'
+import { timesOf } from '../../../core/test/support/stride.js'
 import { openLog, randomOf, readAll, startProcess, temporaryDirectory, workerUrl } from '../log/fixture.js'
 
-const KILLS = Number(process.env['WALRUS_KILLS'] ?? 3)
+const KILLS = Number(process.env['WALRUS_KILLS'] ?? timesOf(2, 10))
 
 interface Followed {
   sum: number

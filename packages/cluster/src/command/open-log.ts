@@ -30,7 +30,8 @@ async function open(options: CommonOptions, { readOnly = false, onEvent, signal 
   if (cluster === undefined) {
     existingLogDirectory(options)
     const { Walrus } = await import('@walrus-log/actors')
-    return Walrus.open(dir, { namespace, readOnly, onEvent })
+    // A command writes little, and is over before threads for that would have started.
+    return Walrus.open(dir, readOnly ? { namespace, readOnly, onEvent } : { namespace, writers: 'inline', onEvent })
   }
   await requireListener(cluster)
   const { Cluster } = await import('../client/cluster.js')

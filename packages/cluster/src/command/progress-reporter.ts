@@ -1,4 +1,5 @@
-import cliProgress from 'cli-progress'
+import { createRequire } from 'node:module'
+import type { SingleBar } from 'cli-progress'
 import type { IngestProgress } from '../ingest/progress.js'
 import { BYTES_PER_MB, perSecond } from '../ingest/summary.js'
 import { counted, decimal, timeLeft } from './numbers.js'
@@ -22,7 +23,7 @@ export interface Shown {
 /** Shows how far a run is: a bar on a terminal, a line a second elsewhere. */
 export class ProgressReporter {
   readonly #output: Output
-  readonly #bar: cliProgress.SingleBar | undefined
+  readonly #bar: SingleBar | undefined
   readonly #timer: NodeJS.Timeout
   #progress: Shown | undefined
   /** In the last line, where there is no bar. */
@@ -75,7 +76,9 @@ export class ProgressReporter {
   }
 }
 
-function createBar(output: Output): cliProgress.SingleBar {
+function createBar(output: Output): SingleBar {
+  // Loaded here, because only a terminal has a bar.
+  const cliProgress: typeof import('cli-progress') = createRequire(import.meta.url)('cli-progress')
   return new cliProgress.SingleBar(
     {
       stream: output.stream,

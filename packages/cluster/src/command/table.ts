@@ -1,4 +1,4 @@
-import Table from 'cli-table3'
+import { createRequire } from 'node:module'
 import type { Output } from './output.js'
 
 /** Beside a cell's text: a space on either side, and a line. */
@@ -21,6 +21,8 @@ export function renderTable(
   // Elsewhere than on a terminal, and on one that does not tell its width, a line may have any length.
   const widthMax = columns || Number.POSITIVE_INFINITY
   const widths = widthOf(lengths) > widthMax ? narrowed(lengths, keys, widthMax) : lengths
+  // Loaded here, because most commands show no table.
+  const Table: typeof import('cli-table3') = createRequire(import.meta.url)('cli-table3')
   const tables = divided(widths, keys, widthMax).map((shown) => {
     const table = new Table({
       head: shown.map((column) => wrapped(head[column], widths[column], colours.bold)),

@@ -130,13 +130,14 @@ describe('malformed lines', () => {
 describe('keys', () => {
   it('keep their records in one partition and in the order of the source', async () => {
     const keys = ['SFO', 'LAX', 'JFK', 'ORD', 'SEA', 'ATL', 'BOS']
-    const source = Array.from({ length: 70_000 }, (_, n) => `{"from":"${keys[(n * n) % 7]}","n":${n}}`).join('\n')
+    const line = (n: number): string => JSON.stringify({ from: keys[(n * n) % 7], n, note: '.'.repeat(200) })
+    const source = Array.from({ length: 7_000 }, (_, n) => line(n)).join('\n')
     const { dir, file } = place({ 'a.ndjson': source })
     const { summary } = await walrusIngest([
       ...[file('a.ndjson'), '--dir', dir, '--key', 'from'],
       ...['--partitions', '3', '--producers', '3', '--durability', 'os'],
     ])
-    expect(summary).toMatchObject({ records: 70_000, verified: true })
+    expect(summary).toMatchObject({ records: 7_000, verified: true })
     const { stdout } = await walrus(['read', 'a', '--dir', dir, '--json'])
     const partitions = new Map<string, number>()
     const last = new Map<string, number>()

@@ -1,6 +1,7 @@
 import { execFileSync } from 'node:child_process'
 import fs from 'node:fs'
 import path from 'node:path'
+import type { Writable } from 'node:stream'
 import { Walrus } from '@walrus-log/actors'
 import { describe, expect, it, onTestFinished } from 'vitest'
 import { ECHO_MS, Interrupts } from '#cluster/command/interrupts.js'
@@ -8,27 +9,18 @@ import type { IngestSummary } from '#cluster/index.js'
 import { temporaryDirectory } from '../support/temporary.js'
 import { startWalrus } from '../support/walrus-command.js'
 
-/** The numbers from 0 on, a line each, for as long as somebody takes them. */
-function countInto(stream: NodeJS.WritableStream): { stop(): void } {
+/** The numbers from 0 on, a line each, for as long as somebody takes them. Not as fast as can be, because all of them are read back. */
+function countInto(stream: Writable): { stop(): void } {
   let next = 0
-  let isStopped = false
-  const write = () => {
-    while (!isStopped) {
-      const lines = Array.from({ length: 1000 }, () => `${next++}\n`)
-      if (!stream.write(lines.join(''))) break
-    }
-  }
-  stream.on('drain', write)
-  write()
-  return {
-    stop() {
-      isStopped = true
-    },
-  }
+  const timer = setInterval(() => {
+    if (!stream.writableNeedDrain) stream.write(Array.from({ length: 200 }, () => `${next++}\n`).join(''))
+  }, 5)
+  onTestFinished(() => clearInterval(timer))
+  return { stop: () => clearInterval(timer) }
 }
 
 async function numbersIn(dir: string): Promise<number[]> {
-  const walrus = await Walrus.open(dir)
+  const walrus = await Walrus.open(dir, { readOnly: true })
   try {
     const numbers: number[] = []
     for await (const batch of (await walrus.topic<number>('stdin')).read())

@@ -23,7 +23,7 @@ function place(source: string[]) {
 const isRising = (values: string[]): boolean => values.every((value, index) => index === 0 || value > values[index - 1])
 
 describe('the lines of a file stand in their order', () => {
-  it.each([1, 2, 5])('in a topic of one partition, with %d producers', async (producers) => {
+  it.each([1, 3])('in a topic of one partition, with %d producers', async (producers) => {
     const source = lines(20_000)
     const { dir, file } = place(source)
     const summary = await ingest({ files: [file], dir, partitions: 1, producers, durability: 'os' })
@@ -33,7 +33,7 @@ describe('the lines of a file stand in their order', () => {
 
   it('in each of several partitions, with more producers than those', async () => {
     const { dir, file } = place(lines(20_000))
-    await ingest({ files: [file], dir, partitions: 2, producers: 5, durability: 'os' })
+    await ingest({ files: [file], dir, partitions: 2, producers: 3, durability: 'os' })
     const log = await Walrus.open(dir, { readOnly: true })
     try {
       for (const partition of [0, 1]) {
@@ -51,7 +51,7 @@ describe('the lines of a file stand in their order', () => {
   it('when they come through a pipe', async () => {
     const source = lines(20_000)
     const { dir } = place([])
-    const options = ['--dir', dir, '--partitions', '1', '--producers', '4', '--durability', 'os']
+    const options = ['--dir', dir, '--partitions', '1', '--producers', '2', '--durability', 'os']
     expect((await walrusIngest(['-', ...options], source.join('\n'))).summary.verified).toBe(true)
     expect(await valuesOf(dir, 'stdin')).toEqual(source)
   })

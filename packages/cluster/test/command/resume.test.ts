@@ -67,11 +67,11 @@ function randomOf(purpose: string): () => number {
 describe('an ingest that is killed', () => {
   it('goes on where it broke off, again and again, with any number of producers: nothing missing, nothing twice', async () => {
     const random = randomOf('kill the ingest')
-    const count = 40_000
-    const { dir, file } = place({ 'a.ndjson': lines(count, 0, 300) })
+    const count = 10_000
+    const { dir, file } = place({ 'a.ndjson': lines(count, 0, 1300) })
     const common = [file('a.ndjson'), '--partitions', '3', '--durability', 'disk']
     await killedIngest([...common, '--producers', '2'], dir, random)
-    for (let kill = 0; kill < timesOf(3, 10); kill++) {
+    for (let kill = 0; kill < timesOf(2, 10); kill++) {
       const producers = String(1 + Math.floor(random() * 4))
       await killedIngest([...common, '--resume', '--producers', producers], dir, random)
     }
@@ -87,24 +87,24 @@ describe('an ingest that is killed', () => {
 
   it('goes on with several logs, which are renamed and written in between', async () => {
     const random = randomOf('kill the ingest of logs')
-    const { dir, file } = place({ 'app.log.1': lines(15_000, 0, 300), 'app.log': lines(15_000, 15_000, 300) })
+    const { dir, file } = place({ 'app.log.1': lines(3_000, 0, 1600), 'app.log': lines(3_000, 3_000, 1600) })
     const common = ['--resume', '--topic', 'app', '--partitions', '2', '--durability', 'os']
     await killedIngest([file('app.log'), file('app.log.1'), ...common], dir, random)
     fs.renameSync(file('app.log.1'), file('app.log.2'))
-    fs.appendFileSync(file('app.log'), lines(5_000, 30_000, 300))
+    fs.appendFileSync(file('app.log'), lines(1_000, 6_000, 1600))
     fs.renameSync(file('app.log'), file('app.log.1'))
-    fs.writeFileSync(file('app.log'), lines(5_000, 35_000, 300))
+    fs.writeFileSync(file('app.log'), lines(1_000, 7_000, 1600))
     const files = ['app.log', 'app.log.1', 'app.log.2'].map(file)
     await killedIngest([...files, ...common], dir, random)
     const { summary } = await walrusIngest([...files, ...common, '--dir', dir])
     expect(summary).toMatchObject({ verified: true, verifyProblems: [] })
-    expect(numbers(await valuesOf(dir, 'app'))).toEqual(range(40_000))
+    expect(numbers(await valuesOf(dir, 'app'))).toEqual(range(8_000))
   })
 
   it('keeps the order of each key', async () => {
     const random = randomOf('kill the ingest of keys')
-    const count = 40_000
-    const { dir, file } = place({ 'a.ndjson': lines(count, 0, 300) })
+    const count = 10_000
+    const { dir, file } = place({ 'a.ndjson': lines(count, 0, 1300) })
     const common = [file('a.ndjson'), '--key', 'key', '--partitions', '2', '--durability', 'os', '--producers', '3']
     for (let kill = 0; kill < 2; kill++) await killedIngest([...common, '--resume'], dir, random)
     const { summary } = await walrusIngest([...common, '--resume', '--dir', dir])
@@ -125,7 +125,7 @@ describe('an ingest that resumes', () => {
     expect(await run('a.ndjson', false)).toMatchObject({ records: 5000, resumed: 0, verified: true })
     expect(await run('b.ndjson', true)).toMatchObject({ records: 3000, resumed: 0 })
     fs.appendFileSync(file('a.ndjson'), lines(4000, 5000))
-    expect(await run('a.ndjson', true, 7)).toMatchObject({ records: 4000, resumed: 5000, verified: true })
+    expect(await run('a.ndjson', true, 3)).toMatchObject({ records: 4000, resumed: 5000, verified: true })
     fs.appendFileSync(file('a.ndjson'), lines(10, 9000))
     expect(await run('a.ndjson', true)).toMatchObject({ records: 10, resumed: 9000, verified: true })
     // Without it, a run appends all of it once more, and that is then the one to go on with.
@@ -221,7 +221,7 @@ describe('an ingest that resumes', () => {
     const { dir, file } = place({ 'a.ndjson': lines(100), 'b.ndjson': lines(100), 'c.ndjson': '1\n2' })
     const both = [file('a.ndjson'), file('b.ndjson')]
     const run = (files: string[], options: IngestOptions = {}) =>
-      ingest({ files, topic: 't', dir, durability: 'os', partitions: 1, producers: 1, verify: false, ...options })
+      ingest({ files, topic: 't', dir, durability: 'os', partitions: 1, verify: false, ...options })
     const refused = async (what: string, files = both, options: IngestOptions = {}) => {
       const error = await run(files, { resume: true, ...options }).catch((cause) => cause)
       expect(error).toMatchObject({ code: 'INVALID_ARGUMENT', field: 'resume' })

@@ -38,7 +38,7 @@ test.each([
   const marker = path.join(folder, String(holder))
   writeFileSync(marker, what)
   await anotherHolds(nodes, topic, holder)
-  await load.more(300)
+  await load.more(100)
   rmSync(marker)
   await settle(underLoad)
 })

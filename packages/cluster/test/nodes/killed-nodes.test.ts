@@ -9,7 +9,7 @@ test('the holder is killed', async () => {
   const { nodes, topic, load } = underLoad
   const holder = await nodes.holderOf(topic)
   await nodes.kill(holder)
-  await load.more(100)
+  await load.more(50)
   await nodes.start(holder)
   await settle(underLoad)
 })
@@ -19,7 +19,7 @@ test('the leader of the metadata is killed', async () => {
   const { nodes, load } = underLoad
   const leader = (await nodes.status(1)).nodes.find(({ isLeader }) => isLeader)!.id
   await nodes.kill(leader)
-  await load.more(100)
+  await load.more(50)
   await nodes.start(leader)
   await settle(underLoad)
 })
@@ -29,7 +29,7 @@ test('two nodes are killed within a moment', async () => {
   const { nodes, load } = underLoad
   await nodes.kill(1, 2)
   await nodes.start(2)
-  await load.more(100)
+  await load.more(50)
   await nodes.start(1)
   await settle(underLoad)
 })

@@ -9,7 +9,7 @@ interface Entry {
 }
 
 /** Between a client's entries: as fast as it can, it would keep all cores busy while a test waits for a lease to end. */
-const PAUSE_MS = 2
+const PAUSE_MS = 10
 
 /** Several clients that each put numbered entries into a topic, one after the other, at whichever node answers. */
 export class Load {

@@ -5,7 +5,9 @@ import { temporaryDirectory } from '../support/temporary.js'
 import { TextConnection } from '../support/text-connection.js'
 import { startWalrus } from '../support/walrus-command.js'
 import { NodeProcesses, until } from './node-processes.js'
-import { begin, finish } from './under-load.js'
+import { settle, sharedNodes } from './under-load.js'
+
+const begin = sharedNodes()
 
 test("a node's records are damaged while it is down", async () => {
   const underLoad = await begin()
@@ -18,7 +20,7 @@ test("a node's records are damaged while it is down", async () => {
   closeSync(file)
   await nodes.start(3)
   const { output } = nodes.running.get(3)!
-  await finish(underLoad)
+  await settle(underLoad)
   expect(output.stderr).toMatch(new RegExp(`${segment} .*; leave the files as they are: `))
   expect(output.stderr).not.toContain('recovery:')
   expect(readdirSync(folder).filter((name) => name.startsWith(`${segment}.damaged-`))).toHaveLength(1)
@@ -37,7 +39,7 @@ test("a node's folder raft is gone while it is down, and then there again", asyn
   rmSync(folder, { recursive: true })
   renameSync(`${folder}-away`, folder)
   await nodes.start(1)
-  await finish(underLoad)
+  await settle(underLoad)
 })
 
 test("a node's log is trimmed while it is down: the node gives its clients what the others have", async () => {
@@ -87,5 +89,5 @@ test("a node's directory is deleted", async () => {
     const { topics } = await nodes.status(1)
     return topics.find(({ name }) => name === topic)!.partitions[0]!.copies.includes(4)
   })
-  await finish(underLoad)
+  await settle(underLoad)
 })

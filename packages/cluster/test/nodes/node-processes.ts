@@ -2,11 +2,11 @@ import { once } from 'node:events'
 import { type AddressInfo, createServer } from 'node:net'
 import path from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { Walrus } from '@walrus-log/actors'
 import type { Remote } from '@walrus-log/core'
 import { onTestFailed } from 'vitest'
 import { clusterAt } from '#cluster/links/ask-cluster.js'
 import type { ClusterStatus, NodeCalls } from '#cluster/links/node-calls.js'
+import { storedValues } from '../../../core/test/support/stored-values.js'
 import { type AtEnd, temporaryDirectory } from '../support/temporary.js'
 import { type CommandResult, type RunningCommand, startWalrus } from '../support/walrus-command.js'
 
@@ -123,7 +123,7 @@ export class NodeProcesses {
     const all = [...Object.entries(flags).flat().map(String), ...addresses, ...further]
     const command = startWalrus(['serve', ...all], {
       env: {
-        WALRUS_MAX_SEGMENT_ENTRIES: '500',
+        WALRUS_MAX_SEGMENT_ENTRIES: '150',
         WALRUS_MONITOR_CHECK_MS: '100',
         WALRUS_TEST_NODE: String(id),
         ...env,
@@ -182,14 +182,6 @@ export class NodeProcesses {
 
   /** A topic's values in a node's own files. */
   async valuesAt(id: number, topic: string): Promise<string[]> {
-    const log = await Walrus.open(this.places.get(id)!.dataDir, { namespace: `node-${id}`, readOnly: true })
-    try {
-      const values: string[] = []
-      for await (const batch of (await log.topic(topic)).read())
-        for (const { bytes } of batch) values.push(Buffer.from(bytes!).toString())
-      return values
-    } finally {
-      await log.close()
-    }
+    return storedValues(this.folderOf(id), topic)
   }
 }

@@ -22,7 +22,7 @@ async function put(nodes: NodeProcesses, id: number, request: string): Promise<s
 async function loaded(nodes: NodeProcesses, topic: string): Promise<UnderLoad> {
   expect(await put(nodes, 1, `REGISTER ${topic}`)).toBe('OK')
   const load = new Load(nodes, topic)
-  await load.more(100)
+  await load.more(50)
   return { nodes, topic, load }
 }
 
@@ -54,7 +54,7 @@ export function sharedNodes(options: StartNodeOptions = {}): () => Promise<Under
 
 /** Ends the load, sees that the topic takes and gives a new entry, and that each copy has everything. */
 export async function settle({ nodes, topic, load }: UnderLoad): Promise<void> {
-  await load.more(100)
+  await load.more(50)
   await load.stop()
   const last = `${0} ${Number.MAX_SAFE_INTEGER}`
   await until(

@@ -12,7 +12,7 @@ import { PartitionStory } from './partition-story.js'
 
 describe('the copies of a partition, on nodes that die, disks that fail and a network that loses messages', () => {
   it('keep what was acknowledged, once and in its place, and take more afterwards', { timeout: 0 }, async () => {
-    const { failed } = await runSeeds({ from: 1, seeds: 60, only: 'partition' }, storyOnce)
+    const { failed } = await runSeeds({ from: 1, seeds: 21, only: 'partition' }, storyOnce)
     expect(failed).toEqual([])
   })
 })

@@ -1,12 +1,13 @@
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
+import path from 'node:path'
 import { Writable } from 'node:stream'
 import { fileURLToPath } from 'node:url'
-import { Walrus } from '@walrus-log/actors'
 import { onTestFinished } from 'vitest'
 import { runCommandLine } from '#cluster/command/command-line.js'
 import { Output } from '#cluster/command/output.js'
 import type { IngestSummary } from '#cluster/index.js'
+import { storedValues } from '../../../core/test/support/stored-values.js'
 import type { AtEnd } from './temporary.js'
 
 export const commandFile = fileURLToPath(new URL('../../dist/command/main.js', import.meta.url))
@@ -121,15 +122,6 @@ export async function walrusIngest(
   return { ...result, summary: JSON.parse(result.stdout) }
 }
 
-/** The values of a topic as text, in the order of reading. Read in this process: a command's start takes longer than all of it. */
-export async function valuesOf(dir: string, topic: string): Promise<string[]> {
-  const log = await Walrus.open(dir, { readOnly: true })
-  try {
-    const values: string[] = []
-    for await (const batch of (await log.topic(topic)).read())
-      for (const { bytes } of batch) values.push(Buffer.from(bytes!).toString())
-    return values
-  } finally {
-    await log.close()
-  }
-}
+/** The values of a topic of the default namespace. */
+export const valuesOf = async (dir: string, topic: string): Promise<string[]> =>
+  storedValues(path.join(dir, 'default'), topic)

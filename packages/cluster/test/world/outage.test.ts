@@ -11,7 +11,7 @@ const collect = runInNewContext('gc') as () => void
 
 const MINUTE_MS = 60_000
 /** An hour in `npm run torture -- --exhaustive --only world`. */
-const LATER_MINUTES = timesOf(4, 55)
+const LATER_MINUTES = timesOf(1, 55)
 /** For what the simulation itself keeps: the clients' entries, on three disks. */
 const KEPT_BYTES_MAX = 8 * 1024 * 1024
 

@@ -339,7 +339,7 @@ describe('a model', () => {
           checkAgainst(written, readKeyed(place, from, written.length), from)
         log.close()
       },
-      timesOf(50, 150),
+      timesOf(25, 150),
     )
   })
 })

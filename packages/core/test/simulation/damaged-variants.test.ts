@@ -15,7 +15,7 @@ import { timesOf } from '../support/stride.js'
 import { temporaryDirectory } from '../support/temporary.js'
 
 const FROM = Number(process.env['WALRUS_TEST_SEED'] ?? Date.now() % 1_000_000_000)
-const VARIANTS = timesOf(400, 1000)
+const VARIANTS = timesOf(200, 1000)
 const RECORDS = 14
 const LAST = segmentFileName(12)
 

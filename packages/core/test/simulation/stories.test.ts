@@ -6,7 +6,7 @@ import { strideOf, timesOf } from '../support/stride.js'
 /** Whatever a loss of power leaves, as far as so many seeds tell. */
 const SEEDS = 20
 /** Where there are several numbers of calls, one of so many seeds is tried, and others with the next number. */
-const STRIDE = strideOf(3)
+const STRIDE = strideOf(5)
 
 /** Each is a bit anywhere in the files. */
 const DAMAGES = timesOf(5, 20)

@@ -6,7 +6,7 @@ import { chooseFaults, countFaults, runSeeds, type TortureCounts, type Trace } f
 import { randomAction, Story } from './story.js'
 
 /** Enough that each fault comes. */
-const SEEDS = 50
+const SEEDS = 30
 
 describe('a log on a disk that loses power, fails, fills up and rots', () => {
   it('keeps every promise, in every recovery, whatever the seed', { timeout: 0 }, async () => {

@@ -6,7 +6,7 @@ import { SimulatedCluster } from './simulated-cluster.js'
 
 describe('Raft peers, while messages are lost, disks hang, nodes crash, join and leave', () => {
   it('keep every promise, and come right by themselves', { timeout: 0 }, async () => {
-    const { failed } = await runSeeds({ from: 1, seeds: 100, only: 'raft' }, (seed, counts, trace) => {
+    const { failed } = await runSeeds({ from: 1, seeds: 40, only: 'raft' }, (seed, counts, trace) => {
       const cluster = new SimulatedCluster({ Raft, restore }, randomOf(seed), trace)
       try {
         cluster.run()

@@ -16,7 +16,14 @@ import { openLog, temporaryDirectory, workerUrl } from '../log/fixture.js'
 import { newName, sharedLog } from '../shared-log.js'
 import { publishedMembers } from './members.js'
 
-const options = publishedMembers().filter(({ isOption }) => isOption)
+const members = publishedMembers()
+const options = members.filter(({ isOption }) => isOption)
+
+test('an editor shows a sentence for each export, and for each option, method and property that a program can get to', () => {
+  expect(members.map(({ name }) => name)).toEqual(expect.arrayContaining(['Walrus', 'append', 'checkpoint', 'offset']))
+  const without = members.filter(({ sentence }) => sentence === '').map(({ place }) => place)
+  expect(without).toEqual([])
+})
 
 test('an option that may be left out may be undefined, as TypeScript sees it', () => {
   expect(options.filter(({ refusesUndefined }) => refusesUndefined).map(({ place }) => place)).toEqual([])
