@@ -202,17 +202,23 @@ export function encodeKey(key: unknown): Uint8Array | undefined {
 
 /** Headers that are encoded once for many records. */
 export class EncodedHeaders {
-  readonly bytes: Uint8Array
+  readonly #bytes: Uint8Array
 
   constructor(headers: Record<string, unknown>) {
-    this.bytes = encodeHeaders(headers)!
+    this.#bytes = encodeHeaders(headers)!
+  }
+
+  /** Undefined for any other object. `instanceof` would run the traps of a proxy, which may throw. */
+  static bytesOf(headers: object): Uint8Array | undefined {
+    return #bytes in headers ? headers.#bytes : undefined
   }
 }
 
 /** A record's headers as a msgpack map. */
 export function encodeHeaders(headers: unknown): Uint8Array | undefined {
   if (headers === undefined || headers === null) return undefined
-  if (headers instanceof EncodedHeaders) return headers.bytes
+  const encoded = typeof headers === 'object' ? EncodedHeaders.bytesOf(headers) : undefined
+  if (encoded !== undefined) return encoded
   const bytes = typeof headers === 'object' ? packValue(headers, 'headers') : undefined
   // Whatever else an object may be to the packer (a date, a set, an array), it is read back as no headers.
   if (bytes !== undefined && isMap(bytes[0])) return Uint8Array.prototype.slice.call(bytes)
