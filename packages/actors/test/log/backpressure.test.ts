@@ -140,7 +140,7 @@ describe('with a disk that does not answer', () => {
   })
 
   test('another partition, in another writer, is not held up', async () => {
-    const walrus = await openLog(undefined, { fileSystem: Faults.fileSystem })
+    const walrus = await openLog(undefined, { fileSystem: Faults.fileSystem, writerThreadsMax: 2 })
     const slow = await walrus.topic<string>('slow', { codec: 'utf8' })
     const fast = await walrus.topic<string>('fast', { codec: 'utf8' })
     const producer = fast.producer()

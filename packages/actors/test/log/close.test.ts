@@ -14,7 +14,7 @@ describe('close', () => {
   test('settles every outstanding append, and all that was sent', async () => {
     const directory = temporaryDirectory()
     for (let round = 0; round < 3; round++) {
-      const walrus = await openLog(directory, { durability: round === 1 ? 'disk' : 'os' })
+      const walrus = await openLog(directory, { durability: round === 1 ? 'disk' : 'os', writerThreadsMax: 2 })
       const topic = await walrus.topic<string>('t', { codec: 'utf8', partitions: 3, segmentBytes: 16 << 10 })
       const producers = [topic.producer(), topic.producer(), topic.producer()]
       const appends: Promise<unknown>[] = []

@@ -7,7 +7,7 @@ test('many topics are open, written, read and closed on few descriptors, which n
   const topics = 40
   const openFilesMax = 8
   for (const round of [0, 1]) {
-    const walrus = await openLog(directory, { openFilesMax })
+    const walrus = await openLog(directory, { openFilesMax, writerThreadsMax: 2 })
     for (let index = 0; index < topics; index++) {
       const topic = await walrus.topic<string>(`t${index}`, { codec: 'utf8', segmentEntries: 2 })
       await using producer = topic.producer()
@@ -33,7 +33,7 @@ test('topics that are opened at once are each there once, with what was sent to 
   const directory = temporaryDirectory()
   const names = Array.from({ length: 60 }, (_, index) => `t${index % 30}`)
   for (const round of [0, 1]) {
-    const walrus = await openLog(directory, { openFilesMax: 8 })
+    const walrus = await openLog(directory, { openFilesMax: 8, writerThreadsMax: 2 })
     const topics = await Promise.all(names.map((name) => walrus.topic<string>(name, { codec: 'utf8', partitions: 2 })))
     await Promise.all(
       topics.map(async (topic, index) => {
