@@ -424,11 +424,7 @@ export const WORLD_RULES = [
   ),
   inStory(
     'first read',
-    rule('a read that fails loses no entry', [
-      'partition/partition',
-      "«systemErrorCode(error) === 'SEGMENT_CORRUPT'» && this.lease",
-      'true',
-    ]),
+    rule('a read that fails loses no entry', ['node/gets', "«systemErrorCode(error) === 'SEGMENT_CORRUPT'»", 'true']),
   ),
   inStory(
     'before a restart',

@@ -3,7 +3,8 @@ import fs from 'node:fs'
 import path from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { publishFile } from '@walrus-log/core'
-import { expect, test } from 'vitest'
+import { expect, onTestFinished, test, vi } from 'vitest'
+import { NodeDoor } from '#cluster/node/node-door.js'
 import type { SimulatedDisk } from '../../../core/test/support/simulated-disk.js'
 import { timesOf } from '../../../core/test/support/stride.js'
 import { temporaryDirectory } from '../support/temporary.js'
@@ -31,6 +32,9 @@ test('GET goes on where an earlier version was, though nodes lose their power wh
 }, async () => {
   const directory = temporaryDirectory()
   execFileSync('tar', ['-xzf', ARCHIVE, '-C', directory])
+  const { read } = NodeDoor.prototype
+  const reads = vi.spyOn(NodeDoor.prototype, 'read')
+  onTestFinished(() => reads.mockRestore())
   for (let seed = 1; seed <= timesOf(3, 300); seed++) {
     const world = new World(seed)
     const { nodes, random } = world
@@ -39,6 +43,12 @@ test('GET goes on where an earlier version was, though nodes lose their power wh
       disk.syncDirectory('/')
       copyTo(disk, path.join(directory, `data/node-${id}`), `/data/node-${id}`)
     }
+    // In some stories the former cursors cannot be read until the first GET has waited for long.
+    const readableMs = seed % 3 === 1 ? 15_000 : 0
+    reads.mockImplementation(function (this: NodeDoor, partition, ...rest) {
+      const isEarly = partition === '__shared_cursors/0' && world.agenda.nowMs < readableMs
+      return isEarly ? Promise.reject(new Error('no copy answers')) : read.call(this, partition, ...rest)
+    })
     const get = (topic: string) => world.settled(`GET ${topic}`, new Client(world).ask(`GET ${topic}`))
     await world.pass(60_000, () => world.serving.length > 0)
     for (let count = seed % 4; count > 0; count--) {

@@ -289,7 +289,7 @@ test.each(['restarted', 'drained'])(
   },
 )
 
-test('an entry for which the cursor has moved is given out also where the first read of it fails', async () => {
+test('an entry is given out also where the first read of it fails', async () => {
   const { world, ask } = await quietClusterOf(1)
   const [node] = world.nodes
   await ask(node, 'PUT trips one')
