@@ -27,6 +27,8 @@ export interface StartNodeOptions {
   peers?: number[]
   /** Further ones of `walrus serve`. */
   flags?: string[]
+  /** Of another build. */
+  commandFile?: string
 }
 
 /** Ports that nobody has now. */
@@ -107,7 +109,7 @@ export class NodeProcesses {
   /** Starts a node that may not come up. */
   spawn(
     id: number,
-    { dataDir, join, env, ports, peers = [], flags: further = [] }: StartNodeOptions = {},
+    { dataDir, join, env, ports, peers = [], flags: further = [], commandFile }: StartNodeOptions = {},
   ): RunningCommand {
     const last = { clientPort: 0, raftPort: 0, dataDir: this.#dir, ...this.places.get(id) }
     const place = { ...last, ...(dataDir !== undefined && { dataDir }), ...ports }
@@ -129,6 +131,7 @@ export class NodeProcesses {
         ...env,
       },
       atEnd: this.#atEnd,
+      commandFile,
     })
     this.running.set(id, command)
     this.#started.push({ id, at: new Date().toISOString(), command })

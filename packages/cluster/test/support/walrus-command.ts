@@ -32,6 +32,8 @@ export interface RunningCommand {
 export interface StartOptions {
   env?: NodeJS.ProcessEnv
   cwd?: string
+  /** Of another build. */
+  commandFile?: string | undefined
   /** So many processes, each of which starts the next one and passes its signals on, stand before the command. */
   launchersCount?: number
   atEnd?: AtEnd
@@ -41,7 +43,7 @@ export interface StartOptions {
 export function startWalrus(commandArguments: string[], options: StartOptions = {}): RunningCommand {
   const { launchersCount = 0, cwd, atEnd = onTestFinished } = options
   const env = { ...process.env, WALRUS_DATA_DIR: undefined, DEBUG: undefined, ...options.env }
-  const files = [...Array.from({ length: launchersCount }, () => launcherFile), commandFile]
+  const files = [...Array.from({ length: launchersCount }, () => launcherFile), options.commandFile ?? commandFile]
   const child = spawn(process.execPath, [...files, ...commandArguments], { env, cwd, stdio: 'pipe', detached: true })
   const output = { stdout: '', stderr: '' }
   child.stdout.setEncoding('utf8').on('data', (text: string) => {
