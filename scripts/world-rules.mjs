@@ -40,7 +40,7 @@ export const WORLD_RULES = [
     'const { next, synced } = «log»',
     '({ next: log.next, synced: log.next })',
   ]),
-  rule('fence holds', 'a fenced copy takes nothing from an older writer'),
+  inTest('world/leases', 'was fenced', rule('fence holds', 'a fenced copy takes nothing from an older writer')),
   rule('highest end', 'the highest end counts'),
   rule('count by epoch', 'a recovery counts what has the epoch of the log', 'a copy cuts off what is not in the log'),
   rule('copied first', ['partition/recovering', 'isEnough = «complete.length >= majorityOf(staying)»', 'true']),
@@ -235,11 +235,7 @@ export const WORLD_RULES = [
   inTest(
     'world/limits',
     'all clients together',
-    rule('entries of clients that have gone do not pile up', [
-      'node/puts',
-      '#waiting = «awaited(this.#waiting)»',
-      'this.#waiting',
-    ]),
+    rule('entries of clients that have gone do not pile up', ['node/puts', '#waiting = «awaited(this.#waiting)»', 'this.#waiting'], ['node/puts', '«awaited(batch.puts, batch.sinceMs < tooOldMs)»', 'batch.puts']),
   ),
   inTest(
     'world/limits',

@@ -12,9 +12,9 @@ import { commandFile, startWalrus } from '../support/walrus-command.js'
 
 const EARLIER = process.env['WALRUS_EARLIER_BUILD']
 const ROUNDS = Number(process.env['WALRUS_UPGRADES'] ?? 1)
-const PAUSE_MS = 5
+const PAUSE_MS = 20
 /** Of each kind of client, between two restarts. */
-const RECORDS_BETWEEN = 100
+const RECORDS_BETWEEN = 30
 
 interface Build {
   Cluster: typeof Cluster

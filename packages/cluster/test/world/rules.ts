@@ -105,6 +105,11 @@ export class Rules {
     return new Map([...this.#histories].map(([key, { committed }]) => [key, committed.length]))
   }
 
+  /** The highest epoch against which the node's copy was fenced. */
+  fenceOf(node: number, partition: string): number {
+    return this.#histories.get(partition)?.fences.get(node) ?? 0
+  }
+
   /** Whether the node has ever had that committed record on its disk. */
   hasHad(node: number, partition: string, offset: number): boolean {
     return this.#histories.get(partition)!.committed[offset].disks.has(node)

@@ -1,0 +1,32 @@
+import { expect, test } from 'vitest'
+import { Client } from './clients.js'
+import { quietCluster } from './quiet-cluster.js'
+
+// Moments in the life of a lease that seeds seldom hit.
+
+test('a holder that wakes up commits nothing with a copy that was fenced meanwhile', async () => {
+  const { world, ask, holderOf } = await quietCluster(3)
+  const [, holder] = world.nodes
+  const rules = world.rules!
+  await ask(holder, 'REGISTER orders', 'PUT orders one')
+  await world.pass(500)
+  expect(await holderOf('orders')).toBe(holder)
+  const client = new Client(world, holder)
+  await world.settled('it is connected', client.ask('STATE orders'))
+  world.pause(holder)
+  const late = client.ask('PUT orders two')
+  // The next lease takes its time, and the holder hears nothing of the recovery.
+  world.ways.journalSyncMsMax = 2000
+  const others = world.nodes.filter((node) => node !== holder)
+  const fenced = () => others.filter(({ id }) => rules.fenceOf(id, 'orders/0') > 1)
+  await world.pass(10_000, () => fenced().length === 1)
+  const [{ host }] = fenced()
+  world.net.cut.add(`${host}>${holder.host}`)
+  await world.pass(10_000, () => fenced().length === 2)
+  world.goOn(holder)
+  await world.pass(3000)
+  world.ways.journalSyncMsMax = 10
+  world.net.cut.clear()
+  expect(await world.settled('it is answered', late)).toBe('OK')
+  expect(await ask(others[0], 'GET orders', 'GET orders', 'GET orders')).toEqual(['OK one', 'OK two', 'EMPTY'])
+})
