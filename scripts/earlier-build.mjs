@@ -7,7 +7,7 @@ import { join } from 'node:path'
 import { root } from './prepare.mjs'
 
 /** The last release; until there is one, a commit that has the protocol of the first. */
-export const EARLIER_COMMIT = 'de808389ac46657402d0fc5c29b5bafb7a4a8151'
+export const EARLIER_COMMIT = '705b06ee5eafd0ad2a995fbb2bab26661444ee4c'
 
 /**
  * Ends the process where the commit cannot be built. The build is gone when the process ends.

@@ -235,7 +235,11 @@ export const WORLD_RULES = [
   inTest(
     'world/limits',
     'all clients together',
-    rule('entries of clients that have gone do not pile up', ['node/puts', '#waiting = «awaited(this.#waiting)»', 'this.#waiting'], ['node/puts', '«awaited(batch.puts, batch.sinceMs < tooOldMs)»', 'batch.puts']),
+    rule(
+      'entries of clients that have gone do not pile up',
+      ['node/puts', '#waiting = «awaited(this.#waiting)»', 'this.#waiting'],
+      ['node/puts', '«awaited(batch.puts, batch.sinceMs < tooOldMs)»', 'batch.puts'],
+    ),
   ),
   inTest(
     'world/limits',

@@ -41,8 +41,8 @@ export type Places = Record<number, { generation: number; host: string; port: nu
 /** Goes up with each change that a node of the version before must not pass over. See "Changing the protocol" in CONTRIBUTING.md. */
 export const PROTOCOL_VERSION = 4
 
-/** What this build speaks. */
-export const VERSIONS: Versions = { version: PROTOCOL_VERSION, versionMin: PROTOCOL_VERSION }
+/** What this build speaks. The oldest version is at most the newest one of the last release. */
+export const VERSIONS: Versions = { version: PROTOCOL_VERSION, versionMin: 4 }
 
 /** What nodes say to one another. Any of it may be lost; a call is repeated by who needs the answer. */
 export type NodeMessage =

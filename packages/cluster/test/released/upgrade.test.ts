@@ -118,8 +118,12 @@ test.runIf(EARLIER !== undefined)(
     const load = new Load(nodes, topic)
     onTestFinished(() => load.stop())
     const endGetting = startGetting(nodes, topic)
-    const programs = [await startProgram(earlier, addresses, 'earlier'), await startProgram(present, addresses, 'present')]
-    const goOn = (): Promise<unknown> => Promise.all([load.more(RECORDS_BETWEEN), ...programs.map(({ more }) => more())])
+    const programs = [
+      await startProgram(earlier, addresses, 'earlier'),
+      await startProgram(present, addresses, 'present'),
+    ]
+    const goOn = (): Promise<unknown> =>
+      Promise.all([load.more(RECORDS_BETWEEN), ...programs.map(({ more }) => more())])
     for (let round = 0; round < ROUNDS; round++) {
       for (const build of [present, earlier]) {
         for (const id of [1, 2, 3]) {
