@@ -32,8 +32,8 @@ export interface Begun {
 
 interface StoredDone {
   answers: [string, Uint8Array][]
-  /** The id and the time; then, if they are kept, the state before and the events. */
-  begun: [MessageId, number, Uint8Array?, Uint8Array[]?][]
+  /** The id and the time; then, if they are kept, the state before, the events so far, and how many there are. */
+  begun: [MessageId, number, Uint8Array?, Uint8Array[]?, number?][]
   sources: [string, number][]
 }
 
@@ -67,8 +67,8 @@ export class EntityMemory {
     memory.#answers = new Map(answers)
     memory.#sources = new Map(sources)
     memory.#begun = new Map(
-      begun.map(([id, timeMs, before, events]) => {
-        const past = before && events && { before: restore(unpack(before)), events, of: events.length }
+      begun.map(([id, timeMs, before, events, of]) => {
+        const past = before && events && { before: restore(unpack(before)), events, of: of ?? events.length }
         return [id, { timeMs, past }]
       }),
     )
@@ -86,7 +86,7 @@ export class EntityMemory {
       if (isOld && typeof id === 'number') continue
       const before = past === undefined || isOld || bytesLeft < 0 ? undefined : encodeValue(snapshot(past.before))
       bytesLeft -= before?.length ?? 0
-      stored.begun.push(before === undefined ? [id, timeMs] : [id, timeMs, before, past!.events])
+      stored.begun.push(before === undefined ? [id, timeMs] : [id, timeMs, before, past!.events, past!.of])
     }
     const done = encodeValue(stored)
     return { value: encodeInPool(snapshot(this.state), keyBytes + done.length), done }
