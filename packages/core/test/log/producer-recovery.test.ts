@@ -217,6 +217,24 @@ describe('how far named producers came', () => {
     again.close()
   })
 
+  test('goes on in the segment before one that power took, where the disk has no room to seal it', () => {
+    const directory = temporaryDirectory()
+    const log = open(directory, { segmentEntries: 2, onRolled: () => {} })
+    send(log, A, 2)
+    append(log, 'lost')
+    log.abandon()
+    fs.truncateSync(path.join(directory, segmentFileName(2)), 0)
+    const full = new TracedFileSystem(({ name, file }) => {
+      if (name === 'create' && /\.(index|producers)/.test(file))
+        throw Object.assign(new Error('full'), { code: 'ENOSPC' })
+    })
+    const again = open(directory, { fs: full })
+    send(again, A)
+    expect(fs.readdirSync(directory).filter((name) => name.endsWith('.log'))).toEqual([segmentFileName(0)])
+    expect([again.offsetNext, again.producers.lastSequence(A)]).toEqual([3, 2])
+    again.abandon()
+  })
+
   test('is not what a cut segment said once, where it comes to the same end with other records', () => {
     const directory = temporaryDirectory()
     const log = open(directory, { segmentEntries: 4 })
