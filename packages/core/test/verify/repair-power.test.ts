@@ -8,6 +8,8 @@ import {
   WATERMARKS_FILE,
   watermarkKey,
 } from '#core/format/watermarks-file.js'
+import { registerProducer } from '#core/log/producer-registry.js'
+import { writeState } from '#core/log/state-file.js'
 import { TopicStore } from '#core/log/topic-store.js'
 import { loadWatermarks, openWatermarks, watermarkEntries } from '#core/log/watermarks.js'
 import { compressSegment } from '#core/segment/compress-segment.js'
@@ -111,6 +113,33 @@ describe('a repair in whose middle or behind which the power goes', () => {
       }
     },
   )
+})
+
+it('opens strictly after a repair that dies at any call, behind a trim of a release that left no file of producers', () => {
+  const disk = new SimulatedDisk()
+  disk.makeDirectory(DIRECTORY)
+  new TopicStore(disk, DIRECTORY).open('t', { segmentBytes: 4096 }, { durability: 'disk' }, 1)
+  registerProducer(disk, path.dirname(PARTITION), 'a', [0])
+  const log = openPartition(PARTITION, { fs: disk, segmentEntries: 2, producersSince: 0 })
+  for (let n = 0; n < 7; n++) appendSynced(log, `${n}`)
+  log.close()
+  writeState(disk, PARTITION, { offsetFirst: 2 })
+  for (const nameOf of [indexFileName, segmentFileName, producersFileName]) disk.remove(path.join(PARTITION, nameOf(0)))
+  disk.syncDirectory(PARTITION)
+  flip(disk, segmentFileName(2), 64 + 100)
+  for (let calls = 0, isDone = false; !isDone; calls++) {
+    const again = disk.clone()
+    again.callsLeft = calls
+    try {
+      repair(again, 'cut', 77)
+      isDone = true
+    } catch (error) {
+      expect(error).toMatchObject({ code: 'EIO' })
+    }
+    again.losePower(randomOf(calls))
+    repair(again, 'cut', 78)
+    expect(() => openPartition(PARTITION, { fs: again, producersSince: 0 }).close(), `call ${calls}`).not.toThrow()
+  }
 })
 
 it('writes a compressed segment anew for good, of which one part was damaged', () => {
