@@ -72,20 +72,21 @@ async function measureAll(chosen: Chosen, progress: (line: string) => void): Pro
     for (const workload of own)
       if (workload !== 'kill') await cluster.measure(workload, cluster.contender.warmUpSeconds)
   })
-  for (let round = 0; round < rounds; round++) {
-    progress(`round ${round + 1} of ${rounds}`)
-    await withEach(async (cluster, own) => {
-      const { name } = cluster.contender
-      const figures = {}
-      for (const workload of own) {
-        if (workload === 'pipelined') warmMemory(directory, seconds * WARM_BYTES_A_SECOND)
-        Object.assign(figures, await cluster.measure(workload, seconds))
-      }
-      results.rounds[name] = [...(results.rounds[name] ?? []), figures]
-      progress(
-        `  ${name} ${JSON.stringify(figures, (_, value) => (value.toPrecision ? +value.toPrecision(3) : value))}`,
-      )
-    })
+  // A node that was killed begins without compiled code, so all kills come last.
+  for (const isKill of [false, true]) {
+    for (let round = 0; round < rounds; round++) {
+      progress(`${isKill ? 'kill' : 'round'} ${round + 1} of ${rounds}`)
+      await withEach(async (cluster, own) => {
+        const { name } = cluster.contender
+        for (const workload of own.filter((each) => (each === 'kill') === isKill)) {
+          if (workload === 'pipelined') warmMemory(directory, seconds * WARM_BYTES_A_SECOND)
+          const figures = await cluster.measure(workload, seconds)
+          results.rounds[name] ??= []
+          results.rounds[name][round] = { ...results.rounds[name][round], ...figures }
+          progress(`  ${name} ${JSON.stringify(figures, (_, value) => (value.toPrecision ? +value.toPrecision(3) : value))}`)
+        }
+      })
+    }
   }
   await Promise.all(clusters.map((cluster) => cluster.end()))
   return results

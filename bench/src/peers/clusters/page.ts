@@ -91,12 +91,12 @@ ${REASONS}
 
 ## How it is measured
 
-- An entry has 1,024 bytes. It goes to a new topic with one partition and three copies, and is acknowledged when a majority has synced it.
+- An entry has 1,024 bytes. It goes to a new topic with one partition and three copies. Each system is set to sync before it acknowledges, as said below; the syncs were not counted.
 - A client *waits* for each acknowledgement, or *pipelines* with 1,000 entries under way. Clients talk to the node that writes the topic.
 - Everything is read back, and compared byte by byte and in each client's order. *One reader* is the rate of that, for what was pipelined.
 - *Memory* is the most that each of the three nodes ever had resident, added up.
-- The *pause* is the longest wait of 16 clients while the node that writes is killed by SIGKILL. It is measured for programs only.
-- All clusters are started and warmed up first. A round then measures each of them once, while the others run idle.
+- The *pause* is the longest wait of 16 clients while the node that writes is killed by SIGKILL. It is measured for programs only, behind all rounds.
+- All clusters are started first, and warmed up: ours and Kafka for 15 s of each workload. A round then measures each of them once, while the others run idle.
 
 ${[...measured.map(({ title, about }) => `- **${title}**: ${about}.`), ...failed].join('\n')}`
 }

@@ -7,7 +7,6 @@ import {
   beginPartition,
   cutPartition,
   dropHalfBegun,
-  type FileSystem,
   type KnownGood,
   loadProducers,
   loadState,
@@ -23,6 +22,7 @@ import {
   WalrusError,
   writeState,
 } from '@walrus-log/core'
+import type { CopyLogOptions } from './copy-log-options.js'
 import { type Batches, CopyReader, epochOfLast, PIECE_BYTES, placeOf } from './copy-reader.js'
 import { Loan } from './loan.js'
 import { StagedBatches } from './staged-batches.js'
@@ -30,22 +30,6 @@ import { syncSegments } from './sync-segments.js'
 import { SyncedMark } from './synced-mark.js'
 
 export { type Batches, PIECE_BYTES } from './copy-reader.js'
-
-export interface CopyLogOptions {
-  fs: FileSystem
-  directory: string
-  partition: number
-  /** These two are looked at for each batch, so they may change. */
-  segmentBytes: number
-  segmentEntries?: number
-  now: () => number
-  /** File outside of the directory that says how far the log was synced; left out: a log that ends too early is not noticed. */
-  markFile?: string
-  /** No producer with a name ever writes in it, and nothing is kept of any. */
-  isNameless?: boolean
-  /** Another thread seals the segments in `rolled`, and removes forgotten ones: see `Upkeep`. */
-  hasUpkeep?: boolean
-}
 
 /** What was done with a copy's files since its owner began. */
 export interface CopyCounts {

@@ -1,0 +1,28 @@
+import { readFileSync } from 'node:fs'
+import { expect, test } from 'vitest'
+import { type ClusterResults, pageOf } from '../../dist/peers/clusters/page.js'
+
+const docs = (name: string): string => readFileSync(new URL(`../../../docs/${name}`, import.meta.url), 'utf8')
+const measured: ClusterResults = JSON.parse(docs('benchmarks-clusters.json'))
+
+test('the page of clusters is what its results make', () => {
+  expect(docs('benchmarks-clusters.md')).toBe(`${pageOf(measured)}\n`)
+})
+
+test('an aim is judged by the ratios of the rounds, a pause by the longest one, and what is missing is named', () => {
+  const rounds = {
+    bare: [1000, 2000, 100].map((rate) => ({ 1: rate, 16: rate })),
+    'bare-node': [400, 800, 40].map((rate) => ({ 1: rate, 16: rate })),
+    walrus: [
+      { 1: 500, 16: 250, pause: 0.3 },
+      { 1: 200, 16: 500, pause: 0.4 },
+      { 1: 60, 16: 25, pause: 1.5 },
+    ],
+  }
+  const page = pageOf({ ...measured, rounds, failures: { etcd: 'go build ended with 1' } })
+  expect(page).toContain('| programs: 1 client waits | bare loop in C | 0.45 | 0.5 (0.1..0.6) | 0.4 | yes |')
+  expect(page).toContain('| 0.25 (0.25..0.25) | 0.4 | **no**, by a factor of 2.0; nor by the bare loop in Node |')
+  expect(page).toContain('| 0.4 (0.3..1.5) |  | **no**, by a factor of 1.5 |')
+  expect(page).toMatch(/10 pipeline \| Kafka.* not measured \|/)
+  expect(page).toMatch(/\*\*etcd .*\*\* is not measured: go build ended with 1/)
+})
