@@ -214,7 +214,9 @@ export const CONTENDERS: readonly Contender[] = [
     workloads: ['1', '16', '100'],
     warmUpSeconds: 0.1,
     async setUp() {
-      throw new SetUpError('its cluster, `distributed-walrus`, is not on crates.io, and peers are built from package registries only')
+      throw new SetUpError(
+        'its cluster, `distributed-walrus`, is not on crates.io, and peers are built from package registries only',
+      )
     },
   },
 ]

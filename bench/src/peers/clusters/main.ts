@@ -83,7 +83,9 @@ async function measureAll(chosen: Chosen, progress: (line: string) => void): Pro
           const figures = await cluster.measure(workload, seconds)
           results.rounds[name] ??= []
           results.rounds[name][round] = { ...results.rounds[name][round], ...figures }
-          progress(`  ${name} ${JSON.stringify(figures, (_, value) => (value.toPrecision ? +value.toPrecision(3) : value))}`)
+          progress(
+            `  ${name} ${JSON.stringify(figures, (_, value) => (value.toPrecision ? +value.toPrecision(3) : value))}`,
+          )
         }
       })
     }
