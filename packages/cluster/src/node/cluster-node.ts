@@ -1,13 +1,6 @@
 import path from 'node:path'
 import { type ActorRef, defineActor } from '@walrus-log/actors'
-import {
-  type DirectoryLock,
-  isWalrusError,
-  openWatermarks,
-  systemErrorCode,
-  WalrusError,
-  WatermarkPlaces,
-} from '@walrus-log/core'
+import { type DirectoryLock, isWalrusError, openWatermarks, WalrusError, WatermarkPlaces } from '@walrus-log/core'
 import { type OpenDoor, startDoor } from '../door/start-door.js'
 import { OPENING } from '../links/frame.js'
 import { isWildcard } from '../links/hosts.js'
@@ -24,7 +17,7 @@ import { finishAdoption } from './adoption.js'
 import { Copies } from './copies.js'
 import { moveFormerCursors } from './former-cursors.js'
 import { GroupDoor } from './group-door.js'
-import { astrayError, belong, founding } from './joining.js'
+import { astrayError, belong, founding, isStoreLost, storeLost } from './joining.js'
 import { KeepingDoor } from './keeping-door.js'
 import { leave } from './leaving.js'
 import { Majority } from './majority.js'
@@ -441,12 +434,3 @@ export class ClusterNode {
 
 /** Some pieces of large partitions, and a snapshot of the metadata. */
 const MAILBOX_BYTES = 64 * 1024 * 1024
-
-const isStoreLost = (error: unknown): boolean => systemErrorCode(error) === 'SEGMENT_CORRUPT'
-
-/** Without it the node could vote against what it has promised, and a founder would begin its cluster once more. */
-function storeLost(node: number, cause: Error): WalrusError {
-  const [damage] = cause.message.replace('SEGMENT_CORRUPT: ', '').split(/ \(if it was restored|; /)
-  const message = `the folder raft of node ${node} is lost or damaged (${damage}), and nobody else knows what the node has promised there; start a node with a new id, an empty directory and --join, then 'walrus cluster remove ${node}'`
-  return new WalrusError('INVALID_ARGUMENT', message, { cause, field: 'dataDir' })
-}

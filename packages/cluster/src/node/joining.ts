@@ -1,4 +1,4 @@
-import { isWalrusError, WalrusError } from '@walrus-log/core'
+import { isWalrusError, systemErrorCode, WalrusError } from '@walrus-log/core'
 import { isLoopback, isWildcard, nameOf } from '../links/hosts.js'
 import { type Links, reasonOf } from '../links/links.js'
 import type { Address, Hello } from '../links/messages.js'
@@ -122,4 +122,13 @@ export async function takeIn(
 export function founding({ fs }: Machine, { directory, identity }: Standing, { host, port }: Address) {
   const members = [{ id: identity.node, isVoter: true, context: `${host}:${port}` }]
   return { members, data: Metadata.founding(adoptedRegisters(fs, directory)) }
+}
+
+export const isStoreLost = (error: unknown): boolean => systemErrorCode(error) === 'SEGMENT_CORRUPT'
+
+/** Without it the node could vote against what it has promised, and a founder would begin its cluster once more. */
+export function storeLost(node: number, cause: Error): WalrusError {
+  const [damage] = cause.message.replace('SEGMENT_CORRUPT: ', '').split(/ \(if it was restored|; /)
+  const message = `the folder raft of node ${node} is lost or damaged (${damage}), and nobody else knows what the node has promised there; start a node with a new id, an empty directory and --join, then 'walrus cluster remove ${node}'`
+  return new WalrusError('INVALID_ARGUMENT', message, { cause, field: 'dataDir' })
 }
