@@ -89,11 +89,15 @@ export const WORLD_RULES = [
     'a lease: restarted',
     rule('a recovery has everything on its own disk', 'a recovery has everything on its own disk'),
   ),
-  rule('GETs of a connection keep their order', [
-    'node/gets',
-    '«this.#waiting.unshift(...gets)»',
-    'this.#waiting.push(...gets)',
-  ]),
+  inTest(
+    'world/leases',
+    'keep their order',
+    rule('GETs of a connection keep their order', [
+      'node/gets',
+      '«this.#waiting.unshift(...gets)»',
+      'this.#waiting.push(...gets)',
+    ]),
+  ),
   rule('requests for entries have their turns', [
     'groups/get-member',
     '#inOrder = «inOrder()»',

@@ -36,11 +36,18 @@ export class Client {
 
   /** Undefined: the connection has ended before there was an answer. */
   ask(request: string): Promise<string | undefined> {
+    return this.askTogether([request])[0]
+  }
+
+  /** With one write. */
+  askTogether(requests: readonly string[]): Promise<string | undefined>[] {
     const socket = this.#socket ?? this.#connect()
-    return new Promise((resolve) => {
+    const expect = (resolve: (answer: string | undefined) => void): void => {
       if (this.#answers.push(resolve) === 1) this.#wait()
-      socket.write(frameOf(request))
-    })
+    }
+    const answers = requests.map(() => new Promise(expect))
+    socket.write(Buffer.concat(requests.map((request) => frameOf(request))))
+    return answers
   }
 
   get nowMs(): number {

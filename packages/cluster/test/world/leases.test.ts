@@ -2,7 +2,23 @@ import { expect, test } from 'vitest'
 import { Client } from './clients.js'
 import { quietCluster } from './quiet-cluster.js'
 
-// Moments in the life of a lease that seeds seldom hit.
+// Moments of leases and of their holders that seeds seldom hit.
+
+test('GETs of a connection keep their order where the first ones find too few entries', async () => {
+  const { world, ask, holderOf } = await quietCluster(3)
+  const keeper = await holderOf('__cursors')
+  const node = world.nodes[keeper.id % 3]
+  await ask(node, 'PUT trips one')
+  keeper.slowMs = 2000
+  const client = new Client(world, node)
+  // One write, so that the node asks for both at once. The cursor's move waits for the disk.
+  const gets = client.askTogether(['GET trips', 'GET trips'])
+  await world.pass(200)
+  keeper.slowMs = 0
+  gets.push(client.ask('GET trips'))
+  await ask(node, 'PUT trips two')
+  expect(await world.settled('all are answered', Promise.all(gets))).toEqual(['OK one', 'OK two', 'EMPTY'])
+})
 
 test('a holder that wakes up commits nothing with a copy that was fenced meanwhile', async () => {
   const { world, ask, holderOf } = await quietCluster(3)

@@ -111,6 +111,11 @@ test('a read near the end of a large segment that takes writes does not begin at
   world.rules = undefined
   const count = Math.ceil((INDEX_PART_INTERVAL_BYTES + MIB) / LARGE.length)
   await ask(node, ...Array.from({ length: count }, () => `PUT trips ${LARGE}`))
+  // A copy remembers where its last writes have ended.
+  world.kill(node, false)
+  world.start(node)
+  await world.until('it serves', () => node.node !== undefined)
+  await ask(node, 'PUT trips next')
   const before = node.program!.bytesRead
   expect(await ask(node, `FETCH trips 1 ${count - 1}`)).toEqual([`OK ${count} ${LARGE}`])
   expect(node.program!.bytesRead - before).toBeLessThan(3 * MIB)
