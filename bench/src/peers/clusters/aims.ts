@@ -31,4 +31,7 @@ export const REASONS = `Where the time goes, by \`perf\` on the nodes:
   some milliseconds of processor time together, however few entries it has; the bare loop in C takes 0.4 ms. A round wakes fourteen threads one
   after the other, and most of the time is JavaScript without any hot function. The bare loop in Node has one thread and a few lines for each node.
 - **Pipelines and readers** pay for copies. In each node, a batch is put together from the socket's pieces and changes threads, and between
-  a program and a node its frame has a CRC-32. A reader has one piece of 1 MiB under way while it works on the one before.`
+  a program and a node its frame has a CRC-32. A reader has one piece of 1 MiB under way while it works on the one before.
+
+The pause is below a second in a cluster with a few small topics. Here the nodes have some thirty topics and gigabytes of records, and each kill
+but the first comes 3 s after the node that was killed before has started again. Which of the two lengthens the pause is not known.`
