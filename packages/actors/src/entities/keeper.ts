@@ -72,8 +72,8 @@ class Keeper implements MessageRouter, Home {
     this.answers = new NearAnswers(kernel)
     this.#cell = cell
     this.#args = args
-    const around = { nowMs: () => services.nowMs(), random: () => services.random() }
-    this.store = new PartitionStore(kind, partition, around, (error) => this.#fail(error))
+    const clockAndChance = { nowMs: () => services.nowMs(), random: () => services.random() }
+    this.store = new PartitionStore(kind, partition, clockAndChance, (error) => this.#fail(error))
     const setUp = setUpJournaled(kind.options, ({ name }) => this.store.entryOf(name).holder as Entity)
     this.#definition = defineActor<object, unknown>(setUp, { reentrant: true, children: kind.options.children })
     const { supervision } = kind.settings

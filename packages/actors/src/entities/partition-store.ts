@@ -52,7 +52,7 @@ export type AnswerHeaders = {
 }
 
 /** What a store needs of its thread. */
-export interface Surroundings {
+export interface ClockAndChance {
   nowMs(): number
   random(): number
 }
@@ -76,7 +76,7 @@ export class PartitionStore {
   inboxEnd = 0
   readonly #kind: Kind
   readonly #log: KindPartition
-  readonly #around: Surroundings
+  readonly #services: ClockAndChance
   readonly #onFailure: (error: Error) => void
   readonly #entries = new Map<string, Entry>()
   readonly #lookup: RecordLookup<StoredRecord>
@@ -95,10 +95,10 @@ export class PartitionStore {
   #failure: Error | undefined
 
   /** `onFailure`: an append has failed, and nothing more is written. */
-  constructor(kind: Kind, partition: number, around: Surroundings, onFailure: (error: Error) => void) {
+  constructor(kind: Kind, partition: number, services: ClockAndChance, onFailure: (error: Error) => void) {
     this.#kind = kind
     this.#log = kind.log.partitions[partition]
-    this.#around = around
+    this.#services = services
     this.#onFailure = onFailure
     this.#lookup = this.#log.states.lookup()
   }
@@ -111,7 +111,7 @@ export class PartitionStore {
       this.#writers.push(new TurnWriter(await partition.take(), (error) => this.#fail(error)))
     ;[this.#answers, this.#events, this.#states] = this.#writers
     const [eventsEnds, answersEnds] = await Promise.all([events.ends(), answers.ends()])
-    const found = await readStates(states, this.#states, eventsEnds.next, answersEnds, this.#around.random)
+    const found = await readStates(states, this.#states, eventsEnds.next, answersEnds, this.#services.random)
     this.epoch = answersEnds.next
     this.#table = found.table
     this.#checkpoint = found.checkpoint
@@ -397,7 +397,7 @@ export class PartitionStore {
     const needed = lowest('events')
     if (keepEvents !== true && needed > Number(keepEvents))
       this.#log.events.trim(needed - Number(keepEvents)).catch(ignore)
-    const nowMs = this.#around.nowMs()
+    const nowMs = this.#services.nowMs()
     if (nowMs - this.#trimmable.sinceMs < ANSWERS_KEPT_MS) return
     this.#log.answers.trim(this.#trimmable.answers).catch(ignore)
     this.#log.inbox.trim(this.#trimmable.inbox).catch(ignore)

@@ -2,7 +2,7 @@ import type { Member, Message } from '#cluster/raft/raft.js'
 import { below, type Random } from '../../../../core/test/support/random.js'
 import { Agenda } from './agenda.js'
 import { Checks, fail } from './checks.js'
-import { type Core, SimulatedNode, type Surroundings } from './simulated-node.js'
+import { type Core, SimulatedNode, type NodeServices } from './simulated-node.js'
 
 export type Fault =
   | 'message lost'
@@ -55,7 +55,7 @@ export class SimulatedCluster {
     for (const [fault, rate] of RATES) if (random() < kinds) this.#rates.set(fault, rate * random())
     const founders = random() < 0.5 ? 3 : 5
     const members = Array.from({ length: founders }, (_, at): Member => ({ id: at + 1, isVoter: true, context: '' }))
-    const around: Surroundings = {
+    const services: NodeServices = {
       core,
       agenda: this.#agenda,
       random,
@@ -71,7 +71,7 @@ export class SimulatedCluster {
       count: (what) => this.#count(what),
     }
     this.#nodes = Array.from({ length: founders + SPARES }, (_, at) => {
-      return new SimulatedNode(at + 1, at < founders ? members : undefined, around)
+      return new SimulatedNode(at + 1, at < founders ? members : undefined, services)
     })
     this.#clients()
     this.#misfortune()

@@ -10,7 +10,7 @@ import { SimulatedStore } from './simulated-store.js'
 /** What is under test: the built core, or one that lacks a rule. */
 export type Core = Pick<typeof import('#cluster/raft/raft.js'), 'Raft' | 'restore'>
 
-export interface Surroundings {
+export interface NodeServices {
   core: Core
   agenda: Agenda
   random: Random
@@ -28,7 +28,7 @@ const TICK_MS = 10
 /** A peer with its disk, its state machine and its clients: what the project's own actor does around it, in the smallest form. */
 export class SimulatedNode {
   readonly id: number
-  readonly #around: Surroundings
+  readonly #services: NodeServices
   readonly #founders: Member[] | undefined
   readonly #store: SimulatedStore | FileStore
   #raft: Raft | undefined
@@ -48,11 +48,11 @@ export class SimulatedNode {
   /** How often something was written. */
   writes = 0
 
-  constructor(id: number, founders: Member[] | undefined, around: Surroundings) {
+  constructor(id: number, founders: Member[] | undefined, services: NodeServices) {
     this.id = id
-    this.#around = around
+    this.#services = services
     this.#founders = founders
-    const { core, random, hasFiles } = around
+    const { core, random, hasFiles } = services
     this.#store = hasFiles ? new FileStore(random) : new SimulatedStore(core.restore)
     this.start()
   }
@@ -71,7 +71,7 @@ export class SimulatedNode {
 
   start(): void {
     if (this.#raft) return
-    const { core, random, limits, checks } = this.#around
+    const { core, random, limits, checks } = this.#services
     const stored = this.#tryDisk(() => this.#store.open())
     if (stored === undefined) return
     this.#terms = []
@@ -92,15 +92,15 @@ export class SimulatedNode {
     } catch (error) {
       if (systemErrorCode(error) === 'UNKNOWN') throw error
       this.#end()
-      this.#around.count('disk fails')
-      this.#around.agenda.after(100, () => this.start())
+      this.#services.count('disk fails')
+      this.#services.agenda.after(100, () => this.start())
       return undefined
     }
   }
 
   crash(): void {
     this.#end()
-    this.#store.crash(this.#around.random)
+    this.#store.crash(this.#services.random)
   }
 
   /** From now on nothing fails. */
@@ -123,7 +123,7 @@ export class SimulatedNode {
   /** Does it in this life, and not while the process stands still. */
   #later(delayMs: number, call: (raft: Raft) => void): void {
     const life = this.#life
-    const { agenda } = this.#around
+    const { agenda } = this.#services
     agenda.after(delayMs, () => {
       if (life !== this.#life || !this.#raft) return
       if (agenda.nowMs < this.pausedUntilMs) this.#later(this.pausedUntilMs - agenda.nowMs, call)
@@ -133,7 +133,7 @@ export class SimulatedNode {
 
   #tick(): void {
     // No two clocks run alike.
-    this.#later(TICK_MS - 1 + below(this.#around.random, 3), (raft) => {
+    this.#later(TICK_MS - 1 + below(this.#services.random, 3), (raft) => {
       raft.tick()
       this.#turnSoon()
       this.#tick()
@@ -152,14 +152,14 @@ export class SimulatedNode {
   #turnSoon(): void {
     if (this.#isTurnDue) return
     this.#isTurnDue = true
-    this.#later(below(this.#around.random, 2), (raft) => {
+    this.#later(below(this.#services.random, 2), (raft) => {
       this.#isTurnDue = false
       this.#take(raft, raft.take())
     })
   }
 
   #take(raft: Raft, { write, messages, restore, apply, reads }: Output): void {
-    const { checks, send } = this.#around
+    const { checks, send } = this.#services
     if (write) {
       this.writes++
       checks.writes(this.id, write, this.#terms)
@@ -191,14 +191,14 @@ export class SimulatedNode {
       this.#reads.delete(id)
     }
     this.#answerReads()
-    if (this.#machine.index - raft.status.snapshotIndex > this.#around.limits.compactAfter) {
+    if (this.#machine.index - raft.status.snapshotIndex > this.#services.limits.compactAfter) {
       raft.compact(this.#machine.index, this.#machine.data)
       this.#turnSoon()
     }
   }
 
   #syncLater(number: number): void {
-    const { agenda, random, limits } = this.#around
+    const { agenda, random, limits } = this.#services
     const delayMs = Math.max(below(random, limits.syncMsMax), this.diskHangsUntilMs - agenda.nowMs)
     this.#later(delayMs, (raft) => {
       if (agenda.nowMs < this.diskHangsUntilMs) return this.#syncLater(number)
@@ -229,7 +229,7 @@ export class SimulatedNode {
   /** Answers a read from this node's state machine, once it has come to `index`. */
   readAt(index: number, shownBefore: number): void {
     this.#later(0, () => {
-      const answer = (): void => this.#around.checks.answersRead(this.id, this.#machine.index, shownBefore)
+      const answer = (): void => this.#services.checks.answersRead(this.id, this.#machine.index, shownBefore)
       this.#readsWaiting.push({ index, answer })
       this.#answerReads()
     })
