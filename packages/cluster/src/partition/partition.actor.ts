@@ -17,9 +17,9 @@ import type { RewriteRequest, Rewritten, Tidied, TidyRequest } from './chores.js
 import { type Batches, type CopyCounts, CopyLog } from './copy-log.js'
 import type { NodeView, PartitionLimits } from './copy-state.js'
 import { CopyWatermark } from './copy-watermark.js'
+import { type Addressed, GatheredFeeds } from './gathered-feeds.js'
 import type { Chain, Lease } from './lease.js'
 import type { CopyMessage } from './messages.js'
-import { type Addressed, Outbox } from './outbox.js'
 import { Partition } from './partition.js'
 import type { Settled } from './submission.js'
 import { markFileOf } from './synced-mark.js'
@@ -186,7 +186,7 @@ function copyOf(
   })
   const patient = user.tell.with({ onFull: 'wait' })
   // What does not fit is said again with the next beat.
-  const outbox = new Outbox((messages, batches) => void user.tell.sendCopies(key, messages, batches))
+  const outgoing = new GatheredFeeds((messages, batches) => void user.tell.sendCopies(key, messages, batches))
   const partition = new Partition({
     node,
     generation,
@@ -194,7 +194,7 @@ function copyOf(
     limits,
     resigned,
     services: {
-      send: (to, message) => outbox.add(to, message),
+      send: (to, message) => outgoing.add(to, message),
       propose: (lease) => void user.tell.propose(key, lease),
       random: machine.random,
     },
@@ -257,7 +257,7 @@ function copyOf(
       if (signal.aborted || watermark === undefined) return
       try {
         partition.turn(machine.nowMs())
-        outbox.flush()
+        outgoing.flush()
         upkeep.turn()
         if (partition.failure === undefined) watermark.publish(log, partition.committed)
         tellFailure()

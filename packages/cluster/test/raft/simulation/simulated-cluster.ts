@@ -2,7 +2,7 @@ import type { Member, Message } from '#cluster/raft/raft.js'
 import { below, type Random } from '../../../../core/test/support/random.js'
 import { Agenda } from './agenda.js'
 import { Checks, fail } from './checks.js'
-import { type Core, SimulatedNode, type NodeServices } from './simulated-node.js'
+import { type Core, type NodeServices, SimulatedNode } from './simulated-node.js'
 
 export type Fault =
   | 'message lost'

@@ -6,7 +6,7 @@ export type Addressed = [node: number, message: CopyMessage]
  * A copy's messages on their way to the thread that has the sockets. Feeds that follow each other with the same batches go together, so that
  * the batches change threads once for all copies. Such feeds wait for `flush`; other messages leave at once.
  */
-export class Outbox {
+export class GatheredFeeds {
   readonly #send: (messages: Addressed[], batches?: Uint8Array) => void
   #feeds: Addressed[] = []
   #batches: Uint8Array | undefined
