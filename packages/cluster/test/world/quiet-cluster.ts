@@ -5,8 +5,8 @@ import type { Ways } from './program.js'
 import { Rules } from './rules.js'
 import { World, type WorldNode } from './world.js'
 
-/** Nodes that hear each other, and have the topic `trips` with an entry that was given out. No client is at work. */
-export async function quietCluster(count: number, ways: Partial<Ways> = {}) {
+/** Nodes that have just joined, and have the topic `trips` with an entry that was given out. No client is at work. */
+export async function joinedCluster(count: number, ways: Partial<Ways> = {}) {
   const lines: string[] = []
   const world = new World(1, (line) => lines.push(line))
   Object.assign(world.ways, ways)
@@ -27,7 +27,12 @@ export async function quietCluster(count: number, ways: Partial<Ways> = {}) {
   }
   await requireNew()
   await requireWell()
-  // Until nodes that have just joined hear each other, they may take each other's leases.
-  await world.pass(2000)
   return { world, lines, requireNew, requireWell, ask, statusAt, holderOf }
+}
+
+/** The same a while later. Until nodes that have just joined hear each other, they may take each other's leases. */
+export async function quietCluster(count: number, ways: Partial<Ways> = {}) {
+  const cluster = await joinedCluster(count, ways)
+  await cluster.world.pass(2000)
+  return cluster
 }

@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest'
 import { isWell } from './checks.js'
 import { Client, newLedger, Traffic } from './clients.js'
-import { Rules } from './rules.js'
-import { World, type WorldNode } from './world.js'
+import { joinedCluster } from './quiet-cluster.js'
+import { World } from './world.js'
 
 /** Nodes that serve clients, who read and write. */
 async function clusterOf(count: number, seed = 1): Promise<{ world: World }> {
@@ -28,28 +28,7 @@ test('a node ends at once when it is removed, also while it waits for a commit',
   expect(node).toMatchObject({ isExcluded: true, program: undefined })
 })
 
-/** Nodes that have a topic with an entry, and no client at work. */
-async function quietClusterOf(count: number, trace?: (line: string) => void, entriesMax = 1000) {
-  const world = new World(1, trace)
-  world.ways.entriesMax = entriesMax
-  world.rules = new Rules()
-  while (world.nodes.length < count) world.add()
-  await world.until('all nodes serve', () => world.serving.length === count)
-  const traffic = new Traffic(world, newLedger('trips'))
-  const requireNew = (node?: WorldNode): Promise<void> => world.settled('a new entry is given', traffic.pass(node))
-  const requireWell = (): Promise<void> => world.until('all is well', () => world.settled('the status', isWell(world)))
-  const ask = (node: WorldNode, ...requests: string[]): Promise<unknown[]> => {
-    const client = new Client(world, node)
-    return world.settled(requests[0], Promise.all(requests.map((request) => client.ask(request))))
-  }
-  const holderOf = async (topic: string): Promise<WorldNode> => {
-    const status = world.serving[0].node!.door.partitionStatus(topic, 0)
-    return world.nodes[(await world.settled('the status', status)).holder - 1]
-  }
-  await requireNew()
-  await requireWell()
-  return { world, requireNew, requireWell, ask, holderOf }
-}
+const quietClusterOf = (count: number, entriesMax = 1000) => joinedCluster(count, { entriesMax })
 
 test('entries of a connection keep their order where its node hears of their topic between two of them', async () => {
   const { world, ask } = await quietClusterOf(3)
@@ -159,8 +138,7 @@ test('a holder goes on when both other copies have lost the files of its topic',
 })
 
 test('where a disk is put back as it was, the last copy of acknowledged records names them and keeps them', async () => {
-  const lines: string[] = []
-  const { world, ask, holderOf, requireWell } = await quietClusterOf(3, (line) => lines.push(line))
+  const { world, lines, ask, holderOf, requireWell } = await quietClusterOf(3)
   // This breaks them.
   world.rules = undefined
   const last = await holderOf('trips')
@@ -209,7 +187,7 @@ test('no entry goes to two clients where the keeper of the cursors waits long fo
 })
 
 test('an entry is not acknowledged early where its node gets a snapshot of the metadata meanwhile', async () => {
-  const { world, ask, holderOf } = await quietClusterOf(3, undefined, 2)
+  const { world, ask, holderOf } = await quietClusterOf(3, 2)
   await world.pass(2000)
   const holder = await holderOf('trips')
   const [leader] = world.nodes
@@ -328,7 +306,7 @@ test('a node that ends while the cursor moves for a client says that the outcome
 })
 
 test('a node that has not heard of its entry gets it from the next keeper, after the log of cursors was shortened', async () => {
-  const { world, ask, holderOf } = await quietClusterOf(3, undefined, 2)
+  const { world, ask, holderOf } = await quietClusterOf(3, 2)
   await world.pass(2000)
   const keeper = await holderOf('__cursors')
   const node = world.nodes[keeper.id % 3]
