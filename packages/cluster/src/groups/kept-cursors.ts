@@ -19,7 +19,7 @@ import {
 import { type Machine, pause } from '../machine.js'
 import { PIECE_BYTES } from '../partition/copy-log.js'
 import type { CopyStatus, PartitionCopy } from '../partition/partition.actor.js'
-import { batchOf, valuesOf } from '../partition/values.js'
+import { batchOf, visitRecords } from '../partition/values.js'
 
 const APPEND_MS = 10_000
 const LOOK_MS = 10
@@ -110,19 +110,17 @@ export class KeptCursors implements Cursors {
     for (this.#readTo = Math.max(this.#readTo, first); this.#readTo < committed; ) {
       const batches = await this.#copy.ask.read(this.#readTo, PIECE_BYTES).catch(() => undefined)
       if (batches === undefined) throw notKept()
-      const keys = valuesOf(batches, 'key').values
-      for (const [index, value] of valuesOf(batches).values.entries())
-        if (value !== undefined) this.#take(value, keys[index]!, batches.first + index)
+      visitRecords(batches, ({ value, key }, offset) => this.#take(value ?? new Uint8Array(), key, offset))
       this.#readTo = batches.next
     }
   }
 
-  #take(value: Uint8Array, key: Uint8Array, offset: number): void {
+  #take(value: Uint8Array, key: Uint8Array | null, offset: number): void {
     this.#readBytes += value.length
     try {
       const cursor = decodeCursor(value, offset)
       this.table.maybeTake(cursor)
-      if (key.length > 0) this.#takeReceipt(cursor, Buffer.from(key).toString())
+      if (key !== null) this.#takeReceipt(cursor, Buffer.from(key).toString())
     } catch (error) {
       // Any client can append here. What is no cursor moves none, and must not stop all groups for good.
       if (!isWalrusError(error)) throw error

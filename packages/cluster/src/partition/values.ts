@@ -23,16 +23,30 @@ export interface Values {
   values: (Uint8Array | undefined)[]
 }
 
-export function valuesOf({ bytes, first }: Batches, part: 'value' | 'key' = 'value'): Values {
+/** Shows each record, in memory that stays. Returns the offset behind the last batch. */
+export function visitRecords(
+  { bytes, first }: Batches,
+  visit: (record: ReturnType<typeof decodeRecords>[number], offset: number) => void,
+): number {
   const region = Region.allocate(bytes.length)
   region.u8.set(bytes)
-  const values: Values['values'] = []
+  let next = first
   for (let at = 0; at < bytes.length; at += batchLength(region, at)) {
     // Some batches have fewer records than they span.
     for (const [index, record] of decodeRecords(region, at).entries())
-      values[batchRecordOffset(region, at, index) - first] = record[part] ?? new Uint8Array()
-    values.length = batchBaseOffset(region, at) + batchRecordCount(region, at) - first
+      visit(record, batchRecordOffset(region, at, index))
+    next = batchBaseOffset(region, at) + batchRecordCount(region, at)
   }
+  return next
+}
+
+export function valuesOf(batches: Batches): Values {
+  const { first } = batches
+  const values: Values['values'] = []
+  const next = visitRecords(batches, ({ value }, offset) => {
+    values[offset - first] = value ?? new Uint8Array()
+  })
+  values.length = next - first
   return { first, values }
 }
 
