@@ -1,5 +1,5 @@
-import { WalrusError } from '@walrus-log/core'
 import type { Envelope } from '../runtime/kernel/envelope.js'
+import { unsendableError } from '../runtime/kernel/errors.js'
 import type { KernelParts } from '../runtime/kernel/parts.js'
 import { queueMicrotask } from '../runtime/timers.js'
 import type { Message, Outcomes } from './messages.js'
@@ -29,8 +29,7 @@ export class NearAnswers {
       this.#send()
       outbox.answer(envelope.from, envelope.ask, [message.place, value] satisfies Outcomes)
     } catch (cause) {
-      const words = `what '${message.method}' answered cannot be sent; see the cause`
-      this.refuse(message, new WalrusError('ACTOR_FAILED', words, { cause, field: 'answer' }))
+      this.refuse(message, unsendableError(message.method, cause))
     }
   }
 

@@ -31,7 +31,7 @@ async function open(options: CommonOptions, { readOnly = false, onEvent, signal 
     existingLogDirectory(options)
     const { Walrus } = await import('@walrus-log/actors')
     // A command writes little, and is over before threads for that would have started.
-    return Walrus.open(dir, readOnly ? { namespace, readOnly, onEvent } : { namespace, writers: 'inline', onEvent })
+    return Walrus.open(dir, { namespace, readOnly, writers: 'inline', onEvent })
   }
   await requireListener(cluster)
   const { Cluster } = await import('../client/cluster.js')

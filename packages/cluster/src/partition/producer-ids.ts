@@ -5,6 +5,7 @@ import {
   NAMED_PRODUCER_ID_MIN,
   Region,
   stampBatch,
+  UNNAMED_PRODUCER_ID_MIN,
 } from '@walrus-log/core'
 import type { Machine } from '../machine.js'
 
@@ -18,7 +19,7 @@ import type { Machine } from '../machine.js'
  */
 
 export const namelessProducer = (machine: Pick<Machine, 'randomBytes'>): number =>
-  NAMED_PRODUCER_ID_MIN + 2 ** 51 + 2 ** 50 + machine.randomBytes(6).readUIntBE(0, 6)
+  UNNAMED_PRODUCER_ID_MIN + machine.randomBytes(6).readUIntBE(0, 6)
 
 /**
  * Who marks in a partition that a name was opened anew. Its epoch is the one below which the name's batches are refused. The mark is a batch

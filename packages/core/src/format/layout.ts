@@ -91,6 +91,8 @@ export const OFFSET_DELTA_BYTES = 4
 
 /** Ids of producers that a user named begin here: bit 52. Those of producers without a name are below 2^48. */
 export const NAMED_PRODUCER_ID_MIN = 2 ** 52
+/** In a cluster, producers without a name have ids of that range too, from here on. A name has one below. */
+export const UNNAMED_PRODUCER_ID_MIN = NAMED_PRODUCER_ID_MIN + 2 ** 51 + 2 ** 50
 
 // Record header. `LENGTH_NULL` in the value length means "no value" (a tombstone), which an empty value is not.
 export const RECORD_HEADER_BYTES = 16

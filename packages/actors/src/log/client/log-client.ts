@@ -1,5 +1,5 @@
 import { randomBytes } from 'node:crypto'
-import { NAMED_PRODUCER_ID_MIN, WalrusError } from '@walrus-log/core'
+import { UNNAMED_PRODUCER_ID_MIN, WalrusError } from '@walrus-log/core'
 import { EventedDoorbell, ring } from '../../runtime/lanes/doorbell.js'
 import { giveLaneSlot, takeLaneSlot } from '../../runtime/lanes/lane-slots.js'
 import { SharedWaits } from '../../runtime/lanes/shared-waits.js'
@@ -197,6 +197,3 @@ function claim(
 export function randomProducerId(client: LogClient): number {
   return randomBytes(6).readUIntBE(0, 6) + (client.isForwarded ? UNNAMED_PRODUCER_ID_MIN : 0)
 }
-
-/** Of the ids that `NAMED_PRODUCER_ID_MIN` begins. A name has one below. */
-const UNNAMED_PRODUCER_ID_MIN = NAMED_PRODUCER_ID_MIN + 2 ** 51 + 2 ** 50

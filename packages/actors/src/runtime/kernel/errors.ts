@@ -47,3 +47,10 @@ export function failedError(method: string, cause: unknown): WalrusError {
     cause,
   })
 }
+
+export function unsendableError(method: string, cause: unknown): WalrusError {
+  return new WalrusError('ACTOR_FAILED', `what '${method}' answered cannot be sent; see the cause`, {
+    cause,
+    field: 'answer',
+  })
+}

@@ -8,7 +8,7 @@ import type { Outbox } from './contract.js'
 import { ACTOR_GONE, control, REFUSAL } from './control.js'
 import { deadLetterReason } from './dead-letters.js'
 import { bytesOfCopied, bytesUnlessCopied, Envelope, LOCAL, UNCOUNTED } from './envelope.js'
-import { errorToSend, toError } from './errors.js'
+import { errorToSend, toError, unsendableError } from './errors.js'
 import type { KernelParts } from './parts.js'
 import { type AskOptions, isActorRef, type Post, type Ref, type TellOptions } from './ref.js'
 
@@ -241,13 +241,7 @@ export class PostOffice implements Post {
       else if (isValue(value) || this.#asks.takesOriginal(ask)) this.#asks.resolve(ask, value)
       else this.#asks.resolve(ask, this.#outbox.copy([value]).args[0])
     } catch (error) {
-      this.refuse(
-        envelope,
-        new WalrusError('ACTOR_FAILED', `what '${envelope.method}' answered cannot be sent; see the cause`, {
-          cause: error,
-          field: 'answer',
-        }),
-      )
+      this.refuse(envelope, unsendableError(envelope.method, error))
     }
   }
 
