@@ -438,4 +438,27 @@ export const WORLD_RULES = [
       '2 ** 52',
     ]),
   ),
+  inTest(
+    'world/operators',
+    'that it is given later',
+    rule('a node that is alone says that --join is silent', ['node/cluster-node', '«isDoubtful && !isTold»', 'false']),
+  ),
+  inTest(
+    'nodes/peer-group',
+    'leaves no error behind',
+    rule('a leader may end while it gives the lead away', [
+      'node/peer-group',
+      'void «this.giveLead().catch(() => { })»',
+      'this.giveLead()',
+    ]),
+  ),
+  inTest(
+    'world/limits',
+    'a thousand readers',
+    rule('readers that wait keep no record out', [
+      'partition/partition.actor',
+      'overlapMax: «Number.MAX_SAFE_INTEGER»',
+      '1000',
+    ]),
+  ),
 ]

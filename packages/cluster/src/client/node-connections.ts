@@ -1,7 +1,8 @@
 import { type Remote, systemErrorCode, WalrusError } from '@walrus-log/core'
+import { askingLinks } from '../links/ask-cluster.js'
 import { OPENING } from '../links/frame.js'
-import { Links } from '../links/links.js'
-import { type Address, VERSIONS } from '../links/messages.js'
+import type { Links } from '../links/links.js'
+import type { Address } from '../links/messages.js'
 import type { KnownNode, NodeCalls } from '../links/node-calls.js'
 import type { NodeMachine, Timer } from '../machine.js'
 
@@ -35,16 +36,7 @@ export class NodeConnections {
   constructor(machine: NodeMachine, seeds: readonly Address[]) {
     this.#machine = machine
     this.#seeds = seeds
-    this.#links = new Links({
-      machine,
-      hello: () => ({ ...VERSIONS, node: 0, generation: 0, disk: '', cluster: '' }),
-      check: () => undefined,
-      onMessage: () => {},
-      answer: () => Promise.reject(new Error('a program answers no calls')),
-      onRefused: () => {},
-      onGone: () => {},
-      opening: OPENING,
-    })
+    this.#links = askingLinks(machine)
   }
 
   /** Undefined until a node has answered. */

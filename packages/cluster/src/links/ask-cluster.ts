@@ -20,6 +20,20 @@ export function clusterAt(address: Address, machine: NodeMachine = thisMachine, 
   return remoteOf<NodeCalls>((name, args) => ask(machine, address, timeoutMs, name, args))
 }
 
+/** For a command or a program: it only asks, and at the nodes' client ports. */
+export function askingLinks(machine: NodeMachine): Links {
+  return new Links({
+    machine,
+    hello: () => ({ ...VERSIONS, node: 0, generation: 0, disk: '', cluster: '' }),
+    check: () => undefined,
+    onMessage: () => {},
+    answer: () => Promise.reject(new Error('only nodes answer calls')),
+    onRefused: () => {},
+    onGone: () => {},
+    opening: OPENING,
+  })
+}
+
 async function ask(
   machine: NodeMachine,
   address: Address,
@@ -27,15 +41,7 @@ async function ask(
   name: keyof NodeCalls,
   args: readonly unknown[],
 ): Promise<unknown> {
-  const links = new Links({
-    machine,
-    hello: () => ({ ...VERSIONS, node: 0, generation: 0, disk: '', cluster: '' }),
-    check: () => undefined,
-    onMessage: () => {},
-    answer: () => Promise.reject(new Error('the command answers no calls')),
-    onRefused: () => {},
-    onGone: () => {},
-  })
+  const links = askingLinks(machine)
   try {
     const node = links.at(address, { timeoutMs, opening: OPENING })
     return await (node[name] as (...args: readonly unknown[]) => Promise<unknown>)(...args)

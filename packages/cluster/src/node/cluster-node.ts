@@ -5,7 +5,7 @@ import { type OpenDoor, startDoor } from '../door/start-door.js'
 import { OPENING } from '../links/frame.js'
 import { isWildcard } from '../links/hosts.js'
 import type { Address } from '../links/link.js'
-import { Links } from '../links/links.js'
+import { Links, reasonOf } from '../links/links.js'
 import { ProgramConnections } from '../links/program-connections.js'
 import { type Actors, type NodeMachine, pause, type Timer, thisMachine } from '../machine.js'
 import { Catalog, type NodeEntry, nodeKey } from '../metadata/catalog.js'
@@ -287,10 +287,10 @@ export class ClusterNode {
 
   /** Where all nodes have moved, they find one another by `join`. */
   async #announce(own: Address): Promise<void> {
-    const { nodeId, join, peers } = this.#options
+    const { nodeId, join, peers, onEvent } = this.#options
     const places = { [nodeId]: { generation: this.#standing.identity.generation, ...own } }
     for (const address of [...join, ...peers]) {
-      for (let isHeard = false; !isHeard && this.#closing === undefined; ) {
+      for (let isHeard = false, isTold = false; !isHeard && this.#closing === undefined; ) {
         try {
           this.#parts.neighbours.learn(await this.#parts.links.at(address).places(places))
           isHeard = true
@@ -298,7 +298,10 @@ export class ClusterNode {
           // The member was silent at the start. A node that knows others is in its cluster, whoever has that address by now.
           const astray = astrayError(this.#directory, address, error)
           const isAlone = Object.keys(this.#parts.neighbours.places).length === 1
-          if (astray !== undefined && isAlone && join.includes(address)) return this.#standing.end(astray)
+          const isDoubtful = isAlone && join.includes(address)
+          if (astray !== undefined && isDoubtful) return this.#standing.end(astray)
+          if (isDoubtful && !isTold) onEvent?.({ type: 'joining', reason: reasonOf(error as WalrusError) })
+          isTold ||= isDoubtful
           await pause(this.#machine, AGAIN_MS)
         }
       }

@@ -1,9 +1,9 @@
 import type { ActorRef } from '@walrus-log/actors'
-import { assert, type Remote, WalrusError } from '@walrus-log/core'
+import { assert, OpenRequests, type Remote, WalrusError } from '@walrus-log/core'
 import type { Address } from '../links/link.js'
 import type { Links } from '../links/links.js'
 import type { NodeCalls } from '../links/node-calls.js'
-import { type Machine, pause } from '../machine.js'
+import { type Machine, pause, type Timer } from '../machine.js'
 import type { Group } from '../peers/metadata.js'
 import type { RaftPeer } from '../peers/raft.actor.js'
 import { requireProposal } from '../peers/shapes.js'
@@ -24,8 +24,7 @@ export class PeerGroup implements Omit<Group, 'compact'> {
   readonly #node: number
   readonly #links: Links
   readonly #peer: ActorRef<RaftPeer>
-  readonly #reads = new Map<number, (index: number | null) => void>()
-  #readLast = 0
+  readonly #reads = new OpenRequests<number | null>()
 
   constructor(options: { machine: Machine; node: number; links: Links; peer: ActorRef<RaftPeer> }) {
     this.#machine = options.machine
@@ -63,25 +62,21 @@ export class PeerGroup implements Omit<Group, 'compact'> {
   }
 
   #readHere(): Promise<number | null> {
-    const id = ++this.#readLast
-    return new Promise((resolve) => {
-      const answer = (index: number | null): void => {
-        timer.cancel()
-        this.#reads.delete(id)
-        resolve(index)
-      }
-      const timer = this.#machine.after(ASK_MS, () => answer(null))
-      this.#reads.set(id, answer)
-      this.#peer.tell.read(id)
-    })
+    let timer: Timer
+    return this.#reads
+      .ask((id) => {
+        timer = this.#machine.after(ASK_MS, () => this.#reads.resolve(id, null))
+        this.#peer.tell.read(id)
+      })
+      .finally(() => timer.cancel())
   }
 
   /** Resolves when the change is committed, or refused. */
   async #changeHere(change: MembersChange): Promise<Proposed> {
     if (change.type === 'remove' && change.data !== undefined) requireProposal(change.data)
     const proposed = await this.#peer.ask.changeMembers(change)
-    // Whoever asks again finds another leader, who can do it.
-    if (proposed.refused === 'isLeader') void this.giveLead()
+    // Whoever asks again finds another leader, who can do it. This node may end before that one is there.
+    if (proposed.refused === 'isLeader') void this.giveLead().catch(() => {})
     if (proposed.refused !== undefined) return proposed
     for (;;) {
       const { role, term, committed } = await this.#peer.ask.status()
@@ -92,7 +87,7 @@ export class PeerGroup implements Omit<Group, 'compact'> {
   }
 
   answered(reads: readonly ReadAnswer[]): void {
-    for (const { id, index } of reads) this.#reads.get(id)?.(index)
+    for (const { id, index } of reads) this.#reads.resolve(id, index)
   }
 
   /** Takes a node in, without a vote; one that is a member stays as it is. Rejects with `ASK_TIMEOUT` where it cannot be done now. */

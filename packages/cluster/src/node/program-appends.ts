@@ -1,47 +1,44 @@
-import { WalrusError } from '@walrus-log/core'
+import { OpenRequests, WalrusError } from '@walrus-log/core'
 import type { Outcome, Refusal, Settled } from '../partition/submission.js'
 
 /** After that the program asks again. */
 const WAIT_MS = 10_000
+const LOOK_MS = 1000
 
 interface Call {
   partition: string
   untilMs: number
-  resolve: (outcomes: Outcome[]) => void
-  reject: (error: Error) => void
 }
 
 /**
- * Programs' calls whose batches partitions of this node have in hand, by their numbers.
- *
- * Invariant: they are in the order in which they came, and whoever adds one gives up those that are older than `WAIT_MS`.
+ * Programs' calls whose batches partitions of this node have in hand. They are told and not asked, because an ask does not wait for room in
+ * a mailbox. Whoever adds one gives up those that are older than `WAIT_MS`.
  */
 export class ProgramAppends {
-  readonly #calls = new Map<number, Call>()
-  #count = 0
+  readonly #calls = new OpenRequests<Outcome[], Call>()
+  #lookAtMs = 0
 
   /** `submit` hands the batches to the partition, which answers by that number. */
   add(partition: string, nowMs: number, submit: (call: number) => void): Promise<Outcome[]> {
-    for (const [number, { untilMs }] of this.#calls) {
-      if (nowMs <= untilMs) break
-      this.settled(number, 'not-holder')
+    if (nowMs >= this.#lookAtMs) {
+      this.#lookAtMs = nowMs + LOOK_MS
+      this.drop(({ untilMs }) => nowMs > untilMs)
     }
-    return new Promise((resolve, reject) => {
-      this.#calls.set(++this.#count, { partition, untilMs: nowMs + WAIT_MS, resolve, reject })
-      submit(this.#count)
+    return this.#calls.ask((call) => {
+      submit(call)
+      return { partition, untilMs: nowMs + WAIT_MS }
     })
   }
 
-  settled(number: number, outcomes: Settled): void {
-    const call = this.#calls.get(number)
-    this.#calls.delete(number)
-    if (typeof outcomes === 'string') call?.reject(refusal(call.partition, outcomes))
-    else call?.resolve(outcomes)
+  settled(partition: string, call: number, outcomes: Settled): void {
+    if (typeof outcomes === 'string') this.#calls.reject(call, refusal(partition, outcomes))
+    else this.#calls.resolve(call, outcomes)
   }
 
-  /** Gives up all calls of these partitions. */
-  drop(isMeant: (partition: string) => boolean): void {
-    for (const [number, { partition }] of this.#calls) if (isMeant(partition)) this.settled(number, 'not-holder')
+  /** Gives these calls up. */
+  drop(isMeant: (call: Call) => boolean): void {
+    for (const [number, call] of this.#calls.entries())
+      if (isMeant(call)) this.settled(call.partition, number, 'not-holder')
   }
 }
 

@@ -133,13 +133,14 @@ export class ProgramDoor {
   }
 
   async #ends(partition: string, beyond: number | null): Promise<Ends> {
-    const ends = await (await this.#copyOf(partition)).ask.with({ timeout: WAIT_MS }).ends(beyond)
     const { topics, catalog, majority, node } = this.#options
+    const known = catalog.chains.get(partition)?.length ?? 1
+    const ends = await (await this.#copyOf(partition)).ask.with({ timeout: WAIT_MS }).ends(beyond)
     // "Nothing newer" is true only if this node still had the lease when it looked. Who follows asks again anyway.
     if (ends !== undefined && beyond === null) await topics.refresh(majority.signal)
     else if (ends !== undefined && ends.next <= beyond!) majority.signal.throwIfAborted()
-    if (ends === undefined || catalog.chains.get(partition)?.at(-1)?.holder !== node)
-      throw refusal(partition, 'not-holder')
+    const leases = catalog.chains.get(partition)?.slice(known - 1)
+    if (ends === undefined || !leases?.every(({ holder }) => holder === node)) throw refusal(partition, 'not-holder')
     return ends
   }
 }

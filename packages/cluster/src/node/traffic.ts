@@ -55,7 +55,7 @@ export class Traffic {
       },
       sendCopies: (partition, messages, batches) => this.#sendCopies(partition, messages, batches),
       propose: (partition, lease) => this.#propose(partition, lease),
-      settle: (call, settled) => this.#parts.programs.appends.settled(call, settled),
+      settle: (partition, call, settled) => this.#parts.programs.appends.settled(partition, call, settled),
       failed: (partition, message) => this.copyFailed(partition, message),
       trim: (partition, lease, before) => void this.#parts.topics.trim(partition, lease, before).catch(() => {}),
       upkeepFailed: (partition, message) => this.upkeepFailed(partition, message),
@@ -175,7 +175,7 @@ export class Traffic {
     const { catalog, door, groups, programs } = this.#parts
     door.dropDeleted()
     groups.dropDeleted()
-    programs.appends.drop((partition) => catalog.isDeleted(partition))
+    programs.appends.drop(({ partition }) => catalog.isDeleted(partition))
     for (const known of [this.#held, this.#failures, this.#upkeepFailures]) {
       for (const partition of known.keys()) if (catalog.isDeleted(partition)) known.delete(partition)
     }

@@ -84,7 +84,7 @@ export interface CopyUser {
   /** `batches` belong to each of the messages, which are feeds then. */
   sendCopies(partition: string, messages: Addressed[], batches?: Uint8Array): void
   propose(partition: string, lease: Lease): void
-  settle(call: number, settled: Settled): void
+  settle(partition: string, call: number, settled: Settled): void
   /** Asks the metadata to forget records that were committed in that lease, or before. */
   trim(partition: string, lease: number, before: number): void
   upkeepFailed(partition: string, message: string): void
@@ -142,9 +142,8 @@ export function partitionCopyOn(
   const fs = new BoundedFileSystem(machine.fs, filesMax)
   return defineActor<PartitionCopy, PartitionCopyOptions>(
     (context) => copyOf({ ...machine, fs }, segmentBytesMax, onMade, context),
-    {
-      reentrant: true,
-    },
+    // Calls that wait must not keep out the messages that they wait for. The node bounds them by their connections.
+    { reentrant: true, overlapMax: Number.MAX_SAFE_INTEGER },
   )
 }
 
@@ -330,7 +329,7 @@ function copyOf(
     },
     submit(call, firsts, batches) {
       partition.submit({ batches, firsts }, (settled) => {
-        void patient.settle(call, settled)
+        void patient.settle(key, call, settled)
         freeBytes(batches)
       })
       turnLater()

@@ -110,7 +110,7 @@ test('nodes that join an adopted log get its records and its names, and go on wi
   await world.until('the first node serves', () => world.serving.length === 1)
   const others = [world.add(), world.add()]
   await world.until('all nodes serve', () => world.serving.length === 3)
-  await world.until('all have copies', () => world.settled('the status', isWell(world, 3)))
+  await world.until('all have copies', () => world.settled('the status', isWell(world, { copiesMin: 3 })))
   world.kill(first, true)
   const seeds = [{ host: addressOf(others[0].host), port: CLIENT_PORT }]
   const cluster = new ClusterDestination(world.program().machine, seeds, 30_000)
@@ -127,7 +127,7 @@ test('nodes that join an adopted log get its records and its names, and go on wi
   expect(sealed_segments).toMatchObject({ 4: NEXT })
   expect(current_segment).toBeGreaterThan(4)
   world.start(first)
-  await world.until('all is well', () => world.settled('the status', isWell(world, 3)))
+  await world.until('all is well', () => world.settled('the status', isWell(world, { copiesMin: 3 })))
   await world.pass(1000)
   for (const { id, disk } of world.nodes) expect(findingsOf(disk, `/data/node-${id}`)).toEqual([])
 })

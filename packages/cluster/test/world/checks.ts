@@ -7,19 +7,24 @@ import type { World, WorldNode } from './world.js'
 /** Before a copy that lacks something is read again. */
 const AGAIN_MS = 100
 
-/** Whether all nodes answer, and have everything, and so many copies each. `onDraining`: what is done about a node that is drained. */
-export async function isWell(
-  world: World,
-  copiesMin = 1,
-  onDraining?: (node: number) => Promise<unknown>,
-): Promise<boolean> {
+interface Wanted {
+  /** Of each partition. */
+  copiesMin?: number
+  /** Members: a node that stands still may serve, and not know that it was removed. */
+  nodesMin?: number
+  /** What is done about a node that is drained. */
+  onDraining?: (node: number) => Promise<unknown>
+}
+
+/** Whether all nodes answer, and have everything. */
+export async function isWell(world: World, { copiesMin = 1, nodesMin = 1, onDraining }: Wanted = {}): Promise<boolean> {
   const [asked] = world.serving
   const status = await (asked &&
     world
       .at(asked)
       .status()
       .catch(() => undefined))
-  if (status === undefined) return false
+  if (status === undefined || status.nodes.length < nodesMin) return false
   for (const { id, state } of status.nodes) if (state === 'draining') await onDraining?.(id).catch(() => {})
   const isRemoved = (copy: number): boolean => !status.nodes.some(({ id }) => id === copy)
   const lacks = [

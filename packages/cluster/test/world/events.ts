@@ -248,7 +248,10 @@ async function damage(scene: Scene, harm: (scene: Scene) => void, nodesMin = 2):
   const { world, node } = scene
   if (harmed.has(world)) return
   harmed.add(world)
-  const isPossible = (await isWell(world, 2)) && world.serving.includes(node) && world.serving.length >= nodesMin
+  const isPossible =
+    (await isWell(world, { copiesMin: 2, nodesMin })) &&
+    world.serving.includes(node) &&
+    world.serving.length >= nodesMin
   if (!isPossible || world.isCalm || world.commands > 0) {
     harmed.delete(world)
     return

@@ -1,5 +1,6 @@
 import { INDEX_PART_INTERVAL_BYTES } from '@walrus-log/core'
 import { afterEach, expect, test, vi } from 'vitest'
+import { NodeConnections } from '#cluster/client/node-connections.js'
 import { frameOf } from '#cluster/door/frame.js'
 import { PeerGroup } from '#cluster/node/peer-group.js'
 import { Client } from './clients.js'
@@ -119,4 +120,19 @@ test('a read near the end of a large segment that takes writes does not begin at
   const before = node.program!.bytesRead
   expect(await ask(node, `FETCH trips 1 ${count - 1}`)).toEqual([`OK ${count} ${LARGE}`])
   expect(node.program!.bytesRead - before).toBeLessThan(3 * MIB)
+})
+
+test('a thousand readers that wait at the end of a topic do not keep its next record out', async () => {
+  const { world, ask, holderOf } = await quietCluster(3)
+  const holder = await holderOf('trips')
+  const nodes = new NodeConnections(world.program().machine, [{ host: addressOf(holder.host), port: CLIENT_PORT }])
+  void nodes.askAny((node) => node.nodes()).catch(() => {})
+  await world.until('it is connected', () => nodes.isConnected(holder.id))
+  const endsBeyond = (offset: number | null) => nodes.ask(holder.id, (node) => node.ends('trips/0', offset))
+  const { next } = await world.settled('the ends', endsBeyond(null))
+  const followed = Promise.all(Array.from({ length: 1010 }, () => endsBeyond(next)))
+  await world.pass(200)
+  expect(await ask(holder, 'PUT trips one')).toEqual(['OK'])
+  const ends = await world.settled('all have heard of it', followed)
+  expect(new Set(ends.map((end) => end.next))).toEqual(new Set([next + 1]))
 })

@@ -85,3 +85,14 @@ test('a node that has ended is missed at once, also where its name has several a
   await world.pass(500)
   expect(await state()).toBe('gone')
 })
+
+test('a node that forgot --join says so where nobody answers at the address that it is given later', async () => {
+  const { world, lines } = await quietCluster(1)
+  const astray = world.add(true)
+  await world.until('it serves alone', () => astray.node !== undefined)
+  world.kill(world.nodes[0], false)
+  world.kill(astray, false)
+  world.start(astray)
+  await world.pass(10_000)
+  expect(lines.filter((line) => line.includes('node 2: nobody answers at 10.0.0.1'))).toHaveLength(1)
+})

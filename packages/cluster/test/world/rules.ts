@@ -153,6 +153,12 @@ export class Rules {
       this.#note(copy, region, bytes, epoch)
       append(region, bytes, epoch)
     }
+    // A holder acknowledges at once, and its files may fail before the event is over.
+    const commit = partition.commit.bind(partition)
+    partition.commit = (offset) => {
+      commit(offset)
+      if (partition.isHolding) this.#broken ??= this.#lookAt(copy)
+    }
     return copy
   }
 

@@ -205,7 +205,10 @@ export class WorldStory {
     const { world } = this
     const stay = (id: number): Promise<unknown> => world.at(world.serving[0]).undoDrain(id)
     const isSo = (): Promise<boolean> =>
-      world.settled('the status', isWell(world, Math.min(copiesMin, world.serving.length), stay))
+      world.settled(
+        'the status',
+        isWell(world, { copiesMin: Math.min(copiesMin, world.serving.length), onDraining: stay }),
+      )
     return world.until('all nodes are up, and all copies have caught up', isSo, HEALED_MS)
   }
 

@@ -198,7 +198,7 @@ export class World {
           this.say(`node ${id} is ready`)
           node.node = joined
           node.isAlone = false
-          node.isMisled = false
+          node.isMisled &&= node.isAstray
           // As `walrus serve` does it.
           joined.excluded.catch((error: Error) =>
             joined.close().finally(() => this.#ended(node, program, error.message)),

@@ -1,0 +1,21 @@
+import { setImmediate } from 'node:timers/promises'
+import { expect, onTestFinished, test } from 'vitest'
+import { thisMachine } from '#cluster/machine.js'
+import { PeerGroup } from '#cluster/node/peer-group.js'
+
+test('a leader that is to be removed leaves no error behind where it ends before another one leads', async () => {
+  const unhandled: unknown[] = []
+  const note = (error: unknown): void => void unhandled.push(error)
+  process.on('unhandledRejection', note)
+  onTestFinished(() => void process.off('unhandledRejection', note))
+  let asked = 0
+  const status = async (): Promise<never> => {
+    asked++
+    throw new Error('the peer has ended')
+  }
+  const peer = { ask: { changeMembers: async () => ({ refused: 'isLeader' }), status } }
+  const group = new PeerGroup({ machine: thisMachine, node: 1, links: undefined as never, peer: peer as never })
+  expect(await group.methods.changeMembers({ type: 'remove', id: 1 })).toEqual({ refused: 'isLeader' })
+  await setImmediate()
+  expect({ asked, unhandled }).toEqual({ asked: 1, unhandled: [] })
+})
