@@ -107,7 +107,8 @@ const KEYS = 1_000_000
 /** `--scale 50` makes them 100 million. */
 const EVENTS = 2_000_000
 const PAYMENTS = 60_000
-const ROUNDS_MAX = 3
+/** Enough for the events behind the checkpoint to grow until it moves. */
+const ROUNDS_MAX = 5
 const PROCESS = fileURLToPath(new URL('../entities/restart.process.js', import.meta.url))
 
 /** Has a process open the log, and kills it. */
@@ -166,6 +167,15 @@ async function runRestart(settings: Settings): Promise<Figure[]> {
       target: atMost(3),
       note: `${size}, after ${after}: from Walrus.open until all four partitions have answered; files in the page cache`,
     })
+  const memoryOf = (name: string, results: Restart[][], after: string): Figure =>
+    figureOf({
+      name,
+      unit: 'bytes/key',
+      against: null,
+      values: results.map(([many, one]) => (many.residentBytes - one.residentBytes) / keys),
+      target: atMost(100),
+      note: `of a sleeping key, after ${after}: how much more the process has than with one key`,
+    })
   return [
     timeOf('entities-restart/closed', closed, 'close()'),
     timeOf('entities-restart/killed', killed, 'kill -9'),
@@ -177,14 +187,8 @@ async function runRestart(settings: Settings): Promise<Figure[]> {
       baselines: killed.map(([, { cpuSeconds }]) => cpuSeconds),
       note: 'processor time of all threads for that restart',
     }),
-    figureOf({
-      name: 'entities-restart/memory',
-      unit: 'bytes/key',
-      against: null,
-      values: closed.map(([many, one]) => (many.residentBytes - one.residentBytes) / keys),
-      target: atMost(100),
-      note: 'of a sleeping key: how much more the process has than with one key',
-    }),
+    memoryOf('entities-restart/memory', closed, 'close()'),
+    memoryOf('entities-restart/memory-killed', killed, 'kill -9'),
   ]
 }
 

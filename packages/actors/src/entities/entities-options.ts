@@ -25,7 +25,7 @@ export type EntitiesOptions<Args = unknown> = {
   awakeMax?: number | undefined
   /** How many ids of messages an entity remembers, with their answers: the last 1,000. */
   idsMax?: number | undefined
-  /** About so many events of a partition, at most, are read again when it is opened: 50,000. */
+  /** About so many events of a partition, at most, are read again when it is opened: 100,000. */
   replayMax?: number | undefined
   /** What becomes of an entity that fails. One that is stopped begins again with its next message. */
   supervision?: SupervisionOptions | undefined
@@ -56,7 +56,7 @@ const entitiesOptions = z.later(() => {
     idleMs: z._default(z.whole(1), 60_000),
     awakeMax: z._default(z.whole(1), 5_000),
     idsMax: z._default(z.whole(1), 1_000),
-    replayMax: z._default(z.whole(2), 50_000),
+    replayMax: z._default(z.whole(2), 100_000),
     supervision: checkedApart<SupervisionOptions>(),
     durability: checkedApart<EntitiesOptions['durability']>(),
     copies: checkedApart<number>(),

@@ -63,6 +63,11 @@ export class KeyTable {
     this.#secret = Int32Array.from(secret)
   }
 
+  /** With a secret that chance has chosen. */
+  static by(random: () => number): KeyTable {
+    return new KeyTable([(random() * 2 ** 32) | 0, (random() * 2 ** 32) | 0])
+  }
+
   get size(): number {
     this.#putQueued()
     return this.#size

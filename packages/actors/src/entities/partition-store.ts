@@ -3,6 +3,7 @@ import type { Decision } from '../journal/journal-store.js'
 import type { RecordLookup } from '../log/read/record-lookup.js'
 import { toError } from '../runtime/kernel/errors.js'
 import { isThenable } from '../runtime/kernel/lifecycle.js'
+import { Backlog } from './backlog.js'
 import { EntityMemory, type EventHeaders, type MessageId, type StateHeaders } from './entity-memory.js'
 import type { KeyTable } from './key-table.js'
 import { encodeValue, type Kind, keyText, warn } from './kind.js'
@@ -17,7 +18,7 @@ export class Entry {
   /** Undefined until it is loaded. */
   memory: EntityMemory | undefined
   loading: Promise<void> | undefined
-  /** What the opening has found of it behind the checkpoint, until a state has that. */
+  /** What it has taken from the backlog, until a state has that. */
   events: StoredRecord[] | undefined
   answers: StoredRecord[] | undefined
   /** Where no state could be written for a checkpoint: its stored state lacks what came from here on. */
@@ -59,6 +60,8 @@ export interface ClockAndChance {
 
 /** So many entities are loaded and saved at once for a checkpoint; messages have their turn in between. */
 const SAVES_AT_ONCE = 512
+/** Fewer where `replayMax` is small, so that small partitions take the same way as large ones. */
+const STEPS_MIN = 16
 /** Answers and messages stay at least so long, for senders that are slow to read. */
 const ANSWERS_KEPT_MS = 60_000
 
@@ -67,8 +70,8 @@ const ANSWERS_KEPT_MS = 60_000
  * It knows no actor. Owned by the partition's keeper.
  *
  * Invariants: every event below `#checkpoint.events` is in its key's stored state, or the key is in `#checkpoint.behind`; a key without
- * an entry has all its events in its stored state; an entry's `memory` has all its events below `#eventsEnd`, and no others; so a state
- * is written only of acknowledged events.
+ * an entry has all its events in its stored state and in `#backlog`; an entry's `memory` has all its events below `#eventsEnd`, and no
+ * others; so a state is written only of acknowledged events.
  */
 export class PartitionStore {
   epoch = 0
@@ -86,6 +89,8 @@ export class PartitionStore {
   #answers!: TurnWriter
   #table!: KeyTable
   #checkpoint!: Checkpoint
+  /** What the opening has found behind the checkpoint, until the next one. */
+  #backlog: Record<keyof Position, Backlog> | undefined
   #eventsEnd = 0
   #answersEnd = 0
   /** States that share the object are spared its encoding. */
@@ -130,21 +135,27 @@ export class PartitionStore {
       else this.#answersEnd = offset
     }
     for await (const batch of this.#log[what].read(this.#checkpoint[what])) {
-      for (const record of batch.copy()) {
+      const { random } = this.#services
+      this.#backlog ??= { events: new Backlog(random), answers: new Backlog(random) }
+      for (const record of batch) {
         const { key, offset } = record
         // A keeper that took the partition since is writing.
         if (offset >= end) return moveTo(end)
         moveTo(offset + 1)
         if (key === null || isRedriven(record)) continue
-        const isWanted = what === 'events' || record.headers?.['id'] !== undefined
-        const entry = isWanted ? this.entryOf(keyText(key)) : this.#entries.get(keyText(key))
-        if (entry === undefined) continue
-        entry.memory = undefined
-        entry[what] ??= []
-        entry[what].push(record)
+        // An answer without an id only ends what the key's events have begun.
+        const isWanted =
+          what === 'events' ||
+          record.headers?.['id'] !== undefined ||
+          this.#backlog.events.has(key) ||
+          this.#entries.has(keyText(key))
+        if (isWanted) this.#backlog[what].add(key, record)
       }
       // Only where the states were lost is there more than memory should hold.
-      if (this.#recordsToReplay > 2 * this.#kind.settings.replayMax) await this.#moveCheckpoint()
+      if (this.#recordsToReplay <= 2 * this.#kind.settings.replayMax) continue
+      await this.#moveCheckpoint()
+      // These were left behind, and further records of theirs may follow.
+      for (const entry of this.#entries.values()) entry.memory = undefined
     }
     moveTo(end)
   }
@@ -159,6 +170,7 @@ export class PartitionStore {
   /** Gives the entry its `memory`. Throws, or rejects, where its state cannot be read or an event cannot be applied. */
   load(entry: Entry): Promise<void> | undefined {
     if (entry.memory !== undefined || entry.loading !== undefined) return entry.loading
+    this.#takeBacklog(entry)
     if (entry.unreadTo !== undefined)
       return this.#whileLoading(
         entry,
@@ -211,8 +223,9 @@ export class PartitionStore {
     if (!isOrderly) this.#failure ??= new WalrusError('CLOSED', 'the partition is closed; send the message again')
     await this.#moving
     await this.#answers?.settled()
-    const unloaded = [...this.#entries.values()].filter(({ memory }) => memory === undefined)
-    if (this.#failure === undefined && this.#recordsToReplay > 0 && unloaded.length <= SAVES_AT_ONCE)
+    let unloaded = [...this.#entries.values()].filter(({ memory }) => memory === undefined).length
+    for (const { keyCount } of Object.values(this.#backlog ?? {})) unloaded += keyCount
+    if (this.#failure === undefined && this.#recordsToReplay > 0 && unloaded <= SAVES_AT_ONCE)
       await this.#moveCheckpoint().catch(ignore)
     await Promise.all(this.#writers.map((writer) => writer.close()))
     this.#lookup.rest()
@@ -226,6 +239,14 @@ export class PartitionStore {
       this.#entries.set(key, entry)
     }
     return entry
+  }
+
+  #takeBacklog(entry: Entry): void {
+    if (this.#backlog === undefined) return
+    for (const what of ['events', 'answers'] as const) {
+      const records = this.#backlog[what].take(entry.keyBytes)
+      if (records !== undefined) entry[what] = entry[what]?.concat(records) ?? records
+    }
   }
 
   #maybeDrop(entry: Entry): void {
@@ -353,13 +374,10 @@ export class PartitionStore {
   /** Has every entity store its state that has changed, and then says so in a record behind these states. */
   async #moveCheckpoint(): Promise<void> {
     const [events, answers] = [this.#eventsEnd, this.#answersEnd]
-    const entries = [...this.#entries.values()].filter((entry) => isUnsaved(entry) && entry.unreadTo === undefined)
-    for (let from = 0; from < entries.length && this.#failure === undefined; from += SAVES_AT_ONCE) {
-      const saving = entries.slice(from, from + SAVES_AT_ONCE).map((entry) => this.#loadAndSave(entry))
-      await Promise.all(saving.filter((loading) => loading !== undefined))
-      await this.#states.settled()
-    }
-    if (this.#failure !== undefined) throw this.#failure
+    await this.#saveAll(this.#entriesOfBacklog())
+    this.#backlog = undefined
+    // Only now, because an entity that woke meanwhile has taken its own records from the backlog.
+    await this.#saveAll([...this.#entries.values()].filter(isUnsaved))
     const behind: Checkpoint['behind'] = []
     for (const { key, behindFrom } of this.#entries.values())
       if (behindFrom !== undefined) behind.push([key, behindFrom])
@@ -373,9 +391,32 @@ export class PartitionStore {
     this.#trim()
   }
 
+  *#entriesOfBacklog(): Generator<Entry, void, undefined> {
+    for (const backlog of Object.values(this.#backlog ?? {})) {
+      for (const key of backlog.keys()) {
+        const entry = this.entryOf(key)
+        this.#takeBacklog(entry)
+        yield entry
+      }
+    }
+  }
+
+  /** Throws where the store has failed. */
+  async #saveAll(entries: Iterable<Entry>): Promise<void> {
+    const atOnce = Math.min(SAVES_AT_ONCE, Math.ceil(this.#kind.settings.replayMax / STEPS_MIN))
+    const saving: (Promise<void> | undefined)[] = []
+    const settle = async (): Promise<void> => {
+      await Promise.all(saving.splice(0).filter((loading) => loading !== undefined))
+      await this.#states.settled()
+      if (this.#failure !== undefined) throw this.#failure
+    }
+    for (const entry of entries) if (saving.push(this.#loadAndSave(entry)) === atOnce) await settle()
+    await settle()
+  }
+
   #loadAndSave(entry: Entry): Promise<void> | undefined {
-    // Its state was stored meanwhile, and the key may have another entry by now.
-    if (!isUnsaved(entry)) return undefined
+    // Its state was stored meanwhile, and the key may have another entry by now; or it stays behind.
+    if (!isUnsaved(entry) || entry.unreadTo !== undefined) return undefined
     const save = (): undefined => {
       if (entry.isChanged) this.#save(entry)
       else if (this.#entries.get(entry.key) === entry) this.#maybeDrop(entry)

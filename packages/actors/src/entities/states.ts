@@ -28,7 +28,7 @@ export async function readStates(
   answers: { first: number; next: number },
   random: () => number,
 ): Promise<{ table: KeyTable; checkpoint: Checkpoint }> {
-  const table = new KeyTable([(random() * 2 ** 32) | 0, (random() * 2 ** 32) | 0])
+  const table = KeyTable.by(random)
   let found: Checkpoint = { events: 0, answers: 0, behind: [] }
   let isAhead = false
   let checkpointAt = -1
