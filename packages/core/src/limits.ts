@@ -40,8 +40,12 @@ export const INDEX_BYTES_MAX =
 /** Stretches of one segment that may be given up: a file with more damage than this is none to go on with. */
 export const GAPS_MAX = 1 << 20
 
-/** The open segment's file is given its size this far ahead, so that a sync has no size to journal. */
-export const PREALLOCATE_BYTES = 64 * 1024 * 1024
+/**
+ * The open segment's file is given its size ahead of its data, so that a sync has no size to journal: by as much as it has, within these
+ * bounds. No more, because an opening after a crash reads all of that room, in each partition.
+ */
+export const PREALLOCATE_BYTES_MIN = 256 * 1024
+export const PREALLOCATE_BYTES_MAX = 64 * 1024 * 1024
 
 /** What one read call asks of the file system; the size that the read benchmark's baseline uses too. */
 export const READ_CHUNK_BYTES = 1024 * 1024
@@ -67,4 +71,7 @@ assert(
   SEGMENT_BYTES_MIN > SEGMENT_HEADER_BYTES + BATCH_HEADER_BYTES + RECORD_HEADER_BYTES,
   'the smallest segment holds a record',
 )
-assert(PREALLOCATE_BYTES % 8 === 0 && SEGMENT_BYTES_MAX % 8 === 0, 'segment sizes keep the 8-byte alignment')
+assert(
+  PREALLOCATE_BYTES_MIN % 8 === 0 && PREALLOCATE_BYTES_MAX % 8 === 0 && SEGMENT_BYTES_MAX % 8 === 0,
+  'segment sizes keep the 8-byte alignment',
+)

@@ -1,7 +1,9 @@
+import { execFile } from 'node:child_process'
 import { mkdirSync } from 'node:fs'
 import { createInterface } from 'node:readline'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { askNode } from '../../nodes.js'
+import { promisify } from 'node:util'
+import { askNode, COMMAND } from '../../nodes.js'
 import type { ServerPlan } from '../peer.js'
 import { Child, freePort, startServer } from '../run/child.js'
 import { usageOf } from '../run/processes.js'
@@ -81,6 +83,9 @@ export class RunningCluster {
     await this.#ask({ do: 'read', topic })
     await this.#startNode(index)
     await sleep(SETTLE_MS)
+    // Until then the next kill would leave one node of three.
+    const other = `127.0.0.1:${this.#places.clients[(index + 1) % this.#nodes.length]}`
+    await promisify(execFile)(process.execPath, [COMMAND, 'cluster', 'wait', '--cluster', other])
     return { pause: waitMsMax! / 1000 }
   }
 

@@ -1,6 +1,7 @@
 import {
   assert,
   type Beginning,
+  batchBaseOffset,
   batchEpoch,
   batchLength,
   batchRecordCount,
@@ -100,6 +101,8 @@ export class CopyLog {
     this.rolled.length = 0
     this.#staged.take()
     if (!isNameless) dropHalfBegun(fs, directory)
+    // The open segment may be large, and is read here anyway.
+    const last = { epoch: 0, offsetEnd: -1 }
     this.#log = PartitionLog.open({
       fs,
       directory,
@@ -117,6 +120,10 @@ export class CopyLog {
       ...(!isNameless && { producersSince: 0 }),
       acknowledged,
       acknowledgedFile: markFile,
+      onRecovered: (region, at) => {
+        last.epoch = batchEpoch(region, at)
+        last.offsetEnd = batchBaseOffset(region, at) + batchRecordCount(region, at)
+      },
     })
     // There are files from before there was a mark.
     if (acknowledged === 0 && this.next > 0) this.#mark?.raise(this.next)
@@ -127,7 +134,7 @@ export class CopyLog {
     this.#epochFenced = state.epochFenced
     this.#first = Math.max(this.#log.offsetFirst, state.offsetFirst)
     this.#purged = state.offsetPurged ?? 0
-    this.#epochLast = epochOfLast(fs, directory, this.#log)
+    this.#epochLast = last.offsetEnd === this.next ? last.epoch : epochOfLast(fs, directory, this.#log)
     this.#beginning = undefined
   }
 

@@ -5,7 +5,7 @@ import { encodeIndexPart } from '../format/index-file.js'
 import { SEGMENT_HEADER_BYTES } from '../format/layout.js'
 import { Region } from '../format/region.js'
 import { encodeSegmentHeader, type SegmentHeader } from '../format/segment-header.js'
-import { INDEX_PART_INTERVAL_BYTES, PREALLOCATE_BYTES } from '../limits.js'
+import { INDEX_PART_INTERVAL_BYTES, PREALLOCATE_BYTES_MAX, PREALLOCATE_BYTES_MIN } from '../limits.js'
 import type { FileSystem, OpenFile } from '../storage/file-system.js'
 import { IndexBuilder } from './index-builder.js'
 import type { RolledSegment } from './seal.js'
@@ -61,7 +61,7 @@ export class OpenSegment {
     try {
       const region = Region.allocate(SEGMENT_HEADER_BYTES)
       encodeSegmentHeader(region, 0, header)
-      const sizeBytes = Math.min(PREALLOCATE_BYTES, bytesMax)
+      const sizeBytes = Math.min(PREALLOCATE_BYTES_MIN, bytesMax)
       file.truncate(sizeBytes)
       file.write(region.u8, 0, SEGMENT_HEADER_BYTES, 0)
       const state = { position: SEGMENT_HEADER_BYTES, offset: header.baseOffset, sizeBytes, bytesMax }
@@ -155,7 +155,8 @@ export class OpenSegment {
   /** Makes the file longer, some way ahead of what is about to be written. */
   #reserve(): void {
     if (this.positionStaged > this.#sizeBytes) {
-      const ahead = Math.min(this.positionStaged + PREALLOCATE_BYTES, this.#bytesMax)
+      const room = Math.min(Math.max(this.positionStaged, PREALLOCATE_BYTES_MIN), PREALLOCATE_BYTES_MAX)
+      const ahead = Math.min(this.positionStaged + room, this.#bytesMax)
       this.#sizeBytes = Math.max(this.positionStaged, ahead)
       this.#file.truncate(this.#sizeBytes)
     }

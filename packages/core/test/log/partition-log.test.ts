@@ -3,7 +3,7 @@ import path from 'node:path'
 import { describe, expect, it } from 'vitest'
 import { encodeBatch } from '#core/format/batch-encoder.js'
 import { SEGMENT_HEADER_BYTES } from '#core/format/layout.js'
-import { OFFSET_MAX, PREALLOCATE_BYTES } from '#core/limits.js'
+import { OFFSET_MAX, PREALLOCATE_BYTES_MIN } from '#core/limits.js'
 import { IndexBuilder } from '#core/segment/index-builder.js'
 import { scanSegment } from '#core/segment/scan.js'
 import { loadIndex, type RolledSegment, readSegmentHeader, sealSegment } from '#core/segment/seal.js'
@@ -209,16 +209,35 @@ describe('a partition log', () => {
     const file = path.join(directory, segmentFileName(0))
     const log = openPartition(directory, { segmentBytes: 1 << 30 })
     append(log, 'a')
-    expect(fs.statSync(file).size).toBe(PREALLOCATE_BYTES)
+    expect(fs.statSync(file).size).toBe(PREALLOCATE_BYTES_MIN)
     log.close()
     expect(fs.statSync(file).size).toBe(64 + 120)
     const again = openPartition(directory, { segmentBytes: 1 << 30 })
     append(again, 'b')
-    expect(fs.statSync(file).size).toBeGreaterThan(PREALLOCATE_BYTES)
+    expect(fs.statSync(file).size).toBeGreaterThan(PREALLOCATE_BYTES_MIN)
     again.abandon()
     const last = openPartition(directory)
     expect(readValues(directory, last)).toEqual(['a', 'b'])
     last.close()
+  })
+
+  it('reserves no more than it has, so that a small partition opens quickly after a crash', () => {
+    const directory = temporaryDirectory()
+    const file = path.join(directory, segmentFileName(0))
+    const log = openPartition(directory, { segmentBytes: 1 << 30 })
+    const value = 'x'.repeat(50_000)
+    const sizes = new Set<number>()
+    for (let count = 0; count < 100; count++) {
+      append(log, value)
+      const { size } = fs.statSync(file)
+      sizes.add(size)
+      expect(size).toBeLessThanOrEqual(2 * Math.max(log.positionWritten, PREALLOCATE_BYTES_MIN))
+    }
+    expect(sizes.size).toBeLessThanOrEqual(6)
+    log.abandon()
+    const again = openPartition(directory)
+    expect(again.offsetNext).toBe(100)
+    again.close()
   })
 
   it('resumes from a known-good point: what is before it is not read, what is behind it is shown', () => {
