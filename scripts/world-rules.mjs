@@ -461,4 +461,19 @@ export const WORLD_RULES = [
       '1000',
     ]),
   ),
+  inTest(
+    'world/limits',
+    'pauses that grow',
+    rule('pauses behind refusals grow', ['node/puts', 'Math.min(«2 * this.#restMs», AGAIN_MS)', 'this.#restMs']),
+  ),
+  inTest(
+    'world/limits',
+    'last of the repeats',
+    rule('a holder remembers a repeat once', ['partition/holding', 'if («earlier >= 0»)', 'false']),
+  ),
+  inTest(
+    'world/limits',
+    'in large pieces',
+    rule('cursors are read in large pieces', ['groups/kept-cursors', 'this.#readTo, «PIECE_BYTES»)', '1']),
+  ),
 ]

@@ -1,8 +1,11 @@
-import { INDEX_PART_INTERVAL_BYTES } from '@walrus-log/core'
+import { INDEX_PART_INTERVAL_BYTES, type Remote } from '@walrus-log/core'
 import { afterEach, expect, test, vi } from 'vitest'
 import { NodeConnections } from '#cluster/client/node-connections.js'
 import { frameOf } from '#cluster/door/frame.js'
+import type { NodeCalls } from '#cluster/links/node-calls.js'
 import { PeerGroup } from '#cluster/node/peer-group.js'
+import { Partition } from '#cluster/partition/partition.js'
+import { batchOf } from '#cluster/partition/values.js'
 import { Client } from './clients.js'
 import { quietCluster } from './quiet-cluster.js'
 import { addressOf, CLIENT_PORT, type World, type WorldNode } from './world.js'
@@ -25,6 +28,14 @@ function crowd(world: World, node: WorldNode, count: number) {
       .on('data', (chunk: Buffer) => answers.push(chunk.toString('utf8', 4, 100))),
   )
   return { program, sockets, answers }
+}
+
+/** A program with one connection to the node. */
+async function programAt(world: World, { id, host }: WorldNode) {
+  const nodes = new NodeConnections(world.program().machine, [{ host: addressOf(host), port: CLIENT_PORT }])
+  void nodes.askAny((node) => node.nodes()).catch(() => {})
+  await world.until('it is connected', () => nodes.isConnected(id))
+  return <Result>(call: (node: Remote<NodeCalls>) => Promise<Result>): Promise<Result> => nodes.ask(id, call)
 }
 
 test('all who wait for a leader of the metadata have one look for it, and each wish is proposed once when it is there', async () => {
@@ -125,14 +136,53 @@ test('a read near the end of a large segment that takes writes does not begin at
 test('a thousand readers that wait at the end of a topic do not keep its next record out', async () => {
   const { world, ask, holderOf } = await quietCluster(3)
   const holder = await holderOf('trips')
-  const nodes = new NodeConnections(world.program().machine, [{ host: addressOf(holder.host), port: CLIENT_PORT }])
-  void nodes.askAny((node) => node.nodes()).catch(() => {})
-  await world.until('it is connected', () => nodes.isConnected(holder.id))
-  const endsBeyond = (offset: number | null) => nodes.ask(holder.id, (node) => node.ends('trips/0', offset))
+  const askHolder = await programAt(world, holder)
+  const endsBeyond = (offset: number | null) => askHolder((node) => node.ends('trips/0', offset))
   const { next } = await world.settled('the ends', endsBeyond(null))
   const followed = Promise.all(Array.from({ length: 1010 }, () => endsBeyond(next)))
   await world.pass(200)
   expect(await ask(holder, 'PUT trips one')).toEqual(['OK'])
   const ends = await world.settled('all have heard of it', followed)
   expect(new Set(ends.map((end) => end.next))).toEqual(new Set([next + 1]))
+})
+
+test('an entry that its holder refuses is sent again after pauses that grow', async () => {
+  const { world } = await quietCluster(1)
+  const [node] = world.nodes
+  node.disk.bytesFree = 0
+  const submissions = vi.spyOn(Partition.prototype, 'submit')
+  const answer = new Client(world, node).ask(`PUT trips ${LARGE}`)
+  await world.pass(4000)
+  expect(submissions.mock.calls.length).toBeGreaterThan(3)
+  expect(submissions.mock.calls.length).toBeLessThan(20)
+  node.disk.bytesFree = Number.POSITIVE_INFINITY
+  expect(await world.settled('it is answered', answer)).toBe('OK')
+})
+
+test('a holder keeps only the last of the repeats of a batch that is not committed yet', async () => {
+  const { world, holderOf } = await quietCluster(3)
+  const holder = await holderOf('trips')
+  const askHolder = await programAt(world, holder)
+  holder.slowMs = 2000
+  const sender = { producerId: 2 ** 52 + 7, producerEpoch: 0, sequenceFirst: 0, timestampMs: 0 }
+  const batch = batchOf([{ value: Buffer.from('one') }], sender)
+  let refused = 0
+  const append = () => askHolder((node) => node.append('trips/0', { batch, isFirst: true })).catch(() => void refused++)
+  const offsets = Promise.all(Array.from({ length: 50 }, append))
+  await world.pass(500)
+  expect(refused).toBe(48)
+  expect((await world.settled('all are answered', offsets)).filter((offset) => offset !== undefined)).toEqual([1, 1])
+})
+
+test('the next keeper of the cursors reads their log in large pieces', async () => {
+  const { world, ask } = await quietCluster(1, { segmentBytes: MIB })
+  const [node] = world.nodes
+  await ask(node, ...Array.from({ length: 101 }, (_, index) => `PUT trips ${index}`))
+  for (let index = 0; index < 100; index++) await ask(node, 'GET trips')
+  world.kill(node, false)
+  const reads = vi.spyOn(Partition.prototype, 'read')
+  world.start(node)
+  await world.until('it serves', () => node.node !== undefined)
+  expect(await ask(node, 'GET trips')).toEqual(['OK 100'])
+  expect(reads.mock.calls.length).toBeLessThan(10)
 })
