@@ -64,9 +64,13 @@ async function run(command, args, env = {}) {
 const apply = ({ file }, back = false) => run('git', ['apply', '-C2', ...(back ? ['-R'] : []), file])
 const build = () => run(process.execPath, [commandFile('typescript', 'tsc'), '-b', 'packages/core', 'packages/actors'])
 
+/** With some bugs a test never ends. */
+const TEST_MS = 120_000
+
 /** Whether the exhibit's test passes. @param {Exhibit} exhibit */
 async function passes({ test, testName, seed, seeds }) {
-  const args = [join(root, 'node_modules/vitest/vitest.mjs'), 'run', test, ...(testName ? ['-t', testName] : [])]
+  const chosen = [test, ...(testName ? ['-t', testName] : [])]
+  const args = [join(root, 'node_modules/vitest/vitest.mjs'), 'run', ...chosen, '--testTimeout', String(TEST_MS)]
   const env = { WALRUS_TORTURE_SEEDS: seeds, WALRUS_TORTURE_FROM: seed, WALRUS_TEST_SEED: seed, WALRUS_EXHAUSTIVE: '1' }
   return (await run(process.execPath, args, env)) === 0
 }
