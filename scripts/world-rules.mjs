@@ -476,4 +476,13 @@ export const WORLD_RULES = [
     'in large pieces',
     rule('cursors are read in large pieces', ['groups/kept-cursors', 'this.#readTo, «PIECE_BYTES»)', '1']),
   ),
+  inTest(
+    'world/operators',
+    'have all moved',
+    rule('a node tells each address where it is', [
+      'node/cluster-node',
+      'of «[...this.#options.join, ...this.#options.peers]»',
+      'this.#options.join',
+    ]),
+  ),
 ]

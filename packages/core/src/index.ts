@@ -48,7 +48,14 @@ export {
   trimCursorLog,
 } from './cursor/cursor-store.js'
 export { Deliveries, type DeliveryCounts, type DeliveryOrder, OPEN_BYTES_MAX } from './cursor/deliveries.js'
-export { cursorLag, type GroupCursors, groupsOf } from './cursor/group-cursors.js'
+export {
+  addDeliveries,
+  cursorDeliveries,
+  cursorLag,
+  type GroupCursors,
+  groupsOf,
+  type MarkCounts,
+} from './cursor/group-cursors.js'
 export { type Cursor, type CursorMarks, cursorEnd, cursorWithin, OPEN_RECORDS_MAX, openCount } from './cursor/marks.js'
 export type { Delivery, OpenRecords } from './cursor/open-records.js'
 export { type Checkpoint, type Commit, ConsumerProgress } from './cursor/progress.js'

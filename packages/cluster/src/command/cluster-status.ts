@@ -1,18 +1,25 @@
 import { isWalrusError } from '@walrus-log/core'
-import type { Command } from 'commander'
+import { type Command, Option } from 'commander'
+import { nameOf } from '../links/hosts.js'
 import type { Address } from '../links/link.js'
 import type { PartitionStatus } from '../links/node-calls.js'
 import type { CommandAction } from './action.js'
-import { ALIVE_S, type ClusterOptions, clusterOption, nodeAt, PATIENCE_MS } from './ask.js'
+import { ALIVE_S, nodeAt, PATIENCE_MS } from './ask.js'
 import { type ClusterHealth, exitCodeOfHealth, healthOf } from './cluster-health.js'
 import type { CommandContext } from './context.js'
 import { EXIT_FAILED, EXIT_OK } from './exit-code.js'
+import { CLUSTER_DEFAULT } from './hints.js'
 import { count } from './numbers.js'
-import { parseSeconds } from './option-values.js'
+import { parseAddress, parseSeconds } from './option-values.js'
 import type { Output } from './output.js'
 import { renderTable } from './table.js'
 
 type Width = Pick<Output, 'colours' | 'columns'>
+
+interface StatusOptions {
+  cluster: Address[]
+  timeout?: number
+}
 
 const LOOK_MS = 500
 /** While a lease goes to another node, nobody holds it, or knows how far the copies are. */
@@ -28,8 +35,8 @@ export function addClusterStatus(cluster: Command, context: CommandContext, acti
     )
     .option('--json', 'one JSON object')
     .option('--wait <seconds>', 'wait until it is whole, but no longer; exit code 1 if it is not by then', parseSeconds)
-    .addOption(clusterOption())
-    .action(({ cluster, json, wait }: ClusterOptions & { json?: boolean; wait?: number }) =>
+    .addOption(nodesOption())
+    .action(({ cluster, json, wait }: StatusOptions & { json?: boolean; wait?: number }) =>
       action(async () => {
         const health = wait === undefined ? await statusOf(cluster) : await waitFor(cluster, wait, context)
         context.stdout.line(json ? JSON.stringify(health) : textOf(health, context.stdout))
@@ -41,8 +48,8 @@ export function addClusterStatus(cluster: Command, context: CommandContext, acti
     .command('wait')
     .description('wait until all nodes are up, and each topic has all its copies')
     .option('--timeout <seconds>', 'give up after so long, with exit code 1', parseSeconds)
-    .addOption(clusterOption())
-    .action(({ cluster, timeout }: ClusterOptions) =>
+    .addOption(nodesOption())
+    .action(({ cluster, timeout }: StatusOptions) =>
       action(async () => {
         const health = await waitFor(cluster, timeout, context)
         if (isWhole(health)) return EXIT_OK
@@ -55,11 +62,23 @@ export function addClusterStatus(cluster: Command, context: CommandContext, acti
 const isWhole = ({ lacks }: ClusterHealth): boolean => lacks.length === 0
 const pause = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms))
 
-async function look(cluster: Address, timeout = ALIVE_S): Promise<ClusterHealth> {
-  return healthOf(await (await nodeAt({ cluster, timeout })).status())
+function nodesOption(): Option {
+  return new Option('--cluster <host:port>', 'the client port of any node, or several with commas between them')
+    .argParser((text) => text.split(',').map(parseAddress))
+    .default([CLUSTER_DEFAULT], nameOf(CLUSTER_DEFAULT))
 }
 
-async function statusOf(cluster: Address): Promise<ClusterHealth> {
+/** Asks the first of the nodes that answers. */
+async function look([cluster, ...others]: readonly Address[], timeout = ALIVE_S): Promise<ClusterHealth> {
+  try {
+    return healthOf(await (await nodeAt({ cluster, timeout })).status())
+  } catch (error) {
+    if (others.length === 0 || !isWalrusError(error)) throw error
+    return look(others, timeout)
+  }
+}
+
+async function statusOf(cluster: readonly Address[]): Promise<ClusterHealth> {
   for (const endMs = performance.now() + HAND_OVER_S * 1000; ; await pause(LOOK_MS)) {
     const health = await look(cluster)
     const isNews = health.nodes.some(({ state }) => state === 'gone')
@@ -69,7 +88,7 @@ async function statusOf(cluster: Address): Promise<ClusterHealth> {
 
 /** Looks until the cluster is whole, or the time is over, and says what it waits for. */
 async function waitFor(
-  cluster: Address,
+  cluster: readonly Address[],
   seconds = Number.POSITIVE_INFINITY,
   { stderr }: CommandContext,
 ): Promise<ClusterHealth> {

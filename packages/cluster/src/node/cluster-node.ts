@@ -250,7 +250,8 @@ export class ClusterNode {
       status: () => parts.peer.ask.status(),
     })
     parts.neighbours.connect()
-    void this.#announce(own)
+    // Each by itself, because one of them may never answer.
+    for (const address of [...this.#options.join, ...this.#options.peers]) void this.#announce(own, address)
     this.#beatLater()
     const connections = new ProgramConnections({
       machine,
@@ -286,24 +287,20 @@ export class ClusterNode {
   }
 
   /** Where all nodes have moved, they find one another by `join`. */
-  async #announce(own: Address): Promise<void> {
-    const { nodeId, join, peers, onEvent } = this.#options
+  async #announce(own: Address, address: Address): Promise<void> {
+    const { nodeId, join, onEvent } = this.#options
     const places = { [nodeId]: { generation: this.#standing.identity.generation, ...own } }
-    for (const address of [...join, ...peers]) {
-      for (let isHeard = false, isTold = false; !isHeard && this.#closing === undefined; ) {
-        try {
-          this.#parts.neighbours.learn(await this.#parts.links.at(address).places(places))
-          isHeard = true
-        } catch (error) {
-          // The member was silent at the start. A node that knows others is in its cluster, whoever has that address by now.
-          const astray = astrayError(this.#directory, address, error)
-          const isAlone = Object.keys(this.#parts.neighbours.places).length === 1
-          const isDoubtful = isAlone && join.includes(address)
-          if (astray !== undefined && isDoubtful) return this.#standing.end(astray)
-          if (isDoubtful && !isTold) onEvent?.({ type: 'joining', reason: reasonOf(error as WalrusError) })
-          isTold ||= isDoubtful
-          await pause(this.#machine, AGAIN_MS)
-        }
+    for (let isTold = false; this.#closing === undefined; await pause(this.#machine, AGAIN_MS)) {
+      try {
+        return this.#parts.neighbours.learn(await this.#parts.links.at(address).places(places))
+      } catch (error) {
+        // The member was silent at the start. A node that knows others is in its cluster, whoever has that address by now.
+        const astray = astrayError(this.#directory, address, error)
+        const isDoubtful = Object.keys(this.#parts.neighbours.places).length === 1 && join.includes(address)
+        if (astray !== undefined && isDoubtful) return this.#standing.end(astray)
+        const reason = `${reasonOf(error as WalrusError)}, and this node serves a cluster of its own`
+        if (isDoubtful && !isTold) onEvent?.({ type: 'joining', reason })
+        isTold ||= isDoubtful
       }
     }
   }
@@ -389,7 +386,7 @@ export class ClusterNode {
       directory: this.#directory,
       system: this.#system,
       copies: this.#parts.copies,
-      door: this.#parts.door,
+      waits: this.#parts.programs.waits,
       groups: this.#parts.groups,
       status: () => this.status(),
     })

@@ -1,5 +1,15 @@
 import type { Attendance, DistantMember } from '@walrus-log/actors'
-import { type CursorKey, checkName, cursorLag, cursorWithin, type Ends, WalrusError } from '@walrus-log/core'
+import {
+  addDeliveries,
+  type CursorKey,
+  checkName,
+  cursorDeliveries,
+  cursorLag,
+  cursorWithin,
+  type Ends,
+  type MarkCounts,
+  WalrusError,
+} from '@walrus-log/core'
 import { GET_GROUP, GetMember } from '../groups/get-member.js'
 import { GroupKeeper, SILENT_MS } from '../groups/group-keeper.js'
 import { KeptCursors, notKept } from '../groups/kept-cursors.js'
@@ -19,6 +29,12 @@ export interface GroupDoorOptions {
   copies: Copies
   door: NodeDoor
   majority: Majority
+}
+
+export interface GroupProgress extends MarkCounts {
+  topic: string
+  group: string
+  lag: number
 }
 
 interface Kept {
@@ -50,19 +66,24 @@ export class GroupDoor {
     rewindGroups: (topic: string, partition: number, to: number) => this.#rewind(topic, partition, to),
   }
 
-  /** How many records each group has not committed, where this node keeps the groups. */
-  async lags(): Promise<{ topic: string; group: string; lag: number }[]> {
+  /** How far each group is by what it has committed, where this node keeps the groups. */
+  async progress(): Promise<GroupProgress[]> {
     const { catalog, node, door } = this.#options
     if (catalog.chains.get(CURSORS_PARTITION)?.at(-1)?.holder !== node) return []
     const groups = await this.methods.groups(null)
     const living = groups.filter(({ topic, createdMs }) => catalog.topics.get(topic)?.createdMs === createdMs)
     return Promise.all(
       living.map(async ({ topic, group, cursors }) => {
-        const lags = cursors.map(async (cursor) => {
+        const progress = { topic, group, lag: 0, waiting: 0, retrying: 0, failed: 0, deadLetters: 0 }
+        const add = async (cursor: (typeof cursors)[number]): Promise<void> => {
           const { first, next } = await door.partitionStatus(topic, cursor.partition)
-          return cursorLag(cursor, first ?? 0, next ?? 0)
-        })
-        return { topic, group, lag: (await Promise.all(lags)).reduce((sum, lag) => sum + lag, 0) }
+          progress.lag += cursorLag(cursor, first ?? 0, next ?? 0)
+          // Counts must not fall while a holder does not answer.
+          const deliveries = cursorDeliveries(cursor, first ?? 0, next ?? Number.MAX_SAFE_INTEGER)
+          if (deliveries !== undefined) addDeliveries(progress, deliveries)
+        }
+        await Promise.all(cursors.map(add))
+        return progress
       }),
     )
   }

@@ -69,7 +69,7 @@ async function requireSameCluster(join: readonly Address[], { directory }: Stand
 /** What ends the node, if the member at that address has answered that it belongs to another cluster. */
 export function astrayError(directory: string, address: Address, answer: unknown): WalrusError | undefined {
   if (!(answer instanceof Error) || !answer.message.includes(OTHER_CLUSTER)) return undefined
-  const message = `${directory} belongs to another cluster than ${nameOf(address)}, because the node was started without --join, or with that of another one; start it with an empty directory and --join`
+  const message = `${directory} belongs to another cluster than ${nameOf(address)}, because the node was started without --join, or with that of another one; start it with an empty directory and --join, and keep this one if clients have written to it`
   return new WalrusError('INVALID_ARGUMENT', message, { field: 'join' })
 }
 

@@ -5,8 +5,8 @@ import { partitionOf } from '../metadata/catalog.js'
 import type { CopyStatus } from '../partition/partition.actor.js'
 import type { RaftStatus } from '../raft/raft.js'
 import type { Copies } from './copies.js'
-import type { GroupDoor } from './group-door.js'
-import type { NodeDoor } from './node-door.js'
+import type { GroupDoor, GroupProgress } from './group-door.js'
+import type { Waits } from './waits.js'
 
 interface Value {
   value: number
@@ -25,7 +25,7 @@ export interface Measured {
   directory: string
   system: Actors
   copies: Copies
-  door: NodeDoor
+  waits: Waits
   groups: GroupDoor
   status: () => Promise<RaftStatus>
 }
@@ -69,7 +69,7 @@ async function ofCopies({ copies }: Measured): Promise<Metric[]> {
   ]
 }
 
-async function ofClients({ door: { waits } }: Measured): Promise<Metric[]> {
+async function ofClients({ waits }: Measured): Promise<Metric[]> {
   if (waits.count === 0) return []
   const quantiles = [0.5, 0.99, 0.999].map((quantile) => ({ labels: { quantile }, value: waits.secondsOf(quantile) }))
   return [
@@ -80,8 +80,20 @@ async function ofClients({ door: { waits } }: Measured): Promise<Metric[]> {
 }
 
 async function ofGroups({ groups }: Measured): Promise<Metric[]> {
-  const lags = (await groups.lags()).map(({ lag, ...labels }) => ({ labels, value: lag }))
-  return [metric('walrus_group_lag_records', 'Records that no consumer has got', lags)]
+  const all = await groups.progress()
+  const each = (name: string, help: string, figure: keyof Omit<GroupProgress, 'topic' | 'group'>): Metric =>
+    metric(
+      name,
+      help,
+      all.map(({ topic, group, [figure]: value }) => ({ labels: { topic, group }, value })),
+    )
+  return [
+    each('walrus_group_lag_records', 'Records that no consumer has got', 'lag'),
+    each('walrus_group_waiting_records', 'Records that later ones have overtaken, or that failed', 'waiting'),
+    each('walrus_group_retrying_records', 'Records that wait for another try', 'retrying'),
+    each('walrus_group_failed_tries_total', 'Tries of deliveries that have failed', 'failed'),
+    each('walrus_group_dead_letters_total', 'Records that went to the dead letters', 'deadLetters'),
+  ]
 }
 
 async function ofRaft({ status }: Measured): Promise<Metric[]> {

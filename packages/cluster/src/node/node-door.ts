@@ -15,7 +15,6 @@ import { Gets } from './gets.js'
 import type { Majority } from './majority.js'
 import { Puts } from './puts.js'
 import { CURSORS_PARTITION, isOwnTopic, type Topics, topicDeleted } from './topics.js'
-import { Waits } from './waits.js'
 
 export interface NodeDoorOptions {
   machine: Machine
@@ -45,8 +44,6 @@ export class NodeDoor implements Door {
   /** Up to where partitions are known to have entries. */
   readonly #ends = new Map<string, number>()
   isClosed = false
-  /** How long batches of entries of this node's clients wait until they are committed. */
-  readonly waits = new Waits()
 
   constructor(options: NodeDoorOptions) {
     this.#options = options
@@ -92,7 +89,7 @@ export class NodeDoor implements Door {
     if (puts === undefined) {
       this.#requireOpen()
       const append = (batch: ProgramBatch): Promise<number> => this.#append(partition, batch)
-      puts = new Puts({ machine: this.#options.machine, append, onCommitted: (ms) => this.waits.add(ms) })
+      puts = new Puts({ machine: this.#options.machine, append })
       this.#puts.set(partition, puts)
     }
     return puts

@@ -11,6 +11,7 @@ import type { Copies } from './copies.js'
 import type { Majority } from './majority.js'
 import { ProgramAppends, refusal } from './program-appends.js'
 import { FORMER_CURSORS_TOPIC, isOwnTopic, type Topics, topicDeleted } from './topics.js'
+import { Waits } from './waits.js'
 
 export interface ProgramDoorOptions {
   machine: Machine
@@ -29,6 +30,8 @@ const WAIT_MS = 10_000
 export class ProgramDoor {
   readonly #options: ProgramDoorOptions
   readonly appends = new ProgramAppends()
+  /** How long the batches of programs and of all nodes' clients wait here until they are committed. */
+  readonly waits = new Waits()
 
   constructor(options: ProgramDoorOptions) {
     this.#options = options
@@ -107,17 +110,20 @@ export class ProgramDoor {
   }
 
   async #appendAll(partition: string, firsts: boolean[], batches: Uint8Array): Promise<Outcome[]> {
-    const { majority, catalog, isAlive } = this.#options
+    const { machine, majority, catalog, isAlive } = this.#options
+    const sinceMs = machine.nowMs()
     if (majority.isMissing) {
       const { copies = [] } = catalog.chains.get(partition)?.at(-1) ?? {}
       // The program knows then that the batch is not stored.
       if (copies.filter(isAlive).length < majorityOf(copies)) throw majority.signal.reason
     }
     const copy = await this.#copyOf(partition)
-    return this.appends.add(partition, this.#options.machine.nowMs(), (call) => {
+    const outcomes = await this.appends.add(partition, machine.nowMs(), (call) => {
       // Where the copy has ended meanwhile, the program asks again.
       void copy.tell.with({ onFull: 'wait' }).submit(call, firsts, batches)
     })
+    if (typeof outcomes[0] === 'number') this.waits.add(machine.nowMs() - sinceMs)
+    return outcomes
   }
 
   async #openProducer(partition: string, producer: number, epochMin: number): Promise<OpenedProducer> {

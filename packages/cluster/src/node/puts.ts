@@ -34,8 +34,6 @@ export interface PutsOptions {
   machine: Machine
   /** The call that programs make, of the holder of the newest lease. */
   append: (batch: ProgramBatch) => Promise<unknown>
-  /** Called once a batch, with the time since it was sent first. */
-  onCommitted: (waitedMs: number) => void
 }
 
 /**
@@ -118,13 +116,9 @@ export class Puts {
 
   /** All batches before it are committed too, because the holder takes them in their order. */
   #committed(batch: OpenBatch): void {
-    const { machine, onCommitted } = this.#options
     const committed = this.#open.splice(0, this.#open.indexOf(batch) + 1)
     if (committed.length === 0) return
-    for (const { puts, sinceMs } of committed) {
-      for (const { resolve } of puts) resolve()
-      onCommitted(machine.nowMs() - sinceMs)
-    }
+    for (const { puts } of committed) for (const { resolve } of puts) resolve()
     this.#restMs = REST_MS_MIN
     this.#isResting &&= this.#open.length > 0
     this.#againAfter(this.#isResting ? REST_MS_MIN : AGAIN_MS)

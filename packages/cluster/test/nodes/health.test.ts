@@ -62,7 +62,12 @@ test('a node tells what it has written, who has the lease, and what nobody has g
   onTestFinished(() => void client.socket.destroy())
   for (const request of ['REGISTER trips', 'PUT trips one', 'PUT trips two', 'PUT trips three', 'GET trips'])
     await client.ask(request)
+  const acks = async (): Promise<number> =>
+    Number(/^walrus_log_acks_total (\d+)$/m.exec((await ask(nodes, 1, 'metrics'))[1])?.[1])
+  expect(await acks()).toBe(3)
   await using walrus = await Cluster.connect([`127.0.0.1:${nodes.places.get(1)!.clientPort}`])
+  await (await walrus.topic('notes', { codec: 'utf8' })).producer().append('one')
+  await until('it is counted', async () => (await acks()) === 4)
   const billing = (await walrus.topic('trips')).consumer('billing', { checkpoint: 'manual' })
   await billing.read(2)
   await billing.commit()
@@ -77,15 +82,19 @@ test('a node tells what it has written, who has the lease, and what nobody has g
     ['billing', 1],
     ['mail', 1],
   ])
-  const [, text] = await ask(nodes, 1, 'metrics')
-  const lines = text.split('\n')
+  // A node gives the same metrics for a second.
+  let lines: string[] = []
+  await until('the last commit is counted', async () => {
+    lines = (await ask(nodes, 1, 'metrics'))[1].split('\n')
+    return lines.includes('walrus_group_lag_records{topic="trips",group="mail"} 1')
+  })
   expect(lines).toContain('walrus_log_records_total{topic="trips",partition="0"} 3')
   expect(lines).toContain('walrus_lease_held{topic="trips",partition="0"} 1')
   expect(lines).toContain('walrus_group_lag_records{topic="trips",group="__get"} 2')
   expect(lines).toContain('walrus_group_lag_records{topic="trips",group="billing"} 1')
-  expect(lines).toContain('walrus_group_lag_records{topic="trips",group="mail"} 1')
+  expect(lines).toContain('walrus_group_waiting_records{topic="trips",group="mail"} 1')
+  expect(lines).toContain('walrus_group_dead_letters_total{topic="trips",group="mail"} 0')
   expect(lines).toContain('walrus_raft_leader 1')
-  expect(lines).toContain('walrus_log_acks_total 3')
 })
 
 test.each([

@@ -15,7 +15,6 @@ function begin(machine = thisMachine) {
   const puts = new Puts({
     machine,
     append: (batch) => new Promise((resolve, reject) => calls.push({ batch, resolve, reject })),
-    onCommitted: () => {},
   })
   const put = (value: string, signal = here): Promise<string> =>
     puts.put(Buffer.from(value), signal).then(

@@ -16,6 +16,11 @@ test('whoever waits for nodes that are being started learns when all have everyt
   const { nodes: seen, topics } = JSON.parse(stdout) as ClusterHealth
   expect(seen.map(({ id, state }) => `${id} ${state}`)).toEqual(['1 up', '2 up', '3 up'])
   expect(topics.flatMap(({ partitions }) => partitions.map(({ next }) => next))).toEqual([0])
+  // Of several addresses, one that answers is enough.
+  await nodes.stop(1)
+  const other = `127.0.0.1:${nodes.places.get(2)!.clientPort}`
+  const status = await startWalrus(['cluster', 'status', '--json', '--cluster', `${at},${other}`]).ended
+  expect((JSON.parse(status.stdout) as ClusterHealth).lacks[0]).toMatch(/^node 1 is /)
 })
 
 test('the cluster is whole again when a node that was gone has a copy of everything', async () => {

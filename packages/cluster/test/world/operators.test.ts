@@ -3,6 +3,7 @@ import { expect, test } from 'vitest'
 import { exitCodeOfHealth, healthOf } from '#cluster/command/cluster-health.js'
 import { quietCluster } from './quiet-cluster.js'
 import { RAFT_PORT } from './sockets.js'
+import { addressOf } from './world.js'
 
 // What operators do to nodes, and what they are told.
 
@@ -95,4 +96,17 @@ test('a node that forgot --join says so where nobody answers at the address that
   world.start(astray)
   await world.pass(10_000)
   expect(lines.filter((line) => line.includes('node 2: nobody answers at 10.0.0.1'))).toHaveLength(1)
+})
+
+test('nodes that have all moved find each other, though nobody answers at the first address that they are given', async () => {
+  const { world, requireNew } = await quietCluster(3)
+  const [gone, ...moved] = world.nodes
+  for (const node of world.nodes) world.kill(node, false)
+  for (const node of moved) {
+    world.move(node)
+    node.flags = { join: [{ host: addressOf(gone.host), port: RAFT_PORT }] }
+  }
+  for (const node of moved) world.start(node)
+  await world.until('they serve', () => world.serving.length === 2)
+  await requireNew()
 })

@@ -15,6 +15,30 @@ export function cursorLag(cursor: Cursor, first: number, next: number): number {
   return marks === undefined ? next - offset : openCount(marks) + next - marks.end
 }
 
+/** What `consumer.each` has noted in cursors. */
+export interface MarkCounts {
+  waiting: number
+  retrying: number
+  failed: number
+  deadLetters: number
+}
+
+/** Of the same; undefined where the cursor has no marks. */
+export function cursorDeliveries(cursor: Cursor, first: number, next: number): MarkCounts | undefined {
+  const { marks } = cursorWithin(cursor, first, next)
+  if (marks === undefined) return undefined
+  return {
+    waiting: openCount(marks),
+    retrying: marks.retries.length / 3,
+    failed: marks.failed,
+    deadLetters: marks.dead,
+  }
+}
+
+export function addDeliveries(sum: MarkCounts, more: MarkCounts): void {
+  for (const name of ['waiting', 'retrying', 'failed', 'deadLetters'] as const) sum[name] += more[name]
+}
+
 /** All groups that have a cursor in that topic, or in any, in the order of their names. */
 export function groupsOf(
   table: CursorTable,

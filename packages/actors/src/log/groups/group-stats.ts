@@ -1,4 +1,4 @@
-import { type Cursor, cursorLag, cursorWithin, type GroupCursors, openCount } from '@walrus-log/core'
+import { addDeliveries, type Cursor, cursorDeliveries, cursorLag, type GroupCursors } from '@walrus-log/core'
 import type { GroupLag } from '../../runtime/system/snapshot.js'
 import type { GroupStats } from '../client/group-messages.js'
 import type { LogClient } from '../client/log-client.js'
@@ -43,18 +43,11 @@ export async function groupLags(
 
 /** Adds what a committed cursor says of a partition that has the offsets [first, next). */
 function addCursor(stats: GroupStats, partition: number, cursor: Cursor, first: number, next: number): void {
-  const { marks } = cursorWithin(cursor, first, next)
   const lag = cursorLag(cursor, first, next)
-  const deliveries = marks && {
-    waiting: openCount(marks),
-    retrying: marks.retries.length / 3,
-    failed: marks.failed,
-    deadLetters: marks.dead,
-  }
+  const deliveries = cursorDeliveries(cursor, first, next)
   stats.partitions.push({ partition, cursor: cursor.offset, lag, ...(deliveries && { deliveries }) })
   stats.lag += lag
   if (deliveries === undefined) return
   stats.deliveries ??= { waiting: 0, retrying: 0, failed: 0, deadLetters: 0 }
-  for (const name of ['waiting', 'retrying', 'failed', 'deadLetters'] as const)
-    stats.deliveries[name] += deliveries[name]
+  addDeliveries(stats.deliveries, deliveries)
 }
