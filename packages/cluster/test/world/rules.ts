@@ -153,7 +153,13 @@ export class Rules {
       this.#note(copy, region, bytes, epoch)
       append(region, bytes, epoch)
     }
-    // A holder acknowledges at once, and its files may fail before the event is over.
+    // A copy answers at once, a holder acknowledges at once, and the files of either may fail before the event is over.
+    const sync = log.sync.bind(log)
+    log.sync = (done) =>
+      sync((error) => {
+        if (error === undefined && partition.failure === undefined) noteSynced(copy)
+        done(error)
+      })
     const commit = partition.commit.bind(partition)
     partition.commit = (offset) => {
       commit(offset)
@@ -195,9 +201,9 @@ export class Rules {
 
   #lookAt(copy: Copy): string | undefined {
     const { partition, records, key } = copy
-    const { node, log, chain } = partition
+    const { log, chain } = partition
     const isSound = partition.failure === undefined
-    if (isSound) for (; copy.synced < log.synced; copy.synced++) records[copy.synced]?.disks.add(node)
+    if (isSound) noteSynced(copy)
     let broken = isSound ? this.#fenced(copy) : undefined
     for (; copy.leases < chain.length; copy.leases++) broken ??= this.#leased(copy, chain[copy.leases])
     broken ??= held(copy)
@@ -240,6 +246,11 @@ const textOf = ({ holder, generation, first, copies }: Lease): string =>
 
 const isOnMajority = (record: Written | undefined, copies: readonly number[]): boolean =>
   copies.filter((copy) => record?.disks.has(copy)).length >= majorityOf(copies)
+
+function noteSynced(copy: Copy): void {
+  const { node, log } = copy.partition
+  for (; copy.synced < log.synced; copy.synced++) copy.records[copy.synced]?.disks.add(node)
+}
 
 function held(copy: Copy): string | undefined {
   const { partition, history, held: before } = copy
