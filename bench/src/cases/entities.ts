@@ -12,7 +12,8 @@ import { type Member, runRounds } from '../rounds.js'
 import { type Settings, scaled } from '../settings.js'
 import type { Case } from './case.js'
 
-const COMMANDS = 200_000
+/** Each round has a new thread for the entities, whose compiler is at work for the first 200,000 or so. Half as many warm it up. */
+const COMMANDS = 600_000
 const AWAKE = 10_000
 const WAKE_UPS = 50_000
 /** Of so many keys, `awakeMax` are awake, and each one is asked when it has slept longest. */
