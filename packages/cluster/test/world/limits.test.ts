@@ -63,21 +63,28 @@ test('all who wait for a leader of the metadata have one look for it, and each w
 
 test('records that fill a slow network cost no node its place, and the metadata not its leader', async () => {
   const { world, lines, ask, statusAt, holderOf } = await quietCluster(3, { segmentBytes: MIB })
-  const holder = await holderOf('trips')
+  const holder = world.nodes[(await statusAt(world.nodes[0])).nodes.findIndex(({ isLeader }) => isLeader)]
+  // The leader's heartbeats have the same way as the records of a topic that it holds.
+  let topic = 'trips'
+  while ((await holderOf(topic)) !== holder) {
+    topic += 's'
+    await ask(holder, `REGISTER ${topic}`, `PUT ${topic} first`)
+  }
+  await world.pass(1000)
   const termsOf = () =>
     world.settled('the terms', Promise.all(world.nodes.map(async ({ node }) => (await node!.status()).term)))
   const terms = await termsOf()
   // These take six seconds to each copy.
-  const stored = Promise.all(Array.from({ length: 5 }, () => new Client(world, holder).ask(`PUT trips ${LARGE}`)))
-  await world.pass(0)
+  const put = (): Promise<unknown> => holder.node!.door.put(topic, Buffer.from(LARGE), new AbortController().signal)
+  const stored = Promise.all(Array.from({ length: 5 }, put))
   world.net.bytesPerMs = 50
   lines.length = 0
   for (let second = 0; second < 8; second++) {
     await world.pass(1000)
     expect((await statusAt(holder)).nodes.map(({ state }) => state)).not.toContain('gone')
   }
-  expect(new Set(await world.settled('all are stored', stored))).toEqual(new Set(['OK']))
-  expect(await ask(holder, 'PUT trips next')).toEqual(['OK'])
+  await world.settled('all are stored', stored)
+  expect(await ask(holder, `PUT ${topic} next`)).toEqual(['OK'])
   expect(await termsOf()).toEqual(terms)
   expect(lines.join('\n')).not.toContain('lease')
 })
