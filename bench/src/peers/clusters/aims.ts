@@ -33,5 +33,5 @@ export const REASONS = `Where the time goes, by \`perf\` on the nodes:
 - **Pipelines and readers** pay for copies. In each node, a batch is put together from the socket's pieces and changes threads, and between
   a program and a node its frame has a CRC-32. A reader has one piece of 1 MiB under way while it works on the one before.
 
-The pause is below a second in a cluster with a few small topics. Here the nodes have some thirty topics and gigabytes of records, and each kill
-but the first comes 3 s after the node that was killed before has started again. Which of the two lengthens the pause is not known.`
+A node that has started again first reads the open segments of its copies. A second node that is killed before that is done leaves one of
+three, and clients wait for seconds. So the benchmark waits for \`walrus cluster wait\` between its kills.`

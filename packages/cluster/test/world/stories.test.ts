@@ -1,8 +1,10 @@
-import { expect, test } from 'vitest'
+import { expect, onTestFinished, test, vi } from 'vitest'
+import { pause } from '#cluster/machine.js'
+import { PeerGroup } from '#cluster/node/peer-group.js'
 import { isWell } from './checks.js'
 import { Client, newLedger, Traffic } from './clients.js'
 import { joinedCluster } from './quiet-cluster.js'
-import { World } from './world.js'
+import { World, type WorldNode } from './world.js'
 
 /** Nodes that serve clients, who read and write. */
 async function clusterOf(count: number, seed = 1): Promise<{ world: World }> {
@@ -50,31 +52,34 @@ test('entries of a connection keep their order where its node hears of their top
 })
 
 test('two nodes that are removed at the same moment leave no topic without its copies', async () => {
-  const { world, ask } = await quietClusterOf(4)
-  const [leader, holder, copy, last] = world.nodes
+  // Without another topic, whose holder the operators would have to ask.
+  const world = new World(1)
+  const [leader, holder, copy, last] = [1, 2, 3, 4].map(() => world.add())
+  const ask = (node: WorldNode, request: string) => world.settled(request, new Client(world, node).ask(request))
+  await world.until('all nodes serve', () => world.serving.length === 4)
   await world.pass(2000)
-  await ask(holder, 'REGISTER orders', 'PUT orders one')
+  await ask(holder, 'REGISTER orders')
+  await ask(holder, 'PUT orders one')
   await world.pass(500)
   // One operator's node has looked at the copies, and asks the leader late.
-  const way = `${last.host}>${leader.host}`
-  const untilMs = world.agenda.nowMs + 100
-  const { partitionStatus } = last.node!.door
-  last.node!.door.partitionStatus = async function (topic, partition) {
-    const status = await partitionStatus.call(this, topic, partition)
-    if (topic === 'orders' && world.agenda.nowMs < untilMs) world.net.cut.add(way)
-    return status
-  }
+  const { remove } = PeerGroup.prototype
+  const asking = vi.spyOn(PeerGroup.prototype, 'remove').mockImplementationOnce(async function (
+    this: PeerGroup,
+    ...given
+  ) {
+    await pause(last.program!.machine, 500)
+    return remove.apply(this, given)
+  })
+  onTestFinished(() => asking.mockRestore())
   const late = world.at(last).remove(holder.id)
   await world.pass(100)
   // The holder does not hear of it, and goes on with the same copies.
   holder.isHanging = true
   const early = world.at(leader).remove(copy.id)
-  await world.pass(50)
-  world.net.cut.clear()
   await world.pass(1500)
   holder.isHanging = false
   await world.settled('both are removed', Promise.all([early, late]))
-  expect(await ask(last, 'PUT orders two')).toEqual(['OK'])
+  expect(await ask(last, 'PUT orders two')).toBe('OK')
 })
 
 test('a node that cannot write the metadata loses its leases, also those in which it has nothing to write', async () => {
