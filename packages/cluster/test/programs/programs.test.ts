@@ -114,7 +114,8 @@ test('a group gets the records that come in the place of those that an operator 
   for (const node of others) world.kill(node, false)
   world.start(late)
   await world.pass(15_000)
-  if ((await statusOf('__cursors')).next === null) await rescue('__cursors')
+  const { copies } = await statusOf('__cursors')
+  if (others.every(({ id }) => copies.includes(id))) await rescue('__cursors')
   const cursorOf = async () => (await done(programs[1].destination.groups('jobs')))[0].cursors[0].offset
   expect(await cursorOf()).toBe(2)
   await rescue('jobs')
