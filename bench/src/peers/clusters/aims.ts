@@ -34,4 +34,5 @@ export const REASONS = `Where the time goes, by \`perf\` on the nodes:
   a program and a node its frame has a CRC-32. A reader has one piece of 1 MiB under way while it works on the one before.
 
 A node that has started again first reads the open segments of its copies. A second node that is killed before that is done leaves one of
-three, and clients wait for seconds. So the benchmark waits for \`walrus cluster wait\` between its kills.`
+three, and clients wait for seconds. So the benchmark waits for \`walrus cluster wait\` between its kills. The pauses
+here are of a run of their own, by \`--only walrus\`.`
