@@ -56,7 +56,7 @@ export {
   groupsOf,
   type MarkCounts,
 } from './cursor/group-cursors.js'
-export { type Cursor, type CursorMarks, cursorEnd, cursorWithin, OPEN_RECORDS_MAX, openCount } from './cursor/marks.js'
+export { type Cursor, type CursorMarks, cursorEnd, cursorWithin, OPEN_RECORDS_MAX } from './cursor/marks.js'
 export type { Delivery, OpenRecords } from './cursor/open-records.js'
 export { type Checkpoint, type Commit, ConsumerProgress } from './cursor/progress.js'
 export { decodeError, type EncodedError, encodeError } from './error-codec.js'

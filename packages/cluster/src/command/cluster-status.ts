@@ -10,7 +10,7 @@ import type { CommandContext } from './context.js'
 import { EXIT_FAILED, EXIT_OK } from './exit-code.js'
 import { CLUSTER_DEFAULT } from './hints.js'
 import { count } from './numbers.js'
-import { parseAddress, parseSeconds } from './option-values.js'
+import { parseAddresses, parseSeconds } from './option-values.js'
 import type { Output } from './output.js'
 import { renderTable } from './table.js'
 
@@ -64,7 +64,7 @@ const pause = (ms: number): Promise<void> => new Promise((resolve) => setTimeout
 
 function nodesOption(): Option {
   return new Option('--cluster <host:port>', 'the client port of any node, or several with commas between them')
-    .argParser((text) => text.split(',').map(parseAddress))
+    .argParser(parseAddresses)
     .default([CLUSTER_DEFAULT], nameOf(CLUSTER_DEFAULT))
 }
 

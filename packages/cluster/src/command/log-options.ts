@@ -1,6 +1,6 @@
 import { type Command, Option } from 'commander'
 import { nameOf } from '../links/hosts.js'
-import { parseAddress, parseSeconds } from './option-values.js'
+import { parseAddresses, parseSeconds } from './option-values.js'
 
 // The options by which a subcommand is told where the log is.
 
@@ -18,7 +18,7 @@ export function addLogOptions(command: Command): Command {
     .option(
       '--cluster <host:port>',
       'a cluster in place of the directory: the client port of any node, or several with commas between them',
-      (text) => text.split(',').map((address) => nameOf(parseAddress(address))),
+      (text) => parseAddresses(text).map(nameOf),
     )
     .option('--timeout <seconds>', 'with --cluster: how long each call waits for it (default: 30)', parseSeconds)
     .hook('preAction', () => {

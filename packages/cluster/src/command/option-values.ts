@@ -85,3 +85,8 @@ export function parseTopicWord(text: string): string {
 export function parseNames(text: string): string[] {
   return text.split(',').map((name) => name.trim())
 }
+
+/** With commas between them. */
+export function parseAddresses(text: string): Address[] {
+  return text.split(',').map(parseAddress)
+}
