@@ -15,6 +15,8 @@ import { CUSTOMER, type Customers, openCustomers, PATIENT } from './fixture.js'
 interface Tally {
   add(n: unknown): number
   addLater(n: number): number
+  addAtGo(n: unknown): number
+  go(): void
   sum(): number
   name(): string
   fail(): void
@@ -27,6 +29,8 @@ function tallyOf(options: Partial<JournaledOptions<Tally, number, number, undefi
   const awake = new Set<string>()
   const calls: string[] = []
   let goOn = (): void => {}
+  const untilGo: (() => void)[] = []
+  const eventOf = (n: unknown): number => (n === 'a promise' ? Promise.resolve() : n) as number
   const definition = defineJournaledActor<Tally, number, number>({
     initial: 0,
     apply: (sum, n) => sum + n,
@@ -35,11 +39,18 @@ function tallyOf(options: Partial<JournaledOptions<Tally, number, number, undefi
       onStop: () => awake.delete(context.name),
       add(n) {
         calls.push(`${context.name} ${n}`)
-        return persist((n === 'a promise' ? Promise.resolve() : n) as number, (sum) => sum)
+        return persist(eventOf(n), (sum) => sum)
       },
       async addLater(n) {
         await new Promise((resolve) => setImmediate(resolve))
         return persist(n, (sum) => sum)
+      },
+      async addAtGo(n) {
+        await new Promise<void>((resolve) => untilGo.push(resolve))
+        return persist(eventOf(n), (sum) => sum)
+      },
+      go() {
+        for (const resolve of untilGo.splice(0)) resolve()
       },
       sum: () => state(),
       name: () => context.name,
@@ -248,11 +259,14 @@ describe('an entity fails alone', () => {
       { value: 1 },
       { value: 2 },
     ])
-    const unstorable = await Promise.allSettled([a.add('a promise'), a.add(1), b.add(1)])
+    expect(await errorOf(a.add('a promise'))).toMatchObject({ cause: { code: 'INVALID_ARGUMENT' } })
+    // Both decide at one moment, so the second one has seen the first. A command that came a turn later would find the next life.
+    const unstorable = await Promise.allSettled([a.addAtGo('a promise'), a.addAtGo(1), b.add(1), a.go()])
     expect(unstorable).toMatchObject([
       { reason: { cause: { code: 'INVALID_ARGUMENT' } } },
       { status: 'rejected' },
       { value: 2 },
+      { status: 'fulfilled' },
     ])
     expect(await a.sum()).toBe(2)
     await expectRefusal((a as unknown as { nothing(): Promise<void> }).nothing(), 'UNKNOWN_MESSAGE')
