@@ -6,6 +6,8 @@ const LENGTH_BYTES = 4
 export const REQUEST_BYTES_MAX = 65_536
 
 const EMPTY = Buffer.alloc(0)
+/** A body that is put together ends at a multiple of this, so that batches which stand last in it are used where they are. */
+const END_ALIGNMENT = 8
 
 export function frameOf(text: string, payload: Uint8Array = EMPTY): Buffer {
   const textBytes = Buffer.byteLength(text)
@@ -68,7 +70,8 @@ export class FrameReader {
       this.#beginFrame()
       return chunk.subarray(start, start + length)
     }
-    this.#body ??= Buffer.allocUnsafeSlow(length)
+    const gap = -length & (END_ALIGNMENT - 1)
+    this.#body ??= Buffer.allocUnsafeSlow(gap + length).subarray(gap)
     const body = this.#body
     const copied = chunk.copy(body, this.#bodyBytes, start)
     this.#position += copied

@@ -5,12 +5,17 @@ import { nameOf } from '../links/hosts.js'
 import type { Metric } from '../node/measurements.js'
 import { METRICS_TYPE, metricsText } from './metrics-text.js'
 
-/** What is asked of a node. */
-export interface Examined {
+/** How a node is. */
+export interface Condition {
   /** Whether the process and its threads live. */
   isWell: boolean
   /** Why it cannot take and give records now, if it cannot. */
   obstacle: string | undefined
+}
+
+/** What is asked of a node. */
+export interface Examined {
+  examine(): Promise<Condition>
   measure(): Promise<Metric[]>
 }
 
@@ -36,14 +41,20 @@ export async function startHttp(host: string, port: number, examined: Examined):
   }
   const metrics = (): Promise<string> => {
     if (measured === undefined) {
-      measured = examined.measure().then((metrics) => metricsText([readiness(examined), ...metrics]))
+      measured = Promise.all([examined.examine(), examined.measure()]).then(([condition, metrics]) =>
+        metricsText([readiness(condition), ...metrics]),
+      )
       measured.then(() => setTimeout(forget, METRICS_MS).unref(), forget)
     }
     return measured
   }
-  const pages: Record<string, () => Page | Promise<Page>> = {
-    '/health': () => (examined.isWell ? [200, 'healthy'] : [503, 'a thread of this node does not answer']),
-    '/ready': () => (examined.obstacle === undefined ? [200, 'ready'] : [503, examined.obstacle]),
+  const pages: Record<string, () => Promise<Page>> = {
+    '/health': async () =>
+      (await examined.examine()).isWell ? [200, 'healthy'] : [503, 'a thread of this node does not answer'],
+    async '/ready'() {
+      const { obstacle } = await examined.examine()
+      return obstacle === undefined ? [200, 'ready'] : [503, obstacle]
+    },
     '/metrics': async () => [200, await metrics(), METRICS_TYPE],
   }
   const answer = async (request: IncomingMessage, response: ServerResponse): Promise<void> => {
@@ -81,7 +92,7 @@ export async function startHttp(host: string, port: number, examined: Examined):
   }
 }
 
-function readiness({ obstacle }: Examined): Metric {
+function readiness({ obstacle }: Condition): Metric {
   const values = [{ value: obstacle === undefined ? 1 : 0, labels: {} }]
   return { name: 'walrus_node_ready', help: '1 while the node can take and give records', type: 'gauge', values }
 }

@@ -1,6 +1,6 @@
 import type { Writable } from 'node:stream'
 import { crc32 } from 'node:zlib'
-import { freeBytes } from '@walrus-log/core'
+import { freeBytes, holdBytes } from '@walrus-log/core'
 import { FrameReader } from '../door/frame.js'
 import { Packr } from '../packr.js'
 
@@ -33,21 +33,26 @@ export function encodeMessage(message: unknown): Buffer {
 }
 
 /**
- * Writes a message's frame, and returns its length. Many bytes that stand last in the message are written from where they are, and have to
- * stay unchanged. `onSent` is told the length when the system has all of it.
+ * Writes a message's frame, and returns its length. Many bytes that stand last in the message are written from where they are: they have to
+ * stay unchanged, and may be given to `freeBytes` at once. `onSent` is told the length when the system has all of it.
  */
 export function writeMessage(socket: Writable, message: unknown, onSent?: (bytes: number) => void): number {
   const split = splitLoad(message)
-  const head = split === undefined ? encodeMessage(message) : headOf(split, fedBytesOf(message) > 0)
-  const bytes = head.length + (split?.load.length ?? 0)
-  const sent = onSent && (() => onSent(bytes))
-  if (split === undefined) socket.write(head, sent)
-  else {
-    socket.cork()
-    socket.write(head)
-    socket.write(split.load, sent)
-    socket.uncork()
+  if (split === undefined) {
+    const frame = encodeMessage(message)
+    socket.write(frame, onSent && (() => onSent(frame.length)))
+    return frame.length
   }
+  const head = headOf(split, fedBytesOf(message) > 0)
+  const bytes = head.length + split.load.length
+  const release = holdBytes(split.load)
+  socket.cork()
+  socket.write(head)
+  socket.write(split.load, () => {
+    release()
+    onSent?.(bytes)
+  })
+  socket.uncork()
   return bytes
 }
 

@@ -95,9 +95,9 @@ export class Link {
   }
 
   /** Returns whether the message is on its way; it may be lost all the same. */
-  send(message: NodeMessage, onSent?: () => void): boolean {
+  send(message: NodeMessage): boolean {
     if (!this.isReady || this.#socket.writableLength > WAITING_BYTES_MAX) return false
-    writeMessage(this.#socket, message, onSent)
+    writeMessage(this.#socket, message)
     return true
   }
 

@@ -212,10 +212,10 @@ export class Links {
     }
   }
 
-  /** Returns false where the message is certainly lost. Else `onSent` is called later, when its bytes are not needed any more. */
-  send(node: number, message: NodeMessage, onSent?: () => void): boolean {
+  /** Returns false where the message is certainly lost. */
+  send(node: number, message: NodeMessage): boolean {
     const link = this.#ways.get(node)?.[LOADS.has(message.to) ? 1 : 0].link
-    return link?.isReady === true && link.send(message, onSent)
+    return link?.send(message) === true
   }
 
   /**

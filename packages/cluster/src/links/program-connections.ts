@@ -151,8 +151,8 @@ class ProgramConnection {
     this.#count(waitingBytes)
     const methods = { run: () => this.#options.answer(name, args) }
     answerCall(methods, [kind, id, 'run', []], (answer) => {
-      this.#send(answer, frameBytes + waitingBytes, name === 'read')
-      if (name === 'appendAll') freeBytes(args.at(-1))
+      this.#send(answer, frameBytes + waitingBytes)
+      if (name === 'read') freeBytes((answer[2] as Partial<Batches> | null)?.bytes)
     })
   }
 
@@ -162,10 +162,9 @@ class ProgramConnection {
     if (refusal !== undefined) this.#socket.end(encodeMessage({ refused: refusal.reason, isFinal: false }))
   }
 
-  #send(answer: AnswerMessage, callBytes: number, isRead: boolean): void {
+  #send(answer: AnswerMessage, callBytes: number): void {
     if (!this.#socket.writable) return
     const frameBytes = writeMessage(this.#socket, { to: 'asker', answer }, (sentBytes) => {
-      if (isRead) freeBytes((answer[2] as Partial<Batches> | null)?.bytes)
       this.#count(-sentBytes)
       if (this.#isPaused) this.#read()
     })

@@ -14,7 +14,7 @@ import { Metadata } from '../peers/metadata.js'
 import type { RaftUser } from '../peers/raft.actor.js'
 import type { RaftStatus } from '../raft/raft.js'
 import { finishAdoption } from './adoption.js'
-import { Copies } from './copies.js'
+import { Copies, type NearCopies } from './copies.js'
 import { moveFormerCursors } from './former-cursors.js'
 import { GroupDoor } from './group-door.js'
 import { astrayError, belong, founding, isStoreLost, storeLost } from './joining.js'
@@ -43,7 +43,7 @@ const PEER_NAME = 'raft'
 
 /**
  * A node of a cluster: its peer for the metadata, its copies of partitions, its connections, and its door for clients. Everything here
- * is in the thread that started it; the peer and the copies are actors on other threads.
+ * is in the thread that started it; the peer is an actor on another thread, and so are the copies beyond the first ones.
  * This file starts the parts, joins them, and ends them; what goes between them then is in `Traffic`.
  */
 export class ClusterNode {
@@ -84,7 +84,11 @@ export class ClusterNode {
   }
 
   /** Resolves when the node belongs to its cluster and serves clients. */
-  static async join(options: FilledNodeOptions, machine: NodeMachine = thisMachine): Promise<ClusterNode> {
+  static async join(
+    options: FilledNodeOptions,
+    machine: NodeMachine = thisMachine,
+    near?: NearCopies,
+  ): Promise<ClusterNode> {
     const node = new ClusterNode(machine, options)
     const { signal } = options
     let stop: () => void = () => {}
@@ -93,7 +97,7 @@ export class ClusterNode {
       signal?.addEventListener('abort', stop)
     })
     try {
-      await Promise.race([node.#start(), stopped, node.excluded])
+      await Promise.race([node.#start(near), stopped, node.excluded])
     } catch (error) {
       await node.#end()
       throw error
@@ -103,7 +107,7 @@ export class ClusterNode {
     return node
   }
 
-  async #start(): Promise<void> {
+  async #start(near: NearCopies | undefined): Promise<void> {
     const { nodeId: node, raftHost, raftAdvertiseHost, raftPort } = this.#options
     const { generation } = this.#standing.identity
     const machine = this.#machine
@@ -181,12 +185,14 @@ export class ClusterNode {
     parts.topics = topics
     parts.copies = new Copies({
       machine,
+      near,
       system: this.#system,
       catalog: parts.catalog,
       node,
       generation,
       directory: this.#directory,
       user: user as ActorRef<CopyUser>,
+      outlet: this.#traffic,
       watermarks: this.#traffic.watermarks,
       limitsOf: (topic) =>
         limitsOf(this.#options, {

@@ -1,20 +1,39 @@
-import { type ActorRef, defineActor } from '@walrus-log/actors'
-import type { WatermarkPlaces } from '@walrus-log/core'
+import { type ActorDefinition, type ActorRef, defineActor } from '@walrus-log/actors'
+import { freeBytes, type WatermarkPlaces } from '@walrus-log/core'
 import type { Actors, NodeMachine } from '../machine.js'
 import { type Catalog, partitionOf, type TopicEntry, topicConfigOf } from '../metadata/catalog.js'
 import type { NodeView, PartitionLimits } from '../partition/copy-state.js'
-import type { ChoreUser, CopyStatus, CopyUser, PartitionCopy } from '../partition/partition.actor.js'
+import {
+  type ChoreUser,
+  type CopyInlet,
+  type CopyOutlet,
+  type CopyStatus,
+  type CopyUser,
+  NEAR_COPIES_MAX,
+  type PartitionCopy,
+  type PartitionCopyOptions,
+  partitionCopyOn,
+} from '../partition/partition.actor.js'
 import { ChoreQueue } from './chore-queue.js'
 import { DeletedTopics } from './deleted-topics.js'
 
+/** The copies for the node's own thread, and how many of them at most. A simulation has its own. */
+export interface NearCopies {
+  definition: ActorDefinition<PartitionCopy, PartitionCopyOptions>
+  max: number
+}
+
 export interface CopiesOptions {
   machine: NodeMachine
+  near: NearCopies | undefined
   system: Actors
   catalog: Catalog
   node: number
   generation: number
   directory: string
   user: ActorRef<CopyUser>
+  /** The same for copies in this thread, whose batches stay theirs. */
+  outlet: CopyOutlet
   watermarks: WatermarkPlaces
   /** Of a topic. */
   limitsOf: (topic: string) => PartitionLimits
@@ -23,13 +42,17 @@ export interface CopiesOptions {
   onKept: (topic: string, error: unknown) => void
 }
 
-interface Copy {
+interface Started {
   ref: ActorRef<PartitionCopy>
+  inlet: CopyInlet
+  ended: Promise<{ error?: Error | undefined }>
+}
+
+interface Copy extends Started {
   /** What it was told: so many leases, this trim, and these settings. */
   leases: number
   trimmed: number
   entry: TopicEntry
-  ended: Promise<unknown>
 }
 
 /** After a copy has failed, before it begins anew. */
@@ -37,18 +60,26 @@ const AGAIN_MS = 1000
 /** A copy whose disk hangs does not answer. */
 const STATUS_MS = 1000
 
-/** The actors of the partitions of which this node has a copy, or is about to get one. */
+/**
+ * The actors of the partitions of which this node has a copy, or is about to get one. The first ones are in this thread, which has the sockets,
+ * so that their batches change no thread. Further ones are in the threads that actors share.
+ */
 export class Copies {
   readonly chores: ChoreQueue
   readonly #options: CopiesOptions
   readonly #choreUser: ActorRef<ChoreUser>
   readonly #deleted: DeletedTopics
   readonly #copies = new Map<string, Promise<Copy | undefined>>()
+  /** Those of `#copies` that have started, and not ended. */
+  readonly #running = new Map<string, Copy>()
+  readonly #near: NearCopies
+  #nearCount = 0
   #views: [number, NodeView][] = []
   #isOpen = false
 
   constructor(options: CopiesOptions) {
     this.#options = options
+    this.#near = options.near ?? { definition: partitionCopyOn(options.machine), max: NEAR_COPIES_MAX }
     const chores = new ChoreQueue(options.machine)
     const choreUser = defineActor<ChoreUser>(
       () => ({
@@ -80,10 +111,10 @@ export class Copies {
     const namesOf = (kind: string): Set<string> =>
       new Set(keys.filter((key) => key.startsWith(kind)).map((key) => key.slice(kind.length)))
     for (const topic of namesOf('deleted/')) this.#delete(topic)
-    for (const partition of namesOf('trimmed/')) void this.#tell(partition)
+    for (const partition of namesOf('trimmed/')) this.#tell(partition)
     const topics = namesOf('topic/')
     for (const key of topics.size > 0 ? this.#copies.keys() : [])
-      if (topics.has(partitionOf(key).topic)) void this.#tell(key)
+      if (topics.has(partitionOf(key).topic)) this.#tell(key)
   }
 
   /** Stops the copies of deleted topics of that name, and has their files removed. */
@@ -92,6 +123,7 @@ export class Copies {
     const dropped = [...this.#copies].filter(([key]) => partitionOf(key).topic === topic && catalog.isDeleted(key))
     const ended = dropped.map(async ([key, beginning]) => {
       this.#copies.delete(key)
+      this.#running.delete(key)
       const copy = await beginning
       void copy?.ref.tell.with({ onFull: 'wait' }).drop()
       await copy?.ended
@@ -104,38 +136,40 @@ export class Copies {
   leased(partition: string): void {
     if (!this.#isOpen) return
     const chain = this.#options.catalog.chains.get(partition)!
-    if (this.#copies.has(partition)) void this.#tell(partition)
-    else if (chain.at(-1)?.copies.includes(this.#options.node)) void this.of(partition)
+    if (this.#copies.has(partition)) this.#tell(partition)
+    else if (chain.at(-1)?.copies.includes(this.#options.node)) void this.#make(partition)
   }
 
-  async #tell(partition: string): Promise<void> {
-    const copy = await this.#copies.get(partition)
-    if (copy !== undefined) this.#tellNews(partition, copy)
-  }
-
-  #tellNews(partition: string, copy: Copy): void {
+  /** One that has not started yet is told when it has. */
+  #tell(partition: string): void {
     const { catalog, limitsOf } = this.#options
-    if (catalog.isDeleted(partition)) return
+    const copy = this.#running.get(partition)
+    if (copy === undefined || catalog.isDeleted(partition)) return
     const { topic } = partitionOf(partition)
-    const tell = copy.ref.tell.with({ onFull: 'wait' })
+    const { inlet } = copy
     const [trimmed, entry] = [catalog.trimmed(partition), catalog.topics.get(topic)!]
     const leases = catalog.chains.get(partition)!.slice(copy.leases)
     // A holder shows nothing that was trimmed before its lease.
-    if (trimmed > copy.trimmed) void tell.trim(trimmed)
-    if (entry !== copy.entry) void tell.configure(topicConfigOf(topic, entry), limitsOf(topic))
-    if (leases.length > 0) void tell.addLeases(leases)
+    if (trimmed > copy.trimmed) inlet.trim(trimmed)
+    if (entry !== copy.entry) inlet.configure(topicConfigOf(topic, entry), limitsOf(topic))
+    if (leases.length > 0) inlet.addLeases(leases)
     Object.assign(copy, { trimmed, entry, leases: copy.leases + leases.length })
   }
 
-  /** The partition's actor; undefined where its files cannot be used. Made where there is none. */
-  async of(partition: string): Promise<ActorRef<PartitionCopy> | undefined> {
-    let copy = this.#copies.get(partition)
-    if (copy === undefined) {
-      if (!this.#isOpen) return undefined
-      copy = this.#begin(partition, 0)
-      this.#copies.set(partition, copy)
-    }
-    return (await copy)?.ref
+  /** Where the partition's copy is running. */
+  inletOf(partition: string): CopyInlet | undefined {
+    return this.#running.get(partition)?.inlet
+  }
+
+  /** The same, once a copy that is starting has started. `isMade`: where there is none, one is made. */
+  async awaitInlet(partition: string, isMade = false): Promise<CopyInlet | undefined> {
+    await (isMade ? this.#make(partition) : this.#copies.get(partition))
+    return this.inletOf(partition)
+  }
+
+  #make(partition: string): Promise<unknown> | undefined {
+    if (this.#isOpen && !this.#copies.has(partition)) this.#copies.set(partition, this.#begin(partition, 0))
+    return this.#copies.get(partition)
   }
 
   /** Only where there is one. */
@@ -144,7 +178,7 @@ export class Copies {
   }
 
   async #begin(key: string, resigned: number): Promise<Copy | undefined> {
-    const { system, node, generation, directory, user, limitsOf, catalog } = this.#options
+    const { node, generation, directory, user, limitsOf, catalog } = this.#options
     const { topic, partition } = partitionOf(key)
     let copy: Copy | undefined
     try {
@@ -155,24 +189,57 @@ export class Copies {
       const entry = catalog.topics.get(topic)!
       const config = topicConfigOf(topic, entry)
       const users = { user, chores: this.#choreUser }
-      const ref = await system.spawn<typeof import('../partition/partition.actor.js')>(
-        new URL('../partition/partition.actor.js', import.meta.url),
-        {
-          placement: 'shared',
-          mailbox: { bytes: MAILBOX_BYTES },
-          // A new life is another copy: it must not go on in a lease of the one before.
-          supervision: { onFailure: 'stop' },
-          args: { key, directory, config, partition, node, generation, limits: limitsOf(topic), resigned, ...users },
-        },
-      )
-      const ended = system.watch(ref).then(({ error }) => this.#ended(key, error))
-      copy = { ref, leases: 0, trimmed: 0, entry, ended }
-      void ref.tell.with({ onFull: 'wait' }).setNodes(this.#views)
-      this.#tellNews(key, copy)
+      const args = { key, directory, config, partition, node, generation, limits: limitsOf(topic), resigned, ...users }
+      const started = await (this.#nearCount < this.#near.max ? this.#startNear(args) : this.#startElsewhere(args))
+      copy = { ...started, leases: 0, trimmed: 0, entry }
+      void copy.ended.then(({ error }) => {
+        if (this.#running.get(key) === copy) this.#running.delete(key)
+        this.#ended(key, error)
+      })
+      this.#running.set(key, copy)
+      copy.inlet.setNodes(this.#views)
+      this.#tell(key)
     } catch (error) {
       this.#ended(key, error)
     }
     return copy
+  }
+
+  #startNear(args: PartitionCopyOptions): Promise<Started> {
+    const { system, outlet } = this.#options
+    return new Promise((resolve, reject) => {
+      const near = { outlet, onStarted: (inlet: CopyInlet) => resolve({ ref, inlet, ended }) }
+      const ref = system.spawn(this.#near.definition, { ...SPAWNING, args: { ...args, near } })
+      const ended = system.watch(ref)
+      this.#nearCount++
+      ended.then(({ error }) => {
+        this.#nearCount--
+        reject(error)
+      }, reject)
+    })
+  }
+
+  async #startElsewhere(args: PartitionCopyOptions): Promise<Started> {
+    const { system } = this.#options
+    const ref = await system.spawn<typeof import('../partition/partition.actor.js')>(
+      new URL('../partition/partition.actor.js', import.meta.url),
+      { ...SPAWNING, placement: 'shared', args },
+    )
+    const patient = ref.tell.with({ onFull: 'wait' })
+    const { addLeases, trim, configure, setNodes } = patient
+    const inlet: CopyInlet = {
+      ...{ addLeases, trim, configure, setNodes },
+      // What does not fit is said again.
+      receive(node, message) {
+        ref.tell.receive(node, message)
+        if (message.type === 'feed') freeBytes(message.batches)
+      },
+      async submit(call, firsts, batches) {
+        await patient.submit(call, firsts, batches)
+        freeBytes(batches)
+      },
+    }
+    return { ref, inlet, ended: system.watch(ref) }
   }
 
   #ended(partition: string, error: unknown): void {
@@ -188,9 +255,7 @@ export class Copies {
 
   setViews(views: [number, NodeView][]): void {
     this.#views = views
-    for (const copy of this.#copies.values()) {
-      void copy.then((copy) => copy?.ref.tell.with({ onFull: 'wait' }).setNodes(views))
-    }
+    for (const { inlet } of this.#running.values()) inlet.setNodes(views)
   }
 
   /** Gives all leases to other nodes that can take them. Resolves to whether none is left. */
@@ -219,3 +284,5 @@ export class Copies {
 
 /** Some pieces of a large partition, which come as fast as a disk takes them. */
 const MAILBOX_BYTES = 16 * 1024 * 1024
+/** A new life is another copy: it must not go on in a lease of the one before. */
+const SPAWNING = { mailbox: { bytes: MAILBOX_BYTES }, supervision: { onFailure: 'stop' } } as const

@@ -110,18 +110,17 @@ export class ProgramDoor {
   }
 
   async #appendAll(partition: string, firsts: boolean[], batches: Uint8Array): Promise<Outcome[]> {
-    const { machine, majority, catalog, isAlive } = this.#options
+    const { machine, majority, catalog, copies: own, isAlive } = this.#options
     const sinceMs = machine.nowMs()
     if (majority.isMissing) {
       const { copies = [] } = catalog.chains.get(partition)?.at(-1) ?? {}
       // The program knows then that the batch is not stored.
       if (copies.filter(isAlive).length < majorityOf(copies)) throw majority.signal.reason
     }
-    const copy = await this.#copyOf(partition)
-    const outcomes = await this.appends.add(partition, machine.nowMs(), (call) => {
-      // Where the copy has ended meanwhile, the program asks again.
-      void copy.tell.with({ onFull: 'wait' }).submit(call, firsts, batches)
-    })
+    const inlet = own.inletOf(partition) ?? (await own.awaitInlet(partition))
+    if (inlet === undefined) throw refusal(partition, 'not-holder')
+    // Where the copy ends meanwhile, the program asks again.
+    const outcomes = await this.appends.add(partition, sinceMs, (call) => inlet.submit(call, firsts, batches))
     if (typeof outcomes[0] === 'number') this.waits.add(machine.nowMs() - sinceMs)
     return outcomes
   }

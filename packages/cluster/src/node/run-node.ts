@@ -1,3 +1,4 @@
+import { ActorSystem, defineActor } from '@walrus-log/actors'
 import type { Examined } from '../http/start-http.js'
 import { isLoopback } from '../links/hosts.js'
 import type { Address } from '../links/messages.js'
@@ -56,24 +57,35 @@ export async function runNode(
 
 /** Answers from the beginning on, also while the node still looks for its cluster. */
 async function openHttp(host: string, port: number) {
-  const { startHttp } = await import('../http/start-http.js')
-  let node: Examined | undefined
+  let node: ClusterNode | undefined
   let obstacle = 'this node is starting'
-  const http = await startHttp(host, port, {
-    get isWell() {
-      return node?.isWell ?? true
-    },
-    get obstacle() {
-      return node === undefined ? obstacle : node.obstacle
-    },
-    measure: async () => node?.measure() ?? [],
-  })
+  const system = await ActorSystem.start({ polling: false })
+  const examined = defineActor<Examined>(
+    () => ({
+      examine: async () => ({ isWell: node?.isWell ?? true, obstacle: node === undefined ? obstacle : node.obstacle }),
+      measure: async () => node?.measure() ?? [],
+    }),
+    { reentrant: true },
+  )
+  const supervision = { onFailure: 'resume' } as const
+  let name: string
+  try {
+    const thread = await system.spawn<typeof import('../http/http.actor.js')>(
+      new URL('../http/http.actor.js', import.meta.url),
+      { args: { node: system.spawn(examined, { supervision }) }, supervision },
+    )
+    name = await thread.ask.with({ timeout: Number.POSITIVE_INFINITY }).listen(host, port)
+  } catch (error) {
+    await system.close()
+    throw (error as Error).cause ?? error
+  }
   return {
-    ...http,
+    name,
+    close: () => system.close(),
     waitsFor(reason: string): void {
       obstacle = `this node is starting: ${reason}`
     },
-    show(started: Examined): void {
+    show(started: ClusterNode): void {
       node = started
     },
   }

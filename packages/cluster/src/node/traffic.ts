@@ -4,7 +4,8 @@ import { type NodeMethods, runNodeCall } from '../links/node-calls.js'
 import { leaseKey } from '../metadata/catalog.js'
 import type { Addressed } from '../partition/gathered-feeds.js'
 import type { Lease } from '../partition/lease.js'
-import type { CopyUser } from '../partition/partition.actor.js'
+import type { CopyOutlet, CopyUser } from '../partition/partition.actor.js'
+import type { Settled } from '../partition/submission.js'
 import type { RaftUser } from '../peers/raft.actor.js'
 import { takeIn } from './joining.js'
 import type { NodeParts } from './node-parts.js'
@@ -16,7 +17,7 @@ import { topicDeleted } from './topics.js'
  * What comes to a node, and where it goes: other nodes' messages and calls, what its own actors say, and changes of the metadata. Used by the
  * node's thread alone.
  */
-export class Traffic {
+export class Traffic implements CopyOutlet {
   readonly #options: FilledNodeOptions
   readonly #standing: Standing
   readonly watermarks: WatermarkPlaces
@@ -53,9 +54,12 @@ export class Traffic {
       hangs: (isHanging) => {
         this.isPeerHanging = isHanging
       },
-      sendCopies: (partition, messages, batches) => this.#sendCopies(partition, messages, batches),
+      sendCopies: (partition, messages, batches) => {
+        this.sendCopies(partition, messages, batches)
+        freeBytes(batches)
+      },
       propose: (partition, lease) => this.#propose(partition, lease),
-      settle: (partition, call, settled) => this.#parts.programs.appends.settled(partition, call, settled),
+      settle: (partition, call, settled) => this.settle(partition, call, settled),
       failed: (partition, message) => this.copyFailed(partition, message),
       trim: (partition, lease, before) => void this.#parts.topics.trim(partition, lease, before).catch(() => {}),
       upkeepFailed: (partition, message) => this.upkeepFailed(partition, message),
@@ -63,13 +67,15 @@ export class Traffic {
     }
   }
 
-  #sendCopies(partition: string, messages: Addressed[], batches: Uint8Array | undefined): void {
-    let writes = 0
-    const onSent = batches && (() => --writes === 0 && freeBytes(batches))
+  sendCopies(partition: string, messages: Addressed[], batches?: Uint8Array): void {
     for (const [node, message] of messages) {
       if (message.type === 'feed' && batches !== undefined) message.batches = batches
-      if (this.#parts.links.send(node, { to: 'copy', partition, message }, onSent)) writes++
+      this.#parts.links.send(node, { to: 'copy', partition, message })
     }
+  }
+
+  settle(partition: string, call: number, settled: Settled): void {
+    this.#parts.programs.appends.settled(partition, call, settled)
   }
 
   copyFailed(partition: string, message: string | null): void {
@@ -103,14 +109,16 @@ export class Traffic {
     if (this.isClosing && message.to !== 'raft' && message.to !== 'copy') return
     if (message.to === 'beat') this.#parts.neighbours?.heard(from, message)
     else if (message.to === 'raft') this.#parts.peer?.tell.receive(message.message)
-    else if (message.to === 'copy') void this.#receiveCopy(from, message)
+    else if (message.to === 'copy') this.#receiveCopy(from, message)
   }
 
-  async #receiveCopy(from: number, { partition, message }: Extract<NodeMessage, { to: 'copy' }>): Promise<void> {
+  #receiveCopy(from: number, { partition, message }: Extract<NodeMessage, { to: 'copy' }>): void {
+    const { catalog, copies } = this.#parts
+    const inlet = copies?.inletOf(partition)
+    if (inlet !== undefined) inlet.receive(from, message)
     // A topic that this node does not know yet will be known when this is said again.
-    if (this.#parts.catalog?.chains.has(partition))
-      (await this.#parts.copies.of(partition))?.tell.receive(from, message)
-    if (message.type === 'feed') freeBytes(message.batches)
+    else if (catalog?.chains.has(partition))
+      void copies.awaitInlet(partition, true).then((made) => made?.receive(from, message))
   }
 
   /** What another node calls. */

@@ -26,19 +26,23 @@ import { markFileOf } from './synced-mark.js'
 import { Upkeep } from './upkeep.js'
 import { type Ends, type OpenedHere, type OwnBatch, WaitingCalls } from './waiting-calls.js'
 
-/** A node's copy of a partition. It may share its thread with others. */
-export interface PartitionCopy {
+/** What a copy is told without an answer, as long as it lives. The batches are the copy's from then on. */
+export interface CopyInlet {
   addLeases(leases: Chain): void
   /** The metadata says that the records before are forgotten. */
   trim(before: number): void
   /** The topic has other settings. */
   configure(config: TopicConfig, limits: PartitionLimits): void
-  /** Where what is committed ends in the files; undefined: this node does not hold the lease. Has retention looked at, too. */
-  openPlace(): OpenPlace | undefined
   setNodes(nodes: [id: number, view: NodeView][]): void
   receive(node: number, message: CopyMessage): void
   /** See `Submission`. The answer comes by `CopyUser.settle`, with the number of the call. */
   submit(call: number, firsts: boolean[], batches: Uint8Array): void
+}
+
+/** A node's copy of a partition. It shares its thread with others. */
+export interface PartitionCopy extends CopyInlet {
+  /** Where what is committed ends in the files; undefined: this node does not hold the lease. Has retention looked at, too. */
+  openPlace(): OpenPlace | undefined
   status(): CopyStatus
   /** Resolves to true when the batch is committed; false: this node does not write in that lease any more. */
   append(own: OwnBatch): Promise<boolean>
@@ -79,12 +83,16 @@ export interface CopyStatus {
   counted: CopyCounts
 }
 
-/** The node's own part, in its main thread. */
-export interface CopyUser {
+/** What a copy tells its node for each batch. */
+export interface CopyOutlet {
   /** `batches` belong to each of the messages, which are feeds then. */
   sendCopies(partition: string, messages: Addressed[], batches?: Uint8Array): void
-  propose(partition: string, lease: Lease): void
   settle(partition: string, call: number, settled: Settled): void
+}
+
+/** The node's own part, in the thread that has the sockets. */
+export interface CopyUser extends CopyOutlet {
+  propose(partition: string, lease: Lease): void
   /** Asks the metadata to forget records that were committed in that lease, or before. */
   trim(partition: string, lease: number, before: number): void
   upkeepFailed(partition: string, message: string): void
@@ -116,6 +124,8 @@ export interface PartitionCopyOptions {
   resigned: number
   user: ActorRef<CopyUser>
   chores: ActorRef<ChoreUser>
+  /** Where the copy is in the node's own thread, the two call each other in place of these messages. */
+  near?: { outlet: CopyOutlet; onStarted(inlet: CopyInlet): void }
 }
 
 /** After so many turns in which nothing has come, a copy looks about more rarely: an idle node sleeps. */
@@ -124,20 +134,22 @@ const REST_MS = 1000
 /** For a reader that most often takes one entry after the other. */
 const READ_BYTES = 64 * 1024
 const FILES_OF_A_COPY = 3
+/** So many copies are in the node's own thread at most. */
+export const NEAR_COPIES_MAX = 64
 /**
- * Files that a node's copies have open together: there may be thousands of copies, and the system often allows a process 1024 files.
+ * Files that these have open together, and all others too: there may be thousands of copies, and the system often allows a process 1024 files.
  */
-const FILES_MAX = 384
+const FILES_MAX = NEAR_COPIES_MAX * FILES_OF_A_COPY
 
 /** For a simulation that watches the rules. */
 export type OnCopy = (key: string, partition: Partition) => void
 
-/** The copies that a thread has share `filesMax` open files. There is a thread for each core but one. */
+/** The copies that a thread has share `filesMax` open files. */
 export function partitionCopyOn(
   machine: Machine,
+  filesMax: number = FILES_MAX,
   segmentBytesMax: number = SEGMENT_BYTES_MAX,
   onMade?: OnCopy,
-  filesMax = Math.max(Math.floor(FILES_MAX / Math.max(availableParallelism() - 1, 1)), FILES_OF_A_COPY),
 ) {
   const fs = new BoundedFileSystem(machine.fs, filesMax)
   return defineActor<PartitionCopy, PartitionCopyOptions>(
@@ -147,7 +159,11 @@ export function partitionCopyOn(
   )
 }
 
-export default partitionCopyOn(thisMachine)
+/** There is a shared thread for each core but one. */
+export default partitionCopyOn(
+  thisMachine,
+  Math.max(Math.floor(FILES_MAX / Math.max(availableParallelism() - 1, 1)), FILES_OF_A_COPY),
+)
 
 function copyOf(
   machine: Machine,
@@ -155,7 +171,7 @@ function copyOf(
   onMade: OnCopy | undefined,
   { args, timers, signal, fail, stop }: ActorContext<PartitionCopy, PartitionCopyOptions>,
 ): PartitionCopy {
-  const { key, directory, node, generation, resigned, user, chores } = args
+  const { key, directory, node, generation, resigned, user, chores, near } = args
   const limits = { ...args.limits }
   let { config } = args
   const topic = config.name
@@ -184,8 +200,9 @@ function copyOf(
     markFile: markFileOf(directory, key),
   })
   const patient = user.tell.with({ onFull: 'wait' })
-  // What does not fit is said again with the next beat.
-  const outgoing = new GatheredFeeds((messages, batches) => void user.tell.sendCopies(key, messages, batches))
+  // Of messages to copies, what does not fit is said again with the next beat.
+  const outlet: CopyOutlet = near?.outlet ?? { sendCopies: user.tell.sendCopies, settle: patient.settle }
+  const outgoing = new GatheredFeeds((messages, batches) => outlet.sendCopies(key, messages, batches))
   const partition = new Partition({
     node,
     generation,
@@ -289,7 +306,7 @@ function copyOf(
   })
   turnLater()
 
-  return {
+  const inlet: CopyInlet = {
     addLeases(leases) {
       partition.addLeases(leases)
       turnLater()
@@ -309,11 +326,6 @@ function copyOf(
       }
       turnLater()
     },
-    openPlace() {
-      upkeep.look()
-      turnLater()
-      return partition.isHolding ? log.openPlace(partition.committed) : undefined
-    },
     setNodes(nodes) {
       partition.setNodes(new Map(nodes))
       turnLater()
@@ -329,10 +341,22 @@ function copyOf(
     },
     submit(call, firsts, batches) {
       partition.submit({ batches, firsts }, (settled) => {
-        void patient.settle(key, call, settled)
+        outlet.settle(key, call, settled)
         freeBytes(batches)
+        // The copy's own sync may have committed them, and readers wait.
+        turnSoon()
       })
       turnLater()
+    },
+  }
+  near?.onStarted(guarded(inlet, signal, (error) => fail(error as Error, 'stop')))
+
+  return {
+    ...inlet,
+    openPlace() {
+      upkeep.look()
+      turnLater()
+      return partition.isHolding ? log.openPlace(partition.committed) : undefined
     },
     append: async (own) => (await calls.append(own)) === undefined,
     openProducer: (producer, epochMin) => calls.openProducer(producer, epochMin),
@@ -357,4 +381,23 @@ function copyOf(
       stop()
     },
   }
+}
+
+/** The inlet for calls from outside of the actor's turns: as with messages, what one of them throws ends the copy, and none is taken behind that. */
+function guarded(inlet: CopyInlet, signal: AbortSignal, fail: (error: unknown) => void): CopyInlet {
+  let isOver = false
+  signal.addEventListener('abort', () => {
+    isOver = true
+  })
+  const guard =
+    (method: (...args: unknown[]) => void) =>
+    (...args: unknown[]): void => {
+      try {
+        if (!isOver) method(...args)
+      } catch (error) {
+        isOver = true
+        fail(error)
+      }
+    }
+  return Object.fromEntries(Object.entries(inlet).map(([name, method]) => [name, guard(method)])) as never
 }

@@ -3,7 +3,7 @@ import { connect, type Socket } from 'node:net'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { type Examined, startHttp } from '#cluster/http/start-http.js'
 
-const WELL: Examined = { isWell: true, obstacle: undefined, measure: async () => [] }
+const WELL: Examined = { examine: async () => ({ isWell: true, obstacle: undefined }), measure: async () => [] }
 
 async function open(examined: Partial<Examined> = {}): Promise<string> {
   const http = await startHttp('127.0.0.1', 0, { ...WELL, ...examined })
@@ -23,7 +23,7 @@ function dial(name: string): Socket {
 }
 
 test('a node that cannot take records says why, and lives', async () => {
-  const name = await open({ obstacle: 'no majority' })
+  const name = await open({ examine: async () => ({ isWell: true, obstacle: 'no majority' }) })
   expect(await ask(name, '/ready')).toEqual([503, 'no majority\n'])
   expect(await ask(name, '/health')).toEqual([200, 'healthy\n'])
   expect((await ask(name, '/metrics'))[1]).toContain('\nwalrus_node_ready 0\n')

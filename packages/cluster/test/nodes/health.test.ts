@@ -55,6 +55,19 @@ test('a node that looks for its cluster lives, and is not ready', async () => {
   expect((await ask(nodes, 1, 'health'))[0]).toBe(200)
 })
 
+test('a node whose port for these pages is taken says so, and ends', async () => {
+  const other = createServer()
+  await once(other.listen(0, '127.0.0.1'), 'listening')
+  onTestFinished(() => void other.close())
+  const { port } = other.address() as { port: number }
+  const nodes = new NodeProcesses()
+  nodes.spawn(1, { flags: ['--http-port', String(port)] })
+  const { child, output } = nodes.running.get(1)!
+  const [code] = await once(child, 'close')
+  expect(code).not.toBe(0)
+  expect(output.stderr).toContain(`cannot be served at 127.0.0.1:${port} (another process listens there)`)
+})
+
 test('a node tells what it has written, who has the lease, and what nobody has got', async () => {
   const nodes = new NodeProcesses()
   await nodes.start(1, { flags: HTTP })

@@ -1,6 +1,7 @@
 import { type ActorRef, TestSystem } from '@walrus-log/actors'
 import { answerCall, type FileSystem, type OpenFile } from '@walrus-log/core'
 import { type Actors, type NodeMachine, pause } from '#cluster/machine.js'
+import type { NearCopies } from '#cluster/node/copies.js'
 import { choresOn } from '#cluster/partition/chores.js'
 import { type OnCopy, partitionCopyOn } from '#cluster/partition/partition.actor.js'
 import { raftPeerOn } from '#cluster/peers/raft.actor.js'
@@ -27,6 +28,8 @@ export interface Ways {
   journalSegmentBytes: number
   /** Open files of a node's copies. */
   filesMax: number
+  /** So many of them are in the node's own thread. */
+  nearCopiesMax: number
   syncMsMax: number
   /** The same for the journal of the metadata, which waits behind no records. */
   journalSyncMsMax: number
@@ -57,6 +60,7 @@ export class Program implements Owner {
   isOver = false
   isStopped = false
   readonly machine: NodeMachine
+  readonly nearCopies: NearCopies
   readonly #options: ProgramOptions
   readonly #agenda: Agenda
   readonly #seed: number
@@ -117,7 +121,9 @@ export class Program implements Owner {
         close: async () => {},
       }),
     }
+    const definition = partitionCopyOn(machine, ways.filesMax, ways.segmentBytes, options.onCopy)
     this.machine = machine
+    this.nearCopies = { definition, max: ways.nearCopiesMax }
   }
 
   #open(path: string, mode: Parameters<FileSystem['open']>[1]): OpenFile {
@@ -149,7 +155,7 @@ export class Program implements Owner {
 
   #startActors(options: ActorOptions): Actors {
     const { machine } = this
-    const { ways, onCopy, onPeer } = this.#options
+    const { ways, onPeer } = this.#options
     const system = new TestSystem({
       seed: this.#seed,
       // One for the node itself, and one that the copies share.
@@ -158,7 +164,7 @@ export class Program implements Owner {
       laneBytes: 64 * 1024 * 1024,
       modules: {
         [moduleUrl('peers/raft.actor.js')]: raftPeerOn(machine, ways.journalSegmentBytes, onPeer),
-        [moduleUrl('partition/partition.actor.js')]: partitionCopyOn(machine, ways.segmentBytes, onCopy, ways.filesMax),
+        [moduleUrl('partition/partition.actor.js')]: this.nearCopies.definition,
       },
     })
     this.#system = system

@@ -54,6 +54,7 @@ export class WorldStory {
     ways.segmentBytes = oneOf(random, [4096, 16_384])
     ways.journalSegmentBytes = oneOf(random, [4096, 16_384])
     ways.filesMax = oneOf(random, [3, 384, 384, 384])
+    ways.nearCopiesMax = oneOf(random, [0, 1, 64, 64])
     ways.syncMsMax = oneOf(random, [1, 10, 100, 300])
     ways.journalSyncMsMax = oneOf(random, [1, 1, 10, 100])
     ways.entriesMax = oneOf(random, [3, 10, 100_000])

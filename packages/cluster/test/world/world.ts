@@ -22,6 +22,7 @@ const USUAL: Ways = {
   segmentBytes: 16_384,
   journalSegmentBytes: 16_384,
   filesMax: 384,
+  nearCopiesMax: 64,
   syncMsMax: 10,
   journalSyncMsMax: 10,
   entriesMax: 100_000,
@@ -192,7 +193,7 @@ export class World {
       },
     }
     this.agenda.after(0, program, () => {
-      ClusterNode.join(options, program.machine).then(
+      ClusterNode.join(options, program.machine, program.nearCopies).then(
         (joined) => {
           if (program.isOver) return
           this.say(`node ${id} is ready`)
