@@ -132,19 +132,22 @@ export class ClusterDestination implements Destination {
     }
   }
 
-  async append(place: DistantPartition, batch: ProducedBatch): Promise<number> {
-    const known = this.#places.get(place)
-    try {
-      if (known === undefined) throw new WalrusError('NOT_CONNECTED', 'no holder is known yet; ask again')
-      const key = partitionKey(known.id, place.partition)
-      return await this.#appends.add(key, batch, (firsts, batches) =>
-        this.#connections.ask(known.holders[place.partition], (holder) => holder.appendAll(key, firsts, batches), true),
-      )
-    } catch (error) {
-      // The batch comes again when its holder may be known.
-      if (isPassing(error)) await this.#lookFor(place)
-      throw error
-    }
+  append(place: DistantPartition, batch: ProducedBatch): Promise<number> {
+    const holding = this.#places.holdingOf(place)
+    if (holding === undefined)
+      return this.#failAppend(place, new WalrusError('NOT_CONNECTED', 'no holder is known yet; ask again'))
+    const { key, holder } = holding
+    return this.#appends.add(key, batch, (firsts, batches) =>
+      this.#connections
+        .ask(holder, (node) => node.appendAll(key, firsts, batches), true)
+        .catch((error) => this.#failAppend(place, error)),
+    )
+  }
+
+  /** The batches come again when their holder may be known. */
+  async #failAppend(place: Place, error: unknown): Promise<never> {
+    if (isPassing(error)) await this.#lookFor(place)
+    throw error
   }
 
   /** Rejects only where the topic is gone. */

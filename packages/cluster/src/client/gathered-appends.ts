@@ -47,7 +47,8 @@ function sendGathered(partition: string, { bytes, batches, firsts, waiting, send
   send(firsts, joined).then(
     (outcomes) => {
       freeBytes(joined)
-      for (const [index, { resolve, reject }] of waiting.entries()) {
+      for (let index = 0; index < waiting.length; index++) {
+        const { resolve, reject } = waiting[index]
         const outcome = outcomes[index]
         if (typeof outcome === 'number') resolve(outcome)
         else reject(refusal(partition, outcome))

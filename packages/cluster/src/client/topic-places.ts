@@ -1,4 +1,5 @@
 import type { Whereabouts } from '../links/node-calls.js'
+import { partitionKey } from '../metadata/catalog.js'
 import type { NodeConnections } from './node-connections.js'
 
 /** A partition; without `createdMs`, of a topic that is never deleted. */
@@ -6,6 +7,11 @@ export interface Place {
   topic: string
   createdMs?: number
   partition: number
+}
+
+export interface Holding {
+  key: string
+  holder: number
 }
 
 interface Known {
@@ -17,6 +23,8 @@ interface Known {
 export class TopicPlaces {
   readonly #connections: NodeConnections
   readonly #known = new Map<string, Known>()
+  /** Until anything new is known. */
+  #holdings = new WeakMap<Place, Holding>()
 
   constructor(connections: NodeConnections) {
     this.#connections = connections
@@ -24,6 +32,17 @@ export class TopicPlaces {
 
   get(place: Place): Whereabouts | undefined {
     return this.#known.get(nameOf(place))?.whereabouts
+  }
+
+  /** The partition's key and its holder. Costs next to nothing for whoever asks with the same object each time. */
+  holdingOf(place: Place): Holding | undefined {
+    let holding = this.#holdings.get(place)
+    if (holding !== undefined) return holding
+    const known = this.get(place)
+    if (known === undefined) return undefined
+    holding = { key: partitionKey(known.id, place.partition), holder: known.holders[place.partition] }
+    this.#holdings.set(place, holding)
+    return holding
   }
 
   /** Asks one node. All who want to know meanwhile share the answer. */
@@ -42,6 +61,7 @@ export class TopicPlaces {
     )
     await this.#connections.meet(found.holders)
     known.whereabouts = found
+    this.#holdings = new WeakMap()
     return found
   }
 }

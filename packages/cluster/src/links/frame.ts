@@ -3,9 +3,11 @@ import { crc32 } from 'node:zlib'
 import { freeBytes, holdBytes } from '@walrus-log/core'
 import { FrameReader } from '../door/frame.js'
 import { Packr } from '../packr.js'
+import type { NodeMessage } from './messages.js'
+import { fromShort, SHORT, shortHeadEnd, shortHeadOf } from './short-messages.js'
 
-// Between nodes: frames both ways, each a length, the CRC-32 of what follows, and a message in msgpack. The batches of a feed
-// stand last, and are left out of the CRC, because the copy checks their own checksums.
+// Between nodes: frames both ways, each a length, the CRC-32 of what follows, and a message in msgpack or in a short form.
+// The batches of a feed stand last, and are left out of the CRC, because the copy checks their own checksums.
 
 /** As large as a record may be, with what is around it. */
 export const FRAME_BYTES_MAX = 80 * 1024 * 1024
@@ -45,15 +47,34 @@ export function writeMessage(socket: Writable, message: unknown, onSent?: (bytes
   }
   const head = headOf(split, fedBytesOf(message) > 0)
   const bytes = head.length + split.load.length
-  const release = holdBytes(split.load)
+  writeInPlace(socket, head, split.load, onSent && (() => onSent(bytes)))
+  return bytes
+}
+
+/** The same for a node that reads short forms. */
+export function writeShortly(socket: Writable, message: NodeMessage): void {
+  const head = message.to === 'copy' ? shortHeadOf(message) : undefined
+  if (head === undefined) return void writeMessage(socket, message)
+  const { batches = NO_BYTES.value } = (message as { message: { batches?: Uint8Array } }).message
+  const isInPlace = batches.length >= LOAD_BYTES_MIN
+  const frame = Buffer.allocUnsafe(HEADER_BYTES + head.length + (isInPlace ? 0 : batches.length))
+  frame.writeUInt32LE(4 + head.length + batches.length, 0)
+  frame.writeUInt32LE(crc32(head), 4)
+  frame.set(head, HEADER_BYTES)
+  if (isInPlace) return writeInPlace(socket, frame, batches)
+  frame.set(batches, HEADER_BYTES + head.length)
+  socket.write(frame)
+}
+
+function writeInPlace(socket: Writable, head: Buffer, load: Uint8Array, onSent?: () => void): void {
+  const release = holdBytes(load)
   socket.cork()
   socket.write(head)
-  socket.write(split.load, () => {
+  socket.write(load, () => {
     release()
-    onSent?.(bytes)
+    onSent?.()
   })
   socket.uncork()
-  return bytes
 }
 
 /** A message's last value, and the message with no bytes in its place. */
@@ -98,7 +119,11 @@ const TO_COPY = { at: 7, bytes: Buffer.concat([packr.pack('to'), packr.pack('cop
 
 /** Throws where the other side does not speak this protocol, or something was damaged on its way. */
 export function decodeMessage(body: Buffer | 'refused'): unknown {
-  if (body !== 'refused' && body.length > 4) {
+  if (body !== 'refused' && body[4] === SHORT) {
+    const end = shortHeadEnd(body, 4)
+    if (end <= body.length && crc32(new Uint8Array(body.buffer, body.byteOffset + 4, end - 4)) === body.readUInt32LE(0))
+      return fromShort(body, 4, end)
+  } else if (body !== 'refused' && body.length > 4) {
     const isToCopy = TO_COPY.bytes.every((byte, at) => body[TO_COPY.at + at] === byte)
     const message = isToCopy ? packr.unpack(body.subarray(4)) : undefined
     if (crc32(body.subarray(4, body.length - fedBytesOf(message))) === body.readUInt32LE(0))

@@ -1,7 +1,8 @@
 import type { Socket } from 'node:net'
 import { systemErrorCode } from '@walrus-log/core'
-import { encodeMessage, MessageReader, writeMessage } from './frame.js'
+import { encodeMessage, MessageReader, writeMessage, writeShortly } from './frame.js'
 import type { Hello, NodeMessage, Refusal } from './messages.js'
+import { SHORT_VERSION } from './short-messages.js'
 
 export type { Address } from './messages.js'
 
@@ -31,6 +32,8 @@ export class Link {
   readonly #socket: Socket
   readonly #events: LinkEvents
   readonly #messages = new MessageReader()
+  /** The newest one that both sides speak, once they have greeted. */
+  #version: number
   #isGreeted = false
   /** What still comes is of no interest. */
   #isOver = false
@@ -39,6 +42,7 @@ export class Link {
   constructor(socket: Socket, own: Hello, events: LinkEvents) {
     this.#socket = socket
     this.#events = events
+    this.#version = own.version
     socket.setNoDelay(true)
     socket.setKeepAlive(true, KEEP_ALIVE_MS)
     socket.write(encodeMessage(own))
@@ -66,7 +70,10 @@ export class Link {
       for (const message of this.#isOver ? [] : this.#messages.add(chunk)) {
         if (this.#isRefused(message as First | NodeMessage)) return
         if (this.#isGreeted) this.#events.onMessage(message as NodeMessage)
-        else this.#isGreeted = true
+        else {
+          this.#version = Math.min(this.#version, (message as Hello).version)
+          this.#isGreeted = true
+        }
       }
     } catch {
       // It speaks another language, or what it said was damaged on its way: the next connection begins anew.
@@ -97,7 +104,8 @@ export class Link {
   /** Returns whether the message is on its way; it may be lost all the same. */
   send(message: NodeMessage): boolean {
     if (!this.isReady || this.#socket.writableLength > WAITING_BYTES_MAX) return false
-    writeMessage(this.#socket, message)
+    if (this.#version >= SHORT_VERSION) writeShortly(this.#socket, message)
+    else writeMessage(this.#socket, message)
     return true
   }
 

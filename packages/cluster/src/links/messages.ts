@@ -39,7 +39,7 @@ export interface Refusal {
 export type Places = Record<number, { generation: number; host: string; port: number }>
 
 /** Goes up with each change that a node of the version before must not pass over. See "Changing the protocol" in CONTRIBUTING.md. */
-export const PROTOCOL_VERSION = 4
+export const PROTOCOL_VERSION = 5
 
 /** What this build speaks. The oldest version is at most the newest one of the last release. */
 export const VERSIONS: Versions = { version: PROTOCOL_VERSION, versionMin: 4 }

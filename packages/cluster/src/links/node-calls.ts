@@ -252,6 +252,12 @@ const FORMS: { [Name in keyof NodeCalls]: z.ZodType } = {
   rewindGroups: z.tuple([z.string(), count, count]),
 }
 
+/** Spares the most frequent call the schema, which is left to say what is wrong. */
+function isAppendAll(args: readonly unknown[]): boolean {
+  if (args.length !== 3 || typeof args[0] !== 'string' || !(args[2] instanceof Uint8Array)) return false
+  return Array.isArray(args[1]) && args[1].every((first) => typeof first === 'boolean')
+}
+
 /** Runs the method that another node names. Throws where there is none, or the arguments are not those that it has. */
 export function runNodeCall(methods: NodeMethods, name: string, args: readonly unknown[]): unknown {
   if (!Object.hasOwn(FORMS, name)) {
@@ -261,7 +267,7 @@ export function runNodeCall(methods: NodeMethods, name: string, args: readonly u
     )
   }
   const known = name as keyof NodeCalls
-  const { error } = FORMS[known].safeParse(args)
+  const error = known === 'appendAll' && isAppendAll(args) ? undefined : FORMS[known].safeParse(args).error
   if (error) {
     const [{ path, message }] = error.issues
     throw new WalrusError(

@@ -46,8 +46,9 @@ const ROLLED_OF_A_LENGTH = 64
 /** Ends of batches that are remembered until they are committed. */
 const POINTS_MAX = 1000
 
-/** Writes up to here find blocks ahead of them, which shortens their syncs; for larger ones that would cost more than it saves. */
+/** Writes up to here find blocks ahead of them, which shortens their syncs, once so many have come in a row. Among larger ones that costs more. */
 const SMALL_BYTES_MAX = 8 * 1024
+const SMALL_WRITES_MIN = 4
 
 /**
  * A partition's files as one of several copies has them: batches keep the offset and the epoch that their first writer gave
@@ -76,6 +77,7 @@ export class CopyLog {
   #durable: KnownGood | undefined
   /** Counts the times that the files were opened: a sync of an earlier time says nothing. */
   #life = 0
+  #smallWrites = SMALL_WRITES_MIN
   #epochLast = 0
   #first = 0
   #purged = 0
@@ -235,7 +237,8 @@ export class CopyLog {
     const pieces = this.#staged.take()
     if (pieces.length === 0) return
     const views = pieces.map(({ bytes }) => bytes)
-    if (!this.#options.isNameless && views[0].length <= SMALL_BYTES_MAX) this.#log.fillAhead()
+    this.#smallWrites = views[0].length <= SMALL_BYTES_MAX ? this.#smallWrites + 1 : 0
+    if (!this.#options.isNameless && this.#smallWrites >= SMALL_WRITES_MIN) this.#log.fillAhead()
     this.#log.writeStaged(views)
     this.#together?.push(...pieces)
     if (this.#points.length === POINTS_MAX) this.#points.pop()

@@ -7,7 +7,10 @@ import {
   WATERMARK_BYTES,
   type WatermarkPlace,
 } from '@walrus-log/core'
-import type { CopyLog } from './copy-log.js'
+import type { Partition } from './partition.js'
+
+/** A copy that follows learns late what is committed anyway, and tells it no more often than this. */
+const FOLLOWING_MS = 20
 
 /**
  * Tells programs that read a node's files how far a copy has what is committed, by a small `pwrite` each time that this moves. If one
@@ -18,6 +21,7 @@ export class CopyWatermark {
   readonly #place: WatermarkPlace
   readonly #region = Region.allocate(WATERMARK_BYTES)
   #said = { offset: -1, offsetFirst: -1 }
+  #saidMs = Number.NEGATIVE_INFINITY
   #open: OpenFile | undefined
 
   constructor(fs: FileSystem, place: WatermarkPlace) {
@@ -26,7 +30,8 @@ export class CopyWatermark {
     encodeWatermarkKey(this.#region, place.key)
   }
 
-  publish(log: CopyLog, committed: number): void {
+  publish({ log, committed, isHolding, nowMs }: Partition): void {
+    if (!isHolding && nowMs < this.#saidMs + FOLLOWING_MS) return
     const point = log.pointBelow(committed)
     const { first: offsetFirst, epochLast: leaseEpoch } = log
     if (point === undefined || (point.offset === this.#said.offset && offsetFirst === this.#said.offsetFirst)) return
@@ -37,6 +42,7 @@ export class CopyWatermark {
       this.#open ??= this.#fs.open(file, 'write')
       this.#open.write(this.#region.u8, 0, WATERMARK_BYTES, at)
       this.#said = { offset, offsetFirst }
+      this.#saidMs = nowMs
     } catch {
       this.#said.offset = -1
     }

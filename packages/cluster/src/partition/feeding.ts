@@ -8,6 +8,14 @@ import { RecentBatches } from './recent-batches.js'
 /** Pieces under way to one copy: enough to fill the time of a sync, few enough that what waits becomes one larger piece. */
 const PIECES_MAX = 8
 
+/**
+ * A copy without which the last records were committed is fed no more often than this, unless so many bytes wait for it. Where many small
+ * writes follow each other, that spares it and the holder most of their messages, and its disk most syncs. If another copy fails, a commit
+ * is later by this time, once.
+ */
+const SPARE_MS = 5
+const SPARE_BYTES = 256 * 1024
+
 /** Of more producers than this, a copy is told the last batch only, so that the table fits into a message. */
 const PRODUCERS_IN_FULL_MAX = 2000
 
@@ -30,6 +38,11 @@ interface Place {
   underWay: number[]
   /** What was committed a moment ago: whoever has that has caught up. */
   goal: number
+  /** The last commit did without it. */
+  isSpare: boolean
+  /** When it was last sent all that there was, and how many bytes the log had taken by then. */
+  fedMs: number
+  fedBytes: number
 }
 
 /**
@@ -43,6 +56,8 @@ export class Feeding {
   readonly #writer: Writer
   readonly #places = new Map<number, Place>()
   readonly #recent = new RecentBatches()
+  /** When `pump` has something for a copy that it has passed over. */
+  dueMs = Number.POSITIVE_INFINITY
 
   constructor(state: CopyState, writer: Writer) {
     this.#state = state
@@ -67,6 +82,9 @@ export class Feeding {
       committed: 0,
       underWay: [],
       goal: this.#state.committed,
+      isSpare: false,
+      fedMs: Number.NEGATIVE_INFINITY,
+      fedBytes: 0,
     }
     this.#places.set(node, place)
     return place
@@ -104,14 +122,16 @@ export class Feeding {
     this.#recent.add(batches)
   }
 
-  /** Their memory is not used any more, as far as they are committed. */
-  drop(committed: number): void {
+  /** A majority has the records below this offset. Their memory is not used any more. */
+  commit(committed: number): void {
     this.#recent.drop(committed)
+    for (const place of this.#places.values()) place.isSpare = place.synced < committed
   }
 
   /** Sends what copies lack, as far as they keep up. They have their pieces in turn, so that the same one is made once. */
   pump(committed: number): void {
     const { log } = this.#state
+    this.dueMs = Number.POSITIVE_INFINITY
     for (const [node, place] of this.#places) {
       if (place.sent !== undefined && place.sent < log.first && place.sent < log.base)
         this.#offerBeginning(node, place, committed)
@@ -123,14 +143,21 @@ export class Feeding {
   }
 
   #maybeSendPiece(node: number, place: Place, committed: number): boolean {
-    const { log } = this.#state
+    const { log, nowMs } = this.#state
     const from = place.sent
     if (from === undefined || from >= log.next || place.underWay.length >= PIECES_MAX) return false
+    if (place.isSpare && nowMs < place.fedMs + SPARE_MS && log.counted.bytes < place.fedBytes + SPARE_BYTES) {
+      this.dueMs = Math.min(this.dueMs, place.fedMs + SPARE_MS)
+      return false
+    }
     const batches = this.#recent.from(from) ?? this.#read(place, () => log.read(from))
     if (batches === undefined) return false
     this.#feed(node, place, committed, { batches: bytesFrom(batches, from) })
     place.sent = batches.next
     place.underWay.push(batches.next)
+    if (batches.next < log.next) return true
+    place.fedMs = nowMs
+    place.fedBytes = log.counted.bytes
     return true
   }
 

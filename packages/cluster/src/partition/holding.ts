@@ -95,6 +95,11 @@ export class Holding {
     return this.#feeding.isRefilling
   }
 
+  /** See `Feeding`. */
+  get dueMs(): number {
+    return this.#feeding.dueMs
+  }
+
   /** Whether it has waited long for a majority to have everything: a recovery may need fewer. */
   get isStuck(): boolean {
     const { nowMs, limits } = this.#state
@@ -175,7 +180,7 @@ export class Holding {
     if (committed <= this.#committed) return
     this.#committed = committed
     this.#state.commit(committed)
-    this.#feeding.drop(committed)
+    this.#feeding.commit(committed)
     this.#settle()
   }
 

@@ -275,12 +275,21 @@ function copyOf(
         partition.turn(machine.nowMs())
         outgoing.flush()
         upkeep.turn()
-        if (partition.failure === undefined) watermark.publish(log, partition.committed)
+        if (partition.failure === undefined) watermark.publish(partition)
+        if (partition.dueMs < dueMs) turnAt(partition.dueMs)
         tellFailure()
         calls.look()
       } catch (error) {
         fail(error as Error, 'stop')
       }
+    })
+  }
+  let dueMs = Number.POSITIVE_INFINITY
+  const turnAt = (ms: number): void => {
+    dueMs = ms
+    machine.after(Math.ceil(ms - partition.nowMs), () => {
+      dueMs = Number.POSITIVE_INFINITY
+      turnSoon()
     })
   }
   const lookMs = Math.min(limits.beatMs, limits.leaseCheckMs)

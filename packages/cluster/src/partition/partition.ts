@@ -205,6 +205,11 @@ export class Partition implements CopyState {
     return this.#role instanceof Holding && this.#role.isRefilling
   }
 
+  /** When it wants its next turn, if nothing comes before; most often never. */
+  get dueMs(): number {
+    return this.#role instanceof Holding ? this.#role.dueMs : Number.POSITIVE_INFINITY
+  }
+
   /** Does something with the log's files, unless they have failed. What it throws is their failure. */
   withFiles(action: () => void): void {
     this.#guard(action)

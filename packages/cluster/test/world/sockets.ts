@@ -278,7 +278,7 @@ export class SimulatedSocket extends Duplex {
       this.#put(chunk, hasRoom || time > 0 ? undefined : onSent)
     }
     // Copies and peers also say that no order does harm.
-    if (times === 2 && /copy|raft/.test(chunk.toString('latin1', 0, ADDRESS_BYTES)))
+    if (times === 2 && /copy|raft|^.{8}\xc1/s.test(chunk.toString('latin1', 0, ADDRESS_BYTES)))
       this.#net.agenda.after(random() * this.#net.lateMsMax, NOBODY, () => this.writable && this.#put(chunk))
   }
 
