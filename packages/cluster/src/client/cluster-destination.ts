@@ -25,6 +25,7 @@ import type { NodeCalls } from '../links/node-calls.js'
 import { type NodeMachine, pause } from '../machine.js'
 import { partitionKey } from '../metadata/catalog.js'
 import type { Batches } from '../partition/copy-log.js'
+import type { Outcome } from '../partition/submission.js'
 import type { Ends } from '../partition/waiting-calls.js'
 import { GatheredAppends } from './gathered-appends.js'
 import { Memberships } from './memberships.js'
@@ -136,12 +137,19 @@ export class ClusterDestination implements Destination {
     const holding = this.#places.holdingOf(place)
     if (holding === undefined)
       return this.#failAppend(place, new WalrusError('NOT_CONNECTED', 'no holder is known yet; ask again'))
-    const { key, holder } = holding
-    return this.#appends.add(key, batch, (firsts, batches) =>
-      this.#connections
-        .ask(holder, (node) => node.appendAll(key, firsts, batches), true)
-        .catch((error) => this.#failAppend(place, error)),
-    )
+    return this.#appends.add(holding.key, batch, (firsts, batches) => this.#appendAll(place, firsts, batches))
+  }
+
+  async #appendAll(place: Place, firsts: boolean[], batches: Uint8Array): Promise<Outcome[]> {
+    // Another node may have taken the place of one that is gone since the last attempt.
+    if (!this.#connections.isConnected(this.#places.holdingOf(place)!.holder, true)) await this.#lookFor(place)
+    const { key, holder } = this.#places.holdingOf(place)!
+    try {
+      return await this.#connections.ask(holder, (node) => node.appendAll(key, firsts, batches), true)
+    } catch (error) {
+      if (systemErrorCode(error) === 'NOT_CONNECTED') throw error
+      return this.#failAppend(place, error)
+    }
   }
 
   /** The batches come again when their holder may be known. */

@@ -165,7 +165,7 @@ export class ClientConnection {
     const door = this.#door
     const { signal } = this.#gone
     const settle = (frame: Buffer) => {
-      this.#settle(answer, frame)
+      this.#settle(answer, frame, this.#answers.length === 1)
       this.#answered()
     }
     const fail = (error: unknown) => {
@@ -222,11 +222,13 @@ export class ClientConnection {
     this.#proceed()
   }
 
-  #settle(answer: Answer, frame: Buffer): void {
+  /** `isAlone`: no other answer could leave with it. */
+  #settle(answer: Answer, frame: Buffer, isAlone = false): void {
     answer.frame = frame
     this.#heldBytes += frame.length - answer.heldBytes
     answer.heldBytes = frame.length
     if (answer !== this.#answers[0] || this.#isFlushDue) return
+    if (isAlone) return this.#flush()
     // Behind all that this turn of the event loop still brings, so that its answers leave with one write.
     this.#isFlushDue = true
     this.#machine.soon(() => this.#flush())

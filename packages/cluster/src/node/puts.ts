@@ -6,6 +6,8 @@ import { batchOf } from '../partition/values.js'
 
 /** Batches that were sent and not answered; further entries wait, and become one larger batch. */
 const BATCHES_MAX = 16
+/** Beyond these, only full ones are sent: each batch costs all copies a write and a message, however few entries it has. */
+const SMALL_BATCHES_MAX = 2
 /** What a batch takes at most, unless an entry alone is longer. */
 const BATCH_BYTES = 256 * 1024
 /** After that a batch may be lost, and is sent again with all behind it. */
@@ -50,6 +52,7 @@ export class Puts {
   readonly #options: PutsOptions
   readonly #producer: number
   #waiting: Put[] = []
+  #waitingBytes = 0
   #open: OpenBatch[] = []
   #sequence = 0
   #isFlushDue = false
@@ -69,12 +72,14 @@ export class Puts {
   put(value: Uint8Array, signal: AbortSignal): Promise<void> {
     return new Promise((resolve, reject) => {
       this.#waiting.push({ value, signal, resolve, reject })
+      this.#waitingBytes += value.length
       this.#flushLater()
     })
   }
 
   get #isSendable(): boolean {
-    return this.#waiting.length > 0 && !this.#isResting && this.#open.length < BATCHES_MAX
+    if (this.#waiting.length === 0 || this.#isResting) return false
+    return this.#open.length < (this.#waitingBytes < BATCH_BYTES ? SMALL_BATCHES_MAX : BATCHES_MAX)
   }
 
   #flushLater(): void {
@@ -92,7 +97,9 @@ export class Puts {
       bytes += this.#waiting[count].value.length
       if (bytes > BATCH_BYTES) break
     }
-    const puts = awaited(this.#waiting.splice(0, count))
+    const taken = this.#waiting.splice(0, count)
+    this.#waitingBytes -= bytesOf(taken)
+    const puts = awaited(taken)
     if (puts.length === 0) return
     const batch = { sequenceFirst: this.#sequence, puts, sinceMs: this.#options.machine.nowMs() }
     this.#sequence += puts.length
@@ -148,6 +155,7 @@ export class Puts {
     this.#round++
     this.#isResting = false
     this.#waiting = awaited(this.#waiting)
+    this.#waitingBytes = bytesOf(this.#waiting)
     for (const batch of this.#open) batch.puts = awaited(batch.puts, batch.sinceMs < tooOldMs)
     this.#open = this.#open.filter(({ puts }) => puts.length > 0)
     for (const batch of this.#open) this.#send(batch)
@@ -164,6 +172,8 @@ export class Puts {
     for (const { puts } of this.#open.splice(0)) for (const { reject } of puts) reject(reason ?? unknown)
   }
 }
+
+const bytesOf = (puts: readonly Put[]): number => puts.reduce((bytes, { value }) => bytes + value.length, 0)
 
 /** The entries that somebody waits for. The others are answered too, for the sake of those who count. */
 function awaited(puts: readonly Put[], isTooLate = false): Put[] {

@@ -38,8 +38,8 @@ const TICK_MS = 500
 const ELECTION_TICKS = 5
 const HEARTBEAT_TICKS = 2
 /** Once the leader's process has ended, elections are so much faster for a second. Slow disks or ways have the usual time after that. */
-const HURRIED_TICK_MS = 40
-const HURRIED_TICKS = 25
+const HURRIED_TICK_MS = 30
+const HURRIED_TICKS = 35
 /** Before a snapshot: a peer that lacks no more needs none. */
 const ENTRIES_KEPT = 1000
 
@@ -96,7 +96,8 @@ export const raftPeerOn = (machine: Machine, segmentBytes: number = SEGMENT_BYTE
       turn()
     })
     const hurry = (gone: number, ticksLeft: number): void => {
-      timers.once('hurry', HURRIED_TICK_MS, () => {
+      // All peers learn of the death at one moment. With ticks of one length, two would often split the votes.
+      timers.once('hurry', HURRIED_TICK_MS * (0.5 + machine.random()), () => {
         if (![0, gone].includes(raft.status.leader)) return
         raft.hurry()
         turn()
