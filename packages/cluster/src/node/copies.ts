@@ -32,7 +32,7 @@ export interface CopiesOptions {
   generation: number
   directory: string
   user: ActorRef<CopyUser>
-  /** The same for copies in this thread, whose batches stay theirs. */
+  /** For the copies in this thread. */
   outlet: CopyOutlet
   watermarks: WatermarkPlaces
   /** Of a topic. */
@@ -190,14 +190,16 @@ export class Copies {
       const config = topicConfigOf(topic, entry)
       const users = { user, chores: this.#choreUser }
       const args = { key, directory, config, partition, node, generation, limits: limitsOf(topic), resigned, ...users }
-      const started = await (this.#nearCount < this.#near.max ? this.#startNear(args) : this.#startElsewhere(args))
-      copy = { ...started, leases: 0, trimmed: 0, entry }
-      void copy.ended.then(({ error }) => {
+      const { ref, inlet, ended } = await (this.#nearCount < this.#near.max
+        ? this.#startNear(args)
+        : this.#startElsewhere(args))
+      copy = { ref, inlet, ended, leases: 0, trimmed: 0, entry }
+      void ended.then(({ error }) => {
         if (this.#running.get(key) === copy) this.#running.delete(key)
         this.#ended(key, error)
       })
       this.#running.set(key, copy)
-      copy.inlet.setNodes(this.#views)
+      inlet.setNodes(this.#views)
       this.#tell(key)
     } catch (error) {
       this.#ended(key, error)

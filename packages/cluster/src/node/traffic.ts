@@ -4,6 +4,7 @@ import { type NodeMethods, runNodeCall } from '../links/node-calls.js'
 import { leaseKey } from '../metadata/catalog.js'
 import type { Addressed } from '../partition/gathered-feeds.js'
 import type { Lease } from '../partition/lease.js'
+import type { CopyMessage } from '../partition/messages.js'
 import type { CopyOutlet, CopyUser } from '../partition/partition.actor.js'
 import type { Settled } from '../partition/submission.js'
 import type { RaftUser } from '../peers/raft.actor.js'
@@ -54,10 +55,7 @@ export class Traffic implements CopyOutlet {
       hangs: (isHanging) => {
         this.isPeerHanging = isHanging
       },
-      sendCopies: (partition, messages, batches) => {
-        this.sendCopies(partition, messages, batches)
-        freeBytes(batches)
-      },
+      sendCopies: (partition, messages, batches) => this.#sendCopies(partition, messages, batches),
       propose: (partition, lease) => this.#propose(partition, lease),
       settle: (partition, call, settled) => this.settle(partition, call, settled),
       failed: (partition, message) => this.copyFailed(partition, message),
@@ -67,11 +65,16 @@ export class Traffic implements CopyOutlet {
     }
   }
 
-  sendCopies(partition: string, messages: Addressed[], batches?: Uint8Array): void {
+  #sendCopies(partition: string, messages: Addressed[], batches: Uint8Array | undefined): void {
     for (const [node, message] of messages) {
       if (message.type === 'feed' && batches !== undefined) message.batches = batches
-      this.#parts.links.send(node, { to: 'copy', partition, message })
+      this.send(partition, node, message)
     }
+    freeBytes(batches)
+  }
+
+  send(partition: string, node: number, message: CopyMessage): void {
+    this.#parts.links.send(node, { to: 'copy', partition, message })
   }
 
   settle(partition: string, call: number, settled: Settled): void {

@@ -6,7 +6,8 @@ const ALIGNMENT = 8
 /** The bytes themselves where they are aligned, and else a copy. Undefined where no batches have that length. */
 function regionOf(bytes: Uint8Array): Region | undefined {
   if (bytes.length % ALIGNMENT !== 0) return undefined
-  const { buffer, byteOffset } = bytes.byteOffset % ALIGNMENT === 0 ? bytes : new Uint8Array(bytes)
+  // Few bytes get their copy in Node's pool, whose pieces are aligned.
+  const { buffer, byteOffset } = bytes.byteOffset % ALIGNMENT === 0 ? bytes : Buffer.from(bytes)
   return new Region(buffer, byteOffset, bytes.length)
 }
 
@@ -25,15 +26,14 @@ export function checkBatches(bytes: Uint8Array, offset: number): Region | undefi
   return region
 }
 
-/** The same for so many batches of producers, which have no offsets yet: a region for each. */
-export function submittedBatches(bytes: Uint8Array, count: number): Region[] | undefined {
-  const all = regionOf(bytes)
-  if (all === undefined) return undefined
-  const regions: Region[] = []
-  for (let at = 0; at < bytes.length; at += batchLength(all, at)) {
-    if (checkBatch(all, at, bytes.length - at) !== 'sound') return undefined
-    if (batchBaseOffset(all, at) !== 0 || !isBatchOfNamed(all, at)) return undefined
-    regions.push(count === 1 ? all : new Region(all.u8.buffer, all.u8.byteOffset + at, batchLength(all, at)))
+/** The same for so many batches of producers, which have no offsets yet. */
+export function submittedBatches(bytes: Uint8Array, count: number): Region | undefined {
+  const region = regionOf(bytes)
+  if (region === undefined) return undefined
+  let found = 0
+  for (let at = 0; at < bytes.length; at += batchLength(region, at), found++) {
+    if (checkBatch(region, at, bytes.length - at) !== 'sound') return undefined
+    if (batchBaseOffset(region, at) !== 0 || !isBatchOfNamed(region, at)) return undefined
   }
-  return regions.length === count ? regions : undefined
+  return found === count ? region : undefined
 }

@@ -196,14 +196,14 @@ export class CopyLog {
   }
 
   /**
-   * Appends the batches that the region holds up to `bytes`, which were checked; they are stamped there. `epoch`: of all of them;
+   * Appends the batches in so many `bytes` of the region, which were checked; they are stamped there. `epoch`: of all of them;
    * left out, each keeps the one that its stamp names.
    */
-  append(region: Region, bytes: number, epoch?: number): void {
+  append(region: Region, bytes: number, epoch?: number, from = 0): void {
     const log = this.#log
     const first = this.next
     const stretch = 2 ** Math.floor(this.rolled.length / ROLLED_OF_A_LENGTH)
-    for (let at = 0; at < bytes; at += batchLength(region, at)) {
+    for (let at = from; at < from + bytes; at += batchLength(region, at)) {
       const batchesEpoch = epoch ?? batchEpoch(region, at)
       assert(batchesEpoch >= this.epochLast, 'epochs never fall')
       log.leaseEpoch = batchesEpoch

@@ -18,7 +18,7 @@ const FOLLOWING_MS = 20
  */
 export class CopyWatermark {
   readonly #fs: FileSystem
-  readonly #place: WatermarkPlace
+  readonly #place: Omit<WatermarkPlace, 'key' | 'synced'>
   readonly #region = Region.allocate(WATERMARK_BYTES)
   #said = { offset: -1, offsetFirst: -1 }
   #saidMs = Number.NEGATIVE_INFINITY
@@ -26,7 +26,7 @@ export class CopyWatermark {
 
   constructor(fs: FileSystem, place: WatermarkPlace) {
     this.#fs = fs
-    this.#place = place
+    this.#place = { file: place.file, at: place.at, opening: place.opening }
     encodeWatermarkKey(this.#region, place.key)
   }
 

@@ -205,18 +205,21 @@ export class Feeding {
 
   #feed(node: number, place: Place, committed: number, load?: Pick<Feed, 'batches' | 'producers'>): void {
     const { log, services, trimmed } = this.#state
-    services.send(node, {
+    const feed: Feed = {
       type: 'feed',
-      ...this.#writer,
+      epoch: this.#writer.epoch,
+      lease: this.#writer.lease,
       session: place.session,
       first: log.first === 0 ? 0 : log.base,
-      ...(trimmed > 0 && { trimmed }),
-      ...(log.purged > 0 && { purged: log.purged }),
+      trimmed,
+      purged: log.purged,
       next: log.next,
       committed,
       from: place.sent ?? 0,
-      ...load,
-    })
+    }
+    if (load?.producers !== undefined) feed.producers = load.producers
+    if (load?.batches !== undefined) feed.batches = load.batches
+    services.send(node, feed)
   }
 }
 

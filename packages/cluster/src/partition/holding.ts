@@ -1,6 +1,7 @@
 import {
   ADMIT,
   assert,
+  batchLength,
   batchProducerEpoch,
   batchProducerId,
   batchRecordCount,
@@ -110,13 +111,14 @@ export class Holding {
   submit({ batches, firsts, lease = this.#lease.number }: Submission, done: Waiting['done']): void {
     const { log } = this.#state
     if (!this.isOpen || lease !== this.#lease.number) return done('not-holder')
-    const regions = submittedBatches(batches, firsts.length)
-    if (regions === undefined) return done('malformed')
+    const region = submittedBatches(batches, firsts.length)
+    if (region === undefined) return done('malformed')
     // It waits from here on, so that `end` answers it if the write fails.
     const waiting: Waiting = { end: log.next, outcomes: [], done }
     this.#waiting.push(waiting)
     const written = log.writeTogether(() => {
-      for (const [index, region] of regions.entries()) waiting.outcomes.push(this.#admit(region, firsts[index]))
+      for (let at = 0, index = 0; index < firsts.length; at += batchLength(region, at), index++)
+        waiting.outcomes.push(this.#admit(region, at, firsts[index]))
     })
     for (const piece of written) this.#feeding.keep(piece)
     // What is there already is committed at the latest with all that is there now.
@@ -125,25 +127,25 @@ export class Holding {
     if (waiting.outcomes.every((outcome) => typeof outcome === 'string'))
       return this.#waiting.pop()!.done(waiting.outcomes)
     // Whoever sends a batch again and again waits only once.
-    const repeated = `${batchProducerId(regions[0], 0)} ${batchSequenceFirst(regions[0], 0)}`
+    const repeated = `${batchProducerId(region, 0)} ${batchSequenceFirst(region, 0)}`
     const earlier = this.#waiting.findIndex((other) => other.repeated === repeated)
     waiting.repeated = repeated
     if (earlier >= 0) this.#waiting.splice(earlier, 1)[0].done('not-holder')
     this.#settle()
   }
 
-  #admit(region: Region, isFirst: boolean): Outcome {
+  #admit(region: Region, at: number, isFirst: boolean): Outcome {
     const { log } = this.#state
-    const producer = batchProducerId(region, 0)
-    const sequenceFirst = batchSequenceFirst(region, 0)
-    const epoch = batchProducerEpoch(region, 0)
+    const producer = batchProducerId(region, at)
+    const sequenceFirst = batchSequenceFirst(region, at)
+    const epoch = batchProducerEpoch(region, at)
     if (epoch < log.producers.epochOf(fenceOf(producer))) return 'fenced'
     // A producer without a name has given batches up, or was forgotten because it had been silent for hours.
     const isBack = isFirst && epoch === 0 && sequenceFirst > log.producers.lastSequence(producer)
-    const answer = isBack ? ADMIT : log.producers.check(producer, epoch, sequenceFirst, batchRecordCount(region, 0))
+    const answer = isBack ? ADMIT : log.producers.check(producer, epoch, sequenceFirst, batchRecordCount(region, at))
     if (answer === OUT_OF_SEQUENCE || answer === FENCED) return 'sequence'
     const offset = log.next
-    if (answer === ADMIT) log.append(region, region.byteLength, this.epoch)
+    if (answer === ADMIT) log.append(region, batchLength(region, at), this.epoch, at)
     return answer === ADMIT ? offset : answer
   }
 

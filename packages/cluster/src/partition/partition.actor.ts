@@ -85,13 +85,14 @@ export interface CopyStatus {
 
 /** What a copy tells its node for each batch. */
 export interface CopyOutlet {
-  /** `batches` belong to each of the messages, which are feeds then. */
-  sendCopies(partition: string, messages: Addressed[], batches?: Uint8Array): void
+  send(partition: string, node: number, message: CopyMessage): void
   settle(partition: string, call: number, settled: Settled): void
 }
 
 /** The node's own part, in the thread that has the sockets. */
-export interface CopyUser extends CopyOutlet {
+export interface CopyUser extends Pick<CopyOutlet, 'settle'> {
+  /** `batches` belong to each of the messages, which are feeds then. */
+  sendCopies(partition: string, messages: Addressed[], batches?: Uint8Array): void
   propose(partition: string, lease: Lease): void
   /** Asks the metadata to forget records that were committed in that lease, or before. */
   trim(partition: string, lease: number, before: number): void
@@ -151,9 +152,9 @@ export function partitionCopyOn(
   segmentBytesMax: number = SEGMENT_BYTES_MAX,
   onMade?: OnCopy,
 ) {
-  const fs = new BoundedFileSystem(machine.fs, filesMax)
+  const bounded = { ...machine, fs: new BoundedFileSystem(machine.fs, filesMax) }
   return defineActor<PartitionCopy, PartitionCopyOptions>(
-    (context) => copyOf({ ...machine, fs }, segmentBytesMax, onMade, context),
+    (context) => copyOf(bounded, segmentBytesMax, onMade, context),
     // Calls that wait must not keep out the messages that they wait for. The node bounds them by their connections.
     { reentrant: true, overlapMax: Number.MAX_SAFE_INTEGER },
   )
@@ -200,9 +201,17 @@ function copyOf(
     markFile: markFileOf(directory, key),
   })
   const patient = user.tell.with({ onFull: 'wait' })
-  // Of messages to copies, what does not fit is said again with the next beat.
-  const outlet: CopyOutlet = near?.outlet ?? { sendCopies: user.tell.sendCopies, settle: patient.settle }
-  const outgoing = new GatheredFeeds((messages, batches) => outlet.sendCopies(key, messages, batches))
+  // What does not fit is said again with the next beat.
+  const outgoing = new GatheredFeeds((messages, batches) => void user.tell.sendCopies(key, messages, batches))
+  const outlet: CopyOutlet = near?.outlet ?? {
+    send: (_, to, message) => outgoing.add(to, message),
+    settle: patient.settle,
+  }
+  let isOver = false
+  const end = (error: unknown): void => {
+    isOver = true
+    fail(error as Error, 'stop')
+  }
   const partition = new Partition({
     node,
     generation,
@@ -210,7 +219,7 @@ function copyOf(
     limits,
     resigned,
     services: {
-      send: (to, message) => outgoing.add(to, message),
+      send: (to, message) => outlet.send(key, to, message),
       propose: (lease) => void user.tell.propose(key, lease),
       random: machine.random,
     },
@@ -224,12 +233,12 @@ function copyOf(
     chore: Promise<Result | undefined>,
     done: (result?: Result, error?: unknown) => void,
   ): void => {
-    const end = (result?: Result, error?: unknown): void => {
-      if (signal.aborted) return
+    const finish = (result?: Result, error?: unknown): void => {
+      if (isOver) return
       done(result, error)
       turnSoon()
     }
-    void chore.then(end, (error) => end(undefined, error)).catch((error) => fail(error, 'stop'))
+    void chore.then(finish, (error) => finish(undefined, error)).catch(end)
   }
   const patiently = chores.ask.with({ timeout: Number.POSITIVE_INFINITY })
   const upkeep = new Upkeep(partition, config, {
@@ -259,30 +268,30 @@ function copyOf(
   tellFailure()
   let watermark: CopyWatermark | undefined
   void user.ask.watermarkPlace(topic, createdMs, args.partition).then((place) => {
-    if (signal.aborted) return
+    if (isOver) return
     watermark = new CopyWatermark(fs, place)
     partition.remember(place.synced)
     turnLater()
   }, fail)
   let isTurnDue = false
+  const turn = (): void => {
+    isTurnDue = false
+    if (isOver || watermark === undefined) return
+    try {
+      partition.turn(machine.nowMs())
+      outgoing.flush()
+      upkeep.turn()
+      if (partition.failure === undefined) watermark.publish(partition)
+      if (partition.dueMs < dueMs) turnAt(partition.dueMs)
+      tellFailure()
+      calls.look()
+    } catch (error) {
+      end(error)
+    }
+  }
   const turnSoon = (): void => {
-    if (isTurnDue) return
+    if (!isTurnDue) machine.soon(turn)
     isTurnDue = true
-    machine.soon(() => {
-      isTurnDue = false
-      if (signal.aborted || watermark === undefined) return
-      try {
-        partition.turn(machine.nowMs())
-        outgoing.flush()
-        upkeep.turn()
-        if (partition.failure === undefined) watermark.publish(partition)
-        if (partition.dueMs < dueMs) turnAt(partition.dueMs)
-        tellFailure()
-        calls.look()
-      } catch (error) {
-        fail(error as Error, 'stop')
-      }
-    })
   }
   let dueMs = Number.POSITIVE_INFINITY
   const turnAt = (ms: number): void => {
@@ -310,6 +319,7 @@ function copyOf(
     turnSoon()
   }
   signal.addEventListener('abort', () => {
+    isOver = true
     watermark?.close()
     partition.close()
   })
@@ -339,7 +349,7 @@ function copyOf(
       partition.setNodes(new Map(nodes))
       turnLater()
       // That turn may have a beat. Then the next look comes just when the next beat is due.
-      machine.soon(() => signal.aborted || lookLater())
+      machine.soon(() => isOver || lookLater())
     },
     receive(from, message) {
       // It is said again.
@@ -358,7 +368,24 @@ function copyOf(
       turnLater()
     },
   }
-  near?.onStarted(guarded(inlet, signal, (error) => fail(error as Error, 'stop')))
+  // As with messages, what one of these calls throws ends the copy, and none is taken behind that.
+  const guard =
+    <Args extends unknown[]>(method: (...args: Args) => void) =>
+    (...args: Args): void => {
+      try {
+        if (!isOver) method(...args)
+      } catch (error) {
+        end(error)
+      }
+    }
+  near?.onStarted({
+    addLeases: guard(inlet.addLeases),
+    trim: guard(inlet.trim),
+    configure: guard(inlet.configure),
+    setNodes: guard(inlet.setNodes),
+    receive: guard(inlet.receive),
+    submit: guard(inlet.submit),
+  })
 
   return {
     ...inlet,
@@ -390,23 +417,4 @@ function copyOf(
       stop()
     },
   }
-}
-
-/** The inlet for calls from outside of the actor's turns: as with messages, what one of them throws ends the copy, and none is taken behind that. */
-function guarded(inlet: CopyInlet, signal: AbortSignal, fail: (error: unknown) => void): CopyInlet {
-  let isOver = false
-  signal.addEventListener('abort', () => {
-    isOver = true
-  })
-  const guard =
-    (method: (...args: unknown[]) => void) =>
-    (...args: unknown[]): void => {
-      try {
-        if (!isOver) method(...args)
-      } catch (error) {
-        isOver = true
-        fail(error)
-      }
-    }
-  return Object.fromEntries(Object.entries(inlet).map(([name, method]) => [name, guard(method)])) as never
 }

@@ -293,8 +293,9 @@ export class Partition implements CopyState {
       this.#beat()
     }
     this.#guard(() => {
-      this.#role.turn()
+      // The disk works while the copies are fed.
       this.#sync()
+      this.#role.turn()
     })
   }
 
