@@ -109,7 +109,7 @@ export class KeptCursors implements Cursors {
     const { first, committed } = await this.#status()
     for (this.#readTo = Math.max(this.#readTo, first); this.#readTo < committed; ) {
       const batches = await this.#copy.ask.read(this.#readTo, PIECE_BYTES).catch(() => undefined)
-      if (batches === undefined) throw notKept()
+      if (batches === undefined || batches instanceof Error) throw notKept()
       visitRecords(batches, ({ value, key }, offset) => this.#take(value ?? new Uint8Array(), key, offset))
       this.#readTo = batches.next
     }

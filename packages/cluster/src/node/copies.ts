@@ -2,6 +2,7 @@ import { type ActorDefinition, type ActorRef, defineActor } from '@walrus-log/ac
 import { freeBytes, type WatermarkPlaces } from '@walrus-log/core'
 import type { Actors, NodeMachine } from '../machine.js'
 import { type Catalog, partitionOf, type TopicEntry, topicConfigOf } from '../metadata/catalog.js'
+import type { Batches } from '../partition/copy-log.js'
 import type { NodeView, PartitionLimits } from '../partition/copy-state.js'
 import {
   type ChoreUser,
@@ -42,9 +43,12 @@ export interface CopiesOptions {
   onKept: (topic: string, error: unknown) => void
 }
 
+type Read = ReturnType<PartitionCopy['read']>
+
 interface Started {
   ref: ActorRef<PartitionCopy>
   inlet: CopyInlet
+  read: (from: number, bytesMax?: number) => Read | Promise<Read>
   ended: Promise<{ error?: Error | undefined }>
 }
 
@@ -177,6 +181,13 @@ export class Copies {
     return (await this.#copies.get(partition))?.ref
   }
 
+  /** See `PartitionCopy.read`. The bytes are the caller's own. */
+  async read(partition: string, from: number, bytesMax?: number): Promise<Batches | undefined> {
+    const found = await (await this.#copies.get(partition))?.read(from, bytesMax)
+    if (found instanceof Error) throw found
+    return found
+  }
+
   async #begin(key: string, resigned: number): Promise<Copy | undefined> {
     const { node, generation, directory, user, limitsOf, catalog } = this.#options
     const { topic, partition } = partitionOf(key)
@@ -190,10 +201,10 @@ export class Copies {
       const config = topicConfigOf(topic, entry)
       const users = { user, chores: this.#choreUser }
       const args = { key, directory, config, partition, node, generation, limits: limitsOf(topic), resigned, ...users }
-      const { ref, inlet, ended } = await (this.#nearCount < this.#near.max
+      const { ref, inlet, read, ended } = await (this.#nearCount < this.#near.max
         ? this.#startNear(args)
         : this.#startElsewhere(args))
-      copy = { ref, inlet, ended, leases: 0, trimmed: 0, entry }
+      copy = { ref, inlet, read, ended, leases: 0, trimmed: 0, entry }
       void ended.then(({ error }) => {
         if (this.#running.get(key) === copy) this.#running.delete(key)
         this.#ended(key, error)
@@ -210,7 +221,10 @@ export class Copies {
   #startNear(args: PartitionCopyOptions): Promise<Started> {
     const { system, outlet } = this.#options
     return new Promise((resolve, reject) => {
-      const near = { outlet, onStarted: (inlet: CopyInlet) => resolve({ ref, inlet, ended }) }
+      const near = {
+        outlet,
+        onStarted: (inlet: CopyInlet, read: Started['read']) => resolve({ ref, inlet, read, ended }),
+      }
       const ref = system.spawn(this.#near.definition, { ...SPAWNING, args: { ...args, near } })
       const ended = system.watch(ref)
       this.#nearCount++
@@ -241,7 +255,7 @@ export class Copies {
         freeBytes(batches)
       },
     }
-    return { ref, inlet, ended: system.watch(ref) }
+    return { ref, inlet, read: ref.ask.read, ended: system.watch(ref) }
   }
 
   #ended(partition: string, error: unknown): void {

@@ -206,9 +206,11 @@ export class NodeDoor implements Door {
   }
 
   async #readHere(partition: string, from: number, bytesMax?: number): Promise<Batches | null> {
-    const copy = await this.#options.copies.existing(partition)
-    const batches = (await copy?.ask.read(from, bytesMax)) ?? null
-    if (batches !== null || copy === undefined) return batches
+    const { copies } = this.#options
+    const batches = await copies.read(partition, from, bytesMax)
+    if (batches !== undefined) return batches
+    const copy = await copies.existing(partition)
+    if (copy === undefined) return null
     const { first } = await copy.ask.status()
     if (from >= first) return null
     const message = `${partition} begins with offset ${first} on this node, and ${from} was asked for; ask for a later one`

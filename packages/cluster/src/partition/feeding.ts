@@ -13,7 +13,7 @@ const PIECES_MAX = 8
  * writes follow each other, that spares it and the holder most of their messages, and its disk most syncs. If another copy fails, a commit
  * is later by this time, once.
  */
-const SPARE_MS = 5
+const SPARE_MS = 10
 const SPARE_BYTES = 256 * 1024
 
 /** Of more producers than this, a copy is told the last batch only, so that the table fits into a message. */

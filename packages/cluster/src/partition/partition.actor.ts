@@ -50,8 +50,11 @@ export interface PartitionCopy extends CopyInlet {
   openProducer(producer: number, epochMin: number): Promise<OpenedHere>
   /** Where the log begins and ends, if this node holds the lease. See `WaitingCalls.ends`. */
   ends(beyond: number | null): Promise<Ends | undefined>
-  /** Batches from `from` on that are committed, as this copy knows. Undefined: it has none there. */
-  read(from: number, bytesMax?: number): Batches | undefined
+  /**
+   * Batches from `from` on that are committed, as this copy knows. Undefined: it has none there. Damage that no other copy can mend is
+   * returned, because the copy would end if it threw.
+   */
+  read(from: number, bytesMax?: number): Batches | WalrusError | undefined
   /** Asks the metadata to have all copies forget the records before. Only the holder can, and the wish may be lost. */
   forget(before: number): void
   /** Gives the lease away if another copy can have it. Returns whether this node holds none. */
@@ -126,7 +129,7 @@ export interface PartitionCopyOptions {
   user: ActorRef<CopyUser>
   chores: ActorRef<ChoreUser>
   /** Where the copy is in the node's own thread, the two call each other in place of these messages. */
-  near?: { outlet: CopyOutlet; onStarted(inlet: CopyInlet): void }
+  near?: { outlet: CopyOutlet; onStarted(inlet: CopyInlet, read: PartitionCopy['read']): void }
 }
 
 /** After so many turns in which nothing has come, a copy looks about more rarely: an idle node sleeps. */
@@ -368,24 +371,36 @@ function copyOf(
       turnLater()
     },
   }
+  const read: PartitionCopy['read'] = (from, bytesMax = READ_BYTES) =>
+    from >= partition.first ? partition.read(from, bytesMax) : undefined
   // As with messages, what one of these calls throws ends the copy, and none is taken behind that.
   const guard =
-    <Args extends unknown[]>(method: (...args: Args) => void) =>
-    (...args: Args): void => {
+    <Args extends unknown[], Result>(method: (...args: Args) => Result) =>
+    (...args: Args): Result | undefined => {
       try {
-        if (!isOver) method(...args)
+        if (!isOver) return method(...args)
       } catch (error) {
         end(error)
       }
+      return undefined
     }
-  near?.onStarted({
-    addLeases: guard(inlet.addLeases),
-    trim: guard(inlet.trim),
-    configure: guard(inlet.configure),
-    setNodes: guard(inlet.setNodes),
-    receive: guard(inlet.receive),
-    submit: guard(inlet.submit),
-  })
+  near?.onStarted(
+    {
+      addLeases: guard(inlet.addLeases),
+      trim: guard(inlet.trim),
+      configure: guard(inlet.configure),
+      setNodes: guard(inlet.setNodes),
+      receive: guard(inlet.receive),
+      submit: guard(inlet.submit),
+    },
+    // An answer would be copied. The next read overwrites these bytes.
+    guard((from, bytesMax) => {
+      const found = read(from, bytesMax)
+      return found === undefined || found instanceof Error
+        ? found
+        : { first: found.first, next: found.next, bytes: Buffer.from(found.bytes) }
+    }),
+  )
 
   return {
     ...inlet,
@@ -403,9 +418,7 @@ function copyOf(
       const offsets = { first, committed, acknowledged, synced, next, end }
       return { isHolding, lease: lease?.number ?? 0, ...offsets, behind, lags, counted }
     },
-    read(from, bytesMax = READ_BYTES) {
-      return partition.failure === undefined && from >= partition.first ? partition.read(from, bytesMax) : undefined
-    },
+    read,
     forget,
     leave() {
       turnLater()

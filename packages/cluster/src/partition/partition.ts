@@ -170,12 +170,12 @@ export class Partition implements CopyState {
   }
 
   /** Committed batches from `from` on, which the next read overwrites. Undefined: this copy has none there, or they are damaged, and others have them. */
-  read(from: number, bytesMax: number): Batches | undefined {
+  read(from: number, bytesMax: number): Batches | WalrusError | undefined {
     try {
       return this.failure === undefined ? this.log.look(from, this.committed, bytesMax) : undefined
     } catch (error) {
       // Damage that no other copy can mend is the reader's to know. A disk that fails may be read later.
-      if (systemErrorCode(error) === 'SEGMENT_CORRUPT' && this.lease?.copies.length === 1) throw error
+      if (systemErrorCode(error) === 'SEGMENT_CORRUPT' && this.lease?.copies.length === 1) return error as WalrusError
       this.#guard(() => {
         throw error
       })

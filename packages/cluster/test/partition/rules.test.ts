@@ -678,7 +678,10 @@ describe('A copy whose files are damaged', () => {
     const begin = story.time.nowMs
     story.fill(5)
     expect(story.time.nowMs - begin).toBeLessThan(1000)
-    expect(() => holder.partition!.read(0, 1000)).toThrow(SEGMENT)
+    expect(holder.partition!.read(0, 1000)).toMatchObject({
+      code: 'SEGMENT_CORRUPT',
+      message: expect.stringContaining(SEGMENT),
+    })
     expect(holder.partition!.isHolding).toBe(true)
     expect(holder.partition!.unreadable).toMatchObject({ code: 'SEGMENT_CORRUPT' })
   })
@@ -719,8 +722,8 @@ describe('A copy whose files are damaged', () => {
     const story = copiesOn(3)
     const [holder, copy] = story.nodes
     story.isLost = (_from, to, message) => to === 3 && 'batches' in message
-    story.fill(LEASE_RECORDS)
     story.wishes = 'late'
+    story.fill(LEASE_RECORDS)
     story.pass(200)
     story.stop(copy, false)
     story.damage(copy, SEGMENT)

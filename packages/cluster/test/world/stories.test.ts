@@ -331,3 +331,18 @@ test('a node that has not heard of its entry gets it from the next keeper, after
   world.goOn(node)
   expect(await world.settled('it is answered', answer)).toBe('OK 1')
 })
+
+test.each([64, 0])(
+  'a reader hears of damage in the only copy, which goes on taking records: %i near',
+  async (nearCopiesMax) => {
+    const { world, lines, ask } = await joinedCluster(1, { nearCopiesMax })
+    const [node] = world.nodes
+    const folder = `/data/node-${node.id}/trips/0`
+    const segment = node.disk.list(folder).find((name) => name.endsWith('.log'))
+    node.disk.open(`${folder}/${segment}`, 'write').write(Buffer.from('damage'), 0, 6, 100)
+    lines.length = 0
+    expect(await ask(node, 'FETCH trips 1 0')).toEqual([expect.stringMatching(/^ERR SEGMENT_CORRUPT/)])
+    expect(await ask(node, 'PUT trips next')).toEqual(['OK'])
+    expect(lines).toEqual([])
+  },
+)
