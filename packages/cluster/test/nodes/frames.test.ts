@@ -1,7 +1,9 @@
 import { randomBytes } from 'node:crypto'
-import { PassThrough } from 'node:stream'
+import { PassThrough, Writable } from 'node:stream'
+import { freeBytes } from '@walrus-log/core'
 import { expect, test } from 'vitest'
-import { encodeMessage, MessageReader, writeMessage } from '#cluster/links/frame.js'
+import { encodeMessage, MessageReader, writeMessage, writeShortly } from '#cluster/links/frame.js'
+import type { CopyMessage, Fed, Feed } from '#cluster/partition/messages.js'
 
 const CHUNK_BYTES = 64 * 1024
 
@@ -45,4 +47,72 @@ test.each([100, 300_000])('a flipped bit is noticed, except in batches that are 
   for (let before = 1; before <= 60; before++) expect(() => received(flipped(feedOf(load), bytes + before))).toThrow()
   // The copy that takes them checks them.
   expect(received(flipped(feedOf(load), 1))).toHaveLength(1)
+})
+
+const NUMBERS = { epoch: 3, session: 2 ** 31 + 5, next: 2 ** 53 - 1, committed: 11 }
+const FED: Fed = { type: 'fed', ...NUMBERS, synced: -1 }
+const FEED: Feed = { type: 'feed', ...NUMBERS, lease: 2, first: 4, trimmed: 6, purged: 8, from: 2 ** 40 }
+
+function shortly(message: CopyMessage, partition = 'trips/0'): Buffer {
+  const socket = new PassThrough({ highWaterMark: 2 ** 24 })
+  writeShortly(socket, { to: 'copy', partition, message })
+  return socket.read(socket.readableLength)
+}
+
+test.each(['t/0', 'trips/12', 'Straße/0', `${'ü'.repeat(600)}/0`])(
+  'messages to a copy keep all their fields, short or not: %#',
+  (partition) => {
+    const messages: CopyMessage[] = [
+      FED,
+      { ...FED, isGap: true },
+      { ...FED, newer: 9 },
+      FEED,
+      { ...FEED, producers: randomBytes(30), batches: randomBytes(8) },
+      ...[8, 20_000, 300_000].map((bytes) => ({ ...FEED, batches: randomBytes(bytes) })),
+    ]
+    const asText = (value: object): string =>
+      JSON.stringify(
+        Object.entries(value)
+          .map(([name, field]) => [name, field instanceof Uint8Array ? Buffer.from(field).toString('base64') : field])
+          .sort(),
+      )
+    const arrived = received(Buffer.concat(messages.map((message) => shortly(message, partition)))) as {
+      message: CopyMessage
+    }[]
+    expect(arrived).toMatchObject(messages.map(() => ({ to: 'copy', partition })))
+    expect(arrived.map(({ message }) => asText(message))).toEqual(messages.map(asText))
+  },
+)
+
+test.each([1024, 300_000])('%i bytes of batches arrive where they can be used without a copy', (bytes) => {
+  const [{ message }] = received(shortly({ ...FEED, batches: Buffer.alloc(bytes) })) as { message: Feed }[]
+  expect(message.batches!.byteOffset % 8).toBe(0)
+})
+
+test('a flipped bit in a short form is noticed, and so is one that ends too early', () => {
+  for (const message of [FED, { ...FEED, batches: Buffer.alloc(0) }]) {
+    const frame = shortly(message)
+    expect(frame.length).toBeLessThan(100)
+    for (let bit = 4 * 8; bit < frame.length * 8; bit++) {
+      const flipped = Buffer.from(frame)
+      flipped[bit >>> 3] ^= 1 << (bit & 7)
+      expect(() => received(flipped)).toThrow()
+    }
+    for (let length = 1; length < frame.length - 4; length++) {
+      const cut = Buffer.from(frame.subarray(0, 4 + length))
+      cut.writeUInt32LE(length)
+      expect(() => received(cut)).toThrow()
+    }
+  }
+})
+
+test('batches that a slow socket has in hand are freed only when it has taken them', () => {
+  const batches = new Uint8Array(100_000)
+  const takes: (() => void)[] = []
+  const socket = new Writable({ writev: (_, done) => void takes.push(done) })
+  writeShortly(socket, { to: 'copy', partition: 'trips/0', message: { ...FEED, batches } })
+  freeBytes(batches)
+  expect(batches).toHaveLength(100_000)
+  takes[0]()
+  expect(batches).toHaveLength(0)
 })

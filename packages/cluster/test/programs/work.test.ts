@@ -2,14 +2,15 @@ import { expect, onTestFinished, test, vi } from 'vitest'
 import { CopyLog } from '#cluster/partition/copy-log.js'
 import { CopyReader } from '#cluster/partition/copy-reader.js'
 import { Partition } from '#cluster/partition/partition.js'
+import type { Ways } from '../world/program.js'
 import { quietCluster } from '../world/quiet-cluster.js'
 import { ConnectedProgram } from './connected-program.js'
 import { settingOf } from './programs.js'
 
 // What programs cost the nodes, and how long they wait: counted, and in virtual time.
 
-async function withPrograms() {
-  const cluster = await quietCluster(3, { leaseEntriesMax: 1_000_000, segmentBytes: 1024 * 1024 })
+async function withPrograms(ways: Partial<Ways> = {}) {
+  const cluster = await quietCluster(3, { leaseEntriesMax: 1_000_000, segmentBytes: 1024 * 1024, ...ways })
   const { world } = cluster
   const setting = settingOf(world, 30_000)
   const programs = [new ConnectedProgram(setting), new ConnectedProgram(setting)]
@@ -42,24 +43,27 @@ test('two readers that are behind give two nodes half of the work each, and the 
   expect(world.nodes.map(({ id }) => readsOf(id))).toEqual(world.nodes.map((node) => (node === holder ? 0 : 64)))
 })
 
-test('batches of one moment are written together, and reach the other copies without a read', async () => {
-  const { world, programs, place, producer, done } = await withPrograms()
-  const [fenced] = [await done(programs[0].producer(place, 'name')), await done(programs[1].producer(place, 'name'))]
-  await world.pass(500)
-  const [writes, reads] = [vi.spyOn(CopyLog.prototype, 'writeTogether'), vi.spyOn(CopyReader.prototype, 'read')]
-  // Long enough that their memory is freed wherever they pass.
-  const value = Buffer.alloc(14_000, 'y')
-  const appends = [producer, producer, producer, fenced, producer, producer].map((one) => one.append(value))
-  expect(await done(Promise.all(appends))).toMatchObject([3, 4, 5, { code: 'PRODUCER_FENCED' }, 6, 7])
-  await world.pass(500)
-  expect([writes.mock.calls.length, reads.mock.calls.length]).toEqual([1, 0])
-  expect(await done(programs[1].read(place, 3, 8))).toEqual(Array(5).fill(value.toString()))
-})
+test.each([64, 0])(
+  'batches of one moment are written together, and reach the other copies without a read: %i near',
+  async (nearCopiesMax) => {
+    const { world, programs, place, producer, done } = await withPrograms({ nearCopiesMax })
+    const [fenced] = [await done(programs[0].producer(place, 'name')), await done(programs[1].producer(place, 'name'))]
+    await world.pass(500)
+    const [writes, reads] = [vi.spyOn(CopyLog.prototype, 'writeTogether'), vi.spyOn(CopyReader.prototype, 'read')]
+    // Long enough that their memory is freed wherever they pass.
+    const value = Buffer.alloc(14_000, 'y')
+    const appends = [producer, producer, producer, fenced, producer, producer].map((one) => one.append(value))
+    expect(await done(Promise.all(appends))).toMatchObject([3, 4, 5, { code: 'PRODUCER_FENCED' }, 6, 7])
+    await world.pass(500)
+    expect([writes.mock.calls.length, reads.mock.calls.length]).toEqual([1, 0])
+    expect(await done(programs[1].read(place, 3, 8))).toEqual(Array(5).fill(value.toString()))
+  },
+)
 
 test('a program waits less than a second when the holder is killed, also if that leads the metadata', async () => {
   const { world, producer, done, holderOf, statusAt, requireWell } = await withPrograms()
   let leaders = 0
-  for (let kill = 0; kill < 6; kill++) {
+  for (let kill = 0; kill < 20; kill++) {
     const holder = await holderOf('jobs')
     if ((await statusAt(holder)).nodes[holder.id - 1].isLeader) leaders++
     world.kill(holder, false)
@@ -72,4 +76,36 @@ test('a program waits less than a second when the holder is killed, also if that
     await world.pass(2000)
   }
   expect(leaders).toBeGreaterThan(0)
+})
+
+test('a copy that no commit waits for syncs rarely, keeps up, and stands in within a moment', async () => {
+  const { world, producer, done, holderOf } = await withPrograms({ syncMsMax: 0.1 })
+  const holder = await holderOf('jobs')
+  const [quick, slow] = world.nodes.filter((node) => node !== holder)
+  world.net.delayMsMax = 0.05
+  slow.slowMs = 1
+  await world.pass(500)
+  const turns = vi.spyOn(Partition.prototype, 'turn')
+  const appendMs = async (): Promise<number> => {
+    const sinceMs = world.agenda.nowMs
+    await done(producer.append(Buffer.from('next'))!)
+    return world.agenda.nowMs - sinceMs
+  }
+  await appendMs()
+  await world.pass(50)
+  const logOf = ({ id }: typeof quick): CopyLog =>
+    (turns.mock.contexts as Partition[]).findLast(({ node, log }) => node === id && log.next === 2)!.log
+  const logs = [quick, slow].map(logOf)
+  const before = logs.map(({ counted }) => counted.syncs)
+  const sinceMs = world.agenda.nowMs
+  for (let count = 0; count < 200; count++) await appendMs()
+  const [often, rarely] = logs.map(({ counted }, index) => counted.syncs - before[index])
+  expect(often).toBe(200)
+  expect(rarely).toBeLessThanOrEqual(1 + (world.agenda.nowMs - sinceMs) / 10)
+  expect(rarely).toBeLessThan(20)
+  quick.isHanging = true
+  expect(await appendMs()).toBeLessThan(14)
+  expect(logs[1].synced).toBe(203)
+  // Now the commits wait for this one, and it is fed at once.
+  for (let count = 0; count < 5; count++) expect(await appendMs()).toBeLessThan(2)
 })

@@ -1,10 +1,12 @@
 import { afterEach, expect, test, vi } from 'vitest'
 import { Links } from '#cluster/links/links.js'
 import { type NodeMessage, PROTOCOL_VERSION } from '#cluster/links/messages.js'
+import { SHORT } from '#cluster/links/short-messages.js'
 import type { Change } from '#cluster/metadata/registers.js'
 import { Standing } from '#cluster/node/standing.js'
 import { Metadata } from '#cluster/peers/metadata.js'
 import { quietCluster } from './quiet-cluster.js'
+import { SimulatedSocket } from './sockets.js'
 import type { World, WorldNode } from './world.js'
 
 afterEach(() => void vi.restoreAllMocks())
@@ -49,6 +51,22 @@ test('nodes go on beside those of a release that says more, while these come one
     await requireNew(node)
   }
   expect(lines.join('\n')).not.toContain('refuses')
+})
+
+test('a node of version 4 is sent no short form, and the others go on sending it to each other', async () => {
+  const { hello } = Standing.prototype
+  vi.spyOn(Standing.prototype, 'hello').mockImplementation(function (this: Standing) {
+    const own = hello.call(this)
+    return own.node === 3 ? { ...own, version: 4 } : own
+  })
+  const writes = vi.spyOn(SimulatedSocket.prototype, '_write')
+  const { world, requireNew } = await quietCluster(3)
+  for (const node of world.nodes) await requireNew(node)
+  const ways = writes.mock.calls.flatMap(([piece], index) => {
+    const { owner, dialledNode } = writes.mock.contexts[index] as SimulatedSocket
+    return dialledNode !== 0 && piece[8] === SHORT ? [`${owner.host}>${dialledNode}`] : []
+  })
+  expect(new Set(ways)).toEqual(new Set(['1>2', '2>1']))
 })
 
 test('a node of a release that is too far on is refused, and can go back', async () => {

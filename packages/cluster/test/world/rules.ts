@@ -149,9 +149,9 @@ export class Rules {
     history.files.set(node, records)
     const copy = { key, partition, history, records, leases: 0, synced: 0, committed: 0, held: 0 }
     const append = log.append.bind(log)
-    log.append = (region, bytes, epoch) => {
-      this.#note(copy, region, bytes, epoch)
-      append(region, bytes, epoch)
+    log.append = (region, bytes, epoch, from = 0) => {
+      this.#note(copy, region, [from, from + bytes], epoch)
+      append(region, bytes, epoch, from)
     }
     // A copy answers at once, a holder acknowledges at once, and the files of either may fail before the event is over.
     const sync = log.sync.bind(log)
@@ -169,12 +169,12 @@ export class Rules {
   }
 
   /** Batches are about to be appended; `epochHeld`: by the holder of that lease. */
-  #note(copy: Copy, region: Region, bytes: number, epochHeld: number | undefined): void {
+  #note(copy: Copy, region: Region, [from, to]: [number, number], epochHeld: number | undefined): void {
     const { key, partition, history, records } = copy
     let offset = partition.log.next
     copy.synced = Math.min(copy.synced, offset)
     copy.committed = Math.min(copy.committed, offset)
-    for (let at = 0; at < bytes; at += batchLength(region, at)) {
+    for (let at = from; at < to; at += batchLength(region, at)) {
       const epoch = epochHeld ?? batchEpoch(region, at)
       history.written[epoch] ??= new Map()
       const written = history.written[epoch]
