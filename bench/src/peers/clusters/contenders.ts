@@ -26,7 +26,7 @@ export interface Contender {
   /** How it is used, and when it syncs; for the page. */
   about: string
   workloads: readonly Workload[]
-  /** For each workload, until its compiler has done most of its work. */
+  /** For each of three topics of each workload, until its compiler has done most of its work. */
   warmUpSeconds: number
   /** Entries under way of a client that does not wait for each, where that is not a thousand. */
   depth?: number
@@ -98,7 +98,7 @@ export const CONTENDERS: readonly Contender[] = [
     title: 'bare loop in Node',
     about: 'the same, with one thread in each node, which blocks in its sync. Clients in Go',
     workloads: WRITES,
-    warmUpSeconds: 2,
+    warmUpSeconds: 1,
     isBare: true,
     setUp: async (tools) => ({
       node: bareBy(process.execPath, beside('bare-node.js')),
@@ -111,7 +111,7 @@ export const CONTENDERS: readonly Contender[] = [
     about:
       '`walrus serve` as it comes. Each client is a producer of its own; all are in one program, which has one connection for records to each node',
     workloads: WORKLOADS,
-    warmUpSeconds: 15,
+    warmUpSeconds: 7,
     setUp: async () => ({
       node: servedBy(process.execPath, COMMAND, 'serve'),
       driver: ({ clients }) => command(process.execPath, beside('program-driver.js'), ...clients.map(at)),
@@ -122,7 +122,7 @@ export const CONTENDERS: readonly Contender[] = [
     title: 'Walrus for Node, text protocol',
     about: 'the same nodes. Clients in Go, read back by `GET`',
     workloads: ['1', '16', '100'],
-    warmUpSeconds: 15,
+    warmUpSeconds: 7,
     setUp: async (tools) => ({
       node: servedBy(process.execPath, COMMAND, 'serve'),
       driver: await goDriver(tools, 'text'),
@@ -134,7 +134,7 @@ export const CONTENDERS: readonly Contender[] = [
     about:
       'brokers that are controllers too, with heaps of 1 GiB as by its own scripts. `flush.messages=1`, `acks=all`: it waits for the syncs of all three copies, where the others wait for two. Its Java client; `linger.ms` 0, or 5 with batches of 256 KiB when it pipelines',
     workloads: WRITES,
-    warmUpSeconds: 15,
+    warmUpSeconds: 7,
     async setUp(tools) {
       const classes = kafka.classPathOf(await kafka.prepareKafka(tools))
       const java = (...words: string[]) => command('java', ...kafka.JVM, '-cp', classes, ...words)

@@ -24,6 +24,8 @@ Measures clusters of three processes beside each other on this machine, in inter
 const OPTIONS = /^--(only|workload|rounds|seconds|dir|out|render|help)(=|$)/
 /** About what three copies take in a second at the highest rate. */
 const WARM_BYTES_A_SECOND = 512 * 2 ** 20
+/** Topics go to the nodes in turn, and each node has to compile the code of the one that writes. */
+const WARM_TOPICS = 3
 
 type Chosen = ReturnType<typeof parseArguments>
 
@@ -69,8 +71,8 @@ async function measureAll(chosen: Chosen, progress: (line: string) => void): Pro
   await withEach(async (cluster, own) => {
     progress(`starting ${cluster.contender.name}`)
     await cluster.start(tools)
-    for (const workload of own)
-      if (workload !== 'kill') await cluster.measure(workload, cluster.contender.warmUpSeconds)
+    for (const workload of own.filter((each) => each !== 'kill'))
+      for (let topic = 0; topic < WARM_TOPICS; topic++) await cluster.measure(workload, cluster.contender.warmUpSeconds)
   })
   // A node that was killed begins without compiled code, so all kills come last.
   for (const isKill of [false, true]) {

@@ -96,7 +96,7 @@ ${REASONS}
 - Everything is read back, and compared byte by byte and in each client's order. *One reader* is the rate of that, for what was pipelined.
 - *Memory* is the most that each of the three nodes ever had resident, added up.
 - The *pause* is the longest wait of 16 clients while the node that writes is killed by SIGKILL. It is measured for programs only, behind all rounds.
-- All clusters are started first, and warmed up: ours and Kafka for 15 s of each workload. A round then measures each of them once, while the others run idle.
+- All clusters are started first, and warmed up: ours and Kafka for 7 s on each of three topics of each workload, because each node has to compile the code of the one that writes. A round then measures each of them once, while the others run idle.
 
 ${[...measured.map(({ title, about }) => `- **${title}**: ${about}.`), ...failed].join('\n')}`
 }
