@@ -78,6 +78,7 @@ export class Copies {
   readonly #running = new Map<string, Copy>()
   readonly #near: NearCopies
   #nearCount = 0
+  #nearStarts: Promise<void> = Promise.resolve()
   #views: [number, NodeView][] = []
   #isOpen = false
 
@@ -218,20 +219,24 @@ export class Copies {
     return copy
   }
 
+  /** One after the other, with a turn of the event loop between them: each reads its open segment, and the sockets wait meanwhile. */
   #startNear(args: PartitionCopyOptions): Promise<Started> {
+    const started = this.#nearStarts.then(() => this.#spawnNear(args))
+    const free = (): void => void this.#nearCount--
+    const nextTurn = (): Promise<void> => new Promise((resolve) => this.#options.machine.soon(resolve))
+    this.#nearCount++
+    this.#nearStarts = started.then(nextTurn, nextTurn)
+    started.then(({ ended }) => ended).then(free, free)
+    return started
+  }
+
+  #spawnNear(args: PartitionCopyOptions): Promise<Started> {
     const { system, outlet } = this.#options
     return new Promise((resolve, reject) => {
-      const near = {
-        outlet,
-        onStarted: (inlet: CopyInlet, read: Started['read']) => resolve({ ref, inlet, read, ended }),
-      }
-      const ref = system.spawn(this.#near.definition, { ...SPAWNING, args: { ...args, near } })
+      const onStarted = (inlet: CopyInlet, read: Started['read']): void => resolve({ ref, inlet, read, ended })
+      const ref = system.spawn(this.#near.definition, { ...SPAWNING, args: { ...args, near: { outlet, onStarted } } })
       const ended = system.watch(ref)
-      this.#nearCount++
-      ended.then(({ error }) => {
-        this.#nearCount--
-        reject(error)
-      }, reject)
+      ended.then(({ error }) => reject(error), reject)
     })
   }
 

@@ -63,6 +63,8 @@ export class CopyLog {
   readonly loan = new Loan()
   /** Full segments that are not sealed, oldest first. */
   readonly rolled: RolledSegment[] = []
+  /** How long the last attempt to open the files took. */
+  openingMs = 0
   readonly #options: CopyLogOptions
   readonly #mark: SyncedMark | undefined
   /** Undefined until the files could be opened. */
@@ -95,6 +97,16 @@ export class CopyLog {
   }
 
   open(): void {
+    const { now } = this.#options
+    const begunMs = now()
+    try {
+      this.#open()
+    } finally {
+      this.openingMs = Math.max(now() - begunMs, 0)
+    }
+  }
+
+  #open(): void {
     const options = this.#options
     const { fs, directory, partition, now, markFile, isNameless = false, hasUpkeep = false } = options
     const acknowledged = this.#mark?.load()

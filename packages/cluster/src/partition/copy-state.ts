@@ -37,6 +37,8 @@ export interface CopyServices {
   /** Asks the metadata for the next lease; the chain that comes of it, or of somebody else's wish, comes by `addLeases`. */
   propose(lease: Lease): void
   random(): number
+  /** A mistake of ours, such as a failed assertion, where nobody has called who could catch it. The copy is to end. */
+  fail(error: unknown): void
 }
 
 /** What a copy knows, whichever role it has now: each role is given it. */

@@ -225,6 +225,7 @@ function copyOf(
       send: (to, message) => outlet.send(key, to, message),
       propose: (lease) => void user.tell.propose(key, lease),
       random: machine.random,
+      fail: end,
     },
   })
   onMade?.(key, partition)
@@ -270,12 +271,15 @@ function copyOf(
   }
   tellFailure()
   let watermark: CopyWatermark | undefined
-  void user.ask.watermarkPlace(topic, createdMs, args.partition).then((place) => {
-    if (isOver) return
-    watermark = new CopyWatermark(fs, place)
-    partition.remember(place.synced)
-    turnLater()
-  }, fail)
+  void user.ask
+    .watermarkPlace(topic, createdMs, args.partition)
+    .then((place) => {
+      if (isOver) return
+      watermark = new CopyWatermark(fs, place)
+      partition.remember(place.synced)
+      turnLater()
+    })
+    .catch(end)
   let isTurnDue = false
   const turn = (): void => {
     isTurnDue = false

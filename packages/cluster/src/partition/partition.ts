@@ -11,8 +11,11 @@ import { agreedEnd } from './stale-tail.js'
 import type { Settled, Submission } from './submission.js'
 import { lacksLease, newestEpoch, takesFrom } from './writer-admission.js'
 
-/** How often files that have failed are tried again: to open them may mean to read much. */
+/** How often files that have failed are tried again. */
 const MEND_MS = 1000
+/** To open them may mean to read much, which holds up the thread. So the pause is longer by so many times what that took. */
+const MEND_OPENINGS = 20
+const MEND_MS_MAX = 30_000
 
 /**
  * One copy of a partition, on one node: the rules by which it follows, writes, or recovers. Pure but for the files of its log:
@@ -331,11 +334,15 @@ export class Partition implements CopyState {
     if (this.log.isSyncing || this.log.synced === this.log.next) return
     this.#syncMs = this.nowMs
     this.log.sync((error) => {
-      this.#guard(() => {
-        if (error !== undefined) throw error
-        this.#role.synced()
-        this.#sync()
-      })
+      try {
+        this.#guard(() => {
+          if (error !== undefined) throw error
+          this.#role.synced()
+          this.#sync()
+        })
+      } catch (mistake) {
+        this.services.fail(mistake)
+      }
     })
   }
 
@@ -350,7 +357,7 @@ export class Partition implements CopyState {
       this.#failure = error
       this.log.fail()
       // What is damaged stays so: a holder has a moment to give it anew.
-      if (this.#isDamaged) this.#mendAtMs = this.nowMs + MEND_MS
+      if (this.#isDamaged) this.#mendLater()
       if (this.lease?.holder === this.node) this.#resign()
       else this.#follow()
       const holder = this.lease?.holder ?? this.node
@@ -359,7 +366,6 @@ export class Partition implements CopyState {
   }
 
   #mend(): void {
-    this.#mendAtMs = this.nowMs + MEND_MS
     try {
       if (isDiskFull(this.#failure)) this.log.makeRoom(Math.min(this.trimmed, this.committed))
       this.log.repair()
@@ -368,6 +374,11 @@ export class Partition implements CopyState {
     } catch (error) {
       this.#failure = error
     }
+    this.#mendLater()
+  }
+
+  #mendLater(): void {
+    this.#mendAtMs = this.nowMs + Math.min(MEND_MS + MEND_OPENINGS * this.log.openingMs, MEND_MS_MAX)
   }
 
   /**

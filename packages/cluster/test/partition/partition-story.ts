@@ -151,6 +151,9 @@ export class PartitionStory {
         },
         propose: (lease) => this.#propose(node, lease),
         random: this.#random,
+        fail: (error) => {
+          throw error
+        },
       },
     })
     this.trace?.(`${this.time.nowMs.toFixed(1)} ${id} starts, generation ${generation}`)
