@@ -24,6 +24,7 @@ import type { Address } from '../links/messages.js'
 import type { NodeCalls } from '../links/node-calls.js'
 import { type NodeMachine, pause } from '../machine.js'
 import { partitionKey } from '../metadata/catalog.js'
+import { checkBatches } from '../partition/checked-batches.js'
 import type { Batches } from '../partition/copy-log.js'
 import type { Outcome } from '../partition/submission.js'
 import type { Ends } from '../partition/waiting-calls.js'
@@ -168,10 +169,15 @@ export class ClusterDestination implements Destination {
   async read(place: DistantPartition, offset: number, bytesMax: number, end: number): Promise<Uint8Array | undefined> {
     const what = `${place.topic} ${place.createdMs} ${place.partition} ${bytesMax}`
     const ask = (turn: number, from: number) => this.#askFollower(place, turn, readOf(from, bytesMax))
-    const batches =
-      (await this.#spread.read({ what, offset, end, ask })) ??
-      (await this.#persist(place, readOf(offset, bytesMax), { what: `a read of ${place.topic}` }, true))
-    return batches.bytes
+    const spread = await this.#spread.read({ what, offset, end, ask })
+    // By now the next piece is asked for.
+    if (spread !== undefined && areSound(spread)) return spread.bytes
+    const ofHolder: Call<Uint8Array> = async (holder, key) => {
+      const batches = await readOf(offset, bytesMax)(holder, key)
+      if (areSound(batches)) return batches.bytes
+      throw new WalrusError('ASK_TIMEOUT', 'the records were damaged on their way; ask again')
+    }
+    return this.#persist(place, ofHolder, { what: `a read of ${place.topic}` }, true)
   }
 
   /** Undefined: there is none, or it cannot do it. */
@@ -291,6 +297,9 @@ export class ClusterDestination implements Destination {
     await this.#connections.close()
   }
 }
+
+/** Their frame's checksum may leave them out. */
+const areSound = ({ bytes, first }: Batches): boolean => checkBatches(bytes, first) !== undefined
 
 function readOf(offset: number, bytesMax: number): Call<Batches> {
   return async (node, key) => {

@@ -56,14 +56,29 @@ export function writeShortly(socket: Writable, message: NodeMessage): void {
   const head = message.to === 'copy' ? shortHeadOf(message) : undefined
   if (head === undefined) return void writeMessage(socket, message)
   const { batches = NO_BYTES.value } = (message as { message: { batches?: Uint8Array } }).message
+  writeShort(socket, head, batches)
+}
+
+/** Writes the frame of a short form, as `writeMessage` does. */
+export function writeShort(
+  socket: Writable,
+  head: Uint8Array,
+  batches: Uint8Array,
+  onSent?: (bytes: number) => void,
+): number {
+  const bytes = HEADER_BYTES + head.length + batches.length
+  const sent = onSent && (() => onSent(bytes))
   const isInPlace = batches.length >= LOAD_BYTES_MIN
   const frame = Buffer.allocUnsafe(HEADER_BYTES + head.length + (isInPlace ? 0 : batches.length))
-  frame.writeUInt32LE(4 + head.length + batches.length, 0)
+  frame.writeUInt32LE(bytes - 4, 0)
   frame.writeUInt32LE(crc32(head), 4)
   frame.set(head, HEADER_BYTES)
-  if (isInPlace) return writeInPlace(socket, frame, batches)
-  frame.set(batches, HEADER_BYTES + head.length)
-  socket.write(frame)
+  if (isInPlace) writeInPlace(socket, frame, batches, sent)
+  else {
+    frame.set(batches, HEADER_BYTES + head.length)
+    socket.write(frame, sent)
+  }
+  return bytes
 }
 
 function writeInPlace(socket: Writable, head: Buffer, load: Uint8Array, onSent?: () => void): void {

@@ -2,9 +2,10 @@ import type { Socket } from 'node:net'
 import { type AnswerMessage, answerCall, type CallMessage, freeBytes, WalrusError } from '@walrus-log/core'
 import type { Machine, Timer } from '../machine.js'
 import type { Batches } from '../partition/copy-log.js'
-import { decodeMessage, encodeMessage, LongFrames, writeMessage } from './frame.js'
+import { decodeMessage, encodeMessage, LongFrames, writeMessage, writeShort } from './frame.js'
 import { otherVersion } from './links.js'
 import type { Hello } from './messages.js'
+import { SHORT_VERSION, shortHeadOfRead } from './short-messages.js'
 
 export interface ProgramLimits {
   /** While a connection has so much in hand, no further call of it is read. */
@@ -77,6 +78,8 @@ class ProgramConnection {
   #unreadBytes = 0
   #heardMs: number
   #timer: Timer
+  /** The newest one that both sides speak. */
+  #version = 0
   #isGreeted = false
   #isPaused = false
   #isReading = false
@@ -151,24 +154,34 @@ class ProgramConnection {
     this.#count(waitingBytes)
     const methods = { run: () => this.#options.answer(name, args) }
     answerCall(methods, [kind, id, 'run', []], (answer) => {
-      this.#send(answer, frameBytes + waitingBytes)
-      if (name === 'read') freeBytes((answer[2] as Partial<Batches> | null)?.bytes)
+      const batches = name === 'read' && answer[0] === 'answer' ? (answer[2] as Batches | null) : null
+      this.#send(answer, batches, frameBytes + waitingBytes)
+      freeBytes(batches?.bytes)
     })
   }
 
   #greet(hello: Hello): void {
-    const refusal = otherVersion(this.#options.hello(), hello)
+    const own = this.#options.hello()
+    const refusal = otherVersion(own, hello)
+    this.#version = Math.min(own.version, hello.version)
     this.#isGreeted = refusal === undefined
     if (refusal !== undefined) this.#socket.end(encodeMessage({ refused: refusal.reason, isFinal: false }))
   }
 
-  #send(answer: AnswerMessage, callBytes: number): void {
-    if (!this.#socket.writable) return
-    const frameBytes = writeMessage(this.#socket, { to: 'asker', answer }, (sentBytes) => {
-      this.#count(-sentBytes)
-      if (this.#isPaused) this.#read()
-    })
+  /** `batches`: those that the answer has, if it is one to `read`. */
+  #send(answer: AnswerMessage, batches: Batches | null, callBytes: number): void {
+    const socket = this.#socket
+    if (!socket.writable) return
+    const frameBytes =
+      batches !== null && this.#version >= SHORT_VERSION
+        ? writeShort(socket, shortHeadOfRead(answer[1], batches), batches.bytes, this.#sent)
+        : writeMessage(socket, { to: 'asker', answer }, this.#sent)
     this.#count(frameBytes - callBytes)
+  }
+
+  readonly #sent = (bytes: number): void => {
+    this.#count(-bytes)
+    if (this.#isPaused) this.#read()
   }
 
   end(): void {

@@ -1,13 +1,15 @@
+import type { Batches } from '../partition/copy-reader.js'
 import type { Fed, Feed } from '../partition/messages.js'
 import type { NodeMessage } from './messages.js'
 
 // The two messages that copies exchange for each batch have a short form, because msgpack takes longer for their fields than the system
-// takes to send them. It is made of words of 8 bytes, little-endian:
+// takes to send them. So has the answer to a program's `read`, because a CRC of its batches would cost a sixth of the reading. It is made of
+// words of 8 bytes, little-endian:
 //
 //   word 0    `SHORT`, the kind, and in bytes 2 and 3 the length of the partition's name
 //   then      the message's numbers, as floats
 //   then      the name in UTF-8, filled up with zeros
-//   then      the batches of a feed, which so are aligned where the frame is
+//   then      the batches, which so are aligned where the frame is
 
 type ToCopy = Extract<NodeMessage, { to: 'copy' }>
 
@@ -17,9 +19,14 @@ export const SHORT_VERSION = 5
 export const SHORT = 0xc1
 const FEED = 1
 const FED = 2
+const READ = 3
 const WORD_BYTES = 8
 const NUMBERS_AT = WORD_BYTES
-const NAME_AT = { [FEED]: NUMBERS_AT + 9 * WORD_BYTES, [FED]: NUMBERS_AT + 5 * WORD_BYTES }
+const NAME_AT = {
+  [FEED]: NUMBERS_AT + 9 * WORD_BYTES,
+  [FED]: NUMBERS_AT + 5 * WORD_BYTES,
+  [READ]: NUMBERS_AT + 3 * WORD_BYTES,
+}
 const NAME_BYTES_MAX = 1024
 
 const words = new Float64Array((NAME_AT[FEED] + NAME_BYTES_MAX) / WORD_BYTES + 1)
@@ -49,6 +56,18 @@ export function shortHeadOf({ partition, message }: ToCopy): Uint8Array | undefi
     words[4] = message.synced
     words[5] = message.committed
   } else return undefined
+  return headWith(kind, partition)
+}
+
+/** The same for the answer to the call `read` of that number. Whoever gets it checks the batches. */
+export function shortHeadOfRead(id: number, { first, next }: Batches): Uint8Array {
+  words[1] = id
+  words[2] = first
+  words[3] = next
+  return headWith(READ, '')!
+}
+
+function headWith(kind: keyof typeof NAME_AT, partition: string): Uint8Array | undefined {
   const nameBytes = bytes.write(partition, NAME_AT[kind])
   if (nameBytes > NAME_BYTES_MAX) return undefined
   words[0] = 0
@@ -64,12 +83,12 @@ export function shortHeadOf({ partition, message }: ToCopy): Uint8Array | undefi
 /** Where the batches begin in what may be a short form from `at` on; behind the end where it is none. */
 export function shortHeadEnd(frame: Buffer, at: number): number {
   const kind = frame[at + 1]
-  if (kind !== FEED && kind !== FED) return Number.POSITIVE_INFINITY
+  if (kind !== FEED && kind !== FED && kind !== READ) return Number.POSITIVE_INFINITY
   return at + wholeWords(NAME_AT[kind] + frame[at + 2] + (frame[at + 3] << 8))
 }
 
 /** Of a short form whose head was checked. A field that is added to one of the two messages fails to compile here. */
-export function fromShort(frame: Buffer, at: number, headEnd: number): ToCopy {
+export function fromShort(frame: Buffer, at: number, headEnd: number): NodeMessage {
   const kind = frame[at + 1] as keyof typeof NAME_AT
   const nameAt = at + NAME_AT[kind]
   const partition = frame.toString('utf8', nameAt, nameAt + frame[at + 2] + (frame[at + 3] << 8))
@@ -85,6 +104,9 @@ export function fromShort(frame: Buffer, at: number, headEnd: number): ToCopy {
     }
     return { to: 'copy', partition, message: fed }
   }
+  const batches = new Uint8Array(frame.buffer, frame.byteOffset + headEnd, frame.length - headEnd)
+  if (kind === READ)
+    return { to: 'asker', answer: ['answer', whole(1), { first: whole(2), next: whole(3), bytes: batches }] }
   const feed: Required<Omit<Feed, 'producers'>> = {
     type: 'feed',
     epoch: whole(1),
@@ -96,7 +118,7 @@ export function fromShort(frame: Buffer, at: number, headEnd: number): ToCopy {
     next: whole(7),
     committed: whole(8),
     from: whole(9),
-    batches: new Uint8Array(frame.buffer, frame.byteOffset + headEnd, frame.length - headEnd),
+    batches,
   }
   return { to: 'copy', partition, message: feed }
 }

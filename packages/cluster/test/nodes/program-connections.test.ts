@@ -28,7 +28,7 @@ async function serve(limits: Partial<ProgramLimits> = {}) {
       if (name === 'never') return new Promise(() => {})
       if (name !== 'read') return name
       seen.reads++
-      return new Uint8Array(MIB)
+      return { first: 0, next: 1, bytes: new Uint8Array(MIB) }
     },
   })
   const accepted: Socket[] = []

@@ -1,4 +1,6 @@
 import { expect, onTestFinished, test, vi } from 'vitest'
+import { Copies } from '#cluster/node/copies.js'
+import { checkBatches } from '#cluster/partition/checked-batches.js'
 import { CopyLog } from '#cluster/partition/copy-log.js'
 import { CopyReader } from '#cluster/partition/copy-reader.js'
 import { Partition } from '#cluster/partition/partition.js'
@@ -41,6 +43,23 @@ test('two readers that are behind give two nodes half of the work each, and the 
   const holder = await holderOf('jobs')
   const readsOf = (id: number): number => read.mock.contexts.filter((copy) => (copy as Partition).node === id).length
   expect(world.nodes.map(({ id }) => readsOf(id))).toEqual(world.nodes.map((node) => (node === holder ? 0 : 64)))
+})
+
+test('records that are damaged on their way to a reader are fetched again', async () => {
+  const { world, programs, place, producer, done } = await withPrograms()
+  await done(producer.append(Buffer.from('next'))!)
+  await world.pass(500)
+  const { read } = Copies.prototype
+  const damaging = async function (this: Copies, ...given: Parameters<typeof read>) {
+    const batches = (await read.apply(this, given))!
+    batches.bytes[batches.bytes.length - 9] ^= 1
+    return batches
+  }
+  // That of another copy, and then that of the holder.
+  const reads = vi.spyOn(Copies.prototype, 'read').mockImplementationOnce(damaging).mockImplementationOnce(damaging)
+  const bytes = await done(programs[1].destination.read(place, 1, 4096, 1000))
+  expect(checkBatches(bytes!, 1)).toBeDefined()
+  expect(reads.mock.calls.slice(0, 3).map(([, from]) => from)).toEqual([1, 1, 1])
 })
 
 test.each([64, 0])(

@@ -42,7 +42,8 @@ export function encodeBatchInto(
   for (const record of records) {
     const timestamp = record.timestamp ?? origin.timestampMs
     if (timestamp > timestampMax) timestampMax = timestamp
-    next = writeRecord(region, next, { ...record, timestamp }, timestampFirst)
+    const { value, key = null, headers = null } = record
+    next = writeRecord(region, next, { value, key, headers, timestamp }, timestampFirst)
   }
   closeBatch(region, at, next, {
     recordCount: records.length,

@@ -78,14 +78,16 @@ export function writeRecord(region: Region, at: number, record: RawRecord, times
     )
   }
   let next = writeRecordHeader(region, at, value?.length ?? -1, key?.length ?? -1, headers?.length ?? -1, delta)
-  for (const part of [key, headers, value]) {
-    if (part === null) continue
-    region.put(next, part)
-    next += part.length
-  }
+  next = putPart(region, putPart(region, putPart(region, next, key), headers), value)
   const end = at + rawRecordBytes(record)
   padRecord(region, next, end)
   return end
+}
+
+function putPart(region: Region, at: number, part: Uint8Array | null): number {
+  if (part === null) return at
+  region.put(at, part)
+  return at + part.length
 }
 
 /**
