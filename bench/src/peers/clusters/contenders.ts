@@ -109,7 +109,7 @@ export const CONTENDERS: readonly Contender[] = [
     name: 'walrus',
     title: 'Walrus for Node, programs',
     about:
-      '`walrus serve` as it comes. Each client is a producer of its own; all are in one program, which has one connection for records to each node',
+      '`walrus serve` as it comes. Each client is a producer of its own; all are in one program, which has one connection for records to each node. **Its syncs are fewer than those of the bare loops** where clients wait: two copies sync before each answer, as there, but the third one does so only each 10 ms or 256 KiB',
     workloads: WORKLOADS,
     warmUpSeconds: 7,
     setUp: async () => ({

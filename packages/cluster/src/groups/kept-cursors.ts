@@ -17,8 +17,8 @@ import {
   WalrusError,
 } from '@walrus-log/core'
 import { type Machine, pause } from '../machine.js'
+import type { CopyStatus, PartitionCopy } from '../partition/copy-calls.js'
 import { PIECE_BYTES } from '../partition/copy-log.js'
-import type { CopyStatus, PartitionCopy } from '../partition/partition.actor.js'
 import { batchOf, visitRecords } from '../partition/values.js'
 
 const APPEND_MS = 10_000

@@ -7,8 +7,8 @@ import {
   type TopicRequest,
   WalrusError,
 } from '@walrus-log/core'
+import type { CopyStatus } from '../partition/copy-calls.js'
 import type { Batches } from '../partition/copy-log.js'
-import type { CopyStatus } from '../partition/partition.actor.js'
 import type { Outcome } from '../partition/submission.js'
 import type { Ends } from '../partition/waiting-calls.js'
 import { membersChange } from '../peers/shapes.js'

@@ -2,19 +2,18 @@ import { type ActorDefinition, type ActorRef, defineActor } from '@walrus-log/ac
 import { freeBytes, type WatermarkPlaces } from '@walrus-log/core'
 import type { Actors, NodeMachine } from '../machine.js'
 import { type Catalog, partitionOf, type TopicEntry, topicConfigOf } from '../metadata/catalog.js'
+import type {
+  ChoreUser,
+  CopyInlet,
+  CopyOutlet,
+  CopyStatus,
+  CopyUser,
+  PartitionCopy,
+  PartitionCopyOptions,
+} from '../partition/copy-calls.js'
 import type { Batches } from '../partition/copy-log.js'
 import type { NodeView, PartitionLimits } from '../partition/copy-state.js'
-import {
-  type ChoreUser,
-  type CopyInlet,
-  type CopyOutlet,
-  type CopyStatus,
-  type CopyUser,
-  NEAR_COPIES_MAX,
-  type PartitionCopy,
-  type PartitionCopyOptions,
-  partitionCopyOn,
-} from '../partition/partition.actor.js'
+import { NEAR_COPIES_MAX, partitionCopyOn } from '../partition/partition.actor.js'
 import { ChoreQueue } from './chore-queue.js'
 import { DeletedTopics } from './deleted-topics.js'
 

@@ -7,7 +7,7 @@ import { KeptCursors } from '#cluster/groups/kept-cursors.js'
 import type { Taken } from '#cluster/links/node-calls.js'
 import { thisMachine } from '#cluster/machine.js'
 import { Gets } from '#cluster/node/gets.js'
-import type { PartitionCopy } from '#cluster/partition/partition.actor.js'
+import type { PartitionCopy } from '#cluster/partition/copy-calls.js'
 
 const KEY = { group: '__get', topic: 'trips', createdMs: 1, partition: 0 }
 const textsOf = (values: Taken): string | null => values?.map(String).join() ?? null

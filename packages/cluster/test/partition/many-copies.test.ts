@@ -3,7 +3,7 @@ import path from 'node:path'
 import { ActorSystem, defineActor } from '@walrus-log/actors'
 import { encodeBatch, NAMED_PRODUCER_ID_MIN, newTopicConfig, stampBatch } from '@walrus-log/core'
 import { expect, onTestFinished, test } from 'vitest'
-import type { ChoreUser, CopyUser } from '#cluster/partition/partition.actor.js'
+import type { ChoreUser, CopyUser } from '#cluster/partition/copy-calls.js'
 import { temporaryDirectory } from '../support/temporary.js'
 
 const FILES = '/proc/self/fd'
