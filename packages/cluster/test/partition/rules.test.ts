@@ -1,7 +1,7 @@
 import path from 'node:path'
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
-import { describe, expect, it } from 'vitest'
+import { describe, expect, it, vi } from 'vitest'
 import type { Feed } from '#cluster/partition/messages.js'
 import { DIRECTORY, MARK_FILE, PartitionStory, type StoryNode, submitOne } from './partition-story.js'
 
@@ -684,6 +684,24 @@ describe('A copy whose files are damaged', () => {
     })
     expect(holder.partition!.isHolding).toBe(true)
     expect(holder.partition!.unreadable).toMatchObject({ code: 'SEGMENT_CORRUPT' })
+  })
+
+  it.each([
+    [0, 9, 10],
+    [200, 2, 2],
+  ])('is tried again the more rarely, the longer its files take to open: %i ms', (openingMs, least, most) => {
+    const story = copiesOn(1)
+    const [only] = story.nodes
+    story.fill(3)
+    story.stop(only, false)
+    story.damage(only, SEGMENT)
+    story.start(only)
+    const { log } = only.partition!
+    Object.defineProperty(log, 'openingMs', { get: () => openingMs, set() {} })
+    const repairs = vi.spyOn(log, 'repair')
+    story.pass(10_000)
+    expect(repairs.mock.calls.length).toBeGreaterThanOrEqual(least)
+    expect(repairs.mock.calls.length).toBeLessThanOrEqual(most)
   })
 
   it('is silent until it has again what it had acknowledged', () => {

@@ -2,11 +2,13 @@ import { readdirSync, statSync } from 'node:fs'
 import path from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { Packr } from 'msgpackr/pack'
-import { expect, onTestFinished, test } from 'vitest'
+import { expect, onTestFinished, test, vi } from 'vitest'
 import { Links } from '#cluster/links/links.js'
 import { type Address, PROTOCOL_VERSION } from '#cluster/links/messages.js'
 import { thisMachine } from '#cluster/machine.js'
 import { ClusterNode } from '#cluster/node/cluster-node.js'
+import type { FilledNodeOptions } from '#cluster/node/options.js'
+import { Holding } from '#cluster/partition/holding.js'
 import type { Decided } from '#cluster/peers/metadata.js'
 import { RaftStore } from '#cluster/peers/raft-store.js'
 import type { Stored } from '#cluster/raft/raft.js'
@@ -105,7 +107,7 @@ test('a node that leads and is stopped by SIGTERM gives the lead away before it 
   expect(leaders.filter((leader) => others.includes(leader!))).not.toEqual([])
 })
 
-test('a node whose own part fails again and again ends, and does not look alive', async () => {
+async function loneNode(onEvent: NonNullable<FilledNodeOptions['onEvent']>): Promise<ClusterNode> {
   const node = await ClusterNode.join({
     nodeId: 1,
     dataDir: temporaryDirectory(),
@@ -117,12 +119,35 @@ test('a node whose own part fails again and again ends, and does not look alive'
     peers: [],
     leaseEntriesMax: 1000,
     leaseCheckMs: 1000,
-    // In the part that hears of the metadata.
-    onEvent: ({ type }) => {
-      if (type === 'contradicted') throw new Error('a mistake of ours')
-    },
+    onEvent,
   })
   onTestFinished(() => node.close())
+  return node
+}
+
+test.each(['submit', 'synced'] as const)(
+  "a mistake in a holder's %s ends that copy alone, and its next life stores the entry once",
+  async (method) => {
+    const failures: unknown[] = []
+    const { door } = await loneNode((event) => event.type === 'copy-failed' && failures.push(event.message))
+    const { signal } = new AbortController()
+    await door.register('trips')
+    await door.put('trips', Buffer.from('one'), signal)
+    const mistake = vi.spyOn(Holding.prototype, method).mockImplementationOnce(() => {
+      throw new Error('a mistake of ours')
+    })
+    onTestFinished(() => mistake.mockRestore())
+    await door.put('trips', Buffer.from('two'), signal)
+    expect(failures[0]).toContain('a mistake of ours')
+    expect((await door.endsOf('trips/0')).next).toBe(2)
+  },
+)
+
+test('a node whose own part fails again and again ends, and does not look alive', async () => {
+  // In the part that hears of the metadata.
+  const node = await loneNode(({ type }) => {
+    if (type === 'contradicted') throw new Error('a mistake of ours')
+  })
   const links = linksAt(1, node.addresses.raft)
   onTestFinished(() => links.close())
   let error: unknown
