@@ -1,5 +1,5 @@
 import { ActorSystem, defineActor, Walrus } from '@walrus-log/actors'
-import { unlessAborted } from '@walrus-log/core'
+import { isWalrusError, unlessAborted } from '@walrus-log/core'
 import { isWildcard, nameOf } from '../links/hosts.js'
 import type { Address } from '../links/messages.js'
 import { linesOf } from '../node/node-log.js'
@@ -67,7 +67,8 @@ export const Cluster = {
       return Object.assign(walrus, { addresses: { client: nameOf(own), raft: nameOf(raft) }, close })
     } catch (error) {
       await closeNode().catch(() => {})
-      throw error
+      // The program knows nothing of the node's actor.
+      throw isWalrusError(error) && error.code === 'ACTOR_FAILED' && isWalrusError(error.cause) ? error.cause : error
     }
   },
 }

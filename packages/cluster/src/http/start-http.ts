@@ -107,6 +107,6 @@ function send(response: ServerResponse, [status, text, type = 'text/plain; chars
 
 function notListening(host: string, port: number, cause: Error): WalrusError {
   const reason = systemErrorCode(cause) === 'EADDRINUSE' ? 'another process listens there' : cause.message
-  const message = `health and metrics cannot be served at ${host}:${port} (${reason}); choose another --http-port`
+  const message = `health and metrics cannot be served at ${host}:${port} (${reason}); choose another port for them`
   return new WalrusError('INVALID_ARGUMENT', message, { cause, field: 'httpPort' })
 }

@@ -1,4 +1,6 @@
+import { once } from 'node:events'
 import { existsSync } from 'node:fs'
+import { createServer } from 'node:net'
 import path from 'node:path'
 import { expect, test } from 'vitest'
 import { Cluster, type NodeLogLine } from '#cluster/index.js'
@@ -8,6 +10,17 @@ import type { Account } from './actors.js'
 import { appendNumbers, numbers, programUrl, valuesOf } from './hosts.js'
 
 export function joinedTests(): void {
+  test.each(['raftPort', 'clientPort', 'httpPort'])('says that its %s is taken', async (option) => {
+    await using other = createServer()
+    await once(other.listen(0, '127.0.0.1'), 'listening')
+    const { port } = other.address() as { port: number }
+    const joining = Cluster.join({ dataDir: temporaryDirectory(), raftPort: 0, clientPort: 0, [option]: port })
+    await expect(joining).rejects.toMatchObject({
+      code: 'INVALID_ARGUMENT',
+      message: expect.stringContaining(`127.0.0.1:${port}`),
+    })
+  })
+
   test('has the log and its actors, serves other programs, and finds everything again after it was closed', async () => {
     const lines: NodeLogLine[] = []
     const options = {
