@@ -140,18 +140,21 @@ test('a read near the end of a large segment that takes writes does not begin at
   expect(node.program!.bytesRead - before).toBeLessThan(3 * MIB)
 })
 
-test('a thousand readers that wait at the end of a topic do not keep its next record out', async () => {
-  const { world, ask, holderOf } = await quietCluster(3)
-  const holder = await holderOf('trips')
-  const askHolder = await programAt(world, holder)
-  const endsBeyond = (offset: number | null) => askHolder((node) => node.ends('trips/0', offset))
-  const { next } = await world.settled('the ends', endsBeyond(null))
-  const followed = Promise.all(Array.from({ length: 1010 }, () => endsBeyond(next)))
-  await world.pass(200)
-  expect(await ask(holder, 'PUT trips one')).toEqual(['OK'])
-  const ends = await world.settled('all have heard of it', followed)
-  expect(new Set(ends.map((end) => end.next))).toEqual(new Set([next + 1]))
-})
+test.each([64, 0])(
+  'a thousand readers that wait at the end of a topic do not keep its next record out: %i near',
+  async (nearCopiesMax) => {
+    const { world, ask, holderOf } = await quietCluster(3, { nearCopiesMax })
+    const holder = await holderOf('trips')
+    const askHolder = await programAt(world, holder)
+    const endsBeyond = (offset: number | null) => askHolder((node) => node.ends('trips/0', offset))
+    const { next } = await world.settled('the ends', endsBeyond(null))
+    const followed = Promise.all(Array.from({ length: 1010 }, () => endsBeyond(next)))
+    await world.pass(200)
+    expect(await ask(holder, 'PUT trips one')).toEqual(['OK'])
+    const ends = await world.settled('all have heard of it', followed)
+    expect(new Set(ends.map((end) => end.next))).toEqual(new Set([next + 1]))
+  },
+)
 
 test('an entry that its holder refuses is sent again after pauses that grow', async () => {
   const { world } = await quietCluster(1)
