@@ -164,8 +164,10 @@ export class Upkeep {
     this.#hasTidied = false
     this.#rewriteAtMs = Number.POSITIVE_INFINITY
     if (compaction === undefined && compression === undefined) return
+    // A chore that failed may have sealed some of these. Their seal is repeated then, and has to find them as they were.
+    const openBase = Math.min(this.#seen.openBase, log.rolled[0]?.baseOffset ?? Number.POSITIVE_INFINITY)
     log.lend()
-    this.#services.rewrite({ openBase: this.#seen.openBase, times, compaction, compression }, (step, error) => {
+    this.#services.rewrite({ openBase, times, compaction, compression }, (step, error) => {
       log.loan.end()
       if (step === undefined) {
         this.#rewriteAtMs = error === undefined ? 0 : partition.nowMs + REWRITE_AGAIN_MS
