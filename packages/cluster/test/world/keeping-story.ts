@@ -254,7 +254,10 @@ export class KeepingStory {
       const folders = disk.list(`/data/node-${id}`).filter((name) => name.includes(TOPIC))
       return folders.every(
         // A node may have died between making the folder and writing its settings.
-        (name) => name === TOPIC && disk.exists(`/data/node-${id}/${name}/topic.json`) && new TopicStore(disk, `/data/node-${id}`).get(name).createdMs === place.createdMs,
+        (name) =>
+          name === TOPIC &&
+          disk.exists(`/data/node-${id}/${name}/topic.json`) &&
+          new TopicStore(disk, `/data/node-${id}`).get(name).createdMs === place.createdMs,
       )
     }
     await world.until('no node has files of a deleted topic', () => world.nodes.every(isClean))
