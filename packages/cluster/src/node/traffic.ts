@@ -1,7 +1,7 @@
 import { freeBytes, WalrusError, type WatermarkPlaces } from '@walrus-log/core'
 import type { NodeMessage, Places } from '../links/messages.js'
 import { type NodeMethods, runNodeCall } from '../links/node-calls.js'
-import { leaseKey } from '../metadata/catalog.js'
+import { leaseKey, nodeKey } from '../metadata/catalog.js'
 import type { CopyOutlet, CopyUser } from '../partition/copy-calls.js'
 import type { Addressed } from '../partition/gathered-feeds.js'
 import type { Lease } from '../partition/lease.js'
@@ -102,9 +102,17 @@ export class Traffic implements CopyOutlet {
 
   /** Whoever asked sees what came of it by the partition's leases. */
   #propose(partition: string, { number, ...lease }: Lease): void {
+    const { metadata, catalog } = this.#parts
     const key = leaseKey(partition, number)
-    if (this.#parts.metadata.registers.get(key) !== undefined || this.#parts.catalog.isDeleted(partition)) return
-    void this.#parts.metadata.change({ expected: [[key, 0]], set: [[key, lease]] }).catch(() => {})
+    if (metadata.registers.get(key) !== undefined || catalog.isDeleted(partition)) return
+    // A removal that is decided first has not seen this lease, whose holder may be its only copy.
+    if (catalog.isRemoved(lease.holder)) return
+    const holder = nodeKey(lease.holder)
+    const expected: [string, number][] = [
+      [key, 0],
+      [holder, metadata.registers.versionOf(holder)],
+    ]
+    void metadata.change({ expected, set: [[key, lease]] }).catch(() => {})
   }
 
   /** What another node says. */

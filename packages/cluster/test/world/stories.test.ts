@@ -1,6 +1,8 @@
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { pause } from '#cluster/machine.js'
 import { PeerGroup } from '#cluster/node/peer-group.js'
+import { Traffic as NodeTraffic } from '#cluster/node/traffic.js'
+import { Metadata } from '#cluster/peers/metadata.js'
 import { isWell } from './checks.js'
 import { Client, newLedger, Traffic } from './clients.js'
 import { joinedCluster } from './quiet-cluster.js'
@@ -346,3 +348,25 @@ test.each([64, 0])(
     expect(lines).toEqual([])
   },
 )
+
+test('a node gets no lease that was asked for before its removal, and is decided behind it', async () => {
+  const users = vi.spyOn(NodeTraffic.prototype, 'user')
+  onTestFinished(() => void vi.restoreAllMocks())
+  const { world, requireNew, requireWell, statusAt } = await quietClusterOf(3)
+  const [first, , last] = world.nodes
+  await world.pass(2000)
+  const { lease, next } = (await statusAt(first)).topics.find(({ name }) => name === 'trips')!.partitions[0]
+  const { change } = Metadata.prototype
+  let decideLate!: () => Promise<boolean>
+  vi.spyOn(Metadata.prototype, 'change').mockImplementationOnce(async function (this: Metadata, ...given) {
+    decideLate = () => change.apply(this, given)
+    return false
+  })
+  // As a recovery does that goes on alone.
+  const wish = { number: lease + 1, holder: last.id, generation: 1, first: next!, copies: [last.id] }
+  users.mock.results[0].value.propose('trips/0', wish)
+  await world.settled('it is removed', world.at(first).remove(last.id))
+  expect(await world.settled('the wish is decided', decideLate())).toBe(false)
+  await requireWell()
+  await requireNew(first)
+})
