@@ -50,9 +50,9 @@ test('a node without a majority says so, tells what it knows, and goes on when t
   expect(status).toMatchObject({ code: 1, stdout: expect.stringMatching(/^no majority: /) })
   await nodes.start(2)
   expect(await waiting).toEqual(['OK'])
-  expect(await connect().ask('GET trips', 'GET trips')).toEqual(['OK first', 'EMPTY'])
   const { told, output } = nodes.running.get(1)!
   await told('there is a majority again: 2 of 3 voters answer')
+  expect(await connect().ask('GET trips', 'GET trips')).toEqual(['OK first', 'EMPTY'])
   expect(output.stderr.match(/majority.*/g)).toEqual([
     'majority: 1 of 3 voters answers',
     'majority again: 2 of 3 voters answer',
