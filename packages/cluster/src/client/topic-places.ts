@@ -9,7 +9,7 @@ export interface Place {
   partition: number
 }
 
-export interface Holding {
+export interface KeyAndHolder {
   key: string
   holder: number
 }
@@ -24,7 +24,7 @@ export class TopicPlaces {
   readonly #connections: NodeConnections
   readonly #known = new Map<string, Known>()
   /** Until anything new is known. */
-  #holdings = new WeakMap<Place, Holding>()
+  #holdings = new WeakMap<Place, KeyAndHolder>()
 
   constructor(connections: NodeConnections) {
     this.#connections = connections
@@ -35,7 +35,7 @@ export class TopicPlaces {
   }
 
   /** The partition's key and its holder. Costs next to nothing for whoever asks with the same object each time. */
-  holdingOf(place: Place): Holding | undefined {
+  holdingOf(place: Place): KeyAndHolder | undefined {
     let holding = this.#holdings.get(place)
     if (holding !== undefined) return holding
     const known = this.get(place)

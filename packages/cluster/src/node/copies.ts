@@ -248,7 +248,10 @@ export class Copies {
     const patient = ref.tell.with({ onFull: 'wait' })
     const { addLeases, trim, configure, setNodes } = patient
     const inlet: CopyInlet = {
-      ...{ addLeases, trim, configure, setNodes },
+      addLeases,
+      trim,
+      configure,
+      setNodes,
       // What does not fit is said again.
       receive(node, message) {
         ref.tell.receive(node, message)
