@@ -1,5 +1,8 @@
 // The program. It is given a `Walrus`, and does not know whether that is a log of its own or a cluster.
 
+/** @param {number} order */
+const customerOf = (order) => `customer ${order % 7}`
+
 export class Shop {
   /** Numbers of the orders that it has billed. @type {number[]} */
   billed = []
@@ -27,14 +30,18 @@ export class Shop {
   /** Takes so many orders. @param {number} count */
   async sell(count) {
     const orders = Array.from({ length: count }, (_, index) => this.taken + index)
-    await Promise.all(orders.map((number) => this.#till.append({ number }, { key: `customer ${number % 7}` })))
+    await Promise.all(orders.map((number) => this.#till.append({ number }, { key: customerOf(number) })))
   }
 
   /** Bills so many, behind those that its group has billed. @param {number} count */
   async bill(count) {
     for (const end = this.billed.length + count; this.billed.length < end; ) {
       const orders = await this.#billing.read({ max: end - this.billed.length, wait: true })
-      for (const { value } of orders) this.billed.push(value.number)
+      for (const { key, value } of orders) {
+        if (Buffer.from(key ?? []).toString() !== customerOf(value.number))
+          throw new Error(`order ${value.number} has lost its customer`)
+        this.billed.push(value.number)
+      }
     }
     await this.#billing.commit()
   }

@@ -1,6 +1,6 @@
 import { availableParallelism } from 'node:os'
 import { checkName, PARTITIONS_MAX, WalrusError } from '@walrus-log/core'
-import { checkTopicOptions, type TopicOptions } from '../log/shared/options.js'
+import { abortSignal, checkTopicOptions, type TopicOptions } from '../log/shared/options.js'
 import { check } from '../runtime/check-options.js'
 import type { SupervisionOptions } from '../runtime/kernel/definition.js'
 import { checkSupervision } from '../runtime/kernel/options.js'
@@ -37,6 +37,8 @@ export type EntitiesOptions<Args = unknown> = {
   segmentBytes?: number | undefined
   /** Of the topic with the events. */
   compression?: TopicOptions['compression'] | undefined
+  /** Gives up the wait for the partitions: the call rejects with the signal's reason, and runs no entities. */
+  signal?: AbortSignal | undefined
 }
 
 /** Leaves room in the names of topics and actors for what is added to it. */
@@ -62,16 +64,17 @@ const entitiesOptions = z.later(() => {
     copies: checkedApart<number>(),
     segmentBytes: checkedApart<number>(),
     compression: checkedApart<TopicOptions['compression']>(),
+    signal: z.optional(abortSignal()),
   })
 })
 
 type Defaulted = 'threads' | 'idleMs' | 'awakeMax' | 'idsMax' | 'replayMax'
 
 /** The options, filled. */
-export type Settings = Omit<EntitiesOptions, Defaulted> & Record<Defaulted, number>
+export type Settings = Omit<EntitiesOptions, Defaulted | 'signal'> & Record<Defaulted, number>
 
 export function checkEntitiesOptions(options: EntitiesOptions): Settings {
-  const settings = check(entitiesOptions, options)
+  const { signal: _, ...settings } = check(entitiesOptions, options)
   const { topic, supervision, durability, segmentBytes, compression, copies } = settings
   checkName('topic', topic)
   if (checkTopicOptions({ durability, segmentBytes, compression, copies }).durability === 'none')

@@ -3,6 +3,8 @@ import { WalrusError, whenAborted } from '@walrus-log/core'
 import type { Consumer } from '../log/groups/consumer.js'
 import { checkEach, type DeliveryContext, type RetryPause } from '../log/groups/each-options.js'
 import type { LogRecord } from '../log/read/batch.js'
+import { awaitEnd } from '../log/shared/giving-up.js'
+import type { CallOptions } from '../log/shared/options.js'
 import type { Topic } from '../log/topic.js'
 import { checkNames } from '../runtime/kernel/checks.js'
 import { toError } from '../runtime/kernel/errors.js'
@@ -81,12 +83,16 @@ export class EntitySubscription<Value> implements Subscription<Value> {
     return { topic: this.#topic.name, group: this.group, ...this.stats(), inHand, lag, ref: kernel.refOf(kernel.root) }
   }
 
-  lag(): Promise<number> {
-    return this.#consumer.lag()
+  lag(options?: CallOptions): Promise<number> {
+    return this.#consumer.lag(options)
+  }
+
+  stop(options?: CallOptions): Promise<SubscriptionEnd> {
+    return awaitEnd(this.#stop(), options)
   }
 
   /** Nobody may run the entities any more, so the wait for answers has an end. */
-  async stop(): Promise<SubscriptionEnd> {
+  async #stop(): Promise<SubscriptionEnd> {
     this.#stopping.abort()
     if (!(await withinDeadline(this.ended, ASK_TIMEOUT_MS))) await this.#consumer.close().catch(() => {})
     return this.ended

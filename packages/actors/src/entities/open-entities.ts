@@ -1,4 +1,5 @@
-import type { WalrusError } from '@walrus-log/core'
+import { unlessAborted, type WalrusError } from '@walrus-log/core'
+import { signalOf } from '../log/shared/giving-up.js'
 import type { ContextParts } from '../runtime/kernel/context-types.js'
 import type { Kernel } from '../runtime/kernel/kernel.js'
 import type { ActorRef } from '../runtime/kernel/ref.js'
@@ -30,10 +31,11 @@ export class Kinds {
   async open(what: unknown, given: EntitiesOptions): Promise<Senders> {
     const walrus = this.#walrus
     const settings = checkEntitiesOptions(given)
+    const signal = signalOf(given)
     const options = typeof what === 'string' || what instanceof URL ? undefined : optionsOfKind(what)
     // A module that makes no entities is refused before there are topics.
     if (options === undefined && settings.threads > 0) optionsOfKind(await loadModule(String(what)))
-    const log = await openKindLog(walrus, settings)
+    const log = await unlessAborted(signal, openKindLog(walrus, settings))
     const known = this.#routes.get(log.id) ?? new Routes(this.#kernel, log)
     this.#routes.set(log.id, known)
     const started: RunnerRef[] = []
@@ -61,8 +63,8 @@ export class Kinds {
     try {
       for (const result of starts) if (result.status === 'rejected') throw result.reason
       // Twice, because a partition that one runner gives up comes to another one later.
-      await openAll(started)
-      if (started.length > 1) await openAll(started)
+      await unlessAborted(signal, openAll(started))
+      if (started.length > 1) await unlessAborted(signal, openAll(started))
     } catch (error) {
       await stop().catch(() => {})
       throw error

@@ -2,6 +2,7 @@ import { checkName, type TopicConfig, unlessAborted } from '@walrus-log/core'
 import { Producer } from './append/producer.js'
 import type { TopicSlot, TopicStats, TrimmedPartition } from './client/calls.js'
 import type { LogClient } from './client/log-client.js'
+import { unlessGivenUp } from './client/outages.js'
 import type { TopicPlace } from './client/place.js'
 import { Consumer } from './groups/consumer.js'
 import { checkRedriveOptions, type RedriveOptions } from './groups/each-options.js'
@@ -106,7 +107,8 @@ export class Topic<Value = unknown> {
   async redrive(options: RedriveOptions = {}): Promise<RedriveReport> {
     this.#client.requireWritable('putting dead letters back')
     const checked = checkRedriveOptions(options)
-    return redrive(this.#client, this.#place, this.consumer(REDRIVE_GROUP, { checkpoint: 'manual' }), checked)
+    const consumer = this.consumer(REDRIVE_GROUP, { checkpoint: 'manual' })
+    return unlessGivenUp(this.#client, checked.signal, redrive(this.#client, this.#place, consumer, checked))
   }
 
   /**

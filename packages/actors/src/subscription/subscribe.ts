@@ -16,8 +16,8 @@ export interface Subscriber<Value = unknown> {
 }
 
 export async function subscribe<Value, P extends object>(
-  walrus: Pick<Walrus, 'topic' | 'topics' | 'watch'>,
-  topic: string | Topic<Value>,
+  walrus: Pick<Walrus, 'watch'>,
+  open: (signal: AbortSignal | undefined) => Promise<Topic<Value>>,
   ref: ActorRef<P>,
   options: SubscribeOptions & { method?: MessageName<P> & string },
 ): Promise<Subscription<Value>> {
@@ -27,7 +27,7 @@ export async function subscribe<Value, P extends object>(
       field: 'ref',
     })
   }
-  const opened = await openKnown<Value>(walrus, topic)
+  const opened = await open(filled.signal)
   const { group, from, commitEvery } = filled
   return new ActorSubscription<Value>({
     topic: opened.name,

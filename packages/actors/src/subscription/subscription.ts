@@ -1,6 +1,8 @@
 import { WalrusError, whenAborted } from '@walrus-log/core'
 import type { Consumer } from '../log/groups/consumer.js'
 import type { LogRecord } from '../log/read/batch.js'
+import { awaitEnd } from '../log/shared/giving-up.js'
+import type { CallOptions } from '../log/shared/options.js'
 import type { End } from '../runtime/kernel/definition.js'
 import { toError } from '../runtime/kernel/errors.js'
 import type { ActorRef } from '../runtime/kernel/ref.js'
@@ -66,9 +68,9 @@ export interface Subscription<_Value = unknown> {
   /** For whoever looks on: at once, and without a look at whether partitions have changed hands. */
   snapshot(): SubscriptionSnapshot
   /** Acknowledged records, of the partitions that this subscription has, that are not handled. */
-  lag(): Promise<number>
+  lag(options?: CallOptions): Promise<number>
   /** Sends nothing more, waits for the answers to what was sent, commits what is handled, and leaves the group. */
-  stop(): Promise<SubscriptionEnd>
+  stop(options?: CallOptions): Promise<SubscriptionEnd>
   /** The same as `stop`. */
   [Symbol.asyncDispose](): Promise<void>
 }
@@ -125,13 +127,13 @@ export class ActorSubscription<Value> implements Subscription<Value> {
     return { topic: this.#topic, group: this.group, ...this.stats(), inHand, lag, ref: this.#ref }
   }
 
-  async lag(): Promise<number> {
-    return (await this.#consumer.lag()) + this.#unhandled
+  async lag(options?: CallOptions): Promise<number> {
+    return (await this.#consumer.lag(options)) + this.#unhandled
   }
 
-  async stop(): Promise<SubscriptionEnd> {
+  async stop(options?: CallOptions): Promise<SubscriptionEnd> {
     this.#finish({ reason: 'stopped' })
-    return this.ended
+    return awaitEnd(this.ended, options)
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

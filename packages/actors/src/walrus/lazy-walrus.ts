@@ -43,7 +43,7 @@ export class LazyWalrus implements Face {
   kill: Face['kill'] = async (...args) => (await this.#attached()).kill(...args)
   subscribe: Face['subscribe'] = async (topic: never, to: never, options: never) =>
     (await this.#attached()).subscribe(topic, to, options)
-  inspect: Face['inspect'] = async () => (await this.#attached()).inspect()
+  inspect: Face['inspect'] = async (options) => (await this.#attached()).inspect(options)
 
   handle(): WalrusHandle {
     return this.#handle

@@ -12,6 +12,7 @@ import type { EntitiesOptions } from '../entities/entities-options.js'
 import type { Entities, EntitySubscribeOptions } from '../entities/entity-ref.js'
 import type { Kinds } from '../entities/open-entities.js'
 import type { LogClient } from '../log/client/log-client.js'
+import { unlessGivenUp } from '../log/client/outages.js'
 import { GroupClient } from '../log/groups/group-client.js'
 import { connectToHost, type HostConnection } from '../log/host/host-connection.js'
 import { loadLater } from '../log/host/load-later.js'
@@ -191,11 +192,12 @@ export class OpenWalrus extends Walrus {
     const pools = this.#scanPools
     const { control } = this.#client
     const name = topic instanceof Topic ? topic.name : topic
-    const known = (await control.topics()).find((config) => config.name === name)
+    const signal = signalOf(options)
+    const known = (await unlessAborted(signal, control.topics())).find((config) => config.name === name)
     if (known === undefined) throw unknownTopicError(name)
     // A topic that was made again under the name is not meant.
     if (topic instanceof Topic && known.createdMs !== topic.config.createdMs) throw deletedTopicError(name)
-    const place = await control.openTopic(name, {})
+    const place = await unlessAborted(signal, control.openTopic(name, {}))
     return scanTopic(this.#client, place, { fileSystem: this.#fileSystem, pools }, module, options)
   }
 
@@ -280,9 +282,10 @@ export class OpenWalrus extends Walrus {
   ): Promise<Subscription<Value>> {
     this.#client.requireTaking()
     await this.actors()
+    const open = (signal: AbortSignal | undefined) => unlessGivenUp(this.#client, signal, openKnown(this, topic))
     const subscription = feedsItself<Value>(to)
-      ? to.subscribe(await openKnown(this, topic), options)
-      : await subscribe<Value, P>(this, topic, to as ActorRef<P>, options)
+      ? to.subscribe(await open(options?.signal), options)
+      : await subscribe<Value, P>(this, open, to as ActorRef<P>, options)
     this.#actors.show(subscription)
     return subscription
   }
@@ -299,8 +302,9 @@ export class OpenWalrus extends Walrus {
     return this
   }
 
-  async inspect(): Promise<ActorSystemSnapshot> {
-    return (await this.actors()).inspect()
+  async inspect(options?: CallOptions): Promise<ActorSystemSnapshot> {
+    const signal = signalOf(options)
+    return unlessAborted(signal, (await this.actors()).inspect())
   }
 
   async close(options?: CloseOptions): Promise<void> {

@@ -182,7 +182,7 @@ export abstract class Walrus {
   abstract unref(): this
 
   /** The tree of actors, the threads they live in, and the log's own threads. */
-  abstract inspect(): Promise<ActorSystemSnapshot>
+  abstract inspect(options?: CallOptions): Promise<ActorSystemSnapshot>
 
   /**
    * In the opener's thread: stops all actors, waits until all threads' records are acknowledged or refused, ends all

@@ -6,6 +6,7 @@ import { groupTests } from './groups.js'
 import { clusterHost, logHost } from './hosts.js'
 import { joinedTests } from './joined.js'
 import { clusterKeepingTests, keepingTests } from './keeping.js'
+import { outageTests } from './outage.js'
 import { programTests } from './programs.js'
 import { recordTests } from './records.js'
 
@@ -24,4 +25,5 @@ describe.each([logHost(), cluster])('with a $kind', (host) => {
 describe('programs of a cluster', () => programTests(cluster))
 describe('old records in a cluster', () => clusterKeepingTests(cluster))
 describe('the command with --cluster', () => commandTests(cluster))
+describe('a cluster that is away', () => outageTests(cluster))
 describe('a program that is a node', joinedTests)

@@ -1,5 +1,6 @@
 import { type ChildProcess, fork } from 'node:child_process'
 import { once } from 'node:events'
+import { defineActor, type SubscribedRecord } from '@walrus-log/actors'
 import { expect, onTestFinished, test } from 'vitest'
 import { until } from '../nodes/node-processes.js'
 import { TextConnection } from '../support/text-connection.js'
@@ -28,17 +29,24 @@ export function programTests(host: ClusterHost): void {
     text.socket.destroy()
   })
 
-  test('a consumer and a journaled actor go on in another process after theirs was killed', async () => {
+  test('a consumer, a subscription and a journaled actor go on in another process after theirs was killed', async () => {
     const walrus = await host.walrus()
     const mails = await walrus.topic<number>('mails', { codec: 'json' })
     await appendNumbers(mails, 0, 10)
     const child = await startProgram('service', 'mails')
     expect((await once(child, 'message'))[0]).toEqual({ values: [0, 1, 2], balance: 7 })
     await using heir = mails.consumer('g', { checkpoint: 'manual' })
+    const fed: number[] = []
+    const onRecords = (records: SubscribedRecord<number>[]): void => void fed.push(...records.map(({ value }) => value))
+    await using _ = await walrus.subscribe(mails, await walrus.spawn(defineActor(() => ({ onRecords }))), {
+      group: 'fed',
+    })
     child.kill('SIGKILL')
     const account = await walrus.spawn<Account>(programUrl('account'), { name: 'bob', placement: 'shared' })
     expect(await account.ask.deposit(1)).toBe(8)
     expect(await takeValues(heir, 7)).toEqual(numbers(3, 10))
+    await until('the subscription has the last record', async () => fed.includes(9))
+    expect(fed).toEqual(numbers(4, 10))
   })
 
   test('a program that has nothing to do ends, though it has a consumer', async () => {

@@ -32,6 +32,10 @@ export function recordTests(host: Host): void {
     const keys = ['a', 'b', 'c', 'd', 'e', 'f']
     const acks = await Promise.all(keys.map((key) => producer.append(new Uint8Array(1), { key })))
     expect(acks.map(({ partition }) => partition)).toEqual(keys.map((key) => partitionOfKey(Buffer.from(key), 3)))
+    const counts = await Promise.all(
+      numbers(0, 3).map(async (partition) => (await valuesOf(keyed, { partition })).length),
+    )
+    expect(counts).toEqual(numbers(0, 3).map((partition) => acks.filter((ack) => ack.partition === partition).length))
     expect(keyed.offsets().reduce((sum, { next }) => sum + next, 0)).toBe(keys.length)
   })
 
@@ -39,6 +43,7 @@ export function recordTests(host: Host): void {
     const times = await (await host.walrus()).topic<number>('times', { codec: 'json' })
     const producer = times.producer()
     await Promise.all(numbers(0, 10).map((number) => producer.append(number, { timestamp: 1000 * number })))
+    for (const readAhead of [false, true]) expect(await valuesOf(times, { readAhead })).toEqual(numbers(0, 10))
     expect(await valuesOf(times, { from: 7 })).toEqual([7, 8, 9])
     expect(await valuesOf(times, { from: new Date(7500) })).toEqual([8, 9])
     expect(await valuesOf(times, { from: 'end' })).toEqual([])

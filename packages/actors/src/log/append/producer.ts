@@ -8,7 +8,7 @@ import { decodeRefusal, isFenced, isUnanswered } from '../lanes/outcome.js'
 import type { PartitionLane } from '../lanes/partition-lane.js'
 import { durabilityLevel } from '../shared/durability.js'
 import { closedError } from '../shared/errors.js'
-import { signalOf } from '../shared/giving-up.js'
+import { awaitEnd, signalOf } from '../shared/giving-up.js'
 import { type CallOptions, NO_RECORD_OPTIONS, type ProducerOptions, type RecordOptions } from '../shared/options.js'
 import { CODECS } from '../values/codec.js'
 import { type Ack, ackBehind, awaitAck } from './ack.js'
@@ -294,10 +294,10 @@ export class Producer<Value = unknown> implements Waiter, OpenProducer {
   }
 
   /** Flushes, and gives the lanes back. Nothing can be sent from the call on. */
-  async close(): Promise<void> {
+  async close(options?: CallOptions): Promise<void> {
     if (this.#isClosed) return
     this.#closing ??= this.#close(true)
-    return this.#closing
+    return awaitEnd(this.#closing, options)
   }
 
   async #close(mayRepeat: boolean): Promise<void> {

@@ -2,11 +2,12 @@ import { isMainThread } from 'node:worker_threads'
 import { unlessAborted, WalrusError, whenAborted } from '@walrus-log/core'
 import { setImmediate } from '../../runtime/timers.js'
 import type { LogClient } from '../client/log-client.js'
+import { isOutage } from '../client/outages.js'
 import type { TopicPlace } from '../client/place.js'
 import type { LogRecord } from '../read/batch.js'
 import type { ReadAccess } from '../read/reader.js'
 import { closedError, deletedTopicError } from '../shared/errors.js'
-import { signalOf } from '../shared/giving-up.js'
+import { awaitEnd, signalOf } from '../shared/giving-up.js'
 import {
   type CallOptions,
   type ConsumeFrom,
@@ -130,12 +131,7 @@ export class Consumer<Value = unknown> implements AsyncIterable<LogRecord<Value>
       return records
     }
     const read = wait ? this.#waitFor(true, signal, async () => nonEmpty(await take())) : this.#ask(take, false, signal)
-    // Records that are in hand are given, however soon the signal aborts.
-    return (
-      (await (signal
-        ? unlessAborted(signal, read).catch((error) => (isTaken ? read : Promise.reject(error)))
-        : read)) ?? []
-    )
+    return (await unlessAbortedBefore(() => isTaken, signal, read)) ?? []
   }
 
   /**
@@ -228,10 +224,10 @@ export class Consumer<Value = unknown> implements AsyncIterable<LogRecord<Value>
    * Leaves the group. What is handled is made durable before, unless `checkpoint` is `'manual'`; records in hand come
    * again, to the group's next consumer.
    */
-  close(): Promise<void> {
+  close(options?: CallOptions): Promise<void> {
     this.#isDone = true
     this.#closing ??= this.#close(undefined)
-    return this.#closing
+    return awaitEnd(this.#closing, options)
   }
 
   /** For the log, as it closes in this thread. */
@@ -307,7 +303,13 @@ export class Consumer<Value = unknown> implements AsyncIterable<LogRecord<Value>
         // One that is over has nothing to wait for, and nobody who would end the wait.
         const watched = mayWait && this.#state === 'open' ? this.#watch.look() : undefined
         if (this.#isDone) return undefined
-        const taken = await this.#ask(look, isStreamed, signal)
+        let taken: Taken | undefined
+        try {
+          taken = await this.#ask(look, isStreamed, signal)
+        } catch (error) {
+          if (mayWait && isOutage(this.#client, error)) continue
+          throw error
+        }
         if (taken !== undefined || watched === undefined) return taken
         if (signal?.aborted || this.#options.signal?.aborted) continue
         if (this.#session.isNoticed || this.#isStale(watched)) continue
@@ -369,14 +371,22 @@ export class Consumer<Value = unknown> implements AsyncIterable<LogRecord<Value>
    * a call that was given up asks for nothing: what is in hand by then may be another call's.
    */
   #ask<Result>(action: () => Promise<Result>, isStreamed = false, signal?: AbortSignal): Promise<Result> {
-    return this.#exclusive(async () => {
+    // The consumer's own signal does not wait for an outage.
+    const own = this.#client.isForwarded ? this.#options.signal : undefined
+    let isTaken = false
+    const asked = this.#exclusive(async () => {
       this.#requireUsable()
       signal?.throwIfAborted()
       this.#session.handle(isStreamed)
       this.#requireNotAborted()
       await this.#session.enter(this)
-      return action()
+      const result = await action()
+      if (own?.aborted) this.#session.putBack()
+      own?.throwIfAborted()
+      isTaken = true
+      return result
     })
+    return unlessAbortedBefore(() => isTaken, own, asked)
   }
 
   #use<Result>(action: () => Promise<Result>): Promise<Result> {
@@ -471,6 +481,15 @@ export class Consumer<Value = unknown> implements AsyncIterable<LogRecord<Value>
     this.#letGoOfSignal?.()
     this.#groups.consumers.delete(this)
   }
+}
+
+/** Records that are in hand are given, however soon the signal aborts. */
+function unlessAbortedBefore<Taken>(
+  isTaken: () => boolean,
+  signal: AbortSignal | undefined,
+  taking: Promise<Taken>,
+): Promise<Taken> {
+  return signal ? unlessAborted(signal, taking).catch((error) => (isTaken() ? taking : Promise.reject(error))) : taking
 }
 
 function nonEmpty<Value>(values: Value[]): Value[] | undefined {

@@ -2,6 +2,7 @@ import { setMaxListeners } from 'node:events'
 import { Deliveries, type Delivery, type OpenRecords } from '@walrus-log/core'
 import { clearImmediate, clearTimeout, performance, setImmediate, setTimeout } from '../../runtime/timers.js'
 import type { LogClient } from '../client/log-client.js'
+import { isOutage, outlast } from '../client/outages.js'
 import type { TopicPlace } from '../client/place.js'
 import { isReadTurnOver } from '../client/turn.js'
 import type { LogRecord } from '../read/batch.js'
@@ -69,11 +70,13 @@ export class EachRun {
     const { client, topic, session, watch, use, options } = this.#parts
     try {
       const { deadLetters } = this.#options
-      if (deadLetters !== undefined) this.#deadLetters = await DeadLetters.open(client, deadLetters, topic.config.codec)
-      await use(() => session.deliverTo(this.deliveries, this.#options.order === 'key'))
+      const insist = <Result>(attempt: () => Promise<Result>) => outlast(client, () => this.#isPatient, attempt)
+      if (deadLetters !== undefined)
+        this.#deadLetters = await insist(() => DeadLetters.open(client, deadLetters, topic.config.codec))
+      await insist(() => use(() => session.deliverTo(this.deliveries, this.#options.order === 'key')))
       while (!this.#isStopped) {
         const generation = watch.look()
-        await use(() => this.#read())
+        await insist(() => use(() => this.#read()))
         this.#proceed()
         this.#turnSoon()
         if (this.#isOver) break
@@ -116,12 +119,22 @@ export class EachRun {
     try {
       await session.held.offer()
     } catch (error) {
-      if (!this.#isStopped) this.#unreadable = { error }
+      if (this.#isFatal(error)) this.#unreadable = { error }
     }
   }
 
   get #isEnding(): boolean {
     return this.#isStopped || this.#failure !== undefined || this.#parts.options.signal?.aborted === true
+  }
+
+  /** Whether it waits through an outage. */
+  get #isPatient(): boolean {
+    return this.#parts.options.follow && !this.#isEnding
+  }
+
+  /** Of a read, a commit or a dead letter. A consumer that is closed gives these no answer. */
+  #isFatal(error: unknown): boolean {
+    return !this.#isStopped && !(this.#isPatient && isOutage(this.#parts.client, error))
   }
 
   get #wantsRecords(): boolean {
@@ -184,9 +197,8 @@ export class EachRun {
       await this.#deadLetters.put(delivery.item!, { topic: topic.config.name, group, attempts }, error)
       deliveries.buried(delivery)
     } catch (fatal) {
-      // A consumer that is closed gives no letter an answer.
-      if (!this.#isStopped) this.#failure ??= { error: fatal }
-      // The group's next consumer tries it at once.
+      if (this.#isFatal(fatal)) this.#failure ??= { error: fatal }
+      // It is tried at once: by the group's next consumer, or behind an outage.
       deliveries.failed(delivery, 0)
     }
   }
@@ -227,7 +239,7 @@ export class EachRun {
     try {
       await this.#parts.session.commitNext()
     } catch (error) {
-      if (!this.#isStopped) this.#failure ??= { error }
+      if (this.#isFatal(error)) this.#failure ??= { error }
     }
     this.#isCommitting = false
     this.#proceed()

@@ -1,6 +1,7 @@
 import type { ConsumerProgress, Deliveries, FileSystem, GapReason } from '@walrus-log/core'
 import type { Share } from '../client/group-messages.js'
 import type { LogClient } from '../client/log-client.js'
+import { isOutage } from '../client/outages.js'
 import type { PartitionPlace, TopicPlace } from '../client/place.js'
 import type { LogRecord } from '../read/batch.js'
 import type { Gap } from '../read/gap.js'
@@ -256,7 +257,7 @@ export class HeldPartitions<Value> {
       return true
     } catch (error) {
       const { client, topic } = this.#options
-      if (client.hasOtherWriters) await client.control.recheck(topic.config.name)
+      if (client.hasOtherWriters && !isOutage(client, error)) await client.control.recheck(topic.config.name)
       // Files that are gone with their topic, or with the log's threads, are no damage.
       this.#options.requireReadable()
       if (!this.#skipTrimmed(partition)) throw error

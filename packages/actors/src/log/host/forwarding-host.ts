@@ -200,10 +200,12 @@ export class ForwardingHost implements LogHost {
     await Promise.all(partitions.map(({ slot }) => this.#writer.close(slot)))
   }
 
-  async trim(request: TrimRequest): Promise<TrimmedPartition[]> {
-    const topic = this.#require(request)
-    await this.refresh(request.topic)
-    return trimTopic(this.memory, topic, request, this.#calls.trim)
+  trim(request: TrimRequest): Promise<TrimmedPartition[]> {
+    return this.#change(request.topic, async () => {
+      const topic = this.#require(request)
+      await this.refresh(request.topic)
+      return trimTopic(this.memory, topic, request, this.#calls.trim)
+    })
   }
 
   poll(): void {}

@@ -3,6 +3,7 @@ import { type FileSystem, offsetInAll, WalrusError, whenAborted } from '@walrus-
 import { KeepAlive } from '../../runtime/lanes/doorbell.js'
 import type { SharedWaits } from '../../runtime/lanes/shared-waits.js'
 import type { LogClient } from '../client/log-client.js'
+import { isOutage, outlast, unlessGivenUp } from '../client/outages.js'
 import type { PartitionPlace, TopicPlace } from '../client/place.js'
 import { closedError, deletedTopicError } from '../shared/errors.js'
 import type { FilledReadOptions } from '../shared/options.js'
@@ -57,7 +58,28 @@ async function* readPlaces<Value>(
   options: FilledReadOptions,
 ): AsyncGenerator<Batch<Value> | Gap, void, undefined> {
   const { signal, follow } = options
-  if (client.hasOtherWriters) await client.control.refresh(topic.config.name)
+  const { control } = client
+  const { name } = topic.config
+  // All partitions of a topic that is being deleted are marked at once.
+  const shared = new SharedPartition(client.memory, places[0].slot)
+  const isReadable = (): boolean => signal?.aborted !== true && !client.isClosed && !shared.isDeleted
+  const requireReadable = (): void => {
+    if (isReadable()) return
+    signal?.throwIfAborted()
+    throw client.isClosed ? closedError() : deletedTopicError(name)
+  }
+  const ask = (call: () => Promise<void>): Promise<void> => {
+    const attempt = (): Promise<void> => {
+      requireReadable()
+      return call()
+    }
+    return unlessGivenUp(
+      client,
+      signal,
+      outlast(client, () => follow, attempt),
+    )
+  }
+  if (client.hasOtherWriters) await ask(() => control.refresh(name))
   const fs = isMainThread || options.readAhead === true ? undefined : access.fs
   const nexts = ends ?? highWatermarks(client, places)
   const readers = places.map((place, index) => {
@@ -66,14 +88,6 @@ async function* readPlaces<Value>(
     const codec = CODECS[topic.config.codec]
     return new PartitionReader<Value>(client, place, codec, start, { fs, fileSystem: access.fileSystem, offsetEnd })
   })
-  // All partitions of a topic that is being deleted are marked at once.
-  const shared = new SharedPartition(client.memory, places[0].slot)
-  const isReadable = (): boolean => signal?.aborted !== true && !client.isClosed && !shared.isDeleted
-  const requireReadable = (): void => {
-    if (isReadable()) return
-    signal?.throwIfAborted()
-    throw client.isClosed ? closedError() : deletedTopicError(topic.config.name)
-  }
   requireReadable()
   /** Whose batch the caller has, which stays valid until it pulls the next: for good, where it leaves instead. */
   let inHand: PartitionReader<Value> | undefined
@@ -92,15 +106,16 @@ async function* readPlaces<Value>(
         if (batch === undefined) {
           try {
             const filling = reader.fill()
-            if (filling !== undefined) await filling
+            if (filling !== undefined) await unlessGivenUp(client, signal, filling)
           } catch (error) {
-            if (client.hasOtherWriters) {
-              await client.control.recheck(topic.config.name)
+            const isAway = isOutage(client, error)
+            if (client.hasOtherWriters && !isAway) {
+              await ask(() => control.recheck(name))
               reader.requireThere()
             }
             // Files that are gone with their topic, or with the log's threads, are no damage.
             requireReadable()
-            if (!reader.passForgotten()) throw error
+            if (isAway ? !follow : !reader.passForgotten()) throw error
           }
           // A window may hold nothing but what lies before the start: there is more behind it.
           gave = true

@@ -4,6 +4,7 @@ import { decodeError, isError, isWalrusError, WalrusError, whenAborted } from '@
 import { check } from '../../runtime/check-options.js'
 import * as z from '../../runtime/schema.js'
 import type { LogClient } from '../client/log-client.js'
+import { unlessGivenUp } from '../client/outages.js'
 import type { TopicPlace } from '../client/place.js'
 import { closedError, deletedTopicError } from '../shared/errors.js'
 import { abortSignal } from '../shared/options.js'
@@ -56,7 +57,7 @@ export async function scanTopic<Part>(
   const { reduce, initial, args, partition, threads, signal } = check(scanOptions, options as ScanOptions<unknown>)
   const url = moduleUrl(module)
   const places = choosePartitions(topic, partition)
-  if (client.hasOtherWriters) await client.control.refresh(topic.config.name)
+  if (client.hasOtherWriters) await unlessGivenUp(client, signal, client.control.refresh(topic.config.name))
   // From here to the listener below, nothing is waited for.
   signal?.throwIfAborted()
   const pool = pools.take(url)

@@ -1,4 +1,4 @@
-import { WalrusError } from '@walrus-log/core'
+import { unlessAborted, WalrusError } from '@walrus-log/core'
 import { check } from '../../runtime/check-options.js'
 import { abortSignal, type CallOptions } from './options.js'
 
@@ -17,4 +17,10 @@ export function signalOf(options: CallOptions | undefined): AbortSignal | undefi
   const signal = check(abortSignal, given, 'signal')
   signal.throwIfAborted()
   return signal
+}
+
+/** For calls that end something, which they do whatever their signal says: the signal only ends the wait for `ending`. */
+export async function awaitEnd<Result>(ending: Promise<Result>, options: CallOptions | undefined): Promise<Result> {
+  ending.catch(() => {})
+  return unlessAborted(signalOf(options), ending)
 }

@@ -39,6 +39,7 @@ import { performance, setTimeout } from '../../runtime/timers.js'
 import { openLanes } from '../lanes/lane-table.js'
 import { LargeBatches } from '../lanes/large-batches.js'
 import { encodeRefusal } from '../lanes/outcome.js'
+import { closedError } from '../shared/errors.js'
 import type { PartitionNotice, WriterEvent } from '../shared/events.js'
 import { SharedPartition } from '../shared/shared-partition.js'
 import type { AssignedPartition, PartitionAssignment, WriterCalls } from './messages.js'
@@ -76,7 +77,7 @@ export class SupervisedWriter<Assignment extends AssignedPartition = PartitionAs
   isRestarting = false
   readonly assignments = new Map<number, Assignment>()
   readonly #options: SupervisedWriterOptions<Assignment>
-  readonly #calls = new Calls<WriterCalls<Assignment>>((_to, call) => this.#send(call))
+  readonly #calls = new Calls<WriterCalls<Assignment>, 'writer' | 'beside'>((_to, call) => this.#send(call))
   readonly #keepAlive = new KeepAlive()
   readonly #largeBatches: LargeBatches
   /** When it was restarted, as far as the rule of supervision still counts it. */
@@ -171,11 +172,16 @@ export class SupervisedWriter<Assignment extends AssignedPartition = PartitionAs
     }
   }
 
-  /** What its threads answer beside `WriterCalls`. A successor is asked again. `keepsAlive`: the process lives until the answer comes. */
+  /**
+   * What its threads answer beside `WriterCalls`. A successor is asked again, and what has no answer at the writer's end rejects with `CLOSED`.
+   * `keepsAlive`: the process lives until the answer comes.
+   */
   asking<Table extends CallTable<Table>>({ keepsAlive = true } = {}): Remote<Table> {
     return remoteOf<Table>(async (name, args: readonly unknown[]) => {
-      const call = [name, ...args] as unknown as ['stop']
-      return keepsAlive || this.#hasFailed ? this.#ask(...call) : this.#calls.ask(undefined, ...call)
+      if (this.#hasFailed) throw this.#failure()
+      if (this.#isStopping) throw closedError()
+      const asked = this.#calls.ask('beside', ...([name, ...args] as unknown as ['stop']))
+      return keepsAlive ? this.#held(asked) : asked
     })
   }
 
@@ -184,9 +190,13 @@ export class SupervisedWriter<Assignment extends AssignedPartition = PartitionAs
     ...args: Parameters<WriterCalls<Assignment>[Name]>
   ): Promise<AnswerOf<WriterCalls<Assignment>, Name>> {
     if (this.#hasFailed) throw this.#failure()
+    return this.#held(this.#calls.ask('writer', name, ...args))
+  }
+
+  async #held<Answer>(asked: Promise<Answer>): Promise<Answer> {
     this.#keepAlive.hold()
     try {
-      return await this.#calls.ask(undefined, name, ...args)
+      return await asked
     } finally {
       this.#keepAlive.release()
     }
@@ -245,6 +255,7 @@ export class SupervisedWriter<Assignment extends AssignedPartition = PartitionAs
 
   /** The threads have ended as they were asked to; their answer may have been overtaken by their end. */
   #finish(): void {
+    this.#calls.rejectAll(closedError(), (to) => to === 'beside')
     for (const [, id] of this.#calls.open) this.#calls.receive(['answer', id, undefined])
     this.#largeBatches.close()
     this.#resolveEnded()

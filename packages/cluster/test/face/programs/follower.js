@@ -3,7 +3,7 @@ import { Walrus } from '@walrus-log/actors'
 
 const walrus = await Walrus.attach(workerData)
 const events = await walrus.topic('events')
-await events.producer().append('from a worker')
+events.producer().appendSync('from a worker')
 for await (const batch of events.read({ follow: true })) {
   if ([...batch].some(({ value }) => value === 'from the opener')) break
 }

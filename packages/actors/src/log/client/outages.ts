@@ -1,0 +1,34 @@
+import { systemErrorCode, unlessAborted } from '@walrus-log/core'
+import type { LogClient } from './log-client.js'
+
+// A log that is kept elsewhere may not answer for any length of time. A log of this process always does, so nothing here concerns it.
+
+/** Whether a call has waited for its time limit in vain. */
+export function isOutage({ isForwarded }: LogClient, error: unknown): boolean {
+  const code = systemErrorCode(error)
+  return isForwarded && (code === 'NO_QUORUM' || code === 'UNKNOWN_OUTCOME')
+}
+
+/** Makes attempts until one is answered, as long as `isPatient`. Each one waits for the time limit, so they need no pause. */
+export async function outlast<Result>(
+  client: LogClient,
+  isPatient: () => boolean,
+  attempt: () => Promise<Result>,
+): Promise<Result> {
+  for (;;) {
+    try {
+      return await attempt()
+    } catch (error) {
+      if (!isOutage(client, error) || !isPatient()) throw error
+    }
+  }
+}
+
+/** Rejects as soon as the signal aborts, where `work` may have to wait for an outage. The work goes on then. */
+export function unlessGivenUp<Result>(
+  { isForwarded }: LogClient,
+  signal: AbortSignal | undefined,
+  work: Promise<Result>,
+): Promise<Result> {
+  return isForwarded ? unlessAborted(signal, work) : work
+}
