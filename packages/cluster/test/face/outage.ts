@@ -85,7 +85,7 @@ export function outageTests(host: ClusterHost): void {
   test('while no node runs, a call ends with its signal or its time limit, and whoever follows waits', async () => {
     const nodes = await host.nodes()
     const own = await (await host.walrus()).topic<number>('outage', { codec: 'json' })
-    await appendNumbers(own, 0, 5)
+    await own.producer().appendBatch(numbers(0, 5))
     const [hasty, leaving] = await Promise.all([1, 2].map(() => insist(() => host.connect({ timeoutMs: HASTY_MS }))))
     const [patient, closer] = await Promise.all([1, 2].map(() => host.connect({ timeoutMs: PATIENT_MS })))
     const openIn = (walrus: Walrus): Promise<Topic<number>> => insist(() => walrus.topic<number>('outage'))
