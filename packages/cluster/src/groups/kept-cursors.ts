@@ -58,6 +58,8 @@ export class KeptCursors implements Cursors {
   readonly #producer: number
   /** The last one for each node and topic, below `#readTo`. */
   readonly #receipts = new Map<string, { cursor: CursorEntry; receipt: Receipt }>()
+  /** Receipts below this offset were made for the nodes of another cluster, whose ids the nodes here may have too. */
+  #adoptedEnd = 0
   #commits = 0
   #takesCommits = true
   #lastCommit: Promise<void> = Promise.resolve()
@@ -83,8 +85,10 @@ export class KeptCursors implements Cursors {
     copy: ActorRef<PartitionCopy>,
     lease: number,
     deadKeys: DeadKeys,
+    adoptedEnd = 0,
   ): Promise<KeptCursors> {
     const cursors = new KeptCursors(machine, copy, lease, deadKeys)
+    cursors.#adoptedEnd = adoptedEnd
     const { first, next } = await cursors.#status()
     // A keeper before this one may have grants and commits under way in the same lease: they count as soon as they are committed.
     for (let restMs = LOOK_MS; (await cursors.#status()).committed < next; restMs = Math.min(2 * restMs, APPEND_MS))
@@ -120,7 +124,7 @@ export class KeptCursors implements Cursors {
     try {
       const cursor = decodeCursor(value, offset)
       this.table.maybeTake(cursor)
-      if (key !== null) this.#takeReceipt(cursor, Buffer.from(key).toString())
+      if (key !== null && offset >= this.#adoptedEnd) this.#takeReceipt(cursor, Buffer.from(key).toString())
     } catch (error) {
       // Any client can append here. What is no cursor moves none, and must not stop all groups for good.
       if (!isWalrusError(error)) throw error

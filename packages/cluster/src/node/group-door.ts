@@ -1,6 +1,7 @@
 import type { Attendance, DistantMember } from '@walrus-log/actors'
 import {
   addDeliveries,
+  CURSOR_TOPIC,
   type CursorKey,
   checkName,
   cursorDeliveries,
@@ -200,7 +201,10 @@ export class GroupDoor {
     const lease = catalog.chains.get(CURSORS_PARTITION)?.at(-1)
     const copy = await copies.existing(CURSORS_PARTITION)
     if (lease?.holder !== node || copy === undefined) throw notKept()
-    const cursors = await KeptCursors.open(machine, copy, lease.number, () => this.#deadKeys())
+    // The first lease of an adopted topic has all of its earlier records.
+    const isAdopted = catalog.topics.get(CURSOR_TOPIC)?.leaseFirst !== undefined
+    const adoptedEnd = isAdopted ? catalog.chains.get(CURSORS_PARTITION)?.at(1)?.first : 0
+    const cursors = await KeptCursors.open(machine, copy, lease.number, () => this.#deadKeys(), adoptedEnd)
     // Before the first cursor there was no member.
     const claimed = cursors.table.size === 0 ? Promise.resolve() : this.#claimed
     const endsOf = (topic: string, partition: number): Promise<Ends> => door.endsOf(catalog.keyOf(topic, partition))
