@@ -1,34 +1,121 @@
+import { renameSync } from 'node:fs'
+import path from 'node:path'
+import type { Topic, Walrus } from '@walrus-log/actors'
 import { expect, onTestFinished, test } from 'vitest'
+import { Cluster } from '#cluster/index.js'
 import { temporaryDirectory } from '../support/temporary.js'
 import { TextConnection } from '../support/text-connection.js'
-import { startWalrus } from '../support/walrus-command.js'
+import { type CommandResult, startWalrus } from '../support/walrus-command.js'
 import { NodeProcesses } from './node-processes.js'
 
-async function startOne(): Promise<{ nodes: NodeProcesses; ask: TextConnection['ask']; at: string[] }> {
-  const nodes = new NodeProcesses()
-  const { clientPort } = await nodes.start(1)
-  const client = new TextConnection(clientPort)
-  onTestFinished(() => void client.socket.destroy())
-  return { nodes, ask: (...requests) => client.ask(...requests), at: ['--cluster', `127.0.0.1:${clientPort}`] }
+interface OneNode {
+  walrus: Walrus
+  ask: TextConnection['ask']
+  /** Resolves to the flags that name the backup. */
+  backUp(): Promise<string[]>
+  restore(topic: string, ...flags: string[]): Promise<CommandResult>
 }
 
-test("a running node's backup is put into a new cluster, in its order, and only once", async () => {
+async function startOne(dataDir?: string): Promise<OneNode> {
+  const nodes = new NodeProcesses()
+  const place = await nodes.start(1, { dataDir })
+  const address = `127.0.0.1:${place.clientPort}`
+  const client = new TextConnection(place.clientPort)
+  onTestFinished(() => void client.socket.destroy())
+  const walrus = await Cluster.connect([address])
+  onTestFinished(() => walrus.close())
+  return {
+    walrus,
+    ask: (...requests) => client.ask(...requests),
+    async backUp() {
+      const [copy, namespace] = [temporaryDirectory(), ['--namespace', 'node-1']]
+      expect((await startWalrus(['backup', copy, '--dir', place.dataDir, ...namespace]).ended).code).toBe(0)
+      return ['--dir', copy, ...namespace]
+    },
+    restore: (topic, ...flags) => startWalrus(['restore', topic, ...flags, '--cluster', address]).ended,
+  }
+}
+
+/** By partition. */
+async function recordsOf(topic: Topic): Promise<Record<string, unknown>[]> {
+  const records: Record<string, unknown>[] = []
+  for (let partition = 0; partition < topic.config.partitions; partition++) {
+    for await (const batch of topic.read({ partition })) {
+      for (const { offset, key, headers, timestamp, bytes } of batch) {
+        const [keyHex, valueHex] = [key, bytes].map((part) => part && Buffer.from(part).toString('hex'))
+        records.push({ partition, offset, keyHex, headers, timestamp, valueHex })
+      }
+    }
+  }
+  return records
+}
+
+const withoutOffsets = (records: Record<string, unknown>[]): unknown[] => records.map(({ offset: _, ...rest }) => rest)
+
+test("a running node's backup is restored into a new cluster, only once, or is adopted as its first node", async () => {
   const old = await startOne()
   const entries = Array.from({ length: 2500 }, (_, entry) => `entry ${entry}\nPUT trips nothing`)
-  await old.ask('REGISTER trips', ...entries.map((entry) => `PUT trips ${entry}`))
-  const copy = temporaryDirectory()
-  const place = ['--dir', old.nodes.places.get(1)!.dataDir, '--namespace', 'node-1']
-  expect((await startWalrus(['backup', copy, ...place]).ended).code).toBe(0)
+  const puts = entries.map((entry) => `PUT trips ${entry}`)
+  await old.ask('REGISTER trips', ...puts.slice(0, 7))
+  const settings = {
+    partitions: 3,
+    codec: 'msgpack',
+    retention: { bytes: 1e9 },
+    compression: 'lz4',
+    copies: 2,
+  } as const
+  const orders = await old.walrus.topic('orders', settings)
+  // No partition is that of the key's hash for all records, and the name takes an offset.
+  const named = orders.producer({ partition: 2, producerId: 'till' })
+  await named.append('trimmed', { key: 'a' })
+  await named.append({ total: 3 }, { key: 'a', headers: { at: new Date(5), tries: 2 }, timestamp: 1000 })
+  await orders.trim({ partition: 2, before: 2 })
+  const early = await old.backUp()
+  await old.ask(...puts.slice(7))
+  await named.append(null, { key: 'a' })
+  const plain = orders.producer({ partition: 0 })
+  await plain.append(Buffer.alloc(2_000_000, 0xff), { key: 'a' })
+  await plain.append(null)
+  const billing = orders.consumer('billing')
+  for (let count = 0; count < 4; ) count += (await billing.read({ wait: true })).length
+  await billing.commit()
+  await billing.close()
+  for (const entry of entries.slice(0, 3)) expect(await old.ask('GET trips')).toEqual([`OK ${entry}`])
+  const late = await old.backUp()
+  const [tripRecords, orderRecords] = [await recordsOf(await old.walrus.topic('trips')), await recordsOf(orders)]
 
-  const { nodes, ask, at } = await startOne()
-  await ask('REGISTER trips', ...entries.slice(0, 7).map((entry) => `PUT trips ${entry}`))
-  const restore = ['restore', 'trips', '--dir', copy, '--namespace', 'node-1', ...at]
-  const first = await startWalrus(restore).ended
-  expect(first).toMatchObject({ code: 0, stdout: '2,493 records of trips restored, behind 7 that were there\n' })
-  expect((await startWalrus([...restore, '--json']).ended).stdout).toBe('{"topic":"trips","restored":0,"there":2500}\n')
-  expect(await nodes.valuesAt(1, 'trips')).toEqual(entries)
+  const { walrus, ask, restore } = await startOne()
+  expect(await restore('trips', ...early)).toMatchObject({ code: 0, stdout: '7 records of trips restored\n' })
+  const rest = await restore('trips', ...late)
+  expect(rest).toMatchObject({ code: 0, stdout: '2,493 records of trips restored, behind 7 that were there\n' })
+  expect((await restore('trips', ...early, '--json')).stdout).toBe('{"topic":"trips","restored":0,"there":2500}\n')
+  expect(await recordsOf(await walrus.topic('trips'))).toEqual(tripRecords)
+  expect(await ask('GET trips')).toEqual([`OK ${entries[0]}`])
 
-  await ask('PUT trips new')
-  const late = await startWalrus(restore).ended
-  expect(late).toMatchObject({ code: 2, stderr: expect.stringContaining('other entries') })
+  const spoiled = await walrus.topic('orders', settings)
+  await spoiled.producer({ partition: 2 }).append('foreign')
+  const refused = await restore('orders', ...late)
+  expect(refused).toMatchObject({
+    code: 2,
+    stderr: expect.stringMatching(/TOPIC_MISMATCH.*other records.*partition 2/),
+  })
+  expect((await spoiled.stats()).partitions.map(({ next }) => next)).toEqual([0, 0, 1])
+  await walrus.deleteTopic('orders')
+  for (const backup of [early, late]) expect(await restore('orders', ...backup)).toMatchObject({ code: 0 })
+  const restored = await walrus.topic('orders')
+  expect(restored.config).toMatchObject(settings)
+  expect(withoutOffsets(await recordsOf(restored))).toEqual(withoutOffsets(orderRecords))
+
+  // The node gets the id by which the old cluster has noted its last GET.
+  renameSync(path.join(late[1], 'node-1'), path.join(late[1], 'default'))
+  expect(await startWalrus(['cluster', 'adopt', '--dir', late[1]]).ended).toMatchObject({ code: 0 })
+  const adopted = await startOne(late[1])
+  const kept = await adopted.walrus.topic('orders')
+  expect(kept.config).toEqual(orders.config)
+  expect(await recordsOf(kept)).toEqual(orderRecords)
+  expect((await kept.stats()).groups).toMatchObject([{ group: 'billing', lag: 0 }])
+  const again = kept.producer({ partition: 2, producerId: 'till' })
+  await again.ready()
+  expect(again.lastSequence).toBe(2)
+  for (const entry of entries.slice(3, 7)) expect(await adopted.ask('GET trips')).toEqual([`OK ${entry}`])
 })
