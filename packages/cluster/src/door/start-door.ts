@@ -13,7 +13,7 @@ export interface DoorOptions extends Partial<ConnectionLimits> {
   door: Door
   /** Another protocol on the same port: whoever begins with these bytes speaks it. */
   other?: { opening: Buffer; accept: (socket: Socket) => void }
-  /** Further ones are told so, and hung up on. */
+  /** A further one gets the place of the oldest that has never said anything. Whoever is left without a place is told so, and hung up on. */
   connectionsMax?: number
   /** What all connections together may have in hand of requests to store something. */
   waitingBytesMax?: number
@@ -50,34 +50,44 @@ export async function startDoor(options: DoorOptions): Promise<OpenDoor> {
   const { requestsMax = 4096, bytesMax = 4 * 1024 * 1024 } = options
   const waiting = { bytes: 0, bytesMax: waitingBytesMax }
   const connections = new Set<ClientConnection>()
-  /** Sockets that have said nothing yet, or speak the other protocol. */
+  /** Sockets that have said nothing yet, the oldest first. */
+  const silent = new Set<Socket>()
+  /** Those that speak the other protocol. */
   const others = new Set<Socket>()
+  const taken = (): number => silent.size + others.size + connections.size
   let isFull = false
   const look = (): void => {
-    const count = others.size + connections.size
     // A few that come and go are no news.
-    if (isFull ? count > connectionsMax * 0.9 : count < connectionsMax) return
+    if (isFull ? taken() > connectionsMax * 0.9 : taken() < connectionsMax) return
     isFull = !isFull
     onFull?.(isFull)
   }
   const accept = (socket: Socket): void => {
     socket.on('error', () => {})
-    if (others.size + connections.size >= connectionsMax) return refuse(machine, socket, connectionsMax)
-    others.add(socket)
+    if (taken() >= connectionsMax) {
+      const [oldest] = silent
+      if (oldest === undefined) return refuse(machine, socket, connectionsMax)
+      silent.delete(oldest)
+      refuse(machine, oldest, connectionsMax)
+    }
+    silent.add(socket)
     look()
     socket.on('close', () => {
+      silent.delete(socket)
       others.delete(socket)
       machine.soon(look)
     })
-    socket.on('end', () => others.has(socket) && socket.end())
+    socket.on('end', () => (silent.has(socket) || others.has(socket)) && socket.end())
     socket.once('data', (first: Buffer) => {
+      // It has lost its place, and was told that nothing is done.
+      if (!silent.delete(socket)) return
       socket.pause()
       if (other?.opening.equals(first.subarray(0, other.opening.length)) === true) {
         socket.unshift(first.subarray(other.opening.length))
+        others.add(socket)
         other.accept(socket)
       } else {
         socket.unshift(first)
-        others.delete(socket)
         const connection = new ClientConnection(machine, socket, door, { requestsMax, bytesMax }, waiting)
         connections.add(connection)
         socket.on('close', () => connections.delete(connection))
@@ -107,7 +117,7 @@ export async function startDoor(options: DoorOptions): Promise<OpenDoor> {
     async close() {
       const closed = new Promise<void>((resolve) => server.close(() => resolve()))
       second?.close()
-      for (const socket of others) socket.destroy()
+      for (const socket of [...silent, ...others]) socket.destroy()
       for (const connection of connections) connection.close()
       await closed
     },

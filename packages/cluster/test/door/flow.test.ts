@@ -240,6 +240,22 @@ describe('a door', () => {
     expect(full).toEqual([true])
   })
 
+  it('gives a further connection the place of the oldest one that has never said anything', async () => {
+    const { connect, door } = await serve(new MemoryDoor(), { connectionsMax: 3 })
+    const idle = connect()
+    expect(await idle.ask('REGISTER t')).toEqual(['OK'])
+    const oldest = connect()
+    await once(oldest.socket, 'connect')
+    const younger = connect()
+    await once(younger.socket, 'connect')
+    expect(await connect().ask('GET t')).toEqual(['EMPTY'])
+    expect(await oldest.rest()).toEqual([expect.stringMatching(/^ERR RESOURCE_EXHAUSTED/)])
+    oldest.socket.end(frame('REGISTER late'))
+    await once(oldest.socket, 'close')
+    for (const client of [idle, younger]) expect(await client.ask('GET t')).toEqual(['EMPTY'])
+    expect([...door.topics.keys()]).toEqual(['t'])
+  })
+
   it('refuses entries where those of all clients together are too much to wait with', async () => {
     const door = new MemoryDoor()
     let store = (): void => {}

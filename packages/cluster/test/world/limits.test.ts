@@ -92,7 +92,8 @@ test('records that fill a slow network cost no node its place, and the metadata 
 test('a client beyond the last connection is told so, and gets the place of a host that has vanished', async () => {
   const { world, lines, ask } = await quietCluster(1)
   const [node] = world.nodes
-  const { program } = crowd(world, node, 1000)
+  const { program, sockets } = crowd(world, node, 1000)
+  for (const socket of sockets) socket.write(frameOf('STATE trips'))
   await world.pass(100)
   expect(await ask(node, 'PUT trips one')).toEqual([expect.stringMatching(/^ERR RESOURCE_EXHAUSTED/)])
   expect(lines.join('\n')).toContain('further ones are refused')
