@@ -1,5 +1,6 @@
 import { type ActorRef, defineActor } from '@walrus-log/actors'
-import { type Condition, type Examined, type OpenHttp, startHttp } from './start-http.js'
+import { type Examined, HANGING } from './examined.js'
+import { type OpenHttp, startHttp } from './start-http.js'
 
 /** A node's pages, on a thread of their own: the node's thread writes to the disk, and hangs with it. */
 export interface HttpThread {
@@ -9,7 +10,6 @@ export interface HttpThread {
 
 /** A node that takes longer to answer hangs. Probes are told to wait for longer than this. */
 const ANSWER_MS = 2000
-const HANGING: Condition = { isWell: false, obstacle: 'a thread of this node does not answer; its disk may hang' }
 
 export default defineActor<HttpThread, { node: ActorRef<Examined> }>(({ args: { node } }) => {
   const ask = node.ask.with({ timeout: ANSWER_MS })
@@ -17,7 +17,7 @@ export default defineActor<HttpThread, { node: ActorRef<Examined> }>(({ args: { 
   return {
     async listen(host, port) {
       http = await startHttp(host, port, {
-        examine: () => ask.examine().catch(() => HANGING),
+        examine: () => ask.examine().catch(() => ({ isWell: false, obstacle: HANGING })),
         measure: () => ask.measure().catch((error) => (error.code === 'ASK_TIMEOUT' ? [] : Promise.reject(error))),
       })
       return http.name

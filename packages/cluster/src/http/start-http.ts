@@ -3,21 +3,8 @@ import type { AddressInfo } from 'node:net'
 import { systemErrorCode, WalrusError } from '@walrus-log/core'
 import { nameOf } from '../links/hosts.js'
 import type { Metric } from '../node/measurements.js'
+import type { Condition, Examined } from './examined.js'
 import { METRICS_TYPE, metricsText } from './metrics-text.js'
-
-/** How a node is. */
-export interface Condition {
-  /** Whether the process and its threads live. */
-  isWell: boolean
-  /** Why it cannot take and give records now, if it cannot. */
-  obstacle: string | undefined
-}
-
-/** What is asked of a node. */
-export interface Examined {
-  examine(): Promise<Condition>
-  measure(): Promise<Metric[]>
-}
 
 export interface OpenHttp {
   /** Where it listens, as `host:port`. */

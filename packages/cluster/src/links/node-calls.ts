@@ -238,7 +238,7 @@ const FORMS: { [Name in keyof NodeCalls]: z.ZodType } = {
   offsetOfTime: z.tuple([z.string(), z.int()]),
   sizeOf: z.tuple([z.string()]),
   append: z.tuple([z.string(), z.object({ batch: z.instanceof(Uint8Array), isFirst: z.boolean().optional() })]),
-  appendAll: z.tuple([z.string(), z.array(z.boolean()), z.instanceof(Uint8Array)]),
+  appendAll: z.custom(isAppendAll, 'a partition, a boolean for each batch, and the batches are expected'),
   openProducer: z.tuple([z.string(), count, count]),
   ends: z.tuple([z.string(), z.union([count, z.null()])]),
   attend: z.tuple([member]),
@@ -252,9 +252,10 @@ const FORMS: { [Name in keyof NodeCalls]: z.ZodType } = {
   rewindGroups: z.tuple([z.string(), count, count]),
 }
 
-/** Spares the most frequent call the schema, which is left to say what is wrong. */
-function isAppendAll(args: readonly unknown[]): boolean {
-  if (args.length !== 3 || typeof args[0] !== 'string' || !(args[2] instanceof Uint8Array)) return false
+/** By hand, because it is the most frequent call. */
+function isAppendAll(args: unknown): boolean {
+  if (!Array.isArray(args) || args.length !== 3 || typeof args[0] !== 'string' || !(args[2] instanceof Uint8Array))
+    return false
   return Array.isArray(args[1]) && args[1].every((first) => typeof first === 'boolean')
 }
 
@@ -267,7 +268,7 @@ export function runNodeCall(methods: NodeMethods, name: string, args: readonly u
     )
   }
   const known = name as keyof NodeCalls
-  const error = known === 'appendAll' && isAppendAll(args) ? undefined : FORMS[known].safeParse(args).error
+  const { error } = FORMS[known].safeParse(args)
   if (error) {
     const [{ path, message }] = error.issues
     throw new WalrusError(

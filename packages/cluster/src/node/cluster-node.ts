@@ -2,6 +2,7 @@ import path from 'node:path'
 import { type ActorRef, defineActor } from '@walrus-log/actors'
 import { type DirectoryLock, isWalrusError, openWatermarks, WalrusError, WatermarkPlaces } from '@walrus-log/core'
 import { type OpenDoor, startDoor } from '../door/start-door.js'
+import { HANGING } from '../http/examined.js'
 import { OPENING } from '../links/frame.js'
 import { isWildcard } from '../links/hosts.js'
 import type { Address } from '../links/link.js'
@@ -379,7 +380,7 @@ export class ClusterNode {
   /** Why this node cannot take and give records now, if it cannot. */
   get obstacle(): string | undefined {
     if (this.#closing !== undefined) return 'this node is stopping'
-    if (!this.isWell) return 'a thread of this node does not answer; its disk may hang'
+    if (!this.isWell) return HANGING
     if (this.#majority.isMissing) return (this.#majority.signal.reason as Error).message
     if (this.#peerObstacle !== undefined) return `the metadata cannot be written: ${this.#peerObstacle}`
     const failed = this.#traffic.failedCopy

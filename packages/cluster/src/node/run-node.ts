@@ -1,5 +1,5 @@
 import { ActorSystem, defineActor } from '@walrus-log/actors'
-import type { Examined } from '../http/start-http.js'
+import type { Examined } from '../http/examined.js'
 import { isLoopback } from '../links/hosts.js'
 import type { Address } from '../links/messages.js'
 import { ClusterNode } from './cluster-node.js'

@@ -1,7 +1,8 @@
 import { once } from 'node:events'
 import { connect, type Socket } from 'node:net'
 import { expect, onTestFinished, test, vi } from 'vitest'
-import { type Examined, startHttp } from '#cluster/http/start-http.js'
+import type { Examined } from '#cluster/http/examined.js'
+import { startHttp } from '#cluster/http/start-http.js'
 
 const WELL: Examined = { examine: async () => ({ isWell: true, obstacle: undefined }), measure: async () => [] }
 
