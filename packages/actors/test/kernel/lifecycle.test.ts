@@ -1,3 +1,4 @@
+import { WalrusError } from '@walrus-log/core'
 import { describe, expect, it } from 'vitest'
 import { defineActor } from '#actors/runtime/kernel/define-actor.js'
 import type { End } from '#actors/runtime/kernel/definition.js'
@@ -240,6 +241,19 @@ describe('an actor that fails', () => {
     }
     expect(await system.until(ended)).toMatchObject({ reason: 'failed', error: { message: 'broken' } })
     expect(log.filter((line) => line.startsWith('set up'))).toHaveLength(3)
+  })
+
+  it('is restarted for as long as a cluster does not answer, and then has the messages that have waited', async () => {
+    const system = new TestSystem({ seed: SEED })
+    let starts = 0
+    const waiting = defineActor<{ starts(): number }>(() => ({
+      onStart() {
+        if (++starts < 20) throw new WalrusError('NO_QUORUM', 'nodes 1 and 2 do not answer; start them')
+      },
+      starts: () => starts,
+    }))
+    const ref = system.spawn(waiting, { supervision: { restartsMax: 2 } })
+    expect(await system.until(ref.ask.starts())).toBe(20)
   })
 
   it('is restarted as often as it likes, over a longer time', async () => {

@@ -42,19 +42,22 @@ export interface Failure {
   readonly random: number
   /** Whether there is a state to go on with: not where the actor had not started, or its thread has ended. */
   readonly hasState: boolean
+  /** It has waited for a cluster in vain, which is no fault of its own, and takes too long to be repeated often. */
+  readonly isOutage?: boolean
 }
 
 /**
  * The rules: do what the options say, but restart instead of resuming if there is no state left, and stop instead of
  * restarting more than `restartsMax` times within the last `windowMs`. The verdict of a restart has the history with
- * this restart in it.
+ * this restart in it, unless an outage has caused it.
  */
-export function judge({ options, history, nowMs, random, hasState }: Failure): Verdict {
+export function judge({ options, history, nowMs, random, hasState, isOutage }: Failure): Verdict {
   if (options.onFailure === 'stop' || options.onFailure === 'escalate') return { action: options.onFailure }
   if (options.onFailure === 'resume' && hasState) return { action: 'resume' }
   const within = history.filter((timeMs) => nowMs - timeMs < options.windowMs)
   if (within.length >= options.restartsMax) return { action: 'stop' }
-  return { action: 'restart', pauseMs: pauseBefore(within.length, options, random), history: [...within, nowMs] }
+  const pauseMs = pauseBefore(within.length, options, random)
+  return { action: 'restart', pauseMs, history: isOutage ? within : [...within, nowMs] }
 }
 
 const DOUBLINGS_MAX = 60

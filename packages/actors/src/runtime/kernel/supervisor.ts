@@ -1,3 +1,4 @@
+import { isWalrusError } from '@walrus-log/core'
 import { addressKey } from './address.js'
 import { type Cell, type Child, GIVING_UP, type RemoteChild, RUNNING, STARTING, SUSPENDED } from './cell.js'
 import { control, KILL_ACTOR, RESTART_ACTOR, RESUME_ACTOR, STOP_ACTOR, SUSPEND_ACTOR } from './control.js'
@@ -29,7 +30,8 @@ export class Supervisor {
   #decide(parent: Cell, child: Child, error: Error, hasState: boolean, options: FilledSupervision): void {
     const { services } = this.#kernel
     const history = child.history ?? []
-    const verdict = judge({ options, history, nowMs: services.nowMs(), random: services.random(), hasState })
+    const isOutage = isWalrusError(error) && error.code === 'NO_QUORUM'
+    const verdict = judge({ options, history, nowMs: services.nowMs(), random: services.random(), hasState, isOutage })
     switch (verdict.action) {
       case 'resume':
         this.resume(child)
