@@ -44,18 +44,27 @@ export function encodeRefusal(kind: RefusalKind, error?: unknown): number {
   return -(errno * 2 ** KIND_BITS + KINDS.indexOf(kind) + 1)
 }
 
-/** Above any node's id. Two ids, and whether there are others, fit into an outcome. */
-const NODES = 2 ** 20
+/** An outcome has these bits for nodes, and above them one that says that there are others, and one that says that the ids are long. */
+const NODES_BITS = 40
+/** Five short ids fit, or two of any length. */
+const ID_BITS = { short: 8, long: 20 }
 
 /** `missing`: the nodes that do not answer. */
 export function encodeTimeout(kind: 'untaken' | 'unanswered', missing: readonly number[]): number {
-  const [one = 0, other = 0] = missing
-  return encodeRefusal(kind) - (one + NODES * (other + NODES * Number(missing.length > 2))) * 2 ** KIND_BITS
+  const isLong = missing.some((node) => node >= 2 ** ID_BITS.short)
+  const bits = isLong ? ID_BITS.long : ID_BITS.short
+  const named = missing.slice(0, NODES_BITS / bits)
+  const ids = named.reduceRight((higher, node) => higher * 2 ** bits + node, 0)
+  const flags = Number(named.length < missing.length) + 2 * Number(isLong)
+  return encodeRefusal(kind) - (ids + flags * 2 ** NODES_BITS) * 2 ** KIND_BITS
 }
 
 function missingOf(packed: number): MissingNodes {
-  const nodes = [packed % NODES, Math.floor(packed / NODES) % NODES].filter((node) => node > 0)
-  return { nodes, hasOthers: packed >= NODES ** 2 }
+  const flags = Math.floor(packed / 2 ** NODES_BITS)
+  const base = 2 ** (flags >= 2 ? ID_BITS.long : ID_BITS.short)
+  const nodes: number[] = []
+  for (let ids = packed % 2 ** NODES_BITS; ids > 0; ids = Math.floor(ids / base)) nodes.push(ids % base)
+  return { nodes, hasOthers: flags % 2 === 1 }
 }
 
 const kindOf = (outcome: number): RefusalKind => KINDS[(-outcome % 2 ** KIND_BITS) - 1]
@@ -78,7 +87,8 @@ export function decodeRefusal(outcome: number, where: string): WalrusError {
   const errno = Math.floor(-outcome / 2 ** KIND_BITS)
   if (kind === 'untaken') return waitedInVain(`an append to ${where}`, missingOf(errno), false, 'send it again')
   if (kind === 'unanswered') {
-    const remedy = 'read whether it is there. A producer with a producerId is made anew, and its lastSequences tell'
+    const remedy =
+      'repeat a commit, or a message with its id. Of a record, read whether it is there, or make its producer anew if that has a producerId, and look at lastSequences'
     return waitedInVain(`an append to ${where}`, missingOf(errno), true, remedy)
   }
   const name = errno === 0 ? undefined : getSystemErrorName(-errno)
