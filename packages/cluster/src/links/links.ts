@@ -69,7 +69,8 @@ interface Way {
 export class Links {
   readonly #options: LinksOptions
   readonly #ways = new Map<number, readonly [soon: Way, loads: Way]>()
-  readonly #incoming = new Set<Link>()
+  /** Connections that are no `Way`: those that others have dialled, and those of single calls. */
+  readonly #loose = new Set<Link>()
   /** Connections that were not refused, with what the other side has said of itself. */
   readonly #greeted = new Map<Link, Hello>()
   readonly #calls = new Calls<NodeCalls, Asked>(({ link }, call) => {
@@ -103,8 +104,8 @@ export class Links {
   /** Talks to whoever has connected. */
   accept(socket: Socket): void {
     const link = this.#open((events) => new Link(socket, this.#options.hello(), events))
-    this.#incoming.add(link)
-    socket.on('close', () => this.#incoming.delete(link))
+    this.#loose.add(link)
+    socket.on('close', () => this.#loose.delete(link))
   }
 
   /** Makes a link whose messages are dealt with. */
@@ -283,10 +284,12 @@ export class Links {
               },
             }),
         )
+        this.#loose.add(link)
       })
     } finally {
       timer?.cancel()
       link?.close()
+      this.#loose.delete(link!)
     }
   }
 
@@ -317,7 +320,7 @@ export class Links {
       if (this.#server === undefined) resolve()
       else this.#server.close(() => resolve())
     })
-    for (const link of this.#incoming) link.close()
+    for (const link of this.#loose) link.close()
     await closed
   }
 }

@@ -72,6 +72,18 @@ test('what has to come soon does not wait behind records', async () => {
   expect(kinds.sort()).toEqual(['beat', 'copy'])
 })
 
+test('closing ends a call to an address at which nobody greets', async () => {
+  const server = createServer()
+  onTestFinished(() => void server.close())
+  await once(server.listen(0, '127.0.0.1'), 'listening')
+  const { links } = linksOf(1)
+  const { port } = server.address() as AddressInfo
+  const asked = links.at({ host: '127.0.0.1', port }, { timeoutMs: 3_600_000 }).nodes()
+  const [socket] = (await once(server, 'connection')) as [Socket]
+  await Promise.all([expect(asked).rejects.toMatchObject({ code: 'NOT_CONNECTED' }), links.close()])
+  socket.destroy()
+})
+
 test('an answer does not say that the other node can connect to this one', async () => {
   const { one } = await connected()
   await until('it is connected', async () => one.links.send(2, beat))
