@@ -60,7 +60,8 @@ export function adopt(machine: Pick<NodeMachine, 'fs' | 'lock' | 'dateMs'>, opti
   }
   fs.syncDirectory(dataDir)
   const note = `This log is node ${node} of a cluster now, in the folder node-${node}. Programs use it by Cluster.connect.\n`
-  if (!fs.exists(source)) publishFile(fs, dataDir, namespace, Buffer.from(note))
+  // A backup has the name of a node's folder, which a node of the new cluster may need.
+  if (!fs.exists(source) && !/^node-\d+$/.test(namespace)) publishFile(fs, dataDir, namespace, Buffer.from(note))
   return new TopicStore(fs, target).list()
 }
 

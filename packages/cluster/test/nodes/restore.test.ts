@@ -1,4 +1,4 @@
-import { renameSync } from 'node:fs'
+import { readdirSync, renameSync } from 'node:fs'
 import path from 'node:path'
 import type { Topic, Walrus } from '@walrus-log/actors'
 import { expect, onTestFinished, test } from 'vitest'
@@ -107,8 +107,11 @@ test("a running node's backup is restored into a new cluster, only once, or is a
   expect(withoutOffsets(await recordsOf(restored))).toEqual(withoutOffsets(orderRecords))
 
   // The node gets the id by which the old cluster has noted its last GET.
-  renameSync(path.join(late[1], 'node-1'), path.join(late[1], 'default'))
-  expect(await startWalrus(['cluster', 'adopt', '--dir', late[1]]).ended).toMatchObject({ code: 0 })
+  renameSync(path.join(late[1], 'node-1'), path.join(late[1], 'node-2'))
+  expect(await startWalrus(['cluster', 'adopt', '--dir', late[1], '--namespace', 'node-2']).ended).toMatchObject({
+    code: 0,
+  })
+  expect(readdirSync(late[1])).toEqual(['node-1'])
   const adopted = await startOne(late[1])
   const kept = await adopted.walrus.topic('orders')
   expect(kept.config).toEqual(orders.config)
