@@ -19,6 +19,7 @@ import {
   WalrusError,
   waitedInVain,
 } from '@walrus-log/core'
+import { SILENT_MS } from '../groups/shares.js'
 import { nameOf } from '../links/hosts.js'
 import type { Address } from '../links/messages.js'
 import type { NodeCalls } from '../links/node-calls.js'
@@ -37,8 +38,6 @@ import { type Place, TopicPlaces } from './topic-places.js'
 /** Before a call is made again: at once at first, because most often another node just has the lease. */
 const AGAIN_MS_MIN = 5
 const AGAIN_MS_MAX = 160
-/** After that a member's silence says that it has left. */
-const LEAVE_MS = 5000
 
 /** Its holder keeps the groups. */
 const CURSORS = { topic: CURSOR_TOPIC, partition: 0 }
@@ -209,14 +208,20 @@ export class ClusterDestination implements Destination {
       if (attendance === null) throw new WalrusError('ASK_TIMEOUT', 'the member is not in its group yet; ask again')
       return attendance ?? null
     }
-    return this.#persist(CURSORS, attend, { what: `the joining of group ${wanted()?.group}`, timeoutMs })
+    const what = `the joining of group ${wanted()?.group}`
+    return this.#persist(CURSORS, attend, { what, timeoutMs }).catch((error) => {
+      if (systemErrorCode(error) !== 'NO_QUORUM' || this.missing().length > 0) throw error
+      // The keeper may be a new one that waits for earlier members, which takes longer than a short time limit.
+      return this.#persist(CURSORS, attend, { what, timeoutMs: SILENT_MS + timeoutMs })
+    })
   }
 
   async leave(id: number): Promise<void> {
     this.#memberships.forget(id)
     await this.#persist(CURSORS, (keeper) => keeper.leave(id), {
       what: 'leaving a group',
-      timeoutMs: Math.min(LEAVE_MS, this.timeoutMs),
+      // After that the member's silence says the same.
+      timeoutMs: Math.min(SILENT_MS, this.timeoutMs),
     })
   }
 

@@ -12,12 +12,10 @@ import {
   WalrusError,
 } from '@walrus-log/core'
 import type { Machine, Timer } from '../machine.js'
-import { isSameShares } from './shares.js'
+import { isSameShares, SILENT_MS } from './shares.js'
 
 /** A member's question is answered after that time at the latest, and asked again at once. */
 export const ATTEND_MS = 1000
-/** A member that has not asked for so long is taken for dead. */
-export const SILENT_MS = 5000
 const MEMBERS_MAX = 10_000
 
 export interface GroupKeeperOptions {

@@ -12,8 +12,9 @@ import {
   WalrusError,
 } from '@walrus-log/core'
 import { GET_GROUP, GetMember } from '../groups/get-member.js'
-import { GroupKeeper, SILENT_MS } from '../groups/group-keeper.js'
+import { GroupKeeper } from '../groups/group-keeper.js'
 import { KeptCursors, notKept } from '../groups/kept-cursors.js'
+import { SILENT_MS } from '../groups/shares.js'
 import type { Taken, TakeRequest } from '../links/node-calls.js'
 import { type Machine, pause } from '../machine.js'
 import { type Catalog, partitionOf } from '../metadata/catalog.js'
