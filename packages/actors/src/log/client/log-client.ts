@@ -1,4 +1,3 @@
-import { randomBytes } from 'node:crypto'
 import { UNNAMED_PRODUCER_ID_MIN, WalrusError } from '@walrus-log/core'
 import { EventedDoorbell, ring } from '../../runtime/lanes/doorbell.js'
 import { giveLaneSlot, takeLaneSlot } from '../../runtime/lanes/lane-slots.js'
@@ -27,6 +26,7 @@ import { encodeRefusal } from '../lanes/outcome.js'
 import { type LaneProducer, PartitionLane } from '../lanes/partition-lane.js'
 import { WindowStore } from '../pool/window-store.js'
 import { closedError, readOnlyError } from '../shared/errors.js'
+import { type Machine, randomId, thisMachine } from '../shared/machine.js'
 import type { ControlCalls } from './calls.js'
 import type { PartitionPlace } from './place.js'
 
@@ -49,6 +49,7 @@ export class LogClient {
   readonly memory: SharedMemory
   readonly control: ControlCalls
   readonly client: number
+  readonly machine: Machine
   readonly doorbell: EventedDoorbell
   /** Producers of this thread that are not closed. */
   readonly producers = new Set<OpenProducer>()
@@ -62,12 +63,19 @@ export class LogClient {
   #isClosing = false
 
   /** `inline`: given to the log's opener, where that is to write. */
-  constructor(memory: SharedMemory, client: number, control: ControlCalls, inline?: InlineTurns) {
+  constructor(
+    memory: SharedMemory,
+    client: number,
+    control: ControlCalls,
+    inline?: InlineTurns,
+    machine = thisMachine,
+  ) {
     this.memory = memory
     this.control = control
     this.client = client
-    this.waits = new SharedWaits(memory.words)
-    this.doorbell = new EventedDoorbell(memory.words, clientAt(client) + CLIENT_DOORBELL_AT)
+    this.machine = machine
+    this.waits = new SharedWaits(memory.words, machine.waitWhile)
+    this.doorbell = new EventedDoorbell(memory.words, clientAt(client) + CLIENT_DOORBELL_AT, machine.waitWhile)
     this.doorbell.listen({ poll: () => this.#endIfClosed() })
     this.inline = inline ?? InlineTurns.of(memory)
     inline?.enter(memory, this.doorbell)
@@ -195,5 +203,5 @@ function claim(
  * is one of those by which a batch is known that comes again.
  */
 export function randomProducerId(client: LogClient): number {
-  return randomBytes(6).readUIntBE(0, 6) + (client.isForwarded ? UNNAMED_PRODUCER_ID_MIN : 0)
+  return randomId(client.machine) + (client.isForwarded ? UNNAMED_PRODUCER_ID_MIN : 0)
 }

@@ -22,7 +22,6 @@ import {
 } from '../../runtime/memory/layout.js'
 import type { SharedMemory } from '../../runtime/memory/shared-memory.js'
 import { SlotBits, setBit } from '../../runtime/memory/slot-bits.js'
-import { performance, setImmediate, setTimeout } from '../../runtime/timers.js'
 import type { FetchRequest } from '../client/calls.js'
 import { openLanes } from '../lanes/lane-table.js'
 import type { LargeBatches } from '../lanes/large-batches.js'
@@ -31,6 +30,7 @@ import { finishMove, WriterLane } from '../lanes/writer-lane.js'
 import type { FillReply } from '../pool/tasks.js'
 import type { Destination, PartitionEnds } from '../shared/destination.js'
 import { deletedTopicError } from '../shared/errors.js'
+import type { Machine } from '../shared/machine.js'
 import { endReading, SharedPartition } from '../shared/shared-partition.js'
 import type { WriterCalls } from '../write/messages.js'
 import { ReadyBits } from '../write/ready-bits.js'
@@ -43,6 +43,7 @@ export interface ForwardingLoopOptions {
   destination: Destination
   control: MessagePort
   largeBatches: LargeBatches
+  machine: Machine
 }
 
 interface OpenPartition {
@@ -54,8 +55,6 @@ interface OpenPartition {
 
 /** Before a partition's end is asked for again that nobody could tell. */
 const AGAIN_MS = 200
-
-const CLOCK = { nowMs: performance.now, after: (ms: number, action: () => void) => setTimeout(action, ms).unref() }
 
 /**
  * In place of a segment writer, where the log is kept elsewhere: takes the producers' batches from the same lanes, and hands them to the
@@ -80,12 +79,12 @@ export class ForwardingLoop {
   #resolveStopped: () => void = () => {}
 
   constructor(options: ForwardingLoopOptions) {
-    const { memory, writer, control } = options
+    const { memory, writer, control, machine } = options
     const at = writerAt(writer)
     this.#options = options
     this.#ready = new ReadyBits(memory, writer)
     this.#attention = new SlotBits(memory.words, at + WRITER_ATTENTION_AT)
-    this.#bell = new EventedDoorbell(memory.words, at + WRITER_DOORBELL_AT)
+    this.#bell = new EventedDoorbell(memory.words, at + WRITER_DOORBELL_AT, machine.waitWhile)
     this.stopped = new Promise((resolve) => {
       this.#resolveStopped = resolve
     })
@@ -153,7 +152,7 @@ export class ForwardingLoop {
   readonly #takeLane = (id: number): void => {
     const known = this.#lanes.get(id)
     if (known?.lane.isAlive) return this.#send(known)
-    const { memory, largeBatches, destination } = this.#options
+    const { memory, largeBatches, destination, machine } = this.#options
     // Its next life will set a bit of its own.
     if (Atomics.load(memory.words, laneAt(id) + LANE_STATE_AT) !== LANE_OPEN) return
     const lane = new WriterLane(memory, id, largeBatches)
@@ -165,7 +164,7 @@ export class ForwardingLoop {
       lane,
       destination,
       place: partition.place,
-      clock: CLOCK,
+      clock: machine,
       isResumed: this.#resumed.delete(id),
       onAcknowledged: (offset) => this.#acknowledged(partition, offset),
       onIdle: () => this.#onIdle?.(),
@@ -247,7 +246,7 @@ export class ForwardingLoop {
       try {
         this.#moveEnds(partition, await this.#ends(partition, shared.durableOffset))
       } catch {
-        await new Promise((resolve) => setTimeout(resolve, AGAIN_MS))
+        await new Promise<void>((resolve) => this.#options.machine.after(AGAIN_MS, resolve))
       }
     }
     partition.isFollowed = false
@@ -291,6 +290,7 @@ export class ForwardingLoop {
     }
     this.#isClosed = true
     this.#bell.close()
-    setImmediate(this.#resolveStopped)
+    // Behind the answer to this call.
+    this.#options.machine.after(0, this.#resolveStopped)
   }
 }

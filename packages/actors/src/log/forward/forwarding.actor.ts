@@ -3,6 +3,7 @@ import { SharedMemory } from '../../runtime/memory/shared-memory.js'
 import { THREAD_STOPPED } from '../../runtime/threads/start-thread.js'
 import { LargeBatches } from '../lanes/large-batches.js'
 import type { MakeDestination } from '../shared/destination.js'
+import { thisMachine } from '../shared/machine.js'
 import { ForwardingLoop } from './forwarding-loop.js'
 import type { ForwardingThreadData } from './messages.js'
 
@@ -14,7 +15,7 @@ async function run(): Promise<void> {
   const destination = makeDestination(place.data)
   const memory = new SharedMemory(buffers)
   const largeBatches = new LargeBatches(memory, writer, held)
-  const loop = new ForwardingLoop({ memory, writer, destination, control, largeBatches })
+  const loop = new ForwardingLoop({ memory, writer, destination, control, largeBatches, machine: thisMachine })
   loop.begin(resume)
   await loop.stopped
   await destination.close()

@@ -1,4 +1,3 @@
-import { randomInt } from 'node:crypto'
 import { consumerFenced, type Holding, type Share } from '@walrus-log/core'
 import type { GroupLag } from '../../runtime/system/snapshot.js'
 import type {
@@ -14,6 +13,7 @@ import type { TopicPlace } from '../client/place.js'
 import type { Attendance, Destination, DistantMember } from '../shared/destination.js'
 import { deletedTopicError } from '../shared/errors.js'
 import type { CursorEvent } from '../shared/events.js'
+import { randomId } from '../shared/machine.js'
 import { type ConsumerThread, GroupLinks } from './group-links.js'
 import { groupLags, groupStats } from './group-stats.js'
 import { lanesSettled } from './lanes-settled.js'
@@ -38,9 +38,6 @@ interface Member {
   /** Why it is in its group no more. */
   failure?: unknown
 }
-
-/** What `randomInt` can give. */
-const MEMBER_IDS = 2 ** 48 - 1
 
 /**
  * This process's members of groups that are kept elsewhere. Consumers ask it as they ask a `GroupService`, and it answers by what it
@@ -75,7 +72,7 @@ export class DistantGroups implements GroupCalls {
     const place = placeOf(topic)
     if (place?.config.createdMs !== createdMs) throw deletedTopicError(topic)
     const start = await this.#startOf(place, request)
-    const id = randomInt(MEMBER_IDS)
+    const id = randomId(client.machine)
     const member = { thread: request, state: { id, group, topic, createdMs, ...start, shares: null, released: [] } }
     this.#members.set(id, member)
     try {

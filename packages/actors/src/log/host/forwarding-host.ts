@@ -21,7 +21,6 @@ import type {
 import type { JoinRequest, Membership, Release } from '../client/group-messages.js'
 import type { LogClient } from '../client/log-client.js'
 import type { PartitionPlace, TopicPlace } from '../client/place.js'
-import { ForwardingThread } from '../forward/forwarding-thread.js'
 import type { ForwardedPartition, ForwardingCalls } from '../forward/messages.js'
 import { CURSOR_TOPIC, CURSOR_TOPIC_REQUEST, requireNotReserved } from '../groups/cursor-log.js'
 import { DistantGroups } from '../groups/distant-groups.js'
@@ -31,9 +30,10 @@ import type { FillReply } from '../pool/tasks.js'
 import type { PartitionEnds } from '../shared/destination.js'
 import { closedError, deletedTopicError } from '../shared/errors.js'
 import type { CursorEvent, WalrusEvent } from '../shared/events.js'
-import type { DestinationPlace, FilledOpenOptions } from '../shared/options.js'
+import type { Machine } from '../shared/machine.js'
 import { endReading, SharedPartition } from '../shared/shared-partition.js'
 import { SupervisedWriter } from '../write/supervised-writer.js'
+import type { StartWriter } from '../write/writer-threads.js'
 import { Changes } from './changes.js'
 import type { LogHost } from './log-host.js'
 import { inspectLog, writerNode } from './log-tree.js'
@@ -41,6 +41,16 @@ import type { WalrusStats } from './stats.js'
 import { topicStatsOf } from './topic-stats.js'
 import { wakeAll } from './wake-all.js'
 import { readStats } from './writer-stats.js'
+
+export interface ForwardingHostOptions {
+  memory: SharedMemory
+  /** What the log has in place of a directory. */
+  name: string
+  /** Starts the thread that forwards, and later its successors. */
+  start: StartWriter<ForwardedPartition>
+  machine: Machine
+  onEvent: ((event: WalrusEvent) => void) | undefined
+}
 
 /** The one writer that such a log has. */
 const WRITER = 0
@@ -62,8 +72,8 @@ export class ForwardingHost implements LogHost {
   #slots = 0
   #closing: Promise<void> | undefined
 
-  constructor(memory: SharedMemory, destination: DestinationPlace, { onEvent }: FilledOpenOptions) {
-    this.directory = destination.name
+  constructor({ memory, name, start, machine, onEvent }: ForwardingHostOptions) {
+    this.directory = name
     this.memory = memory
     this.#onEvent = (event) => onEvent && tellUser(onEvent, event)
     memory.words[HEADER_FORWARDED_AT] = 1
@@ -72,7 +82,8 @@ export class ForwardingHost implements LogHost {
       writer: WRITER,
       fileSystem: undefined,
       filesMax: 0,
-      start: (start) => new ForwardingThread(start, destination),
+      start,
+      machine,
       onEvent: this.#onEvent,
     })
     this.#calls = this.#writer.asking<ForwardingCalls>()

@@ -2,7 +2,9 @@ import { loadPart } from '../../runtime/load-part.js'
 import { SharedMemory } from '../../runtime/memory/shared-memory.js'
 import { SystemHost } from '../../runtime/system/system-host.js'
 import { claimClient, LogClient, openClient } from '../client/log-client.js'
+import { ForwardingThread } from '../forward/forwarding-thread.js'
 import { InlineTurns } from '../lanes/inline-turns.js'
+import { thisMachine } from '../shared/machine.js'
 import type { FilledOpenOptions } from '../shared/options.js'
 import { WriterGroup } from '../write/writer-group.js'
 import type { StartWriter } from '../write/writer-threads.js'
@@ -22,10 +24,17 @@ export async function hostLog(root: string, given: FilledOpenOptions): Promise<{
   const options = turns === undefined ? given : { ...given, writerThreadsMax: 1 }
   const startWriter = turns === undefined ? startThreads : await startInline(turns)
   const memory = SharedMemory.allocate(options.laneBytesMax)
+  const { destination, onEvent } = options
   const host =
-    options.destination === undefined
+    destination === undefined
       ? await (options.readOnly ? ReadOnlyHost : Host).open(root, memory, options, startWriter)
-      : new ForwardingHost(memory, options.destination, options)
+      : new ForwardingHost({
+          memory,
+          name: destination.name,
+          start: (start) => new ForwardingThread(start, destination),
+          machine: thisMachine,
+          onEvent,
+        })
   const client = new LogClient(memory, claimClient(memory), host, turns)
   host.begin(client)
   openClient(memory, client.client)

@@ -35,12 +35,12 @@ import {
 } from '../../runtime/memory/layout.js'
 import type { SharedMemory } from '../../runtime/memory/shared-memory.js'
 import type { ThreadEnd } from '../../runtime/threads/start-thread.js'
-import { performance, setTimeout } from '../../runtime/timers.js'
 import { openLanes } from '../lanes/lane-table.js'
 import { LargeBatches } from '../lanes/large-batches.js'
 import { encodeRefusal } from '../lanes/outcome.js'
 import { closedError } from '../shared/errors.js'
 import type { PartitionNotice, WriterEvent } from '../shared/events.js'
+import { type Machine, thisMachine } from '../shared/machine.js'
 import { SharedPartition } from '../shared/shared-partition.js'
 import type { AssignedPartition, PartitionAssignment, WriterCalls } from './messages.js'
 import type { StartWriter, WriterThreads } from './writer-threads.js'
@@ -54,6 +54,7 @@ export interface SupervisedWriterOptions<Assignment extends AssignedPartition = 
   /** Starts the writer, and later its successors. */
   start: StartWriter<Assignment>
   onEvent: (event: WriterEvent) => void
+  machine?: Machine
 }
 
 /** A writer that dies more often than this within the window is given up: what kills it is not going away. */
@@ -234,23 +235,23 @@ export class SupervisedWriter<Assignment extends AssignedPartition = PartitionAs
 
   #onEnd(end: ThreadEnd): void {
     if (this.#hasStopped || (end.reason === 'stopped' && this.#isStopping)) return this.#finish()
-    const { onEvent } = this.#options
+    const { onEvent, machine = thisMachine } = this.#options
     onEvent({ type: 'writer-ended', writer: this.writer, reason: end.reason, error: end.error })
     const verdict = judge({
       options: SUPERVISION,
       history: this.#restartsMs,
-      nowMs: performance.now(),
-      random: Math.random(),
+      nowMs: machine.nowMs(),
+      random: machine.random(),
       hasState: false,
     })
     if (verdict.action !== 'restart') return this.#giveUp(end)
     this.#restartsMs = verdict.history
     this.isRestarting = true
     this.#keepAlive.hold()
-    setTimeout(() => {
+    machine.after(verdict.pauseMs, () => {
       this.#keepAlive.release()
       this.#restart()
-    }, verdict.pauseMs)
+    })
   }
 
   /** The threads have ended as they were asked to; their answer may have been overtaken by their end. */

@@ -131,6 +131,7 @@ export interface Waiter {
 export class EventedDoorbell {
   readonly #words: Int32Array
   readonly #at: number
+  readonly #waitWhile: typeof waitWhile
   readonly #keepAlive = new KeepAlive()
   readonly #waiters = new Set<Waiter>()
   /** Waiters that do not keep the process alive. */
@@ -139,9 +140,10 @@ export class EventedDoorbell {
   #isHeld = false
   #isClosed = false
 
-  constructor(words: Int32Array, at: number) {
+  constructor(words: Int32Array, at: number, wait: typeof waitWhile = waitWhile) {
     this.#words = words
     this.#at = at
+    this.#waitWhile = wait
   }
 
   /** Polls `waiter` now and at each ring until it says that it waits no more. */
@@ -213,7 +215,7 @@ export class EventedDoorbell {
       Atomics.store(this.#words, this.#at, DOORBELL_AWAKE)
       return
     }
-    void waitWhile(this.#words, this.#at, DOORBELL_SLEEPING).then(() => {
+    void this.#waitWhile(this.#words, this.#at, DOORBELL_SLEEPING).then(() => {
       this.#isArmed = false
       this.#arm()
     })

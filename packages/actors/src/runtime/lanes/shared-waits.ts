@@ -10,10 +10,12 @@ import { waitWhile } from './doorbell.js'
  */
 export class SharedWaits {
   readonly #words: Int32Array
+  readonly #waitWhile: typeof waitWhile
   readonly #wakes = new Map<number, Set<() => void>>()
 
-  constructor(words: Int32Array) {
+  constructor(words: Int32Array, wait: typeof waitWhile = waitWhile) {
     this.#words = words
+    this.#waitWhile = wait
   }
 
   /** Calls `wake` when the word is no longer `value`, perhaps at once, and perhaps too early; unless `drop` comes before. */
@@ -23,7 +25,7 @@ export class SharedWaits {
     if (known !== undefined) return void known.add(wake)
     const wakes = new Set([wake])
     this.#wakes.set(at, wakes)
-    void waitWhile(this.#words, at, value).then(() => {
+    void this.#waitWhile(this.#words, at, value).then(() => {
       this.#wakes.delete(at)
       for (const wake of wakes) wake()
     })
