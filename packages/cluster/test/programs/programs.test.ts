@@ -1,8 +1,8 @@
-import { expect, test } from 'vitest'
+import { expect, onTestFinished, test } from 'vitest'
 import { runSeeds } from '../../../core/test/simulation/run-seeds.js'
 import { World, type WorldNode } from '../world/world.js'
 import { WorldStory } from '../world/world-story.js'
-import { ConnectedProgram, Member } from './connected-program.js'
+import { append, ConnectedProgram } from './connected-program.js'
 import { Programs, settingOf } from './programs.js'
 
 test('programs keep what was acknowledged, and their group handles all of it, whatever fails', {
@@ -24,92 +24,98 @@ async function connected(timeoutMs = 30_000, size = 3) {
   const setting = settingOf(world, timeoutMs)
   const programs = [new ConnectedProgram(setting), new ConnectedProgram(setting)]
   const done = <Value>(promise: Promise<Value>): Promise<Value> => world.settled('it is done', promise)
-  const [places] = await done(Promise.all(programs.map((program) => program.open('jobs', { partitions: 2 }))))
+  for (const { log } of programs) onTestFinished(() => log.kill())
+  const topics = await done(Promise.all(programs.map((program) => program.open('jobs', { partitions: 2 }))))
   const holderOf = async (topic: string): Promise<WorldNode> =>
     world.nodes[(await done(world.serving[0].node!.door.partitionStatus(topic, 0))).holder - 1]
-  return { world, programs, places, done, holderOf }
+  return { world, programs, topics, done, holderOf }
 }
 
 /** Two members, each with a partition. */
 async function sharing() {
   const scene = await connected()
-  const { world, programs, places, done } = scene
-  const one = await done(Member.join(programs[0], places))
-  const other = await done(Member.join(programs[1], places))
-  await world.until('one is to give a partition up', () => one.shares.some(({ isRevoked }) => isRevoked))
-  one.release(one.shares.find(({ isRevoked }) => isRevoked)!)
-  await world.until('the other one has it', () => other.shares.length === 1)
-  return { ...scene, one, other }
+  const { world, programs, topics } = scene
+  const [one, other] = programs.map(({ log }) => log)
+  const consumer = topics[0].consumer('workers')
+  await world.until('one has all', async () => (await one.shares()).length === 2)
+  topics[1].consumer('workers')
+  await world.until('the other one has a partition', async () => (await other.shares()).length === 1)
+  return { ...scene, one, other, consumer }
 }
 
 test.each(['dies', 'stands still'])(
   'members keep their partitions when the node that keeps the groups %s',
   async (how) => {
-    const { world, one, other, holderOf } = await sharing()
-    const before = [one.shares, other.shares]
+    const { world, one, other, consumer, holderOf } = await sharing()
+    const before = [await one.shares(), await other.shares()]
     const keeper = await holderOf('__cursors')
     if (how === 'dies') world.kill(keeper, false)
     else world.pause(keeper)
     await world.pass(20_000)
-    expect([one.shares, other.shares]).toEqual(before)
-    await world.settled('one leaves', one.leave())
-    await world.until('the other one has all', () => other.shares.length === 2, 1000)
+    expect([await one.shares(), await other.shares()]).toEqual(before)
+    await world.settled('one leaves', consumer.close())
+    await world.until('the other one has all', async () => (await other.shares()).length === 2, 1000)
   },
 )
 
 test('the partitions of a program that dies go to another one within seconds, at its last commit', async () => {
-  const { world, programs, places, one, other, done } = await sharing()
-  const [{ partition, generation }] = one.shares
-  const producer = await done(programs[0].producer(places[partition]))
-  for (const value of ['a', 'b']) await done(producer.append(Buffer.from(value))!)
-  expect(await done(one.commit({ partition, generation, offset: 1 }))).toBe(true)
-  programs[0].kill()
-  await world.until('the other one has all', () => other.shares.length === 2, 6000)
-  expect(other.shares[partition]).toMatchObject({ offset: 1, generation: generation + 1 })
+  const { world, topics, one, other, consumer, done } = await sharing()
+  const [{ partition, generation }] = await one.shares()
+  const producer = topics[0].producer({ partition })
+  for (const value of ['a', 'b']) await done(append(producer, value))
+  expect(await done(consumer.read(1))).toMatchObject([{ value: 'a' }])
+  await done(consumer.commit())
+  one.kill()
+  await world.until('the other one has all', async () => (await other.shares()).length === 2, 6000)
+  expect((await other.shares())[partition]).toMatchObject({ offset: 1, generation: generation + 1 })
 })
 
 test('without a majority, a program is told who is missing, and whether its record may be there', async () => {
-  const { world, programs, places, done, holderOf } = await connected(10_000)
-  const producer = await done(programs[0].producer(places[0]))
-  const append = (value: string) => done(producer.append(Buffer.from(value))!)
+  const { world, programs, topics, done, holderOf } = await connected(10_000)
+  const producer = topics[0].producer({ partition: 0 })
+  const send = (value: string) => done(append(producer, value))
   const holder = await holderOf('jobs')
   const others = world.nodes.filter((node) => node !== holder)
   const missing = expect.stringContaining(`nodes ${others[0].id} and ${others[1].id} do not answer`)
-  expect(await append('first')).toBe(0)
+  expect(await send('first')).toBe(0)
   for (const node of others) world.kill(node, false)
-  expect(await append('doubtful')).toMatchObject({ code: 'UNKNOWN_OUTCOME', message: missing })
-  expect(await append('refused')).toMatchObject({ code: 'NO_QUORUM', message: missing })
+  expect(await send('doubtful')).toMatchObject({ code: 'UNKNOWN_OUTCOME', message: missing })
+  // The call that has no answer ends its connection after 12 s, and whatever is on its way then is in doubt too.
+  await world.pass(3000)
+  expect(await send('refused')).toMatchObject({ code: 'NO_QUORUM', message: missing })
   await expect(done(programs[1].destination.topics())).rejects.toMatchObject({ code: 'NO_QUORUM', message: missing })
   for (const node of others) world.start(node)
   await world.until('all nodes serve', () => world.serving.length === 3)
-  const last = (await append('last')) as number
-  const values = await done(programs[1].read(places[0], 0, last + 1))
+  await send('last')
+  const values = await done(programs[1].read(topics[1], 0))
   expect(values.filter((value) => value !== 'doubtful')).toEqual(['first', 'last'])
 })
 
 test('a program goes to the next holder within seconds when the one before stands still', async () => {
-  const { world, programs, places, done, holderOf } = await connected()
-  const producer = await done(programs[0].producer(places[0]))
+  const { world, topics, holderOf } = await connected()
+  const producer = topics[0].producer({ partition: 0 })
   await world.pass(6000)
   world.pause(await holderOf('jobs'))
-  expect(await world.settled('it is acknowledged', producer.append(Buffer.from('a'))!, 7000)).toBe(0)
+  expect(await world.settled('it is acknowledged', append(producer, 'a'), 7000)).toBe(0)
 })
 
 test('a group gets the records that come in the place of those that an operator gave up', async () => {
-  const { world, programs, places, done } = await connected(30_000, 5)
+  const { world, programs, topics, done } = await connected(30_000, 5)
   const statusOf = (topic: string) => done(world.serving[0].node!.door.partitionStatus(topic, 0))
   const rescue = async (topic: string): Promise<void> => {
     const plan = await done(world.at(world.serving[0]).rescue(topic, 0, null))
     await done(world.at(world.serving[0]).rescue(topic, 0, plan.end))
   }
-  const member = await done(Member.join(programs[0], places))
+  const consumer = topics[0].consumer('workers')
+  await done(consumer.lag())
   const [late, ...others] = (await statusOf('jobs')).copies.map((id) => world.nodes[id - 1]).reverse()
-  const producer = await done(programs[0].producer(places[0]))
-  await done(producer.append(Buffer.from('kept'))!)
+  const producer = topics[0].producer({ partition: 0 })
+  await done(append(producer, 'kept'))
   await world.pass(1000)
   world.kill(late, false)
-  await done(producer.append(Buffer.from('lost'))!)
-  expect(await done(member.commit({ ...member.shares[0], offset: 2 }))).toBe(true)
+  await done(append(producer, 'lost'))
+  expect(await done(consumer.read())).toHaveLength(2)
+  await done(consumer.commit())
   await world.pass(1000)
   for (const node of others) world.kill(node, false)
   world.start(late)

@@ -1,20 +1,25 @@
-import type { DistantPartition } from '@walrus-log/actors'
-import { isWalrusError, type Share, type WalrusErrorCode } from '@walrus-log/core'
-import { laneMemory } from '../../../actors/test/simulation/forwarded-producer.js'
+import { type Checkpoint, type Share, systemErrorCode } from '@walrus-log/core'
 import { below } from '../../../core/test/support/random.js'
 import { NOBODY } from '../world/agenda.js'
 import { oneOf } from '../world/events.js'
 import { addressOf, CLIENT_PORT, type World } from '../world/world.js'
 import type { Load } from '../world/world-story.js'
-import { ConnectedProgram, GROUP, Member, type Setting } from './connected-program.js'
+import { append, ConnectedProgram, type Producer, type Setting, type Topic } from './connected-program.js'
 
-const TOPIC = { partitions: 2, codec: 'utf8' } as const
+const PARTITIONS = [0, 1]
+const TOPIC = { partitions: PARTITIONS.length }
+const CHECKPOINTS: Checkpoint[] = ['each', { every: 4 }, 'manual']
+/** What an append may be told that has left nothing. */
+const NOWHERE = ['NO_QUORUM', 'NOT_CONNECTED', 'CLOSED']
+/** A host starts its forwarding thread again so many times in a minute. */
+const RESTARTS_MAX = 8
 
 interface Sent {
+  /** Whose order it is in. */
   producer: string
   partition: number
-  /** `acknowledged`, a refusal, or nothing yet. */
-  outcome?: 'acknowledged' | WalrusErrorCode
+  /** `acknowledged`, the code of a refusal, or nothing yet. */
+  outcome?: string
   offset?: number | undefined
 }
 
@@ -22,37 +27,46 @@ interface Worker {
   connected: ConnectedProgram
   /** Ends its pauses. */
   wakes: (() => void)[]
+  /** Resolves when it produces no more. */
   done: Promise<unknown>
+  isClosing: boolean
+  /** Of its forwarding thread. */
+  deaths: number
 }
 
-export function settingOf(world: World, timeoutMs: number): Setting {
-  return { world, memory: laneMemory(), seeds: seedsOf(world), timeoutMs }
+export function settingOf(world: World, timeoutMs: number, wakeMs = (): number => 0): Setting {
+  return { world, seeds: seedsOf(world), timeoutMs, wakeMs }
 }
 
 const seedsOf = (world: World): Setting['seeds'] =>
   world.nodes.filter(({ isAstray }) => !isAstray).map(({ host }) => ({ host: addressOf(host), port: CLIENT_PORT }))
 
 /**
- * Programs that append to a topic, and consume it as one group. They die, are cut off and are replaced, beside all that happens to the nodes.
+ * Programs that append to a topic, read it, and consume it as one group. They die, close, lose their forwarding threads and are cut off,
+ * beside all that happens to the nodes.
  *
- * What has to hold: an acknowledged record is where its producer was told, once, and in its order. One that was refused with `NO_QUORUM` is
- * nowhere. A generation of a partition goes to one member, and begins at no record behind one that nobody has handled. In the end all is handled.
+ * What has to hold: an acknowledged record is where its producer was told, once, and in its order. One that was refused is nowhere, but
+ * with `UNKNOWN_OUTCOME`. A reader gets all that was acknowledged before it began. A generation of a partition goes to one member, and
+ * begins at no record behind one that nobody has handled. In the end all is handled, and the members have equal shares.
  */
 export class Programs implements Load {
   readonly #setting: Setting
   readonly #workers = new Set<Worker>()
   readonly #sent = new Map<string, Sent>()
-  /** By partition: below it, somebody has handled all records. */
-  readonly #handled = [0, 0]
-  /** Who got `PARTITION GENERATION`. */
+  /** By partition and offset: what consumers were given. */
+  readonly #handled: (string | undefined)[][] = PARTITIONS.map(() => [])
+  /** Which member got `PARTITION GENERATION`. */
   readonly #grants = new Map<string, number>()
   readonly #mends: (() => void)[] = []
+  readonly #closings: Promise<void>[] = []
   #isProducing = true
-  #isConsuming = true
 
   constructor(world: World) {
-    this.#setting = settingOf(world, oneOf(world.random, [2000, 8000, 30_000]))
-    for (let count = 1 + below(world.random, 2); count >= 0; count--) this.#start()
+    const { random } = world
+    const wakeMsMax = oneOf(random, [0.1, 5, 50])
+    const wakeMs = (): number => random() * (this.#isProducing && random() < 0.005 ? 3000 : wakeMsMax)
+    this.#setting = settingOf(world, oneOf(random, [2000, 8000, 30_000]), wakeMs)
+    for (let count = 1 + below(random, 2); count >= 0; count--) this.#start()
   }
 
   get #world(): World {
@@ -60,78 +74,106 @@ export class Programs implements Load {
   }
 
   #start(): void {
-    const connected = new ConnectedProgram(this.#setting)
-    const worker: Worker = { connected, wakes: [], done: Promise.resolve() }
+    const connected: ConnectedProgram = new ConnectedProgram(this.#setting, (member, shares) => {
+      for (const share of shares) this.#granted(connected, member, share)
+    })
+    const worker: Worker = { connected, wakes: [], done: Promise.resolve(), isClosing: false, deaths: 0 }
+    const opened = connected.open('jobs', TOPIC)
+    const fail = (error: Error): void => {
+      const isExpected = connected.program.isOver || (worker.isClosing && systemErrorCode(error) === 'CLOSED')
+      if (!isExpected) this.#world.fail(error)
+    }
     this.#workers.add(worker)
-    const opened = connected.pause(0).then(() => connected.open('jobs', TOPIC))
-    worker.done = opened.then((places) => this.#produce(worker, oneOf(this.#world.random, places)))
-    void opened.then((places) => this.#consume(worker, places))
+    worker.done = opened.then((topic) => this.#produce(worker, topic)).catch(fail)
+    opened.then((topic) => this.#read(worker, topic)).catch(fail)
+    opened.then((topic) => this.#consume(worker, topic)).catch(fail)
   }
 
-  #rest({ connected, wakes }: Worker): Promise<void> {
-    const restMs = this.#isProducing ? this.#world.random() * 4000 : 200
+  #rest({ connected, wakes }: Worker, msMax = 4000): Promise<void> {
     return new Promise((resolve) => {
       wakes.push(resolve)
-      connected.program.machine.after(restMs, resolve)
+      connected.program.machine.after(this.#isProducing ? this.#world.random() * msMax : 0, resolve)
     })
   }
 
-  async #produce(worker: Worker, place: DistantPartition): Promise<void> {
+  /** By one producer after the other, each of which gives its lane back. */
+  async #produce(worker: Worker, topic: Topic): Promise<void> {
+    const { host } = worker.connected.program
+    const { random } = this.#world
+    const partition = oneOf(random, PARTITIONS)
+    const name = random() < 0.5 ? `program ${host}` : undefined
+    for (let number = 0; this.#isProducing; ) {
+      const producer = topic.producer(name === undefined ? { partition } : { partition, producerId: name })
+      const sent = { producer: name ?? `${host}:${number}`, partition }
+      let isOver = false
+      const told = (outcome: string): void => {
+        isOver ||= random() < (outcome === 'acknowledged' ? 0.05 : 0.5)
+      }
+      for (; this.#isProducing && !isOver; await this.#rest(worker))
+        for (let count = below(random, 3); count >= 0; count--)
+          void this.#append(worker, producer, `${host}:${number++}`, { ...sent }).then(told)
+      await producer[Symbol.asyncDispose]()
+    }
+  }
+
+  async #append(worker: Worker, producer: Producer, value: string, sent: Sent): Promise<string> {
+    this.#sent.set(value, sent)
+    const told = await append(producer, value)
+    if (worker.connected.program.isOver) return 'nothing'
+    this.#world.say(`  ${value}: ${told}`)
+    sent.outcome = typeof told === 'number' ? 'acknowledged' : systemErrorCode(told)
+    if (typeof told === 'number') sent.offset = told < 0 ? undefined : told
+    else if (![...NOWHERE, 'UNKNOWN_OUTCOME'].includes(sent.outcome)) this.#world.fail(told)
+    return sent.outcome
+  }
+
+  async #read(worker: Worker, topic: Topic): Promise<void> {
+    for (; this.#isProducing; await this.#rest(worker, 15_000)) {
+      const partition = oneOf(this.#world.random, PARTITIONS)
+      const before = [...this.#sent].filter(
+        ([, sent]) => sent.partition === partition && sent.outcome === 'acknowledged',
+      )
+      const values = await worker.connected.read(topic, partition)
+      for (const [value] of before)
+        if (!values.includes(value)) throw new Error(`${value} was acknowledged, and a later reader does not get it`)
+    }
+  }
+
+  /** By one consumer after the other. */
+  async #consume(worker: Worker, topic: Topic): Promise<void> {
     const { connected } = worker
     const { random } = this.#world
-    const name = random() < 0.5 ? `program ${connected.program.host}` : undefined
-    const outcomes: Promise<void>[] = []
-    let producer = await connected.producer(place, name)
-    let inDoubt: typeof producer | undefined
-    for (let number = 0; this.#isProducing; await this.#rest(worker)) {
-      if (name !== undefined && inDoubt === producer) producer = await connected.producer(place, name)
-      const used = producer
-      for (let count = below(random, 3); count >= 0; count--) {
-        const value = `${connected.program.host}:${number++}`
-        const sent: Sent = { producer: String(connected.program.host), partition: place.partition }
-        const told = used.append(Buffer.from(value))?.then((outcome) => {
-          this.#world.say(`  ${value}: ${outcome}`)
-          if (!isWalrusError(outcome)) return void Object.assign(sent, { outcome: 'acknowledged', offset: outcome })
-          sent.outcome = outcome.code
-          if (outcome.code === 'UNKNOWN_OUTCOME') inDoubt = used
-          else if (outcome.code !== 'NO_QUORUM') throw outcome
-        })
-        if (told === undefined) continue
-        this.#sent.set(value, sent)
-        outcomes.push(told)
-      }
-    }
-    await Promise.all(outcomes)
-  }
-
-  async #consume(worker: Worker, places: DistantPartition[]): Promise<void> {
-    const { connected } = worker
-    const member = await Member.join(connected, places, (share) => this.#granted(connected, share))
-    const committed = new Map<number, string>()
-    for (; this.#isConsuming; await this.#rest(worker)) {
-      for (const { partition, isRevoked } of member.shares) {
-        const cursor = member.cursors.get(partition)
-        if (cursor === undefined) continue
-        const { next } = await connected.insist(() => connected.destination.ends(places[partition]))
-        if (next < cursor.offset) throw new Error(`partition ${partition} ends at ${next}, before ${cursor.offset}`)
-        cursor.offset += (await connected.read(places[partition], cursor.offset, next)).length
-        this.#handled[partition] = Math.max(this.#handled[partition], cursor.offset)
-        const text = JSON.stringify(cursor)
-        if (committed.get(partition) !== text && !(await member.commit(cursor))) continue
-        committed.set(partition, text)
-        if (isRevoked) member.release(cursor)
-      }
-      if (this.#world.random() < 0.2) await connected.insist(() => connected.destination.shortenCursors())
+    // Of a commit.
+    const insist = <Result>(call: () => Promise<Result>): Promise<Result> =>
+      connected.insist(call, 'UNKNOWN_OUTCOME', 'CONSUMER_FENCED')
+    for (;;) {
+      const checkpoint = oneOf(random, CHECKPOINTS)
+      const consumer = topic.consumer('workers', { checkpoint })
+      do {
+        for (const { partition, offset, value } of await insist(() => consumer.read({ wait: true, max: 3 }))) {
+          this.#world.say(`  program ${connected.program.host} handles ${value}, at ${offset} of ${partition}`)
+          this.#handled[partition][offset] ??= value
+          if (this.#handled[partition][offset] !== value)
+            throw new Error(`two records are at ${offset} of ${partition}`)
+        }
+        await this.#rest(worker, 1000)
+        if (checkpoint === 'manual') await insist(() => consumer.commit())
+      } while (!this.#isProducing || random() < 0.9)
+      await consumer.close().catch((error) => {
+        if (!['NO_QUORUM', 'UNKNOWN_OUTCOME'].includes(systemErrorCode(error))) throw error
+      })
     }
   }
 
-  #granted({ program: { host } }: ConnectedProgram, { partition, generation, offset }: Share): void {
+  #granted({ program: { host } }: ConnectedProgram, member: number, { partition, generation, offset }: Share): void {
     const what = `generation ${generation} of partition ${partition}`
+    const other = this.#grants.get(what)
+    if (other === member) return
     this.#world.say(`  program ${host} gets ${what}, from ${offset} on`)
-    const other = this.#grants.get(what) ?? host
-    if (other !== host) throw new Error(`programs ${other} and ${host} got ${what}`)
-    if (offset > this.#handled[partition]) throw new Error(`${what} begins at ${offset}, behind what was handled`)
-    this.#grants.set(what, host)
+    if (other !== undefined) this.#world.fail(new Error(`two members got ${what}`))
+    if (offset > this.#handled[partition].length)
+      this.#world.fail(new Error(`${what} begins at ${offset}, behind what was handled`))
+    this.#grants.set(what, member)
   }
 
   /** Something is about to happen to a node: the programs are at work then, and something may happen to one of them too. */
@@ -146,9 +188,15 @@ export class Programs implements Load {
     const chance = random()
     if (chance < 0.15) {
       world.say(`EVENT: program ${host} is killed, and another one starts`)
-      this.#stop(worker)
+      this.#workers.delete(worker)
+      worker.connected.log.kill()
       this.#start()
-    } else if (chance < 0.3) {
+    } else if (chance < 0.25) {
+      world.say(`EVENT: program ${host} is about to close, and another one starts`)
+      this.#workers.delete(worker)
+      this.#closings.push(worker.connected.pause(random() * 40).then(() => this.#close(worker)))
+      this.#start()
+    } else if (chance < 0.4) {
       world.say(`EVENT: program ${host} is cut from nodes`)
       const ways = world.nodes
         .filter(() => random() < 0.7)
@@ -160,44 +208,59 @@ export class Programs implements Load {
       this.#mends.push(mend)
       world.agenda.after(random() * 12_000, NOBODY, mend)
     }
+    if (random() < 0.3 && worker.deaths++ < RESTARTS_MAX) {
+      worker.connected.program.machine.after(random() * oneOf(random, [40, 400, 4000]), () => {
+        world.say(`EVENT: the forwarding thread of program ${host} dies`)
+        worker.connected.log.killForwarder()
+      })
+    }
   }
 
   #findNodes(): void {
     this.#setting.seeds.splice(0, Number.POSITIVE_INFINITY, ...seedsOf(this.#world))
   }
 
-  #stop(worker: Worker): void {
-    this.#workers.delete(worker)
-    worker.connected.kill()
+  async #close(worker: Worker): Promise<void> {
+    const { connected } = worker
+    worker.isClosing = true
+    await connected.log.close()
+    // Its producers are told first.
+    await connected.pause(0)
+    connected.log.kill()
   }
 
   async end(): Promise<void> {
     this.#isProducing = false
     this.#findNodes()
     for (const mend of this.#mends) mend()
-    await Promise.all([...this.#workers].map(({ done }) => done))
+    await Promise.all([...this.#closings, ...[...this.#workers].map(({ done }) => done)])
   }
 
   async check(): Promise<void> {
     this.#findNodes()
     const reader = new ConnectedProgram({ ...this.#setting, timeoutMs: 30_000 })
-    const places = await reader.open('jobs', TOPIC)
-    const last = await reader.producer(places[0])
-    this.#sent.set('last', { producer: 'last', partition: 0, outcome: 'acknowledged' })
-    const outcome = await last.append(Buffer.from('last'))
-    if (isWalrusError(outcome)) throw outcome
-    for (const place of places) {
-      const { next } = await reader.destination.ends(place)
-      this.#requireKept(place.partition, await reader.read(place, 0, next))
-      const cursorOf = async (): Promise<number | undefined> => {
-        const group = (await reader.destination.groups('jobs')).find(({ group }) => group === GROUP)
-        return group?.cursors.find(({ partition }) => partition === place.partition)?.offset
-      }
-      while (((await cursorOf()) ?? -1) < next) await reader.pause(200)
+    const topic = await reader.open('jobs', TOPIC)
+    for (const partition of PARTITIONS) {
+      this.#sent.set(`last of ${partition}`, { producer: 'last', partition, outcome: 'acknowledged' })
+      await topic.producer({ partition }).append(`last of ${partition}`)
     }
-    this.#isConsuming = false
-    reader.kill()
-    for (const worker of this.#workers) this.#stop(worker)
+    while (!(await this.#isGroupDone(topic))) await reader.pause(200)
+    for (const partition of PARTITIONS) {
+      const values = await reader.read(topic, partition)
+      this.#requireKept(partition, values)
+      if (String(this.#handled[partition]) !== String(values))
+        throw new Error(`partition ${partition} has ${values}, and the group was given ${this.#handled[partition]}`)
+    }
+    reader.log.kill()
+    for (const { connected } of this.#workers) connected.log.kill()
+  }
+
+  /** All is committed, each worker is a member and nobody else, and the partitions are shared out among them. */
+  async #isGroupDone(topic: Topic): Promise<boolean> {
+    const [group] = (await topic.stats()).groups
+    const shares = await Promise.all([...this.#workers].map(({ connected }) => connected.log.shares()))
+    const isShared = shares.every(({ length }) => length <= 1) && shares.flat().length === PARTITIONS.length
+    return isShared && group?.lag === 0 && group.members === this.#workers.size
   }
 
   #requireKept(partition: number, values: readonly (string | undefined)[]): void {
@@ -212,7 +275,7 @@ export class Programs implements Load {
       }
       if (at === -1 && outcome === 'acknowledged') fail('is not in')
       if (at === -1) continue
-      if (outcome === 'NO_QUORUM' || at !== (offset ?? at)) fail(`is at ${at} of`)
+      if (NOWHERE.includes(outcome ?? '') || at !== (offset ?? at)) fail(`is at ${at} of`)
       if (at !== values.lastIndexOf(value)) fail('is twice in')
       if (at < (last.get(producer) ?? 0)) fail('is before earlier ones in')
       last.set(producer, at)

@@ -6,7 +6,7 @@ import { CopyReader } from '#cluster/partition/copy-reader.js'
 import { Partition } from '#cluster/partition/partition.js'
 import type { Ways } from '../world/program.js'
 import { quietCluster } from '../world/quiet-cluster.js'
-import { ConnectedProgram } from './connected-program.js'
+import { append, ConnectedProgram } from './connected-program.js'
 import { settingOf } from './programs.js'
 
 // What programs cost the nodes, and how long they wait: counted, and in virtual time.
@@ -17,18 +17,20 @@ async function withPrograms(ways: Partial<Ways> = {}) {
   const setting = settingOf(world, 30_000)
   const programs = [new ConnectedProgram(setting), new ConnectedProgram(setting)]
   const done = <Value>(promise: Promise<Value>): Promise<Value> => world.settled('it is done', promise)
-  const [[place]] = await done(Promise.all(programs.map((program) => program.open('jobs'))))
-  const producer = await done(programs[0].producer(place))
-  await done(producer.append(Buffer.from('first'))!)
+  for (const { log } of programs) onTestFinished(() => log.kill())
+  const topics = await done(Promise.all(programs.map((program) => program.open('jobs'))))
+  const place = { topic: 'jobs', createdMs: topics[0].config.createdMs, partition: 0 }
+  const producer = topics[0].producer()
+  await done(append(producer, 'first'))
   onTestFinished(() => void vi.restoreAllMocks())
-  return { ...cluster, programs, place, producer, done }
+  return { ...cluster, programs, topics, place, producer, done }
 }
 
 test('two readers that are behind give two nodes half of the work each, and the holder none', async () => {
   const { world, programs, place, producer, done, holderOf } = await withPrograms()
   const rounds = 16
   for (let round = 0; round < rounds; round++)
-    await done(Promise.all(Array.from({ length: 32 }, () => producer.append(Buffer.alloc(100, 'x')))))
+    await done(Promise.all(Array.from({ length: 32 }, () => append(producer, 'x'.repeat(100)))))
   await world.pass(500)
   const end = 1 + rounds * 32
   const read = vi.spyOn(Partition.prototype, 'read')
@@ -47,7 +49,7 @@ test('two readers that are behind give two nodes half of the work each, and the 
 
 test('records that are damaged on their way to a reader are fetched again', async () => {
   const { world, programs, place, producer, done } = await withPrograms()
-  await done(producer.append(Buffer.from('next'))!)
+  await done(append(producer, 'next'))
   await world.pass(500)
   const { read } = Copies.prototype
   const damaging = async function (this: Copies, ...given: Parameters<typeof read>) {
@@ -65,17 +67,19 @@ test('records that are damaged on their way to a reader are fetched again', asyn
 test.each([64, 0])(
   'batches of one moment are written together, and reach the other copies without a read: %i near',
   async (nearCopiesMax) => {
-    const { world, programs, place, producer, done } = await withPrograms({ nearCopiesMax })
-    const [fenced] = [await done(programs[0].producer(place, 'name')), await done(programs[1].producer(place, 'name'))]
+    const { world, programs, topics, producer, done } = await withPrograms({ nearCopiesMax })
+    const fenced = topics[0].producer({ producerId: 'name' })
+    await world.pass(500)
+    topics[1].producer({ producerId: 'name' })
     await world.pass(500)
     const [writes, reads] = [vi.spyOn(CopyLog.prototype, 'writeTogether'), vi.spyOn(CopyReader.prototype, 'read')]
     // Long enough that their memory is freed wherever they pass.
-    const value = Buffer.alloc(14_000, 'y')
-    const appends = [producer, producer, producer, fenced, producer, producer].map((one) => one.append(value))
+    const value = 'y'.repeat(14_000)
+    const appends = [producer, producer, producer, fenced, producer, producer].map((one) => append(one, value))
     expect(await done(Promise.all(appends))).toMatchObject([3, 4, 5, { code: 'PRODUCER_FENCED' }, 6, 7])
     await world.pass(500)
     expect([writes.mock.calls.length, reads.mock.calls.length]).toEqual([1, 0])
-    expect(await done(programs[1].read(place, 3, 8))).toEqual(Array(5).fill(value.toString()))
+    expect((await done(programs[1].read(topics[1], 0))).slice(3)).toEqual(Array(5).fill(value))
   },
 )
 
@@ -87,7 +91,7 @@ test('a program waits less than a second when the holder is killed, also if that
     if ((await statusAt(holder)).nodes[holder.id - 1].isLeader) leaders++
     world.kill(holder, false)
     const killedMs = world.agenda.nowMs
-    expect(await done(producer.append(Buffer.from('next'))!)).toBe(kill + 1)
+    expect(await done(append(producer, 'next'))).toBe(kill + 1)
     expect(world.agenda.nowMs - killedMs).toBeLessThan(750)
     world.start(holder)
     await world.until('it serves again', () => world.serving.length === 3)
@@ -107,7 +111,7 @@ test('a copy that no commit waits for syncs rarely, keeps up, and stands in with
   const turns = vi.spyOn(Partition.prototype, 'turn')
   const appendMs = async (): Promise<number> => {
     const sinceMs = world.agenda.nowMs
-    await done(producer.append(Buffer.from('next'))!)
+    await done(append(producer, 'next'))
     return world.agenda.nowMs - sinceMs
   }
   await appendMs()

@@ -5,7 +5,7 @@ import { textOf } from '#cluster/node/node-log.js'
 import type { FilledNodeOptions, NodeEvent } from '#cluster/node/options.js'
 import { type Random, randomOf } from '../../../core/test/support/random.js'
 import { SimulatedDisk } from '../../../core/test/support/simulated-disk.js'
-import { Agenda, NOBODY } from './agenda.js'
+import { Agenda, NOBODY, type Owner } from './agenda.js'
 import { SimulatedLog } from './log.js'
 import { Program, type ProgramOptions, ticks, type Ways } from './program.js'
 import type { Rules } from './rules.js'
@@ -74,6 +74,7 @@ export class World {
   readonly nodes: WorldNode[] = []
   readonly #trace: ((line: string) => void) | undefined
   readonly #waiting = new Map<Program, (() => void)[]>()
+  readonly #watches = new Set<{ owner: Owner; isSo: () => boolean; action: () => void }>()
   #hosts = 0
   #eventsAtOnce = 0
   /** How many events nodes have had. */
@@ -110,9 +111,9 @@ export class World {
     return this.nodes.filter(({ node, isAstray }) => node !== undefined && !isAstray)
   }
 
-  /** A program that is no node, such as a client or an operator's command, on a host of its own. */
-  program(): Program {
-    return this.#program(++this.#hosts, { disk: new SimulatedDisk(), isHanging: () => false })
+  /** A program that is no node, such as a client or an operator's command, on a host of its own; or a further thread on that host. */
+  program(host = ++this.#hosts): Program {
+    return this.#program(host, { disk: new SimulatedDisk(), isHanging: () => false })
   }
 
   #program(host: number, own: Omit<ProgramOptions, 'host' | 'agenda' | 'net' | 'random' | 'ways'>): Program {
@@ -275,12 +276,26 @@ export class World {
     if (node.program === undefined) node.host = ++this.#hosts
   }
 
+  /** Runs the action behind the first event after which it is so, unless the owner has ended: for what threads do in shared memory. */
+  when(owner: Owner, isSo: () => boolean, action: () => void): void {
+    this.#watches.add({ owner, isSo, action })
+  }
+
+  #watch(): void {
+    for (const watch of this.#watches) {
+      if (!watch.owner.isOver && !watch.isSo()) continue
+      this.#watches.delete(watch)
+      if (!watch.owner.isOver) watch.action()
+    }
+  }
+
   /** Lets time pass: so much, or up to the event after which `isOver`. */
   async pass(ms: number, isOver?: () => boolean): Promise<void> {
     const { agenda } = this
     const endMs = agenda.nowMs + ms
     // What the caller has done by itself has its effects first.
     for (const { program } of this.nodes) if (program !== undefined && !program.isStopped) await program.settle()
+    this.#watch()
     this.#requireSound()
     while (agenda.nextMs <= endMs) {
       const program = this.#begin()
@@ -317,6 +332,7 @@ export class World {
       // A disk on which the process was to die.
       if (node.disk.isDead) this.kill(node, node.disk.isPowerLostWithProcess)
     }
+    this.#watch()
     this.#requireSound()
   }
 
@@ -345,6 +361,7 @@ export class World {
       },
     )
     await ticks()
+    this.#watch()
     for (const endMs = this.agenda.nowMs + withinMs; !isSettled; ) {
       if (this.agenda.nextMs > endMs) throw new Error(`did not come to its end within ${withinMs / 1000} s: ${what}`)
       const program = this.#begin()

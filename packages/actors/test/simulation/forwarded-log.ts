@@ -1,0 +1,146 @@
+import { EventEmitter } from 'node:events'
+import type { MessagePort } from 'node:worker_threads'
+import { NodeFileSystem, type Share, type TopicRequest } from '@walrus-log/core'
+import type { Membership } from '#actors/log/client/group-messages.js'
+import { claimClient, LogClient, openClient } from '#actors/log/client/log-client.js'
+import { ForwardingLoop } from '#actors/log/forward/forwarding-loop.js'
+import type { ForwardedPartition } from '#actors/log/forward/messages.js'
+import { GroupClient } from '#actors/log/groups/group-client.js'
+import { ForwardingHost } from '#actors/log/host/forwarding-host.js'
+import type { LargeBatches } from '#actors/log/lanes/large-batches.js'
+import type { Destination } from '#actors/log/shared/destination.js'
+import type { Machine } from '#actors/log/shared/machine.js'
+import { Topic } from '#actors/log/topic.js'
+import type { WriterStart, WriterThreads } from '#actors/log/write/writer-threads.js'
+import { ARENA_CHUNK_BYTES } from '#actors/runtime/memory/layout.js'
+import { SharedMemory } from '#actors/runtime/memory/shared-memory.js'
+import type { ThreadEnd } from '#actors/runtime/threads/start-thread.js'
+
+/** No batch here is larger than its lane. */
+const NO_LARGE_BATCHES = {} as LargeBatches
+const FAILED: ThreadEnd = { reason: 'failed', error: new Error('the thread was killed') }
+
+export interface SimulatedThread {
+  machine: Machine
+  /** Runs the action in this thread a moment later, behind those that were posted before. */
+  post(action: () => void): void
+  /** Nothing happens in it any more, and its connections end. */
+  end(): void
+}
+
+export interface ForwardedLogOptions {
+  opener: SimulatedThread
+  startForwarder: () => SimulatedThread & { destination: Destination }
+  /** A consumer is told what it has. */
+  onShares: (member: number, shares: readonly Share[]) => void
+}
+
+/** The log that `Cluster.connect` gives, with all its classes from `Topic` down. Only its two threads are simulated. */
+export class ForwardedLog {
+  readonly #options: ForwardedLogOptions
+  readonly #host: ForwardingHost
+  readonly #client: LogClient
+  readonly #groups: GroupClient
+  #membership: Membership | undefined
+  #kill: () => void = () => {}
+  readonly #killed = new Promise<void>((resolve) => {
+    this.#kill = resolve
+  })
+  /** The forwarding thread dies, and the host starts another one. */
+  killForwarder: () => void = () => {}
+
+  constructor(options: ForwardedLogOptions) {
+    const { machine } = options.opener
+    const memory = SharedMemory.allocate(256 * ARENA_CHUNK_BYTES)
+    // See `kill`.
+    const after: Machine['after'] = (ms, action) =>
+      Promise.race([new Promise<void>((resolve) => machine.after(ms, resolve)), this.#killed]).then(action)
+    this.#options = options
+    const host = new ForwardingHost({
+      memory,
+      name: 'a cluster',
+      start: (start) => this.#start(start),
+      machine: { ...machine, after },
+      onEvent: undefined,
+    })
+    host.groupShare = async (membership) => {
+      this.#membership = membership
+      const shares = await host.groups.groupShare(membership)
+      options.onShares(membership.member, shares)
+      return shares
+    }
+    this.#host = host
+    this.#client = new LogClient(memory, claimClient(memory), host, undefined, machine)
+    host.begin(this.#client)
+    openClient(memory, this.#client.client)
+    this.#groups = new GroupClient(this.#client, host.groups.place)
+  }
+
+  /** What `forwarding.actor.ts` does. */
+  #start({ memory, writer, resume }: WriterStart<ForwardedPartition>): WriterThreads {
+    const { opener, startForwarder } = this.#options
+    const thread = startForwarder()
+    const { destination, machine } = thread
+    const [near, far] = [new EventEmitter(), new EventEmitter()]
+    const control = portOf(far, near, opener)
+    const loop = new ForwardingLoop({ memory, writer, destination, control, largeBatches: NO_LARGE_BATCHES, machine })
+    thread.post(() => loop.begin(resume))
+    const ended = new Promise<ThreadEnd>((resolve) => {
+      const end = (how: ThreadEnd): void => {
+        thread.end()
+        // It may overtake the thread's last answers, which are lost then.
+        opener.machine.after(0, () => {
+          near.removeAllListeners()
+          resolve(how)
+        })
+      }
+      this.killForwarder = () => end(FAILED)
+      void this.#killed.then(() => resolve(FAILED)).then(thread.end)
+      void loop.stopped.then(() => destination.close()).then(() => end({ reason: 'stopped' }))
+    })
+    return { control: portOf(near, far, thread), ended, addSyncThread: () => false }
+  }
+
+  async topic(name: string, request: TopicRequest): Promise<Topic<string>> {
+    const place = await this.#host.openTopic(name, { ...request, codec: 'utf8' })
+    return new Topic<string>(this.#client, place, {
+      fs: new NodeFileSystem(),
+      fileSystem: undefined,
+      groups: this.#groups,
+    })
+  }
+
+  /** What the consumer that has asked last would be told now. */
+  async shares(): Promise<Share[]> {
+    return this.#membership === undefined ? [] : this.#host.groups.groupShare(this.#membership).catch(() => [])
+  }
+
+  /** As `Walrus.close`; but the producers are not waited for, as those of an attached thread are not. */
+  async close(): Promise<void> {
+    await this.#groups.close()
+    this.#host.groups.close()
+    try {
+      await this.#host.close()
+    } finally {
+      this.#client.close()
+    }
+  }
+
+  /** Nobody hears of the process any more. Its threads fail at once until the host gives up, so that it leaves no timer or channel behind. */
+  kill(): void {
+    this.#options.opener.end()
+    this.killForwarder()
+    this.#kill()
+    this.#client.close()
+    this.close().catch(() => {})
+  }
+}
+
+/** One end of a `MessageChannel`, whose other end is in `thread`. */
+function portOf(own: EventEmitter, other: EventEmitter, thread: SimulatedThread): MessagePort {
+  const postMessage = (message: unknown): void => {
+    const copy = structuredClone(message)
+    thread.post(() => other.emit('message', copy))
+  }
+  return Object.assign(own, { postMessage, unref() {} }) as unknown as MessagePort
+}
