@@ -91,6 +91,14 @@ test('without a majority, a program is told who is missing, and whether its reco
   expect(values.filter((value) => value !== 'doubtful')).toEqual(['first', 'last'])
 })
 
+test('a log that closes settles the first record of a lane that its forwarding thread has not seen yet', async () => {
+  const { programs, topics, done } = await connected()
+  const producer = topics[0].producer({ partition: 0 })
+  const told = append(producer, 'a')
+  await done(programs[0].log.close())
+  expect(await told).toBe(0)
+})
+
 test('a program goes to the next holder within seconds when the one before stands still', async () => {
   const { world, topics, holderOf } = await connected()
   const producer = topics[0].producer({ partition: 0 })

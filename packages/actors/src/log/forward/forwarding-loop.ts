@@ -71,7 +71,7 @@ export class ForwardingLoop {
   readonly #lanes = new Map<number, ForwardedLane>()
   /** Lanes that a thread which died has had. */
   readonly #resumed = new Set<number>()
-  /** Resolves what waits for all lanes to be empty. */
+  /** Wakes `#stop` when a lane has become empty. */
   #onIdle: (() => void) | undefined
   #isClosed = false
   /** Resolves when the host has said `stop`, and all that was accepted is settled. */
@@ -128,13 +128,15 @@ export class ForwardingLoop {
       this.#ready.set(lane)
       if (resume.length > 0) this.#resumed.add(lane)
     }
-    this.#bell.listen({
-      poll: () => {
-        this.#attention.take(this.#follow)
-        while (this.#ready.take(this.#takeLane));
-        return true
-      },
-    })
+    this.#bell.listen({ poll: this.#poll })
+  }
+
+  readonly #poll = (): boolean => {
+    // The host refuses what is in the lanes then, so none of it may leave.
+    if (this.#isClosed) return false
+    this.#attention.take(this.#follow)
+    while (this.#ready.take(this.#takeLane));
+    return true
   }
 
   #open(place: ForwardedPartition): void {
@@ -281,11 +283,10 @@ export class ForwardingLoop {
 
   async #stop(): Promise<void> {
     const isIdle = (): boolean => [...this.#lanes.values()].every((lane) => !lane.lane.isAlive || lane.isIdle)
-    if (!isIdle()) {
+    // This call may have overtaken the ring for a new lane.
+    for (this.#poll(); !isIdle(); this.#poll()) {
       await new Promise<void>((resolve) => {
-        this.#onIdle = () => {
-          if (isIdle()) resolve()
-        }
+        this.#onIdle = resolve
       })
     }
     this.#isClosed = true
