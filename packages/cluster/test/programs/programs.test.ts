@@ -99,6 +99,15 @@ test('a log that closes settles the first record of a lane that its forwarding t
   expect(await told).toBe(0)
 })
 
+test('a log that closes settles a record that waits for its next attempt', async () => {
+  const { world, programs, topics, done, holderOf } = await connected()
+  world.kill(await holderOf('jobs'), false)
+  const told = append(topics[0].producer({ partition: 0 }), 'a')
+  await world.pass(100)
+  await done(programs[0].log.close())
+  expect(await told).toBe(0)
+})
+
 test('a program goes to the next holder within seconds when the one before stands still', async () => {
   const { world, topics, holderOf } = await connected()
   const producer = topics[0].producer({ partition: 0 })

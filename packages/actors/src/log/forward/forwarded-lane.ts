@@ -86,7 +86,7 @@ export class ForwardedLane {
   }
 
   get isIdle(): boolean {
-    return this.#sent.length === 0 && !this.#ahead.look()
+    return this.#doubts.length === 0 && !this.#ahead.look()
   }
 
   /** Sends what is published, as far as it may be under way. */
