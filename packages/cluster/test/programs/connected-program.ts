@@ -81,7 +81,6 @@ export class ConnectedProgram {
       } catch (error) {
         if (!isWalrusError(error) || !['NO_QUORUM', 'NOT_CONNECTED', ...codes].includes(error.code)) throw error
         this.#setting.world.say(`  program ${this.program.host} is told ${error.message}`)
-        await this.pause(0)
       }
     }
   }

@@ -30,6 +30,8 @@ interface Worker {
   /** Resolves when it produces no more. */
   done: Promise<unknown>
   isClosing: boolean
+  /** By partition and offset: what its reader with `follow` was given, if it has one. */
+  followed: string[][] | undefined
   /** Of its forwarding thread. */
   deaths: number
 }
@@ -77,7 +79,8 @@ export class Programs implements Load {
     const connected: ConnectedProgram = new ConnectedProgram(this.#setting, (member, shares) => {
       for (const share of shares) this.#granted(connected, member, share)
     })
-    const worker: Worker = { connected, wakes: [], done: Promise.resolve(), isClosing: false, deaths: 0 }
+    const followed = this.#world.random() < 0.3 ? PARTITIONS.map(() => []) : undefined
+    const worker: Worker = { connected, wakes: [], done: Promise.resolve(), isClosing: false, followed, deaths: 0 }
     const opened = connected.open('jobs', TOPIC)
     const fail = (error: Error): void => {
       const isExpected = connected.program.isOver || (worker.isClosing && systemErrorCode(error) === 'CLOSED')
@@ -86,6 +89,8 @@ export class Programs implements Load {
     this.#workers.add(worker)
     worker.done = opened.then((topic) => this.#produce(worker, topic)).catch(fail)
     opened.then((topic) => this.#read(worker, topic)).catch(fail)
+    // A follower keeps its program's ends up to date, which would hide what the others forget to ask.
+    if (followed !== undefined) opened.then((topic) => this.#follow(followed, topic)).catch(fail)
     opened.then((topic) => this.#consume(worker, topic)).catch(fail)
   }
 
@@ -139,25 +144,34 @@ export class Programs implements Load {
     }
   }
 
+  async #follow(followed: string[][], topic: Topic): Promise<void> {
+    for await (const batch of topic.read({ follow: true })) {
+      for (const { partition, offset, value } of batch) {
+        const known = followed[partition]
+        if (offset < known.length) throw new Error(`a reader gets ${value} again, or behind a later record`)
+        if (offset >= topic.offsets()[partition].next) throw new Error(`a reader gets ${value} from behind the end`)
+        known[offset] = value
+      }
+    }
+  }
+
   /** By one consumer after the other. */
   async #consume(worker: Worker, topic: Topic): Promise<void> {
     const { connected } = worker
     const { random } = this.#world
-    // Of a commit.
-    const insist = <Result>(call: () => Promise<Result>): Promise<Result> =>
-      connected.insist(call, 'UNKNOWN_OUTCOME', 'CONSUMER_FENCED')
     for (;;) {
       const checkpoint = oneOf(random, CHECKPOINTS)
       const consumer = topic.consumer('workers', { checkpoint })
       do {
-        for (const { partition, offset, value } of await insist(() => consumer.read({ wait: true, max: 3 }))) {
+        for (const { partition, offset, value } of await consumer.read({ wait: true, max: 3 })) {
           this.#world.say(`  program ${connected.program.host} handles ${value}, at ${offset} of ${partition}`)
           this.#handled[partition][offset] ??= value
           if (this.#handled[partition][offset] !== value)
             throw new Error(`two records are at ${offset} of ${partition}`)
         }
         await this.#rest(worker, 1000)
-        if (checkpoint === 'manual') await insist(() => consumer.commit())
+        if (checkpoint === 'manual')
+          await connected.insist(() => consumer.commit(), 'UNKNOWN_OUTCOME', 'CONSUMER_FENCED')
       } while (!this.#isProducing || random() < 0.9)
       await consumer.close().catch((error) => {
         if (!['NO_QUORUM', 'UNKNOWN_OUTCOME'].includes(systemErrorCode(error))) throw error
@@ -250,6 +264,8 @@ export class Programs implements Load {
       this.#requireKept(partition, values)
       if (String(this.#handled[partition]) !== String(values))
         throw new Error(`partition ${partition} has ${values}, and the group was given ${this.#handled[partition]}`)
+      for (const { followed } of this.#workers)
+        while (followed !== undefined && String(followed[partition]) !== String(values)) await reader.pause(200)
     }
     reader.log.kill()
     for (const { connected } of this.#workers) connected.log.kill()
