@@ -108,6 +108,18 @@ test('a log that closes settles a record that waits for its next attempt', async
   expect(await told).toBe(0)
 })
 
+test('a reader and a consumer wait through an outage in which the forwarding thread has died', async () => {
+  const { world, programs, topics, done } = await connected(2000)
+  await done(append(topics[1].producer({ partition: 0 }), 'a'))
+  for (const node of world.nodes) world.kill(node, false)
+  programs[0].log.killForwarder()
+  const waits = [topics[0].read({ follow: true }).next(), topics[0].consumer('workers').read({ wait: true })]
+  const outcomes = Promise.allSettled(waits)
+  await world.pass(5000)
+  for (const node of world.nodes) world.start(node)
+  expect(await done(outcomes)).toMatchObject([{ value: { done: false } }, { value: [{ value: 'a' }] }])
+})
+
 test('a program goes to the next holder within seconds when the one before stands still', async () => {
   const { world, topics, holderOf } = await connected()
   const producer = topics[0].producer({ partition: 0 })

@@ -3,10 +3,10 @@ import type { LogClient } from './log-client.js'
 
 // A log that is kept elsewhere may not answer for any length of time. A log of this process always does, so nothing here concerns it.
 
-/** Whether a call has waited for its time limit in vain. */
+/** Whether a call has waited for its time limit in vain. `NOT_CONNECTED` is of a new forwarding thread, which knows no node yet. */
 export function isOutage({ isForwarded }: LogClient, error: unknown): boolean {
   const code = systemErrorCode(error)
-  return isForwarded && (code === 'NO_QUORUM' || code === 'UNKNOWN_OUTCOME')
+  return isForwarded && (code === 'NO_QUORUM' || code === 'UNKNOWN_OUTCOME' || code === 'NOT_CONNECTED')
 }
 
 /** Makes attempts until one is answered, as long as `isPatient`. Each one waits for the time limit, so they need no pause. */
