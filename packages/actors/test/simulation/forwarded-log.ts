@@ -1,6 +1,6 @@
 import { EventEmitter } from 'node:events'
 import type { MessagePort } from 'node:worker_threads'
-import { NodeFileSystem, type Share, type TopicRequest } from '@walrus-log/core'
+import { type Holding, NodeFileSystem, type Share, type TopicRequest } from '@walrus-log/core'
 import type { Membership } from '#actors/log/client/group-messages.js'
 import { claimClient, LogClient, openClient } from '#actors/log/client/log-client.js'
 import { ForwardingLoop } from '#actors/log/forward/forwarding-loop.js'
@@ -33,6 +33,7 @@ export interface ForwardedLogOptions {
   startForwarder: () => SimulatedThread & { destination: Destination }
   /** A consumer is told what it has. */
   onShares: (member: number, shares: readonly Share[]) => void
+  onReleased: (releases: readonly Holding[]) => void
 }
 
 /** The log that `Cluster.connect` gives, with all its classes from `Topic` down. Only its two threads are simulated. */
@@ -68,6 +69,10 @@ export class ForwardedLog {
       const shares = await host.groups.groupShare(membership)
       options.onShares(membership.member, shares)
       return shares
+    }
+    host.releasePartitions = (membership, releases) => {
+      options.onReleased(releases)
+      return host.groups.releasePartitions(membership, releases)
     }
     this.#host = host
     this.#client = new LogClient(memory, claimClient(memory), host, undefined, machine)

@@ -12,6 +12,7 @@ import type { World } from '../world/world.js'
 
 export type Topic = Awaited<ReturnType<ForwardedLog['topic']>>
 export type Producer = ReturnType<Topic['producer']>
+type Watcher = Pick<ForwardedLogOptions, 'onShares' | 'onReleased'>
 
 /** What a story's programs have in common. */
 export interface Setting {
@@ -32,7 +33,7 @@ export class ConnectedProgram {
   destination!: ClusterDestination
   readonly #setting: Setting
 
-  constructor(setting: Setting, onShares: ForwardedLogOptions['onShares'] = () => {}) {
+  constructor(setting: Setting, watcher: Watcher = { onShares() {}, onReleased() {} }) {
     const { world, seeds, timeoutMs } = setting
     this.#setting = setting
     this.program = world.program()
@@ -41,7 +42,7 @@ export class ConnectedProgram {
       this.destination = new ClusterDestination(thread.machine, seeds, timeoutMs)
       return { ...this.#thread(thread), destination: this.destination }
     }
-    this.log = new ForwardedLog({ opener: this.#thread(this.program), startForwarder, onShares })
+    this.log = new ForwardedLog({ opener: this.#thread(this.program), startForwarder, ...watcher })
   }
 
   #thread(program: Program): SimulatedThread {
@@ -90,12 +91,16 @@ export class ConnectedProgram {
   }
 
   /** What a reader without `follow` gets, by offset; nothing where an offset has no record. */
-  read(topic: Topic, partition: number): Promise<(string | undefined)[]> {
-    return this.insist(async () => {
-      const values: (string | undefined)[] = []
-      for await (const batch of topic.read({ partition })) for (const { offset, value } of batch) values[offset] = value
-      return values
-    })
+  read(topic: Topic, partition: number, ...codes: string[]): Promise<(string | undefined)[]> {
+    return this.insist(
+      async () => {
+        const values: (string | undefined)[] = []
+        for await (const batch of topic.read({ partition }))
+          for (const { offset, value } of batch) values[offset] = value
+        return values
+      },
+      ...codes,
+    )
   }
 }
 

@@ -1,4 +1,4 @@
-import { type Checkpoint, type Share, systemErrorCode } from '@walrus-log/core'
+import { type Checkpoint, type Holding, type Share, systemErrorCode } from '@walrus-log/core'
 import { below } from '../../../core/test/support/random.js'
 import { NOBODY } from '../world/agenda.js'
 import { oneOf } from '../world/events.js'
@@ -13,6 +13,8 @@ const CHECKPOINTS: Checkpoint[] = ['each', { every: 4 }, 'manual']
 const NOWHERE = ['NO_QUORUM', 'NOT_CONNECTED', 'CLOSED']
 /** A host starts its forwarding thread again so many times in a minute. */
 const RESTARTS_MAX = 8
+/** Has a generation that was given up. */
+const NO_MEMBER = -1
 
 interface Sent {
   /** Whose order it is in. */
@@ -40,16 +42,19 @@ export function settingOf(world: World, timeoutMs: number, wakeMs = (): number =
   return { world, seeds: seedsOf(world), timeoutMs, wakeMs }
 }
 
+const nameOf = ({ partition, generation }: Holding): string => `generation ${generation} of partition ${partition}`
+
 const seedsOf = (world: World): Setting['seeds'] =>
   world.nodes.filter(({ isAstray }) => !isAstray).map(({ host }) => ({ host: addressOf(host), port: CLIENT_PORT }))
 
 /**
- * Programs that append to a topic, read it, and consume it as one group. They die, close, lose their forwarding threads and are cut off,
+ * Programs that append to a topic, read and trim it, and consume it as one group. They die, close, lose their forwarding threads and are cut off,
  * beside all that happens to the nodes.
  *
  * What has to hold: an acknowledged record is where its producer was told, once, and in its order. One that was refused is nowhere, but
  * with `UNKNOWN_OUTCOME`. A reader gets all that was acknowledged before it began. A generation of a partition goes to one member, and
- * begins at no record behind one that nobody has handled. In the end all is handled, and the members have equal shares.
+ * begins at no record behind one that nobody has handled. In the end all is handled, and the members have equal shares. Nothing is
+ * promised of records whose trim was asked for.
  */
 export class Programs implements Load {
   readonly #setting: Setting
@@ -57,14 +62,19 @@ export class Programs implements Load {
   readonly #sent = new Map<string, Sent>()
   /** By partition and offset: what consumers were given. */
   readonly #handled: (string | undefined)[][] = PARTITIONS.map(() => [])
-  /** Which member got `PARTITION GENERATION`. */
+  /** Which member has each generation, by its name. */
   readonly #grants = new Map<string, number>()
   readonly #mends: (() => void)[] = []
   readonly #closings: Promise<void>[] = []
+  /** By partition: the highest offset before which a trim was asked for, and before which one was answered. */
+  readonly #trimsAsked = PARTITIONS.map(() => 0)
+  readonly #trimsDone = PARTITIONS.map(() => 0)
+  readonly #hasTrims: boolean
   #isProducing = true
 
   constructor(world: World) {
     const { random } = world
+    this.#hasTrims = random() < 0.3
     const wakeMsMax = oneOf(random, [0.1, 5, 50])
     const wakeMs = (): number => random() * (this.#isProducing && random() < 0.005 ? 3000 : wakeMsMax)
     this.#setting = settingOf(world, oneOf(random, [2000, 8000, 30_000]), wakeMs)
@@ -75,9 +85,23 @@ export class Programs implements Load {
     return this.#setting.world
   }
 
+  /** What a reader may be told in this story, and then begins anew. */
+  get #overtaken(): string[] {
+    return this.#hasTrims ? ['OFFSET_OUT_OF_RANGE'] : []
+  }
+
+  #isToBeThere({ partition, outcome, offset = 0 }: Sent): boolean {
+    return outcome === 'acknowledged' && offset >= this.#trimsAsked[partition]
+  }
+
   #start(): void {
-    const connected: ConnectedProgram = new ConnectedProgram(this.#setting, (member, shares) => {
-      for (const share of shares) this.#granted(connected, member, share)
+    const connected: ConnectedProgram = new ConnectedProgram(this.#setting, {
+      onShares: (member, shares) => {
+        for (const share of shares) this.#granted(connected, member, share)
+      },
+      onReleased: (releases) => {
+        for (const release of releases) this.#grants.set(nameOf(release), NO_MEMBER)
+      },
     })
     const followed = this.#world.random() < 0.3 ? PARTITIONS.map(() => []) : undefined
     const worker: Worker = { connected, wakes: [], done: Promise.resolve(), isClosing: false, followed, deaths: 0 }
@@ -90,7 +114,8 @@ export class Programs implements Load {
     worker.done = opened.then((topic) => this.#produce(worker, topic)).catch(fail)
     opened.then((topic) => this.#read(worker, topic)).catch(fail)
     // A follower keeps its program's ends up to date, which would hide what the others forget to ask.
-    if (followed !== undefined) opened.then((topic) => this.#follow(followed, topic)).catch(fail)
+    if (followed !== undefined)
+      opened.then((topic) => connected.insist(() => this.#follow(followed, topic), ...this.#overtaken)).catch(fail)
     opened.then((topic) => this.#consume(worker, topic)).catch(fail)
   }
 
@@ -133,18 +158,32 @@ export class Programs implements Load {
   }
 
   async #read(worker: Worker, topic: Topic): Promise<void> {
+    const { connected } = worker
+    const { random } = this.#world
     for (; this.#isProducing; await this.#rest(worker, 15_000)) {
-      const partition = oneOf(this.#world.random, PARTITIONS)
-      const before = [...this.#sent].filter(
-        ([, sent]) => sent.partition === partition && sent.outcome === 'acknowledged',
-      )
-      const values = await worker.connected.read(topic, partition)
-      for (const [value] of before)
-        if (!values.includes(value)) throw new Error(`${value} was acknowledged, and a later reader does not get it`)
+      const partition = oneOf(random, PARTITIONS)
+      const earlier = [...this.#sent].filter(([, sent]) => sent.partition === partition && this.#isToBeThere(sent))
+      const first = this.#trimsDone[partition]
+      const values = await connected.read(topic, partition, ...this.#overtaken)
+      if (values.slice(0, first).some(Boolean))
+        throw new Error(`a reader gets records from before the trim at ${first}`)
+      for (const [value, sent] of earlier)
+        if (this.#isToBeThere(sent) && !values.includes(value))
+          throw new Error(`${value} was acknowledged, and a later reader does not get it`)
+      if (this.#hasTrims && this.#isProducing && random() < 0.5)
+        await this.#trim(connected, topic, partition, below(random, values.length + 1))
     }
   }
 
+  async #trim(connected: ConnectedProgram, topic: Topic, partition: number, before: number): Promise<void> {
+    this.#world.say(`  program ${connected.program.host} trims partition ${partition} before ${before}`)
+    this.#trimsAsked[partition] = Math.max(this.#trimsAsked[partition], before)
+    await connected.insist(() => topic.trim({ partition, before }), 'UNKNOWN_OUTCOME')
+    this.#trimsDone[partition] = Math.max(this.#trimsDone[partition], before)
+  }
+
   async #follow(followed: string[][], topic: Topic): Promise<void> {
+    for (const known of followed) known.length = 0
     for await (const batch of topic.read({ follow: true })) {
       for (const { partition, offset, value } of batch) {
         const known = followed[partition]
@@ -179,13 +218,15 @@ export class Programs implements Load {
     }
   }
 
-  #granted({ program: { host } }: ConnectedProgram, member: number, { partition, generation, offset }: Share): void {
-    const what = `generation ${generation} of partition ${partition}`
+  #granted({ program: { host } }: ConnectedProgram, member: number, share: Share): void {
+    const { partition, offset } = share
+    const what = nameOf(share)
     const other = this.#grants.get(what)
     if (other === member) return
     this.#world.say(`  program ${host} gets ${what}, from ${offset} on`)
-    if (other !== undefined) this.#world.fail(new Error(`two members got ${what}`))
-    if (offset > this.#handled[partition].length)
+    if (other !== undefined)
+      this.#world.fail(new Error(`a member gets ${what}, which another one had, or which was given up`))
+    if (offset > Math.max(this.#handled[partition].length, this.#trimsAsked[partition]))
       this.#world.fail(new Error(`${what} begins at ${offset}, behind what was handled`))
     this.#grants.set(what, member)
   }
@@ -262,10 +303,12 @@ export class Programs implements Load {
     for (const partition of PARTITIONS) {
       const values = await reader.read(topic, partition)
       this.#requireKept(partition, values)
-      if (String(this.#handled[partition]) !== String(values))
+      const isAll = (got: typeof values): boolean =>
+        String(got.slice(this.#trimsAsked[partition])) === String(values.slice(this.#trimsAsked[partition]))
+      if (!isAll(this.#handled[partition]))
         throw new Error(`partition ${partition} has ${values}, and the group was given ${this.#handled[partition]}`)
       for (const { followed } of this.#workers)
-        while (followed !== undefined && String(followed[partition]) !== String(values)) await reader.pause(200)
+        while (followed !== undefined && !isAll(followed[partition])) await reader.pause(200)
     }
     reader.log.kill()
     for (const { connected } of this.#workers) connected.log.kill()
@@ -283,13 +326,14 @@ export class Programs implements Load {
     const last = new Map<string, number>()
     for (const value of values)
       if (value !== undefined && !this.#sent.has(value)) throw new Error(`nobody sent ${value}`)
-    for (const [value, { producer, outcome, offset, ...sent }] of this.#sent) {
+    for (const [value, sent] of this.#sent) {
+      const { producer, outcome, offset } = sent
       if (sent.partition !== partition) continue
       const at = values.indexOf(value)
       const fail = (what: string): never => {
         throw new Error(`${value}, whose producer was told ${outcome} ${offset ?? ''}, ${what} partition ${partition}`)
       }
-      if (at === -1 && outcome === 'acknowledged') fail('is not in')
+      if (at === -1 && this.#isToBeThere(sent)) fail('is not in')
       if (at === -1) continue
       if (NOWHERE.includes(outcome ?? '') || at !== (offset ?? at)) fail(`is at ${at} of`)
       if (at !== values.lastIndexOf(value)) fail('is twice in')
