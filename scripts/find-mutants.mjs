@@ -61,13 +61,13 @@ const OTHER_CHECKS = [
   ['log/topic-file.js', 'text === withCheck(settings)', 'proof'],
 ]
 /** Where a built file stands below the root. @param {string} file */
-export const builtFile = (file) =>
-  join(
-    'packages',
-    /^(partition|raft|peers|metadata|links|node|door|groups|client|command)\//.test(file) ? 'cluster' : 'core',
-    'dist',
-    file,
-  )
+export const builtFile = (file) => join('packages', packageOf(file), 'dist', file)
+
+/** @param {string} file */
+function packageOf(file) {
+  if (/^log\/(forward|groups)\//.test(file)) return 'actors'
+  return /^(partition|raft|peers|metadata|links|node|door|groups|client|command)\//.test(file) ? 'cluster' : 'core'
+}
 
 /** @param {string} file @param {string} text @returns {Mutant[]} */
 function syncsOf(file, text) {

@@ -25,30 +25,37 @@ configureTests(place)
 
 // All rules share one process, because it takes many seeds until the code is compiled and fast.
 const { build } = await import('rolldown')
-const file = join(place, 'packages/cluster/dist/world-story.js')
-const input = join(place, 'packages/cluster/test/world/world-story.ts')
-await build({ input, platform: 'node', external: [/^#/, /^@walrus-log\//], tsconfig: false, output: { file } })
-const { WorldStory } = await import(pathToFileURL(file).href)
+const dir = join(place, 'packages/cluster/dist/stories')
+await build({
+  input: ['world/world-story.ts', 'programs/programs.ts'].map((file) => join(place, 'packages/cluster/test', file)),
+  platform: 'node',
+  external: [/^#/, /^@walrus-log\//],
+  tsconfig: false,
+  // Only files of actors know that name.
+  output: { dir, paths: (id) => id.replace('#actors', pathToFileURL(join(place, 'packages/actors/dist')).href) },
+})
+const { WorldStory } = await import(pathToFileURL(join(dir, 'world-story.js')).href)
+const { Programs } = await import(pathToFileURL(join(dir, 'programs.js')).href)
 /** @type {{ chosen: number }} */
 const switches = /** @type {any} */ (globalThis).walrusMutants
 
-/** What the seed's story says without that rule, if it fails. @param {number} seed @param {number} number */
-async function failureOf(seed, number) {
+/** What the seed's story says without that rule, if it fails. @param {number} seed @param {number} number @param {boolean} hasPrograms */
+async function failureOf(seed, number, hasPrograms) {
   switches.chosen = number
   try {
-    await new WorldStory(seed).run()
+    await new WorldStory(seed).run(hasPrograms ? (/** @type {unknown} */ world) => new Programs(world) : undefined)
     return undefined
   } catch (error) {
     return /** @type {Error} */ (error).message.split('\n')[0]
   }
 }
 
-/** @param {number} number */
-async function bySeeds(number) {
+/** @param {number} number @param {boolean} hasPrograms */
+async function bySeeds(number, hasPrograms) {
   for (let seed = 1; seed <= Number(values.seeds); seed++) {
-    const failure = await failureOf(seed, number)
+    const failure = await failureOf(seed, number, hasPrograms)
     if (failure === undefined) continue
-    if ((await failureOf(seed, 0)) === undefined) return `seed ${seed}: ${failure}`
+    if ((await failureOf(seed, 0, hasPrograms)) === undefined) return `seed ${seed}: ${failure}`
     process.stderr.write(`Seed ${seed} fails with all rules, too\n`)
   }
   return undefined
@@ -81,9 +88,9 @@ function byTest([file, name], number) {
 }
 
 let missed = 0
-for (const [index, { name, test }] of WORLD_RULES.entries()) {
+for (const [index, { name, test, hasPrograms = false }] of WORLD_RULES.entries()) {
   if (!values.only.split(',').some((part) => name.includes(part))) continue
-  const found = test === undefined ? await bySeeds(index + 1) : byTest(test, index + 1)
+  const found = test === undefined ? await bySeeds(index + 1, hasPrograms) : byTest(test, index + 1)
   if (found === undefined) missed++
   process.stdout.write(`${name}: ${found ?? 'NOT FOUND'}\n`)
 }

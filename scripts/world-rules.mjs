@@ -1,13 +1,14 @@
 // What scripts/world-mutants.mjs switches off: the rules of the model of leases, and the mends of faults that nodes have had. A place is
-// written as in lease-rules.mjs, with its folder below packages/cluster/dist; or it is the name of a rule there.
+// written as in lease-rules.mjs, with its folder below packages/cluster/dist, or packages/actors/dist; or it is the name of a rule there.
 
 import { LEASE_RULES } from './lease-rules.mjs'
 
 /** File, place, and what stands there without the rule. @typedef {[string, string, string]} Place */
 /**
- * `test`: the file below packages/cluster/test that finds it in place of seeds, and a part of the test's name.
+ * `test`: the file below packages/cluster/test that finds it in place of seeds, and a part of the test's name. `hasPrograms`: the stories of
+ * its seeds have programs.
  *
- * @typedef {{ name: string, places: Place[], test?: [string, string] }} WorldRule
+ * @typedef {{ name: string, places: Place[], test?: [string, string], hasPrograms?: boolean }} WorldRule
  */
 
 /** @param {string} name @returns {Place} */
@@ -28,6 +29,12 @@ const inTest = (file, name, known) => ({ ...known, test: [file, name] })
 
 /** @param {string} name @param {WorldRule} known */
 const inStory = (name, known) => inTest('world/stories', name, known)
+
+/** @param {string} name @param {Place} place @returns {WorldRule} */
+const ofPrograms = (name, [file, ...rest]) => ({
+  ...rule(`programs: ${name}`, [`log/${file}`, ...rest]),
+  hasPrograms: true,
+})
 
 /** Whoever asks for a lease takes it for granted. */
 const GRANTED = '((wish) => { services.propose(wish); queueMicrotask(() => this.#state.addLeases([wish])) })'
@@ -485,4 +492,73 @@ export const WORLD_RULES = [
       'this.#options.join',
     ]),
   ),
+  ofPrograms('a consumer hears of its share', [
+    'groups/distant-groups',
+    '«this.#links.notify(member.thread, id)»',
+    'undefined',
+  ]),
+  ofPrograms('a release reaches the keeper', [
+    'groups/distant-groups',
+    'released: «[...earlier, ...releases]»',
+    'earlier',
+  ]),
+  ofPrograms('a member that leaves says so', [
+    'groups/distant-groups',
+    'if («this.#members.delete(id)»)',
+    '!this.#members.delete(id)',
+  ]),
+  ofPrograms('a late answer is dropped', ['groups/distant-groups', 'if («member.state === state»)', 'true']),
+  ofPrograms('a member claims no partition that it gave up', [
+    'groups/distant-groups',
+    'shares?.filter(«isKept»)',
+    '() => true',
+  ]),
+  ofPrograms('an end is followed', ['forward/forwarding-loop', '«this.#attention.take(this.#follow)»', 'undefined']),
+  ofPrograms('an end never goes back', ['forward/forwarding-loop', 'if («offset <= shared.durableOffset»)', 'false']),
+  ofPrograms('a reader asks for the end', [
+    'forward/forwarding-loop',
+    '«this.#moveEnds(partition, ends)»',
+    'undefined',
+  ]),
+  ofPrograms('a fetch ends where the reader does', [
+    'forward/forwarding-loop',
+    '«batchBaseOffset(region, at) < highWatermark»',
+    'true',
+  ]),
+  ofPrograms('a new thread follows again', [
+    'forward/forwarding-loop',
+    '«setBit(memory.words, writerAt(writer) + WRITER_ATTENTION_AT, place.slot)»',
+    'undefined',
+  ]),
+  ofPrograms('a new thread sends what is in the lanes', [
+    'forward/forwarding-loop',
+    '«this.#ready.set(lane)»',
+    'undefined',
+  ]),
+  ofPrograms('a new thread doubts what is in the lanes', [
+    'forward/forwarding-loop',
+    'isResumed: «this.#resumed.delete(id)»',
+    'false',
+  ]),
+  ofPrograms("a lane's next life is taken anew", ['forward/forwarding-loop', 'if («known?.lane.isAlive»)', 'known']),
+  inTest(
+    'programs/programs',
+    'has not seen yet',
+    ofPrograms('a stop takes all lanes', ['forward/forwarding-loop', 'for («this.#poll()»; ', 'undefined']),
+  ),
+  inTest(
+    'programs/programs',
+    'waits for its next attempt',
+    ofPrograms('a stop waits for the next attempt', [
+      'forward/forwarded-lane',
+      'return «this.#doubts.length === 0» &&',
+      'this.#sent.length === 0',
+    ]),
+  ),
+  ofPrograms('a consumer gives a partition up', ['groups/consumer-session', 'if («releases.length > 0»)', 'false']),
+  ofPrograms('a reader learns of a trim', [
+    'forward/forwarding-loop',
+    'if («partition.shared.raiseFirstOffset(first)»)',
+    'false',
+  ]),
 ]
