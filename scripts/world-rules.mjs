@@ -149,6 +149,11 @@ export const WORLD_RULES = [
   rule('no node is removed where a topic needs it', ['node/operations', 'if («short.length === 0»)', 'true']),
   inTest(
     'world/operators',
+    'came back without a topic',
+    rule('a removal asks the copies that stay', ['node/operations', '«lacking.push(copy)»', '0']),
+  ),
+  inTest(
+    'world/operators',
     'of its journal',
     rule('the journal claims no named producers', ['peers/raft-store', 'isNameless: «true»', 'false']),
   ),

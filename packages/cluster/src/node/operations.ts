@@ -172,9 +172,19 @@ export class Operations {
     }
     const hasAll = async (key: string, { copies }: LeaseEntry): Promise<boolean> => {
       const { topic, partition } = partitionOf(key)
-      const { next, behind } = await door.partitionStatus(topic, partition)
-      // Only a holder knows what the copies have.
-      return next !== null && !isShort(copies, behind)
+      const { next, behind, lags } = await door.partitionStatus(topic, partition)
+      // Only a holder knows what the copies lack.
+      if (next === null) return false
+      const lacking = [...behind]
+      // It hears a moment later that a node has come back with less than it had.
+      for (const copy of copies.filter((copy) => copy !== node && isThere(copy) && copy in lags)) {
+        const own = await door
+          .at(copy)
+          .copyHere(key)
+          .catch(() => null)
+        if ((own?.end ?? -1) < next - lags[copy]) lacking.push(copy)
+      }
+      return !isShort(copies, lacking)
     }
     for (const beganMs = machine.nowMs(); ; ) {
       const looked = copiesOf(catalog)

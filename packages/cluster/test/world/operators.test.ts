@@ -110,3 +110,22 @@ test('nodes that have all moved find each other, though nobody answers at the fi
   await world.until('they serve', () => world.serving.length === 2)
   await requireNew()
 })
+
+test('a holder is not removed for what the only other node had before it came back without a topic', async () => {
+  const { world, holderOf, requireNew } = await quietCluster(2)
+  const holder = await holderOf('trips')
+  const other = world.nodes.find((node) => node !== holder)!
+  world.kill(other, false)
+  other.disk.removeTree(`/data/node-${other.id}/trips`)
+  world.start(other)
+  // An operator asks again and again.
+  for (let count = 0; count < 1000 && !holder.isExcluded; count++) {
+    world
+      .at(holder)
+      .remove(holder.id)
+      .catch(() => {})
+    await world.pass(10)
+  }
+  expect(holder.isExcluded).toBe(true)
+  await requireNew(other)
+})
