@@ -16,6 +16,15 @@ test('programs keep what was acknowledged, and their group handles all of it, wh
   expect(failed).toEqual([])
 })
 
+test('a seed tells the same story each time', async () => {
+  const linesOf = async (): Promise<string[]> => {
+    const lines: string[] = []
+    await new WorldStory(1, (line) => lines.push(line)).run((world) => new Programs(world))
+    return lines
+  }
+  expect(await linesOf()).toEqual(await linesOf())
+})
+
 /** Some nodes, and two programs that have opened a topic. */
 async function connected(timeoutMs = 30_000, size = 3) {
   const world = new World(1)
