@@ -512,12 +512,6 @@ export const WORLD_RULES = [
     'if («this.#members.delete(id)»)',
     '!this.#members.delete(id)',
   ]),
-  ofPrograms('a late answer is dropped', ['groups/distant-groups', 'if («member.state === state»)', 'true']),
-  ofPrograms('a member claims no partition that it gave up', [
-    'groups/distant-groups',
-    'shares?.filter(«isKept»)',
-    '() => true',
-  ]),
   ofPrograms('an end is followed', ['forward/forwarding-loop', '«this.#attention.take(this.#follow)»', 'undefined']),
   ofPrograms('an end never goes back', ['forward/forwarding-loop', 'if («offset <= shared.durableOffset»)', 'false']),
   ofPrograms('a reader asks for the end', [

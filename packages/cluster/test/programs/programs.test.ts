@@ -8,7 +8,7 @@ import { Programs, settingOf } from './programs.js'
 test('programs keep what was acknowledged, and their group handles all of it, whatever fails', {
   timeout: 0,
 }, async () => {
-  const { failed } = await runSeeds({ from: 1, seeds: 5, only: 'programs' }, async (seed, counts, trace) => {
+  const { failed } = await runSeeds({ from: 1, seeds: 20, only: 'programs' }, async (seed, counts, trace) => {
     const story = new WorldStory(seed, trace)
     await story.run((world) => new Programs(world))
     counts.actions += story.world.events
