@@ -1,3 +1,4 @@
+import { holdRings, releaseRings } from '../../runtime/lanes/doorbell.js'
 import { queueMicrotask } from '../../runtime/timers.js'
 import type { PartitionLane } from '../lanes/partition-lane.js'
 
@@ -22,6 +23,19 @@ export function closeWhenDue(lane: PartitionLane, batches: OpenBatches): void {
   if (lane.isLookDue() && !batches.isGathered && lane.isWriterIdle) lane.publish()
   else if (!batches.isCloseDue) {
     batches.isCloseDue = true
-    queueMicrotask(batches.closeDue)
+    if (due.push(batches) === 1) queueMicrotask(closeAllDue)
+  }
+}
+
+/** Of this thread's producers. */
+const due: OpenBatches[] = []
+
+/** The writer gets the batches of all producers at once, so that one write and one sync do for them. */
+function closeAllDue(): void {
+  holdRings()
+  try {
+    for (const batches of due.splice(0)) batches.closeDue()
+  } finally {
+    releaseRings()
   }
 }

@@ -6,6 +6,7 @@ import {
   stampBatch,
   systemErrorCode,
 } from '@walrus-log/core'
+import { holdRings, releaseRings } from '../../runtime/lanes/doorbell.js'
 import { LaneReader } from '../../runtime/lanes/lane-reader.js'
 import { AtomicWords } from '../../runtime/lanes/layout.js'
 import type { SharedMemory } from '../../runtime/memory/shared-memory.js'
@@ -155,6 +156,8 @@ export class ForwardedLane {
   }
 
   #settle(batch: SentBatch, outcome: number): void {
+    // One answer settles the batches of many lanes, each in a microtask that is queued by now.
+    if (holdRings()) void Promise.resolve().then(releaseRings)
     batch.outcome = outcome
     if (outcome >= 0) {
       this.#againMs = AGAIN_MS_MIN

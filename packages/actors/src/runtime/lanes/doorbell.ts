@@ -17,9 +17,31 @@ import { clearInterval, setInterval } from '../timers.js'
  */
 export function ring(words: Int32Array, at: number): void {
   if (Atomics.load(words, at) !== DOORBELL_SLEEPING) return
-  if (Atomics.compareExchange(words, at, DOORBELL_SLEEPING, DOORBELL_AWAKE) === DOORBELL_SLEEPING) {
+  if (held !== undefined) {
+    const last = held.at(-1)
+    if (last?.at !== at || last.words !== words) held.push({ words, at })
+  } else if (Atomics.compareExchange(words, at, DOORBELL_SLEEPING, DOORBELL_AWAKE) === DOORBELL_SLEEPING) {
     Atomics.notify(words, at)
   }
+}
+
+/** Bells that this thread is to ring at `releaseRings`; undefined: it rings at once. */
+let held: { words: Int32Array; at: number }[] | undefined
+
+/**
+ * For a thread that is about to publish in many lanes: it rings nobody until `releaseRings`, and must not wait for another thread before that.
+ * A sleeper that is rung for the first lane often takes the ringer's core, and deals with that lane alone. Returns false if rings are held already.
+ */
+export function holdRings(): boolean {
+  if (held !== undefined) return false
+  held = []
+  return true
+}
+
+export function releaseRings(): void {
+  const bells = held ?? []
+  held = undefined
+  for (const { words, at } of bells) ring(words, at)
 }
 
 /**
