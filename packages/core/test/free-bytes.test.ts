@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { freeBytes, holdBytes } from '#core/free-bytes.js'
+import { freeBytes, freeOwnBytes, holdBytes } from '#core/free-bytes.js'
 
 const many = (): Uint8Array => new Uint8Array(100_000)
 
@@ -18,5 +18,14 @@ test('a hold frees nothing by itself', () => {
   holdBytes(bytes)()
   expect(bytes).toHaveLength(100_000)
   freeBytes(bytes)
+  expect(bytes).toHaveLength(0)
+})
+
+test('fewer bytes are freed where they are all of their memory, and nobody else has that', () => {
+  const bytes = new Uint8Array(10_000)
+  freeBytes(bytes)
+  freeOwnBytes(bytes.subarray(1))
+  expect(bytes).toHaveLength(10_000)
+  freeOwnBytes(bytes)
   expect(bytes).toHaveLength(0)
 })

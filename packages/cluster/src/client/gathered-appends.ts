@@ -1,5 +1,5 @@
 import type { ProducedBatch } from '@walrus-log/actors'
-import { freeBytes } from '@walrus-log/core'
+import { freeOwnBytes } from '@walrus-log/core'
 import { refusal } from '../node/program-appends.js'
 import type { Outcome } from '../partition/submission.js'
 
@@ -46,7 +46,7 @@ function sendGathered(partition: string, { bytes, batches, firsts, waiting, send
   const joined = Buffer.concat(batches, bytes)
   send(firsts, joined).then(
     (outcomes) => {
-      freeBytes(joined)
+      freeOwnBytes(joined)
       for (let index = 0; index < waiting.length; index++) {
         const { resolve, reject } = waiting[index]
         const outcome = outcomes[index]

@@ -48,6 +48,11 @@ export class FrameReader {
     return this.#skipBytes
   }
 
+  /** Whether all of the last chunk was dealt with. */
+  protected get isChunkUsed(): boolean {
+    return this.#position === this.#chunk.length
+  }
+
   /** The next body; 'refused' where its length is 0 or too great; undefined where more bytes are needed. */
   next(): Buffer | 'refused' | undefined {
     const chunk = this.#chunk

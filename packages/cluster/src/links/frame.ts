@@ -1,6 +1,6 @@
 import type { Writable } from 'node:stream'
 import { crc32 } from 'node:zlib'
-import { freeBytes, holdBytes } from '@walrus-log/core'
+import { freeOwnBytes, holdBytes } from '@walrus-log/core'
 import { FrameReader } from '../door/frame.js'
 import { Packr } from '../packr.js'
 import type { NodeMessage } from './messages.js'
@@ -147,7 +147,7 @@ export function decodeMessage(body: Buffer | 'refused'): unknown {
   throw new Error('what came is no message of a node')
 }
 
-/** Cuts a socket's chunks into frames, and frees each chunk that lies in the middle of a long frame. */
+/** Cuts a socket's chunks into frames, and frees each chunk that has nothing but a part of a long frame. */
 export class LongFrames extends FrameReader {
   #whole: Buffer | undefined
 
@@ -164,10 +164,11 @@ export class LongFrames extends FrameReader {
     const body = super.next()
     const whole = this.#whole
     this.#whole = undefined
-    if (body !== undefined || whole === undefined) return body
+    if (whole === undefined || !this.isChunkUsed || (body instanceof Buffer && body.buffer === whole.buffer))
+      return body
     super.add(NO_CHUNK)
-    freeBytes(whole)
-    return undefined
+    freeOwnBytes(whole)
+    return body
   }
 }
 

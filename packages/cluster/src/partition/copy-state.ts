@@ -33,6 +33,7 @@ export interface PartitionLimits {
 
 /** What a copy has its node do. Nothing here waits: answers come by the methods of `Partition`. */
 export interface CopyServices {
+  /** Whoever needs the message's batches behind the call holds them (`holdBytes`). */
   send(node: number, message: CopyMessage): void
   /** Asks the metadata for the next lease; the chain that comes of it, or of somebody else's wish, comes by `addLeases`. */
   propose(lease: Lease): void

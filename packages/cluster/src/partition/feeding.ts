@@ -1,4 +1,11 @@
-import { batchLength, encodeProducers, fillerFrom, type StoredProducer, systemErrorCode } from '@walrus-log/core'
+import {
+  batchLength,
+  encodeProducers,
+  fillerFrom,
+  freeOwnBytes,
+  type StoredProducer,
+  systemErrorCode,
+} from '@walrus-log/core'
 import { checkBatches } from './checked-batches.js'
 import type { Batches } from './copy-log.js'
 import type { CopyState } from './copy-state.js'
@@ -150,9 +157,11 @@ export class Feeding {
       this.dueMs = Math.min(this.dueMs, place.fedMs + SPARE_MS)
       return false
     }
-    const batches = this.#recent.from(from) ?? this.#read(place, () => log.read(from))
+    const recent = this.#recent.from(from)
+    const batches = recent ?? this.#read(place, () => log.read(from))
     if (batches === undefined) return false
     this.#feed(node, place, committed, { batches: bytesFrom(batches, from) })
+    if (recent === undefined) freeOwnBytes(batches.bytes)
     place.sent = batches.next
     place.underWay.push(batches.next)
     if (batches.next < log.next) return true

@@ -1,3 +1,4 @@
+import { holdBytes } from '@walrus-log/core'
 import type { CopyMessage } from './messages.js'
 
 export type Addressed = [node: number, message: CopyMessage]
@@ -10,6 +11,7 @@ export class GatheredFeeds {
   readonly #send: (messages: Addressed[], batches?: Uint8Array) => void
   #feeds: Addressed[] = []
   #batches: Uint8Array | undefined
+  #release: (() => void) | undefined
 
   constructor(send: (messages: Addressed[], batches?: Uint8Array) => void) {
     this.#send = send
@@ -21,14 +23,18 @@ export class GatheredFeeds {
       return this.#send([[node, message]])
     }
     const { batches, ...feed } = message
-    if (batches !== this.#batches) this.flush()
-    this.#batches = batches
+    if (batches !== this.#batches) {
+      this.flush()
+      this.#batches = batches
+      this.#release = holdBytes(batches)
+    }
     this.#feeds.push([node, feed])
   }
 
   flush(): void {
     if (this.#batches === undefined) return
     this.#send(this.#feeds, this.#batches)
+    this.#release!()
     this.#feeds = []
     this.#batches = undefined
   }

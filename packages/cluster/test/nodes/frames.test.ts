@@ -36,6 +36,20 @@ test('messages with few and with many bytes arrive as they were written, one beh
   )
 })
 
+test('a chunk is freed when it has only a part of a long frame, and stays when a message lies in it', () => {
+  const calls = [100_000, 20_000].map((bytes) => callOf(randomBytes(bytes)))
+  const [long, short] = calls.map(written)
+  const [begin, end] = [long.subarray(0, CHUNK_BYTES), long.subarray(CHUNK_BYTES)]
+  const chunks = [begin, end, short, begin, Buffer.concat([end, short])].map((bytes) =>
+    Buffer.from(new Uint8Array(bytes).buffer),
+  )
+  const reader = new MessageReader()
+  const arrived = chunks.flatMap((chunk) => reader.add(chunk))
+  expect(chunks.map(({ length }) => length === 0)).toEqual([true, true, false, true, false])
+  const textOf = (message: unknown): string => encodeMessage(message).toString('base64')
+  expect(arrived.map(textOf)).toEqual([...calls, ...calls].map(textOf))
+})
+
 test.each([100, 300_000])('a flipped bit is noticed, except in batches that are fed: %i bytes', (bytes) => {
   const flipped = (message: unknown, fromEnd: number): Buffer => {
     const frame = written(message)

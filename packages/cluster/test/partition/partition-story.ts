@@ -145,7 +145,10 @@ export class PartitionStory {
       limits: { ...LIMITS, copiesWanted },
       resigned: isSameLife ? this.chain.length : 0,
       services: {
-        send: (to, message) => {
+        send: (to, given) => {
+          // The copy may free its bytes behind this call.
+          const message =
+            given.type === 'feed' && given.batches ? { ...given, batches: new Uint8Array(given.batches) } : given
           this.trace?.(`${this.time.nowMs.toFixed(1)} ${id} -> ${to} ${summary(message)}`)
           if (!this.isLost(id, to, message)) this.network.send(id, to, () => this.#of(to)?.receive(id, message))
         },
