@@ -67,6 +67,20 @@ test.each(['dies', 'stands still'])(
   },
 )
 
+test('a consumer that joins waits beyond its time limit for a new keeper, which waits for earlier members', async () => {
+  const { world, topics, done, holderOf } = await connected(2000)
+  await done(append(topics[0].producer({ partition: 0 }), 'a'))
+  const first = topics[0].consumer('workers')
+  await done(first.lag())
+  await done(first.close())
+  const keeper = await holderOf('__cursors')
+  world.kill(keeper, false)
+  world.start(keeper)
+  await world.until('all nodes serve', () => world.serving.length === 3)
+  await world.pass(1000)
+  expect(await done(topics[1].consumer('workers').read())).toMatchObject([{ value: 'a' }])
+})
+
 test('the partitions of a program that dies go to another one within seconds, at its last commit', async () => {
   const { world, topics, one, other, consumer, done } = await sharing()
   const [{ partition, generation }] = await one.shares()
