@@ -282,7 +282,11 @@ export class OpenWalrus extends Walrus {
   ): Promise<Subscription<Value>> {
     this.#client.requireTaking()
     await this.actors()
-    const open = (signal: AbortSignal | undefined) => unlessGivenUp(this.#client, signal, openKnown(this, topic))
+    const open = (given: unknown): Promise<Topic<Value>> => {
+      // A signal that has aborted, or is none, is the subscription's to deal with.
+      const signal = given instanceof AbortSignal && !given.aborted ? given : undefined
+      return unlessGivenUp(this.#client, signal, openKnown(this, topic))
+    }
     const subscription = feedsItself<Value>(to)
       ? to.subscribe(await open(options?.signal), options)
       : await subscribe<Value, P>(this, open, to as ActorRef<P>, options)

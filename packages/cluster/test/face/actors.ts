@@ -37,6 +37,19 @@ export function actorTests(host: Host): void {
     expect(sorted(seen)).toEqual(numbers(0, 100))
   })
 
+  test('a subscription whose signal has aborted is stopped, and what is no signal is refused', async () => {
+    const walrus = await host.walrus()
+    const late = await walrus.topic<number>('late', { codec: 'json' })
+    await using accounts = await walrus.entities<Account>(programUrl('account'), { topic: 'unfed', threads: 0 })
+    const actor = await walrus.spawn(defineActor(() => ({ onRecords() {} })))
+    const options = { group: 'late', signal: AbortSignal.abort() }
+    expect(await (await walrus.subscribe(late, actor, options)).ended).toEqual({ reason: 'stopped' })
+    await expect(walrus.subscribe(late, accounts, { ...options, signal: 5 as never })).rejects.toMatchObject({
+      code: 'INVALID_ARGUMENT',
+      field: 'signal',
+    })
+  })
+
   test('entities have their states when they are run again, and do a record and a message with an id once', async () => {
     const walrus = await host.walrus()
     const fees = await walrus.topic<number>('fees', { codec: 'json' })
