@@ -8,7 +8,7 @@ export interface OpenBatches {
   isCloseDue: boolean
   /** Whether its sender has gathered the records already, and ends their batch itself. */
   readonly isGathered: boolean
-  readonly closeDue: () => void
+  closeDue(): void
 }
 
 /**

@@ -251,7 +251,7 @@ export class RecordWriter implements OpenBatches {
     if (lane.hasWriterFailed) throw decodeRefusal(encodeRefusal('writer'), `${this.#options.topic}/${lane.partition}`)
   }
 
-  readonly closeDue = (): void => {
+  closeDue(): void {
     this.isCloseDue = false
     this.closeAll()
   }

@@ -14,6 +14,7 @@ import { encodeRefusal, encodeTimeout } from '../lanes/outcome.js'
 import { OWN_MEMORY, RECORD_FRAMING } from '../lanes/record-lane.js'
 import { lanePlace, type WriterLane } from '../lanes/writer-lane.js'
 import type { Destination, DistantPartition } from '../shared/destination.js'
+import type { Machine } from '../shared/machine.js'
 
 /** Of one lane, under way. More would only wait at the other end. */
 const BYTES_MAX = 4 * 1024 * 1024
@@ -39,8 +40,7 @@ export interface ForwardedLaneOptions {
   lane: WriterLane
   destination: Pick<Destination, 'append' | 'timeoutMs' | 'missing'>
   place: DistantPartition
-  /** A simulation has its own. No process lives for what is to happen `after` some time. */
-  clock: { nowMs(): number; after(ms: number, action: () => void): unknown }
+  machine: Pick<Machine, 'nowMs' | 'after'>
   /** A thread that died may have sent what is in the lane. */
   isResumed: boolean
   /** All records below this offset are acknowledged. Told before any producer is. */
@@ -114,7 +114,7 @@ export class ForwardedLane {
     this.#bytes += batch.bytes
     stampBatch(region, at, UNSTAMPED)
     const produced = { batch: region.view(at, batch.bytes), isFirst: batch.isFirst }
-    if (this.#doubts.length === 0) this.#sinceMs = this.#options.clock.nowMs()
+    if (this.#doubts.length === 0) this.#sinceMs = this.#options.machine.nowMs()
     this.#doubts[sent.length - 1] ??= { attempts: 0 }
     const doubt = this.#doubts[sent.length - 1]
     doubt.attempts++
@@ -145,7 +145,7 @@ export class ForwardedLane {
     this.#sent = []
     this.#bytes = 0
     this.#isPausing = true
-    this.#options.clock.after(this.#againMs, () => {
+    this.#options.machine.after(this.#againMs, () => {
       this.#isPausing = false
       // Its batches may have been given up meanwhile, and the lane given back.
       if (!this.lane.isAlive) return
@@ -172,7 +172,7 @@ export class ForwardedLane {
       this.#sent.shift()
       this.#doubts.shift()
     }
-    this.#sinceMs = this.#options.clock.nowMs()
+    this.#sinceMs = this.#options.machine.nowMs()
     lane.release()
     lane.settleAll()
     this.send()
@@ -180,14 +180,14 @@ export class ForwardedLane {
   }
 
   #lookAfter(ms: number): void {
-    if (!this.#isLookDue) this.#options.clock.after(ms, this.#look)
+    if (!this.#isLookDue) this.#options.machine.after(ms, this.#look)
     this.#isLookDue = true
   }
 
   /** Gives all batches up if the first one has waited for too long. */
   readonly #look = (): void => {
     const { destination, onIdle } = this.#options
-    const leftMs = this.#sinceMs + destination.timeoutMs - this.#options.clock.nowMs()
+    const leftMs = this.#sinceMs + destination.timeoutMs - this.#options.machine.nowMs()
     this.#isLookDue = false
     if (this.#doubts.length === 0 || !this.lane.isAlive) return
     if (leftMs > 0) return this.#lookAfter(Math.ceil(leftMs))

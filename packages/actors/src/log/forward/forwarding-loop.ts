@@ -166,7 +166,7 @@ export class ForwardingLoop {
       lane,
       destination,
       place: partition.place,
-      clock: machine,
+      machine,
       isResumed: this.#resumed.delete(id),
       onAcknowledged: (offset) => this.#acknowledged(partition, offset),
       onIdle: () => this.#onIdle?.(),
