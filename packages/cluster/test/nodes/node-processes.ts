@@ -1,5 +1,6 @@
+import { randomInt } from 'node:crypto'
 import { once } from 'node:events'
-import { type AddressInfo, createServer } from 'node:net'
+import { createServer } from 'node:net'
 import path from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Remote } from '@walrus-log/core'
@@ -31,13 +32,23 @@ export interface StartNodeOptions {
   commandFile?: string
 }
 
+/** Below those that the system gives out, because another test's socket could get one of these before the node listens there. */
+const PORTS = { from: 12_000, to: 27_000 }
+
 /** Ports that nobody has now. */
 export async function freePorts(): Promise<{ clientPort: number; raftPort: number }> {
   const servers = [createServer(), createServer()]
   const [clientPort, raftPort] = await Promise.all(
     servers.map(async (server) => {
-      await once(server.listen(0, '127.0.0.1'), 'listening')
-      return (server.address() as AddressInfo).port
+      for (;;) {
+        const port = randomInt(PORTS.from, PORTS.to)
+        try {
+          await once(server.listen(port, '127.0.0.1'), 'listening')
+          return port
+        } catch (error) {
+          if ((error as NodeJS.ErrnoException).code !== 'EADDRINUSE') throw error
+        }
+      }
     }),
   )
   for (const server of servers) server.close()
