@@ -18,8 +18,16 @@ export const SCHEDULING_RULES = [
     'Infinity',
   ]),
   story(SEEDS, 'only what is due is appended', [DELIVERY, 'firstDue(«this.#port.clock.dateMs()»', '1e15']),
-  story(SEEDS, 'an open intent is settled by its sequences', [DELIVERY, '«sequenceNext - sequence»', '0']),
-  story(SEEDS, 'settling fences the earlier attempt', [DELIVERY, '«this.#writers.delete(partition)»', 'undefined']),
+  story(SEEDS, 'an open intent is settled by its sequences', [
+    DELIVERY,
+    '«writers[index].sequenceNext - sequence»',
+    '0',
+  ]),
+  story(SEEDS, 'settling fences the earlier attempt', [
+    DELIVERY,
+    '«this.#writers.discard(writer)»',
+    'this.#writers.keep(writer)',
+  ]),
   story(SEEDS, 'a cancellation settles its item first', [DELIVERY, '«distinct.has(id)»', 'false']),
   story(SEEDS, 'a repeated request is stored once', [
     'log/schedule/scheduler',
@@ -49,6 +57,16 @@ export const SCHEDULING_RULES = [
   story('reads only a checkpoint', 'a checkpoint follows a long tail', [
     STORE,
     '«this.#tailBytes > Math.max(2 * checkpointBytes, this.#slackBytes)»',
+    'false',
+  ]),
+  story('retries a record in its partition', 'a retried item keeps its partition', [
+    DELIVERY,
+    '«pending.retries.get(id)»',
+    'undefined',
+  ]),
+  story('keeps few writers', 'a step takes only the writers that are left', [
+    DELIVERY,
+    '«shares.size === room»',
     'false',
   ]),
   story('frees a deleted', "a deleted topic's items are dropped", [

@@ -22,7 +22,7 @@ export function memorySchedulerPort(log: MemoryLog): SchedulerPort {
       }
     },
     onFailed(what, error) {
-      process.emitWarning(`${what} has failed, and is retried: ${error.message}`, { code: 'WALRUS_SCHEDULE_FAILED' })
+      process.emitWarning(`${what} has failed: ${error.message}`, { code: 'WALRUS_SCHEDULE_FAILED' })
     },
   }
 }

@@ -70,6 +70,20 @@ describe('scheduled records on one host', () => {
     expect(await (await open(directory)).mails.unschedule(id)).toBe(true)
   })
 
+  test('are held back with a warning once a journal has taken their topic over', async () => {
+    const { walrus } = await open(temporaryDirectory())
+    const topic = await walrus.topic('taken', { codec: 'msgpack' })
+    const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
+    onTestFinished(() => warn.mockRestore())
+    const dueMs = Date.now() + YEAR_MS
+    await topic.schedule('x', { at: dueMs })
+    await walrus.topic('taken', { owner: 'journal' })
+    const now = vi.spyOn(Date, 'now').mockReturnValue(dueMs)
+    onTestFinished(() => now.mockRestore())
+    await vi.waitFor(() => expect(String(warn.mock.calls)).toContain('holds the state of actors'), WAIT)
+    expect(await readValues(topic)).toEqual([])
+  })
+
   test('load nothing and create no topic in a log that has none', async () => {
     const directory = temporaryDirectory()
     const { mails } = await open(directory)

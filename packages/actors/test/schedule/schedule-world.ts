@@ -1,7 +1,7 @@
 // The surroundings of a `Scheduler`, in memory and on virtual time. Each call takes a while, and may fail before, during or after its effect.
 
 import { setImmediate } from 'node:timers/promises'
-import { encodeBatch, stampBatch, type TopicConfig } from '@walrus-log/core'
+import { encodeBatch, stampBatch, type TopicConfig, WalrusError } from '@walrus-log/core'
 import { Scheduler } from '#actors/log/schedule/scheduler.js'
 import type { ScheduledRecord, ScheduleLog, SchedulerPort, TargetWriter } from '#actors/log/shared/schedule.js'
 import { TimerQueue } from '#actors/runtime/timer-queue.js'
@@ -10,6 +10,7 @@ import { seededRandom } from '#actors/testkit/random.js'
 export interface TargetPartition {
   records: { text: string; dateMs: number; dateMaxMs: number }[]
   epoch: number
+  isRefusing?: boolean
 }
 
 interface StoredBatch {
@@ -26,6 +27,13 @@ export class ScheduleWorld {
   readonly topics = new Map<string, TargetPartition[]>()
   /** Topics whose appends fail. */
   readonly refusing = new Set<string>()
+  /** Topics that entities have taken over. */
+  readonly owned = new Set<string>()
+  /** Offsets whose batches fail their checksums. */
+  readonly damaged = new Set<number>()
+  /** The messages of what the scheduler has reported. */
+  readonly failures: string[] = []
+  readonly writers = { open: 0, openMax: 0 }
   batches: StoredBatch[] = []
   scheduler!: Scheduler
   /** The share of calls that fail, or that take a hundred times as long. */
@@ -40,8 +48,10 @@ export class ScheduleWorld {
   #lease = 0
   #first = 0
   #next = 0
+  readonly #writersMax: number | undefined
 
-  constructor(seed: number) {
+  constructor(seed: number, writersMax?: number) {
+    this.#writersMax = writersMax
     this.random = seededRandom(seed)
     this.takeOver()
   }
@@ -124,11 +134,13 @@ export class ScheduleWorld {
     return {
       clock: { dateMs: this.dateMs, after: (ms, action) => this.timers.set(this.nowMs + ms, action) },
       sooner: () => SLACK_BYTES,
-      onFailed() {},
+      writersMax: this.#writersMax,
+      onFailed: (_what, { message }) => void this.failures.push(message),
       configOf: ({ topic }) =>
         this.#call(() => {
           const partitions = this.topics.get(topic)?.length
-          return partitions === undefined ? undefined : ({ name: topic, partitions } as TopicConfig)
+          const owner = this.owned.has(topic) ? 'events' : undefined
+          return partitions === undefined ? undefined : ({ name: topic, partitions, owner } as TopicConfig)
         }),
       openLog: () => this.#call(() => this.#openLog(lease)),
       openWriter: ({ topic }, partition) => this.#call(() => this.#openWriter(topic, partition)),
@@ -156,6 +168,9 @@ export class ScheduleWorld {
         this.#call(() => {
           if (from < this.#first) throw new Error(`offset ${from} is trimmed`)
           const found = this.batches.filter(({ next }) => next > from).slice(0, 1 + this.below(bytesMax / 8192))
+          const damage = found.findIndex(({ first, next }) => [...this.damaged].some((at) => at >= first && at < next))
+          if (damage === 0) throw new WalrusError('SEGMENT_CORRUPT', 'a simulated checksum error')
+          if (damage > 0) found.length = damage
           const bytes = Buffer.concat(found.map((batch) => batch.bytes))
           this.readBytes += bytes.length
           return bytes
@@ -181,8 +196,10 @@ export class ScheduleWorld {
   #openWriter(topic: string, index: number): TargetWriter {
     const partition = this.topics.get(topic)![index]
     const epoch = ++partition.epoch
+    this.writers.openMax = Math.max(this.writers.openMax, ++this.writers.open)
     const store = (records: readonly ScheduledRecord[], sequence: number): boolean => {
       if (epoch !== partition.epoch || sequence !== partition.records.length || this.refusing.has(topic)) return false
+      if (partition.isRefusing) return false
       const dateMs = this.dateMs()
       for (const { value } of records)
         partition.records.push({ text: Buffer.from(value!).toString().trim(), dateMs, dateMaxMs: this.dateMaxMs })
@@ -198,7 +215,7 @@ export class ScheduleWorld {
           this.timers.set(this.nowMs + this.below(2) * this.below(100), () => void store(some, sequence))
           throw new Error('a simulated fault')
         }),
-      close() {},
+      close: () => void this.writers.open--,
     }
   }
 }

@@ -1,4 +1,5 @@
 import { describe, expect, test } from 'vitest'
+import { ScheduleState } from '#actors/log/schedule/schedule-state.js'
 import { runSeeds } from '../../../core/test/simulation/run-seeds.js'
 import { clientOf, ScheduleWorld, SLACK_BYTES } from './schedule-world.js'
 
@@ -18,6 +19,9 @@ function worldWith(...topics: string[]): ScheduleWorld {
   for (const topic of topics) world.addPartitions(topic, 1)
   return world
 }
+
+const numbered = (count: number, dueMs: number): [string, number][] =>
+  Array.from({ length: count }, (_, number) => [String(number), dueMs])
 
 async function runClient(world: ScheduleWorld, topic: string, name: string, known: Map<string, Known>): Promise<void> {
   const send = clientOf(world, topic)
@@ -43,7 +47,7 @@ async function runClient(world: ScheduleWorld, topic: string, name: string, know
 }
 
 async function runStory(seed: number): Promise<void> {
-  const world = new ScheduleWorld(seed)
+  const world = new ScheduleWorld(seed, [undefined, 1, 3][seed % 3])
   const known = new Map<string, Known>()
   for (const topic of ['a', 'b']) world.addPartitions(topic, 1 + world.below(2))
   world.faultRate = [0.005, 0.02, 0.06][world.below(3)]
@@ -67,8 +71,7 @@ async function runStory(seed: number): Promise<void> {
         const item = known.get(text)!
         expect(dateMaxMs, `${text} is not early`).toBeGreaterThanOrEqual(item.dueMs)
         const before = known.get(records[index - 1]?.text)
-        // An item that is retried after its topic has grown may go to another partition.
-        if (topic === 'b' || before === undefined || item.acknowledgedMs >= before.dueMs) continue
+        if (before === undefined || item.acknowledgedMs >= before.dueMs) continue
         expect(item.dueMs - before.dueMs || item.id - before.id, `${text} is in order`).toBeGreaterThan(0)
       }
     }
@@ -114,6 +117,91 @@ describe('the scheduler', () => {
     world.refusing.clear()
     await world.pass(1000)
     expect(world.textsOf('a')).toEqual(['kept'])
+  })
+
+  test('keeps few writers open, and none once it is idle', async () => {
+    const world = new ScheduleWorld(1, 8)
+    for (const topic of ['a', 'b', 'c']) {
+      world.addPartitions(topic, 30)
+      await world.settled(clientOf(world, topic)(numbered(100, world.dateMs() + 1000)))
+    }
+    await world.pass(5000)
+    expect(['a', 'b', 'c'].map((topic) => world.textsOf(topic).length)).toEqual([100, 100, 100])
+    // Each further topic may take one beyond the limit.
+    expect(world.writers.openMax).toBeLessThanOrEqual(8 + 2)
+    await world.pass(20_000)
+    expect(world.writers.open).toBe(0)
+  })
+
+  test('retries a record in its partition, although the topic has grown and the scheduler was replaced', async () => {
+    const world = worldWith('a')
+    world.addPartitions('a', 1)
+    const [refusing] = world.topics.get('a')!
+    refusing.isRefusing = true
+    await world.settled(clientOf(world, 'a')(numbered(40, 0)))
+    await world.pass(1000)
+    world.addPartitions('a', 3)
+    world.takeOver()
+    await world.pass(1000)
+    refusing.isRefusing = false
+    await world.pass(1000)
+    expect(world.textsOf('a')).toHaveLength(40)
+    for (const { records } of world.topics.get('a')!) {
+      const numbers = records.map(({ text }) => Number(text))
+      expect(numbers).toEqual(numbers.toSorted((one, other) => one - other))
+    }
+  })
+
+  test('reports a damaged record and appends the others, and that one when it can be read again', async () => {
+    const world = worldWith('a')
+    const send = clientOf(world, 'a')
+    const { firstId } = await world.settled(send([['damaged', world.dateMs() + 100]]))
+    world.damaged.add(firstId)
+    for (let round = 0; round < 20; round++) await world.settled(send([['intact', world.dateMs() + 100, 2000]]))
+    await world.pass(1000)
+    expect(world.textsOf('a')).toEqual(Array(20).fill('intact'))
+    expect(world.failures).toContainEqual(expect.stringContaining('cannot read the records with the ids'))
+    world.damaged.clear()
+    await world.pass(60_000)
+    expect(world.textsOf('a').slice(20)).toEqual(['damaged'])
+  })
+
+  test('trims its log past a damaged record once that is cancelled, and then rests', async () => {
+    const world = worldWith('a')
+    const send = clientOf(world, 'a')
+    const { firstId } = await world.settled(send([['damaged', world.dateMs() + YEAR_MS, 50_000]]))
+    await world.pass(1000)
+    world.damaged.add(firstId)
+    expect((await world.settled(send([], [firstId]))).cancelled).toEqual([true])
+    for (let round = 0; round < 100; round++) await world.settled(send([['now', 0, 2000]]))
+    await world.pass(1000)
+    expect(world.logBytes).toBeLessThan(3 * SLACK_BYTES)
+    expect(world.timers.nextMs).toBe(Number.POSITIVE_INFINITY)
+  })
+
+  test('holds back and reports the records of a topic that entities have taken over', async () => {
+    const world = worldWith('a')
+    const send = clientOf(world, 'a')
+    const { firstId } = await world.settled(send([['x', world.dateMs() + 1000]]))
+    world.owned.add('a')
+    await world.pass(5000)
+    expect(world.textsOf('a')).toEqual([])
+    expect(world.failures).toEqual([expect.stringContaining('holds the state of actors')])
+    expect(world.timers.nextMs).toBe(Number.POSITIVE_INFINITY)
+    expect((await world.settled(send([], [firstId]))).cancelled).toEqual([true])
+  })
+
+  test('keeps the receipts of all recent clients, and makes new ones wait at the limit', () => {
+    const state = new ScheduleState()
+    const target = { topic: 'a', createdMs: 1 }
+    const request = (client: number, dateMs: number): void =>
+      state.apply({ type: 'request', target, client, request: 0, dateMs, dueMs: [], cancels: [], bytes: 0 }, client)
+    for (let client = 0; client < 100_000; client++) request(client, client)
+    expect(state.receipts.size).toBe(100_000)
+    expect([state.hasRoomFor('a 1 0', 100_000), state.hasRoomFor('new', 100_000)]).toEqual([true, false])
+    expect(state.hasRoomFor('new', 3_600_000)).toBe(true)
+    request(100_000, 3_600_000)
+    expect(state.receipts.size).toBe(10_000)
   })
 
   test('stores a request again whose entry was written without its first item', async () => {

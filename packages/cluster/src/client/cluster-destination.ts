@@ -7,7 +7,11 @@ import type {
   OpenedTopic,
   ProducedBatch,
 } from '@walrus-log/actors'
-import type { ScheduleReply, ScheduleRequest } from '@walrus-log/actors/internal/log/shared/schedule.js'
+import {
+  REPEAT_MS_MAX,
+  type ScheduleReply,
+  type ScheduleRequest,
+} from '@walrus-log/actors/internal/log/shared/schedule.js'
 import {
   backoffMs,
   CURSOR_TOPIC,
@@ -331,7 +335,13 @@ export class ClusterDestination implements Destination {
   schedule(request: ScheduleRequest): Promise<ScheduleReply> {
     const what = `a change of the records scheduled for ${request.topic}`
     const remedy = 'unschedule again, but schedule again only if a second record would do no harm'
-    return this.#any({ what, isChange: true, remedy }, (node) => node.schedule(request))
+    let sentMs: number | undefined
+    return this.#any({ what, isChange: true, remedy }, async (node) => {
+      sentMs ??= this.#machine.dateMs()
+      // Later than that, the scheduler may not recognize the request.
+      if (this.#machine.dateMs() - sentMs <= REPEAT_MS_MAX) return node.schedule(request)
+      throw new WalrusError('UNKNOWN_OUTCOME', `${what} may be done or not: it had no answer for too long; ${remedy}`)
+    })
   }
 
   scheduledCount(topic: string, createdMs: number): Promise<number | null> {

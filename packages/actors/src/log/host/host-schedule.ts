@@ -35,6 +35,8 @@ export interface HostScheduleOptions {
 
 /** Of the open segment, a batch's position is remembered each time that it has grown by this. */
 const POSITION_INTERVAL_BYTES = 16 * 1024
+/** Each has a lane, of which the default `laneBytesMax` allows about 5,000. */
+const WRITERS_MAX = 1024
 /** The next attempt finds out what these mean. */
 const EXPECTED = /^(CLOSED|UNKNOWN_TOPIC)$/
 
@@ -55,7 +57,12 @@ export class HostSchedule {
 
   async handle(request: ScheduleRequest): Promise<ScheduleReply> {
     const reply = await (await this.#start()).handle(request)
-    if ((await this.#configOf(request))?.durability === 'store') await this.#options.client.control.stored!(false)
+    try {
+      if ((await this.#configOf(request))?.durability === 'store') await this.#options.client.control.stored!(false)
+    } catch (cause) {
+      const message = `the change of the records scheduled for ${request.topic} is on the local disk, and may or may not reach the bucket (${(cause as Error).message}); unschedule again, but schedule again only if a second record would do no harm`
+      throw new WalrusError('UNKNOWN_OUTCOME', message, { cause })
+    }
     return reply
   }
 
@@ -86,6 +93,7 @@ export class HostSchedule {
       openLog: () => this.#openLog(),
       configOf: (target) => this.#configOf(target),
       openWriter: (target, partition, producerId) => this.#openWriter(target, partition, producerId),
+      writersMax: WRITERS_MAX,
       onFailed: (what, error) => this.#warn(what, error),
     })
     if (!this.#isDelivering) this.stopDelivering()
@@ -93,7 +101,7 @@ export class HostSchedule {
   }
 
   #warn(what: string, error: Error): void {
-    const warning = `${what} has failed, and is retried: ${error.message}`
+    const warning = `${what} has failed: ${error.message}`
     if (EXPECTED.test(systemErrorCode(error)) || this.#warnings.get(what) === warning) return
     this.#warnings.set(what, warning)
     process.emitWarning(warning, { code: 'WALRUS_SCHEDULE_FAILED' })
@@ -138,7 +146,12 @@ export class HostSchedule {
         const end = { ...shared.durable }
         if (known[0]?.baseOffset !== end.baseOffset) known = []
         const near = known.findLast(({ offset }) => offset <= from)
-        const { batches, positions } = await pool.store.readBatches({ directory, from, bytesMax, into, end, near })
+        const request = { directory, from, bytesMax, into, end, near }
+        const { batches, positions } = await pool.store.readBatches(request).catch((error) => {
+          // A search passes a damaged batch on the way from `near`.
+          if (near === undefined || systemErrorCode(error) !== 'SEGMENT_CORRUPT') throw error
+          return pool.store.readBatches({ ...request, near: undefined })
+        })
         for (const found of positions) {
           const isNew = found.position >= (known.at(-1)?.position ?? 0) + POSITION_INTERVAL_BYTES
           if (isNew && found.baseOffset === (known[0] ?? end).baseOffset) known.push(found)

@@ -1,10 +1,11 @@
 import { backoffMs, inOrder, SCHEDULE_TOPIC, WalrusError } from '@walrus-log/core'
 import { DueAlarm } from '../../runtime/due-alarm.js'
 import { partitionOfKey } from '../append/partitioner.js'
-import type { ScheduledRecord, SchedulerPort, ScheduleTarget, TargetWriter } from '../shared/schedule.js'
+import type { ScheduledRecord, SchedulerPort, ScheduleTarget } from '../shared/schedule.js'
 import { type IntentPart, itemBytes } from './schedule-format.js'
 import { keyOf, type Pending } from './schedule-state.js'
-import type { ScheduleStore } from './schedule-store.js'
+import { isDamage, type ScheduleStore } from './schedule-store.js'
+import type { OpenWriter, WriterPool } from './writer-pool.js'
 
 /** One step appends at most this many items, and ends with the one that brings it to this many bytes. */
 const STEP_ITEMS_MAX = 1024
@@ -12,10 +13,13 @@ const STEP_BYTES = 1024 * 1024
 /** Delay before a failed step is retried. */
 export const RETRY_MS_MIN = 20
 export const RETRY_MS_MAX = 500
+/** A damaged item is read again after this time, because a repair or another replica may bring it back. */
+const DAMAGED_RETRY_MS = 60_000
 
-interface OpenWriter {
-  writer: TargetWriter
-  sequenceNext: number
+interface DueItem {
+  id: number
+  partition: number
+  record: ScheduledRecord
 }
 
 /**
@@ -26,7 +30,7 @@ interface OpenWriter {
  * 3. The outcome is stored, which removes the items and ends the intent.
  *
  * An intent that is found open is settled by opening its producers again. That fences every earlier attempt, and the partitions' last
- * sequences tell which items they have. The others are simply still pending. A scheduler that was replaced may open a producer too, but
+ * sequences tell which items they have. The others stay pending. A scheduler that was replaced may open a producer too, but
  * cannot store an intent, and so appends nothing with it.
  *
  * Steps and cancellations run one after the other. Each topic has its own `Delivery`, so a topic that refuses holds up no other.
@@ -37,18 +41,27 @@ export class Delivery {
   readonly #target: ScheduleTarget
   readonly #alarm: DueAlarm
   readonly #inOrder = inOrder()
-  readonly #writers = new Map<number, OpenWriter>()
+  readonly #writers: WriterPool
   readonly #onDropped: () => void
   #retry: { cancel(): void } | undefined
   #failures = 0
   /** A step is under way, or waits to be retried. */
   #isBusy = false
   #isCheckDue = false
+  /** Entities or a journal have taken the topic over, so its items are held back. */
+  #isOwned = false
   #isStopped = false
 
-  constructor(port: SchedulerPort, store: ScheduleStore, target: ScheduleTarget, onDropped: () => void) {
+  constructor(
+    port: SchedulerPort,
+    store: ScheduleStore,
+    writers: WriterPool,
+    target: ScheduleTarget,
+    onDropped: () => void,
+  ) {
     this.#port = port
     this.#store = store
+    this.#writers = writers
     this.#target = target
     this.#onDropped = onDropped
     this.#alarm = new DueAlarm(port.clock, () => this.wake())
@@ -67,7 +80,7 @@ export class Delivery {
   /** To be called after each change of the topic's items. */
   wake(): void {
     if (this.#isBusy || this.#isStopped) return
-    const nextMs = this.#pending?.due.nextMs ?? Number.POSITIVE_INFINITY
+    const nextMs = (this.#isOwned ? undefined : this.#pending?.due.nextMs) ?? Number.POSITIVE_INFINITY
     if (!this.#isCheckDue && nextMs > this.#port.clock.dateMs()) return this.#alarm.set(nextMs)
     this.#alarm.cancel()
     this.#isBusy = true
@@ -82,7 +95,7 @@ export class Delivery {
       },
       (error) => {
         if (this.#isStopped) return
-        this.#port.onFailed(`appending scheduled records to topic ${this.#target.topic}`, error)
+        this.#report(error)
         this.#isCheckDue = true
         this.#retry = this.#port.clock.after(backoffMs(this.#failures++, RETRY_MS_MIN, RETRY_MS_MAX), again)
       },
@@ -95,68 +108,101 @@ export class Delivery {
     const config = await this.#port.configOf(target)
     if (config === undefined) {
       if (this.#pending !== undefined) await this.#store.write({ type: 'dropped', target })
+      this.#writers.forget(target)
       return this.#onDropped()
     }
     await this.#settle()
-    const shares = [...(await this.#readDue(config.partitions))]
+    this.#isOwned = config.owner != null
+    if (this.#isOwned) return this.#reportOwned()
+    const shares = byPartition(await this.#readDue(config.partitions), this.#writers)
     if (shares.length === 0) return
-    const writers = await all(shares.map(([partition]) => this.#writerOf(partition)))
-    const parts = shares.map(([partition, { ids, records }], index): IntentPart => {
-      return { partition, sequence: writers[index].sequenceNext, ids, bytes: records.map(itemBytes) }
+    await this.#withWriters(shares, async (writers) => {
+      const parts = shares.map(({ partition, ids, records }, index): IntentPart => {
+        return { partition, sequence: writers[index].sequenceNext, ids, bytes: records.map(itemBytes) }
+      })
+      await this.#store.write({ type: 'intent', target, parts })
+      await all(shares.map(({ records }, index) => writers[index].writer.append(records, parts[index].sequence)))
+      for (const [index, { ids }] of parts.entries()) writers[index].sequenceNext += ids.length
+      await this.#store.write({ type: 'appended', target, counts: parts.map(({ ids }) => ids.length) })
     })
-    await this.#store.write({ type: 'intent', target, parts })
-    await all(shares.map(([, { records }], index) => writers[index].writer.append(records, parts[index].sequence)))
-    for (const [index, { ids }] of parts.entries()) writers[index].sequenceNext += ids.length
-    await this.#store.write({ type: 'appended', target, counts: parts.map(({ ids }) => ids.length) })
   }
 
-  /** The first items that are due, by partition. */
-  async #readDue(partitions: number): Promise<Map<number, { ids: number[]; records: ScheduledRecord[] }>> {
-    const shares = new Map<number, { ids: number[]; records: ScheduledRecord[] }>()
+  /** The first items that are due, in order. Damaged ones are reported and postponed. */
+  async #readDue(partitions: number): Promise<DueItem[]> {
+    const items: DueItem[] = []
     const pending = this.#pending
-    if (pending === undefined) return shares
+    if (pending === undefined) return items
     const read = this.#store.reader(pending)
+    const damaged: number[] = []
+    let cause: unknown
     let bytes = 0
     for (const id of pending.firstDue(this.#port.clock.dateMs(), STEP_ITEMS_MAX)) {
-      const record = await read(id)
+      let record: ScheduledRecord | undefined
+      try {
+        record = await read(id)
+      } catch (error) {
+        if (!isDamage(error)) throw error
+        cause = error
+      }
       if (record === undefined) {
-        const message = `${SCHEDULE_TOPIC} has lost the record with id ${id}; unschedule it, or restore a backup`
-        throw new WalrusError('SEGMENT_CORRUPT', message, { offset: id })
+        damaged.push(id)
+        continue
       }
       const { key } = record
-      const partition = record.partition ?? (key === null ? spread(id, partitions) : partitionOfKey(key, partitions))
-      if (!shares.has(partition)) shares.set(partition, { ids: [], records: [] })
-      shares.get(partition)!.ids.push(id)
-      shares.get(partition)!.records.push(record)
+      const chosen = record.partition ?? pending.retries.get(id)
+      const partition = chosen ?? (key === null ? spread(id, partitions) : partitionOfKey(key, partitions))
+      items.push({ id, partition, record })
       bytes += itemBytes(record)
       if (bytes >= STEP_BYTES) break
     }
-    return shares
+    if (damaged.length === 0) return items
+    for (const id of damaged) pending.due.set(id, this.#port.clock.dateMs() + DAMAGED_RETRY_MS)
+    const message = `${SCHEDULE_TOPIC} cannot read the records with the ids ${damaged.join(', ')}, which stay pending while the others go on; run 'walrus verify', or unschedule them`
+    this.#report(new WalrusError('SEGMENT_CORRUPT', message, { offset: damaged[0], cause }))
+    return items
   }
 
-  /** Finds out what became of an intent that is still open. */
+  /** Finds out what became of an intent that is still open. Its writers were discarded, so they are opened again. */
   async #settle(): Promise<void> {
     const intent = this.#pending?.intent ?? []
     if (intent.length === 0) return
-    const counts = await all(
-      intent.map(async ({ partition, sequence, ids }) => {
-        this.#writers.get(partition)?.writer.close()
-        this.#writers.delete(partition)
-        const { sequenceNext } = await this.#writerOf(partition)
-        return Math.min(Math.max(sequenceNext - sequence, 0), ids.length)
-      }),
-    )
-    await this.#store.write({ type: 'appended', target: this.#target, counts })
+    await this.#withWriters(intent, (writers) => {
+      const counts = intent.map(({ sequence, ids }, index) =>
+        Math.min(Math.max(writers[index].sequenceNext - sequence, 0), ids.length),
+      )
+      return this.#store.write({ type: 'appended', target: this.#target, counts })
+    })
   }
 
-  async #writerOf(partition: number): Promise<OpenWriter> {
-    const known = this.#writers.get(partition)
-    if (known !== undefined) return known
-    const writer = await this.#port.openWriter(this.#target, partition, `${SCHEDULE_TOPIC}/${partition}`)
-    const opened = { writer, sequenceNext: writer.sequenceFirst }
-    if (this.#isStopped) writer.close()
-    else this.#writers.set(partition, opened)
-    return opened
+  /** After a failure all the writers are closed, so a delivery that waits for its retry holds none. */
+  async #withWriters(
+    parts: readonly { partition: number }[],
+    use: (writers: OpenWriter[]) => Promise<void>,
+  ): Promise<void> {
+    const writers: OpenWriter[] = []
+    try {
+      await all(
+        parts.map(async ({ partition }, index) => {
+          writers[index] = await this.#writers.take(this.#target, partition)
+        }),
+      )
+      await use(writers)
+    } catch (error) {
+      for (const writer of writers) if (writer !== undefined) this.#writers.discard(writer)
+      throw error
+    }
+    for (const writer of writers) this.#writers.keep(writer)
+  }
+
+  #reportOwned(): void {
+    const count = this.#pending?.due.size ?? 0
+    if (count === 0) return
+    const message = `the topic now holds the state of actors, so its ${count} scheduled records are not appended; unschedule them`
+    this.#report(new WalrusError('TOPIC_MISMATCH', message))
+  }
+
+  #report(error: Error): void {
+    this.#port.onFailed(`appending scheduled records to topic ${this.#target.topic}`, error)
   }
 
   /** Calls `write` at a time when none of the items is in doubt, with the bytes of those that are pending. No step begins before it ends. */
@@ -169,7 +215,7 @@ export class Delivery {
       if (pending !== undefined) {
         const read = this.#store.reader(pending)
         for (const id of distinct) {
-          // A damaged item blocks its topic until it is cancelled, so that must work.
+          // A damaged item stays pending until it is cancelled, so that must work.
           const record = await read(id).catch(() => undefined)
           if (record !== undefined) bytes += itemBytes(record)
         }
@@ -183,11 +229,27 @@ export class Delivery {
     this.#isStopped = true
     this.#alarm.cancel()
     this.#retry?.cancel()
-    void this.#inOrder(async () => {
-      for (const { writer } of this.#writers.values()) writer.close()
-      this.#writers.clear()
-    })
   }
+}
+
+interface Share {
+  partition: number
+  ids: number[]
+  records: ScheduledRecord[]
+}
+
+/** Groups the first items: as many as the pool has writers for. */
+function byPartition(items: readonly DueItem[], { room }: WriterPool): Share[] {
+  const shares = new Map<number, Share>()
+  for (const { id, partition, record } of items) {
+    if (!shares.has(partition)) {
+      if (shares.size === room) break
+      shares.set(partition, { partition, ids: [], records: [] })
+    }
+    shares.get(partition)!.ids.push(id)
+    shares.get(partition)!.records.push(record)
+  }
+  return [...shares.values()]
 }
 
 /** Ids often rise in equal steps, so a remainder alone would leave out partitions. */

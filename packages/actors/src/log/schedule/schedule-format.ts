@@ -37,6 +37,8 @@ export interface IntentPart {
 /** A client's last request, with its answer. */
 export interface Receipt extends ScheduleReply {
   request: number
+  /** When it was stored. Earlier releases do not note it. */
+  dateMs?: number | undefined
 }
 
 /** What changes the state. Items that an entry adds or moves are the records just before it. */
@@ -46,6 +48,7 @@ export type Change =
       target: ScheduleTarget
       client: number
       request: number
+      dateMs?: number
       dueMs: number[]
       cancels: number[]
       /** Those of the new items, less those of the cancelled ones. */
@@ -67,6 +70,8 @@ export type CheckpointPart =
       sizes: [due: number, offsets: number]
       bytes: number
       intent: IntentPart[]
+      /** See `Pending.retries`. Earlier releases have none. */
+      retries?: [id: number, partition: number][]
     }
   /** Both are arrays of 64-bit floats. */
   | { type: 'due' | 'offsets'; target: ScheduleTarget; ids: Uint8Array; numbers: Uint8Array }

@@ -1,9 +1,13 @@
 import { DueIndex } from '../../runtime/due-index.js'
-import type { ScheduleTarget } from '../shared/schedule.js'
+import { REPEAT_MS_MAX, type ScheduleTarget } from '../shared/schedule.js'
 import type { Change, CheckpointPart, IntentPart, Receipt } from './schedule-format.js'
 
-/** A request that is repeated after this many other clients have made one would be stored twice. */
-const RECEIPTS_MAX = 10_000
+/** A request that is repeated without its receipt would be stored twice. So a receipt outlasts the time in which clients repeat. */
+const RECEIPT_MS = 2 * REPEAT_MS_MAX
+/** This many are kept whatever their age, for clients of earlier releases and against clock jumps. */
+const RECEIPTS_MIN = 10_000
+/** At this many recent ones, further clients have to wait. They are all in one record of a checkpoint. */
+const RECEIPTS_MAX = 100_000
 /** Items in one record of a checkpoint, which then has 1 MiB. */
 const CHUNK_ITEMS = 65_536
 /** About what a checkpoint needs for an item in one index, and for a receipt or a target. */
@@ -23,6 +27,8 @@ export class Pending {
   bytes = 0
   /** The items that may or may not be in the topic. */
   intent: IntentPart[] = []
+  /** The partitions of items whose append has failed. After the topic has grown, another partition may already have later items. */
+  retries = new Map<number, number>()
 
   constructor({ topic, createdMs }: ScheduleTarget) {
     this.target = { topic, createdMs }
@@ -46,6 +52,7 @@ export class Pending {
 
   remove(id: number): boolean {
     this.offsets.delete(id)
+    this.retries.delete(id)
     return this.due.delete(id)
   }
 }
@@ -81,8 +88,10 @@ export class ScheduleState {
     if (change.type === 'request') this.#request(pending, change, offset)
     else if (change.type === 'intent') pending.intent = change.parts
     else if (change.type === 'appended') {
-      for (const [part, { ids, bytes }] of pending.intent.entries())
+      for (const [part, { partition, ids, bytes }] of pending.intent.entries()) {
         for (let at = 0; at < change.counts[part]; at++) if (pending.remove(ids[at])) pending.bytes -= bytes[at]
+        for (const id of ids.slice(change.counts[part])) pending.retries.set(id, partition)
+      }
       pending.intent = []
     }
     if (change.type === 'dropped' || pending.due.size === 0) this.targets.delete(keyOf(change.target))
@@ -95,8 +104,18 @@ export class ScheduleState {
     pending.bytes += change.bytes
     const client = clientKeyOf(change.target, change.client)
     this.receipts.delete(client)
-    this.receipts.set(client, { request: change.request, firstId, cancelled })
-    if (this.receipts.size > RECEIPTS_MAX) this.receipts.delete(this.receipts.keys().next().value!)
+    this.receipts.set(client, { request: change.request, firstId, cancelled, dateMs: change.dateMs })
+    if (this.receipts.size <= RECEIPTS_MIN) return
+    for (const [oldest, receipt] of this.receipts) {
+      if (this.receipts.size <= RECEIPTS_MIN || !isOld(receipt, change.dateMs)) break
+      this.receipts.delete(oldest)
+    }
+  }
+
+  /** Whether a request of this client can get a receipt. */
+  hasRoomFor(client: string, nowMs: number): boolean {
+    const { receipts } = this
+    return receipts.size < RECEIPTS_MAX || receipts.has(client) || isOld(receipts.values().next().value!, nowMs)
   }
 
   #move({ items, cleanedTo, bytes }: Extract<Change, { type: 'moved' }>, offset: number): void {
@@ -124,7 +143,8 @@ export class ScheduleState {
     yield { type: 'begin', logBytes: this.logBytes, cleanedTo: this.cleanedTo, receipts: [...this.receipts] }
     for (const pending of this.targets.values()) {
       const { target, bytes, intent } = pending
-      yield { type: 'target', target, sizes: [pending.due.size, pending.offsets.size], bytes, intent }
+      const retries = [...pending.retries]
+      yield { type: 'target', target, sizes: [pending.due.size, pending.offsets.size], bytes, intent, retries }
       for (const type of ['due', 'offsets'] as const) {
         const { ids, dueMs } = pending[type].items()
         for (let at = 0; at < ids.length; at += CHUNK_ITEMS)
@@ -147,9 +167,13 @@ export class ScheduleState {
       pending.offsets.reserve(part.sizes[1])
       pending.bytes = part.bytes
       pending.intent = part.intent
+      pending.retries = new Map(part.retries)
     } else loadChunk(pending[part.type], viewOf(part.ids), viewOf(part.numbers))
   }
 }
+
+const isOld = ({ dateMs }: Receipt, nowMs: number | undefined): boolean =>
+  dateMs === undefined || nowMs === undefined || Math.abs(nowMs - dateMs) > RECEIPT_MS
 
 function chunkOf(floats: Float64Array, at: number): Uint8Array {
   const { buffer, byteOffset, byteLength } = floats.subarray(at, at + CHUNK_ITEMS)

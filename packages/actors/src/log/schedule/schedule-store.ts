@@ -1,4 +1,4 @@
-import { inOrder, RECORD_HEADER_BYTES, SCHEDULE_TOPIC, WalrusError } from '@walrus-log/core'
+import { inOrder, RECORD_HEADER_BYTES, SCHEDULE_TOPIC, systemErrorCode, WalrusError } from '@walrus-log/core'
 import { closedError } from '../shared/errors.js'
 import type { ScheduleLog, SchedulerPort } from '../shared/schedule.js'
 import {
@@ -40,6 +40,10 @@ interface Group {
 /** Undefined: the item is not pending, or the log has lost it. */
 export type ItemReader = (id: number) => Promise<StoredItem | undefined>
 
+/** Of a read. A repair removes damaged records, and a trim may then pass the place of a pending item. */
+export const isDamage = (error: unknown): boolean =>
+  /^(SEGMENT_CORRUPT|OFFSET_OUT_OF_RANGE)$/.test(systemErrorCode(error))
+
 const storedBytes = (value: Uint8Array): number => value.length + RECORD_HEADER_BYTES
 
 /**
@@ -50,6 +54,7 @@ const storedBytes = (value: Uint8Array): number => value.length + RECORD_HEADER_
  */
 export class ScheduleStore {
   readonly state = new ScheduleState()
+  readonly #port: SchedulerPort
   readonly #log: ScheduleLog
   readonly #slackBytes: number
   readonly #onFailed: (error: Error) => void
@@ -57,24 +62,28 @@ export class ScheduleStore {
   readonly #inOrder = inOrder()
   #next: number
   #checkpoint: number | null = null
-  /** What was written after the checkpoint. */
+  /** The size of the checkpoint, and what was written after it. */
+  #checkpointBytes = 0
   #tailBytes = 0
+  /** A pending item at the log's start is damaged. Trimming is tried again after the next checkpoint. */
+  #isTrimBlocked = false
   #gathering: Group | undefined
   #maintaining: Promise<void> | undefined
   /** Why nothing more is written. */
   #ended: Error | undefined
 
-  private constructor(log: ScheduleLog, slackBytes: number, onFailed: (error: Error) => void) {
+  private constructor(port: SchedulerPort, log: ScheduleLog, onFailed: (error: Error) => void) {
+    this.#port = port
     this.#log = log
     this.#next = log.next
-    this.#slackBytes = slackBytes
+    this.#slackBytes = Math.max(port.sooner?.(SLACK_BYTES) ?? SLACK_BYTES, SLACK_BYTES_MIN)
     this.#onFailed = onFailed
   }
 
   /** `onFailed` is called at most once, and only after this has resolved. */
   static async open(port: SchedulerPort, onFailed: (error: Error) => void): Promise<ScheduleStore> {
     const log = await port.openLog()
-    const store = new ScheduleStore(log, Math.max(port.sooner?.(SLACK_BYTES) ?? SLACK_BYTES, SLACK_BYTES_MIN), onFailed)
+    const store = new ScheduleStore(port, log, onFailed)
     try {
       await store.#replay()
     } catch (error) {
@@ -91,7 +100,8 @@ export class ScheduleStore {
     let isRestoring = checkpoint !== null
     await this.#scan(checkpoint ?? this.#log.first, this.#next, (value, offset) => {
       const entry = decodeEntry(value, offset)
-      if (!isRestoring) this.#tailBytes += storedBytes(value)
+      if (isRestoring) this.#checkpointBytes += storedBytes(value)
+      else this.#tailBytes += storedBytes(value)
       if (entry !== undefined && isChange(entry)) state.apply(entry, offset)
       // Parts that come after the end belong to a checkpoint that was never completed.
       else if (entry !== undefined && isRestoring) {
@@ -222,12 +232,13 @@ export class ScheduleStore {
     if (this.#ended !== undefined) return undefined
     const { logBytes, pendingBytes, checkpointBytes, cleanedTo } = this.state
     if (this.#tailBytes > Math.max(2 * checkpointBytes, this.#slackBytes)) return 'checkpoint'
-    if (logBytes <= 2 * pendingBytes + 4 * checkpointBytes + this.#slackBytes) return undefined
+    if (this.#isTrimBlocked || logBytes <= 2 * pendingBytes + 4 * checkpointBytes + this.#slackBytes) return undefined
     return cleanedTo < (this.#checkpoint ?? 0) ? 'clean' : 'checkpoint'
   }
 
   async #writeCheckpoint(): Promise<void> {
     const begin = this.#next
+    const { logBytes } = this.state
     let values: Uint8Array[] = []
     let bytes = 0
     for (const part of this.state.checkpoint()) {
@@ -241,12 +252,23 @@ export class ScheduleStore {
     }
     await this.#append([...values, encodeEntry({ type: 'end', at: this.#next + values.length, checkpoint: begin })])
     this.#checkpoint = begin
+    this.#checkpointBytes = this.state.logBytes - logBytes
     this.#tailBytes = 0
+    this.#isTrimBlocked = false
   }
 
   /** Copies the pending items of the log's first records to its end, and trims those records. */
   async #clean(): Promise<void> {
     const from = Math.max(this.state.cleanedTo, this.#log.first)
+    try {
+      await this.#copyFrom(from)
+    } catch (error) {
+      if (!isDamage(error)) throw error
+      await this.#skipDamage(from, error as Error)
+    }
+  }
+
+  async #copyFrom(from: number): Promise<void> {
     const batches = await this.#log.read(from, STEP_BYTES, true)
     const byCreation = new Map<number, Pending[]>()
     for (const pending of this.state.targets.values())
@@ -264,11 +286,32 @@ export class ScheduleStore {
       moves.get(pending)!.ids.push(id)
       moves.get(pending)!.copies.push(encodeItem(item, item.createdMs, id))
     })
-    await this.write(
+    await this.#trim(
       { type: 'moved', items: [...moves].map(([{ target }, { ids }]) => [target, ids]), cleanedTo, bytes },
       [...moves.values()].flatMap(({ copies }) => copies),
     )
-    await this.#log.trim(cleanedTo)
+  }
+
+  /** Trims damaged records, but none that is a pending item: a repair or another replica may still have it. */
+  async #skipDamage(from: number, damage: Error): Promise<void> {
+    let end = this.#checkpoint!
+    for (const pending of this.state.targets.values()) {
+      for (const id of pending.due.items().ids) {
+        const offset = pending.offsetOf(id)!
+        if (offset >= from && offset < end) end = offset
+      }
+    }
+    if (end > from) return this.#trim({ type: 'moved', items: [], cleanedTo: end, bytes: 0 }, [])
+    this.#isTrimBlocked = true
+    this.#port.onFailed(`trimming ${SCHEDULE_TOPIC} past a pending record`, damage)
+  }
+
+  async #trim(change: Extract<Change, { type: 'moved' }>, copies: readonly Uint8Array[]): Promise<void> {
+    // The size of damaged records is not known, so the count is corrected where it can be.
+    const isAll = change.cleanedTo === this.#checkpoint
+    const bytes = isAll ? this.state.logBytes - this.#checkpointBytes - this.#tailBytes : change.bytes
+    await this.write({ ...change, bytes }, copies)
+    await this.#log.trim(change.cleanedTo)
   }
 
   #fail(error: Error): void {

@@ -6,6 +6,7 @@ import { Delivery, RETRY_MS_MIN } from './delivery.js'
 import { encodeItem, itemBytes } from './schedule-format.js'
 import { clientKeyOf, keyOf } from './schedule-state.js'
 import { ScheduleStore } from './schedule-store.js'
+import { WriterPool } from './writer-pool.js'
 
 /** Opening reads a checkpoint, so it is retried less often than a step. */
 const REOPEN_MS_MAX = 5000
@@ -14,7 +15,7 @@ const REOPEN_MS_MAX = 5000
  * Stores scheduled records, and appends them when they are due. A log has one: in its host's thread, or on the node that leads
  * `SCHEDULE_TOPIC`. It reaches logs and time only through its port.
  *
- * Invariant: `#deliveries` use the store that `#store` resolves to, and are stopped when that fails.
+ * Invariant: `#deliveries` use `#writers` and the store that `#store` resolves to, and are stopped when that fails.
  */
 export class Scheduler {
   readonly #port: SchedulerPort
@@ -22,6 +23,7 @@ export class Scheduler {
   /** The end of each client's last request, while one is under way. A repeated request waits for its original. */
   readonly #running = new Map<string, Promise<unknown>>()
   #store: Promise<ScheduleStore> | undefined
+  #writers: WriterPool
   /** Resolves when the last store that failed has closed. */
   #released: Promise<void> = Promise.resolve()
   #reopening: { cancel(): void } | undefined
@@ -32,10 +34,11 @@ export class Scheduler {
   /** Starts to read the log at once, and keeps trying until it is closed. */
   constructor(port: SchedulerPort) {
     this.#port = port
+    this.#writers = new WriterPool(port)
     this.#start()
   }
 
-  /** Resolves when the request is durable. Throws `UNKNOWN_TOPIC`, `INVALID_ARGUMENT`, and what the port throws. */
+  /** Resolves when the request is durable. Throws `UNKNOWN_TOPIC`, `INVALID_ARGUMENT`, `MAILBOX_FULL`, and what the port throws. */
   handle(request: ScheduleRequest): Promise<ScheduleReply> {
     const client = clientKeyOf(request, request.client)
     const reply = (this.#running.get(client) ?? Promise.resolve()).then(() => this.#handle(client, request))
@@ -54,12 +57,18 @@ export class Scheduler {
     const store = await opening
     if (this.#store !== opening) throw new WalrusError('ASK_TIMEOUT', 'the scheduler is restarting; retry')
     if (request > (store.state.receipts.get(key)?.request ?? -1)) {
+      const dateMs = this.#port.clock.dateMs()
+      if (!store.state.hasRoomFor(key, dateMs))
+        throw new WalrusError(
+          'MAILBOX_FULL',
+          'too many clients have scheduled records in the last minutes; retry later',
+        )
       const delivery = this.#deliveryOf(store, target)
       const dueMs = items.map((item) => item.dueMs)
       const addedBytes = items.reduce((sum, item) => sum + itemBytes(item), 0)
       const write = (cancelledBytes: number): Promise<void> =>
         store.write(
-          { type: 'request', target, client, request, dueMs, cancels, bytes: addedBytes - cancelledBytes },
+          { type: 'request', target, client, request, dateMs, dueMs, cancels, bytes: addedBytes - cancelledBytes },
           items.map((item) => encodeItem(item, createdMs, null)),
         )
       await (cancels.length === 0 ? write(0) : delivery.cancel(cancels, write))
@@ -106,7 +115,7 @@ export class Scheduler {
     const key = keyOf(target)
     const known = this.#deliveries.get(key)
     if (known !== undefined) return known
-    const delivery = new Delivery(this.#port, store, target, () => {
+    const delivery = new Delivery(this.#port, store, this.#writers, target, () => {
       delivery.stop()
       if (this.#deliveries.get(key) === delivery) this.#deliveries.delete(key)
     })
@@ -126,6 +135,8 @@ export class Scheduler {
   #release(): void {
     for (const delivery of this.#deliveries.values()) delivery.stop()
     this.#deliveries.clear()
+    this.#writers.close()
+    this.#writers = new WriterPool(this.#port)
     if (this.#store !== undefined) this.#released = this.#store.then((store) => store.close()).catch(() => {})
     this.#store = undefined
   }
@@ -134,6 +145,7 @@ export class Scheduler {
   stopDelivering(): void {
     this.#isDelivering = false
     for (const delivery of this.#deliveries.values()) delivery.stop()
+    this.#writers.close()
   }
 
   close(): Promise<void> {

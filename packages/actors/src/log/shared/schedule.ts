@@ -31,6 +31,9 @@ export function noSuchPartition(topic: string, partitions: number): WalrusError 
 export const recordPartBytes = ({ key, headers, value }: ScheduledRecord): number =>
   (key?.length ?? 0) + (headers?.length ?? 0) + (value?.length ?? 0)
 
+/** A client repeats a request for at most this long after it first sent it. */
+export const REPEAT_MS_MAX = 5 * 60_000
+
 /** Stored completely or not at all. A client has one request in flight, and may repeat it: the answer is the same. */
 export interface ScheduleRequest extends ScheduleTarget {
   /** Random. */
@@ -88,7 +91,9 @@ export interface SchedulerPort {
   /** The target's settings. Undefined: it is certain to be deleted. */
   configOf(target: ScheduleTarget): Promise<TopicConfig | undefined>
   openWriter(target: ScheduleTarget, partition: number, producerId: string): Promise<TargetWriter>
-  /** Work in the background has failed, and will be retried. */
+  /** How many writers may be open, if they hold resources. Idle ones are then closed. */
+  readonly writersMax?: number | undefined
+  /** Work in the background has failed. */
   onFailed(what: string, error: Error): void
   /** See `Machine.sooner` of a node: simulations make do with less before a checkpoint or a trim. */
   sooner?: ((bytes: number) => number) | undefined
