@@ -10,11 +10,15 @@ const WARM_UP_ROUNDS = 2
 
 const { values, positionals } = readOptions(
   "Prints this build's rates divided by the last release's, on one host and on three nodes: the median of the rounds, and their range.",
-  { rounds: { type: 'number', default: '9', help: 'how often each build runs each workload' } },
+  {
+    rounds: { type: 'number', default: '9', help: 'how often each build runs each workload' },
+    earlier: { type: 'string', help: 'a commit to compare with instead of the last release' },
+  },
   'the names of workloads; all if left out',
 )
 await prepare()
-const builds = [process.env['WALRUS_EARLIER_BUILD'] ?? buildEarlier(EARLIER_COMMIT), root]
+const prebuilt = values.earlier === undefined ? process.env['WALRUS_EARLIER_BUILD'] : undefined
+const builds = [prebuilt ?? buildEarlier(values.earlier ?? EARLIER_COMMIT), root]
 
 /** @param {import('node:child_process').ChildProcess} driver */
 const answerOf = async (driver) => (await once(driver, 'message'))[0]

@@ -1,4 +1,4 @@
-// Builds the commit beside which this state has to run, for packages/cluster/test/released/upgrade.test.ts.
+// Builds an earlier commit, for the tests in packages/cluster/test/released and for `npm run bench:release`.
 
 import { spawnSync } from 'node:child_process'
 import { mkdtempSync, rmSync } from 'node:fs'
@@ -7,7 +7,7 @@ import { join } from 'node:path'
 import { root } from './prepare.mjs'
 
 /** The last release. */
-export const EARLIER_COMMIT = 'a2c354036e465832b421188b456eef537ba163e2'
+export const EARLIER_COMMIT = 'cdc0ea13a4a3cc6250ba03f937fbf43a3ce7edab'
 
 /** False in a shallow clone, and outside of a repository. @param {string} commit */
 export const hasCommit = (commit) => spawnSync('git', ['cat-file', '-e', commit], { cwd: root }).status === 0

@@ -1,5 +1,6 @@
 import fs from 'node:fs'
 import * as actors from '@walrus-log/actors'
+import * as kafka from '@walrus-log/kafka'
 import * as cluster from '#cluster/index.js'
 import { walrus as runWalrus } from '../../../command/test/support/walrus-command.js'
 import { temporaryDirectory } from '../support/temporary.js'
@@ -9,6 +10,7 @@ export async function faceOf(): Promise<Set<string>> {
   return new Set([
     ...exportsOf('actors', actors),
     ...exportsOf('cluster', cluster),
+    ...exportsOf('kafka', kafka),
     ...(await membersOfObjects()),
     ...(await flagsOfCommand()),
   ])
@@ -52,9 +54,9 @@ function membersOf(objects: Record<string, object>): string[] {
 /** Of a command, and of the commands below it. */
 async function flagsOfCommand(...words: string[]): Promise<string[]> {
   const { stdout } = await runWalrus([...words, '--help'])
-  const [own, below = ''] = stdout.split('Commands:')
+  const [, below = ''] = stdout.split('Commands:')
   const command = ['walrus', ...words].join(' ')
-  const flags = [...own.matchAll(/(?<=^ {2}.*)--[a-z][a-z-]*/gm)].map(([flag]) => `${command} ${flag}`)
+  const flags = [...stdout.matchAll(/(?<=^ {2}.*)--[a-z][a-z-]*/gm)].map(([flag]) => `${command} ${flag}`)
   const commands = [...below.matchAll(/^ {2}([a-z-]+)/gm)].map(([, name]) => name).filter((name) => name !== 'help')
   const others = await Promise.all(commands.map((name) => flagsOfCommand(...words, name)))
   return [command, ...flags, ...others.flat()]

@@ -12,7 +12,7 @@ import { contentOf } from './content.js'
 // `programs.tar.gz` has what one program of the release left on one host (`host`) and on three nodes (`nodes`), and `programs.json` what
 // it then found in its topics. Of 20 mails, number 3 is a dead letter and number 7 awaits its second attempt. Customer n has paid n + 1
 // cents four times, and the customer `once` 500 cents with a message id.
-const RELEASE = fileURLToPath(new URL('./a2c3540', import.meta.url))
+const RELEASES = ['a2c3540', 'cdc0ea13']
 const CUSTOMERS = Array.from({ length: 50 }, (_, number) => `c${number}@example.org`)
 
 const places = {
@@ -24,13 +24,16 @@ const places = {
   },
 }
 
-test.each(['host', 'cluster'] as const)('a program goes on where one of the release stopped: %s', async (place) => {
+const cases = RELEASES.flatMap((release) => (['host', 'cluster'] as const).map((place) => [release, place] as const))
+
+test.each(cases)('a program continues where release %s stopped: %s', async (release, place) => {
+  const folder = fileURLToPath(new URL(release, import.meta.url))
   const directory = temporaryDirectory()
-  execFileSync('tar', ['-xzf', path.join(RELEASE, 'programs.tar.gz'), '-C', directory])
+  execFileSync('tar', ['-xzf', path.join(folder, 'programs.tar.gz'), '-C', directory])
   const walrus = await places[place](directory)
   onTestFinished(() => walrus.close())
 
-  const expected = JSON.parse(fs.readFileSync(path.join(RELEASE, 'programs.json'), 'utf8'))[place]
+  const expected = JSON.parse(fs.readFileSync(path.join(folder, 'programs.json'), 'utf8'))[place]
   const content = JSON.parse(JSON.stringify(await contentOf(walrus)))
   for (const name of ['orders', 'mails', 'mails.dead']) expect(content[name], name).toEqual(expected[name])
 

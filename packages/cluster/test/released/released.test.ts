@@ -48,7 +48,7 @@ async function entriesOf(client: TextConnection, topic: string): Promise<string[
 const lastOffsets = ({ newest, partitions }: TopicContent): number[] =>
   newest ? [Math.max(...Object.values(newest).map((text) => JSON.parse(text)[0]))] : partitions.map(({ last }) => last)
 
-it('all releases are here', () => expect(RELEASES).toEqual(['260a758', '6f5e68b', 'a2c3540']))
+it('all releases are here', () => expect(RELEASES).toEqual(['260a758', '6f5e68b', 'a2c3540', 'cdc0ea13']))
 
 describe.each(RELEASES)('of release %s', (release) => {
   const content: Record<string, TopicContent> = readRelease(release, 'content.json').topics
@@ -114,7 +114,8 @@ describe.each(RELEASES)('of release %s', (release) => {
           next[partition] ??= offset
           left++
         }
-        expect(next).toEqual(cursors)
+        // A group that has read all of a partition gets nothing from it.
+        expect(partitions.map(({ last }, index) => next[index] ?? last + 1)).toEqual(cursors)
         expect(left).toBe(partitions.reduce((sum, { last }, index) => sum + last + 1 - cursors[index], 0))
       }
     }

@@ -1,12 +1,18 @@
 import path from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { pathToFileURL } from 'node:url'
-import { defineJournaledActor } from '@walrus-log/actors'
+import { defineJournaledActor, type Walrus } from '@walrus-log/actors'
+import { loadState } from '@walrus-log/core'
+import { Kafka, logLevel } from 'kafkajs'
 import { expect, onTestFinished, test } from 'vitest'
 import { Cluster } from '#cluster/index.js'
-import { commandFile, startWalrus } from '../../../command/test/support/walrus-command.js'
+import { thisMachine } from '#cluster/machine.js'
+import { commandFile, walrus as runWalrus, startWalrus } from '../../../command/test/support/walrus-command.js'
+import { testStore } from '../../../store/test/support/s3-server.js'
+import { valuesOf } from '../face/hosts.js'
 import { Load } from '../nodes/load.js'
-import { NodeProcesses, until } from '../nodes/node-processes.js'
+import { NodeProcesses, type StartNodeOptions, until } from '../nodes/node-processes.js'
+import { reservePort } from '../support/ports.js'
 import { TextConnection } from '../support/text-connection.js'
 
 // Real nodes and programs of two builds, beside each other. `npm run test:full` and `npm run faults -- --upgrades N` build the last release, and name it here.
@@ -17,6 +23,8 @@ const PAUSE_MS = 20
 /** Of each kind of client, between two restarts. */
 const RECORDS_BETWEEN = 30
 const COUNTERS = 8
+const DELAY_MS = 200
+const DAY_MS = 86_400_000
 
 interface Build {
   Cluster: typeof Cluster
@@ -29,6 +37,23 @@ async function buildAt(root: string): Promise<Build> {
   return { Cluster, defineJournaledActor, commandFile: path.join(root, 'dist/cluster/command/main.js') }
 }
 
+const present: Build = { Cluster, defineJournaledActor, commandFile }
+
+/** Clients that run throughout an upgrade. */
+interface Workload {
+  /** Resolves once they have made further progress. */
+  more(): Promise<unknown>
+  /** Stops them, and checks their results. */
+  end(): Promise<void>
+}
+
+/** Close it before the test ends: the hooks kill the nodes first. */
+async function connect({ Cluster }: Build, nodes: NodeProcesses, token?: string): Promise<Walrus> {
+  const walrus = await Cluster.connect(nodes.addresses(), { timeoutMs: 120_000, token })
+  onTestFinished(() => walrus.close())
+  return walrus
+}
+
 const addressOf = (nodes: NodeProcesses, id: number): string => `127.0.0.1:${nodes.places.get(id)!.clientPort}`
 const numbers = (count: number): number[] => Array.from({ length: count }, (_, number) => number)
 
@@ -36,9 +61,7 @@ const numbers = (count: number): number[] => Array.from({ length: count }, (_, n
  * A program with a named producer that appends 0, 1, 2 …, a member of a group that reads them, and entities that count them. Programs of both
  * builds share the entities' partitions. No call may fail.
  */
-async function startProgram({ Cluster, defineJournaledActor }: Build, addresses: string[], name: string) {
-  const walrus = await Cluster.connect(addresses, { timeoutMs: 120_000 })
-  onTestFinished(() => walrus.close())
+async function startProgram({ defineJournaledActor }: Build, walrus: Walrus, name: string): Promise<Workload> {
   const topic = await walrus.topic<number>(name, { codec: 'json' })
   const producer = topic.producer({ producerId: name })
   const consumer = topic.consumer('readers')
@@ -76,8 +99,7 @@ async function startProgram({ Cluster, defineJournaledActor }: Build, addresses:
       await untilConsumed(() => appended)
       await consumer.close()
       await running
-      const stored: unknown[] = []
-      for await (const batch of topic.read()) for (const { value } of batch) stored.push(value)
+      const stored = await valuesOf(topic)
       expect(stored, name).toEqual(numbers(appended))
       expect([...consumed], name).toEqual(stored)
       await walrus.close()
@@ -119,43 +141,138 @@ function startGetting(nodes: NodeProcesses, topic: string) {
   }
 }
 
+/**
+ * Schedules 0, 1, 2 … and sets a reminder for each number. Each must fall due once. At every step it also cancels the record that it
+ * scheduled one step earlier, so an id must stay valid when the nodes change their build.
+ */
+async function startTimers({ defineJournaledActor }: Build, walrus: Walrus, name: string): Promise<Workload> {
+  const topic = await walrus.topic<number>(`${name}.due`, { codec: 'json' })
+  type Alarm = { set(n: number): Promise<void>; ring(n: number): Promise<void>; rung(): number[] }
+  const alarm = defineJournaledActor<Alarm, number[], number>({
+    initial: [],
+    apply: (rung, n) => [...rung, n],
+    commands: (_context, { state, persist, remind }) => ({
+      set: async (n) => remind(`alarm ${n}`, { afterMs: DELAY_MS }).ring(n),
+      ring: (n) => persist(n),
+      rung: () => state(),
+    }),
+  })
+  const { ask } = (await walrus.entities(alarm, { topic: 'alarms', partitions: 2 })).get(name)
+  const sorted = (values: number[]): number[] => values.toSorted((left, right) => left - right)
+  const fallenDue = async () => [sorted(await valuesOf(topic)), sorted(await ask.with({ timeout: 120_000 }).rung())]
+  let count = 0
+  let isOver = false
+  const schedule = async (): Promise<void> => {
+    for (; !isOver; count++, await sleep(DELAY_MS / 2)) {
+      await topic.schedule(count, { afterMs: DELAY_MS })
+      await ask.with({ id: `${count}`, timeout: 120_000 }).set(count)
+    }
+  }
+  const running = schedule()
+  const untilDue = (wanted: number): Promise<unknown> =>
+    until(`${wanted} timers of ${name} are due`, async () =>
+      (await fallenDue()).every(({ length }) => length >= wanted),
+    )
+  let pending = await topic.schedule(-1, { afterMs: DAY_MS })
+  return {
+    async more() {
+      await Promise.race([running, untilDue(count + 1)])
+      expect(await topic.unschedule(pending.id), name).toBe(true)
+      pending = await topic.schedule(-1, { afterMs: DAY_MS })
+    },
+    async end() {
+      isOver = true
+      await running
+      await untilDue(count)
+      expect(await fallenDue(), name).toEqual([numbers(count), numbers(count)])
+      await walrus.close()
+    },
+  }
+}
+
+/** A KafkaJS group that reads 0, 1, 2 … from `topic`. It may get a record again, but must skip none. */
+async function startKafkaGroup(kafka: Kafka, walrus: Walrus, name: string): Promise<Workload> {
+  const topic = await walrus.topic(name)
+  const consumer = kafka.consumer({ groupId: 'kafka', maxWaitTimeInMs: 100, heartbeatInterval: 500 })
+  onTestFinished(() => consumer.disconnect())
+  const consumed = new Set<number>()
+  await consumer.subscribe({ topic: name, fromBeginning: true })
+  await consumer.run({ eachMessage: async ({ message }) => void consumed.add(Number(message.value)) })
+  const catchUp = async (): Promise<number> => {
+    const { length } = await valuesOf(topic)
+    await until("Kafka's group has caught up", async () => consumed.size >= length)
+    return length
+  }
+  return {
+    more: catchUp,
+    async end() {
+      const count = await catchUp()
+      expect([...consumed]).toEqual(numbers(count))
+      const cursor = async () =>
+        (await topic.stats()).groups.find(({ group }) => group === 'kafka')?.partitions[0].cursor
+      // Opening the named producer took offset 0.
+      await expect.poll(cursor).toBe(count + 1)
+      await consumer.disconnect()
+      await walrus.close()
+    },
+  }
+}
+
+/** Three nodes that start with the earlier build. */
+async function startNodes(
+  nodes: NodeProcesses,
+  optionsOf: (id: number) => StartNodeOptions,
+  commandFlags: string[] = [],
+) {
+  const earlier = await buildAt(EARLIER!)
+  const start = (id: number, { commandFile }: Build, join?: number) =>
+    nodes.start(id, { ...optionsOf(id), commandFile, ...(join && { join }) })
+  const run = async ({ commandFile }: Build, at: number, ...words: string[]): Promise<string> => {
+    const all = [...words, '--cluster', addressOf(nodes, at), ...commandFlags]
+    const { code, stdout, stderr } = await startWalrus(all, { commandFile }).ended
+    expect(code, stderr).toBe(0)
+    return stdout.trim()
+  }
+  await start(1, earlier)
+  await Promise.all([2, 3].map((id) => start(id, earlier, 1)))
+
+  /** Upgrades the nodes one by one and rolls them back, as docs/operating/upgrading.md describes. */
+  async function upgradeAndRollBack(workloads: Pick<Workload, 'more'>[]): Promise<void> {
+    const goOn = (): Promise<unknown> => Promise.all(workloads.map(({ more }) => more()))
+    for (let round = 0; round < ROUNDS; round++) {
+      for (const build of [present, earlier]) {
+        for (const id of [1, 2, 3]) {
+          await run(id === 2 ? earlier : present, 1 + (id % 3), 'cluster', 'wait', '--timeout', '120')
+          const [{ code, stderr }] = await nodes.stop(id)
+          expect(code, stderr).toBe(0)
+          expect(stderr).not.toMatch(/refuses this one|what cannot be|impossible Raft message| error node/)
+          await goOn()
+          await start(id, build)
+          await goOn()
+        }
+      }
+    }
+    await run(present, 1, 'cluster', 'wait', '--timeout', '120')
+  }
+  return { earlier, run, upgradeAndRollBack }
+}
+
 test.runIf(EARLIER !== undefined)(
-  'three nodes get this build one by one under load, and the earlier one again, and nothing is lost or doubled',
+  'three nodes are upgraded one by one under load and rolled back, and nothing is lost or doubled',
   { timeout: ROUNDS * 600_000 },
   async () => {
-    const [earlier, present] = [await buildAt(EARLIER!), { Cluster, defineJournaledActor, commandFile }]
     const nodes = new NodeProcesses()
-    await nodes.startAll(3, { commandFile: earlier.commandFile })
-    const addresses = [1, 2, 3].map((id) => addressOf(nodes, id))
-    const run = async ({ commandFile }: Build, at: number, ...words: string[]): Promise<void> => {
-      const { code, stderr } = await startWalrus([...words, '--cluster', addressOf(nodes, at)], { commandFile }).ended
-      expect(code, stderr).toBe(0)
-    }
+    const { earlier, run, upgradeAndRollBack } = await startNodes(nodes, () => ({}))
     const topic = 'flights'
     await run(earlier, 1, 'register', topic)
     const load = new Load(nodes, topic)
     onTestFinished(() => load.stop())
     const endGetting = startGetting(nodes, topic)
     const programs = [
-      await startProgram(earlier, addresses, 'earlier'),
-      await startProgram(present, addresses, 'present'),
+      await startProgram(earlier, await connect(earlier, nodes), 'earlier'),
+      await startProgram(present, await connect(present, nodes), 'present'),
     ]
-    const goOn = (): Promise<unknown> =>
-      Promise.all([load.more(RECORDS_BETWEEN), ...programs.map(({ more }) => more())])
-    for (let round = 0; round < ROUNDS; round++) {
-      for (const build of [present, earlier]) {
-        for (const id of [1, 2, 3]) {
-          // As docs/operating/upgrading.md describes.
-          await run(id === 2 ? earlier : present, 1 + (id % 3), 'cluster', 'wait', '--timeout', '120')
-          const [{ code, stderr }] = await nodes.stop(id)
-          expect(code, stderr).toBe(0)
-          expect(stderr).not.toMatch(/refuses this one|what cannot be|impossible Raft message| error node/)
-          await goOn()
-          await nodes.start(id, { commandFile: build.commandFile })
-          await goOn()
-        }
-      }
-    }
+    await upgradeAndRollBack([{ more: () => load.more(RECORDS_BETWEEN) }, ...programs])
     for (const { end } of programs) await end()
     await load.stop()
     await run(present, 1, 'cluster', 'wait', '--timeout', '120')
@@ -164,5 +281,54 @@ test.runIf(EARLIER !== undefined)(
     await endGetting(stored)
     for (const id of [1, 2, 3])
       await until(`node ${id} has the same`, async () => (await nodes.valuesAt(id, topic)).join() === stored.join())
+  },
+)
+
+test.runIf(EARLIER !== undefined)(
+  'tokens, the tier, scheduled records, reminders and a Kafka group work throughout an upgrade and a rollback',
+  { timeout: ROUNDS * 600_000 },
+  async () => {
+    const { options: store, env } = await testStore()
+    const kafkaPorts = [await reservePort(), await reservePort(), await reservePort()]
+    const nodes = new NodeProcesses().secured()
+    const { earlier, run, upgradeAndRollBack } = await startNodes(
+      nodes,
+      (id) => ({ env, flags: ['--store', store.url, '--kafka-port', String(kafkaPorts[id - 1])] }),
+      ['--secret-file', nodes.secretFile],
+    )
+    const rights = ['--admin', '*', '--produce', '*', '--consume', '*', '--group', '*']
+    const entities = ['--entities', 'counters', '--entities', 'alarms']
+    const token = await run(earlier, 1, 'token', 'create', 'shop', ...rights, ...entities)
+    const revoked = await run(earlier, 1, 'token', 'create', 'revoked', ...rights)
+    await run(earlier, 1, 'token', 'revoke', 'revoked')
+
+    const workloads: Workload[] = []
+    for (const [name, build] of Object.entries({ earlier, present })) {
+      const walrus = await connect(build, nodes, token)
+      await walrus.topic(name, { codec: 'json', segmentEntries: 20, localRetention: { bytes: 0 } })
+      workloads.push(await startProgram(build, walrus, name))
+      workloads.push(await startTimers(build, await connect(build, nodes, token), name))
+    }
+    const kafka = new Kafka({
+      brokers: kafkaPorts.map((port) => `127.0.0.1:${port}`),
+      ssl: { ca: (await runWalrus(['secret', 'ca', nodes.secretFile])).stdout },
+      sasl: { mechanism: 'plain', username: 'shop', password: token },
+      connectionTimeout: 30_000,
+      retry: { retries: 1000, maxRetryTime: 500 },
+      logLevel: logLevel.NOTHING,
+    })
+    workloads.push(await startKafkaGroup(kafka, await connect(present, nodes, token), 'earlier'))
+
+    // Records leave the disks at every step, so each build reads segments that the other has uploaded.
+    const firstOnDisk = (id: number): number =>
+      loadState(thisMachine.fs, path.join(nodes.folderOf(id), 'present/0')).offsetFirst
+    const moreInTier = async (): Promise<void> => {
+      const [id] = nodes.running.keys()
+      const before = firstOnDisk(id)
+      await until(`node ${id} drops records that the tier has`, async () => firstOnDisk(id) > before)
+      await expect(connect(present, nodes, revoked)).rejects.toMatchObject({ code: 'UNAUTHENTICATED' })
+    }
+    await upgradeAndRollBack([...workloads, { more: moreInTier }])
+    for (const { end } of workloads) await end()
   },
 )

@@ -26,14 +26,13 @@ function appendWithRelease(dir: string, recovery = 'strict'): string {
 
 const filled = (dir: string) => new WalFixture(new BlockingFileSystem(), path.join(dir, 'default')).fill()
 
-test.runIf(EARLIER !== undefined)(
-  'the release refuses a ticket in every mode, until a repair has replayed',
-  async () => {
+test.runIf(EARLIER !== undefined).each(['strict', 'tail', 'skip'])(
+  'the release replays the write-ahead log that a crash of this build has left, with recovery %s',
+  async (recovery) => {
     const dir = temporaryDirectory()
     filled(dir).abandon()
-    for (const recovery of ['strict', 'tail', 'skip']) expect(appendWithRelease(dir, recovery)).toBe('FORMAT_VERSION')
-    expect(await walrus(['verify', '--dir', dir, '--repair', 'skip'])).toMatchObject({ code: 0 })
-    expect(appendWithRelease(dir)).toBe('offset 4')
+    expect(appendWithRelease(dir, recovery)).toBe('offset 4')
+    expect(await walrus(['verify', '--dir', dir])).toMatchObject({ code: 0 })
   },
 )
 

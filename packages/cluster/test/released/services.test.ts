@@ -1,0 +1,129 @@
+import { execFileSync } from 'node:child_process'
+import fs from 'node:fs'
+import path from 'node:path'
+import { fileURLToPath } from 'node:url'
+import { defineJournaledActor, Walrus } from '@walrus-log/actors'
+import { listenKafka } from '@walrus-log/kafka'
+import { Kafka, logLevel } from 'kafkajs'
+import { describe, expect, onTestFinished, test } from 'vitest'
+import { Cluster } from '#cluster/index.js'
+import { openStore } from '#store/s3/s3-store.js'
+import { storeSettings } from '#store/settings.js'
+import { testStore } from '../../../store/test/support/s3-server.js'
+import { numbers, valuesOf } from '../face/hosts.js'
+import { freePorts, NodeProcesses } from '../nodes/node-processes.js'
+import { temporaryDirectory } from '../support/temporary.js'
+
+// `services.tar.gz` has what one service of the release left in three places: on a killed host (`host`), on three killed nodes
+// (`nodes`, with `made-up-secret`), and in a bucket (`objects.json`). `host.json`, `nodes.json` and `bucket.json` have the id of a
+// record that is scheduled for 2126, and `nodes.json` also has tokens.
+//
+// | topic      | state |
+// | ---------- | ----- |
+// | `sensor-*` | 0 to 39, partly still in the write-ahead log |
+// | `mails`    | one record, an added partition and a deleted group; an overdue, a cancelled and a pending scheduled record |
+// | `seats`    | entities: `old` of version 1, `a` with an overdue reminder, `b` with a pending one, and `deleted` |
+// | `clicks`   | on the host: a Kafka group at offset 7 |
+// | `cold`     | in the bucket: 0 to 39, in segments that had left the disk |
+const RELEASES = ['cdc0ea13']
+const SENSORS = Array.from({ length: 12 }, (_, n) => `sensor-${n}`)
+const NUMBERS = numbers(0, 40)
+
+const seat = defineJournaledActor<{ note(event: string): Promise<void>; history(): string[] }, string[], string>({
+  version: 2,
+  migrate: {
+    state: (state) => (state as string[]).map((event) => event.toUpperCase()),
+    event: (event) => (event as string).toUpperCase(),
+  },
+  initial: [],
+  apply: (state, event) => [...state, event],
+  commands: (_context, { state, persist }) => ({ note: (event) => persist(event), history: () => state() }),
+})
+
+async function closedAtEnd(opening: Promise<Walrus>): Promise<Walrus> {
+  const walrus = await opening
+  onTestFinished(() => walrus.close())
+  return walrus
+}
+
+const valuesIn = async (walrus: Walrus, name: string) => valuesOf(await walrus.topic(name, { create: false }))
+
+async function expectService(walrus: Walrus, pendingId: string): Promise<void> {
+  for (const name of SENSORS) expect(await valuesIn(walrus, name), name).toEqual(NUMBERS)
+
+  await expect.poll(() => valuesIn(walrus, 'mails')).toEqual(['first', 'due'])
+  const mails = await walrus.topic('mails')
+  expect(await mails.unschedule(pendingId)).toBe(true)
+  expect(await mails.groups()).toEqual([])
+  expect(await mails.producer({ partition: 1 }).append('x')).toMatchObject({ partition: 1 })
+
+  const stored = await (await walrus.storedEntities('seats')).get('b')
+  expect(stored?.reminders).toMatchObject([{ name: 'far' }])
+  const seats = await walrus.entities(seat, { topic: 'seats' })
+  const historyOf = (key: string) => seats.get(key).ask.with({ timeout: 120_000 }).history()
+  await expect.poll(() => historyOf('a')).toEqual(['NEW', 'held', 'expired'])
+  expect(await historyOf('old')).toEqual(['NEW'])
+  expect(await historyOf('deleted')).toEqual([])
+}
+
+describe.each(RELEASES)('a service continues where release %s stopped', (release) => {
+  function unpack() {
+    const directory = temporaryDirectory()
+    execFileSync('tar', [
+      '-xzf',
+      fileURLToPath(new URL(`${release}/services.tar.gz`, import.meta.url)),
+      '-C',
+      directory,
+    ])
+    const inside = (name: string): string => path.join(directory, name)
+    return { inside, readJson: (name: string) => JSON.parse(fs.readFileSync(inside(name), 'utf8')) }
+  }
+
+  test("on a host that was killed, with Kafka's offsets", async () => {
+    const { inside, readJson } = unpack()
+    const walrus = await closedAtEnd(Walrus.open(inside('host')))
+    await expectService(walrus, readJson('host.json').id)
+
+    const listener = await listenKafka(walrus, { port: 0 })
+    onTestFinished(() => listener.close())
+    const admin = new Kafka({ brokers: [listener.address], logLevel: logLevel.NOTHING }).admin()
+    onTestFinished(() => admin.disconnect())
+    await admin.connect()
+    const offsets = await admin.fetchOffsets({ groupId: 'shop/web', topics: ['clicks'] })
+    expect(offsets).toMatchObject([{ partitions: [{ offset: '7' }] }])
+  })
+
+  test('in a secured cluster that was killed, with the same tokens and rights', async () => {
+    const { inside, readJson } = unpack()
+    const { id, tokens } = readJson('nodes.json')
+    const nodes = new NodeProcesses()
+    const ports = [await freePorts(), await freePorts(), await freePorts()]
+    const peers = ports.map(({ raftPort }) => raftPort)
+    await Promise.all(
+      [1, 2, 3].map((node) => {
+        const flags = ['--secret-file', inside('made-up-secret'), '--zone', `z${node}`]
+        return nodes.start(node, { dataDir: inside('nodes'), ports: ports[node - 1], peers, flags })
+      }),
+    )
+    const connect = (token: string) => closedAtEnd(Cluster.connect(nodes.addresses(), { token, timeoutMs: 120_000 }))
+    await expectService(await connect(tokens.all), id)
+
+    const reader = await connect(tokens.reader)
+    expect(await valuesIn(reader, SENSORS[0])).toEqual(NUMBERS)
+    await expect(valuesIn(reader, 'mails')).rejects.toMatchObject({ code: 'FORBIDDEN' })
+    await expect(connect(tokens.revoked)).rejects.toMatchObject({ code: 'UNAUTHENTICATED' })
+  })
+
+  test('on a new host that restores the bucket', async () => {
+    const { inside, readJson } = unpack()
+    const { options: store } = await testStore()
+    const bucket = openStore(storeSettings(store, {}))
+    onTestFinished(() => bucket.close())
+    for (const [key, bytes] of Object.entries<string>(readJson('objects.json')))
+      await bucket.put(key.slice('shop/'.length), [Buffer.from(bytes, 'base64')])
+
+    const walrus = await closedAtEnd(Walrus.open(inside('restored'), { store }))
+    expect(await valuesIn(walrus, 'cold')).toEqual(NUMBERS)
+    await expectService(walrus, readJson('bucket.json').id)
+  })
+})
