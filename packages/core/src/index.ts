@@ -105,6 +105,7 @@ export {
   type WalrusErrorDetails,
   withCode,
 } from './errors.js'
+export { FailureWarnings } from './failure-warnings.js'
 export * from './format/batch.js'
 export { type BatchOrigin, type EncodedBatch, encodeBatch, encodeBatchInto } from './format/batch-encoder.js'
 export { checksum, checksumSmall } from './format/crc32.js'

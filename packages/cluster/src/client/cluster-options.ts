@@ -84,7 +84,7 @@ export interface JoinOptions extends ConnectOptions {
    * All nodes need the same one.
    */
   store?: string | Pick<StoreOptions, 'url' | 'endpoint' | 'region' | 'credentials'> | undefined
-  /** Called for each line of the node's log. By default, warnings and errors go to standard error. */
+  /** Called for each line of the node's log. By default, warnings and errors become process warnings. */
   onLog?: ((line: NodeLogLine) => void) | undefined
 }
 

@@ -1,9 +1,8 @@
 import { ActorSystem, defineActor, inTraceOf, Walrus } from '@walrus-log/actors'
-import { isWalrusError, unlessAborted } from '@walrus-log/core'
+import { FailureWarnings, isWalrusError, unlessAborted } from '@walrus-log/core'
 import { isWildcard, nameOf } from '../net/addresses.js'
 import { ClusterIdentity } from '../net/cluster-identity.js'
 import type { Address } from '../net/messages.js'
-import { linesOf } from '../node/node-log.js'
 import type { ConnectOptions, JoinOptions, NodeLogLine } from './cluster-options.js'
 import type { DestinationData } from './destination.js'
 import { type FilledConnectOptions, fillConnectOptions, fillJoinOptions, seedsOf } from './fill-options.js'
@@ -89,9 +88,9 @@ const PATIENT = { timeout: Number.POSITIVE_INFINITY }
 const RESUME = { onFailure: 'resume' } as const
 
 function warnings(node: number): (line: NodeLogLine) => void {
-  const lineOf = linesOf('text', node)
-  return ({ level, message }) => {
-    if (level !== 'info') process.stderr.write(`${lineOf(level, message)}\n`)
+  const failures = new FailureWarnings({ code: 'WALRUS_NODE' })
+  return ({ level, message, event = 'start' }) => {
+    if (level !== 'info') failures.warn(event, `node ${node}: ${message}`)
   }
 }
 

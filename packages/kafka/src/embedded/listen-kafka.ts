@@ -3,7 +3,7 @@
 import { existsSync } from 'node:fs'
 import { Worker } from 'node:worker_threads'
 import type { Walrus } from '@walrus-log/actors'
-import { decodeError, isError, shown, threadNotStarted, WalrusError } from '@walrus-log/core'
+import { decodeError, FailureWarnings, isError, shown, threadNotStarted, WalrusError } from '@walrus-log/core'
 import { DENIED, type FromListener, HOOK_FAILED, type ListenerData, PERMITTED, type ToListener } from './messages.js'
 import { checkKafkaOptions, type Hooks, type KafkaEvent, type KafkaOptions } from './options.js'
 
@@ -129,8 +129,10 @@ function report({ onEvent }: Hooks, event: KafkaEvent): void {
   }
 }
 
+const warnings = new FailureWarnings({ code: 'WALRUS_KAFKA' })
+
 function warn(what: string, error: Error): void {
-  process.emitWarning(`the Kafka listener ${what}: ${error.message}`, { code: 'WALRUS_KAFKA', detail: error.stack })
+  warnings.warn(what, `the Kafka listener ${what}`, error)
 }
 
 const asError = (thrown: unknown): Error => (isError(thrown) ? thrown : new Error(String(thrown)))

@@ -16,6 +16,7 @@ import { Host } from './host.js'
 import type { LogHost } from './log-host.js'
 import { ReadOnlyHost } from './read-only-host.js'
 import { hasStore, type LogLocation, locateLog, openStore } from './store-opening.js'
+import { warnOfFailures } from './unheard-events.js'
 
 // Code that only the opener of a log needs. It is loaded when a log is opened, so that attached threads do not load
 // it. It is loaded as a whole, because Node never tries again to load a module that once found no free descriptor.
@@ -29,7 +30,8 @@ export interface HostedLog {
 }
 
 /** Opens the log at a path or URL, and answers attached threads from then on. */
-export async function hostLog(root: string, options: FilledOpenOptions): Promise<HostedLog> {
+export async function hostLog(root: string, given: FilledOpenOptions): Promise<HostedLog> {
+  const options = { ...given, onEvent: given.onEvent ?? warnOfFailures(given.destination?.name ?? root) }
   const isLocal = options.destination === undefined
   if (!isLocal && options.store !== undefined) throw notOnCluster('option store', 'store')
   const location = isLocal ? await locateLog(root, options) : { root, options, scratch: undefined }

@@ -230,7 +230,7 @@ export class Dispatcher {
     const isInHand = cell.current === envelope
     cell.current = null
     if (isInHand) this.#kernel.post.refuse(envelope, failedError(envelope.method, error))
-    this.#kernel.lifecycle.fail(cell, error)
+    this.#kernel.lifecycle.fail(cell, error, undefined, isInHand && envelope.ask !== 0)
   }
 
   #handleAsync(
@@ -313,7 +313,7 @@ class OpenHandler implements Asker, Overlap {
       if (error === undefined) kernel.post.answer(envelope, value)
       else kernel.post.refuse(envelope, failedError(envelope.method, error))
     }
-    if (error !== undefined) kernel.lifecycle.fail(cell, error)
+    if (error !== undefined) kernel.lifecycle.fail(cell, error, undefined, isInHand && envelope.ask !== 0)
     // In a reentrant actor that runs, only messages wait for a handler.
     if (isReentrant && cell.state === RUNNING && cell.head === null) return
     if (cell.state !== SUSPENDED) kernel.schedule(cell)

@@ -29,6 +29,8 @@ import { Watches } from './watches.js'
 
 export interface KernelOptions {
   onEvent?: OnActorEvent
+  /** Without `onEvent`, it is told of the failures that no caller has learned of. */
+  onUnnoticed?: (what: 'failed' | 'ended', path: string, error: Error | undefined) => void
 }
 
 /** A `run` gives way to what else its thread has to do. */
@@ -70,6 +72,7 @@ export class Kernel implements Inbox, KernelParts {
   handled = 0
   busyMs = 0
   readonly #onEvent: OnActorEvent | undefined
+  readonly #onUnnoticed: KernelOptions['onUnnoticed']
   /** Of a pinned actor that could not start again here: the thread of its parent, which may have it try once more. */
   #leftTo: number | undefined
   #isRunning = false
@@ -81,6 +84,7 @@ export class Kernel implements Inbox, KernelParts {
     this.outbox = services.outbox
     this.thread = services.outbox.thread
     this.#onEvent = options.onEvent
+    this.#onUnnoticed = options.onUnnoticed
     this.cells = new CellTable(services.random())
     this.asks = new Asks(services.random(), (isPending) => services.keepAlive(isPending))
     this.asks.startErrorOf = (to) => (to.thread === this.thread ? this.startErrorOf(to) : undefined)
@@ -302,6 +306,10 @@ export class Kernel implements Inbox, KernelParts {
   report<Type extends ActorEvent['type']>(type: Type, cell: Cell, details: object): void {
     if (this.#onEvent === undefined) return
     this.#tell({ type, path: this.pathOf(cell), address: this.addressOf(cell), ...details } as ActorEvent)
+  }
+
+  reportUnnoticed(what: 'failed' | 'ended', cell: Cell, error: Error | undefined): void {
+    if (this.#onEvent === undefined) this.#onUnnoticed?.(what, this.pathOf(cell), error)
   }
 
   /** Of a child whose thread has ended. */

@@ -57,8 +57,8 @@ export class Lifecycle {
     }
   }
 
-  /** `hasState`: it can go on with the state that it has. */
-  fail(cell: Cell, error: Error, hasState = cell.state === RUNNING): void {
+  /** `hasState`: it can go on with the state that it has. `isAnswered`: an ask has been rejected with the error. */
+  fail(cell: Cell, error: Error, hasState = cell.state === RUNNING, isAnswered = false): void {
     if (cell.state >= STOPPING) {
       if (cell.end?.reason === 'stopped') cell.end = { reason: 'failed', error }
       return
@@ -67,6 +67,7 @@ export class Lifecycle {
     const kernel = this.#kernel
     kernel.report('failed', cell, { error })
     if (this.#settleStart(cell, error)) return
+    if (!isAnswered) kernel.reportUnnoticed('failed', cell, error)
     if (cell.state === STARTING && cell.isClosed) {
       // It was told to stop, and would start over and over before it came to that.
       this.kill(cell, error)
@@ -319,6 +320,7 @@ export class Lifecycle {
     kernel.watches.remember(kernel.addressOf(cell), end)
     kernel.watches.tellEnd(extras?.watchers, end)
     if (extras?.leftTo === undefined) kernel.report('ended', cell, { end })
+    if (end.reason === 'failed' && cell.finished === undefined) kernel.reportUnnoticed('ended', cell, end.error)
     const remote = extras?.remoteParent
     if (parent !== null) {
       parent.children?.delete(cell)

@@ -48,7 +48,7 @@ export interface KernelParts {
     readonly isAbandoned: boolean
     advance(cell: Cell): boolean
     runHook(cell: Cell, hook: () => unknown, then: (error: Error | undefined) => void): void
-    fail(cell: Cell, error: Error, hasState?: boolean): void
+    fail(cell: Cell, error: Error, hasState?: boolean, isAnswered?: boolean): void
     resume(cell: Cell): void
     restart(cell: Cell, error: Error): void
     stop(cell: Cell): void
@@ -99,6 +99,7 @@ export interface KernelParts {
   firstNumber(): number
   sendControl(thread: number, message: ControlMessage): void
   report(type: ActorEvent['type'], cell: Cell, details: object): void
+  reportUnnoticed(what: 'failed' | 'ended', cell: Cell, error: Error | undefined): void
   reportEndOf(child: RemoteChild, end: End): void
 
   refOf(cell: Cell): Ref

@@ -1,8 +1,10 @@
 import { type MessagePort, threadId } from 'node:worker_threads'
+import { FailureWarnings } from '@walrus-log/core'
 import { wireThread } from '../threads/actor-thread.js'
 import { newPortName, type PortOffer, takePorts } from '../threads/offered-ports.js'
 import type { ThreadEvent } from '../threads/thread-events.js'
 import { ThreadHost } from '../threads/thread-host.js'
+import { emitWarning } from '../threads/thread-warnings.js'
 import { performance } from '../timers.js'
 import { ActorMemory } from '../transport/actor-memory.js'
 import { deadlineOf } from './close-deadline.js'
@@ -68,8 +70,14 @@ export class SystemHost {
       system: this.handle,
       log: this.#log,
     })
+    const warnings = new FailureWarnings({ emit: emitWarning })
     const onThreadEvent = (event: ThreadEvent): void => {
-      if (event.type === 'thread-ended') this.#letters.takeOver(event.thread)
+      if (event.type === 'thread-ended') {
+        this.#letters.takeOver(event.thread)
+        const { reason, error } = event.end
+        if (onEvent === undefined && reason !== 'stopped' && reason !== 'killed')
+          warnings.warn(event.type, `actor thread ${event.name} has ended unexpectedly`, error ?? reason)
+      }
       this.#onEvent?.(event)
     }
     let threads!: ThreadHost

@@ -1,10 +1,11 @@
-import { WalrusError } from '@walrus-log/core'
+import { FailureWarnings, WalrusError } from '@walrus-log/core'
 import type { ActorEvent } from '../kernel/events.js'
 import { Kernel } from '../kernel/kernel.js'
 import { isActorRef } from '../kernel/ref.js'
 import { simulation } from '../simulation.js'
 import type { MakeKernel, ThreadRuntime } from '../threads/actor-thread.js'
 import type { Loop } from '../threads/loop.js'
+import { emitWarning } from '../threads/thread-warnings.js'
 import type { LaneTransport } from '../transport/lane-transport.js'
 import type { SystemCalls } from '../transport/system-messages.js'
 import { countLetters } from './letter-counts.js'
@@ -136,7 +137,15 @@ export function kernelMaker(hooks: {
   onMade: (kernel: Kernel) => void
 }): MakeKernel {
   return (services) => {
-    const kernel = new Kernel(services, { onEvent: hooks.onEvent })
+    const warnings = new FailureWarnings({ emit: emitWarning })
+    const kernel = new Kernel(services, {
+      onEvent: hooks.onEvent,
+      onUnnoticed(what, path, error) {
+        const words = what === 'failed' ? 'has failed' : 'has stopped after a failure'
+        // Entities have warnings and dead letters of their own.
+        if (path !== '' && !path.startsWith('/entities:')) warnings.warn(what, `actor ${path} ${words}`, error)
+      },
+    })
     hooks.onMade(kernel)
     return {
       onMessage: (message, slot, life) => kernel.onMessage(message, slot, life),

@@ -1,0 +1,28 @@
+import { FailureWarnings } from '@walrus-log/core'
+import { emitWarning } from '../../runtime/threads/thread-warnings.js'
+import type { WalrusEvent } from '../shared/events.js'
+
+/** The events that report a failure. Any other event that has an `error` is named by its type. */
+const FAILURES: Partial<Record<WalrusEvent['type'], string>> = {
+  'writer-ended': 'a writer thread has ended unexpectedly',
+  'writer-failed': 'a writer thread has ended too often and is not restarted; reopen the log',
+  'maintenance-failed': 'retention, compaction or compression has failed, and is retried',
+  'sync-failed': 'a sync has failed, and the unacknowledged records were rejected',
+  'wal-failed': 'the write-ahead log has failed, so each partition syncs by itself for a while',
+  'store-failed': 'the object store cannot be used',
+  'store-fenced': 'another host has taken the log over',
+}
+
+/** The listener of a log whose application has no `onEvent`. It turns failures into process warnings. */
+export function warnOfFailures(log: string): (event: WalrusEvent) => void {
+  const warnings = new FailureWarnings({ emit: emitWarning })
+  return (event) => {
+    const error = 'error' in event ? event.error : undefined
+    const what = FAILURES[event.type] ?? (error && event.type)
+    if (what === undefined) return
+    const topic = 'topic' in event ? `, topic '${event.topic}'` : ''
+    const partition = 'partition' in event ? `, partition ${event.partition}` : ''
+    const cause = error ?? ('code' in event ? event.code : 'reason' in event ? event.reason : undefined)
+    warnings.warn(event.type, `log ${log}${topic}${partition}: ${what}`, cause)
+  }
+}

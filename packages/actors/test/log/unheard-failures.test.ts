@@ -1,0 +1,48 @@
+import { expect, onTestFinished, test } from 'vitest'
+import { ActorSystem, type OpenOptions } from '#actors/index.js'
+import { actorUrl, type EndsModule } from '../system/fixture.js'
+import { Faults } from './faults.js'
+import { expectRefusal, openLog, temporaryDirectory } from './fixture.js'
+
+function failureWarnings(): string[] {
+  const messages: string[] = []
+  const onWarning = ({ code, message }: Error & { code?: string }): void => {
+    if (code === 'WALRUS_FAILURE') messages.push(message)
+  }
+  process.on('warning', onWarning)
+  onTestFinished(() => void process.off('warning', onWarning))
+  return messages
+}
+
+async function failOneSync(directory: string, options: OpenOptions): Promise<void> {
+  const faults = new Faults()
+  const walrus = await openLog(directory, { fileSystem: Faults.fileSystem, durability: 'disk', ...options })
+  const producer = (await walrus.topic('orders', { codec: 'utf8' })).producer()
+  await producer.append('first')
+  faults.inject({ action: 'EIO', at: 1, kinds: ['sync'] })
+  await expectRefusal(producer.append('second'), 'SEGMENT_POISONED')
+  await walrus.close()
+}
+
+test("a log's failure is a warning only if there is no onEvent", async () => {
+  const warnings = failureWarnings()
+  await failOneSync(temporaryDirectory(), { onEvent() {} })
+  const directory = temporaryDirectory()
+  await failOneSync(directory, {})
+  await expect
+    .poll(() => warnings)
+    .toEqual([
+      `log ${directory}, topic 'orders', partition 0: a sync has failed, and the unacknowledged records were rejected: EIO`,
+    ])
+})
+
+test("an actor's failure is a warning unless an ask reports it, and so is the end of its thread", async () => {
+  const warnings = failureWarnings()
+  await using system = await ActorSystem.start()
+  const ref = await system.spawn<EndsModule>(actorUrl('ends'), { name: 'ends', placement: 'pinned', args: undefined })
+  await expect(ref.ask.rejectIt()).rejects.toMatchObject({ cause: { message: 'rejected on purpose' } })
+  ref.tell.throwIt()
+  await expect.poll(() => warnings).toEqual(['actor /ends has failed: thrown on purpose'])
+  ref.tell.uncaught()
+  await expect.poll(() => warnings.at(-1)).toMatch(/^actor thread .* has ended unexpectedly: uncaught on purpose$/)
+})

@@ -1,0 +1,76 @@
+// A background task has no caller to reject. If the application has no listener either, its failure becomes a process warning.
+
+import { isError } from './is-error.js'
+
+const WINDOW_MS = 60_000
+/** Of one kind in a window. A full disk fails every partition, and a few of them tell the story. */
+const WARNINGS_MAX = 5
+/** A chain of causes may be a cycle. */
+const CAUSES_MAX = 5
+
+export interface FailureWarning {
+  readonly words: string
+  readonly code: string
+}
+
+export interface FailureWarningsOptions {
+  /** Default: `WALRUS_FAILURE`. */
+  code?: string
+  emit?: (warning: FailureWarning) => void
+  now?: () => number
+}
+
+interface Window {
+  readonly startMs: number
+  readonly emitted: Set<string>
+  omitted: number
+}
+
+/**
+ * Emits at most `WARNINGS_MAX` different warnings of each kind a minute. The next warning of that kind counts the omitted ones.
+ * It has no timer, so it needs no closing.
+ */
+export class FailureWarnings {
+  readonly #options: Required<FailureWarningsOptions>
+  readonly #windows = new Map<string, Window>()
+
+  constructor({ code = 'WALRUS_FAILURE', emit = emitHere, now = () => Date.now() }: FailureWarningsOptions = {}) {
+    this.#options = { code, emit, now }
+  }
+
+  /** `kind` is one of a fixed set of names, such as an event's type. `cause` and its own causes follow `what` in the message. */
+  warn(kind: string, what: string, cause?: unknown): void {
+    const { code, emit, now } = this.#options
+    const nowMs = now()
+    let window = this.#windows.get(kind)
+    if (window === undefined || Math.abs(nowMs - window.startMs) >= WINDOW_MS) {
+      window = { startMs: nowMs, emitted: new Set(), omitted: window?.omitted ?? 0 }
+      this.#windows.set(kind, window)
+    }
+    const words = withCauses(what, cause)
+    if (window.emitted.size === WARNINGS_MAX || window.emitted.has(words)) {
+      window.omitted++
+      return
+    }
+    window.emitted.add(words)
+    const { omitted } = window
+    window.omitted = 0
+    emit({ words: omitted === 0 ? words : `${words} (similar warnings omitted: ${omitted})`, code })
+  }
+}
+
+function emitHere({ words, code }: FailureWarning): void {
+  process.emitWarning(words, { code })
+}
+
+function withCauses(what: string, first: unknown): string {
+  let words = what
+  let cause = first
+  for (let depth = 0; cause !== undefined && depth < CAUSES_MAX; depth++) {
+    const message = isError(cause) ? cause.message : typeof cause === 'string' ? cause : ''
+    // An error's message often quotes its cause.
+    if (!words.includes(message)) words += `: ${message}`
+    cause = isError(cause) ? cause.cause : undefined
+  }
+  return words
+}
