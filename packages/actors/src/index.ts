@@ -61,6 +61,7 @@ export type { WalrusHandle } from './log/host/walrus-handle.js'
 export type { BackupOptions } from './log/maintenance/backup.js'
 export type { Batch, LogRecord } from './log/read/batch.js'
 export type { Gap } from './log/read/gap.js'
+export type { Positioned } from './log/read/positions.js'
 export type { ScanOptions } from './log/read/scan.js'
 export type { ScanInfo, ScanMap } from './log/read/scan-task.js'
 export type { Scheduled, ScheduleOptions } from './log/schedule/schedule-options.js'
@@ -75,7 +76,7 @@ export type {
   PartitionEnds,
   ProducedBatch,
 } from './log/shared/destination.js'
-export type { CursorEvent, StoreEvent, WalrusEvent, WriterEvent } from './log/shared/events.js'
+export type { CursorEvent, DivergenceEvent, StoreEvent, WalrusEvent, WriterEvent } from './log/shared/events.js'
 export type {
   AlterOptions,
   CallOptions,

@@ -9,6 +9,7 @@ export type WalrusErrorCode =
   | 'RECORD_TOO_LARGE'
   | 'MAILBOX_FULL'
   | 'OFFSET_OUT_OF_RANGE'
+  | 'LOG_DIVERGED'
   | 'SEGMENT_CORRUPT'
   | 'SEGMENT_POISONED'
   | 'DISK_FULL'
@@ -56,8 +57,14 @@ export interface WalrusErrorDetails {
   file?: string | undefined
   /** Byte position in `file`. */
   position?: number | undefined
-  /** First offset that is damaged or missing, with `SEGMENT_CORRUPT`. */
+  /** First offset that is damaged or missing, with `SEGMENT_CORRUPT`. The one at which the histories diverge, with `LOG_DIVERGED`. */
   offset?: number | undefined
+  /** The topic, with `LOG_DIVERGED`. */
+  topic?: string | undefined
+  /** The partition, with `LOG_DIVERGED`. */
+  partition?: number | undefined
+  /** The position at `offset`, from which a read can continue, with `LOG_DIVERGED`. */
+  resumeAt?: string | undefined
   /** The sequence that the producer's next record has, with `OUT_OF_SEQUENCE`. */
   expected?: number | undefined
   /** How many records of a `flush` or `close` were not acknowledged. */
@@ -83,6 +90,9 @@ export class WalrusError extends Error implements WalrusErrorDetails {
   declare readonly file?: string
   declare readonly position?: number
   declare readonly offset?: number
+  declare readonly topic?: string
+  declare readonly partition?: number
+  declare readonly resumeAt?: string
   declare readonly expected?: number
   declare readonly unacknowledged?: number
   declare readonly actors?: readonly string[]

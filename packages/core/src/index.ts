@@ -91,6 +91,7 @@ export { type Cursor, type CursorMarks, cursorEnd, cursorWithin, OPEN_RECORDS_MA
 export type { Delivery, OpenRecords } from './cursor/open-records.js'
 export { type Checkpoint, type Commit, ConsumerProgress } from './cursor/progress.js'
 export { type DeliveryCounts, type DeliveryOrder, OPEN_BYTES_MAX, RetryScheduler } from './cursor/retry-scheduler.js'
+export { cursorsPastEnd, forgetKafkaMembers, rewound } from './cursor/rewind.js'
 export { DENIAL_CODES, deniedInDoubt, isDenial } from './denials.js'
 export { decodeError, type EncodedError, encodeError } from './error-codec.js'
 export {
@@ -161,6 +162,33 @@ export {
 } from './log/cleanup-config.js'
 export { type CompressStep, compressNext } from './log/compress-next.js'
 export { cutPartition } from './log/cut-partition.js'
+export {
+  commonEnd,
+  type Divergence,
+  type Epoch,
+  endOfLeaderEpoch,
+  epochAt,
+  firstHistory,
+  type History,
+  isDivergence,
+  isSameRecord,
+  leaderEpochAfterLoss,
+  nextEpochId,
+  withEpoch,
+} from './log/history.js'
+export {
+  HISTORY_FILE,
+  historyOf,
+  type LossReason,
+  loadHistory,
+  maybeNoteRestore,
+  nextLeaderEpoch,
+  noteLoss,
+  saveHistory,
+  type TopicHistory,
+  topicHistoryOf,
+  withOpening,
+} from './log/history-file.js'
 export { ADMIT, DUPLICATE, FENCED, OUT_OF_SEQUENCE, ProducerTable, UNKNOWN_PRODUCER } from './log/idempotence.js'
 export {
   isKafkaProducer,

@@ -2,7 +2,7 @@
 //
 // Every method that fails throws or rejects with a `BackendError`. Any other error is a bug, and its outcome is unknown.
 
-import type { Region, TopicConfig, TopicRequest } from '@walrus-log/core'
+import type { Divergence, Region, TopicConfig, TopicRequest } from '@walrus-log/core'
 
 /** Time and randomness. A node's `Machine` is one, and so is a simulated one. */
 export interface Clock {
@@ -79,6 +79,8 @@ export interface StoredBatches {
 /** A partition that this broker leads. Look it up again for each request: that costs little. */
 export interface BackendPartition {
   readonly leaderEpoch: number
+  /** The last epoch that follows a loss of records. */
+  readonly divergence?: Divergence | undefined
   /** A leader that has been replaced without knowing it has old offsets. */
   offsets(): PartitionOffsets
   /** The offsets once it is certain that this broker still leads. For ListOffsets, and before an offset is called out of range. */

@@ -19,6 +19,7 @@ import type { GroupClient } from './groups/group-client.js'
 import { REDRIVE_GROUP, type RedriveReport, redrive } from './groups/redrive.js'
 import type { Batch } from './read/batch.js'
 import type { Gap } from './read/gap.js'
+import { type Positioned, readFromPositions } from './read/positions.js'
 import { highWatermark, type ReadAccess, readTopic } from './read/reader.js'
 import type { Scheduled, ScheduleOptions } from './schedule/schedule-options.js'
 import { ScheduleRequests } from './schedule/schedule-requests.js'
@@ -120,10 +121,20 @@ export class Topic<Value = unknown> {
    *
    * A batch and its views are valid until the next batch is pulled. With `recovery: 'skip'`, missing records are
    * reported as a `Gap`, which has `gap`, `from` and `to` and contains no records.
+   *
+   * With `positions`, each batch has a `position` that can be stored outside the log. A read from it continues exactly,
+   * or rejects with `LOG_DIVERGED` if the log has since lost records that were read.
    */
+  read(
+    options: ReadOptions & { positions: readonly string[] },
+  ): AsyncGenerator<Positioned<Batch<Value> | Gap>, void, undefined>
+  /** Reads batches, in order within each partition. */
+  read(options?: ReadOptions): AsyncGenerator<Batch<Value> | Gap, void, undefined>
   read(options: ReadOptions = {}): AsyncGenerator<Batch<Value> | Gap, void, undefined> {
     this.#client.requireTaking()
-    return readTopic<Value>(this.#client, this.#current, this.#access, checkReadOptions(options))
+    const checked = checkReadOptions(options)
+    const read = checked.positions === undefined ? readTopic : readFromPositions
+    return read<Value>(this.#client, this.#current, this.#access, checked)
   }
 
   /**

@@ -48,6 +48,8 @@ export function memoryDestination(log: MemoryLog): Destination {
       return partition.ends
     },
     offsetOfTime: async (place, timestampMs) => log.partition(place).offsetOfTime(timestampMs),
+    histories: async ({ createdMs, partitions }) =>
+      Array.from({ length: partitions }, () => [{ id: createdMs, offset: 0 }]),
     sizeOf: async (place) => log.partition(place).size,
     openProducer: async (name, places) => openProducer(name, places),
     resumeProducer: async (name, epoch, places) => openProducer(name, places, epoch),

@@ -1,4 +1,4 @@
-import { SCHEDULE_TOPIC, SCHEDULE_TOPIC_REQUEST } from '@walrus-log/core'
+import { firstHistory, SCHEDULE_TOPIC, SCHEDULE_TOPIC_REQUEST } from '@walrus-log/core'
 import type { ScheduleLog, SchedulerPort } from '../log/shared/schedule.js'
 import { thisClock } from '../runtime/due-alarm.js'
 import type { MemoryLog } from './memory-log.js'
@@ -28,8 +28,10 @@ export function memorySchedulerPort(log: MemoryLog): SchedulerPort {
 }
 
 function openScheduleLog(log: MemoryLog): ScheduleLog {
-  const [partition] = log.open(SCHEDULE_TOPIC, SCHEDULE_TOPIC_REQUEST).partitions
+  const { config, partitions } = log.open(SCHEDULE_TOPIC, SCHEDULE_TOPIC_REQUEST)
+  const [partition] = partitions
   return {
+    history: firstHistory(config.createdMs),
     ...partition.ends,
     async append(batches) {
       for (const values of batches) partition.appendRecords(values.map((value) => ({ value })))

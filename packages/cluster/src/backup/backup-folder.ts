@@ -4,15 +4,19 @@ import {
   assert,
   compressNext,
   type FileSystem,
+  HISTORY_FILE,
+  type History,
   markComplete,
   markIncomplete,
   publishFile,
   readWholeFile,
   registerClusterProducers,
   removeForgotten,
+  saveHistory,
   segmentBases,
   type TopicConfig,
   TopicStore,
+  topicHistoryOf,
   WATERMARKS_FILE,
   writeState,
   writeTopicConfig,
@@ -43,6 +47,8 @@ export interface PlannedPartition extends Ends {
 export interface PlannedTopic {
   config: TopicConfig
   partitions: PlannedPartition[]
+  /** Read after the cut, so they may have later epochs. Undefined: the cluster has not told them. */
+  histories?: History[] | undefined
 }
 
 export const stageOf = (target: string, config: TopicConfig, partition: number): string =>
@@ -126,13 +132,15 @@ export function dropIncoming(fs: FileSystem, target: string): void {
   fs.removeTree(path.join(target, INCOMING))
 }
 
-function moveTopicIn(disk: BackupDisk, target: string, { config, partitions }: PlannedTopic): void {
+function moveTopicIn(disk: BackupDisk, target: string, { config, partitions, histories }: PlannedTopic): void {
   const { fs } = disk
   const store = new TopicStore(fs, target)
   const folder = path.join(target, config.name)
   if (fs.exists(path.join(folder, 'topic.json')) && !hasTopic(fs, target, config))
     store.delete(config.name, disk.dateMs())
   writeTopicConfig(fs, target, config)
+  if (histories !== undefined) saveHistory(fs, folder, topicHistoryOf(histories))
+  else if (fs.exists(path.join(folder, HISTORY_FILE))) fs.remove(path.join(folder, HISTORY_FILE))
   for (const [partition, { first, stage }] of partitions.entries()) {
     const [staged, directory] = [stageOf(target, config, partition), store.partitionDirectory(config.name, partition)]
     if (stage === 'replaces' && fs.exists(staged)) {

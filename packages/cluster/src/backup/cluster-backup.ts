@@ -16,7 +16,7 @@ import type { Ends } from '../replication/waiting-calls.js'
 import { claimTarget, commitBackup, finishBackup, hasTopic, type PlannedTopic, stageOf } from './backup-folder.js'
 import { cutCluster, idOf, requireBackupRights, type TopicCut, withCut } from './cluster-cut.js'
 import type { BackupDisk } from './partition-files.js'
-import { type BackupSource, unlessDeleted } from './source.js'
+import { type BackupSource, historiesOf, unlessDeleted } from './source.js'
 import { StagedPartition } from './staged-partition.js'
 import { HOLD_MS_MAX } from './write-hold.js'
 
@@ -175,7 +175,11 @@ class ClusterBackup {
     const report = { topics: cut.length, partitions: 0, records: 0, copied: 0, kept: 0, bytes: this.#bytes }
     const plan: PlannedTopic[] = []
     for (const { config, ends } of cut) {
-      const planned: PlannedTopic = { config, partitions: [] }
+      const planned: PlannedTopic = {
+        config,
+        partitions: [],
+        histories: await historiesOf(this.#options.cluster, config),
+      }
       for (const [partition, staged] of this.#staged.get(idOf(config))!.entries()) {
         this.#requireRunning()
         const { first, next } = ends[partition]

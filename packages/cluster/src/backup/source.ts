@@ -1,9 +1,9 @@
 import type { Destination } from '@walrus-log/actors'
-import { type Remote, systemErrorCode } from '@walrus-log/core'
+import { CURSOR_TOPIC, type History, type Remote, systemErrorCode, type TopicConfig } from '@walrus-log/core'
 import type { NodeCalls } from '../net/node-calls.js'
 
 /** As much of a cluster as a backup uses. */
-export interface BackupSource extends Pick<Destination, 'topics' | 'ends'> {
+export interface BackupSource extends Pick<Destination, 'topics' | 'ends' | 'histories'> {
   /** Undefined until a node has answered. */
   readonly clusterId: string | undefined
   /** Asks the partition's leader, through failovers. `isLoad`: the answer carries records. */
@@ -24,4 +24,12 @@ export function unlessDeleted<Result>(call: Promise<Result>): Promise<Result | u
     if (systemErrorCode(error) !== 'UNKNOWN_TOPIC') throw error
     return undefined
   })
+}
+
+/** Undefined: the topic is the cursor log, which needs none, or was deleted, or the node is of an earlier release. */
+export async function historiesOf(cluster: BackupSource, config: TopicConfig): Promise<History[] | undefined> {
+  if (config.name === CURSOR_TOPIC) return undefined
+  return unlessDeleted(cluster.histories(config)).catch((error) =>
+    systemErrorCode(error) === 'UNKNOWN_MESSAGE' ? undefined : Promise.reject(error),
+  )
 }

@@ -18,6 +18,7 @@ import {
   deniedInDoubt,
   type GroupChange,
   type GroupCursors,
+  type History,
   isDenial,
   type PartitionSize,
   producerIdOf,
@@ -349,6 +350,10 @@ export class ClusterDestination implements Destination {
     return this.#any({ what }, (node) => node.scheduledCount(topic, createdMs)).catch((error) =>
       systemErrorCode(error) === 'UNKNOWN_MESSAGE' ? null : Promise.reject(error),
     )
+  }
+
+  histories({ name, createdMs }: Pick<TopicConfig, 'name' | 'createdMs'>): Promise<History[]> {
+    return this.#any({ what: `reading the history of topic ${name}` }, (node) => node.histories(name, createdMs))
   }
 
   shortenCursors(): Promise<number> {

@@ -75,7 +75,7 @@ export class LeaderCache {
     if (leader === undefined)
       throw new WalrusError(
         'ASK_TIMEOUT',
-        `the node does not know yet that partition ${place.partition} was added; retry`,
+        `the node does not know yet that partition ${place.partition} of ${place.topic} was added; retry`,
       )
     // A node that is cut off keeps naming an old leader.
     if (found && found.lease >= (leader.lease ?? 0)) {

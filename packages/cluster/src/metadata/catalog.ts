@@ -1,4 +1,13 @@
-import { isNodeFileName, newTopicConfig, type TopicConfig, type TopicRequest } from '@walrus-log/core'
+import {
+  firstHistory,
+  type History,
+  isNodeFileName,
+  newTopicConfig,
+  nextEpochId,
+  type TopicConfig,
+  type TopicRequest,
+  withEpoch,
+} from '@walrus-log/core'
 import type { IndexEntry } from '@walrus-log/store/internal/tier/types.js'
 import type { Registers } from './registers.js'
 
@@ -124,6 +133,8 @@ export const nameKey = (topic: string): string => `name/${topic.toLowerCase()}`
 export const deletedKey = (topic: string): string => `deleted/${topic}`
 /** Its register has the offset below which the partition's records are forgotten. It never falls. */
 export const trimmedKey = (partition: string): string => `trimmed/${partition}`
+/** Its register has the partition's `History`. It changes only together with a new lease. */
+export const historyKey = (partition: string): string => `history/${partition}`
 export const topicId = (topic: string, deletions: number): string => (deletions === 0 ? topic : `${topic}~${deletions}`)
 /** `topic` is an id: see `Catalog.idOf`. */
 export const partitionKey = (topic: string, partition: number): string => `${topic}/${partition}`
@@ -194,6 +205,17 @@ export class Catalog {
   /** Records below it are forgotten. */
   trimmed(partition: string): number {
     return (this.#registers.get(trimmedKey(partition))?.value as number | undefined) ?? 0
+  }
+
+  historyOf(partition: string): History {
+    const history = this.#registers.get(historyKey(partition))?.value as History | undefined
+    return history ?? firstHistory(this.topics.get(partitionOf(partition).topic)?.createdMs ?? 0)
+  }
+
+  /** The register that begins an epoch with a lease. `leaderEpoch` is the lease's number if records are given up for it. */
+  epochFor(partition: string, offset: number, nowMs: number, leaderEpoch?: number): [string, History] {
+    const history = this.historyOf(partition)
+    return [historyKey(partition), withEpoch(history, { id: nextEpochId(history, nowMs), offset, leaderEpoch })]
   }
 
   get store(): StoreEntry | undefined {

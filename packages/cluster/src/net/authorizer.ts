@@ -53,7 +53,7 @@ function requireOnTopic(
     return
   }
   // A backup reads it. No token may write it.
-  if (topic === SCHEDULE_TOPIC && /^(whereIs|ends|read)$/.test(name)) {
+  if (topic === SCHEDULE_TOPIC && /^(whereIs|ends|read|histories)$/.test(name)) {
     requireClusterRight(caller, 'backup')
     return
   }

@@ -4,6 +4,7 @@ import {
   type AnswerMessage,
   type GroupChange,
   type GroupCursors,
+  type History,
   PARTITIONS_MAX,
   type PartitionSize,
   type TopicConfig,
@@ -143,6 +144,8 @@ export interface NodeCalls {
   scheduleHere(request: ScheduleRequest): ScheduleReply
   /** null: nothing was ever scheduled in the cluster. */
   scheduledCount(topic: string, createdMs: number): number | null
+  /** To any node: the history of each of the topic's partitions, as of the call. */
+  histories(topic: string, createdMs: number): History[]
   scheduledCountHere(topic: string, createdMs: number): number
 
   shortenCursors(): number
@@ -411,6 +414,7 @@ const FORMS: { [Name in keyof NodeMethods]: z.ZodType } = {
   schedule: z.tuple([scheduleRequest]),
   scheduleHere: z.tuple([scheduleRequest]),
   scheduledCount: z.tuple([z.string(), count]),
+  histories: z.tuple([z.string(), count]),
   scheduledCountHere: z.tuple([z.string(), count]),
   shortenCursors: z.tuple([]),
   take: z.tuple([

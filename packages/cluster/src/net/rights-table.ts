@@ -60,6 +60,7 @@ export const RIGHTS_TABLE: Table = {
   ends: { needs: 'describe', topic: partition, onCursors: 'any' },
   sizeOf: { needs: 'describe', topic: partition },
   scheduledCount: { needs: 'describe', topic },
+  histories: { needs: 'describe', topic },
   STATE: { needs: 'describe', topic },
   // Also `produce` to create the topic, and `admin` to change a setting: see `requireEffectRight`.
   openTopic: { needs: 'describe', topic, owner: ([, request]) => request.owner, onCursors: 'any', takesCaller: true },

@@ -34,4 +34,5 @@ export const scheduleRequest = z.object({
       'a record without a value needs a key',
     ),
   cancels: z.array(count).max(SCHEDULE_CANCELS_MAX),
+  cancelEpochs: z.array(count.nullable()).max(SCHEDULE_CANCELS_MAX).optional(),
 })

@@ -7,8 +7,12 @@ import {
   CURSOR_TOPIC,
   type CursorKey,
   type FileSystem,
+  HISTORY_FILE,
   isDamage,
+  leaderEpochAfterLoss,
+  loadHistory,
   markComplete,
+  maybeNoteRestore,
   openSegmentFile,
   openWatermarks,
   publishFile,
@@ -21,15 +25,25 @@ import {
   segmentFileName,
   systemErrorCode,
   type TopicConfig,
+  type TopicHistory,
   TopicStore,
   verifyLog,
   WalrusError,
   WatermarkPlaces,
   walkHeaders,
+  withOpening,
 } from '@walrus-log/core'
 import { dropIncoming, finishBackup, isClusterBackup } from '../backup/backup-folder.js'
 import type { NodeMachine } from '../machine.js'
-import { type LeaseEntry, leaseKey, partitionKey, type TopicEntry, topicKey, trimmedKey } from '../metadata/catalog.js'
+import {
+  historyKey,
+  type LeaseEntry,
+  leaseKey,
+  partitionKey,
+  type TopicEntry,
+  topicKey,
+  trimmedKey,
+} from '../metadata/catalog.js'
 import { rewindCursors } from './rewind-cursors.js'
 import { COPIES_WANTED, FORMER_CURSORS_TOPIC } from './topics.js'
 
@@ -120,6 +134,7 @@ function prepare({ fs, dateMs }: Pick<NodeMachine, 'fs' | 'dateMs'>, directory: 
   const taken = topics.find(({ name }) => TAKEN_NAMES.includes(name.toLowerCase()))
   if (taken !== undefined) throw refused(`the name ${taken.name} is reserved on a node; rename that topic's folder`)
   store.finishDeletions()
+  maybeNoteRestore(fs, directory)
   const entries = openWatermarks(fs, directory, { opening: 1, pid: process.pid, openedMs: dateMs() })
   const watermarks = new WatermarkPlaces(directory, 1, entries)
   const ready = ({ name, createdMs, segmentBytes, partitions }: TopicConfig) =>
@@ -143,7 +158,9 @@ function prepare({ fs, dateMs }: Pick<NodeMachine, 'fs' | 'dateMs'>, directory: 
     rewindCursors(fs, directory, endOf, dateMs)
     cursors.ends = ready(cursors.config)
   }
-  const registers = [...readied.values()].flatMap(({ config, ends }) => registersOf(config, ends, node))
+  const registers = [...readied.values()].flatMap(({ config, ends }) =>
+    registersOf(config, ends, loadHistory(fs, path.join(directory, config.name)), node, dateMs()),
+  )
   requireSound(fs, directory, dateMs())
   for (const { config, ends } of readied.values())
     for (const [partition, range] of ends.entries())
@@ -151,9 +168,18 @@ function prepare({ fs, dateMs }: Pick<NodeMachine, 'fs' | 'dateMs'>, directory: 
   return registers
 }
 
-function registersOf(config: TopicConfig, ends: ReturnType<typeof readyForReplication>[], node: number): Register[] {
+function registersOf(
+  config: TopicConfig,
+  ends: ReturnType<typeof readyForReplication>[],
+  known: TopicHistory,
+  node: number,
+  nowMs: number,
+): Register[] {
   const { name, partitions, createdMs, ...settings } = config
-  const leaseFirst = Math.max(1, ...ends.map(({ epochLast }) => epochLast))
+  const epochLast = Math.max(1, known.leaderEpoch, ...ends.map((end) => end.epochLast))
+  const leaseFirst = known.loss === undefined ? epochLast : leaderEpochAfterLoss(epochLast, nowMs)
+  const opening = { createdMs, ends: ends.map(({ offsetNext }) => offsetNext), leaderEpoch: leaseFirst, nowMs }
+  const histories = withOpening(known, opening).partitions
   if (settings.durability === 'none') settings.durability = 'os'
   if (settings.durability === 'store') settings.durability = 'disk'
   const entry: TopicEntry = { partitions, copies: settings.copies ?? COPIES_WANTED, createdMs, settings, leaseFirst }
@@ -161,6 +187,7 @@ function registersOf(config: TopicConfig, ends: ReturnType<typeof readyForReplic
   const registers: Register[] = [[topicKey(name), entry]]
   for (const [partition, { offsetFirst }] of ends.entries()) {
     registers.push([leaseKey(partitionKey(name, partition), leaseFirst), lease])
+    registers.push([historyKey(partitionKey(name, partition)), histories[partition]])
     if (offsetFirst > 0) registers.push([trimmedKey(partitionKey(name, partition)), offsetFirst])
   }
   return registers
@@ -231,11 +258,12 @@ export function adoptedRegisters(fs: FileSystem, directory: string): Register[] 
 /** To be called once the cluster has decided anything, because its beginning is on the disk then. */
 export function finishAdoption(fs: FileSystem, directory: string): void {
   if (!isAdopted(fs, directory)) return
-  // The partitions themselves know the names and their epochs from now on.
+  // From now on the partitions know the producers' names and epochs, and the metadata has the histories.
   for (const { name } of new TopicStore(fs, directory).list()) {
-    const registry = path.join(directory, name, REGISTRY_FILE)
-    if (fs.exists(registry)) fs.remove(registry)
-    fs.syncDirectory(path.dirname(registry))
+    const folder = path.join(directory, name)
+    for (const file of [REGISTRY_FILE, HISTORY_FILE])
+      if (fs.exists(path.join(folder, file))) fs.remove(path.join(folder, file))
+    fs.syncDirectory(folder)
   }
   fs.remove(path.join(directory, ADOPTED_FILE))
 }

@@ -84,7 +84,7 @@ export class ClusterNode {
       const opened = { opening, pid: process.pid, openedMs: machine.dateMs() }
       const entries = openWatermarks(fs, this.#directory, opened)
       const watermarks = new WatermarkPlaces(this.#directory, opening, entries)
-      this.#traffic = new Traffic(options, this.#standing, watermarks, this.#parts)
+      this.#traffic = new Traffic(machine, options, this.#standing, watermarks, this.#parts)
     } catch (error) {
       this.#lock.release()
       throw error

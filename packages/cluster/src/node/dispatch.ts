@@ -3,6 +3,7 @@
 
 import { nameConflict, systemErrorCode, WalrusError, type WatermarkPlaces } from '@walrus-log/core'
 import type { RaftUser } from '../controller/raft.actor.js'
+import type { Machine } from '../machine.js'
 import { leaseKey, nodeKey, partitionOf, STORE_KEY, storedKey } from '../metadata/catalog.js'
 import { runCall } from '../net/authorizer.js'
 import type { NodeMessage, Places } from '../net/messages.js'
@@ -20,6 +21,7 @@ import type { FilledNodeOptions } from './options.js'
 import { topicDeleted } from './topics.js'
 
 export class Traffic implements ReplicaOutlet {
+  readonly #machine: Machine
   readonly #options: FilledNodeOptions
   readonly #standing: NodeMembership
   readonly watermarks: WatermarkPlaces
@@ -37,7 +39,14 @@ export class Traffic implements ReplicaOutlet {
   /** The peer for the metadata waits for its disk. */
   isPeerHanging = false
 
-  constructor(options: FilledNodeOptions, standing: NodeMembership, watermarks: WatermarkPlaces, parts: NodeParts) {
+  constructor(
+    machine: Machine,
+    options: FilledNodeOptions,
+    standing: NodeMembership,
+    watermarks: WatermarkPlaces,
+    parts: NodeParts,
+  ) {
+    this.#machine = machine
     this.#options = options
     this.#standing = standing
     this.watermarks = watermarks
@@ -129,6 +138,16 @@ export class Traffic implements ReplicaOutlet {
       expected.push([storedKey(partition), metadata.registers.versionOf(storedKey(partition))])
       set.push([storedKey(partition), { ...stored, local: stored.next }])
     }
+    // Only a leader that hands its lease over knows that the log continues. Otherwise all nodes may have been restored from a cold backup,
+    // and an only replica may have lost records.
+    const before = catalog.chains.get(partition)?.at(-1)
+    const { nodeId } = this.#options
+    if (
+      before?.holder !== nodeId ||
+      before.generation !== catalog.nodes.get(nodeId)?.generation ||
+      lease.copies.length === 1
+    )
+      set.push(catalog.epochFor(partition, lease.first, this.#machine.dateMs()))
     await metadata.change({ expected, set }).catch(() => {})
   }
 

@@ -3,14 +3,15 @@ import {
   type CursorKey,
   CursorTable,
   cursorBatches,
-  cursorEnd,
-  cursorWithin,
+  cursorsPastEnd,
   decodeCursor,
   encodeBatch,
   encodeCursor,
   type FileSystem,
+  forgetKafkaMembers,
   isWalrusError,
   PartitionLog,
+  rewound,
   TopicStore,
 } from '@walrus-log/core'
 import { PIECE_BYTES, ReplicaReader } from '../replication/replica-reader.js'
@@ -18,7 +19,7 @@ import { visitRecords } from '../replication/values.js'
 
 /**
  * Moves committed offsets that lie beyond the end of their partitions back to it, durably, as a log on one host does when it opens a topic.
- * Otherwise the groups would skip the records that get those offsets next. No process has the log open. `endOf`: undefined for a deleted topic.
+ * Otherwise the groups would skip the records that get those offsets next. Kafka's members have to rejoin. No process has the log open. `endOf`: undefined for a deleted topic.
  */
 export function rewindCursors(
   fs: FileSystem,
@@ -39,12 +40,9 @@ export function rewindCursors(
     producersSince: 0,
   })
   try {
-    const rewound = [...readCursors(fs, log).entries()].flatMap((entry) => {
-      const end = endOf(entry)
-      if (end === undefined || cursorEnd(entry) <= end) return []
-      return encodeCursor({ ...entry, ...cursorWithin(entry, 0, end), generation: entry.generation + 1 })
-    })
-    for (const values of cursorBatches(rewound)) {
+    const table = readCursors(fs, log)
+    const moved = cursorsPastEnd(table, endOf).map((entry) => rewound(entry, endOf(entry)!))
+    for (const values of cursorBatches([...moved, ...forgetKafkaMembers(table)].map((entry) => encodeCursor(entry)))) {
       const records = values.map((value) => ({ value }))
       const origin = { producerId: 0, producerEpoch: 0, sequenceFirst: 0, timestampMs: now() }
       log.appendBatch(encodeBatch(records, origin).region, 0)

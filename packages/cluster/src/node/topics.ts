@@ -237,8 +237,12 @@ export class Topics {
     if (entry.partitions > before) {
       const leases = this.#firstLeases(topic, entry.partitions - before, entry.copies)
       this.#creating.set(topic, leases)
-      for (const [index, lease] of leases.entries())
-        set.push([leaseKey(this.#catalog.keyOf(topic, before + index), entry.leaseFirst ?? 1), lease])
+      for (const [index, lease] of leases.entries()) {
+        const partition = this.#catalog.keyOf(topic, before + index)
+        set.push([leaseKey(partition, entry.leaseFirst ?? 1), lease])
+        // A restored cluster may add a partition that it has lost.
+        if (isGrowing) set.push(this.#catalog.epochFor(partition, 0, this.#machine.dateMs()))
+      }
     }
     const isCompacted = entry.settings?.cleanup === 'compact'
     if (isCompacted) set.push(...this.#unstored(topic, entry))

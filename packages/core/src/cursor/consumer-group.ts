@@ -177,7 +177,7 @@ export class ConsumerGroup<Member extends GroupStart> {
     const checks = cursors.map(async ({ partition, offset }) => {
       if (offset === null) return
       const { first, next } = await this.#options.endsOf(partition)
-      if (offset > next) requireOffset(offset, partition, first, next)
+      if (offset > next) requireOffset(offset, this.#options.key.topic, partition, first, next)
     })
     await Promise.all(checks)
   }
@@ -303,7 +303,8 @@ export class ConsumerGroup<Member extends GroupStart> {
     const ends = await Promise.all(this.#partitions.map(this.#options.endsOf))
     const nexts = ends.map(({ next }) => next)
     for (const [partition, { first, next }] of ends.entries()) {
-      if (this.#cursorOf(partition) === undefined) requireOffset(offsetInAll(from, next, nexts), partition, first, next)
+      if (this.#cursorOf(partition) === undefined)
+        requireOffset(offsetInAll(from, next, nexts), this.#options.key.topic, partition, first, next)
     }
   }
 

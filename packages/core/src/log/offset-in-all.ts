@@ -9,11 +9,11 @@ export function offsetInAll(offset: number, next: number, nextOfEach: readonly n
 }
 
 /** Throws `OFFSET_OUT_OF_RANGE` unless a consumer can continue at `offset`. */
-export function requireOffset(offset: number, partition: number, first: number, next: number): void {
+export function requireOffset(offset: number, topic: string, partition: number, first: number, next: number): void {
   if (offset >= first && offset <= next) return
   throw new WalrusError(
     'OFFSET_OUT_OF_RANGE',
-    `partition ${partition} has offsets ${first} to ${next - 1}, but ${offset} was asked for; use an offset from ${first} to ${next}`,
+    `partition ${partition} of ${topic} has offsets ${first} to ${next - 1}, but ${offset} was asked for; use an offset from ${first} to ${next}`,
     { first, next, offset },
   )
 }

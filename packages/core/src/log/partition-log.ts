@@ -31,6 +31,8 @@ export interface PartitionLogOptions {
   now: () => number
   /** A higher lease epoch than the one found; by default the next one. */
   leaseEpoch?: number
+  /** The next one is at least this. */
+  leaseEpochMin?: number
   knownGood?: KnownGood
   /** Whether nothing else works on the directory, as it is unless the partition was in use before. */
   tidy?: boolean
@@ -100,7 +102,7 @@ export class PartitionLog {
     })
     this.#options = options
     this.directory = options.directory
-    this.leaseEpoch = options.leaseEpoch ?? recovered.epochLast + 1
+    this.leaseEpoch = options.leaseEpoch ?? Math.max(recovered.epochLast + 1, options.leaseEpochMin ?? 0)
     this.#open = recovered.open
     this.#offsetNext = recovered.offsetNext
     this.acknowledgedOffset = recovered.offsetNext

@@ -43,6 +43,14 @@ export class WatermarkPlaces {
     return { file: this.#file, ...entry, key, opening: this.#opening }
   }
 
+  /** Whether an earlier opening has acknowledged records past these ends of the topic's partitions. */
+  isPastEnd({ name, createdMs }: TopicConfig, ends: readonly number[]): boolean {
+    return ends.some((end, partition) => {
+      const entry = this.#places.get(watermarkKey(name, createdMs, partition))
+      return (entry?.acknowledged ?? entry?.synced ?? 0) > end
+    })
+  }
+
   /** The topic is gone for good: other partitions may have the places of its own. */
   free({ name, createdMs, partitions }: TopicConfig): void {
     for (let partition = 0; partition < partitions; partition++) {

@@ -29,6 +29,8 @@ export function loadWatermarks(fs: FileSystem, directory: string): Region | unde
 export interface WatermarkEntry {
   at: number
   synced: number
+  /** Set if records were acknowledged before they were synced. */
+  acknowledged?: number
 }
 
 /** The entries of a file, by key. */
@@ -36,7 +38,8 @@ export function watermarkEntries(region: Region): Map<string, WatermarkEntry> {
   const entries = new Map<string, WatermarkEntry>()
   for (const [key, at] of watermarkPlaces(region)) {
     const watermark = decodeWatermark(region, at)
-    entries.set(key, { at, synced: watermark?.isSynced ? watermark.offset : 0 })
+    if (watermark?.isSynced === false) entries.set(key, { at, synced: 0, acknowledged: watermark.offset })
+    else entries.set(key, { at, synced: watermark?.offset ?? 0 })
   }
   return entries
 }

@@ -2,6 +2,7 @@ import path from 'node:path'
 import { types } from 'node:util'
 import { isWalrusError, WalrusError, withCode } from '../errors.js'
 import { watermarkKey } from '../format/watermarks-file.js'
+import { noteLoss } from '../log/history-file.js'
 import { isName } from '../log/names.js'
 import { loadRegistry, REGISTRY_FILE } from '../log/producer-registry.js'
 import { checkSettings, SETTINGS_BYTES_MAX } from '../log/topic-file.js'
@@ -128,6 +129,7 @@ function verifyTopic(
   for (const [at, place] of places.entries()) {
     const partition = report.partitions[at]
     if (partition.findings.length === 0) continue
+    if (repair === 'cut' && partition.findings.some(isDamage)) noteLoss(fs, path.join(directory, topic), 'damage')
     report.kept.push(...repairPartition(fs, place, partition, repair, nowMs))
     // What it says of the end holds no more, unless nothing could be mended.
     const found = verifyAtRest(fs, { ...place, acknowledged: undefined }, walCheck).findings

@@ -13,14 +13,13 @@ import {
 import { asBackendError } from '../failures.js'
 import { visibleEnd } from '../records/index.js'
 import { topicIdOf } from '../topic-id.js'
-import { EmbeddedPartition, LEADER_EPOCH, type Rethrow } from './embedded-partition.js'
+import { EmbeddedPartition, leaderEpochOf, type Rethrow } from './embedded-partition.js'
 
 const BROKER_ID = 1
 /** Clients retry a storage error many times a second. One is reported in so long. */
 const REPORT_MS = 10_000
-const LEADERSHIP: Leadership = {
+const LEADERSHIP: Omit<Leadership, 'leaderEpoch'> = {
   leader: BROKER_ID,
-  leaderEpoch: LEADER_EPOCH,
   replicas: [BROKER_ID],
   inSyncReplicas: [BROKER_ID],
 }
@@ -183,7 +182,8 @@ export class EmbeddedBackend implements Backend {
   #describe(raw: RawTopic): BackendTopic {
     let topic = this.#topics.get(raw)
     if (topic === undefined) {
-      topic = { id: topicIdOf(raw.config), config: raw.config, leadership: () => LEADERSHIP }
+      const leadership = { ...LEADERSHIP, leaderEpoch: leaderEpochOf(raw.partitions?.[0]) }
+      topic = { id: topicIdOf(raw.config), config: raw.config, leadership: () => leadership }
       this.#topics.set(raw, topic)
     }
     return topic

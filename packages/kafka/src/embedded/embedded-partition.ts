@@ -1,5 +1,5 @@
 import type { RawLog, RawPartition } from '@walrus-log/actors/internal/log/raw/raw-log.js'
-import { isWalrusError, kafkaEpoch, kafkaSequenceAfter } from '@walrus-log/core'
+import { type Divergence, endOfLeaderEpoch, isWalrusError, kafkaEpoch, kafkaSequenceAfter } from '@walrus-log/core'
 import {
   BackendError,
   type BackendPartition,
@@ -9,14 +9,15 @@ import {
   type StoredBatches,
 } from '../backend.js'
 
-/** An embedded partition never has another leader. */
-export const LEADER_EPOCH = 0
+/** An embedded partition never has another leader, so its epoch rises only when it has lost records. */
+export const leaderEpochOf = (raw: RawPartition | undefined): number => raw?.place.divergences?.at(-1)?.leaderEpoch ?? 0
 
 /** Throws the `BackendError` for an error of the log. */
 export type Rethrow = (error: unknown) => never
 
 export class EmbeddedPartition implements BackendPartition {
-  readonly leaderEpoch = LEADER_EPOCH
+  readonly leaderEpoch: number
+  readonly divergence: Divergence | undefined
   readonly #log: RawLog
   readonly #topic: string
   readonly #raw: RawPartition
@@ -28,6 +29,8 @@ export class EmbeddedPartition implements BackendPartition {
     this.#log = log
     this.#topic = topic
     this.#raw = raw
+    this.leaderEpoch = leaderEpochOf(raw)
+    this.divergence = raw.place.divergences?.at(-1)
   }
 
   offsets(): PartitionOffsets {
@@ -74,7 +77,8 @@ export class EmbeddedPartition implements BackendPartition {
   }
 
   endOfEpoch(leaderEpoch: number): { leaderEpoch: number; end: number } | undefined {
-    return leaderEpoch === LEADER_EPOCH ? { leaderEpoch, end: this.#raw.end } : undefined
+    if (leaderEpoch > this.leaderEpoch) return undefined
+    return { leaderEpoch, end: endOfLeaderEpoch(this.#raw.place.divergences ?? [], leaderEpoch) ?? this.#raw.end }
   }
 
   #refuse(error: unknown): never {

@@ -1,5 +1,6 @@
 // Finds the partition that a request names, and tells a client that came to the wrong broker where to go.
 
+import type { Divergence } from '@walrus-log/core'
 import type { Backend, BackendPartition, BackendTopic, Broker } from '../backend.js'
 import { type Context, ErrorCode, type Operation } from '../wire/index.js'
 import { Refusal } from './refusal.js'
@@ -25,6 +26,26 @@ export async function findPartition(
   if (clientEpoch < 0 || clientEpoch === partition.leaderEpoch) return partition
   const reason = clientEpoch < partition.leaderEpoch ? 'FENCED_LEADER_EPOCH' : 'UNKNOWN_LEADER_EPOCH'
   throw new Refusal(reason, `the leader epoch is ${partition.leaderEpoch}`)
+}
+
+/** A consumer that was running has noticed by then that its group has forgotten it. */
+const REJOIN_MS = 5 * 60_000
+/** By connection: the divergences that it has fetched past, or from before. */
+const seenDivergences = new WeakMap<object, WeakSet<Divergence>>()
+
+/**
+ * A client without leader epochs cannot tell that records were lost before its position. So its first fetch past a recent divergence is
+ * refused. KafkaJS then rejoins its group and resumes at the cursor, and other clients retry. Throws a `Refusal`.
+ */
+export function requireRejoin({ clock }: Backend, context: Context, partition: BackendPartition, offset: number): void {
+  const { divergence } = partition
+  const { connection } = context
+  if (divergence === undefined || connection === undefined || clock.dateMs() > divergence.id + REJOIN_MS) return
+  const seen = seenDivergences.get(connection) ?? new WeakSet()
+  if (seen.has(divergence)) return
+  seenDivergences.set(connection, seen.add(divergence))
+  if (offset > divergence.offset)
+    throw new Refusal('NOT_LEADER_OR_FOLLOWER', `the records from offset ${divergence.offset} on were replaced`)
 }
 
 /** The leaders that one response names (KIP-951). They save the client a Metadata request and its backoff. */

@@ -278,6 +278,10 @@ class RequestContext implements Context {
     return this.#line.isClosed
   }
 
+  get connection(): object {
+    return this.#line
+  }
+
   readonly hangUp = (): void => {
     this.hasHungUp = true
   }

@@ -31,6 +31,8 @@ export interface Context {
   readonly principal: string
   /** Ask before looking the resource up, so that a refusal does not reveal whether it exists. */
   may(operation: Operation, type: Resource['type'], name: string): boolean
+  /** The same for all requests of one connection. */
+  readonly connection?: object
   /** Whether the connection has closed, so that no answer can be sent. */
   readonly isClosed: boolean
   /**

@@ -15,6 +15,7 @@ import {
   LOCK_FILE,
   LOG_ID_FILE,
   loadLogId,
+  noteLoss,
   publishFile,
   RESERVE_FILE,
   replayWal,
@@ -240,7 +241,9 @@ class TakeOver {
     publishFile(fs, directory, WATERMARKS_FILE, encodeWatermarks([]))
     publishFile(fs, directory, LOG_ID_FILE, Buffer.from(`${logId}\n`))
     assert(await this.#catchUp(writer), 'an empty directory has no other history')
+    for (const { name } of topics) noteLoss(fs, path.join(directory, name), 'takeover')
     publishFile(fs, directory, WATERMARKS_FILE, encodeWatermarks(topics))
+    this.#options.onEvent({ type: 'store-takeover' })
     this.#write({ ...current, revision: revisionOf(writer.manifest) })
   }
 

@@ -1,4 +1,4 @@
-import type { TopicConfig, TopicRequest } from '@walrus-log/core'
+import type { History, TopicConfig, TopicRequest } from '@walrus-log/core'
 import type { AheadRequest, FillReply, FillRequest } from '../pool/tasks.js'
 import type { ScheduleReply, ScheduleRequest } from '../shared/schedule.js'
 import type { GroupAdminCalls, GroupCalls, GroupStats, KafkaGroupRequest } from './group-messages.js'
@@ -92,6 +92,8 @@ export interface ControlCalls extends GroupCalls, GroupAdminCalls {
   /** A secured cluster lists only topics that the client has a right to. It rejects with `FORBIDDEN` rather than omit the `wanted` one. */
   topics(wanted?: string): Promise<TopicConfig[]>
   topicStats(topic: TopicSlot): Promise<TopicStats>
+  /** The history of each partition, as of the call. */
+  histories(topic: TopicSlot): Promise<History[]>
   deleteTopic(name: string): Promise<void>
   trim(request: TrimRequest): Promise<TrimmedPartition[]>
   openProducer(request: OpenProducerRequest): Promise<OpenedProducer>

@@ -1,4 +1,4 @@
-import type { TopicConfig } from '@walrus-log/core'
+import type { Divergence, TopicConfig } from '@walrus-log/core'
 
 /** Where an open partition lies: its slot in shared memory, its writer, its files. */
 export interface PartitionPlace {
@@ -8,6 +8,8 @@ export interface PartitionPlace {
   directory: string
   /** Readers are shown gaps in place of damage: the log was opened with `recovery: 'skip'`. */
   skip: boolean
+  /** Of a log that this process writes: the epochs that follow a loss, if there are any. */
+  divergences?: readonly Divergence[]
 }
 
 /** An open topic, as the host tells it to any thread. `added-partitions.ts` replaces both fields when the topic grows. */

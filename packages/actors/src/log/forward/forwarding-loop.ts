@@ -131,6 +131,7 @@ export class ForwardingLoop {
     groups: (topic) => this.#options.destination.groups(topic),
     schedule: (request) => this.#options.destination.schedule(request),
     scheduledCount: (topic, createdMs) => this.#options.destination.scheduledCount(topic, createdMs),
+    histories: (topic) => this.#options.destination.histories(topic),
     changeGroup: (change) => this.#options.destination.changeGroup(change),
     backupTask: () => this.#options.destination.backupTask(),
     shortenCursors: () => this.#options.destination.shortenCursors(),

@@ -37,6 +37,7 @@ export interface ForwardingCalls
     | 'changeGroup'
     | 'schedule'
     | 'scheduledCount'
+    | 'histories'
     | 'shortenCursors'
     | 'backupTask'
   > {

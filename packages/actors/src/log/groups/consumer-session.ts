@@ -251,7 +251,7 @@ export class ConsumerSession<Value> {
     this.requireNoDeliveries()
     this.takeBack()
     if (partition === undefined ? this.held.all.length === 0 : this.held.get(partition) === undefined)
-      throw notAssigned(this.#options.group, partition)
+      throw notAssigned(this.#options.topic.config.name, this.#options.group, partition)
     await this.refresh()
     const targets: { partition: AssignedPartition<Value>; offset: number }[] = []
     const nexts = highWatermarks(this.#options.client, this.#options.topic.partitions)
@@ -341,19 +341,19 @@ export class ConsumerSession<Value> {
       return offsetOfTime(client, topic, { partition, timestampMs: position.getTime(), fileSystem })
     }
     const offset = offsetInAll(position, next, nexts)
-    requireOffset(offset, partition, first, next)
+    requireOffset(offset, topic.config.name, partition, first, next)
     return offset
   }
 }
 
-function notAssigned(group: string, partition: number | undefined): WalrusError {
+function notAssigned(topic: string, group: string, partition: number | undefined): WalrusError {
   if (partition === undefined) {
-    const message = `all partitions are assigned to other consumers of group ${JSON.stringify(group)}, so this one has nothing to move; stop those consumers first, or let them seek`
+    const message = `all partitions of ${topic} are assigned to other consumers of group ${JSON.stringify(group)}, so this one has nothing to move; stop those consumers first, or let them seek`
     return new WalrusError('INVALID_ARGUMENT', message)
   }
   return new WalrusError(
     'INVALID_ARGUMENT',
-    `partition ${partition} is assigned to another consumer of group ${JSON.stringify(group)}; call seek on that consumer`,
+    `partition ${partition} of ${topic} is assigned to another consumer of group ${JSON.stringify(group)}; call seek on that consumer`,
     { field: 'partition' },
   )
 }

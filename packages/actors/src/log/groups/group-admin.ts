@@ -160,7 +160,7 @@ async function offsetOf(topic: AdministeredTopic, partition: number, target: Con
     return offsetOfTime(client, place, { partition, timestampMs: target.getTime(), fileSystem: access.fileSystem })
   const { first, next } = endsOf(topic, partition)
   if (typeof target === 'string') return target === 'start' ? first : next
-  requireOffset(target, partition, first, next)
+  requireOffset(target, place.config.name, partition, first, next)
   return target
 }
 

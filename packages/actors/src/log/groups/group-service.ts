@@ -1,14 +1,17 @@
 import {
   ConsumerGroup,
+  type CursorEntry,
   type CursorKey,
   consumerFenced,
   cursorEnd,
-  cursorWithin,
+  cursorsPastEnd,
+  forgetKafkaMembers,
   type GroupChange,
   type GroupCursors,
   groupsOf,
   KafkaGroups,
   ownerBySettings,
+  rewound,
   type TopicConfig,
   type TopicOwner,
   WalrusError,
@@ -216,24 +219,28 @@ export class GroupService implements GroupCalls, GroupAdminCalls {
     )
   }
 
-  /** Before any producer can append to a topic: what its groups handled and a crash took back must not count for what comes. */
-  async topicOpened(place: TopicPlace): Promise<void> {
-    // A cursor log that cannot be read is told to those who consume; records can be read and written without it.
+  /** Whether a group has handled records that the topic, which is being opened, no longer has. */
+  async isPastEnd(place: TopicPlace): Promise<boolean> {
+    return (await this.#pastEnd(place)).length > 0
+  }
+
+  async #pastEnd(place: TopicPlace): Promise<CursorEntry[]> {
+    // A cursor log that cannot be read is reported to consumers; records can be read and written without it.
     const log = await this.#load(false).catch(() => undefined)
-    if (log === undefined) return
+    if (log === undefined) return []
     const { name, createdMs } = place.config
-    const moved = [...log.table.entries()].filter(
-      (entry) =>
-        entry.topic === name && entry.createdMs === createdMs && cursorEnd(entry) > this.#next(place, entry.partition),
+    return cursorsPastEnd(log.table, (key) =>
+      key.topic === name && key.createdMs === createdMs ? this.#next(place, key.partition) : undefined,
     )
-    if (moved.length === 0) return
-    await log.write(
-      moved.map((entry) => ({
-        ...entry,
-        ...cursorWithin(entry, 0, this.#next(place, entry.partition)),
-        generation: entry.generation + 1,
-      })),
-    )
+  }
+
+  /** Before any producer can append to a topic that may have lost records, so that no group skips the ones that replace them. */
+  async rewind(place: TopicPlace): Promise<void> {
+    const moved = await this.#pastEnd(place)
+    const log = this.#log
+    if (log === undefined) return
+    const cursors = moved.map((entry) => rewound(entry, this.#next(place, entry.partition)))
+    await log.write([...cursors, ...forgetKafkaMembers(log.table)])
     await log.catchUp()
     for (const entry of moved) {
       const { topic, partition, group } = entry
@@ -315,7 +322,8 @@ export class GroupService implements GroupCalls, GroupAdminCalls {
   }
 
   #next({ partitions }: TopicPlace, partition: number): number {
-    return highWatermark(this.#client, partitions[partition])
+    // A restored topic may have fewer partitions than its groups know.
+    return partition < partitions.length ? highWatermark(this.#client, partitions[partition]) : 0
   }
 
   #requireOpen(): void {

@@ -98,7 +98,7 @@ export class ReadOnlyGroups {
     }
     const nexts = highWatermarks(this.#client, place.partitions)
     const offset = offsetInAll(from, next, nexts)
-    requireOffset(offset, partition, first, next)
+    requireOffset(offset, place.config.name, partition, first, next)
     return offset
   }
 

@@ -1,4 +1,12 @@
-import { checkName, inOrder, type Remote, type TopicConfig, type TopicRequest, WalrusError } from '@walrus-log/core'
+import {
+  checkName,
+  type History,
+  inOrder,
+  type Remote,
+  type TopicConfig,
+  type TopicRequest,
+  WalrusError,
+} from '@walrus-log/core'
 import {
   HEADER_FORWARDED_AT,
   HEADER_STATE_AT,
@@ -271,6 +279,10 @@ export class ForwardingHost implements LogHost {
     ])
     const stats = await topicStatsOf(this.memory, place, groups, (partition) => this.#calls.sizeOf(partition.slot))
     return scheduled === null ? stats : { ...stats, scheduled }
+  }
+
+  async histories(slot: TopicSlot): Promise<History[]> {
+    return this.#calls.histories(this.#require(slot).config)
   }
 
   schedule = (request: ScheduleRequest) => this.#calls.schedule(request)

@@ -1,6 +1,7 @@
 import { existsSync } from 'node:fs'
 import path from 'node:path'
 import {
+  type History,
   type ReadPosition,
   SCHEDULE_TOPIC,
   SCHEDULE_TOPIC_REQUEST,
@@ -31,6 +32,8 @@ export interface HostScheduleOptions {
   /** Opens a topic, after `require` has passed. No other change of the topic comes between the two. */
   open(topic: string, request: TopicRequest, require?: () => Promise<void>): Promise<TopicPlace>
   trim(slot: number, before: number): Promise<unknown>
+  /** Of the topic's first partition. */
+  historyOf(place: TopicPlace): History
 }
 
 /** Of the open segment, a batch's position is remembered each time that it has grown by this. */
@@ -130,6 +133,7 @@ export class HostSchedule {
     return {
       first: shared.firstOffset,
       next: shared.durableOffset,
+      history: this.#options.historyOf(place),
       async append(batches) {
         const results = await Promise.allSettled(batches.map((values) => producer.appendBatch(values)))
         const failure = results.find((result) => result.status === 'rejected')

@@ -4,6 +4,7 @@ import {
   type CursorEntry,
   changedTopicConfig,
   type DirectoryLock,
+  type History,
   isIncomplete,
   isWalrusError,
   NodeFileSystem,
@@ -35,13 +36,13 @@ import { type GroupHost, GroupService } from '../groups/group-service.js'
 import { Maintenance } from '../maintenance/maintenance.js'
 import { keptRange, trimTopic } from '../maintenance/trimmable.js'
 import { ReaderPool } from '../pool/reader-pool.js'
-import type { TopicFiles } from '../pool/store-calls.js'
+import type { OpenedFiles, TopicFiles } from '../pool/store-calls.js'
 import type { AheadRequest, FillReply, FillRequest } from '../pool/tasks.js'
 import { closedError, deletedTopicError, storeFencedError } from '../shared/errors.js'
 import type { CursorEvent } from '../shared/events.js'
 import type { FilledOpenOptions } from '../shared/options.js'
 import type { ScheduleReply, ScheduleRequest } from '../shared/schedule.js'
-import { endReading } from '../shared/shared-partition.js'
+import { endReading, SharedPartition } from '../shared/shared-partition.js'
 import type { OpenStore } from '../shared/store.js'
 import { requireNoStoreSettings } from '../shared/store-options.js'
 import type { StartWriter } from '../write/writer-threads.js'
@@ -58,6 +59,7 @@ import { publishedWriters, StatsPublisher } from './published-stats.js'
 import type { WalrusStats } from './stats.js'
 import { directoryOf, hasStore, type LogLocation } from './store-opening.js'
 import { TopicFeed } from './topic-feed.js'
+import { TopicHistories } from './topic-histories.js'
 import { sizeByFiles, topicStatsOf } from './topic-stats.js'
 import { wakeAll } from './wake-all.js'
 
@@ -88,6 +90,7 @@ export class Host implements LogHost, GroupHost {
   readonly #changes = new Changes()
   readonly #producers: ProducerOpenings
   readonly #feed: TopicFeed
+  readonly #histories: TopicHistories
   #schedule!: HostSchedule
   #closing: Promise<void> | undefined
 
@@ -135,6 +138,10 @@ export class Host implements LogHost, GroupHost {
       change: (topic, action) => this.change(topic, action),
       open: (name, request) => this.#openTopic(name, request),
     })
+    this.#histories = new TopicHistories(
+      (topic, history) => pool.store.saveHistory(topic, history).finally(() => store?.notify({ type: 'topic', topic })),
+      (event) => this.#options.onEvent?.(event),
+    )
     this.#store = store
     if (store === undefined) return
     this.maintenance.useStore((topic, partition, bases) => store.store.settled(topic, partition, bases), store.notify)
@@ -200,6 +207,7 @@ export class Host implements LogHost, GroupHost {
           return this.#openTopic(topic, request)
         }),
       trim: (slot, before) => this.maintenance.trim(slot, before),
+      historyOf: (place) => this.#histories.of(place, 0),
     })
     this.#stats = new StatsPublisher(this.directory, () => ({
       writers: publishedWriters(this.memory, this.stats()),
@@ -279,7 +287,13 @@ export class Host implements LogHost, GroupHost {
     const { partitions: before, config: known } = place
     if (!isDeepStrictEqual(config.durability, known.durability))
       await this.#partitions.setDurability(before, config.durability)
-    const { partitions: added } = await this.#partitions.open(config, registry, before.length)
+    const { partitions: added } = await this.#partitions.open(
+      config,
+      registry,
+      this.#histories.leaderEpochOf(place),
+      before.length,
+    )
+    this.#histories.describe(place, added)
     place.config = config
     if (added.length > 0) {
       // A record must not be acknowledged in a partition that the store's next cut would leave out.
@@ -292,24 +306,23 @@ export class Host implements LogHost, GroupHost {
   }
 
   async #openTopic(name: string, request: TopicRequest): Promise<TopicPlace> {
-    const { config, registry } = await this.#settleSettings(name, request)
+    const { config, registry, isNew } = await this.#settleSettings(name, request)
     const open = await this.placeOf(name)
     if (open !== undefined) {
       await this.#reconfigure(open, { config, registry })
       return open
     }
     this.#store?.notify({ type: 'topic', topic: name })
-    const place = this.#partitions.open(config, registry).then((opened) => this.#announce(opened))
+    const place = this.#recover({ config, registry, isNew })
     this.#topics.set(name, { place })
     place.catch(() => this.#topics.delete(name))
-    if (name !== CURSOR_TOPIC) await this.#placeCursors(await place)
     const opened = await place
     this.#watch(opened)
     return opened
   }
 
   /** Creates or changes the topic's settings, and returns those that hold on this host. */
-  async #settleSettings(name: string, request: TopicRequest): Promise<TopicFiles> {
+  async #settleSettings(name: string, request: TopicRequest): Promise<OpenedFiles> {
     const store = this.#store
     if (store === undefined) requireNoStoreSettings(request)
     if (this.memory.isFenced) {
@@ -317,21 +330,35 @@ export class Host implements LogHost, GroupHost {
       if (known === undefined || !isDeepStrictEqual(changedTopicConfig(known, request), known)) throw storeFencedError()
     }
     const defaults = { durability: this.#options.durability, segmentBytes: store && STORE_SEGMENT_BYTES }
-    const { config, registry } = await this.#pool.store.openTopic(name, request, defaults)
+    const { config, ...files } = await this.#pool.store.openTopic(name, request, defaults)
     if (store === undefined) requireNoStoreSettings({ durability: config.durability })
-    return { config: store?.effective(config) ?? config, registry }
+    return { ...files, config: store?.effective(config) ?? config }
   }
 
-  /** Tells the store of a recovered topic. With `'store'`, the disk may have records that nothing may see before the bucket has them. */
-  async #announce(place: TopicPlace): Promise<TopicPlace> {
-    this.#notifyOpened(place)
-    try {
-      await this.#whenStored(place)
-    } catch (error) {
-      await this.#closeTopic(place)
-      throw error
-    }
-    return place
+  async #recover({ config, registry, isNew }: OpenedFiles): Promise<TopicPlace> {
+    // No offset of the cursor log is kept anywhere else.
+    const isCursors = config.name === CURSOR_TOPIC
+    const known = isNew || isCursors ? undefined : await this.#pool.store.loadHistory(config.name)
+    const endsOf = ({ partitions }: TopicPlace): number[] =>
+      partitions.map(({ slot }) => new SharedPartition(this.memory, slot).localOffset)
+    return this.#histories.open(config, known, {
+      open: (leaseEpochMin) => this.#partitions.open(config, registry, leaseEpochMin),
+      close: (place) => this.#closeTopic(place),
+      endsOf,
+      // With `'store'`, the disk may have records that nothing may see before the bucket has them.
+      announce: (place) => {
+        this.#notifyOpened(place)
+        return this.#whenStored(place)
+      },
+      hasLost: async (place) =>
+        !isCursors && ((await this.groups.isPastEnd(place)) || this.#watermarks.isPastEnd(config, endsOf(place))),
+      rewindGroups: (place) => this.groups.rewind(place),
+    })
+  }
+
+  async histories(topic: TopicSlot): Promise<History[]> {
+    const place = await this.#opened(topic)
+    return place.partitions.map(({ partition }) => this.#histories.of(place, partition))
   }
 
   #notifyOpened({ config: { name: topic, createdMs }, partitions }: TopicPlace): void {
@@ -345,17 +372,6 @@ export class Host implements LogHost, GroupHost {
 
   #watch({ config, partitions }: TopicPlace): void {
     this.maintenance.watch(this.#store?.maintained(config) ?? config, partitions)
-  }
-
-  /** Cursors are never past the data; a topic in which they may be is not opened. */
-  async #placeCursors(place: TopicPlace): Promise<void> {
-    try {
-      await this.groups.topicOpened(place)
-    } catch (error) {
-      this.#topics.delete(place.config.name)
-      await this.#closeTopic(place)
-      throw error
-    }
   }
 
   async topics(): Promise<TopicConfig[]> {
@@ -434,6 +450,7 @@ export class Host implements LogHost, GroupHost {
         endReading(this.memory, partitions)
         await this.maintenance.unwatch(partitions.map(({ slot }) => slot))
         this.groups.topicDeleted(name)
+        this.#histories.forget(place)
         await this.#closeTopic(place)
       }
       await this.#pool.store.deleteTopic(name).finally(() => this.#store?.notify({ type: 'topic', topic: name }))
@@ -450,6 +467,7 @@ export class Host implements LogHost, GroupHost {
     this.#requireUnfenced()
     if (!request.isOwner) await this.#pool.store.requireSafeTrim(topic.config, keptRange(this.memory, topic, request))
     const trimmed = await trimTopic(this.memory, topic, request, (slot, before) => this.maintenance.trim(slot, before))
+    await this.#histories.saveUnsaved((name, action) => this.change(name, action))
     // An owner's trim only frees space, and needs no commit of its own.
     if (topic.config.durability === 'store' && !request.isOwner) await this.stored(false)
     return trimmed
@@ -512,6 +530,7 @@ export class Host implements LogHost, GroupHost {
     this.beginClosing()
     await this.#schedule.close()
     await this.#changes.settled()
+    await this.#histories.saveUnsaved((_, action) => action())
     await this.maintenance.close()
     await this.#stats?.close()
     try {

@@ -62,10 +62,15 @@ export class OpenPartitions {
   }
 
   /** Opens all of a topic's partitions from `from` on, or none. */
-  async open(config: TopicConfig, registry: ProducerRegistry | undefined, from = 0): Promise<TopicPlace> {
+  async open(
+    config: TopicConfig,
+    registry: ProducerRegistry | undefined,
+    leaseEpochMin = 0,
+    from = 0,
+  ): Promise<TopicPlace> {
     const opening: Promise<PartitionPlace>[] = []
     for (let partition = from; partition < config.partitions; partition++)
-      opening.push(this.#open(config, partition, registry))
+      opening.push(this.#open(config, partition, registry, leaseEpochMin))
     const results = await Promise.allSettled(opening)
     const failed = results.find((result) => result.status === 'rejected')
     if (failed === undefined)
@@ -132,7 +137,12 @@ export class OpenPartitions {
     return ends
   }
 
-  async #open(config: TopicConfig, partition: number, registry: ProducerRegistry | undefined): Promise<PartitionPlace> {
+  async #open(
+    config: TopicConfig,
+    partition: number,
+    registry: ProducerRegistry | undefined,
+    leaseEpochMin: number,
+  ): Promise<PartitionPlace> {
     const slot = this.#takeSlot()
     const writer = this.#chooseWriter()
     const { segmentBytes, segmentEntries, durability } = config
@@ -149,6 +159,7 @@ export class OpenPartitions {
         recovery: this.#options.recovery,
         watermark: this.#watermarks.take(config.name, config.createdMs, partition),
         producers: namedProducers(registry, partition),
+        leaseEpochMin,
         // The reader pool trims it.
         avoidsWal: config.name === CURSOR_TOPIC,
         isScratch: this.#store?.isScratch,

@@ -4,6 +4,8 @@ import { isDeepStrictEqual } from 'node:util'
 import {
   acceptsPartitions,
   type CursorEntry,
+  type History,
+  historyOf,
   isWalrusError,
   type PartitionView,
   SCHEDULE_TOPIC,
@@ -249,6 +251,14 @@ export class ReadOnlyHost implements LogHost {
     const groups = await this.groups.stats(place)
     await this.#follower.refresh()
     return topicStatsOf(this.memory, place, groups, sizeByFiles(this.#pool))
+  }
+
+  async histories({ topic, slot }: TopicSlot): Promise<History[]> {
+    await this.refresh()
+    const place = this.#topics.get(topic)
+    if (place?.partitions[0].slot !== slot) throw deletedTopicError(topic)
+    const known = await this.#pool.store.loadHistory(topic)
+    return place.partitions.map(({ partition }) => historyOf(known, place.config.createdMs, partition))
   }
 
   async refresh(): Promise<void> {

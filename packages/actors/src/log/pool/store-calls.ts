@@ -17,8 +17,10 @@ import {
   findOwner,
   type KnownTimes,
   type LocalRetention,
+  loadHistory,
   loadRegistry,
   loadState,
+  maybeNoteRestore,
   type OffloadPlan,
   type OffsetRange,
   type OpenPlace,
@@ -33,8 +35,10 @@ import {
   replayWal,
   requireSafeTrim,
   type SettledSegment,
+  saveHistory,
   stubSegment,
   type TopicConfig,
+  type TopicHistory,
   type TopicOwner,
   type TopicRequest,
   TopicStore,
@@ -66,12 +70,19 @@ export interface TopicFiles {
   registry: ProducerRegistry | undefined
 }
 
+export interface OpenedFiles extends TopicFiles {
+  /** Whether the call has created the topic. */
+  isNew: boolean
+}
+
 /** What the reader pool does with a namespace's directory and its topics' settings, so that the host's thread waits for no disk. */
 export interface StoreCalls {
   makeDirectory(): void
   /** Finishes what a crash has left, before anything is opened. */
   prepare(opened: WatermarksHeader): Map<string, WatermarkEntry>
-  openTopic(name: string, request: TopicRequest, defaults: { durability: Durability }): TopicFiles
+  openTopic(name: string, request: TopicRequest, defaults: { durability: Durability }): OpenedFiles
+  loadHistory(topic: string): TopicHistory
+  saveHistory(topic: string, history: TopicHistory): void
   alterTopic(name: string, request: TopicRequest): TopicFiles
   requireSafeTrim(config: TopicConfig, range: OffsetRange | undefined): void
   ownerOf(config: TopicConfig): TopicOwner | undefined
@@ -117,15 +128,19 @@ export function storeCalls(fs: FileSystem, directory: string): StoreCalls {
       // A partition that cannot be replayed keeps its ticket, and tries again or refuses when it is opened.
       replayWal(fs, directory, Date.now())
       ensureLogId(fs, directory, randomBytes(16).toString('hex'))
+      maybeNoteRestore(fs, directory)
       return openWatermarks(fs, directory, opened)
     },
     openTopic(name, request, defaults) {
       admitTopic(fs, directory, name, request)
       return {
+        isNew: !topics.has(name),
         config: topics.open(name, request, defaults, Date.now()),
         registry: loadRegistry(fs, path.join(directory, name)),
       }
     },
+    loadHistory: (topic) => loadHistory(fs, path.join(directory, topic)),
+    saveHistory: (topic, history) => saveHistory(fs, path.join(directory, topic), history),
     alterTopic: (name, request) => ({
       config: alterTopic(fs, directory, name, request),
       registry: loadRegistry(fs, path.join(directory, name)),

@@ -356,7 +356,7 @@ export class Batch<Value = unknown> implements Iterable<LogRecord<Value>> {
    * @internal
    */
   get region(): Region {
-    if (this.#content.isOverwritten) throw overwritten(this.partition, this.baseOffset)
+    if (this.#content.isOverwritten) throw overwritten(this)
     return this.#region
   }
 
@@ -367,6 +367,17 @@ export class Batch<Value = unknown> implements Iterable<LogRecord<Value>> {
    */
   get leaseEpoch(): number {
     return batchEpoch(this.region, this.#at)
+  }
+
+  /**
+   * The offset after the last record that iteration yields. The batch has one.
+   *
+   * @internal
+   */
+  get offsetEnd(): number {
+    const { region } = this
+    if (!isBatchThinned(region, this.#at)) return this.baseOffset + this.count
+    return batchRecordOffset(region, this.#at, this.#skip + this.count - 1) + 1
   }
 
   /** The sequence of the batch's first record, even if iteration skips that record. */
@@ -466,10 +477,14 @@ class RecordIterator<Value> implements Iterator<LogRecord<Value>, undefined> {
   }
 }
 
-function overwritten(partition: number, offset: number): WalrusError {
+/** For messages. */
+export const partitionName = ({ topic }: ValueCodec, partition: number): string =>
+  topic === undefined ? `partition ${partition}` : `partition ${partition} of ${topic}`
+
+function overwritten({ codec, partition, baseOffset: offset }: Batch): WalrusError {
   return new WalrusError(
     'RECORD_OVERWRITTEN',
-    `the records from offset ${offset} of partition ${partition} have been overwritten in memory by later ones; finish with a record before you request the next batch, or keep batch.copy()`,
+    `the records from offset ${offset} of ${partitionName(codec, partition)} have been overwritten in memory by later ones; finish with a record before you request the next batch, or keep batch.copy()`,
     { offset },
   )
 }
@@ -491,7 +506,7 @@ function outsideBatch(batch: Batch, offset: number): WalrusError {
   void batch.region
   return new WalrusError(
     'SEGMENT_CORRUPT',
-    `the record at offset ${offset} of partition ${batch.partition} reaches outside its batch; its producer wrote it malformed: continue from a later offset`,
+    `the record at offset ${offset} of ${partitionName(batch.codec, batch.partition)} reaches outside its batch; its producer wrote it malformed: continue from a later offset`,
     { offset },
   )
 }

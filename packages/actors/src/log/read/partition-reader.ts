@@ -12,7 +12,7 @@ import type { PartitionPlace } from '../client/place.js'
 import type { FillRequest } from '../pool/tasks.js'
 import { SharedPartition } from '../shared/shared-partition.js'
 import type { ValueCodec } from '../values/codec.js'
-import { Batch } from './batch.js'
+import { Batch, partitionName } from './batch.js'
 import { ClusterSource } from './cluster-source.js'
 import { PoolSource, type SourceOptions, ThreadSource } from './file-sources.js'
 import { Gap } from './gap.js'
@@ -141,7 +141,7 @@ export class PartitionReader<Value> {
     const next = this.#shared.durableOffset
     throw new WalrusError(
       'OFFSET_OUT_OF_RANGE',
-      `offset ${offset} of partition ${partition} has been removed by retention or a trim, and the first offset is ${first}; continue from ${first}`,
+      `offset ${offset} of ${partitionName(this.#codec, partition)} has been removed by retention or a trim, and the first offset is ${first}; continue from ${first}`,
       { first, next, offset },
     )
   }
@@ -182,7 +182,7 @@ export class PartitionReader<Value> {
     if (offset <= next) return
     throw new WalrusError(
       'OFFSET_OUT_OF_RANGE',
-      `partition ${partition} was truncated to offset ${next}, but the reader is at ${offset}; continue from ${next}`,
+      `${partitionName(this.#codec, partition)} was truncated to offset ${next}, but the reader is at ${offset}; continue from ${next}`,
       { first: this.#shared.firstOffset, next, offset },
     )
   }

@@ -23,14 +23,18 @@ export interface ReadAccess {
   fileSystem: string | undefined
 }
 
+/** By partition: where to begin instead of `from`. */
+type Starts = ReadonlyMap<number, number>
+
 /** See `Topic.read`. */
 export function readTopic<Value>(
   client: LogClient,
   topic: TopicPlace,
   access: ReadAccess,
   options: FilledReadOptions,
+  starts?: Starts,
 ): AsyncGenerator<Batch<Value> | Gap, void, undefined> {
-  const batches = readStored<Value>(client, topic, access, options)
+  const batches = readStored<Value>(client, topic, access, options, starts)
   return topic.config.owner === 'events' ? withoutControlRecords(batches) : batches
 }
 
@@ -43,12 +47,15 @@ export function readStored<Value>(
   topic: TopicPlace,
   access: ReadAccess,
   options: FilledReadOptions,
+  starts?: Starts,
 ): AsyncGenerator<Batch<Value> | Gap, void, undefined> {
   const places = choosePartitions(topic, options.partition)
   // What another process has acknowledged by now has to be asked for, which the first pull does.
   const ends = client.hasOtherWriters ? undefined : highWatermarks(client, places)
   const atHand: AtHand<Value> = { take: () => undefined }
-  return giveAtHand(readPlaces<Value>({ client, topic, access, places, ends, atHand }, options), () => atHand.take())
+  return giveAtHand(readPlaces<Value>({ client, topic, access, places, ends, starts, atHand }, options), () =>
+    atHand.take(),
+  )
 }
 
 interface ReadCall<Value> {
@@ -58,6 +65,7 @@ interface ReadCall<Value> {
   places: PartitionPlace[]
   /** By place: its high watermark at the call. */
   ends: number[] | undefined
+  starts: Starts | undefined
   atHand: AtHand<Value>
 }
 
@@ -68,7 +76,7 @@ interface AtHand<Value> {
 }
 
 async function* readPlaces<Value>(
-  { client, topic, access, places: known, ends, atHand }: ReadCall<Value>,
+  { client, topic, access, places: known, ends, starts, atHand }: ReadCall<Value>,
   options: FilledReadOptions,
 ): AsyncGenerator<Batch<Value> | Gap, void, undefined> {
   const { signal, follow } = options
@@ -103,9 +111,11 @@ async function* readPlaces<Value>(
     const { fileSystem } = access
     return new PartitionReader<Value>(client, place, codec, start, { fs, fileSystem, offsetEnd, signal })
   }
-  const readers = places.map((place, index) =>
-    readerOf(place, startOf(client, place, options, nexts[index], nexts), follow ? Infinity : nexts[index]),
-  )
+  const readers = places.map((place, index) => {
+    const own = starts?.get(place.partition)
+    const start = startOf(client, name, place, own ?? options.from, nexts[index], own === undefined ? nexts : [])
+    return readerOf(place, start, follow ? Infinity : nexts[index])
+  })
   requireReadable()
   /** Whose batch the caller has, which stays valid until it pulls the next: for good, where it leaves instead. */
   let inHand: PartitionReader<Value> | undefined
@@ -193,8 +203,9 @@ export function highWatermarks(client: LogClient, places: readonly PartitionPlac
 /** `next`: where the partition ended at the call, and `nexts` where each did that is read. */
 function startOf(
   client: LogClient,
+  topic: string,
   place: PartitionPlace,
-  { from }: FilledReadOptions,
+  from: FilledReadOptions['from'],
   next: number,
   nexts: readonly number[],
 ): ReadStart {
@@ -207,7 +218,7 @@ function startOf(
   if ((offset >= first || place.skip) && offset <= next) return { offset }
   throw new WalrusError(
     'OFFSET_OUT_OF_RANGE',
-    `partition ${place.partition} has offsets ${first} to ${next - 1}, but ${from} was asked for; read from ${from < first ? first : next}`,
+    `partition ${place.partition} of ${topic} has offsets ${first} to ${next - 1}, but ${from} was asked for; read from ${from < first ? first : next}`,
     { first, next, offset: from },
   )
 }

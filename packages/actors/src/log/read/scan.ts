@@ -161,7 +161,7 @@ async function readFailed(client: LogClient, topic: TopicPlace, slice: ScanSlice
   if (first <= slice.offsetFrom) return error
   return new WalrusError(
     'OFFSET_OUT_OF_RANGE',
-    `offset ${slice.offsetFrom} of partition ${slice.partition} was removed by retention or a trim during the scan, and the first offset is ${first}; scan again`,
+    `offset ${slice.offsetFrom} of partition ${slice.partition} of ${topic.config.name} was removed by retention or a trim during the scan, and the first offset is ${first}; scan again`,
     { first, next, offset: slice.offsetFrom, cause: error },
   )
 }

@@ -1,7 +1,7 @@
-import { backoffMs, inOrder, SCHEDULE_TOPIC, WalrusError } from '@walrus-log/core'
+import { backoffMs, epochAt, inOrder, SCHEDULE_TOPIC, WalrusError } from '@walrus-log/core'
 import { DueAlarm } from '../../runtime/due-alarm.js'
 import { partitionOfKey } from '../append/partitioner.js'
-import type { ScheduledRecord, SchedulerPort, ScheduleTarget } from '../shared/schedule.js'
+import { type ScheduledRecord, type SchedulerPort, type ScheduleTarget, scheduleId } from '../shared/schedule.js'
 import { type IntentPart, itemBytes } from './schedule-format.js'
 import { keyOf, type Pending } from './schedule-state.js'
 import { isDamage, type ScheduleStore } from './schedule-store.js'
@@ -157,7 +157,8 @@ export class Delivery {
     }
     if (damaged.length === 0) return items
     for (const id of damaged) pending.due.set(id, this.#port.clock.dateMs() + DAMAGED_RETRY_MS)
-    const message = `${SCHEDULE_TOPIC} cannot read the records with the ids ${damaged.join(', ')}, which stay pending while the others go on; run 'walrus verify', or unschedule them`
+    const ids = damaged.map((id) => scheduleId(id, epochAt(this.#store.history, id).id))
+    const message = `${SCHEDULE_TOPIC} cannot read the records with the ids ${ids.join(', ')}, which stay pending while the others go on; run 'walrus verify', or unschedule them`
     this.#report(new WalrusError('SEGMENT_CORRUPT', message, { offset: damaged[0], cause }))
     return items
   }

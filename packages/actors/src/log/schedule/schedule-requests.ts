@@ -15,16 +15,18 @@ import type { TopicPlace } from '../client/place.js'
 import { signalOf } from '../shared/giving-up.js'
 import { randomId } from '../shared/machine.js'
 import type { CallOptions } from '../shared/options.js'
-import { recordPartBytes, type ScheduleReply, type ScheduleRequest } from '../shared/schedule.js'
+import { recordPartBytes, type ScheduleReply, type ScheduleRequest, scheduleId } from '../shared/schedule.js'
 import { CODECS, encodeHeaders, encodeKey } from '../values/codec.js'
 import { checkScheduleOptions, type Scheduled, type ScheduleOptions } from './schedule-options.js'
 
 /** A request ends before the item that would bring it over this size. */
 const REQUEST_BYTES = 1024 * 1024
-const ID = /^(0|[1-9]\d{0,14})$/
+/** An offset of the schedule's log, and its epoch in base 36. Earlier releases issued the offset alone. */
+const ID = /^(0|[1-9]\d{0,14})(-[0-9a-z]{1,10})?$/
 
 /** Calls that share one request. */
 interface Gathered extends Pick<ScheduleRequest, 'items' | 'cancels'> {
+  cancelEpochs: (number | null)[]
   bytes: number
   reply: Promise<ScheduleReply>
 }
@@ -75,8 +77,8 @@ export class ScheduleRequests implements OpenProducer {
     }
     const gathered = this.#gather(bytes)
     const index = gathered.items.push(item) - 1
-    const { firstId } = await unlessAborted(signal, gathered.reply)
-    return { id: String(firstId + index), dueMs }
+    const { firstId, epoch } = await unlessAborted(signal, gathered.reply)
+    return { id: scheduleId(firstId + index, epoch), dueMs }
   }
 
   async unschedule(id: string, options: CallOptions | undefined): Promise<boolean> {
@@ -87,7 +89,9 @@ export class ScheduleRequests implements OpenProducer {
     }
     const signal = signalOf(options)
     const gathered = this.#gather(0)
-    const index = gathered.cancels.push(Number(id)) - 1
+    const [offset, epoch] = id.split('-')
+    const index = gathered.cancels.push(Number(offset)) - 1
+    gathered.cancelEpochs.push(epoch === undefined ? null : Number.parseInt(epoch, 36))
     return (await unlessAborted(signal, gathered.reply)).cancelled[index]
   }
 
@@ -106,7 +110,13 @@ export class ScheduleRequests implements OpenProducer {
 
   #begin(): Gathered {
     const turn = this.#last ?? new Promise<void>((resolve) => queueMicrotask(resolve))
-    const gathered: Gathered = { items: [], cancels: [], bytes: 0, reply: turn.then(() => this.#send(gathered)) }
+    const gathered: Gathered = {
+      items: [],
+      cancels: [],
+      cancelEpochs: [],
+      bytes: 0,
+      reply: turn.then(() => this.#send(gathered)),
+    }
     const ended = (): void => {
       if (this.#last !== last) return
       this.#last = undefined
@@ -123,8 +133,8 @@ export class ScheduleRequests implements OpenProducer {
     if (this.#gathering === gathered) this.#gathering = undefined
     this.#client.requireOpen()
     const { name: topic, createdMs } = this.#config
-    const { items, cancels } = gathered
-    const request = { topic, createdMs, client: this.#id, request: this.#requests++, items, cancels }
+    const { items, cancels, cancelEpochs } = gathered
+    const request = { topic, createdMs, client: this.#id, request: this.#requests++, items, cancels, cancelEpochs }
     return this.#client.control.schedule!(request)
   }
 

@@ -1,4 +1,11 @@
-import { inOrder, RECORD_HEADER_BYTES, SCHEDULE_TOPIC, systemErrorCode, WalrusError } from '@walrus-log/core'
+import {
+  type History,
+  inOrder,
+  RECORD_HEADER_BYTES,
+  SCHEDULE_TOPIC,
+  systemErrorCode,
+  WalrusError,
+} from '@walrus-log/core'
 import { closedError } from '../shared/errors.js'
 import type { ScheduleLog, SchedulerPort } from '../shared/schedule.js'
 import {
@@ -78,6 +85,10 @@ export class ScheduleStore {
     this.#next = log.next
     this.#slackBytes = Math.max(port.sooner?.(SLACK_BYTES) ?? SLACK_BYTES, SLACK_BYTES_MIN)
     this.#onFailed = onFailed
+  }
+
+  get history(): History {
+    return this.#log.history
   }
 
   /** `onFailed` is called at most once, and only after this has resolved. */

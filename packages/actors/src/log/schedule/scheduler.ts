@@ -1,4 +1,4 @@
-import { backoffMs, type TopicConfig, WalrusError } from '@walrus-log/core'
+import { backoffMs, epochAt, isSameRecord, type TopicConfig, WalrusError } from '@walrus-log/core'
 import { closedError, deletedTopicError } from '../shared/errors.js'
 import type { ScheduleReply, ScheduleRequest, SchedulerPort, ScheduleTarget } from '../shared/schedule.js'
 import { noSuchPartition } from '../shared/schedule.js'
@@ -10,6 +10,8 @@ import { WriterPool } from './writer-pool.js'
 
 /** Opening reads a checkpoint, so it is retried less often than a step. */
 const REOPEN_MS_MAX = 5000
+/** Stands for the id of a record that the log has lost. */
+const LOST_ID = Number.MAX_SAFE_INTEGER
 
 /**
  * Stores scheduled records, and appends them when they are due. A log has one: in its host's thread, or on the node that leads
@@ -48,7 +50,10 @@ export class Scheduler {
     return reply
   }
 
-  async #handle(key: string, { topic, createdMs, client, request, items, cancels }: ScheduleRequest) {
+  async #handle(
+    key: string,
+    { topic, createdMs, client, request, items, cancels: ids, cancelEpochs }: ScheduleRequest,
+  ) {
     const target = { topic, createdMs }
     const config = await this.#port.configOf(target)
     if (config === undefined) throw deletedTopicError(topic)
@@ -64,6 +69,9 @@ export class Scheduler {
           'too many clients have scheduled records in the last minutes; retry later',
         )
       const delivery = this.#deliveryOf(store, target)
+      const cancels = ids.map((id, at) =>
+        cancelEpochs === undefined || isSameRecord(store.history, id, cancelEpochs[at] ?? null) ? id : LOST_ID,
+      )
       const dueMs = items.map((item) => item.dueMs)
       const addedBytes = items.reduce((sum, item) => sum + itemBytes(item), 0)
       const write = (cancelledBytes: number): Promise<void> =>
@@ -76,7 +84,12 @@ export class Scheduler {
       delivery.wake()
     }
     const receipt = store.state.receipts.get(key)
-    if (receipt?.request === request) return { firstId: receipt.firstId, cancelled: receipt.cancelled }
+    if (receipt?.request === request)
+      return {
+        firstId: receipt.firstId,
+        epoch: epochAt(store.history, receipt.firstId).id,
+        cancelled: receipt.cancelled,
+      }
     throw new WalrusError('UNKNOWN_OUTCOME', 'the client has made a later request; wait for the answer to that')
   }
 

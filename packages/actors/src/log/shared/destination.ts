@@ -2,6 +2,7 @@ import type {
   CursorKey,
   GroupChange,
   GroupCursors,
+  History,
   Holding,
   PartitionSize,
   Share,
@@ -112,6 +113,8 @@ export interface Destination {
   trim(partition: DistantPartition, before: number, isOwner?: boolean): Promise<PartitionEnds>
   /** Of the first acknowledged record of that time or later; the end if there is none. */
   offsetOfTime(partition: DistantPartition, timestampMs: number): Promise<number>
+  /** The history of each of the topic's partitions, as of the call. */
+  histories(topic: Pick<TopicConfig, 'name' | 'createdMs' | 'partitions'>): Promise<History[]>
   /** Of one copy's files. */
   sizeOf(partition: DistantPartition): Promise<PartitionSize>
   /** Fences the name's previous producer, in these partitions. */

@@ -1,4 +1,4 @@
-import type { CursorMove } from '@walrus-log/core'
+import type { CursorMove, LossReason } from '@walrus-log/core'
 import type { ActorSystemEvent } from '../../runtime/system/events.js'
 import type { ThreadEnd } from '../../runtime/threads/start-thread.js'
 
@@ -103,6 +103,23 @@ export interface CursorEvent {
   to: number
 }
 
+/** Emitted when a topic is first opened after the loss. Its groups have been rewound by then. */
+export interface DivergenceEvent {
+  /** The topic may have lost its last records, and reuses their offsets. */
+  type: 'log-diverged'
+  /** What may have shortened it. `'reboot'` concerns only topics that acknowledge before they sync. */
+  reason: LossReason
+  /** The topic. */
+  topic: string
+  /** For each partition, the offset of its first new record. */
+  offsets: number[]
+}
+
+interface StoreTakeover {
+  /** This directory continues from the bucket's last commit. Records that the previous host had not committed are lost. */
+  type: 'store-takeover'
+}
+
 interface StoreFailed {
   /** The store cannot be reached, or refuses requests. Emitted once per outage. Requests are retried. */
   type: 'store-failed'
@@ -139,7 +156,7 @@ interface StorePutAside {
 }
 
 /** Events of a log's object store. */
-export type StoreEvent = StoreFailed | StoreRecovered | StoreFenced | StoreProgress | StorePutAside
+export type StoreEvent = StoreFailed | StoreRecovered | StoreFenced | StoreProgress | StorePutAside | StoreTakeover
 
 /** An event passed to `onEvent`. */
-export type WalrusEvent = WriterEvent | CursorEvent | StoreEvent | ActorSystemEvent
+export type WalrusEvent = WriterEvent | CursorEvent | DivergenceEvent | StoreEvent | ActorSystemEvent

@@ -276,6 +276,11 @@ export const position = z.later(() => z.union([z.literal('start'), z.literal('en
 export type ReadOptions = {
   /** Where to start: `'start'`, `'end'`, an offset, or the first record at or after a time. */
   from?: ConsumeFrom | undefined
+  /**
+   * Continues from these values of `batch.position`, at most one for each partition. Other partitions are read from their start. Cannot
+   * be combined with `from`.
+   */
+  positions?: readonly string[] | undefined
   /** Keeps waiting for new records. Default: false. */
   follow?: boolean | undefined
   /** Aborts the read, which rejects with the signal's reason. */
@@ -286,9 +291,13 @@ export type ReadOptions = {
   readAhead?: boolean | undefined
 }
 
+const isStrings = (value: unknown): boolean =>
+  Array.isArray(value) && [...value].every((each) => typeof each === 'string')
+
 const readOptions = z.later(() =>
   z.optionsOf<ReadOptions>()({
     from: z._default(position(), 'start'),
+    positions: z.optional(z.known<readonly string[]>(isStrings, 'an array of strings')),
     follow: z._default(z.boolean(), false),
     signal: z.optional(abortSignal()),
     partition: z.optional(z.whole(0)),

@@ -1,6 +1,6 @@
 // What a client asks of the scheduler, and what the scheduler needs of its host or node. The names of properties are wire format.
 
-import { type TopicConfig, WalrusError } from '@walrus-log/core'
+import { type History, type TopicConfig, WalrusError } from '@walrus-log/core'
 import type { DueClock } from '../../runtime/due-alarm.js'
 
 /** The topic that records are scheduled for. A later topic of that name is not meant. */
@@ -47,11 +47,19 @@ export interface ScheduleRequest extends ScheduleTarget {
   })[]
   /** Ids. */
   cancels: number[]
+  /** For each of `cancels`, the epoch in which it was issued; null if the id names none. Earlier releases leave this out. */
+  cancelEpochs?: (number | null)[] | undefined
 }
+
+/** As users see it. */
+export const scheduleId = (offset: number, epoch: number | undefined): string =>
+  epoch === undefined ? String(offset) : `${offset}-${epoch.toString(36)}`
 
 export interface ScheduleReply {
   /** The items have consecutive ids. */
   firstId: number
+  /** The epoch of the schedule's log at these ids, which a shortened log reuses. Earlier releases leave this out. */
+  epoch?: number
   /** For each of `cancels`: whether it prevented an append. */
   cancelled: boolean[]
 }
@@ -61,6 +69,8 @@ export interface ScheduleLog {
   /** Where it began and ended when it was opened. */
   readonly first: number
   readonly next: number
+  /** Its last epoch lasts as long as it is open. */
+  readonly history: History
   /**
    * Appends the batches in order, and resolves to the offset after them once all are durable. If it rejects, any of them may be stored. It
    * must not succeed after another scheduler has opened the log.

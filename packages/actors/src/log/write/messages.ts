@@ -16,6 +16,8 @@ export interface PartitionAssignment extends AssignedPartition {
   recovery: RecoveryMode
   /** Where other processes are told how far it is. */
   watermark: WatermarkPlace
+  /** See `PartitionLogOptions`. */
+  leaseEpochMin?: number
   /** Another thread writes its `partition.state`, so it cannot have a ticket for the write-ahead log. */
   avoidsWal?: boolean
   /** The directory does not outlive the process, so `'store'` needs no local sync. */

@@ -78,6 +78,7 @@ export class PartitionFiles {
       hasSyncFailed,
       acknowledged: tidy ? watermark.synced : undefined,
       leaseEpoch: leaseEpoch === 0 ? undefined : leaseEpoch + 1,
+      leaseEpochMin: this.#assignment.leaseEpochMin,
       onRecovered: onFound,
       producersSince: producers?.since,
       shared: this.wal,

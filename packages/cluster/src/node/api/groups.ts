@@ -9,12 +9,13 @@ import {
   type CursorKey,
   cursorDeliveries,
   cursorLag,
-  cursorWithin,
   type Ends,
+  forgetKafkaMembers,
   type GroupChange,
   type KafkaGroupCalls,
   KafkaGroups,
   type MarkCounts,
+  rewound,
   WalrusError,
 } from '@walrus-log/core'
 import { checkGroupChange, checkGroupName } from '../../groups/change-checks.js'
@@ -212,9 +213,7 @@ export class GroupApi {
       const meant = [...cursors.table.entries()].filter(
         (entry) => entry.topic === topic && entry.partition === partition,
       )
-      await cursors.write(
-        meant.map((entry) => ({ ...entry, ...cursorWithin(entry, 0, to), generation: entry.generation + 1 })),
-      )
+      await cursors.write([...meant.map((entry) => rewound(entry, to)), ...forgetKafkaMembers(cursors.table)])
       // The next coordinator learns the generations from the log.
     }).finally(() => this.close())
     return null

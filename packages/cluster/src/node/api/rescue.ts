@@ -3,6 +3,7 @@
 
 import { CURSOR_TOPIC, type Remote, WalrusError } from '@walrus-log/core'
 import type { Metadata } from '../../controller/metadata.js'
+import type { Machine } from '../../machine.js'
 import { type Catalog, type Lease, type LeaseEntry, leaseKey, storedKey, trimmedKey } from '../../metadata/catalog.js'
 import type { NodeCalls, Rescue } from '../../net/node-calls.js'
 import { isMajoritySilent } from '../../replication/lease.js'
@@ -12,6 +13,7 @@ import { CURSORS_PARTITION, FORMER_CURSORS_TOPIC, isOwnTopic } from '../topics.j
 import type { TextApi } from './text.js'
 
 export interface RescueOptions {
+  machine: Pick<Machine, 'dateMs'>
   catalog: Catalog
   metadata: Metadata
   neighbours: FailureDetector
@@ -73,7 +75,10 @@ export async function rescue(
   const { generation } = catalog.nodes.get(node)!
   const next: LeaseEntry = { holder: node, generation, first: end, copies: [node] }
   const key = leaseKey(partition, lease.number + 1)
-  const set: [string, unknown][] = [[key, next]]
+  const set: [string, unknown][] = [
+    [key, next],
+    catalog.epochFor(partition, end, options.machine.dateMs(), lease.number + 1),
+  ]
   // The replica starts over where the store ends.
   if (stored.next > best.end) set.push([storedKey(partition), { ...stored, local: stored.next }])
   const isDone = await metadata.change({ expected: [[key, 0], ...unchanged], set })

@@ -174,6 +174,7 @@ export class ScheduleApi {
     return {
       first,
       next,
+      history: parts.catalog.historyOf(PARTITION),
       async append(batches) {
         const appended = batches.map((values) => {
           const origin = { producerId, producerEpoch: 0, sequenceFirst: sequence, timestampMs: machine.dateMs() }

@@ -3,6 +3,7 @@
 import {
   checkName,
   dependsOnOwner,
+  type History,
   knownSettings,
   type OpenPlace,
   ownedTopicError,
@@ -21,7 +22,7 @@ import type { Quorum } from '../quorum.js'
 import type { Replicas } from '../replicas.js'
 import type { Tier } from '../tier/tier.js'
 import type { TopicOwners } from '../topic-owners.js'
-import { isOwnTopic, type Topics } from '../topics.js'
+import { isOwnTopic, type Topics, topicDeleted } from '../topics.js'
 import { refusal } from './appends.js'
 
 export interface TopicAdminApiOptions {
@@ -51,6 +52,17 @@ export class TopicAdminApi {
     trimAs: (partition: string, before: number, by: Trimmer) => this.#trim(partition, before, by),
     offsetOfTime: (partition: string, timestampMs: number) => this.#offsetOfTime(partition, timestampMs),
     sizeOf: (partition: string) => this.#sizeOf(partition),
+    histories: (topic: string, createdMs: number) => this.#histories(topic, createdMs),
+  }
+
+  async #histories(topic: string, createdMs: number): Promise<History[]> {
+    const { topics, catalog, majority } = this.#options
+    await topics.refresh(majority.signal)
+    const entry = catalog.topics.get(topic)
+    if (entry?.createdMs !== createdMs) throw topicDeleted(catalog.keyOf(topic, 0))
+    return Array.from({ length: entry.partitions }, (_, partition) =>
+      catalog.historyOf(catalog.keyOf(topic, partition)),
+    )
   }
 
   async #alterTopic(topic: string, request: TopicRequest, createdMs: number): Promise<TopicConfig> {

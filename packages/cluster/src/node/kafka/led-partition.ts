@@ -1,7 +1,16 @@
 // A partition that this node leads, as Kafka's handlers see it. It follows the high watermark of the replica, which may run on another
 // thread, for as long as clients use it.
 
-import { batchBaseOffset, batchLength, freeBytes, Region, systemErrorCode } from '@walrus-log/core'
+import {
+  batchBaseOffset,
+  batchLength,
+  type Divergence,
+  endOfLeaderEpoch,
+  freeBytes,
+  isDivergence,
+  Region,
+  systemErrorCode,
+} from '@walrus-log/core'
 import {
   BackendError,
   type BackendPartition,
@@ -60,6 +69,10 @@ export class LedPartition implements BackendPartition {
 
   get leaderEpoch(): number {
     return this.#ends.lease
+  }
+
+  get divergence(): Divergence | undefined {
+    return this.#node.parts.catalog.historyOf(this.#key).findLast(isDivergence)
   }
 
   /** Fails with `not-leader`. The promise resolves when the replica has said where the partition ends. */
@@ -205,7 +218,7 @@ export class LedPartition implements BackendPartition {
     if (leaderEpoch < 0 || leaderEpoch > this.#ends.lease) return undefined
     // After a rescue, a lease may begin before older ones. The first lease of an adopted log stands for all of its earlier epochs.
     const chain = this.#node.parts.catalog.chains.get(this.#key) ?? []
-    let end = this.#ends.next
+    let end = endOfLeaderEpoch(this.#node.parts.catalog.historyOf(this.#key), leaderEpoch) ?? this.#ends.next
     for (let index = chain.length - 1; index > 0 && chain[index].number > leaderEpoch; index--)
       end = Math.min(end, chain[index].first)
     return { leaderEpoch, end }

@@ -1,0 +1,127 @@
+// Begins an epoch when a topic is opened, and finds out whether the topic may have lost records. See `core/log/history.ts`.
+
+import { uptime } from 'node:os'
+import {
+  type History,
+  historyOf,
+  isDiskFull,
+  isDivergence,
+  nextLeaderEpoch,
+  systemErrorCode,
+  type TopicConfig,
+  type TopicHistory,
+  withOpening,
+} from '@walrus-log/core'
+import type { PartitionPlace, TopicPlace } from '../client/place.js'
+import type { DivergenceEvent } from '../shared/events.js'
+
+/** The steps of a topic's opening that the host takes. */
+export interface TopicOpening {
+  /** Recovers the partitions. Their batches get at least this lease epoch. */
+  open(leaseEpochMin: number): Promise<TopicPlace>
+  close(place: TopicPlace): Promise<void>
+  /** Where the partitions' files end. */
+  endsOf(place: TopicPlace): number[]
+  announce(place: TopicPlace): Promise<void>
+  /** Whether a watermark or a cursor is past the end. */
+  hasLost(place: TopicPlace): Promise<boolean>
+  rewindGroups(place: TopicPlace): Promise<void>
+}
+
+/** The histories of the open topics. Owned by the host, which calls it within a change of the topic. */
+export class TopicHistories {
+  readonly #save: (topic: string, history: TopicHistory) => Promise<void>
+  readonly #onEvent: (event: DivergenceEvent) => void
+  readonly #histories = new WeakMap<TopicPlace, TopicHistory>()
+  /** The disk had no room for their histories. */
+  readonly #unsaved = new Set<TopicPlace>()
+
+  constructor(
+    save: (topic: string, history: TopicHistory) => Promise<void>,
+    onEvent: (event: DivergenceEvent) => void,
+  ) {
+    this.#save = save
+    this.#onEvent = onEvent
+  }
+
+  /**
+   * Resolves before any producer can append. `known` is undefined for a topic that needs no new epoch, because it was just created. A loss
+   * stays noted until the groups are rewound, so a crash in between repeats these steps.
+   */
+  async open(config: TopicConfig, known: TopicHistory | undefined, steps: TopicOpening): Promise<TopicPlace> {
+    const { name: topic, createdMs } = config
+    const loss = known?.loss ?? (known !== undefined && mayHaveLostPower(config, known) ? 'reboot' : undefined)
+    const leaderEpoch = known === undefined ? 0 : nextLeaderEpoch({ ...known, loss }, Date.now())
+    const place = await steps.open(leaderEpoch)
+    try {
+      const ends = steps.endsOf(place)
+      const history = known && withOpening({ ...known, loss }, { createdMs, ends, leaderEpoch, nowMs: Date.now() })
+      if (history !== undefined) await this.#set(place, history)
+      await steps.announce(place)
+      if ((loss === undefined && !(await steps.hasLost(place))) || history === undefined) return place
+      if (loss !== undefined) {
+        await steps.rewindGroups(place)
+        await this.#set(place, { ...history, loss: undefined })
+        this.#onEvent({ type: 'log-diverged', reason: loss, topic, offsets: ends })
+        return place
+      }
+      known = { ...history, loss: 'damage' }
+      await this.#set(place, known)
+    } catch (error) {
+      this.forget(place)
+      await steps.close(place)
+      throw error
+    }
+    // The partitions need a higher lease epoch than they were opened with.
+    this.forget(place)
+    await steps.close(place)
+    return this.open(config, known, steps)
+  }
+
+  async #set(place: TopicPlace, history: TopicHistory): Promise<void> {
+    this.#histories.set(place, history)
+    this.describe(place, place.partitions)
+    this.#unsaved.add(place)
+    await this.#maybeSave(place)
+  }
+
+  /** A topic has to open on a full disk, so that it can be trimmed. Its history is saved once there is room. */
+  async #maybeSave(place: TopicPlace): Promise<void> {
+    if (!this.#unsaved.has(place)) return
+    try {
+      await this.#save(place.config.name, this.#histories.get(place)!)
+      this.#unsaved.delete(place)
+    } catch (error) {
+      if (!isDiskFull(error) && systemErrorCode(error) !== 'DISK_FULL') throw error
+    }
+  }
+
+  /** Tries again, each within a `change` of its topic. Never rejects, because the next opening records an epoch in any case. */
+  async saveUnsaved(change: (topic: string, action: () => Promise<void>) => Promise<void>): Promise<void> {
+    await Promise.allSettled([...this.#unsaved].map((place) => change(place.config.name, () => this.#maybeSave(place))))
+  }
+
+  forget(place: TopicPlace): void {
+    this.#unsaved.delete(place)
+  }
+
+  leaderEpochOf(place: TopicPlace): number {
+    return this.#histories.get(place)?.leaderEpoch ?? 0
+  }
+
+  /** Gives the topic's partitions their divergences, before other threads learn of them. */
+  describe(place: TopicPlace, partitions: readonly PartitionPlace[]): void {
+    if (this.leaderEpochOf(place) === 0) return
+    for (const each of partitions) each.divergences = this.of(place, each.partition).filter(isDivergence)
+  }
+
+  of(place: TopicPlace, partition: number): History {
+    const history = this.#histories.get(place) ?? { epochId: 0, leaderEpoch: 0, partitions: [] }
+    return historyOf(history, place.config.createdMs, partition)
+  }
+}
+
+/** Nothing on the disk tells reliably whether unsynced records were lost, so any reboot counts. */
+function mayHaveLostPower({ durability, createdMs }: TopicConfig, { epochId }: TopicHistory): boolean {
+  return durability !== 'disk' && durability !== 'store' && (epochId || createdMs) < Date.now() - uptime() * 1000
+}

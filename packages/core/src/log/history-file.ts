@@ -1,0 +1,95 @@
+// The histories of a topic's partitions on one host, and in a backup. A cluster keeps them in its metadata.
+
+import path from 'node:path'
+import { crc32 } from 'node:zlib'
+import { WATERMARKS_FILE } from '../format/watermarks-file.js'
+import type { FileSystem } from '../storage/file-system.js'
+import { publishFile, readWholeFile } from '../storage/publish-file.js'
+import { type History, isDivergence, leaderEpochAfterLoss, nextEpochId, withEpoch } from './history.js'
+import { isName } from './names.js'
+import { CONFIG_FILE } from './topic-store.js'
+
+export const HISTORY_FILE = 'history.json'
+
+/** Why a log may have lost acknowledged records. */
+export type LossReason = 'takeover' | 'restore' | 'reboot' | 'damage'
+
+export interface TopicHistory {
+  /** The epoch of the last opening. Partitions that were added since have no other. 0: no opening was recorded. */
+  epochId: number
+  /** That of the last divergence; 0 if there was none. */
+  leaderEpoch: number
+  /** Records may be lost, and the groups have not been rewound since. */
+  loss?: LossReason | undefined
+  partitions: History[]
+}
+
+const UNRECORDED: TopicHistory = { epochId: 0, leaderEpoch: 0, partitions: [] }
+
+/** `directory` is the topic's. A damaged file counts as a loss, because it may have recorded one. */
+export function loadHistory(fs: FileSystem, directory: string): TopicHistory {
+  const file = path.join(directory, HISTORY_FILE)
+  if (!fs.exists(file)) return UNRECORDED
+  try {
+    const { check, ...history } = JSON.parse(Buffer.from(readWholeFile(fs, file)).toString())
+    if (check === crc32(JSON.stringify(history))) return history
+  } catch (error) {
+    if (!(error instanceof SyntaxError || error instanceof TypeError)) throw error
+  }
+  return { ...UNRECORDED, loss: 'damage' }
+}
+
+export function saveHistory(fs: FileSystem, directory: string, history: TopicHistory): void {
+  const check = crc32(JSON.stringify(history))
+  publishFile(fs, directory, HISTORY_FILE, Buffer.from(`${JSON.stringify({ ...history, check })}\n`))
+}
+
+/** Makes the topic's next opening record a divergence. `directory` is the topic's. */
+export function noteLoss(fs: FileSystem, directory: string, loss: LossReason): void {
+  saveHistory(fs, directory, { ...loadHistory(fs, directory), loss })
+}
+
+/** A backup has no watermarks until it is first opened for writing. Call this before that, with the namespace's directory. */
+export function maybeNoteRestore(fs: FileSystem, directory: string): void {
+  if (fs.exists(path.join(directory, WATERMARKS_FILE))) return
+  for (const topic of fs.list(directory).filter(isName))
+    if (fs.exists(path.join(directory, topic, CONFIG_FILE))) noteLoss(fs, path.join(directory, topic), 'restore')
+}
+
+export function historyOf(
+  { epochId, leaderEpoch, partitions }: TopicHistory,
+  createdMs: number,
+  partition: number,
+): History {
+  return partitions[partition] ?? [{ id: epochId || createdMs, offset: 0, ...(leaderEpoch > 0 && { leaderEpoch }) }]
+}
+
+/** For the backup of a cluster. */
+export function topicHistoryOf(partitions: History[]): TopicHistory {
+  const epochId = Math.max(...partitions.map((history) => history.at(-1)!.id))
+  const leaderEpoch = Math.max(...partitions.map((history) => history.findLast(isDivergence)?.leaderEpoch ?? 0))
+  return { epochId, leaderEpoch, partitions }
+}
+
+/** The lowest lease epoch that the topic's next opening may use. */
+export const nextLeaderEpoch = ({ leaderEpoch, loss }: TopicHistory, nowMs: number): number =>
+  loss === undefined ? leaderEpoch : leaderEpochAfterLoss(leaderEpoch, nowMs)
+
+/** The history after an opening that has found these ends. `loss` stays set. */
+export function withOpening(
+  known: TopicHistory,
+  opening: { createdMs: number; ends: readonly number[]; leaderEpoch: number; nowMs: number },
+): TopicHistory {
+  const { createdMs, ends, leaderEpoch, nowMs } = opening
+  const before = ends.map((_, partition) => historyOf(known, createdMs, partition))
+  const id = before.reduce((ms, history) => nextEpochId(history, ms), nowMs)
+  const partitions = before.map((history, partition) =>
+    // The copy of a node's files has the records of many epochs, and no history.
+    withEpoch(known.epochId === 0 ? [{ ...history[0], idLast: id - 1 }] : history, {
+      id,
+      offset: ends[partition],
+      ...(known.loss !== undefined && { leaderEpoch }),
+    }),
+  )
+  return { epochId: id, leaderEpoch, loss: known.loss, partitions }
+}
