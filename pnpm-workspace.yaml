@@ -3,6 +3,7 @@ packages:
   - bench
   - examples
   - examples/pino-transport
+  - examples/read-model
   - examples/webhooks
 
 # Nothing of ours may need a compiler or a script at install. msgpackr-extract ships prebuilt binaries and falls back to
