@@ -4,7 +4,7 @@
 import { nameConflict, systemErrorCode, WalrusError, type WatermarkPlaces } from '@walrus-log/core'
 import type { RaftUser } from '../controller/raft.actor.js'
 import type { Machine } from '../machine.js'
-import { leaseKey, nodeKey, partitionOf, STORE_KEY, storedKey } from '../metadata/catalog.js'
+import { historyKey, leaseKey, nodeKey, partitionOf, STORE_KEY, storedKey } from '../metadata/catalog.js'
 import { runCall } from '../net/authorizer.js'
 import type { NodeMessage, Places } from '../net/messages.js'
 import type { ClusterStatus, NodeMethods } from '../net/node-calls.js'
@@ -30,6 +30,8 @@ export class Traffic implements ReplicaOutlet {
   readonly #held = new Map<string, number>()
   /** Why partitions' files cannot be used, as it was told last. */
   readonly #failures = new Map<string, string | null>()
+  /** When each pending lease was first proposed. A repeated proposal has to be the same, or it would be queued again. */
+  readonly #proposedMs = new Map<string, number>()
   #methods: Partial<NodeMethods> | undefined
   /** What was told last of a partition's maintenance. */
   readonly #upkeepFailures = new Map<string, string>()
@@ -146,9 +148,13 @@ export class Traffic implements ReplicaOutlet {
       before?.holder !== nodeId ||
       before.generation !== catalog.nodes.get(nodeId)?.generation ||
       lease.copies.length === 1
-    )
-      set.push(catalog.epochFor(partition, lease.first, this.#machine.dateMs()))
+    ) {
+      if (!this.#proposedMs.has(key)) this.#proposedMs.set(key, this.#machine.dateMs())
+      expected.push([historyKey(partition), metadata.registers.versionOf(historyKey(partition))])
+      set.push(catalog.epochFor(partition, lease.first, this.#proposedMs.get(key)!))
+    }
     await metadata.change({ expected, set }).catch(() => {})
+    this.#proposedMs.delete(key)
   }
 
   /** What another node says. */

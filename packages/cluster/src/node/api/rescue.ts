@@ -4,7 +4,15 @@
 import { CURSOR_TOPIC, type Remote, WalrusError } from '@walrus-log/core'
 import type { Metadata } from '../../controller/metadata.js'
 import type { Machine } from '../../machine.js'
-import { type Catalog, type Lease, type LeaseEntry, leaseKey, storedKey, trimmedKey } from '../../metadata/catalog.js'
+import {
+  type Catalog,
+  historyKey,
+  type Lease,
+  type LeaseEntry,
+  leaseKey,
+  storedKey,
+  trimmedKey,
+} from '../../metadata/catalog.js'
 import type { NodeCalls, Rescue } from '../../net/node-calls.js'
 import { isMajoritySilent } from '../../replication/lease.js'
 import type { ReplicaStatus } from '../../replication/replica-calls.js'
@@ -52,10 +60,9 @@ export async function rescue(
   // What is trimmed or in the object store is not lost, and its offsets are not given again.
   const stored = catalog.stored(partition)
   const end = Math.max(best.end, catalog.trimmed(partition), stored.next)
-  const unchanged = [trimmedKey(partition), storedKey(partition)].map((key): [string, number] => [
-    key,
-    metadata.registers.versionOf(key),
-  ])
+  const unchanged = [trimmedKey(partition), storedKey(partition), historyKey(partition)].map(
+    (key): [string, number] => [key, metadata.registers.versionOf(key)],
+  )
   const plan: Rescue = {
     node,
     end,
