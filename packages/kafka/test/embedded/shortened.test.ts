@@ -1,0 +1,77 @@
+import { Kafka, logLevel } from 'kafkajs'
+import { expect, onTestFinished, test } from 'vitest'
+import { openLog, temporaryDirectory } from '../../../actors/test/log/fixture.js'
+import { reservePort } from '../../../cluster/test/support/ports.js'
+import { errorName } from '../support/client.js'
+import { listening, PartitionClient } from './fixture.js'
+
+const named = (kind: string, count: number) => Array.from({ length: count }, (_, at) => `${kind} ${at}`)
+
+async function open(directory = temporaryDirectory()) {
+  const walrus = await openLog(directory, { durability: 'disk' })
+  const orders = await walrus.topic('orders', { codec: 'utf8' })
+  return { walrus, append: (kind: string, count: number) => orders.producer().appendBatch(named(kind, count)) }
+}
+
+async function leaderEpochOf({ client }: PartitionClient): Promise<number> {
+  const { topics } = await client.send('Metadata', { topics: [{ name: 'orders' }] })
+  return topics[0].partitions[0].leaderEpoch
+}
+
+async function endOfEpoch({ client }: PartitionClient, leaderEpoch: number, currentLeaderEpoch: number) {
+  const topics = [{ topic: 'orders', partitions: [{ partition: 0, currentLeaderEpoch, leaderEpoch }] }]
+  const [{ errorCode, endOffset }] = (await client.send('OffsetForLeaderEpoch', { topics })).topics[0].partitions
+  return errorCode === 0 ? endOffset : errorName(errorCode)
+}
+
+test('the leader epoch rises with a restore and with nothing else, and the old one ends at the divergence', async () => {
+  const copy = temporaryDirectory()
+  const first = await open()
+  await first.append('kept', 10)
+  await first.walrus.backup(copy)
+  expect(await leaderEpochOf(new PartitionClient(await listening(first.walrus), 'orders'))).toBe(0)
+
+  const epochs: number[] = []
+  for (const end of [90, 170]) {
+    const { walrus, append } = await open(copy)
+    await append('new', 80)
+    const orders = new PartitionClient(await listening(walrus), 'orders')
+    const epoch = await leaderEpochOf(orders)
+    epochs.push(epoch)
+    expect(await endOfEpoch(orders, 0, 0)).toBe('FENCED_LEADER_EPOCH')
+    expect([await endOfEpoch(orders, 0, epoch), await endOfEpoch(orders, epoch, epoch)]).toEqual([10, end])
+    await walrus.close()
+  }
+  expect(epochs[0]).toBeGreaterThan(0)
+  expect(epochs[1]).toBe(epochs[0])
+})
+
+test('a KafkaJS consumer that stays up through a restore gets every new record, once and in order', async () => {
+  const [copy, port] = [temporaryDirectory(), await reservePort()]
+  const first = await open()
+  await first.append('kept', 10)
+  const listener = await listening(first.walrus, { port })
+  const retry = { retries: 1000, initialRetryTime: 20, maxRetryTime: 100 }
+  const kafka = new Kafka({ brokers: [`127.0.0.1:${port}`], logLevel: logLevel.NOTHING, retry })
+  const consumer = kafka.consumer({ groupId: 'billing', maxWaitTimeInMs: 100, sessionTimeout: 600_000, retry })
+  const seen: string[] = []
+  await consumer.connect()
+  await consumer.subscribe({ topic: 'orders', fromBeginning: true })
+  await consumer.run({ eachMessage: async ({ message }) => void seen.push(String(message.value)) })
+  const orders = await first.walrus.topic('orders')
+  const lag = async () => (await orders.describeGroup('billing')).lag
+  await expect.poll(() => seen.length).toBe(10)
+  await expect.poll(lag).toBe(0)
+  // The backup has the consumer as a member.
+  await first.walrus.backup(copy)
+  await first.append('lost', 50)
+  await expect.poll(lag).toBe(0)
+  await listener.close()
+
+  const second = await open(copy)
+  await second.append('new', 80)
+  await listening(second.walrus, { port })
+  onTestFinished(() => consumer.disconnect())
+  await expect.poll(() => seen.at(-1)).toBe('new 79')
+  expect(seen).toEqual([...named('kept', 10), ...named('lost', 50), ...named('new', 80)])
+})
