@@ -62,6 +62,7 @@ export default function keptInFiles(data) {
     resumeProducer: unsupported,
     schedule: unsupported,
     scheduledCount: unsupported,
+    histories: unsupported,
     topics: async () => [],
     deleteTopic: async () => {},
     trim: ends,

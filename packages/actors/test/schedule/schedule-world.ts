@@ -153,6 +153,7 @@ export class ScheduleWorld {
     }
     requireLease()
     return {
+      history: [{ id: 0, offset: 0 }],
       first: this.#first,
       next: this.#next,
       append: (batches) =>

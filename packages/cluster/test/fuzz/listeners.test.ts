@@ -241,6 +241,7 @@ class FuzzedNode {
         },
       ],
       scheduledCount: [topic, createdMs],
+      histories: [topic, createdMs],
     }
   }
 }

@@ -75,6 +75,7 @@ const CASES: Cases = {
   ends: (key) => [key, null],
   sizeOf: (key) => [key],
   scheduledCount: () => ['trips', createdMs['trips']],
+  histories: () => ['trips', createdMs['trips']],
   STATE: 'STATE trips',
   openTopic: () => ['trips', {}],
   openExistingTopic: () => ['trips', {}],

@@ -35,7 +35,7 @@ describe('the table', () => {
       byNeed[needs] = `${byNeed[needs] ?? ''} ${name}`.trim()
     expect(byNeed).toEqual({
       any: 'probe nodes METRICS topicConfigs groups leaders appendMany leave',
-      describe: 'whereIs ends sizeOf scheduledCount STATE openTopic openExistingTopic REGISTER',
+      describe: 'whereIs ends sizeOf scheduledCount histories STATE openTopic openExistingTopic REGISTER',
       produce: 'append appendAll openProducer resumeProducer schedule PUT',
       consume: 'read offsetOfTime FETCH GET attend changeGroup',
       group: 'shortenCursors',

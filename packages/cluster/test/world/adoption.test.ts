@@ -1,6 +1,7 @@
 import {
   decodeRecords,
   encodeBatch,
+  openWatermarks,
   PartitionLog,
   producerIdOf,
   Region,
@@ -52,6 +53,7 @@ function writeLog(disk: SimulatedDisk): void {
   }
   writeState(disk, PARTITION, { offsetFirst: FIRST })
   removeForgotten(disk, PARTITION, 20)
+  openWatermarks(disk, LOG, { opening: 1, pid: 1, openedMs: 0 })
 }
 
 const adoptOn = (fs: SimulatedDisk) =>
