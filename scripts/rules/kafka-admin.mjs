@@ -68,9 +68,5 @@ export const KAFKA_ADMIN_RULES = [
     '«cursors.get(name)?.get(partitionIndex)»',
     'undefined',
   ]),
-  seeded('a partition waits for its last owner', [
-    '@kafka/groups/consumer-group',
-    '«!members.some((other) => holds(other, key))»',
-    '!member.assigned.has(key)',
-  ]),
+  seeded('a partition waits for its last owner', ['@kafka/groups/consumer-group', 'if («holds(other, key)»)', 'false']),
 ]

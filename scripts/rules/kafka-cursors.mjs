@@ -14,7 +14,7 @@ export const KAFKA_CURSORS_RULES = [
     'if («this.#isClaimed(name)»)\n                throw',
     'false',
   ]),
-  ofCore('native members keep out', "native members refuse Kafka's", [GROUPS, '«members.length > 0»', 'false']),
+  ofCore('native members keep out', "native members refuse Kafka's", [GROUPS, 'if («members.length > 0»)', 'false']),
   ofCore('being written', 'a join that is under way refuses a claim', [GROUPS, '«this.#entering.add(name)»', '0']),
   ofCore('outlives its coordinator', 'a claim is stored', [
     GROUPS,

@@ -6,7 +6,7 @@ import type { Address } from '@walrus-log/cluster/internal/net/link.js'
 import { type Level, type LineOf, type LogFormat, linesOf } from '@walrus-log/cluster/internal/node/node-log.js'
 import { NODE_DEFAULTS, NODE_ID_MAX, THREADS_MAX, ZONE } from '@walrus-log/cluster/internal/node/options.js'
 import { secretOf } from '@walrus-log/cluster/internal/security/credentials.js'
-import { WalrusError } from '@walrus-log/core'
+import { PARTITIONS_MAX, WalrusError } from '@walrus-log/core'
 import { type Command, InvalidArgumentError, Option } from 'commander'
 import type { CommandAction } from './action.js'
 import type { CommandContext } from './context.js'
@@ -28,6 +28,9 @@ interface ServeOptions {
   httpPort?: number
   kafkaPort?: number
   kafkaAdvertise?: Address
+  kafkaAutoCreate?: boolean
+  kafkaPartitions?: number
+  kafkaOffsetsRetentionMs?: number
   join?: Address
   initialPeer: Address[]
   logFile?: string
@@ -92,6 +95,18 @@ export function addServe(program: Command, context: CommandContext, action: Comm
         '--kafka-advertise <host:port>',
         "address at which Kafka's clients reach this node, if different",
       ).argParser(parseAddress),
+    )
+    .option('--kafka-auto-create', "let Kafka's clients create a topic by using it (the default)")
+    .option('--no-kafka-auto-create', 'do not let them')
+    .option(
+      '--kafka-partitions <count>',
+      'partitions of a topic whose Kafka client names none (default: 1)',
+      countFrom(1, PARTITIONS_MAX),
+    )
+    .option(
+      '--kafka-offsets-retention-ms <ms>',
+      'delete a Kafka group and its offsets after this long without members and commits (default: never)',
+      countFrom(1000, Number.MAX_SAFE_INTEGER),
     )
     .addOption(
       new Option('--join <host:port>', 'Raft address of any member of the cluster to join').argParser(parseAddress),

@@ -2,7 +2,7 @@
 //
 // Every method that fails throws or rejects with a `BackendError`. Any other error is a bug, and its outcome is unknown.
 
-import type { Divergence, Region, TopicConfig, TopicRequest } from '@walrus-log/core'
+import type { Divergence, FileSystem, Region, TopicConfig, TopicRequest } from '@walrus-log/core'
 
 /** Time and randomness. A node's `Machine` is one, and so is a simulated one. */
 export interface Clock {
@@ -76,6 +76,11 @@ export interface StoredBatches {
   readonly next: number
 }
 
+export interface PartitionFiles {
+  readonly fs: FileSystem
+  readonly directory: string
+}
+
 /** A partition that this broker leads. Look it up again for each request: that costs little. */
 export interface BackendPartition {
   readonly leaderEpoch: number
@@ -137,8 +142,14 @@ export interface Backend {
   topicById(id: Uint8Array): BackendTopic | undefined
   /** Fails with `topic-exists`. These three resolve once this broker's lookups show the change. */
   createTopic(name: string, request: TopicRequest): Promise<BackendTopic>
-  /** Changes the settings that the request names, as `topic.alter` does. That includes adding partitions. */
-  alterTopic(name: string, request: TopicRequest): Promise<BackendTopic>
+  /**
+   * Changes the settings that the request names, as `topic.alter` does. That includes adding partitions. Where another broker may have
+   * changed the topic since the request was computed, `rebase` computes it again from the config that is about to be replaced.
+   */
+  alterTopic(name: string, request: TopicRequest, rebase?: (config: TopicConfig) => TopicRequest): Promise<BackendTopic>
+  /** Throws what creating or altering a topic would throw because this log lacks something that the request needs. */
+  checkRequest(request: TopicRequest): void
+  /** Fails with `owned-topic`. */
   deleteTopic(name: string): Promise<void>
 
   /**
@@ -146,6 +157,8 @@ export interface Backend {
    * that must be opened first. Lookups of one partition resolve in the order in which they were made.
    */
   partition(topic: string, index: number): BackendPartition | Promise<BackendPartition>
+  /** Where this broker keeps a partition that it leads, if in files. Only for what a trim has left of the offsets below the first. */
+  filesOf?(topic: string, index: number): PartitionFiles
   /** The offsets of a partition, whichever broker leads it; `recordsEnd` is its `visibleEnd`. Undefined if its leader does not answer soon. */
   offsetsOf(topic: string, index: number): Promise<(PartitionOffsets & { recordsEnd: number }) | undefined>
 }
@@ -177,7 +190,17 @@ export type Failure =
   /** The change may or may not have been made. */
   | 'unknown-outcome'
 
-export class BackendError extends Error {
+/** An error that becomes a code in an answer. It has no stack, which would be most of the cost of a request with many refused items. */
+export class ExpectedError extends Error {
+  constructor(message: string, options?: ErrorOptions) {
+    const { stackTraceLimit } = Error
+    Error.stackTraceLimit = 0
+    super(message, options)
+    Error.stackTraceLimit = stackTraceLimit
+  }
+}
+
+export class BackendError extends ExpectedError {
   readonly failure: Failure
   readonly field: string | undefined
 

@@ -65,3 +65,10 @@ export function asBackendError(error: unknown): unknown {
   const message = failure === 'storage' ? `${error.code}: see the server's events` : error.message
   return new BackendError(failure, message, { field: error.field, cause: error })
 }
+
+/** Kafka's tools delete topics by pattern, and do not know that these hold an application's state. */
+export const undeletable = (topic: string): BackendError =>
+  new BackendError(
+    'owned-topic',
+    `topic ${topic} holds the state of a journaled actor or of entities; to destroy that, use 'walrus topic delete'`,
+  )

@@ -16,7 +16,7 @@ import type {
   ResetGroupOptions,
 } from './groups/group-admin-options.js'
 import type { GroupClient } from './groups/group-client.js'
-import { REDRIVE_GROUP, type RedriveReport, redrive } from './groups/redrive.js'
+import { type RedriveReport, redrive } from './groups/redrive.js'
 import type { Batch } from './read/batch.js'
 import type { Gap } from './read/gap.js'
 import { type Positioned, readFromPositions } from './read/positions.js'
@@ -207,13 +207,12 @@ export class Topic<Value = unknown> {
 
   /**
    * Returns the dead letters in this topic to their original partitions, each for the group in which it failed. The
-   * next call continues after them.
+   * next call continues after them. Rejects with `GROUP_ACTIVE` at a letter whose group Kafka's clients have taken over.
    */
   async redrive(options: RedriveOptions = {}): Promise<RedriveReport> {
     this.#client.requireWritable('putting dead letters back')
     const checked = checkRedriveOptions(options)
-    const consumer = this.consumer(REDRIVE_GROUP, { checkpoint: 'manual', follow: false })
-    return unlessGivenUp(this.#client, checked.signal, redrive(this.#client, this.#place, consumer, checked))
+    return unlessGivenUp(this.#client, checked.signal, redrive(this.#client, this.#place, this, checked))
   }
 
   /**

@@ -49,6 +49,12 @@ export interface JoinOptions extends ConnectOptions {
   kafkaPort?: number | undefined
   /** The `HOST:PORT` at which Kafka's clients reach this node. Default: the host that other clients are told, with `kafkaPort`. */
   kafkaAdvertise?: string | undefined
+  /** Whether Kafka's clients may create a topic by using it. Default: true. */
+  kafkaAutoCreate?: boolean | undefined
+  /** The number of partitions of a topic whose Kafka client names none. Default: 1. */
+  kafkaPartitions?: number | undefined
+  /** Deletes a group of Kafka's clients, with its offsets, after this long without members and commits. Default: never. */
+  kafkaOffsetsRetentionMs?: number | undefined
   /** Raft addresses of existing members, as `HOST:PORT`. Without any, a node with an empty directory starts a new cluster. */
   join?: readonly string[] | undefined
   /** Raft addresses at which to look for the members if all of them have moved. */

@@ -1,5 +1,5 @@
 import type { OpenOptions } from '@walrus-log/actors'
-import { checkOptions, looksSecret, shown, WalrusError } from '@walrus-log/core'
+import { checkOptions, looksSecret, PARTITIONS_MAX, shown, WalrusError } from '@walrus-log/core'
 import { addressOf } from '../net/addresses.js'
 import type { Address } from '../net/messages.js'
 import { NODE_DEFAULTS, NODE_ID_MAX, THREADS_MAX, ZONE } from '../node/options.js'
@@ -72,6 +72,9 @@ const joinOptions = connectOptions.extend({
   httpPort: z.int().min(0).max(65_535).optional().describe('a whole number from 0 to 65535'),
   kafkaPort: z.int().min(0).max(65_535).optional().describe('a whole number from 0 to 65535'),
   kafkaAdvertise: address.optional().describe("an address such as '10.0.0.2:9092'"),
+  kafkaAutoCreate: z.boolean().optional().describe('true or false'),
+  kafkaPartitions: z.int().min(1).max(PARTITIONS_MAX).optional().describe(`a whole number from 1 to ${PARTITIONS_MAX}`),
+  kafkaOffsetsRetentionMs: z.int().min(1000).optional().describe('a whole number of at least 1000'),
   join: addresses,
   initialPeers: addresses,
   leaseEntries: whole(1, Number.MAX_SAFE_INTEGER, NODE_DEFAULTS.leaseEntries),

@@ -32,7 +32,7 @@ export interface GroupCoordinatorOptions {
   /** As of the call, or later. */
   endsOf: (topic: string, partition: number) => Promise<Ends>
   /** Kafka's members, who use the same cursors. */
-  kafka?: Pick<KafkaGroups, 'enter' | 'assignments'>
+  kafka?: Pick<KafkaGroups, 'enter' | 'assignments' | 'isKafka'>
 }
 
 interface Group {
@@ -261,6 +261,7 @@ export class GroupCoordinator {
       cursors.table,
       topic,
       (key) => kafka?.assignments(key) ?? this.#groups.get(groupKeyText(key))?.group.assignments,
+      (key) => kafka?.isKafka(key) ?? false,
     )
   }
 

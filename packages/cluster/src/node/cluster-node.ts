@@ -312,7 +312,8 @@ export class ClusterNode {
     const [machine, parts, majority] = [this.#machine, this.#parts, this.#majority]
     const { KafkaListener } = (await machine.loadKafka()) as typeof import('./kafka/listener.js')
     const { node: id, generation, cluster } = this.#standing.identity
-    const kafka = new KafkaListener({ machine, id, generation, cluster, majority, parts }, this.#options.onEvent)
+    const node = { machine, id, generation, cluster, majority, parts, directory: this.#directory }
+    const kafka = new KafkaListener({ ...node, settings: this.#options }, this.#options.onEvent)
     await kafka.listen({ host: this.#options.clientHost, port })
     parts.kafka = kafka
     if (!this.#isEnded) return

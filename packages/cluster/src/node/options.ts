@@ -71,6 +71,10 @@ export interface FilledNodeOptions extends SecurityOptions {
   kafkaPort?: number | undefined
   /** Where those reach this node, if that is not where it listens for them. */
   kafkaAdvertise?: Address | undefined
+  /** These three are described in `JoinOptions`. */
+  kafkaAutoCreate?: boolean | undefined
+  kafkaPartitions?: number | undefined
+  kafkaOffsetsRetentionMs?: number | undefined
   /** Addresses of members of the cluster. */
   join: readonly Address[]
   /** Where members may be found, if all have moved. */

@@ -22,6 +22,8 @@ export interface NodeSettings
   httpPort?: number | undefined
 }
 
+const KAFKA_SETTINGS = ['kafkaAdvertise', 'kafkaAutoCreate', 'kafkaPartitions', 'kafkaOffsetsRetentionMs'] as const
+
 export type RunningNode = Pick<ClusterNode, 'addresses' | 'excluded' | 'close'>
 
 /**
@@ -35,9 +37,10 @@ export async function runNode(
   onPlainAllowed: (isAllowed: boolean) => void = () => {},
 ): Promise<RunningNode> {
   checkThreadPorts({ ...settings, httpPort })
-  if (settings.kafkaAdvertise !== undefined && settings.kafkaPort === undefined) {
-    const message = `${bothNames('kafkaAdvertise')} needs a port to listen on; add ${bothNames('kafkaPort')}`
-    throw new WalrusError('INVALID_ARGUMENT', message, { field: 'kafkaAdvertise' })
+  const field = KAFKA_SETTINGS.find((name) => settings[name] !== undefined)
+  if (field !== undefined && settings.kafkaPort === undefined) {
+    const message = `${bothNames(field)} needs a port to listen on; add ${bothNames('kafkaPort')}`
+    throw new WalrusError('INVALID_ARGUMENT', message, { field })
   }
   if (/^(s3:|[a-z][a-z0-9+.-]+:\/\/)/i.test(settings.dataDir)) {
     const message =

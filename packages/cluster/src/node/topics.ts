@@ -45,7 +45,7 @@ export const topicDeleted = (partition: string): WalrusError =>
 const unusable = (topic: string): WalrusError =>
   new WalrusError('UNKNOWN_TOPIC', `topic ${topic} has the name of a node's file, and no records; delete it`)
 
-function requireReplicated(request: TopicRequest): void {
+export function requireReplicated(request: TopicRequest): void {
   if (request.durability === 'none' || request.durability === 'store')
     throw new WalrusError(
       'INVALID_ARGUMENT',
@@ -158,20 +158,24 @@ export class Topics {
   }
 
   /** Changes the topic that was created then, and adds partitions if the request has more. Throws as `alteredTopicConfig` does. */
+  // `rebase` computes the request from the config that it replaces, so that a concurrent change is kept.
   async alter(
     topic: string,
     createdMs: number,
     request: TopicRequest,
     signal?: AbortSignal,
     found?: TopicOwner,
+    rebase?: (config: TopicConfig) => TopicRequest,
   ): Promise<TopicConfig> {
     requireReplicated(request)
-    for (;;) {
+    for (let config: TopicConfig | undefined; ; ) {
       await this.#metadata.refresh(signal)
       const entry = this.#catalog.topics.get(topic)
       if (entry?.createdMs !== createdMs) throw new WalrusError('UNKNOWN_TOPIC', `unknown topic ${topic}`)
       const known = topicConfigOf(topic, entry)
-      const config = alteredTopicConfig(known, request, (known.owner === undefined ? found : known.owner) ?? undefined)
+      if (isDeepStrictEqual(config, known)) return known
+      const owner = (known.owner === undefined ? found : known.owner) ?? undefined
+      config = alteredTopicConfig(known, rebase?.(known) ?? request, owner)
       if (isDeepStrictEqual(config, known)) return config
       await this.#set(topic, entryOf(config, entry), signal)
     }

@@ -1,6 +1,7 @@
-import { expect, test, vi } from 'vitest'
+import { expect, onTestFinished, test, vi } from 'vitest'
 import { Metadata } from '#cluster/controller/metadata.js'
 import type { NodeEntry } from '#cluster/metadata/catalog.js'
+import { KafkaListener } from '#cluster/node/kafka/listener.js'
 import { Disconnected } from '../../../kafka/test/support/client.js'
 import { addressOf } from '../world/world.js'
 import { describeTopic, KAFKA_PORT, kafkaScene } from './scene.js'
@@ -60,4 +61,21 @@ test('clients are disconnected and refused while a node of an earlier version is
   await world.until('it is back', () => world.serving.length === 3)
   await world.pass(500)
   expect((await done(describeTopic(connect(first)))).error).toBe('NONE')
+})
+
+test('a connection that comes before its node has registered waits, and is answered', async () => {
+  const { world, done, connect } = await kafkaScene()
+  const [, , third] = world.nodes
+  await done(world.stop(third))
+  const { listen } = KafkaListener.prototype
+  let answer: ReturnType<typeof describeTopic> | undefined
+  const spy = vi.spyOn(KafkaListener.prototype, 'listen').mockImplementation(async function (this: KafkaListener, at) {
+    await listen.call(this, at)
+    answer = describeTopic(connect(third))
+    await new Promise<void>((resolve) => this.backend.clock.after(500, resolve))
+  })
+  onTestFinished(() => spy.mockRestore())
+  world.start(third)
+  await world.until('its port is open', () => answer !== undefined)
+  expect((await done(answer!)).brokers).toContainEqual(expect.objectContaining({ nodeId: 3 }))
 })

@@ -212,3 +212,18 @@ test("the coordinator lowers a cursor to the end that another node's leader repo
   const { topics } = await done(coordinator.send('OffsetFetch', wanted, 7))
   expect(topics[0].partitions).toMatchObject([{ errorCode: 0, committedOffset: 2 }])
 })
+
+test("a consumer that has caught up skips nothing when a trim passes producers' marks, also under a new leader", async () => {
+  const { world, done, connect, create, leader } = await kafkaScene()
+  const first = await create()
+  await done(produce(connect(first), ['a', 'b']))
+  await done(world.at(first).openProducer(PARTITION, producerIdOf('till'), 1))
+  await done(world.at(first).trimAs(PARTITION, 3, 'user'))
+  expect(await done(produce(connect(first), ['c']))).toBe(3)
+  first.isWanted = false
+  world.kill(first, true)
+  await world.pass(8000)
+  const client = connect(await leader())
+  expect(await done(fetch(client, 2))).toMatchObject({ error: 'NONE', records: [{ offset: 3 }] })
+  expect(await done(fetch(client, 1))).toMatchObject({ error: 'OFFSET_OUT_OF_RANGE' })
+})

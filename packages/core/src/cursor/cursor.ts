@@ -30,7 +30,7 @@ export interface CursorEntry extends CursorKey, Cursor {
   data?: Uint8Array
 }
 
-const DATA_KINDS = { record: 0, claim: 1 }
+const DATA_KINDS = { record: 0, claim: 1, usage: 2 }
 
 /** What is stored of a Kafka group as a whole has a cursor's key without a topic. So it is replaced, copied and deleted as a cursor is. */
 export const groupDataKey = (group: string, kind: keyof typeof DATA_KINDS): CursorKey => ({
@@ -39,6 +39,15 @@ export const groupDataKey = (group: string, kind: keyof typeof DATA_KINDS): Curs
   createdMs: 0,
   partition: DATA_KINDS[kind],
 })
+
+/** Only the coordinator writes these, so the latest one counts, and they need no generation. null deletes the data. */
+export function groupDataEntry(
+  group: string,
+  kind: keyof typeof DATA_KINDS,
+  data: Uint8Array | null,
+): Omit<CursorEntry, 'version'> {
+  return { ...groupDataKey(group, kind), offset: 0, generation: 0, ...(data === null ? { isDeleted: true } : { data }) }
+}
 
 export const isGroupData = ({ topic, partition }: CursorKey, kind?: keyof typeof DATA_KINDS): boolean =>
   topic === '' && (kind === undefined || partition === DATA_KINDS[kind])
@@ -171,6 +180,8 @@ function notACursor(offset: number): WalrusError {
  */
 export class CursorTable {
   readonly #entries = new Map<string, CursorEntry>()
+  /** The keys of `#entries`. */
+  readonly #keysByGroup = new Map<string, Set<string>>()
 
   get size(): number {
     return this.#entries.size
@@ -182,6 +193,8 @@ export class CursorTable {
     const known = this.#entries.get(key)
     if (known !== undefined && !overtakes(entry, known)) return false
     this.#entries.set(key, entry)
+    if (known === undefined)
+      this.#keysByGroup.set(entry.group, (this.#keysByGroup.get(entry.group) ?? new Set<string>()).add(key))
     return true
   }
 
@@ -189,6 +202,11 @@ export class CursorTable {
   get(key: CursorKey): CursorEntry | undefined {
     const entry = this.#entries.get(cursorKeyText(key))
     return entry?.isDeleted ? undefined : entry
+  }
+
+  /** Whether there is a cursor or its tombstone. */
+  has(key: CursorKey): boolean {
+    return this.#entries.has(cursorKeyText(key))
   }
 
   /** The last one that was used, even if the cursor was deleted since; 0 if there was none. */
@@ -201,9 +219,26 @@ export class CursorTable {
     return this.#entries.values()
   }
 
+  /** Those that have an entry, if only a tombstone. */
+  groups(): string[] {
+    return [...this.#keysByGroup.keys()]
+  }
+
+  /** With tombstones and the group's data. */
+  entriesOf(group: string): CursorEntry[] {
+    return Array.from(this.#keysByGroup.get(group) ?? [], (key) => this.#entries.get(key)!)
+  }
+
   /** Forgets the cursors for which `isDead` holds; who copies the table leaves them behind. A group's data belongs to no topic, and stays. */
   forget(isDead: (key: CursorKey) => boolean): void {
-    for (const [text, entry] of this.#entries) if (!isGroupData(entry) && isDead(entry)) this.#entries.delete(text)
+    for (const [text, entry] of this.#entries) if (!isGroupData(entry) && isDead(entry)) this.#delete(text, entry.group)
+  }
+
+  #delete(key: string, group: string): void {
+    this.#entries.delete(key)
+    const keys = this.#keysByGroup.get(group)!
+    keys.delete(key)
+    if (keys.size === 0) this.#keysByGroup.delete(group)
   }
 }
 

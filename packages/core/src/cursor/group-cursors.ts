@@ -7,6 +7,8 @@ export interface GroupCursors extends Omit<CursorKey, 'partition'> {
   members: number
   /** Which partitions each of them has. Older nodes leave it out. */
   assignments?: Assignment[] | undefined
+  /** Kafka's clients read the topic in this group, or were the last to. Older nodes leave it out. */
+  isKafka?: boolean
   /** In the order of their partitions. */
   cursors: CursorEntry[]
 }
@@ -54,6 +56,7 @@ export function groupsOf(
   table: CursorTable,
   topic: string | undefined,
   assignmentsOf: (key: CursorKey) => Assignment[] | undefined = () => undefined,
+  isKafka: (key: CursorKey) => boolean = () => false,
 ): GroupCursors[] {
   const groups = new Map<string, GroupCursors>()
   for (const entry of table.entries()) {
@@ -63,6 +66,7 @@ export function groupsOf(
     if (!groups.has(key)) {
       const assignments = assignmentsOf(entry) ?? []
       groups.set(key, { group, topic: entry.topic, createdMs, members: assignments.length, assignments, cursors: [] })
+      if (isKafka(entry)) groups.get(key)!.isKafka = true
     }
     groups.get(key)!.cursors.push(entry)
   }

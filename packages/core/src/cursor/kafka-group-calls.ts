@@ -66,6 +66,13 @@ export interface KafkaGroupCalls {
   list(group: string | null): Promise<GroupListing[]>
   /** Deletes the group's record and all of its cursors. `active`: it has members of either kind. */
   remove(group: string): Promise<GroupRefusal | 'unknown' | null>
+  /**
+   * The groups of Kafka's clients whose record and cursors have not changed for that long. Their idle time begins with the first call
+   * that finds them unchanged, and is stored.
+   */
+  idle(dateMs: number, retentionMs: number): Promise<string[]>
+  /** Deletes a group that `idle` has named, unless it was used since. Native consumers' cursors stay. Resolves to whether it did. */
+  expire(group: string): Promise<boolean>
   /** Resolves when the cursors are durable, with null or a refusal for each. An offset of -1 deletes the cursor. */
   commit(group: string, cursors: readonly KafkaCursor[]): Promise<(GroupRefusal | null)[]>
   /** The cursors that exist in these partitions, or in all. They include every commit that was acknowledged before the call. */

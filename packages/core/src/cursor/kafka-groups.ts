@@ -7,7 +7,7 @@ import { WalrusError } from '../errors.js'
 import type { TopicOwner } from '../log/topic-store.js'
 import { shown } from '../shown.js'
 import type { Cursors } from './consumer-group.js'
-import { type CursorEntry, type CursorKey, groupDataKey, isGroupData } from './cursor.js'
+import { type CursorEntry, type CursorKey, groupDataEntry, groupDataKey, isGroupData } from './cursor.js'
 import { isOfEntities, mayBeOfEntities } from './group-change.js'
 import type { Assignment } from './group-cursors.js'
 import {
@@ -22,6 +22,7 @@ import {
   NO_CURSOR,
   type PartitionKey,
 } from './kafka-group-calls.js'
+import { KafkaUsage } from './kafka-usage.js'
 import { type NewEntry, SharedWrites } from './shared-writes.js'
 
 /** A cluster's group for the text protocol's `GET`. One host reserves it too, because a cluster may adopt its log. */
@@ -42,7 +43,7 @@ export interface KafkaGroupsOptions {
 
 interface Claim {
   /** Sorted. */
-  topics: string[]
+  topics: ReadonlySet<string>
   sessionMs: number
   /** Undefined: the claim was made to an earlier coordinator. */
   members?: readonly KafkaMember[]
@@ -51,6 +52,7 @@ interface Claim {
 export class KafkaGroups implements KafkaGroupCalls {
   readonly #options: KafkaGroupsOptions
   readonly #writes: SharedWrites
+  readonly #usage: KafkaUsage
   readonly #claims = new Map<string, Claim>()
   /** The native joins and changes that are under way. */
   readonly #entering = new Set<GroupName>()
@@ -59,6 +61,7 @@ export class KafkaGroups implements KafkaGroupCalls {
   constructor(options: KafkaGroupsOptions) {
     this.#options = options
     this.#writes = new SharedWrites(options.log)
+    this.#usage = new KafkaUsage(options.log.table)
     if (options.sinceFailoverMs === undefined) return
     for (const entry of options.log.table.entries()) {
       const claim = isGroupData(entry, 'claim') && entry.data !== undefined ? decodeClaim(entry.data) : undefined
@@ -77,10 +80,28 @@ export class KafkaGroups implements KafkaGroupCalls {
       await this.#writes.settled()
       if (this.#isClaimed(name)) throw kafkaIsActive(name)
       if (this.#hasFormerMembers(group)) await this.#writes.add(() => [this.#forgetFormerMembers(group), null])
-      return await action()
+      const result = await action()
+      if (this.#usage.topicsOf(group)?.has(topic) && this.#hasNativeMembers(name)) {
+        // The member has joined in any case. A cursor log that cannot be written fails its commits too.
+        this.#writes.add(() => [this.#usage.drop(group, topic), null]).catch(() => {})
+      }
+      return result
     } finally {
       this.#entering.delete(name)
     }
+  }
+
+  #hasNativeMembers(name: GroupName): boolean {
+    const members = this.#options.nativeMembers(name)
+    return members !== 'unknown' && members.length > 0
+  }
+
+  /** Whether Kafka's clients read the topic in that group, or were the last to. */
+  isKafka(name: GroupName): boolean {
+    if (this.#isClaimed(name)) return true
+    if (this.#hasNativeMembers(name)) return false
+    // Without a commit, or after commits to an earlier release, only the group's record shows it.
+    return this.#usage.topicsOf(name.group)?.has(name.topic) ?? this.#hasFormerMembers(name.group)
   }
 
   #hasFormerMembers(group: string): boolean {
@@ -96,7 +117,7 @@ export class KafkaGroups implements KafkaGroupCalls {
    * record could come back and commit over their progress.
    */
   #forgetFormerMembers(group: string): NewEntry[] {
-    return this.#hasFormerMembers(group) ? [...this.#setClaim(group), dataEntry(group, 'record', null)] : []
+    return this.#hasFormerMembers(group) ? [...this.#setClaim(group), groupDataEntry(group, 'record', null)] : []
   }
 
   /** Kafka's members in that topic, numbered from 1. Undefined if there are none, or if they have not come to this coordinator yet. */
@@ -119,7 +140,7 @@ export class KafkaGroups implements KafkaGroupCalls {
 
   async claim(group: string, members: readonly KafkaMember[], sessionMs: number): Promise<GroupRefusal | null> {
     const topics = [...new Set(members.flatMap((member) => member.map(({ topic }) => topic)))].sort()
-    const claim = { topics, sessionMs, members }
+    const claim = { topics: new Set(topics), sessionMs, members }
     if (!isGroupId(group) || encodeClaim(claim).length > GROUP_RECORD_BYTES_MAX) return 'invalid'
     return this.#writes.add(async () => {
       const reserved = await this.#reserved(group, topics)
@@ -134,7 +155,7 @@ export class KafkaGroups implements KafkaGroupCalls {
     if (claim === undefined) this.#claims.delete(group)
     else this.#claims.set(group, claim)
     if (this.#options.sinceFailoverMs === undefined || claimText(earlier) === claimText(claim)) return []
-    return [dataEntry(group, 'claim', claim === undefined ? null : encodeClaim(claim))]
+    return [groupDataEntry(group, 'claim', claim === undefined ? null : encodeClaim(claim))]
   }
 
   #hasLapsed(group: string): boolean {
@@ -143,7 +164,7 @@ export class KafkaGroups implements KafkaGroupCalls {
   }
 
   #isClaimed({ group, topic }: GroupName): boolean {
-    return (this.#claims.get(group)?.topics.includes(topic) ?? false) && !this.#hasLapsed(group)
+    return (this.#claims.get(group)?.topics.has(topic) ?? false) && !this.#hasLapsed(group)
   }
 
   /** Why Kafka's clients may not use the group in that topic now. */
@@ -158,11 +179,9 @@ export class KafkaGroups implements KafkaGroupCalls {
 
   /** Those of the topics in which entities or `GET` run on the group. */
   async #reserved(group: string, topics: readonly string[]): Promise<Set<string>> {
-    const reserved = new Set(group === GET_GROUP ? topics : [])
-    if (!mayBeOfEntities(group)) return reserved
-    for (const topic of new Set(topics))
-      if (isOfEntities(group, await this.#options.ownerOf(topic))) reserved.add(topic)
-    return reserved
+    if (!mayBeOfEntities(group)) return new Set(group === GET_GROUP ? topics : [])
+    const owners = await Promise.all(topics.map((topic) => this.#options.ownerOf(topic)))
+    return new Set(topics.filter((_topic, index) => isOfEntities(group, owners[index])))
   }
 
   async commit(group: string, cursors: readonly KafkaCursor[]): Promise<(GroupRefusal | null)[]> {
@@ -173,7 +192,8 @@ export class KafkaGroups implements KafkaGroupCalls {
       const byTopic = new Map(topics.map((topic) => [topic, this.#refusal({ group, topic }, reserved)]))
       const refusals = cursors.map((cursor) => (isStorable(cursor) ? byTopic.get(cursor.topic)! : 'invalid'))
       const admitted = cursors.filter((_cursor, index) => refusals[index] === null)
-      return [admitted.map((cursor) => this.#entryOf(group, cursor)), refusals]
+      const used = admitted.filter(({ offset }) => offset !== NO_CURSOR).map(({ topic }) => topic)
+      return [[...admitted.map((cursor) => this.#entryOf(group, cursor)), ...this.#usage.add(group, used)], refusals]
     })
   }
 
@@ -232,13 +252,49 @@ export class KafkaGroups implements KafkaGroupCalls {
       const cursors = this.#cursors(group).filter((entry) => !isDead(entry))
       const topics = [...new Set(cursors.map(({ topic }) => topic))]
       const reserved = await this.#reserved(group, topics)
-      if (this.#claims.has(group) && !this.#hasLapsed(group)) return [[], 'active']
+      if (this.#hasMembers(group)) return [[], 'active']
       const refusal = topics.map((topic) => this.#refusal({ group, topic }, reserved)).find((each) => each !== null)
       if (refusal) return [[], refusal]
-      const entries = cursors.map((cursor) => this.#entryOf(group, { ...cursor, offset: NO_CURSOR, metadata: '' }))
-      if (this.#hasRecord(group)) entries.push(dataEntry(group, 'record', null))
-      return entries.length === 0 ? [[], 'unknown'] : [[...entries, ...this.#setClaim(group)], null]
+      return cursors.length === 0 && !this.#hasRecord(group) ? [[], 'unknown'] : [this.#delete(group, cursors), null]
     })
+  }
+
+  /** Returns the tombstones of the cursors and of the group's data. */
+  #delete(group: string, cursors: readonly CursorEntry[]): NewEntry[] {
+    const entries = cursors.map((cursor) => this.#entryOf(group, { ...cursor, offset: NO_CURSOR, metadata: '' }))
+    if (this.#hasRecord(group)) entries.push(groupDataEntry(group, 'record', null))
+    return [...entries, ...this.#setClaim(group), ...this.#usage.delete(group)]
+  }
+
+  idle(dateMs: number, retentionMs: number): Promise<string[]> {
+    return this.#writes.addAfterOthers(() => {
+      const { table } = this.#options.log
+      const entries: NewEntry[] = []
+      const due: string[] = []
+      for (const group of table.groups()) {
+        const isKafkas = this.#usage.topicsOf(group) !== undefined || this.#hasRecord(group)
+        if (!isKafkas || this.#hasMembers(group)) continue
+        const sinceMs = this.#usage.idleSinceMs(group)
+        if (sinceMs === undefined || sinceMs > dateMs) entries.push(...this.#usage.noteIdle(group, dateMs))
+        else if (dateMs - sinceMs >= retentionMs) due.push(group)
+      }
+      return [entries, due]
+    })
+  }
+
+  expire(group: string): Promise<boolean> {
+    return this.#writes.addAfterOthers(() => {
+      const cursors = this.#usage.cursorsOf(group).filter(({ isDeleted }) => !isDeleted)
+      const isInUse =
+        this.#hasMembers(group) ||
+        this.#usage.idleSinceMs(group) === undefined ||
+        cursors.some((cursor) => this.#refusal(cursor, new Set()) !== null)
+      return isInUse ? [[], false] : [this.#delete(group, cursors), true]
+    })
+  }
+
+  #hasMembers(group: string): boolean {
+    return this.#claims.has(group) && !this.#hasLapsed(group)
   }
 
   recorded(): Promise<string[]> {
@@ -250,7 +306,9 @@ export class KafkaGroups implements KafkaGroupCalls {
   }
 
   load(group: string): Promise<Uint8Array | null> {
-    return this.#read(() => this.#options.log.table.get(groupDataKey(group, 'record'))?.data ?? null)
+    const read = (): Uint8Array | null => this.#options.log.table.get(groupDataKey(group, 'record'))?.data ?? null
+    // One host has no other coordinator to rule out, and would list its topics for every group.
+    return this.#options.sinceFailoverMs === undefined ? this.#caughtUp().then(read) : this.#read(read)
   }
 
   async save(group: string, record: Uint8Array | null): Promise<void> {
@@ -258,43 +316,41 @@ export class KafkaGroups implements KafkaGroupCalls {
       const message = `the id or the record of group ${shown(group)} is too long; use a shorter id, or fewer members`
       throw new WalrusError('INVALID_ARGUMENT', message, { field: 'group' })
     }
-    await this.#writes.add(() => [[dataEntry(group, 'record', record)], null])
+    await this.#writes.add(() => [[groupDataEntry(group, 'record', record)], null])
   }
 
   /** Of one group, or of all. */
   #cursors(group: string | null): CursorEntry[] {
-    const isWanted = (entry: CursorEntry): boolean => group === null || entry.group === group
-    return [...this.#options.log.table.entries()].filter(
-      (entry) => isWanted(entry) && !entry.isDeleted && !isGroupData(entry),
-    )
+    const { table } = this.#options.log
+    const entries = group === null ? [...table.entries()] : table.entriesOf(group)
+    return entries.filter((entry) => !entry.isDeleted && !isGroupData(entry))
   }
 
   async #read<Result>(read: (isDead: (key: CursorKey) => boolean) => Result): Promise<Result> {
     const isDead = await this.#options.deadKeys()
+    await this.#caughtUp()
+    return read(isDead)
+  }
+
+  async #caughtUp(): Promise<void> {
     await this.#writes.settled()
     await this.#options.log.catchUp()
-    return read(isDead)
   }
 }
 
 const isStorable = ({ offset, metadata }: KafkaCursor): boolean =>
   Number.isSafeInteger(offset) && metadata.length <= CURSOR_METADATA_MAX
 
-/** Only the coordinator writes these, so the latest one counts, and they need no generation. */
-function dataEntry(group: string, kind: 'record' | 'claim', data: Uint8Array | null): NewEntry {
-  return { ...groupDataKey(group, kind), offset: 0, generation: 0, ...(data === null ? { isDeleted: true } : { data }) }
-}
-
 const claimText = (claim: Claim | undefined): string | undefined =>
-  claim && JSON.stringify({ topics: claim.topics, sessionMs: claim.sessionMs })
+  claim && JSON.stringify({ topics: [...claim.topics], sessionMs: claim.sessionMs })
 
 const encodeClaim = (claim: Claim): Uint8Array => Buffer.from(claimText(claim)!)
 
 /** In a cluster without tokens any client can append to the cursor log, and what is no claim must not stop all groups. */
 function decodeClaim(data: Uint8Array): Claim | undefined {
   try {
-    const { topics, sessionMs } = JSON.parse(Buffer.from(data).toString()) as Claim
-    return Array.isArray(topics) && Number.isFinite(sessionMs) ? { topics, sessionMs } : undefined
+    const { topics, sessionMs } = JSON.parse(Buffer.from(data).toString()) as { topics: string[]; sessionMs: number }
+    return Array.isArray(topics) && Number.isFinite(sessionMs) ? { topics: new Set(topics), sessionMs } : undefined
   } catch {
     return undefined
   }

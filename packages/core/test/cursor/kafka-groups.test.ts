@@ -1,4 +1,4 @@
-import { describe, expect, test } from 'vitest'
+import { describe, expect, test, vi } from 'vitest'
 import { ConsumerGroup, type Cursors, type GroupStart } from '#core/cursor/consumer-group.js'
 import { CursorTable, decodeCursor, encodeCursor, groupDataKey } from '#core/cursor/cursor.js'
 import { cursorCopies } from '#core/cursor/cursor-store.js'
@@ -116,7 +116,7 @@ describe("the records of Kafka's groups", () => {
     await kafka.claim('a/b', MEMBERS, SESSION_MS)
     await kafka.save('a/b', Uint8Array.of(255, 255))
     await kafka.save('a/b', null)
-    expect(log.values.map(formOf)).toEqual([1, 4, 4, 3, 4, 1, 1, 1])
+    expect(log.values.map(formOf)).toEqual([1, 4, 4, 3, 1, 4, 1, 1, 1, 1])
     expect(log.values.slice(-2).map((value) => Buffer.from(value).toString('utf8', 32))).toEqual([
       'YS9i:__8//0/0',
       'YS9i//0/0',
@@ -284,4 +284,67 @@ test('removing a group deletes its record and every cursor, even one that is com
   await kafka.save('g', Uint8Array.of(1))
   const [, removed] = await Promise.all([kafka.commit('g', [at(5), at(6, 1)]), kafka.remove('g')])
   expect([removed, await offsets(), await kafka.load('g'), await kafka.list(null)]).toEqual([null, [], null, []])
+})
+
+describe('expiry', () => {
+  const DAY_MS = 86_400_000
+
+  test('counts from the last commit, through a failover', async () => {
+    const { kafka, successor } = coordinator()
+    await kafka.commit('g', [at(3)])
+    expect(await kafka.idle(0, DAY_MS)).toEqual([])
+    await kafka.commit('g', [at(4)])
+    expect(await kafka.idle(DAY_MS, DAY_MS)).toEqual([])
+    const next = successor()
+    expect(await next.kafka.idle(2 * DAY_MS - 1, DAY_MS)).toEqual([])
+    expect(await next.kafka.idle(2 * DAY_MS, DAY_MS)).toEqual(['g'])
+    expect([await next.kafka.expire('g'), await next.offsets()]).toEqual([true, []])
+  })
+
+  test('spares a group that has members, or that was used since it was found idle', async () => {
+    const { kafka, offsets } = coordinator()
+    await kafka.commit('g', [at(3)])
+    await kafka.idle(0, DAY_MS)
+    await kafka.claim('g', MEMBERS, SESSION_MS)
+    expect([await kafka.idle(DAY_MS, DAY_MS), await kafka.expire('g')]).toEqual([[], false])
+    await kafka.claim('g', [], 0)
+    expect(await kafka.idle(DAY_MS, DAY_MS)).toEqual(['g'])
+    expect(await Promise.all([kafka.commit('g', [at(5)]), kafka.expire('g')])).toEqual([[null], false])
+    expect(await offsets()).toEqual([5])
+  })
+
+  test('leaves the cursors that native consumers have taken over', async () => {
+    const { kafka, join, leave, successor } = coordinator()
+    await Promise.all([kafka.commit('g', [at(3)]), kafka.commit('g', [{ ...at(7), topic: 'other' }])])
+    expect(kafka.isKafka(KEY)).toBe(true)
+    await join()
+    leave()
+    await kafka.idle(0, DAY_MS)
+    const next = successor().kafka
+    expect([next.isKafka(KEY), await next.idle(DAY_MS, DAY_MS), await next.expire('g')]).toEqual([false, ['g'], true])
+    expect((await next.fetch('g', null)).map(({ topic }) => topic)).toEqual(['t', 't'])
+  })
+
+  test('leaves only tombstones, which a new group of that name overtakes', async () => {
+    const { log, kafka, successor } = coordinator()
+    await kafka.save('g', Uint8Array.of(1))
+    for (const offset of [3, 4, 5]) await kafka.commit('g', [at(offset)])
+    await kafka.idle(0, DAY_MS)
+    await kafka.expire('g')
+    await log.catchUp()
+    expect(cursorCopies(log.table).filter(({ isDeleted }) => !isDeleted)).toEqual([])
+    await kafka.commit('g', [at(2)])
+    expect(await successor().offsets()).toEqual([2])
+  })
+})
+
+test('a claim that is made again does not search its topics once for each topic', async () => {
+  const { kafka } = coordinator()
+  const members = [Array.from({ length: 1000 }, (_, index) => ({ topic: `t${index}`, partitions: [] }))]
+  await kafka.claim('g', members, SESSION_MS)
+  const includes = vi.spyOn(Array.prototype, 'includes')
+  const refusal = await kafka.claim('g', members, SESSION_MS)
+  const searches = includes.mock.contexts.filter((array) => (array as unknown[]).length === 1000).length
+  includes.mockRestore()
+  expect([refusal, searches]).toEqual([null, 0])
 })

@@ -34,7 +34,7 @@ function alterTopic(
 ): Promise<undefined> {
   if (new Set(configs.map(({ name }) => name)).size < configs.length)
     throw new Refusal(ErrorCode.INVALID_REQUEST, 'the request names a setting more than once; name it once')
-  return topics.alter(resourceName, validateOnly, (config) => {
+  return topics.alter(resourceName, { validateOnly, isRepeatable: true }, (config) => {
     const surroundings = topics.surroundingsOf(config)
     const settings = resetsOthers ? new Map<string, string>() : settingsOf(config, surroundings)
     const own = ownSettingsOf(config)
@@ -54,7 +54,7 @@ export async function incrementalAlterConfigs(
   context: Context,
   resetsOthers = false,
 ): Promise<Response<'IncrementalAlterConfigs'>> {
-  const responses = distinct(resources, keyOfResource).map(async ([resource, requireOnce]) => {
+  const responses = await topics.answerAll(distinct(resources, keyOfResource), async ([resource, requireOnce]) => {
     const { resourceType, resourceName } = resource
     const outcome = await attempt(() => {
       requireOnce()
@@ -67,7 +67,7 @@ export async function incrementalAlterConfigs(
     })
     return { resourceType, resourceName, ...outcome }
   })
-  return { responses: await Promise.all(responses) }
+  return { responses }
 }
 
 export function alterConfigs(

@@ -105,7 +105,7 @@ export async function describeConfigs(
   context: Context,
 ): Promise<Response<'DescribeConfigs'>> {
   await topics.catchUp()
-  const results = distinct(resources, keyOfResource).map(async ([wanted]) => {
+  const results = await topics.answerAll(distinct(resources, keyOfResource), async ([wanted]) => {
     const { resourceType, resourceName, configurationKeys } = wanted
     const outcome = await attempt(() => {
       const keys = new Set(configurationKeys)
@@ -116,7 +116,7 @@ export async function describeConfigs(
     })
     return { resourceType, resourceName, ...outcome }
   })
-  return { results: await Promise.all(results) }
+  return { results }
 }
 
 export const keyOfResource = ({ resourceType, resourceName }: Omit<Wanted, 'configurationKeys'>): string =>

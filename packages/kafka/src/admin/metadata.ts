@@ -69,7 +69,7 @@ export async function metadata(
   }
   const isVisible = ({ config }: BackendTopic): boolean => context.may('describe', 'topic', config.name)
   return {
-    brokers: brokers.map(({ id, host, port }) => ({ nodeId: id, host, port })),
+    brokers: brokers.map(({ id, host, port, rack = null }) => ({ nodeId: id, host, port, rack })),
     clusterId: backend.clusterId,
     controllerId: backend.controllerId(),
     topics: wantsAll ? backend.topics().filter(isVisible).map(describe) : wanted.map(lookUp),
@@ -152,7 +152,7 @@ export function describeCluster(backend: Backend, request: Request<'DescribeClus
   return {
     clusterId: backend.clusterId,
     controllerId: backend.controllerId(),
-    brokers: backend.brokers().map(({ id, host, port }) => ({ brokerId: id, host, port })),
+    brokers: backend.brokers().map(({ id, host, port, rack = null }) => ({ brokerId: id, host, port, rack })),
     clusterAuthorizedOperations: request.includeClusterAuthorizedOperations ? CLUSTER_OPERATIONS : NOT_ASKED,
   }
 }

@@ -1,7 +1,7 @@
 // How the work on one topic or resource of an administrative request ends.
 
 import { checkName, isWalrusError } from '@walrus-log/core'
-import { type Backend, BackendError, type BackendTopic, type Failure } from '../backend.js'
+import { type Backend, BackendError, type BackendTopic, ExpectedError, type Failure } from '../backend.js'
 import { type Context, ErrorCode, type Operation } from '../wire/index.js'
 import { quoted } from './settings-table.js'
 
@@ -10,7 +10,7 @@ export interface Outcome {
   errorMessage: string | null
 }
 
-export class Refusal extends Error {
+export class Refusal extends ExpectedError {
   readonly errorCode: ErrorCode
 
   constructor(errorCode: ErrorCode, message: string) {

@@ -35,6 +35,7 @@ export async function createTopics(
   const spend = partitionBudget()
   await topics.catchUp()
   const names = validateOnly ? topics.backend.topics().map(({ config }) => config.name) : []
+  const namesInLowerCase = new Map(names.map((name) => [name.toLowerCase(), name]))
   const create = async (topic: NewTopic): Promise<Item<Response<'CreateTopics'>['topics']>> => {
     const { name } = topic
     requireRight(context, 'create', name)
@@ -42,8 +43,11 @@ export async function createTopics(
     const request = newTopicRequest(topics, topic)
     const preview = topics.preview(name, request)
     spend(preview.partitions)
-    // Otherwise the backend compares the name with those of the other topics.
-    if (validateOnly) checkNewTopicName(name, names)
+    // Otherwise the backend makes these checks.
+    if (validateOnly) {
+      checkNewTopicName(name, [namesInLowerCase.get(name.toLowerCase()) ?? name])
+      topics.backend.checkRequest(request)
+    }
     const created = validateOnly ? undefined : await topics.create(name, request)
     const config = created?.config ?? preview
     return {
@@ -53,14 +57,17 @@ export async function createTopics(
       configs: describeTopic(topics, config),
     }
   }
-  const results = distinct(wanted, ({ name }) => name).map(async ([topic, requireOnce]) => {
-    const outcome = await attempt(() => {
-      requireOnce()
-      return create(topic)
-    })
-    return { name: topic.name, configs: [], ...outcome }
-  })
-  return { topics: await Promise.all(results) }
+  const results = await topics.answerAll(
+    distinct(wanted, ({ name }) => name),
+    async ([topic, requireOnce]) => {
+      const outcome = await attempt(() => {
+        requireOnce()
+        return create(topic)
+      })
+      return { name: topic.name, configs: [], ...outcome }
+    },
+  )
+  return { topics: results }
 }
 
 function newTopicRequest(topics: Topics, topic: NewTopic): TopicRequest {
@@ -130,10 +137,16 @@ export async function createPartitions(
   const spend = partitionBudget()
   const grow = ({ name, count, assignments }: Item<typeof wanted>): Promise<undefined> => {
     requireRight(context, 'alter', name)
-    return topics.alter(name, validateOnly, (config) => {
+    return topics.alter(name, { validateOnly, isRepeatable: false }, (config) => {
       if (count <= config.partitions || count > PARTITIONS_MAX) {
         const message = `topic ${quoted(name)} has ${config.partitions} partitions; ask for more, up to ${PARTITIONS_MAX}`
         throw new Refusal(ErrorCode.INVALID_PARTITIONS, message)
+      }
+      // Frameworks take INVALID_PARTITIONS to mean that the topic has enough already.
+      if (config.cleanup === 'compact' || config.owner) {
+        const reason = config.owner ? 'belongs to a journal or to entities' : 'is compacted'
+        const message = `topic ${quoted(name)} ${reason}, so its keys must stay in their partitions; use a new topic with more partitions`
+        throw new Refusal(ErrorCode.POLICY_VIOLATION, message)
       }
       const added = count - config.partitions
       // KafkaJS sends an empty list for none.
@@ -149,14 +162,17 @@ export async function createPartitions(
       return { partitions: count }
     })
   }
-  const results = distinct(wanted, ({ name }) => name).map(async ([topic, requireOnce]) => {
-    const outcome = await attempt(() => {
-      requireOnce()
-      return grow(topic)
-    })
-    return { name: topic.name, ...outcome }
-  })
-  return { results: await Promise.all(results) }
+  const results = await topics.answerAll(
+    distinct(wanted, ({ name }) => name),
+    async ([topic, requireOnce]) => {
+      const outcome = await attempt(() => {
+        requireOnce()
+        return grow(topic)
+      })
+      return { name: topic.name, ...outcome }
+    },
+  )
+  return { results }
 }
 
 export async function deleteTopics(
@@ -178,12 +194,15 @@ export async function deleteTopics(
     const deleted = await topics.delete(found, id)
     return { name: found, topicId: deleted.id.toString('base64url') }
   }
-  const results = distinct(wanted, ({ name, topicId }) => `${topicId} ${name}`).map(async ([topic, requireOnce]) => {
-    const outcome = await attempt(() => {
-      requireOnce()
-      return remove(topic)
-    })
-    return { ...topic, ...outcome }
-  })
-  return { responses: await Promise.all(results) }
+  const results = await topics.answerAll(
+    distinct(wanted, ({ name, topicId }) => `${topicId} ${name}`),
+    async ([topic, requireOnce]) => {
+      const outcome = await attempt(() => {
+        requireOnce()
+        return remove(topic)
+      })
+      return { ...topic, ...outcome }
+    },
+  )
+  return { responses: results }
 }

@@ -7,6 +7,7 @@ import {
   type TopicRequest,
 } from '@walrus-log/core'
 import type { Backend, BackendTopic } from '../backend.js'
+import { Turns } from '../turns.js'
 import { ErrorCode } from '../wire/index.js'
 import { Refusal, requireTopic } from './outcome.js'
 import { quoted } from './settings-table.js'
@@ -78,14 +79,25 @@ export class Topics {
     return this.#inTurn(name, () => this.backend.createTopic(name, request))
   }
 
-  /** `requestOf` sees the topic's latest config, and throws to refuse. */
-  alter(name: string, validateOnly: boolean, requestOf: (config: TopicConfig) => TopicRequest): Promise<undefined> {
+  /** Answers the items of one request. */
+  answerAll<Item, Answer>(items: readonly Item[], answer: (item: Item) => Promise<Answer>): Promise<Answer[]> {
+    return new Turns(this.backend.clock).map(items, answer)
+  }
+
+  /** `requestOf` sees the topic's latest config, and throws to refuse. With `isRepeatable`, it sees every later one too: see `rebase`. */
+  alter(
+    name: string,
+    { validateOnly, isRepeatable }: { validateOnly: boolean; isRepeatable: boolean },
+    requestOf: (config: TopicConfig) => TopicRequest,
+  ): Promise<undefined> {
     return this.#inTurn(name, async () => {
       await this.backend.refresh()
       const { config } = requireTopic(this.backend, name)
       const request = requestOf(config)
       alteredTopicConfig(config, request, config.owner ?? undefined)
-      if (!validateOnly && Object.keys(request).length > 0) await this.backend.alterTopic(name, request)
+      if (validateOnly) this.backend.checkRequest(request)
+      else if (Object.keys(request).length > 0)
+        await this.backend.alterTopic(name, request, isRepeatable ? requestOf : undefined)
       return undefined
     })
   }

@@ -9,8 +9,9 @@ import {
   type Broker,
   type Clock,
   type Leadership,
+  type PartitionFiles,
 } from '../backend.js'
-import { asBackendError } from '../failures.js'
+import { asBackendError, undeletable } from '../failures.js'
 import { visibleEnd } from '../records/index.js'
 import { topicIdOf } from '../topic-id.js'
 import { EmbeddedPartition, leaderEpochOf, type Rethrow } from './embedded-partition.js'
@@ -50,6 +51,7 @@ export class EmbeddedBackend implements Backend {
   /** The last lookup of each topic that has to wait. Later ones wait for it, to keep their order. */
   readonly #lookups = new Map<string, Promise<unknown>>()
   readonly #onError: (error: unknown) => void
+  #byId = { version: -1, topics: new Map<string, BackendTopic>() }
   #brokers: Broker[] = []
   #reportedMs = Number.NEGATIVE_INFINITY
 
@@ -95,11 +97,13 @@ export class EmbeddedBackend implements Backend {
   }
 
   topicById(id: Uint8Array): BackendTopic | undefined {
-    for (const raw of this.#log.topics.values()) {
-      const topic = this.#describe(raw)
-      if (topic.id.equals(id)) return topic
+    // The getter takes in the latest changes.
+    const { topics, topicsVersion: version } = this.#log
+    if (this.#byId.version !== version) {
+      const described = Array.from(topics.values(), (raw) => this.#describe(raw))
+      this.#byId = { version, topics: new Map(described.map((topic) => [topic.id.toString('hex'), topic])) }
     }
-    return undefined
+    return this.#byId.topics.get(Buffer.from(id).toString('hex'))
   }
 
   async createTopic(name: string, request: TopicRequest): Promise<BackendTopic> {
@@ -121,8 +125,13 @@ export class EmbeddedBackend implements Backend {
     return this.#describe(this.#require(name))
   }
 
+  checkRequest(request: TopicRequest): void {
+    this.#log.checkRequest(request)
+  }
+
   async deleteTopic(name: string): Promise<void> {
-    this.#require(name)
+    const { owner, config } = this.#require(name)
+    if (owner ?? config.owner) throw undeletable(name)
     await this.#log.deleteTopic(name).catch(this.#rethrow)
   }
 
@@ -138,6 +147,12 @@ export class EmbeddedBackend implements Backend {
       opening.then(forget, forget)
     }
     return lookup
+  }
+
+  filesOf(name: string, index: number): PartitionFiles {
+    const raw = this.#require(name).partitions?.[index]
+    if (raw === undefined) throw new BackendError('unknown-topic', `topic ${name} has no partition ${index}`)
+    return { fs: this.#log.fs, directory: raw.place.directory }
   }
 
   async offsetsOf(name: string, index: number): ReturnType<Backend['offsetsOf']> {

@@ -122,8 +122,7 @@ async function serve(worker: Worker, hooks: Hooks, message: FromListener): Promi
 function report({ onEvent }: Hooks, event: KafkaEvent): void {
   try {
     if (onEvent !== undefined) onEvent(event)
-    else if (event.type !== 'refused')
-      warn(event.type === 'failed' ? 'has stopped' : 'has failed a request', event.error)
+    else if (event.type !== 'refused') warn(event.type === 'failed' ? 'has stopped' : 'has met an error', event.error)
   } catch (error) {
     warn('has an onEvent that threw', asError(error))
   }

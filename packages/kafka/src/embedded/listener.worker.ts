@@ -28,7 +28,7 @@ async function serve({ handle, settings }: ListenerData, opened: { close(): unkn
   const { clock } = backend
   const store = await openGroupStore(log.client, backend.brokerId)
   opened.push(store)
-  const started = startHandlers(backend, store)
+  const started = startHandlers(backend, store, { offsetsRetentionMs: settings.offsetsRetentionMs, onError })
   opened.push(started)
   const hooks = new RemoteHooks(port, clock.nowMs)
   const listening = await listen(new KafkaServer({ handlers: started.handlers, clock, onError }), {
@@ -38,6 +38,7 @@ async function serve({ handle, settings }: ListenerData, opened: { close(): unkn
     tls: settings.tls,
     authenticate: settings.authenticates ? hooks.authenticate : undefined,
     authorize: settings.authorizes ? hooks.authorize : undefined,
+    onError,
     onRefused: (refusal) => post({ type: 'refused', ...refusal }),
   }).catch((error) => {
     throw cannotListen(settings, error)

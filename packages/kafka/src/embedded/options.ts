@@ -26,7 +26,7 @@ export interface KafkaRefusedEvent {
 
 /** Something has gone wrong in the listener. */
 export interface KafkaErrorEvent {
-  /** `error`: a request has failed, and the listener continues. `failed`: its thread has ended, and its port is closed. */
+  /** `error`: a request or a background task has failed, and the listener continues. `failed`: its thread has ended, and its port is closed. */
   type: 'error' | 'failed'
   /** The cause. */
   error: Error
@@ -47,6 +47,8 @@ export interface KafkaOptions {
   autoCreate?: boolean | undefined
   /** The number of partitions of a topic whose creator names none. Default: 1. */
   partitions?: number | undefined
+  /** Deletes a group of Kafka's clients, with its offsets, after this long without members and commits. Default: never. */
+  offsetsRetentionMs?: number | undefined
   /** Makes every connection use TLS. These are the options of `tls.createServer`, without functions or a `secureContext`. */
   tls?: TlsOptions | undefined
   /** Makes every client use SASL/PLAIN. Returns the client's principal, or undefined to refuse it. */
@@ -67,6 +69,7 @@ export interface ListenerSettings {
   advertise: { host: string; port: number | undefined } | undefined
   autoCreate: boolean
   partitions: number
+  offsetsRetentionMs: number | undefined
   tls: TlsOptions | undefined
   authenticates: boolean
   authorizes: boolean
@@ -91,6 +94,7 @@ const RULES: Record<keyof KafkaOptions, Rule> = {
   advertise: ["'host' or 'host:port'", (value) => typeof value === 'string' && parseAddress(value) !== undefined],
   autoCreate: ['true or false', (value) => typeof value === 'boolean'],
   partitions: [`a whole number from 1 to ${PARTITIONS_MAX}`, (value) => isWithin(value, 1, PARTITIONS_MAX)],
+  offsetsRetentionMs: ['a whole number of at least 1000', (value) => isWithin(value, 1000, Number.MAX_SAFE_INTEGER)],
   tls: ['an object with key and cert, or pfx, and without functions', isTlsOptions],
   authenticate: A_FUNCTION,
   authorize: A_FUNCTION,
@@ -109,13 +113,23 @@ export function checkKafkaOptions(options: KafkaOptions): { settings: ListenerSe
     // The value of `tls` may hold a private key.
     throw invalid(name, `option ${name} must be ${wanted}${name === 'tls' ? '' : `, but ${shown(value)} was given`}`)
   }
-  const { port = PORT_DEFAULT, host = '127.0.0.1', advertise, autoCreate = true, partitions = 1, tls, ...hooks } = given
+  const {
+    port = PORT_DEFAULT,
+    host = '127.0.0.1',
+    advertise,
+    autoCreate = true,
+    partitions = 1,
+    offsetsRetentionMs,
+    tls,
+    ...hooks
+  } = given
   const settings = {
     host,
     port,
     advertise: advertise === undefined ? undefined : parseAddress(advertise),
     autoCreate,
     partitions,
+    offsetsRetentionMs,
     tls,
     authenticates: hooks.authenticate !== undefined,
     authorizes: hooks.authorize !== undefined,

@@ -1,6 +1,7 @@
 // Listing, describing and deleting groups. A group of native consumers, or one with only cursors, is shown as a classic one.
 
 import type { GroupListing, GroupRefusal } from '../group-store.js'
+import { Turns } from '../turns.js'
 import { type Context, ErrorCode, type Handlers, type Item, type Response } from '../wire/index.js'
 import { ClassicGroup } from './classic-group.js'
 import { ConsumerGroup } from './consumer-group.js'
@@ -22,7 +23,8 @@ const OPERATION_BITS = [
   ['describe', 8],
 ] as const
 const CONSUMER_MEMBER_TYPE = 1
-const GROUPS_PER_TURN = 256
+/** So many groups share a round of calls to the store. */
+const GROUPS_AT_ONCE = 16
 /** What tools show as the assignor and the client id of Walrus's own consumers. */
 const NATIVE = 'walrus'
 
@@ -47,9 +49,6 @@ function summarize(groupId: string, group: Group | undefined, listing: GroupList
   const groupType = group instanceof ConsumerGroup ? 'consumer' : 'classic'
   return { groupId, groupType, groupState: group?.state ?? 'Empty', protocolType: group?.protocolType ?? '' }
 }
-
-const listingOf = async (durable: DurableGroup, groupId: string): Promise<GroupListing | undefined> =>
-  (await durable.call(durable.term.list(groupId)))[0]
 
 /** Clients that know only this request see a group of the consumer protocol in the classic protocol's terms. */
 function describe(
@@ -119,22 +118,40 @@ function describeConsumers(group: ConsumerGroup, context: Context): ConsumerDesc
 }
 
 export function groupAdminHandlers(coordinator: GroupCoordinator): Handlers {
-  /** Answers for each group once. A long list yields to other clients now and then. */
-  async function forEachGroup<T extends { errorCode?: number }>(
+  /** Answers for each group once. */
+  function forEachGroup<T extends { errorCode?: number }>(
     groupIds: readonly string[],
     operation: 'describe' | 'delete',
     context: Context,
     answer: (durable: DurableGroup, groupId: string) => Promise<T>,
   ): Promise<((T | { errorCode: number }) & { groupId: string })[]> {
-    const answers = []
-    for (const groupId of new Set(groupIds)) {
-      const outcome = context.may(operation, 'group', groupId)
-        ? await coordinator.run<T>(groupId, async (durable, reply) => reply(await answer(durable, groupId)))
-        : { error: ErrorCode.GROUP_AUTHORIZATION_FAILED }
-      answers.push({ ...('error' in outcome ? { errorCode: outcome.error } : outcome.value), groupId })
-      if (answers.length % GROUPS_PER_TURN === 0) await new Promise<void>((go) => coordinator.backend.clock.soon(go))
-    }
-    return answers
+    return new Turns(coordinator.backend.clock).map(
+      [...new Set(groupIds)],
+      async (groupId) => {
+        const outcome = context.may(operation, 'group', groupId)
+          ? await coordinator.run<T>(groupId, async (durable, reply) => reply(await answer(durable, groupId)))
+          : { error: ErrorCode.GROUP_AUTHORIZATION_FAILED }
+        return { ...('error' in outcome ? { errorCode: outcome.error } : outcome.value), groupId }
+      },
+      GROUPS_AT_ONCE,
+    )
+  }
+
+  /** The same for an answer that needs the group's cursors and native members. */
+  async function forEachListed<T extends { errorCode?: number }>(
+    groupIds: readonly string[],
+    operation: 'describe' | 'delete',
+    context: Context,
+    answer: (durable: DurableGroup, groupId: string, listing: GroupListing | undefined) => T | Promise<T>,
+  ): ReturnType<typeof forEachGroup<T>> {
+    const all = await coordinator.listings(groupIds.length)
+    return forEachGroup(groupIds, operation, context, async (durable, groupId) => {
+      const isUnknown = all !== undefined && !all.has(groupId) && durable.group === undefined
+      // The right to delete a group depends on its present topics.
+      const isListed = all !== undefined && (operation === 'describe' || isUnknown)
+      const listing = isListed ? all.get(groupId) : (await durable.call(durable.term.list(groupId)))[0]
+      return answer(durable, groupId, listing)
+    })
   }
 
   return {
@@ -159,17 +176,16 @@ export function groupAdminHandlers(coordinator: GroupCoordinator): Handlers {
     },
 
     DescribeGroups: async ({ groups, includeAuthorizedOperations }, context) => ({
-      groups: await forEachGroup<Described>(groups, 'describe', context, async (durable, groupId) => ({
-        ...describe(groupId, durable.group, await listingOf(durable, groupId), context),
+      groups: await forEachListed<Described>(groups, 'describe', context, (durable, groupId, listing) => ({
+        ...describe(groupId, durable.group, listing, context),
         ...(includeAuthorizedOperations && { authorizedOperations: operationsOn(groupId, context) }),
       })),
     }),
 
     ConsumerGroupDescribe: async ({ groupIds, includeAuthorizedOperations }, context) => ({
-      groups: await forEachGroup<ConsumerDescribed>(groupIds, 'describe', context, async (durable, groupId) => {
-        const { group } = durable
+      groups: await forEachListed<ConsumerDescribed>(groupIds, 'describe', context, ({ group }, groupId, listing) => {
         // On this code, clients ask again with DescribeGroups.
-        if (!(group instanceof ConsumerGroup) || isNative(group, await listingOf(durable, groupId))) {
+        if (!(group instanceof ConsumerGroup) || isNative(group, listing)) {
           return { errorCode: ErrorCode.GROUP_ID_NOT_FOUND, errorMessage: 'No such group uses the consumer protocol.' }
         }
         return {
@@ -180,9 +196,10 @@ export function groupAdminHandlers(coordinator: GroupCoordinator): Handlers {
     }),
 
     DeleteGroups: async ({ groupsNames }, context) => ({
-      results: await forEachGroup(groupsNames, 'delete', context, async (durable, groupId) => {
+      results: await forEachListed(groupsNames, 'delete', context, async (durable, _groupId, listing) => {
+        if (durable.group === undefined && listing === undefined) return { errorCode: DELETE_ERRORS.unknown }
         // A group's id is shared by all topics, so deleting it needs the right on each topic in which it has cursors.
-        const topics = (await listingOf(durable, groupId))?.topics ?? []
+        const topics = listing?.topics ?? []
         if (!topics.every((topic) => context.may('read', 'topic', topic))) {
           return { errorCode: ErrorCode.GROUP_AUTHORIZATION_FAILED }
         }

@@ -9,6 +9,7 @@
 //   a partition is in `assigned` or `revoking` of at most one member, and in the `target` of at most one
 //   member.firstEpoch <= member.epoch <= generation, and the member has released no partition since firstEpoch
 //   member.revoking.size > 0  =>  member.epoch < generation
+//   a stored group is not `#isOutdated`
 
 import { assert } from '@walrus-log/core'
 import type { KafkaMember } from '../group-store.js'
@@ -70,6 +71,8 @@ export class ConsumerGroup implements Group {
   #topics = new Map<string, GroupTopic>()
   /** All names that members subscribe to. */
   #subscribed = new Set<string>()
+  /** Members or topics have changed since the targets were computed. */
+  #isOutdated = false
 
   constructor(generation: number) {
     this.generation = generation
@@ -174,13 +177,14 @@ export class ConsumerGroup implements Group {
 
   /**
    * The heartbeat has passed `checkHeartbeat`. `topics` are the names in `settingsAfter(heartbeat)`, and the topics that
-   * match its pattern and that it may read.
+   * match its pattern and that it may read. With `mayPutOff`, new targets wait for `settle`, so that many joins share one computation.
    */
   heartbeat(
     heartbeat: ConsumerHeartbeat,
     topics: readonly string[],
     lookUp: TopicLookup,
     nowMs: number,
+    mayPutOff = false,
   ): HeartbeatAnswer {
     const { memberId, generation: epoch, owned } = heartbeat
     const known = this.#find(heartbeat)
@@ -196,12 +200,15 @@ export class ConsumerGroup implements Group {
     member.expiresMs = nowMs + CONSUMER_SESSION_MS
     const hasResubscribed = this.#update(member, settings, topics)
     const haveTopicsChanged = this.#refreshTopics(lookUp)
-    if (known === undefined || hasResubscribed || haveTopicsChanged) this.#assign()
+    if (known === undefined || hasResubscribed || haveTopicsChanged) this.#isOutdated = true
+    if (!mayPutOff) this.settle()
+    // A new member needs an epoch of its own, even without partitions.
+    else if (known === undefined) this.generation++
     const hasMoved = this.#reconcile(member, epoch === JOIN_EPOCH ? new Set() : owned, nowMs)
     // A client that has missed an answer sends all fields again.
     const isFull = heartbeat.settings.rebalanceMs !== undefined
     const mayDiffer = hasMoved || isFull || epoch !== member.epoch || (owned && !isSameSet(owned, member.assigned))
-    const isWaiting = member.revoking.size === 0 && !this.#isReconciled(member)
+    const isWaiting = member.revoking.size === 0 && (this.#isOutdated || !this.#isReconciled(member))
     return {
       ...answer,
       memberEpoch: member.epoch,
@@ -228,7 +235,7 @@ export class ConsumerGroup implements Group {
       this.#members.delete(member.id)
       return ErrorCode.NONE
     })
-    if (this.#members.size < count) this.#assign()
+    if (this.#members.size < count) this.#isOutdated = true
     return errorCodes
   }
 
@@ -330,8 +337,10 @@ export class ConsumerGroup implements Group {
     return hasChanged
   }
 
-  /** Begins a new epoch with new targets. */
-  #assign(): void {
+  /** Begins a new epoch with new targets, if they are outdated. */
+  settle(): void {
+    if (!this.#isOutdated) return
+    this.#isOutdated = false
     const members = [...this.#members.values()]
     this.#subscribed = new Set(members.flatMap(({ topics }) => topics))
     // A topic that a member has yet to revoke keeps its name, and with that its claim.
@@ -373,11 +382,21 @@ export class ConsumerGroup implements Group {
       member.revokeByMs = Infinity
       member.firstEpoch = this.generation
     }
-    const members = [...this.#members.values()]
-    const gained = [...member.target].filter((key) => !members.some((other) => holds(other, key)))
+    const gained = this.#unheld([...member.target].filter((key) => !member.assigned.has(key)))
     for (const key of gained) member.assigned.add(key)
     if (gained.length > 0 || member.epoch !== this.generation) this.revision++
     member.epoch = this.generation
     return lost.length + gained.length > 0
+  }
+
+  /** Each member costs the smaller of the number of keys and the number of its partitions. */
+  #unheld(keys: readonly PartitionKey[]): PartitionKey[] {
+    const unheld = new Set(keys)
+    for (const other of this.#members.values()) {
+      const { assigned, revoking } = other
+      const candidates = unheld.size < assigned.size + revoking.size ? unheld : [...assigned, ...revoking]
+      for (const key of candidates) if (holds(other, key)) unheld.delete(key)
+    }
+    return [...unheld]
   }
 }

@@ -110,7 +110,7 @@ export function consumerHandlers(coordinator: GroupCoordinator): Handlers {
     const errorCode = await durable.claim(topics, CONSUMER_SESSION_MS)
     if (errorCode !== ErrorCode.NONE) return refused(errorCode)
     if (group !== present) durable.replace(group)
-    return group.heartbeat(heartbeat, topics, lookUp, clock.nowMs())
+    return group.heartbeat(heartbeat, topics, lookUp, clock.nowMs(), durable.hasFurtherSteps)
   }
 
   return {

@@ -15,6 +15,9 @@ const COMMIT_VERSION_WITH_EPOCH = 9
 /** Records that one new group tries to replace, before it is refused. */
 const EVICTION_ATTEMPTS_MAX = 8
 
+/** A request that names this many groups is answered from a list of all. */
+const LISTED_GROUPS_MIN = 16
+
 /** Before groups are loaded again after a failure of the store, if no request has loaded them. */
 const RELOAD_MS = 10_000
 
@@ -27,11 +30,14 @@ export type GroupBackend = Pick<Backend, 'clock' | 'brokers' | 'topic' | 'topics
 export class GroupCoordinator {
   readonly store: GroupStore
   readonly backend: GroupBackend
+  readonly #onError: (error: unknown) => void
   #present: { tenure: Tenure; isReady: Promise<boolean> } | undefined
   #reload: { cancel(): void } | undefined
   #isClosed = false
 
-  constructor(store: GroupStore, backend: GroupBackend) {
+  /** `onError` is told of failures in work that no request waits for. */
+  constructor(store: GroupStore, backend: GroupBackend, onError: (error: unknown) => void = () => {}) {
+    this.#onError = onError
     this.store = store
     this.backend = backend
   }
@@ -59,7 +65,9 @@ export class GroupCoordinator {
   ): Promise<Outcome<T>> {
     const outcome = await this.run<Outcome<T> | Promise<Outcome<T>>>(groupId, ({ group, term }, reply) => {
       const hasEpochs = sender.version >= COMMIT_VERSION_WITH_EPOCH
-      const unknown = hasEpochs ? ErrorCode.GROUP_ID_NOT_FOUND : ErrorCode.ILLEGAL_GENERATION
+      // A member's group may have expired, or lost its record with the end of the log. Java joins again only on this code.
+      const missing = sender.memberId === '' ? ErrorCode.GROUP_ID_NOT_FOUND : ErrorCode.UNKNOWN_MEMBER_ID
+      const unknown = hasEpochs ? missing : ErrorCode.ILLEGAL_GENERATION
       let error = group?.checkCommit(sender, this.backend.clock.nowMs()) ?? (sender.generation < 0 ? 0 : unknown)
       if (error === ErrorCode.STALE_MEMBER_EPOCH && !hasEpochs) error = ErrorCode.UNSUPPORTED_VERSION
       if (error !== ErrorCode.NONE) return reply({ error })
@@ -105,6 +113,13 @@ export class GroupCoordinator {
     return { value: groups }
   }
 
+  /** The groups that have cursors, in one call to the store. Undefined if each group has to be asked for by itself. */
+  async listings(groupCount: number): Promise<ReadonlyMap<string, GroupListing> | undefined> {
+    if (groupCount < LISTED_GROUPS_MIN) return undefined
+    const listings = await (await this.#tenure())?.term.list(null).catch(() => undefined)
+    return listings && new Map(listings.map((listing) => [listing.group, listing]))
+  }
+
   /** Whether the group may grow by that many bytes, and be created if it is new. Called from that group's step. */
   async hasRoom({ group }: DurableGroup, bytes: number): Promise<boolean> {
     const tenure = this.#present?.tenure
@@ -140,6 +155,7 @@ export class GroupCoordinator {
       bytes: 0,
       failed: new Set(),
       onFailure: () => this.#reloadSoon(tenure),
+      onError: this.#onError,
     }
     const note = (ids: string[]): boolean => {
       for (const id of ids) tenure.recorded.add(id)
@@ -151,8 +167,7 @@ export class GroupCoordinator {
   #reloadSoon({ clock, failed }: Tenure): void {
     this.#reload ??= clock.after(RELOAD_MS, () => {
       this.#reload = undefined
-      // A request that meets the same failure reports it.
-      for (const id of failed) this.run<void>(id, (_, reply) => reply()).catch(() => {})
+      for (const id of failed) this.run<void>(id, (_, reply) => reply()).catch(this.#onError)
     })
   }
 

@@ -3,7 +3,7 @@
 // Requests run one at a time. Those that arrive during a write run together afterwards, and share the next write.
 // After any failure the group is dropped from memory, and the next request loads what was stored.
 
-import { GROUP_RECORD_BYTES_MAX } from '@walrus-log/core'
+import { GROUP_RECORD_BYTES_MAX, shown } from '@walrus-log/core'
 import type { Clock } from '../backend.js'
 import type { GroupRefusal, GroupTerm } from '../group-store.js'
 import { ErrorCode } from '../wire/index.js'
@@ -32,6 +32,8 @@ export interface Tenure {
   readonly failed: Set<string>
   /** Called after a group was added to `failed`. */
   onFailure(): void
+  /** Reports a failure that no request has met. */
+  onError(error: unknown): void
 }
 
 /** Why a member may not join, for each refusal of its claim. */
@@ -47,8 +49,11 @@ const TIMER_MS_MAX = 2 ** 31 - 1
 
 /** Drops the group, and answers its open requests with this code. */
 class Dropped extends Error {
-  constructor(readonly errorCode: number) {
-    super(`the group was dropped with error code ${errorCode}`)
+  constructor(
+    readonly errorCode: number,
+    cause?: unknown,
+  ) {
+    super(`the group was dropped with error code ${errorCode}`, { cause })
   }
 }
 
@@ -60,6 +65,8 @@ export class DurableGroup {
   #isRunning = false
   #isDropped = false
   readonly #steps: (() => void | Promise<void>)[] = []
+  /** Of those that share the next write. */
+  #stepsLeft = 0
   /** Each fails one request that has no answer yet. */
   readonly #open = new Set<(reason: unknown) => void>()
   /** Answers that wait for the next write. */
@@ -84,6 +91,11 @@ export class DurableGroup {
 
   get term(): GroupTerm {
     return this.#tenure.term
+  }
+
+  /** Whether other requests run after this step, and before the next write. */
+  get hasFurtherSteps(): boolean {
+    return this.#stepsLeft > 0
   }
 
   /** Resolves once the step has replied, and everything that its reply may reveal is durable. */
@@ -127,17 +139,26 @@ export class DurableGroup {
   async remove(): Promise<GroupRefusal | 'unknown' | null> {
     await this.#store()
     const refusal = await this.call(this.term.remove(this.#id))
-    if (refusal !== null) return refusal
+    if (refusal === null) this.#noteDeleted()
+    return refusal
+  }
+
+  /** Deletes the group if it has no members, and is still as the store found it idle. */
+  async expire(): Promise<void> {
+    if (!this.#group?.memberCount && (await this.call(this.term.expire(this.#id)))) this.#noteDeleted()
+  }
+
+  #noteDeleted(): void {
     this.#group = undefined
     this.#storedRevision = 0
     this.#tenure.recorded.delete(this.#id)
-    return null
   }
 
   /** Awaits a call to the store from within a step. If it fails, or the term ends meanwhile, the step does not continue. */
   async call<T>(call: Promise<T>): Promise<T> {
     const [outcome] = await Promise.allSettled([call])
-    if (outcome.status === 'rejected' || this.#isDropped) throw new Dropped(ErrorCode.NOT_COORDINATOR)
+    if (outcome.status === 'rejected') throw new Dropped(ErrorCode.NOT_COORDINATOR, outcome.reason)
+    if (this.#isDropped) throw new Dropped(ErrorCode.NOT_COORDINATOR)
     return outcome.value
   }
 
@@ -155,8 +176,10 @@ export class DurableGroup {
     try {
       if (!this.#isLoaded) await this.#load()
       while (this.#steps.length > 0) {
+        this.#stepsLeft = this.#steps.length
         for (const step of this.#steps.splice(0)) {
           if (this.#isDropped) return
+          this.#stepsLeft--
           await step()
         }
         if (this.#isDropped) return
@@ -169,6 +192,12 @@ export class DurableGroup {
         this.#tenure.sinceMs = this.#tenure.clock.nowMs()
         this.#tenure.failed.add(this.#id)
         this.#tenure.onFailure()
+      }
+      // A timer has begun this run.
+      if (!this.#isDropped && this.#open.size === 0) {
+        const cause = error instanceof Dropped ? error.cause : error
+        const message = `group ${shown(this.#id)} could not be updated, and is loaded again: ${cause}`
+        if (cause !== undefined) this.#tenure.onError(new Error(message, { cause }))
       }
       this.drop(error)
     } finally {
@@ -204,6 +233,7 @@ export class DurableGroup {
   }
 
   async #store(): Promise<void> {
+    this.#group?.settle?.()
     const revision = this.#group?.revision ?? 0
     if (revision !== this.#storedRevision) {
       const record = this.#group === undefined ? null : encodeGroup(this.#group, GROUP_RECORD_BYTES_MAX)

@@ -33,6 +33,8 @@ export interface Group {
   /** When `expire` next has something to do. Infinity if never. */
   readonly deadlineMs: number
   expire(nowMs: number): void
+  /** Does the work that a run of requests has put off. Called before the group is stored. */
+  settle?(): void
   /** The error code for a commit from this sender, or 0. */
   checkCommit(sender: Sender, nowMs: number): number
   /** Removes members, and returns an error code for each. An administrator may give only an instance id. */

@@ -5,6 +5,7 @@ import { consumerHandlers } from './consumer-handlers.js'
 import type { GroupCoordinator } from './coordinator.js'
 
 export { GroupCoordinator } from './coordinator.js'
+export { startExpiry } from './expiry.js'
 
 export const groupHandlers = (coordinator: GroupCoordinator): Handlers => ({
   ...classicHandlers(coordinator),

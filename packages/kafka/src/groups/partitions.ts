@@ -28,6 +28,7 @@ export function byTopic(keys: Iterable<PartitionKey>): TopicPartitions[] {
 export const isSameSet = <T>(a: ReadonlySet<T>, b: ReadonlySet<T>): boolean =>
   a.size === b.size && [...a].every((item) => b.has(item))
 
-/** In any order. */
+/** In any order. Neither list has a name twice. */
 export const isSameList = (a: readonly string[], b: readonly string[]): boolean =>
-  a === b || isSameSet(new Set(a), new Set(b))
+  a === b ||
+  (a.length === b.length && (a.every((name, index) => name === b[index]) || isSameSet(new Set(a), new Set(b))))

@@ -3,7 +3,7 @@
 import { CURSOR_METADATA_MAX, isGroupId, NO_CURSOR } from '@walrus-log/core'
 import type { GroupRefusal, GroupTerm, KafkaCursor } from '../group-store.js'
 import { type Context, ErrorCode, type Request, type Response } from '../wire/index.js'
-import { lookUp, type OffsetParts, partitionKey, termFailure } from './parts.js'
+import { lookUp, type OffsetParts, partitionKey, termFailure, textOf, withoutRepeats } from './parts.js'
 
 /** One partition of a request. */
 interface Wanted {
@@ -109,11 +109,15 @@ async function check(parts: OffsetParts, context: Context, all: readonly Wanted[
 
 /** `active`: the code for a topic that native consumers of the group read. */
 async function write(term: GroupTerm, groupId: string, checked: readonly Wanted[], active: ErrorCode): Promise<void> {
-  const cursors = checked.map(({ cursor }) => cursor!)
+  const cursors = withoutRepeats(checked.map(({ cursor }) => cursor!))
   const refusals = await term.commit(groupId, cursors).catch(termFailure)
   if (typeof refusals === 'number') return fail(checked, refusals)
-  for (const [index, refusal] of refusals.entries())
-    if (refusal !== null) checked[index].errorCode = refusal === 'active' ? active : REFUSALS[refusal]
+  if (refusals.every((refusal) => refusal === null)) return
+  const byPartition = new Map(cursors.map((cursor, index) => [textOf(cursor), refusals[index]]))
+  for (const each of checked) {
+    const refusal = byPartition.get(textOf(each))
+    if (refusal) each.errorCode = refusal === 'active' ? active : REFUSALS[refusal]
+  }
 }
 
 function fail(partitions: readonly Wanted[], errorCode: number): void {

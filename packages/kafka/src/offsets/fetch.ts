@@ -2,8 +2,9 @@
 
 import { isGroupId, NO_CURSOR } from '@walrus-log/core'
 import type { KafkaCursor } from '../group-store.js'
+import { Turns } from '../turns.js'
 import { type Context, ErrorCode, type Item, type Request, type Response } from '../wire/index.js'
-import { lookUp, type OffsetParts, partitionKey, termFailure } from './parts.js'
+import { lookUp, type OffsetParts, partitionKey, termFailure, withoutRepeats } from './parts.js'
 
 type GroupRequest = Item<Request<'OffsetFetch'>['groups']>
 type Topics = NonNullable<Response<'OffsetFetch'>['topics']>
@@ -13,6 +14,8 @@ const FIRST_WITH_GROUP_ERROR = 2
 const FIRST_WITH_GROUPS = 8
 /** How often one request may name a group again. */
 const REPEATS_MAX = 8
+/** So many groups share a round of calls to the store. */
+const GROUPS_AT_ONCE = 16
 
 export async function offsetFetch(
   parts: OffsetParts,
@@ -20,16 +23,16 @@ export async function offsetFetch(
   context: Context,
 ): Promise<Response<'OffsetFetch'>> {
   if (context.version >= FIRST_WITH_GROUPS) {
-    const groups = []
+    const listed = await parts.members.listings(request.groups.length)
     const isFirst = firstTimes()
     let repeats = 0
-    // One at a time, because a request may name very many.
-    for (const group of request.groups) {
+    const answer = async (group: GroupRequest) => {
       const isAllowed = isFirst(group.groupId) || ++repeats <= REPEATS_MAX
-      const found = isAllowed ? await fetchGroup(parts, group, context) : ErrorCode.INVALID_REQUEST
-      groups.push({ groupId: group.groupId, ...(typeof found === 'number' ? { errorCode: found } : { topics: found }) })
+      const hasNone = listed?.has(group.groupId) === false
+      const found = isAllowed ? await fetchGroup(parts, group, context, hasNone) : ErrorCode.INVALID_REQUEST
+      return { groupId: group.groupId, ...(typeof found === 'number' ? { errorCode: found } : { topics: found }) }
     }
-    return { groups }
+    return { groups: await new Turns(parts.backend.clock).map(request.groups, answer, GROUPS_AT_ONCE) }
   }
   const { groupId, topics } = request
   const found = await fetchGroup(parts, { groupId, topics, memberId: null, memberEpoch: -1 }, context)
@@ -38,11 +41,12 @@ export async function offsetFetch(
   return { topics: answers(topics ?? [], new Map(), () => found) }
 }
 
-/** Resolves to the group's offsets, or to an error code. */
+/** Resolves to the group's offsets, or to an error code. `hasNone`: the group is known to have no cursors. */
 async function fetchGroup(
   parts: OffsetParts,
   { groupId, memberId, memberEpoch, topics }: GroupRequest,
   context: Context,
+  hasNone = false,
 ): Promise<Topics | number> {
   if (!context.may('describe', 'group', groupId)) return ErrorCode.GROUP_AUTHORIZATION_FAILED
   if (!isGroupId(groupId)) return ErrorCode.INVALID_GROUP_ID
@@ -51,6 +55,8 @@ async function fetchGroup(
   const refusal = await parts.members.checkFetch(groupId, { memberId, memberEpoch })
   if (refusal !== ErrorCode.NONE) return refusal
   const maySee = (topic: string): boolean => context.may('describe', 'topic', topic)
+  const errorOf = (topic: string): number => (maySee(topic) ? ErrorCode.NONE : ErrorCode.TOPIC_AUTHORIZATION_FAILED)
+  if (hasNone) return answers(topics ?? [], new Map(), errorOf)
   const named = topics
     ?.filter(({ name }) => maySee(name))
     .flatMap(({ name, partitionIndexes }) =>
@@ -58,7 +64,7 @@ async function fetchGroup(
     )
   if (!(await lookUp(parts, named ?? []))) return ErrorCode.NOT_COORDINATOR
   const keys = named?.flatMap(({ topic, partition }) => partitionKey(parts.backend, topic, partition) ?? [])
-  const stored = await term.fetch(groupId, keys ?? null).catch(termFailure)
+  const stored = await term.fetch(groupId, keys === undefined ? null : withoutRepeats(keys)).catch(termFailure)
   if (typeof stored === 'number') return stored
   const cursors = new Map<string, Map<number, KafkaCursor>>()
   const visible = stored.filter(({ topic }) => maySee(topic))
@@ -68,9 +74,7 @@ async function fetchGroup(
     name,
     partitionIndexes: [...ofTopic.keys()].sort((a, b) => a - b),
   }))
-  return answers(topics ?? all, cursors, (topic) =>
-    maySee(topic) ? ErrorCode.NONE : ErrorCode.TOPIC_AUTHORIZATION_FAILED,
-  )
+  return answers(topics ?? all, cursors, errorOf)
 }
 
 /**

@@ -1,6 +1,6 @@
 // What the handlers of committed offsets share.
 
-import { systemErrorCode } from '@walrus-log/core'
+import { PARTITIONS_MAX, systemErrorCode } from '@walrus-log/core'
 import type { Backend } from '../backend.js'
 import type { GroupStore, GroupTerm, PartitionKey } from '../group-store.js'
 import { ErrorCode } from '../wire/index.js'
@@ -17,11 +17,13 @@ export interface Membership {
   ): Promise<Checked<Value>>
   /** Resolves to an error code. */
   checkFetch(groupId: string, member: { memberId: string | null; memberEpoch: number }): Promise<number>
+  /** The groups that have cursors, if a request names so many that listing all is cheaper. */
+  listings(groupCount: number): Promise<ReadonlyMap<string, unknown> | undefined>
   subscribedTopics(groupId: string): Promise<Checked<ReadonlySet<string>>>
 }
 
 export interface OffsetParts {
-  backend: Pick<Backend, 'topic' | 'refresh' | 'offsetsOf'>
+  backend: Pick<Backend, 'clock' | 'topic' | 'refresh' | 'offsetsOf'>
   store: GroupStore
   members: Membership
 }
@@ -47,6 +49,12 @@ export function partitionKey(
   if (config === undefined || partition < 0 || partition >= config.partitions) return undefined
   return { topic, createdMs: config.createdMs, partition }
 }
+
+/** A request may name a partition very often, and each time would cost a read or a write. A short list is not worth the check. */
+export const withoutRepeats = <Key extends PartitionKey>(keys: Key[]): Key[] =>
+  keys.length <= PARTITIONS_MAX ? keys : [...new Map(keys.map((key) => [textOf(key), key])).values()]
+
+export const textOf = ({ topic, partition }: { topic: string; partition: number }): string => `${topic}/${partition}`
 
 /** The term has ended, or the cursor log cannot be used. As in Kafka, the client looks for the coordinator and tries again. */
 export function termFailure(error: unknown): ErrorCode {

@@ -8,6 +8,7 @@ import { ReadPace } from './pacing.js'
 import { ReadAhead } from './read-ahead.js'
 import { codeOf, Refusal } from './refusal.js'
 import { toKafka } from './to-kafka.js'
+import { trimmedGapStart } from './trimmed-gap.js'
 import { forgetVisibleEnd, noteVisibleEnd, visibleEnd } from './visible-end.js'
 
 type AskedTopic = Item<Request<'Fetch'>['topics']>
@@ -16,6 +17,8 @@ type PartitionResponse = Item<Item<Response<'Fetch'>['responses']>['partitions']
 
 /** The records of one answer, unless its first record alone is larger. */
 export const FETCH_BYTES_MAX = 8 * 1024 * 1024
+/** The same while many answers are unread. */
+const CONGESTED_BYTES_MAX = 64 * 1024
 /** A read asks for at least this much, so that a small limit does not make it crawl over hidden records. */
 const READ_BYTES_MIN = 16 * 1024
 /** For less than this, reading ahead would save less than a round trip takes. */
@@ -62,6 +65,8 @@ class Fetch {
   readonly #context: Context
   readonly #pace: ReadPace
   readonly #bytesMax: number
+  /** By topic and index. A partition that was named again would be read and watched again. */
+  readonly #asked = new Map<string, Progress>()
   #bytes = 0
   /** A partition has failed or has reached a limit, so waiting would gain nothing. */
   #isFinal = false
@@ -118,11 +123,19 @@ class Fetch {
     try {
       const topic = this.#findTopic(progress)
       progress.topic = topic
+      const key = `${topic.config.name}/${index}`
+      if ((this.#asked.get(key) ?? progress) !== progress)
+        throw new Refusal('INVALID_REQUEST', 'the partition is named twice')
+      this.#asked.set(key, progress)
       const partition = await findPartition(this.#backend, topic, index, currentLeaderEpoch)
       progress.partition = partition
       if (currentLeaderEpoch < 0) requireRejoin(this.#backend, this.#context, partition, fetchOffset)
       let { first, end } = partition.offsets()
       if (progress.next < first || progress.next > end) ({ first, end } = await partition.confirmedOffsets())
+      if (progress.next < first && progress.next >= 0) {
+        const gapStart = await trimmedGapStart(this.#backend, topic, index, { first, end }, this.#pace)
+        if (progress.next >= gapStart) progress.next = first
+      }
       if (progress.next < first || progress.next > end) throw new Refusal('OFFSET_OUT_OF_RANGE', 'no such offset')
       progress.firstOffset = first
       await this.#read(progress, topic, partition, end)
@@ -135,6 +148,8 @@ class Fetch {
     } catch (error) {
       progress.errorCode = codeOf(error)
       this.#isFinal = true
+      this.#pace.count(0)
+      await this.#pace.turn()
     }
   }
 
@@ -157,7 +172,8 @@ class Fetch {
     while (progress.next < end && !this.#isResponseFull && !this.#context.isClosed) {
       await this.#pace.turn()
       const offset = progress.next
-      const responseRoom = this.#bytesMax - this.#bytes
+      const responseRoom =
+        Math.min(this.#bytesMax, this.#context.isCongested ? CONGESTED_BYTES_MAX : Infinity) - this.#bytes
       const bytesMax = Math.min(progress.asked.partitionMaxBytes - progress.bytes, responseRoom)
       const selection = { topic: topic.config.name, offset, end, bytesMax, takesOne: this.#bytes === 0, leaderEpoch }
       const { bytes, next, takenEnd, isFull } =

@@ -14,7 +14,7 @@ import { crc32c } from './crc32c.js'
 import { COMPRESSIONS, type Compression, decompress, type Span, type Tally } from './decompress.js'
 import * as kafka from './kafka-batch.js'
 import { HEAD_BYTES_MAX, isMsgpack, NIL, putBinaryHead, putMapHead, putStringHead } from './msgpack.js'
-import { NO_TRANSACTIONS, Refusal } from './refusal.js'
+import { NO_TRANSACTIONS, type RecordFault, Refusal } from './refusal.js'
 import { isJson, isUtf8 } from './text-checks.js'
 import { workspace } from './workspace.js'
 
@@ -26,6 +26,8 @@ export interface BatchRules {
   readonly batchBytesMax: number
   /** Produce has zstd from version 7 on. */
   readonly allowsZstd: boolean
+  /** Checking ends at this many bad records, or at the first. Default: `FAULTS_MAX`. */
+  readonly faultsMax?: number
 }
 
 export interface TranscodedBatch {
@@ -40,6 +42,8 @@ const TIMESTAMP_MAX = 8.64e15
 const TRANSCODED_BYTES_MAX = 64 * 1024 * 1024
 /** Each part costs a batch header and an entry in the producer table. */
 const PARTS_MAX = 16_384
+/** The bad records that the answer to one request names, if each batch's first is not counted. It is librdkafka's largest batch. */
+export const FAULTS_MAX = 10_000
 
 const VALUE_CHECKS: Record<Codec, ((bytes: Uint8Array, from: number, end: number) => boolean) | undefined> = {
   bytes: undefined,
@@ -67,7 +71,7 @@ export function fromKafka(batch: Uint8Array | null, rules: BatchRules, nowMs: nu
   }
 }
 
-const invalid = (message: string, recordIndex?: number): Refusal => new Refusal('INVALID_RECORD', message, recordIndex)
+const invalid = (message: string): Refusal => new Refusal('INVALID_RECORD', message)
 
 const tooLarge = (what: string): Refusal => new Refusal('MESSAGE_TOO_LARGE', `${what}; send smaller batches`)
 
@@ -113,6 +117,8 @@ class RecordTranscoder {
   #at: number
   #end = 0
   #index = 0
+  readonly #faults: RecordFault[] = []
+  #hasInvalidTime = false
 
   constructor(input: Span, rules: BatchRules) {
     this.#rules = rules
@@ -132,15 +138,17 @@ class RecordTranscoder {
       workspace.reserve(to + RECORD_HEADER_BYTES + HEAD_BYTES_MAX + 2 * length + 8, to)
       let timestamp = baseTimestamp + this.#varlong()
       if (timestamp === kafka.NO_TIMESTAMP) timestamp = nowMs
-      if (timestamp < 0 || timestamp > TIMESTAMP_MAX) throw this.#invalidTime(timestamp)
+      if (timestamp < 0 || timestamp > TIMESTAMP_MAX) timestamp = this.#noteInvalidTime(timestamp, nowMs)
       if (part === undefined || Math.abs(timestamp - part.timestampFirst) >= 2 ** 31) {
         part = { from: to, index: this.#index, timestampFirst: timestamp, timestampMax: timestamp }
         if (parts.push(part) > PARTS_MAX) throw tooLarge(`the time jumps by over 24 days more than ${PARTS_MAX} times`)
       }
       if (timestamp > part.timestampMax) part.timestampMax = timestamp
       to = this.#record(to, (timestamp - part.timestampFirst) | 0)
+      if (this.#faults.length > 0 && this.#faults.length >= (this.#rules.faultsMax ?? FAULTS_MAX)) break
       if (to - outputFrom > TRANSCODED_BYTES_MAX) throw tooLarge(`the batch needs over ${TRANSCODED_BYTES_MAX} bytes`)
     }
+    if (this.#faults.length > 0) throw this.#refusal()
     if (this.#at !== this.#inputEnd) throw invalid(`the batch has more than the ${count} records that it states`)
     return parts.map(({ from, index, timestampFirst, timestampMax }, place) => ({
       records: workspace.bytes.subarray(from, parts[place + 1]?.from ?? to),
@@ -168,7 +176,7 @@ class RecordTranscoder {
     const keyLength = this.#length()
     let to = target + RECORD_HEADER_BYTES
     if (keyLength >= 0) to = this.#copy(to, keyLength)
-    else if (this.#rules.requiresKeys) throw invalid('a compacted topic needs a key in every record', this.#index)
+    else if (this.#rules.requiresKeys) this.#noteFault('a compacted topic needs a key in every record')
 
     const valueLength = this.#length()
     const valueAt = this.#at
@@ -209,10 +217,14 @@ class RecordTranscoder {
   #checkValue(from: number, end: number): void {
     const { codec } = this.#rules
     if (VALUE_CHECKS[codec]?.(workspace.bytes, from, end) !== false) return
-    throw invalid(
+    this.#noteFault(
       `the value of record ${this.#index} does not fit the topic's codec '${codec}'; other values need a topic with codec 'bytes'`,
-      this.#index,
     )
+  }
+
+  /** The batch is refused, but first its other records are checked, so that the client can send the sound ones again. */
+  #noteFault(message: string): void {
+    if (this.#faults.at(-1)?.index !== this.#index) this.#faults.push({ index: this.#index, message })
   }
 
   #copy(to: number, length: number): number {
@@ -257,9 +269,19 @@ class RecordTranscoder {
     return invalid(`record ${this.#index} of the batch is malformed or missing`)
   }
 
-  #invalidTime(timestamp: number): Refusal {
-    const message = `the time of record ${this.#index} is ${timestamp}; it must be from 0 to ${TIMESTAMP_MAX} ms since 1970`
-    return new Refusal('INVALID_TIMESTAMP', message, this.#index)
+  /** Returns a time with which the record can still be checked. */
+  #noteInvalidTime(timestamp: number, nowMs: number): number {
+    this.#hasInvalidTime = true
+    this.#noteFault(
+      `the time of record ${this.#index} is ${timestamp}; it must be from 0 to ${TIMESTAMP_MAX} ms since 1970`,
+    )
+    return nowMs
+  }
+
+  /** As in Kafka, an invalid time decides the code. */
+  #refusal(): Refusal {
+    const reason = this.#hasInvalidTime ? 'INVALID_TIMESTAMP' : 'INVALID_RECORD'
+    return new Refusal(reason, this.#faults[0].message, this.#faults)
   }
 }
 

@@ -72,7 +72,7 @@ export class Redirects {
   }
 
   /** The field `nodeEndpoints`. */
-  endpoints(): { nodeId: number; host: string; port: number; rack: null }[] {
-    return [...this.#brokers.values()].map(({ id, host, port }) => ({ nodeId: id, host, port, rack: null }))
+  endpoints(): { nodeId: number; host: string; port: number; rack: string | null }[] {
+    return [...this.#brokers.values()].map(({ id, host, port, rack = null }) => ({ nodeId: id, host, port, rack }))
   }
 }

@@ -1,11 +1,14 @@
 // Transcoding shares its thread with all connections, and on a node with Raft's heartbeats. So it works in turns of the event loop.
 
 import type { Clock } from '../backend.js'
+import { nextTurn } from '../turns.js'
 
 /** A few milliseconds of work at worst, such as checking JSON. */
 export const TURN_BYTES = 1024 * 1024
 /** Each read counts as at least this much. */
 const READ_BYTES_MIN = 4096
+/** Each append counts as at least this much. */
+const APPEND_BYTES_MIN = 1024
 /** Decompression can inflate the bytes that the server has admitted a thousandfold. So what it adds has a bound of its own. */
 export const INFLATED_BYTES_MAX = 128 * 1024 * 1024
 
@@ -26,7 +29,7 @@ export class ReadPace {
   turn(): Promise<void> | undefined {
     if (this.#bytes < TURN_BYTES) return undefined
     this.#bytes = 0
-    return new Promise((resolve) => this.#clock.soon(resolve))
+    return nextTurn(this.#clock)
   }
 }
 
@@ -53,7 +56,7 @@ export class AppendQueue {
 
   worked(bytes: number): void {
     const wasBelow = this.#workedBytes < TURN_BYTES
-    this.#workedBytes += bytes
+    this.#workedBytes += Math.max(bytes, APPEND_BYTES_MIN)
     if (!wasBelow || this.#workedBytes < TURN_BYTES) return
     this.#clock.soon(() => {
       this.#workedBytes = 0

@@ -2,6 +2,7 @@
 
 import { isKept } from '@walrus-log/core'
 import { type Backend, BackendError, type BackendPartition, type BackendTopic } from '../backend.js'
+import { Turns } from '../turns.js'
 import { ErrorCode, type Handler } from '../wire/index.js'
 import { findPartition, findTopic } from './lookup.js'
 import { ReadPace } from './pacing.js'
@@ -32,6 +33,7 @@ type Found = { offset?: number; timestamp?: number; leaderEpoch?: number }
 export function listOffsetsHandler(backend: Backend): Handler<'ListOffsets'> {
   return async (request, context) => {
     const pace = new ReadPace(backend.clock)
+    const mapAll = mapperOf(backend)
     const topics = await mapAll(request.topics, async ({ name, partitions }) => {
       const seen = new Set<number>()
       const repeated = new Set(
@@ -78,8 +80,9 @@ async function findOffset(
 }
 
 export function offsetForLeaderEpochHandler(backend: Backend): Handler<'OffsetForLeaderEpoch'> {
-  return async (request, context) => ({
-    topics: await mapAll(request.topics, async ({ topic: name, partitions }) => ({
+  return async (request, context) => {
+    const mapAll = mapperOf(backend)
+    const topics = await mapAll(request.topics, async ({ topic: name, partitions }) => ({
       topic: name,
       partitions: await mapAll(partitions, async ({ partition: index, currentLeaderEpoch, leaderEpoch }) => {
         try {
@@ -93,13 +96,15 @@ export function offsetForLeaderEpochHandler(backend: Backend): Handler<'OffsetFo
           return { partition: index, errorCode: codeOf(error) }
         }
       }),
-    })),
-  })
+    }))
+    return { topics }
+  }
 }
 
 export function deleteRecordsHandler(backend: Backend): Handler<'DeleteRecords'> {
-  return async (request, context) => ({
-    topics: await mapAll(request.topics, async ({ name, partitions }) => ({
+  return async (request, context) => {
+    const mapAll = mapperOf(backend)
+    const topics = await mapAll(request.topics, async ({ name, partitions }) => ({
       name,
       partitions: await mapAll(partitions, async ({ partitionIndex, offset }) => {
         try {
@@ -111,8 +116,9 @@ export function deleteRecordsHandler(backend: Backend): Handler<'DeleteRecords'>
           return { partitionIndex, lowWatermark: -1, errorCode: isOwned ? ErrorCode.POLICY_VIOLATION : codeOf(error) }
         }
       }),
-    })),
-  })
+    }))
+    return { topics }
+  }
 }
 
 async function deleteRecords(
@@ -139,9 +145,8 @@ async function deleteRecords(
 /** So many partitions share a round of confirmations. A request may name far more than should be read at once. */
 const AT_ONCE = 16
 
-async function mapAll<T, Result>(items: readonly T[], map: (item: T) => Promise<Result>): Promise<Result[]> {
-  const results: Result[] = []
-  for (let at = 0; at < items.length; at += AT_ONCE)
-    results.push(...(await Promise.all(items.slice(at, at + AT_ONCE).map(map))))
-  return results
+/** Maps the topics and partitions of one request. */
+function mapperOf({ clock }: Backend): Turns['map'] {
+  const turns = new Turns(clock)
+  return (items, map) => turns.map(items, map, AT_ONCE)
 }

@@ -12,7 +12,7 @@ import {
   type Response,
 } from '../wire/index.js'
 import type { Tally } from './decompress.js'
-import { type BatchRules, fromKafka, type TranscodedBatch } from './from-kafka.js'
+import { type BatchRules, FAULTS_MAX, fromKafka, type TranscodedBatch } from './from-kafka.js'
 import { findTopic, Redirects } from './lookup.js'
 import { AppendQueue } from './pacing.js'
 import { codeOf, NO_TRANSACTIONS, Refusal } from './refusal.js'
@@ -42,6 +42,7 @@ class Produce {
   readonly #context: Context
   readonly #redirects: Redirects
   readonly #tally: Tally = { bytes: 0 }
+  #faultsLeft = FAULTS_MAX
 
   constructor(
     backend: Backend,
@@ -93,7 +94,7 @@ class Produce {
       return { index, errorCode: ErrorCode.NONE, baseOffset, logStartOffset }
     } catch (error) {
       const errorCode = codeOf(error)
-      const { message, recordIndex } = error as Refusal
+      const { message, records: faults = [] } = error as Refusal
       if (
         errorCode === ErrorCode.UNKNOWN_PRODUCER_ID &&
         !(producer && this.#unknown.noteRefusal(name, index, producer))
@@ -105,7 +106,7 @@ class Produce {
         baseOffset: -1,
         logStartOffset,
         errorMessage: message,
-        recordErrors: recordIndex === undefined ? [] : [{ batchIndex: recordIndex, batchIndexErrorMessage: message }],
+        recordErrors: faults.map(({ index, message }) => ({ batchIndex: index, batchIndexErrorMessage: message })),
         currentLeader: this.#redirects.leaderFor(errorCode, name, index),
       }
     }
@@ -151,9 +152,13 @@ class Produce {
       requiresKeys: config.cleanup === 'compact',
       batchBytesMax: Number(config.kafka?.['max.message.bytes'] ?? BATCH_BYTES_DEFAULT),
       allowsZstd: this.#context.version >= ZSTD_VERSION_MIN,
+      faultsMax: this.#faultsLeft,
     }
     try {
       return fromKafka(sent, rules, this.#backend.clock.dateMs(), this.#tally)
+    } catch (error) {
+      if (error instanceof Refusal) this.#faultsLeft -= error.records.length
+      throw error
     } finally {
       this.#queue.worked(this.#tally.bytes - before)
     }

@@ -1,18 +1,24 @@
-import { BackendError } from '../backend.js'
+import { BackendError, ExpectedError } from '../backend.js'
 import { errorCodeOf } from '../failures.js'
 import { ErrorCode, type ErrorName } from '../wire/index.js'
 
-/** Ends the work on one partition of a request. The message is sent to the client, if the response has a field for it. */
-export class Refusal extends Error {
-  readonly reason: ErrorName
-  /** The position in the batch of the record that is at fault, if a single one is. */
-  readonly recordIndex: number | undefined
+export interface RecordFault {
+  /** The record's position in its batch. */
+  readonly index: number
+  readonly message: string
+}
 
-  constructor(reason: ErrorName, message: string, recordIndex?: number) {
+/** Ends the work on one partition of a request. The message is sent to the client, if the response has a field for it. */
+export class Refusal extends ExpectedError {
+  readonly reason: ErrorName
+  /** The records of the batch that are at fault, if single ones are. */
+  readonly records: readonly RecordFault[]
+
+  constructor(reason: ErrorName, message: string, records: readonly RecordFault[] = []) {
     super(message)
     this.name = 'Refusal'
     this.reason = reason
-    this.recordIndex = recordIndex
+    this.records = records
   }
 }
 

@@ -19,6 +19,8 @@ import type { ReadPace } from './pacing.js'
 import { malformedRecords } from './refusal.js'
 import { isHidden } from './stored-headers.js'
 
+export type BatchSource = Pick<BackendPartition, 'read'>
+
 /** No visible record lies from `visibleEnd` up to `end`. */
 interface Known {
   readonly leaderEpoch: number
@@ -65,9 +67,9 @@ export async function visibleEnd(
 }
 
 /** The offset after the last visible record from `first` up to `end`. */
-async function searchBack(
+export async function searchBack(
   name: string,
-  partition: BackendPartition,
+  partition: BatchSource,
   first: number,
   end: number,
   pace: ReadPace | undefined,

@@ -9,7 +9,7 @@ import type { Duplex } from 'node:stream'
 import { freeBytes } from '@walrus-log/core'
 import type { Clock } from '../backend.js'
 import { LENGTH_BYTES, lengthOf } from '../wire/index.js'
-import type { Budget } from './budget.js'
+import type { Budget, UnreadAnswers } from './budget.js'
 import { Dispatcher, type DispatcherOptions, type Line, type Outcome } from './dispatcher.js'
 import { FrameReader } from './frame-reader.js'
 import type { Limits } from './limits.js'
@@ -21,6 +21,7 @@ export interface ConnectionOptions extends DispatcherOptions {
   readonly clock: Pick<Clock, 'nowMs' | 'after'>
   readonly limits: Limits
   readonly budget: Budget
+  readonly unread: UnreadAnswers
   onError(error: unknown): void
   onGone(connection: Connection): void
 }
@@ -60,6 +61,8 @@ export class Connection implements Line {
   #hasLastOutcome = false
   #activeMs: number
   #closeByMs = NEVER
+  /** Other large requests wait for the budget's overdraft, so a client that trickles its request loses it then. */
+  #overdraftEndsMs = NEVER
   #timer: { cancel(): void } | undefined
   #timerMs = NEVER
 
@@ -75,10 +78,18 @@ export class Connection implements Line {
     return this.#dispatcher.hasSession
   }
 
+  get isCongested(): boolean {
+    return this.#options.unread.isCongested
+  }
+
   start(): void {
     const abandon = (): void => this.#abandon()
     this.#socket.on('error', abandon).on('end', abandon).on('close', abandon)
-    this.#socket.on('data', (chunk: Buffer) => this.#onData(chunk)).on('drain', this.#onProgress)
+    this.#socket.on('data', (chunk: Buffer) => this.#onData(chunk))
+    this.#socket.on('drain', () => {
+      this.#options.unread.release(this.#evict)
+      this.#onProgress()
+    })
     this.#run(0, false, () => this.#dispatcher.start())
     if (this.#socket.destroyed) this.#abandon()
     this.#socket.resume()
@@ -113,10 +124,14 @@ export class Connection implements Line {
     this.#frames.clear()
     this.#next = undefined
     this.#running.length = 0
+    this.#options.unread.release(this.#evict)
     this.#release(this.#heldBytes)
     this.#tellHandlers()
     this.#options.onGone(this)
   }
+
+  readonly #evict = (): void =>
+    this.refuse('full', `clients have left over ${this.#options.limits.unreadBytesMax} bytes of answers unread`)
 
   #onData(chunk: Buffer): void {
     // A closing socket is read on: unread bytes would make the system reset it, and the last answers could be lost.
@@ -246,6 +261,7 @@ export class Connection implements Line {
     // Collecting fetched records would cost over a third of a fetch. Only a real socket has copied them when it calls back.
     const frees = ownsParts && socket instanceof Socket
     for (const part of parts) socket.write(part, frees ? () => freeBytes(part) : undefined)
+    if (socket.writableNeedDrain) this.#options.unread.note(this.#evict, socket.writableLength)
   }
 
   #hold(bytes: number): void {
@@ -255,13 +271,14 @@ export class Connection implements Line {
 
   #release(bytes: number): void {
     this.#heldBytes -= bytes
+    this.#overdraftEndsMs = NEVER
     this.#options.budget.release(this.#steer, bytes)
   }
 
   /** Decides whether the socket is read, and when the connection's time is up. */
   readonly #steer = (): void => {
     if (this.#stage === 'gone') return
-    const { clock } = this.#options
+    const { clock, budget, limits } = this.#options
     const shouldRead = this.#stage !== 'open' || this.#hasRoom()
     if (shouldRead !== this.#isReading) {
       this.#isReading = shouldRead
@@ -269,6 +286,8 @@ export class Connection implements Line {
       if (shouldRead) this.#socket.resume()
       else this.#socket.pause()
     }
+    if (!budget.hasOverdraft(this.#steer)) this.#overdraftEndsMs = NEVER
+    else if (this.#overdraftEndsMs === NEVER) this.#overdraftEndsMs = clock.nowMs() + limits.stalledMs
     const deadlineMs = this.#deadlineMs()
     if (deadlineMs >= this.#timerMs) return
     this.#timer?.cancel()
@@ -295,7 +314,7 @@ export class Connection implements Line {
     if (!this.hasSession) return this.#openedMs + limits.authenticateMs
     if (this.#running.length > 0) return NEVER
     const isStalled = this.#heldBytes > 0 && this.#isStarved && this.#isReading
-    return this.#activeMs + (isStalled ? limits.stalledMs : limits.idleMs)
+    return Math.min(this.#activeMs + (isStalled ? limits.stalledMs : limits.idleMs), this.#overdraftEndsMs)
   }
 
   #onTimer(): void {

@@ -35,7 +35,7 @@ export interface Outcome {
 }
 
 /** What a dispatcher needs of its connection. */
-export interface Line extends Pick<Context, 'clientHost' | 'isClosed' | 'onClose'> {
+export interface Line extends Pick<Context, 'clientHost' | 'isClosed' | 'isCongested' | 'onClose'> {
   /** Closes it at once. */
   destroy(): void
 }
@@ -280,6 +280,10 @@ class RequestContext implements Context {
 
   get connection(): object {
     return this.#line
+  }
+
+  get isCongested(): boolean {
+    return this.#line.isCongested === true
   }
 
   readonly hangUp = (): void => {

@@ -1,7 +1,7 @@
 import { adminHandlers } from '../admin/index.js'
 import type { Backend } from '../backend.js'
 import type { GroupStore } from '../group-store.js'
-import { GroupCoordinator, groupHandlers } from '../groups/index.js'
+import { GroupCoordinator, groupHandlers, startExpiry } from '../groups/index.js'
 import { offsetHandlers } from '../offsets/index.js'
 import { recordHandlers } from '../records/index.js'
 import type { Handlers } from '../wire/index.js'
@@ -12,9 +12,22 @@ export interface StartedHandlers {
   close(): void
 }
 
+export interface HandlerOptions {
+  /** Undefined: groups and their offsets never expire. */
+  offsetsRetentionMs?: number | undefined
+  /** Work that no request waits for has failed. It is tried again. */
+  onError?: (error: unknown) => void
+}
+
 /** The handlers of all APIs, for one listener. */
-export function startHandlers(backend: Backend, store: GroupStore): StartedHandlers {
-  const coordinator = new GroupCoordinator(store, backend)
+export function startHandlers(
+  backend: Backend,
+  store: GroupStore,
+  { offsetsRetentionMs, onError = () => {} }: HandlerOptions = {},
+): StartedHandlers {
+  const coordinator = new GroupCoordinator(store, backend, onError)
+  const stopExpiry =
+    offsetsRetentionMs === undefined ? undefined : startExpiry(coordinator, offsetsRetentionMs, onError)
   return {
     handlers: {
       ...recordHandlers(backend),
@@ -22,6 +35,9 @@ export function startHandlers(backend: Backend, store: GroupStore): StartedHandl
       ...groupHandlers(coordinator),
       ...offsetHandlers(backend, store, coordinator),
     },
-    close: () => coordinator.close(),
+    close() {
+      stopExpiry?.()
+      coordinator.close()
+    },
   }
 }

@@ -11,12 +11,14 @@ export interface Limits {
   readonly connectionBytesMax: number
   /** The same for all connections together. One connection at a time may exceed it, to complete its only request. */
   readonly bufferedBytesMax: number
+  /** Answers that clients have not read, on all connections together. See `UnreadAnswers`. */
+  readonly unreadBytesMax: number
   /** Produce requests that one connection may have running. */
   readonly producesMax: number
   readonly authenticateMs: number
   /** How long a connection may be silent with no request running. */
   readonly idleMs: number
-  /** How long it may be silent inside a request, whose start occupies memory. */
+  /** How long it may be silent inside a request, whose start occupies memory. Also how long it may keep the overdraft. */
   readonly stalledMs: number
   /** How long a connection that is being closed has to get its last answers. */
   readonly closeMs: number
@@ -29,6 +31,7 @@ export const DEFAULT_LIMITS: Limits = {
   smallRequestBytesMax: 64 * KIB,
   connectionBytesMax: 16 * MIB,
   bufferedBytesMax: 256 * MIB,
+  unreadBytesMax: 256 * MIB,
   producesMax: 1024,
   authenticateMs: 10_000,
   idleMs: 600_000,

@@ -12,6 +12,8 @@ export interface ListenOptions extends SecurityHooks {
   port: number
   clock: Pick<Clock, 'after'>
   tls?: TlsOptions | undefined
+  /** A connection could not be accepted. */
+  onError?: ((error: Error) => void) | undefined
   /** A connection was closed for this reason. The message is safe to log. */
   onRefused?: ((refusal: { reason: RefusalReason; message: string; address: string }) => void) | undefined
 }
@@ -59,7 +61,7 @@ export async function listen(server: KafkaServer, options: ListenOptions): Promi
   })
   await once(port.listen(options.port, options.host), 'listening')
   // Failing to accept, as when the process is out of file descriptors, costs only that connection.
-  port.on('error', () => {})
+  port.on('error', (error) => options.onError?.(error))
   const bound = port.address() as AddressInfo
   return {
     address: { host: bound.address, port: bound.port },

@@ -1,7 +1,7 @@
 import { createHmac } from 'node:crypto'
 import type { Clock } from '../backend.js'
 import type { Handlers } from '../wire/index.js'
-import { Budget } from './budget.js'
+import { Budget, UnreadAnswers } from './budget.js'
 import { type ClientSocket, Connection, type ConnectionOptions } from './connection.js'
 import { DEFAULT_LIMITS, type Limits } from './limits.js'
 import type { SaslRandomness } from './sasl.js'
@@ -35,6 +35,7 @@ export class KafkaServer {
       clock,
       limits: this.limits,
       budget: new Budget(this.limits.bufferedBytesMax),
+      unread: new UnreadAnswers(this.limits.unreadBytesMax),
       randomness: randomnessOf(clock),
       onError,
       onGone: (connection) => {

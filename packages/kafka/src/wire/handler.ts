@@ -35,6 +35,8 @@ export interface Context {
   readonly connection?: object
   /** Whether the connection has closed, so that no answer can be sent. */
   readonly isClosed: boolean
+  /** Whether clients have left so many answers unread that this one should be small. */
+  readonly isCongested?: boolean
   /**
    * Calls the listener once when the connection closes; never, if it has closed already. A handler that waits uses
    * this to stop waiting. Returns a function that removes the listener.

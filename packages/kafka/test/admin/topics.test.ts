@@ -129,8 +129,8 @@ test('CreatePartitions only adds partitions, and none to a compacted topic', asy
   expect((await rig.lookUp('growing')).partitions).toHaveLength(4)
   await rig.create('compacted', { 'cleanup.policy': 'compact' })
   expect([await grow('compacted', 3, true), await grow('compacted', 3)]).toEqual([
-    'INVALID_PARTITIONS',
-    'INVALID_PARTITIONS',
+    'POLICY_VIOLATION',
+    'POLICY_VIOLATION',
   ])
   expect(await grow('missing', 3)).toBe('UNKNOWN_TOPIC_OR_PARTITION')
 })

@@ -31,7 +31,13 @@ export const KNOWN_DIFFERENCES: Record<string, [pattern: RegExp, reason: string]
     ],
   ],
   'the limits of a partition': [[/abortedTransactions = null \| \[\]$/, 'both mean none, beside an error']],
-  'committed offsets': [[/committedLeaderEpoch = 0 \| -1$/, 'a cursor has no leader epoch']],
+  'committed offsets': [
+    [/committedLeaderEpoch = 0 \| -1$/, 'a cursor has no leader epoch'],
+    [
+      /^unknown group: OffsetCommit.* = GROUP_ID_NOT_FOUND \| UNKNOWN_MEMBER_ID$/,
+      'the member joins again, and does not fail',
+    ],
+  ],
   'a group of KIP-848': [
     [/^unknown group: .* = GROUP_ID_NOT_FOUND \| UNKNOWN_MEMBER_ID$/, 'the member joins again, and does not fail'],
     [/Epoch = 2 \| 1$/, "a group's first epoch"],

@@ -1,6 +1,7 @@
-import { expect, test } from 'vitest'
+import { expect, onTestFinished, test, vi } from 'vitest'
+import { ASSIGNORS } from '#kafka/groups/assignors.js'
 import { assignedPartitions } from '#kafka/groups/consumer-metadata.js'
-import { GROUPS_MAX, MEMBERS_MAX } from '#kafka/groups/limits.js'
+import { CONSUMER_SESSION_MS, GROUPS_MAX, MEMBERS_MAX } from '#kafka/groups/limits.js'
 import { type ClientRequest, type ClientResponse, ErrorCode } from '#kafka/wire/index.js'
 import { GROUP, GroupWorld, type SendOptions, subscription } from './world.js'
 
@@ -214,4 +215,61 @@ test('at the limit of groups, a new one replaces the record of an empty one', as
   story.replaceCoordinator().coordinator.close()
   expect(await story.join('x', { groupId: 'new' })).toBe('1: 0,1')
   expect([story.records.size, story.records.has('live'), story.records.has(GROUP)]).toEqual([GROUPS_MAX, true, false])
+})
+
+test('members that join at once share their assignments, and each partition gets one owner', async () => {
+  const story = new Story()
+  const topicId = story.setTopic('a', MEMBERS_MAX)
+  const assign = vi.spyOn(ASSIGNORS, 'get')
+  onTestFinished(() => assign.mockRestore())
+  const ids = Array.from({ length: MEMBERS_MAX }, (_, index) => `m${index}`)
+  const sendAll = (requestOf: (index: number) => Heartbeat): Promise<Answer[]> =>
+    story.time.run(
+      Promise.all(
+        ids.map((memberId, index) => story.send('ConsumerGroupHeartbeat', { ...requestOf(index), memberId })),
+      ),
+    )
+  let answers = await sendAll(() => JOIN)
+  expect(assign.mock.calls.length).toBeLessThan(5)
+  const owned: number[][] = ids.map(() => [])
+  for (let round = 0; round < 4; round++) {
+    for (const [index, { errorCode, assignment }] of answers.entries()) {
+      expect(errorCode).toBe(0)
+      if (assignment) owned[index] = assignment.topicPartitions.flatMap(({ partitions }) => partitions)
+    }
+    expect(new Set(owned.flat()).size).toBe(owned.flat().length)
+    answers = await sendAll((index) => ({
+      ...UNCHANGED,
+      memberEpoch: answers[index].memberEpoch,
+      topicPartitions: [{ topicId, partitions: owned[index] }],
+    }))
+  }
+  expect(owned.filter(({ length }) => length === 1)).toHaveLength(MEMBERS_MAX)
+})
+
+test("a failure to store a member's timeout is reported, and the group is loaded again", async () => {
+  const story = new Story()
+  await story.join('one')
+  const save = vi.spyOn(story.listener.term, 'save').mockRejectedValueOnce(new Error('the disk is full'))
+  await story.time.run(story.time.sleep(3 * CONSUMER_SESSION_MS))
+  expect(story.errors).toMatchObject([{ cause: { message: 'the disk is full' } }])
+  expect([save.mock.calls.length, story.stored()?.memberCount, story.claimedTopics()]).toEqual([2, 0, []])
+})
+
+test.each(['DescribeGroups', 'ConsumerGroupDescribe', 'DeleteGroups'] as const)(
+  '%s asks the store once for many unknown groups',
+  async (name) => {
+    const story = new Story()
+    const calls = (['list', 'load', 'remove'] as const).map((method) => vi.spyOn(story.listener.term, method))
+    const ids = Array.from({ length: 1000 }, (_, index) => `unknown${index}`)
+    const answer = await story.ask(name, { groups: ids, groupIds: ids, groupsNames: ids })
+    expect('results' in answer ? answer.results : answer.groups).toHaveLength(ids.length)
+    expect(calls.map(({ mock }) => mock.calls.length)).toEqual([1, 0, 0])
+  },
+)
+
+test('a member whose group has no record is told to join again when it commits', async () => {
+  const story = new Story()
+  const code = await story.time.run(story.commit({ memberId: 'one', instanceId: null, generation: 3 }))
+  expect(code).toBe(ErrorCode.UNKNOWN_MEMBER_ID)
 })

@@ -62,6 +62,8 @@ export class GroupWorld {
   failureRate = 0
   storeMsMax = 5
   saves = 0
+  /** What the coordinators have reported. */
+  readonly errors: unknown[] = []
   /** The coordinators' timers that are armed. */
   timers = 0
   #created = 0
@@ -163,6 +165,8 @@ export class GroupWorld {
           const isKnown = (): boolean => [this.records.delete(group), this.listings.delete(group)].includes(true)
           return refusalOf(group) ?? (isKnown() ? null : 'unknown')
         }),
+      idle: () => Promise.reject(new Error('groups do not expire here')),
+      expire: () => Promise.reject(new Error('groups do not expire here')),
       commit: () => Promise.reject(new Error('the coordinator reads and writes no cursors')),
       fetch: () => Promise.reject(new Error('the coordinator reads and writes no cursors')),
     }
@@ -202,6 +206,7 @@ export class GroupWorld {
         topic: (name) => this.topics.get(name),
         topics: () => [...this.topics.values()],
       },
+      (error) => this.errors.push(error),
     )
     const listener: Listener = { coordinator, handlers: groupHandlers(coordinator), term, believesInTerm: true }
     return listener

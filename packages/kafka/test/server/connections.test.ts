@@ -1,6 +1,13 @@
 import { describe, expect, it } from 'vitest'
 import { DEFAULT_LIMITS } from '#kafka/server/index.js'
-import { type ClientRequest, decodeResponse, ErrorCode, encodeRequest, NO_ANSWER } from '#kafka/wire/index.js'
+import {
+  type ClientRequest,
+  decodeResponse,
+  ErrorCode,
+  encodeRequest,
+  type Handler,
+  NO_ANSWER,
+} from '#kafka/wire/index.js'
 import { Disconnected, KafkaClient } from '../support/client.js'
 import { framed, heldHandler, Rig, settled } from './rig.js'
 
@@ -288,5 +295,46 @@ describe('closing', () => {
     await rig.clock.advance(closeMs)
     await closed
     expect(client.isClosed).toBe(true)
+  })
+})
+
+describe('slow clients', () => {
+  it('are closed, oldest first, when their unread answers exceed the bound of all connections', async () => {
+    const congested: unknown[] = []
+    const Fetch: Handler<'Fetch'> = (_request, { isCongested }) => {
+      congested.push(isCongested)
+      return { responses: [{ partitions: [{ abortedTransactions: [], records: [Buffer.alloc(100 * KIB)] }] }] }
+    }
+    const rig = new Rig({ Fetch }, { unreadBytesMax: 350 * KIB })
+    const sockets = [0, 1, 2, 3].map(() => rig.socket())
+    for (const socket of sockets) {
+      socket.write(Buffer.concat(encodeRequest('Fetch', 12, 1, '', {})))
+      await settled()
+    }
+    expect(congested).toEqual([false, false, true, true])
+    expect([sockets.map(({ peer }) => peer.destroyed), rig.reasons]).toEqual([[true, false, false, false], ['full']])
+    for (const socket of sockets) socket.resume()
+    await settled()
+    await rig.connect().send('Fetch', {}, 12)
+    expect([congested.at(-1), rig.reasons]).toEqual([false, ['full']])
+  })
+
+  it('cannot keep the overdraft by trickling a large request', async () => {
+    const rig = new Rig({ Produce: () => ({}) }, { bufferedBytesMax: 128 * KIB })
+    const slow = rig.socket()
+    trickle(slow, produceFrame(1024 * KIB).subarray(0, 512 * KIB))
+    await settled()
+    const socket = rig.socket()
+    const frame = produceFrame(1024 * KIB)
+    socket.write(frame.subarray(0, 512 * KIB))
+    await settled()
+    socket.write(frame.subarray(512 * KIB))
+    for (let third = 0; third < 3; third++) {
+      expect(socket.readableLength).toBe(0)
+      slow.write(Buffer.alloc(1))
+      await rig.clock.advance(stalledMs / 3)
+    }
+    expect(rig.reasons).toEqual(['timeout'])
+    expect(socket.readableLength).toBeGreaterThan(0)
   })
 })

@@ -72,6 +72,8 @@ export class GroupService implements GroupCalls, GroupAdminCalls {
   #kafkaListener: ConsumerThread | undefined
   /** There is no cursor log, and only this service creates one. */
   #isAbsent = false
+  /** The topics by name, for all callers in this tick. */
+  #configs: Promise<Map<string, TopicConfig>> | undefined
   #members = 0
   #isClosed = false
 
@@ -216,6 +218,7 @@ export class GroupService implements GroupCalls, GroupAdminCalls {
       log.table,
       topic,
       (key) => this.#kafka!.assignments(key) ?? this.#groups.get(keyOf(key))?.assignments,
+      (key) => this.#kafka!.isKafka(key),
     )
   }
 
@@ -364,17 +367,26 @@ export class GroupService implements GroupCalls, GroupAdminCalls {
   }
 
   async #ownerOf(topic: string): Promise<TopicOwner | undefined> {
-    const configs = await this.#host.topics()
-    const configOf = (name: string) => configs.find((config) => config.name === name)
-    const config = configOf(topic)
-    return config && ownerBySettings(config, configOf)
+    const configs = await this.#topics()
+    const config = configs.get(topic)
+    return config && ownerBySettings(config, (name) => configs.get(name))
+  }
+
+  /** Listing them reads the disk, and one request may ask about 100,000. */
+  #topics(): Promise<Map<string, TopicConfig>> {
+    if (this.#configs !== undefined) return this.#configs
+    void Promise.resolve().then(() => {
+      this.#configs = undefined
+    })
+    this.#configs = this.#host.topics().then((configs) => new Map(configs.map((config) => [config.name, config])))
+    return this.#configs
   }
 
   /** Where the topics cannot be told, since the settings of one are damaged, none of them counts as deleted. */
   async #deadKeys(): Promise<(key: CursorKey) => boolean> {
-    const topics = await this.#host.topics().catch(() => undefined)
+    const topics = await this.#topics().catch(() => undefined)
     if (topics === undefined) return () => false
-    return ({ topic, createdMs }) => !topics.some((config) => config.name === topic && config.createdMs === createdMs)
+    return ({ topic, createdMs }) => topics.get(topic)?.createdMs !== createdMs
   }
 }
 

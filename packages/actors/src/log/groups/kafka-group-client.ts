@@ -28,6 +28,8 @@ export async function connectKafkaGroups(client: LogClient): Promise<KafkaGroupC
       claim: call('claim'),
       list: call('list'),
       remove: call('remove'),
+      idle: call('idle'),
+      expire: call('expire'),
       commit: call('commit'),
       fetch: call('fetch'),
     },

@@ -1,8 +1,9 @@
-import { WalrusError } from '@walrus-log/core'
+import { shown, WalrusError } from '@walrus-log/core'
 import type { OwnProducer } from '../append/own-producer.js'
 import type { LogClient } from '../client/log-client.js'
 import type { TopicPlace } from '../client/place.js'
-import type { LogRecord } from '../read/batch.js'
+import type { Batch, LogRecord } from '../read/batch.js'
+import type { Gap } from '../read/gap.js'
 import { highWatermarks } from '../read/reader.js'
 import type { Consumer } from './consumer.js'
 import { appendDurably, DEAD_LETTER_HEADER, type DeadLetter, encodedProducer, REDRIVEN_HEADER } from './dead-letters.js'
@@ -22,16 +23,29 @@ export interface RedriveReport {
   skipped: number
 }
 
+/** The topic of the letters. */
+interface LetterTopic {
+  read(): AsyncIterable<Batch<unknown> | Gap>
+  consumer(group: string, options: { checkpoint: 'manual'; follow: false }): Consumer<unknown>
+}
+
 /**
- * Appends the dead letters that `consumer` gives to the partitions from which they came, and closes it. Letters that
- * come meanwhile are left for the next time, because a record that fails again would go round for ever.
+ * Appends the topic's dead letters to the partitions from which they came. Letters that come meanwhile are left for
+ * the next time, because a record that fails again would go round for ever.
  */
 export async function redrive(
   client: LogClient,
   letters: TopicPlace,
-  consumer: Consumer<unknown>,
+  topic: LetterTopic,
   { limit = Number.POSITIVE_INFINITY, signal }: RedriveOptions,
 ): Promise<RedriveReport> {
+  const groups = await client.control.groupCursors(letters.config.name, letters.config.createdMs)
+  if (!groups.some(({ group }) => group === REDRIVE_GROUP)) {
+    // A topic that was named by mistake gets no group, whose lag would grow for ever.
+    const skipped = await countUnlessLetter(topic, signal)
+    if (skipped !== undefined) return { redriven: 0, skipped }
+  }
+  const consumer = topic.consumer(REDRIVE_GROUP, { checkpoint: 'manual', follow: false })
   const report: RedriveReport = { redriven: 0, skipped: 0 }
   const origins = new Origins(client, letters)
   try {
@@ -61,6 +75,19 @@ export async function redrive(
   }
 }
 
+/** The number of the topic's records. Undefined if one is a dead letter. */
+async function countUnlessLetter(topic: LetterTopic, signal: AbortSignal | undefined): Promise<number | undefined> {
+  let count = 0
+  for await (const batch of topic.read()) {
+    signal?.throwIfAborted()
+    for (const record of batch) {
+      if (isDeadLetter(record.headers?.[DEAD_LETTER_HEADER])) return undefined
+      count++
+    }
+  }
+  return count
+}
+
 /** The partitions from which the letters of one topic came. */
 class Origins {
   readonly #client: LogClient
@@ -76,10 +103,14 @@ class Origins {
   /** Resolves to the number of dead letters among the records, when all are on the disk. Refuses them before any is sent. */
   async putBack(records: readonly LogRecord<unknown>[]): Promise<number> {
     const appends: (() => Promise<unknown>)[] = []
+    const checked = new Set<string>()
     for (const record of records) {
       const { [DEAD_LETTER_HEADER]: letter, ...own } = record.headers ?? {}
       if (!isDeadLetter(letter)) continue
       const producer = await this.#producerFor(letter)
+      const name = `${letter.topic}/${letter.group}`
+      if (!checked.has(name)) await this.#requireNativeGroup(letter)
+      checked.add(name)
       const headers = { ...own, [REDRIVEN_HEADER]: letter }
       appends.push(() => appendDurably(this.#client, producer, record.bytes, { key: record.key, headers }))
     }
@@ -89,6 +120,17 @@ class Origins {
 
   async close(): Promise<void> {
     await Promise.allSettled([...this.#producers.values()].map((producer) => producer.close()))
+  }
+
+  /** Kafka's fetches name no group, so its clients are shown no redriven letter, and would commit past it. */
+  async #requireNativeGroup({ topic, group }: DeadLetter): Promise<void> {
+    const groups = await this.#client.control.groupCursors(topic, this.#topics.get(topic)!.config.createdMs)
+    if (!groups.some((each) => each.group === group && each.isKafka)) return
+    const { name } = this.#letters.config
+    throw new WalrusError(
+      'GROUP_ACTIVE',
+      `a dead letter in ${name} is for group ${shown(group)} of topic ${topic}, which Kafka's clients read, and they cannot receive redriven letters; have them read ${name}, or replace them with a Walrus consumer and redrive again`,
+    )
   }
 
   async #producerFor({ topic, partition }: DeadLetter): Promise<OwnProducer<Uint8Array>> {

@@ -18,6 +18,7 @@ import { connectToHost, type HostConnection } from '../host/host-connection.js'
 import { memoryOf, takeHandle, type WalrusHandle } from '../host/walrus-handle.js'
 import { readOnlyError, unknownTopicError } from '../shared/errors.js'
 import { loadFileSystem } from '../shared/file-system.js'
+import { requireNoStoreSettings } from '../shared/store-options.js'
 import { RawAppender } from './raw-appender.js'
 import { RawPartition, type RawServices } from './raw-partition.js'
 import { RawReader } from './raw-reader.js'
@@ -38,7 +39,10 @@ export class RawLog {
   readonly id: string | undefined
   /** Resolves when the log takes no more work. */
   readonly closing: Promise<void>
+  readonly fs: FileSystem
   topicDefaults!: NewTopicDefaults
+  /** Rises with each change of `topics`. */
+  topicsVersion = 0
   readonly #connection: HostConnection
   readonly #control: ControlCalls & TopicFeedCalls
   readonly #services: RawServices
@@ -47,6 +51,7 @@ export class RawLog {
   #sweep: NodeJS.Timeout | undefined
 
   private constructor(handle: WalrusHandle, fs: FileSystem) {
+    this.fs = fs
     this.id = loadLogId(fs, handle.directory)
     const { client, connection } = connectToHost(handle)
     this.client = client
@@ -95,6 +100,11 @@ export class RawLog {
     return this.#topics
   }
 
+  /** Throws `INVALID_ARGUMENT` for settings that need an object store, if the log has none. */
+  checkRequest(request: TopicRequest): void {
+    if (!this.client.memory.hasStore) requireNoStoreSettings(request)
+  }
+
   /** Resolves to false if it exists. */
   createTopic(name: string, request: TopicRequest): Promise<boolean> {
     return this.#control.createTopic(name, request)
@@ -140,6 +150,7 @@ export class RawLog {
   }
 
   #learn({ name, topic }: TopicNews): void {
+    this.topicsVersion++
     const before = this.#topics.get(name)?.partitions ?? []
     const partitions = topic?.partitions?.map((place, index) =>
       before[index]?.place.slot === place.slot ? before[index] : new RawPartition(this.#services, name, place),

@@ -158,7 +158,7 @@ export class GroupApi {
     await topics.refresh(majority.signal)
     const partitions = checkGroupChange(catalog, change, knownOwner(catalog, change.topic))
     return this.#with(({ cursors, keeper }) => {
-      if (change.cursors.every(({ partition }) => cursors.table.generationOf({ ...change, partition }) === 0))
+      if (change.cursors.every(({ partition }) => !cursors.table.has({ ...change, partition })))
         checkGroupName(change.group)
       return keeper.change(change, partitions)
     })

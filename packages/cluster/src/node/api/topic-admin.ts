@@ -46,7 +46,7 @@ export class TopicAdminApi {
 
   readonly methods = {
     alterTopic: (topic: string, request: TopicRequest, createdMs: number) =>
-      this.#alterTopic(topic, knownSettings(request), createdMs),
+      this.alterTopic(topic, knownSettings(request), createdMs),
     deleteTopic: (topic: string, createdMs: number) => this.#deleteTopic(topic, createdMs),
     trim: (partition: string, before: number) => this.#trim(partition, before, undefined),
     trimAs: (partition: string, before: number, by: Trimmer) => this.#trim(partition, before, by),
@@ -65,13 +65,19 @@ export class TopicAdminApi {
     )
   }
 
-  async #alterTopic(topic: string, request: TopicRequest, createdMs: number): Promise<TopicConfig> {
+  /** See `Topics.alter`. */
+  async alterTopic(
+    topic: string,
+    request: TopicRequest,
+    createdMs: number,
+    rebase?: (config: TopicConfig) => TopicRequest,
+  ): Promise<TopicConfig> {
     checkName('topic', topic)
     if (isOwnTopic(topic)) throw refused(`${topic} is the cluster's own topic, and its settings are fixed`)
     const { topics, owners, majority } = this.#options
     await topics.refresh(majority.signal)
     const found = request.partitions !== undefined || dependsOnOwner(request) ? await owners.find(topic) : undefined
-    return topics.alter(topic, createdMs, request, majority.signal, found)
+    return topics.alter(topic, createdMs, request, majority.signal, found, rebase)
   }
 
   async #deleteTopic(topic: string, createdMs: number): Promise<null> {

@@ -11,10 +11,17 @@ import type { TextApi } from '../api/text.js'
 import type { TopicAdminApi } from '../api/topic-admin.js'
 import type { FailureDetector } from '../failure-detector.js'
 import type { NodeSecurity } from '../node-security.js'
+import type { FilledNodeOptions } from '../options.js'
 import type { Quorum } from '../quorum.js'
 import type { Topics } from '../topics.js'
 
+/** What `listenKafka` calls `autoCreate`, `partitions` and `offsetsRetentionMs`. */
+export type KafkaSettings = Pick<FilledNodeOptions, 'kafkaAutoCreate' | 'kafkaPartitions' | 'kafkaOffsetsRetentionMs'>
+
 export interface KafkaNode {
+  settings: KafkaSettings
+  /** The node's folder. */
+  directory: string
   machine: NodeMachine
   id: number
   generation: number

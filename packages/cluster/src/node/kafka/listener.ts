@@ -28,7 +28,8 @@ export interface KafkaMeasures {
 
 /**
  * Serves once this node has registered, and only while all nodes know Kafka's producers and cursors: an earlier version would drop such
- * a producer's batches as duplicates. Until then it closes each connection, and clients keep trying.
+ * a producer's batches as duplicates. Connections wait for the registration. Beside an earlier version they are closed, and clients
+ * keep trying.
  */
 export class KafkaListener {
   readonly backend: NodeBackend
@@ -39,6 +40,8 @@ export class KafkaListener {
   readonly #admission: Admission
   readonly #sockets = new Set<Socket>()
   readonly #requests = new Map<string, number>()
+  /** Those that wait for this node's registration, oldest first. Undefined after it. */
+  #early: Set<Socket> | undefined = new Set()
   #port!: OpenPort
   #isServing = false
   /** What the log said last about the other nodes. */
@@ -52,7 +55,10 @@ export class KafkaListener {
     this.#node = node
     this.#onEvent = onEvent
     this.backend = new NodeBackend(node)
-    this.#handlers = startHandlers(this.backend, nodeGroupStore({ ...parts, node: node.id }))
+    this.#handlers = startHandlers(this.backend, nodeGroupStore({ ...parts, node: node.id }), {
+      offsetsRetentionMs: node.settings.kafkaOffsetsRetentionMs,
+      onError: (error) => this.#notice(`Kafka's group coordinator: ${(error as Error).message}`),
+    })
     this.#server = new KafkaServer({
       handlers: counted(this.#handlers.handlers, this.#requests),
       clock: machine,
@@ -78,10 +84,26 @@ export class KafkaListener {
   }
 
   #accept(tcp: Socket): void {
+    if (this.#early !== undefined) return this.#hold(this.#early, tcp)
     if (!this.#isServing) return void tcp.on('error', () => {}).destroy()
     this.#sockets.add(tcp)
     tcp.on('close', () => this.#sockets.delete(tcp))
     this.#admission.accept(tcp)
+  }
+
+  /** Scripts start their client as soon as the port is open, and some clients exit if their first connection is closed. */
+  #hold(early: Set<Socket>, tcp: Socket): void {
+    early.add(tcp.on('error', () => {}).on('close', () => early.delete(tcp)))
+    if (early.size <= this.#server.limits.connectionsMax) return
+    const [oldest] = early
+    early.delete(oldest)
+    oldest.destroy()
+  }
+
+  #releaseEarly(release: (tcp: Socket) => void): void {
+    const early = this.#early ?? []
+    this.#early = undefined
+    for (const tcp of early) if (!tcp.destroyed) release(tcp)
   }
 
   #serve(incoming: Incoming): void {
@@ -109,6 +131,7 @@ export class KafkaListener {
     if (!keys.some((key) => key.startsWith('node/')) || nodes.get(id)?.generation !== generation) return
     this.#isServing = [...nodes.values()].every(({ canServeKafka }) => canServeKafka)
     if (!this.#isServing) for (const socket of this.#sockets) socket.destroy()
+    this.#releaseEarly((tcp) => this.#accept(tcp))
     const warning = warningAbout(nodes)
     if (warning === this.#warning) return
     this.#warning = warning
@@ -129,6 +152,7 @@ export class KafkaListener {
   /** Takes no further request, and answers the appends in flight, for a short while. */
   close(): Promise<void> {
     this.#portClosed ??= this.#port.close()
+    this.#releaseEarly((tcp) => tcp.destroy())
     this.#admission.close()
     return this.#server.close()
   }

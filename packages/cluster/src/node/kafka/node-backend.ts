@@ -1,6 +1,13 @@
 // The cluster's brokers, topics and leaders, as this node's catalog has them. A lease's holder is the leader, and its number the epoch.
 
-import { checkName, newTopicConfig, systemErrorCode, type TopicConfig, type TopicRequest } from '@walrus-log/core'
+import {
+  checkName,
+  newTopicConfig,
+  systemErrorCode,
+  type TopicConfig,
+  type TopicRequest,
+  TopicStore,
+} from '@walrus-log/core'
 import {
   type Backend,
   BackendError,
@@ -9,12 +16,15 @@ import {
   type Broker,
   type Clock,
   type Leadership,
+  type PartitionFiles,
   type PartitionOffsets,
 } from '@walrus-log/kafka/internal/backend.js'
+import { undeletable } from '@walrus-log/kafka/internal/failures.js'
 import { visibleEnd } from '@walrus-log/kafka/internal/records/index.js'
 import { topicIdOf } from '@walrus-log/kafka/internal/topic-id.js'
 import { partitionKey, type TopicEntry, topicConfigOf } from '../../metadata/catalog.js'
-import { isOwnTopic } from '../topics.js'
+import { requireUnowned } from '../api/validation.js'
+import { isOwnTopic, requireReplicated } from '../topics.js'
 import { failureOf } from './failures.js'
 import type { KafkaNode } from './kafka-node.js'
 import { LedPartition } from './led-partition.js'
@@ -28,9 +38,8 @@ export class NodeBackend implements Backend {
   readonly clock: Clock
   readonly clusterId: string
   readonly brokerId: number
-  /** As for other clients, whose `topic()` creates what it does not find. */
-  readonly autoCreate = true
-  readonly defaultPartitions = 1
+  readonly autoCreate: boolean
+  readonly defaultPartitions: number
   readonly topicDefaults: TopicConfig = newTopicConfig('defaults', {}, { durability: 'disk', createdMs: 0 })
   readonly #node: KafkaNode
   readonly #topics = new WeakMap<TopicEntry, BackendTopic>()
@@ -42,6 +51,8 @@ export class NodeBackend implements Backend {
     this.clock = node.machine
     this.clusterId = node.cluster
     this.brokerId = node.id
+    this.autoCreate = node.settings.kafkaAutoCreate ?? true
+    this.defaultPartitions = node.settings.kafkaPartitions ?? 1
   }
 
   brokers(): Broker[] {
@@ -124,18 +135,32 @@ export class NodeBackend implements Backend {
     return this.#require(name)
   }
 
-  async alterTopic(name: string, request: TopicRequest): Promise<BackendTopic> {
+  async alterTopic(
+    name: string,
+    request: TopicRequest,
+    rebase?: (config: TopicConfig) => TopicRequest,
+  ): Promise<BackendTopic> {
     await this.refresh()
-    const { createdMs } = this.#require(name).config
-    await this.#node.parts.keeping.methods.alterTopic(name, request, createdMs).catch((error) => {
+    const { createdMs, copies } = this.#require(name).config
+    const withReplicas = rebase && ((config: TopicConfig) => rebase({ ...config, copies }))
+    await this.#node.parts.keeping.alterTopic(name, request, createdMs, withReplicas).catch((error) => {
       throw failureOf(error, true)
     })
     return this.#require(name)
   }
 
+  checkRequest(request: TopicRequest): void {
+    requireReplicated(request)
+  }
+
   async deleteTopic(name: string): Promise<void> {
     await this.refresh()
     const { createdMs } = this.#require(name).config
+    try {
+      requireUnowned(this.#node.parts.catalog, name, 'deleting it')
+    } catch {
+      throw undeletable(name)
+    }
     await this.#node.parts.keeping.methods.deleteTopic(name, createdMs).catch((error) => {
       throw failureOf(error, true)
     })
@@ -157,6 +182,11 @@ export class NodeBackend implements Backend {
       this.#partitions.set(key, partition)
     }
     return partition.open()
+  }
+
+  filesOf(topic: string, index: number): PartitionFiles {
+    const { machine, directory } = this.#node
+    return { fs: machine.fs, directory: new TopicStore(machine.fs, directory).partitionDirectory(topic, index) }
   }
 
   async offsetsOf(topic: string, index: number): Promise<Offsets | undefined> {

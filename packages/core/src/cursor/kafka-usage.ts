@@ -1,0 +1,97 @@
+// For each group that Kafka's clients use: the topics in which they made the last commit, and since when the group has been idle. Pure.
+// A cursor does not say which kind of client wrote it, but only Kafka's cursors may expire, and only native consumers get redriven letters.
+//
+// Invariant: `#groups` is what the cursor log will say once the entries that the methods returned are written.
+
+import { type CursorEntry, type CursorTable, groupDataEntry, groupDataKey, isGroupData } from './cursor.js'
+import type { NewEntry } from './shared-writes.js'
+
+/** Stored as JSON. */
+interface Usage {
+  topics: string[]
+  /** At that date, `version` was the latest of the group's record and of its cursors in `topics`. */
+  idle?: { sinceMs: number; version: number }
+}
+
+export class KafkaUsage {
+  readonly #table: CursorTable
+  readonly #groups = new Map<string, { topics: Set<string>; idle: Usage['idle'] }>()
+
+  constructor(table: CursorTable) {
+    this.#table = table
+    for (const group of table.groups()) {
+      const usage = this.#stored(group)
+      if (usage !== undefined) this.#set(group, usage)
+    }
+  }
+
+  /** Undefined if the group is not known as one of Kafka's. */
+  topicsOf(group: string): ReadonlySet<string> | undefined {
+    return this.#groups.get(group)?.topics
+  }
+
+  /** The group's cursors that Kafka's clients wrote, with their tombstones. */
+  cursorsOf(group: string): CursorEntry[] {
+    const topics = this.topicsOf(group)
+    return this.#table.entriesOf(group).filter(({ topic }) => topics?.has(topic))
+  }
+
+  /** Kafka's clients commit in these topics. */
+  add(group: string, topics: readonly string[]): NewEntry[] {
+    const known = this.topicsOf(group)
+    if (topics.every((topic) => known?.has(topic))) return []
+    // Deleted topics are dropped here. One that is not stored yet has its first cursor in the same write.
+    const gone = new Set(this.#stored(group)?.topics)
+    for (const { topic } of this.#table.entriesOf(group)) gone.delete(topic)
+    const kept = [...(known ?? [])].filter((topic) => !gone.has(topic))
+    return this.#set(group, { topics: [...new Set([...kept, ...topics])] })
+  }
+
+  /** A native consumer has taken the topic over. */
+  drop(group: string, topic: string): NewEntry[] {
+    const known = this.topicsOf(group)
+    if (!known?.has(topic)) return []
+    return known.size === 1
+      ? this.delete(group)
+      : this.#set(group, { topics: [...known].filter((one) => one !== topic) })
+  }
+
+  delete(group: string): NewEntry[] {
+    return this.#groups.delete(group) ? [groupDataEntry(group, 'usage', null)] : []
+  }
+
+  /** Undefined if the group has changed since `noteIdle`. The table must have all earlier writes. */
+  idleSinceMs(group: string): number | undefined {
+    const idle = this.#groups.get(group)?.idle
+    return idle?.version === this.#versionOf(group) ? idle.sinceMs : undefined
+  }
+
+  noteIdle(group: string, sinceMs: number): NewEntry[] {
+    const topics = [...(this.topicsOf(group) ?? [])]
+    return this.#set(group, { topics, idle: { sinceMs, version: this.#versionOf(group) } })
+  }
+
+  #versionOf(group: string): number {
+    const topics = this.topicsOf(group)
+    return this.#table
+      .entriesOf(group)
+      .filter((entry) => topics?.has(entry.topic) || isGroupData(entry, 'record'))
+      .reduce((latest, { version }) => Math.max(latest, version), -1)
+  }
+
+  #set(group: string, usage: Usage): NewEntry[] {
+    this.#groups.set(group, { topics: new Set(usage.topics), idle: usage.idle })
+    return [groupDataEntry(group, 'usage', Buffer.from(JSON.stringify(usage)))]
+  }
+
+  /** In a cluster without tokens any client can append to the cursor log, and an invalid entry must not stop all groups. */
+  #stored(group: string): Usage | undefined {
+    const data = this.#table.get(groupDataKey(group, 'usage'))?.data
+    try {
+      const usage = data && (JSON.parse(Buffer.from(data).toString()) as Usage)
+      return Array.isArray(usage?.topics) ? usage : undefined
+    } catch {
+      return undefined
+    }
+  }
+}

@@ -1,0 +1,49 @@
+// Deletes the groups that have had no members and no commits for the retention time, with their offsets.
+
+import type { GroupCoordinator } from './coordinator.js'
+
+/** Groups are checked ten times in a retention time, within these limits. */
+const CHECK_MS_MIN = 100
+const CHECK_MS_MAX = 60_000
+/** So many deletions share a write. */
+const GROUPS_AT_ONCE = 256
+
+/** Checks for as long as the listener runs, and acts while it is the coordinator. Returns a function that stops it. */
+export function startExpiry(
+  coordinator: GroupCoordinator,
+  retentionMs: number,
+  onError: (error: unknown) => void,
+): () => void {
+  const { clock } = coordinator.backend
+  const checkMs = Math.min(Math.max(retentionMs / 10, CHECK_MS_MIN), CHECK_MS_MAX)
+  let wasDue = new Set<string>()
+  let isStopped = false
+
+  const expire = (groupId: string): Promise<unknown> =>
+    coordinator.run<void>(groupId, async (durable, reply) => reply(await durable.expire()))
+
+  async function check(): Promise<void> {
+    const term = await coordinator.store.term()
+    const due = (await term?.idle(clock.dateMs(), retentionMs)) ?? []
+    // Two checks must agree, so a date that is wrong for a moment deletes nothing.
+    const confirmed = due.filter((groupId) => wasDue.has(groupId))
+    wasDue = new Set(due)
+    for (let at = 0; at < confirmed.length && !isStopped; at += GROUPS_AT_ONCE)
+      await Promise.all(confirmed.slice(at, at + GROUPS_AT_ONCE).map(expire))
+  }
+
+  async function checkAndRepeat(): Promise<void> {
+    try {
+      await check()
+    } catch (cause) {
+      if (!isStopped) onError(new Error(`idle groups could not be expired, which is retried: ${cause}`, { cause }))
+    }
+    if (!isStopped) timer = clock.after(checkMs, checkAndRepeat)
+  }
+
+  let timer = clock.after(checkMs, checkAndRepeat)
+  return () => {
+    isStopped = true
+    timer.cancel()
+  }
+}

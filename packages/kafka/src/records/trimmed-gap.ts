@@ -1,0 +1,80 @@
+// A consumer that has read everything waits after the last visible record. Offsets without a record may follow, and a trim or retention
+// may pass those too. The consumer has then missed nothing, but OFFSET_OUT_OF_RANGE would make it skip to the end.
+//
+// The files tell the two cases apart, because they outlast a trim: the open segment and the one before it are never removed.
+
+import {
+  isWalrusError,
+  READ_CHUNK_BYTES,
+  Region,
+  SegmentReader,
+  segmentBases,
+  systemErrorCode,
+  type TopicConfig,
+} from '@walrus-log/core'
+import type { Backend, BackendTopic, PartitionFiles, PartitionOffsets } from '../backend.js'
+import type { ReadPace } from './pacing.js'
+import { type BatchSource, searchBack } from './visible-end.js'
+
+/** By partition, as `knownEnds` in `visible-end.ts`. It also outlasts the files. */
+const gapStarts = new WeakMap<TopicConfig, { first: number; start: Promise<number> }[]>()
+
+/** The lowest offset from which a consumer can continue at the partition's first offset without having missed a record. */
+export function trimmedGapStart(
+  backend: Backend,
+  topic: BackendTopic,
+  index: number,
+  offsets: PartitionOffsets,
+  pace: ReadPace,
+): Promise<number> {
+  const starts = gapStarts.get(topic.config) ?? []
+  gapStarts.set(topic.config, starts)
+  if (starts[index]?.first === offsets.first) return starts[index].start
+  const { name } = topic.config
+  const files = backend.filesOf?.(name, index)
+  if (files === undefined) return Promise.resolve(offsets.first)
+  const start = search(name, files, offsets, pace).catch((error) => {
+    delete starts[index]
+    // The files are damaged, in an object store, or were removed meanwhile.
+    if (isWalrusError(error) || systemErrorCode(error) !== 'UNKNOWN') return offsets.first
+    throw error
+  })
+  starts[index] = { first: offsets.first, start }
+  return start
+}
+
+async function search(
+  name: string,
+  { fs, directory }: PartitionFiles,
+  { first, end }: PartitionOffsets,
+  pace: ReadPace,
+): Promise<number> {
+  const [oldest = end, second = end] = segmentBases(fs.list(directory))
+  if (oldest > first) return first
+  const reader = new SegmentReader(fs, directory)
+  try {
+    const files = sourceOf(reader, end)
+    const found = await searchBack(name, files, oldest, first, pace)
+    if (found !== undefined) return found
+    // The last record was in a segment that is gone. If a consumer had caught up by then, the next segment has no record either.
+    const oldestEnd = Math.min(second, end)
+    const isEmpty = oldest < oldestEnd && (await searchBack(name, files, first, oldestEnd, pace)) === undefined
+    return isEmpty ? 0 : oldest
+  } finally {
+    reader.close()
+  }
+}
+
+function sourceOf(reader: SegmentReader, end: number): BatchSource {
+  let region = Region.allocate(READ_CHUNK_BYTES)
+  return {
+    async read(offset, _bytesMax, use) {
+      for (let at = reader.locate(offset); ; ) {
+        const { bytes, bytesNeeded, next } = reader.fill(at, region, end, true)
+        if (bytesNeeded !== undefined) region = Region.allocate(bytesNeeded)
+        else if (next.offset > offset) return use({ region, from: 0, to: bytes, next: next.offset })
+        at = next
+      }
+    },
+  }
+}

@@ -1,0 +1,37 @@
+// A request may name 200,000 items, and its handler shares a thread with all connections, and on a node with Raft's heartbeats.
+
+import type { Clock } from './backend.js'
+
+/** A few milliseconds of work. */
+const ITEMS_PER_TURN = 256
+
+export const nextTurn = (clock: Pick<Clock, 'soon'>): Promise<void> => new Promise((resolve) => clock.soon(resolve))
+
+/** Spreads the items of one request over turns of the event loop. */
+export class Turns {
+  readonly #clock: Pick<Clock, 'soon'>
+  #items = 0
+
+  constructor(clock: Pick<Clock, 'soon'>) {
+    this.#clock = clock
+  }
+
+  /** Maps `atOnce` items at a time. The first ones start before it returns. */
+  async map<Item, Result>(
+    items: readonly Item[],
+    map: (item: Item) => Promise<Result>,
+    atOnce = ITEMS_PER_TURN,
+  ): Promise<Result[]> {
+    const results: Result[] = []
+    for (let at = 0; at < items.length; at += atOnce) {
+      if (this.#items >= ITEMS_PER_TURN) {
+        this.#items = 0
+        await nextTurn(this.#clock)
+      }
+      const some = items.slice(at, at + atOnce)
+      this.#items += some.length
+      results.push(...(await Promise.all(some.map(map))))
+    }
+    return results
+  }
+}

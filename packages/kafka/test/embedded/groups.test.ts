@@ -1,0 +1,73 @@
+import { expect, test } from 'vitest'
+import { openLog, temporaryDirectory } from '../../../actors/test/log/fixture.js'
+import { groupRequests, type Member } from '../offsets/requests.js'
+import { listening, PartitionClient } from './fixture.js'
+
+const fail = (): Promise<never> => Promise.reject(new Error('the ledger is down'))
+
+/** Three records, which have become dead letters of the group `billing`. */
+async function withLetters() {
+  const walrus = await openLog(temporaryDirectory())
+  const partition = new PartitionClient(await listening(walrus), 'orders')
+  const orders = await walrus.topic('orders', { codec: 'utf8' })
+  await orders.producer().appendBatch(['one', 'two', 'three'])
+  await orders.consumer('billing', { follow: false }).each(fail, { retryMs: [], deadLetters: 'orders.dead' })
+  const billing = groupRequests(partition.client, 'billing', 'orders')
+  return { orders, letters: await walrus.topic('orders.dead'), partition, billing }
+}
+
+test("a redrive is refused while Kafka's clients have the group, and the letters stay open", async () => {
+  const { orders, letters, billing } = await withLetters()
+  const member = (await billing.join()) as Member
+  await expect(letters.redrive()).rejects.toMatchObject({ code: 'GROUP_ACTIVE' })
+  await billing.commit({ offset: 3 }, member)
+  await billing.leave(member)
+  await orders.resetGroup('billing', { to: 'end' })
+  await expect(letters.redrive()).rejects.toMatchObject({ code: 'GROUP_ACTIVE' })
+  expect(orders.offsets()[0].next).toBe(3)
+  await orders.consumer('billing', { follow: false }).each(() => {})
+  expect(await letters.redrive()).toEqual({ redriven: 3, skipped: 0 })
+})
+
+test('a redrive is refused after the commit of a Kafka client that is no member', async () => {
+  const { letters, billing } = await withLetters()
+  await billing.commit({ offset: 3 })
+  await expect(letters.redrive()).rejects.toMatchObject({ code: 'GROUP_ACTIVE' })
+})
+
+test('a redrive of a topic without dead letters leaves no group there', async () => {
+  const { orders } = await withLetters()
+  expect(await orders.redrive()).toEqual({ redriven: 0, skipped: 3 })
+  expect((await orders.groups()).map(({ group }) => group)).toEqual(['billing'])
+})
+
+test('a consumer that has caught up continues after a trim of hidden offsets, and one that has not is out of range', async () => {
+  const { orders, letters, partition } = await withLetters()
+  await letters.redrive()
+  expect([await partition.offsetAt(-1), orders.offsets()[0].next]).toEqual([3, 6])
+  await orders.trim({ before: 'end' })
+  expect(await partition.fetch(3)).toEqual([])
+  await orders.producer().append('later')
+  expect([await partition.fetch(3), await partition.fetch(2)]).toEqual([[[6, 'later']], 'OFFSET_OUT_OF_RANGE'])
+})
+
+test('with offsetsRetentionMs, idle groups expire, and those with members or native cursors stay', async () => {
+  const walrus = await openLog(temporaryDirectory())
+  const { client } = new PartitionClient(await listening(walrus, { offsetsRetentionMs: 1000 }), 'orders')
+  const orders = await walrus.topic('orders', { codec: 'utf8' })
+  await orders.producer().append('one')
+  await orders.consumer('native', { follow: false }).each(() => {})
+  const [active, left, alone] = ['active', 'left', 'alone'].map((id) => groupRequests(client, id, 'orders'))
+  const staying = (await active.join()) as Member
+  await active.commit({ offset: 1 }, staying)
+  const member = (await left.join()) as Member
+  await left.commit({ offset: 1 }, member)
+  await left.leave(member)
+  await alone.commit({ offset: 1 })
+  const listed = async (): Promise<string[]> => {
+    await client.send('Heartbeat', { groupId: 'active', ...staying }, 2)
+    return (await client.send('ListGroups')).groups.map(({ groupId }) => groupId).sort()
+  }
+  await expect.poll(listed).toEqual(['active', 'native'])
+  expect([await left.fetch(), await active.fetch()]).toMatchObject([{ offset: -1 }, { offset: 1 }])
+})
