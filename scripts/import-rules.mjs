@@ -107,7 +107,7 @@ export const IMPORT_RULES = {
     groups: '@actors . security metadata replication net',
     backup: '@actors . security replication net',
     node: '@actors @store . security raft metadata balancing replication controller net text groups backup',
-    'node/tier': '@store . metadata replication controller node',
+    'node/tier': '@store . raft metadata replication controller net backup node',
     'node/api': '@actors . security raft metadata replication controller net text groups backup node node/tier',
     'node/threads': '@actors . security metadata replication net text backup node node/api',
     'node/kafka': '@actors @kafka . security metadata replication controller net groups node node/{api,tier}',
@@ -116,7 +116,7 @@ export const IMPORT_RULES = {
     // These assemble a node from all of the above.
     'node/{node-parts,start-parts,dispatch,joining,cursor-migration,cluster-node,run-node}.ts':
       '@actors @store @kafka **',
-    client: '@actors @ingest . security metadata replication net groups backup node node/api',
+    client: '@actors @ingest . security metadata replication net groups backup node node/{api,tier}',
     '{ingest,index}.ts': '@actors @ingest client',
   },
   command: {

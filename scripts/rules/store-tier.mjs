@@ -4,6 +4,8 @@ import { foundIn } from './world-rule.mjs'
 
 const story = foundIn('world/tiered', 'tier: ')
 const shortened = foundIn('world/tier-shortened', 'tier: ')
+const copies = foundIn('world/tier-copies', 'tier: ')
+const OWNERSHIP = 'node/tier/ownership'
 const UPLOADER = 'node/tier/uploader'
 const TIER = 'node/tier/tier'
 
@@ -27,8 +29,8 @@ export const STORE_TIER_RULES = [
   story('old offsets are served', 'a seek looks into the bucket', [TIER, '«from >= end || !mayHave»', 'true']),
   story('an upload that ends late', 'a lost upload is deleted', [
     UPLOADER,
-    '«tasks.collect(storedPartition(this.#parts, partition), objects)»',
-    'tasks.identify()',
+    'collect(storedPartition(this.#parts, partition), «objects»)',
+    '[]',
   ]),
   story('a rescue continues', 'a rescue continues where the bucket ends', [
     'node/api/rescue',
@@ -67,7 +69,7 @@ export const STORE_TIER_RULES = [
   ]),
   story('the collector spares', 'an object that the metadata can still take is not deleted', [
     'tier/tier-tasks',
-    '«object.version < version»',
+    'isDead = «object.version < version»',
     'true',
   ]),
   story('nothing is uploaded until', 'the tier waits for all members', [
@@ -96,6 +98,27 @@ export const STORE_TIER_RULES = [
     'true',
   ]),
   story('reads that wait', 'cold reads are bounded', [TIER, '«this.#coldReads >= COLD_READS_MAX»', 'false']),
+  copies('while the original is stopped', 'a node on a copied folder makes no claim', [
+    OWNERSHIP,
+    'if («!isOriginal»)',
+    'false',
+  ]),
+  copies('a clone of the disks', 'only the highest claim is renewed', [OWNERSHIP, '«highest <= number»', 'true']),
+  copies('a takeover fences', 'an upload follows a check', [
+    UPLOADER,
+    "«this.#ownership.require('uploads')»",
+    'undefined',
+  ]),
+  copies('deletes nothing of the new owner', 'a deletion follows a check', [
+    OWNERSHIP,
+    "«this.require('deletions')»",
+    'undefined',
+  ]),
+  copies('an earlier release', "a first claim looks for another cluster's uploads", [
+    OWNERSHIP,
+    '«(await this.#hasForeignObjects())»',
+    'false',
+  ]),
   story('a damaged object', 'a block is verified', ['tier/object-cache', '«areBatches(region, first, next)»', 'true']),
   story(
     'a sweep rules an upload out',

@@ -16,6 +16,7 @@ import { addRebalance } from './cluster-rebalance.js'
 import { addRescue } from './cluster-rescue.js'
 import { addSecure } from './cluster-secure.js'
 import { addClusterStatus } from './cluster-status.js'
+import { addTakeover } from './cluster-takeover.js'
 import type { CommandContext } from './context.js'
 import { EXIT_OK } from './exit-code.js'
 import { countFrom } from './option-values.js'
@@ -55,6 +56,7 @@ export function addCluster(program: Command, context: CommandContext, action: Co
   )
   addRebalance(cluster, context, action)
   addRescue(cluster, context, action)
+  addTakeover(cluster, context, action)
   addSecure(cluster, context, action)
   return cluster
 }

@@ -27,6 +27,7 @@ import { addSecret } from './secret.js'
 import { addServe } from './serve.js'
 import { addStats } from './stats.js'
 import { addStore } from './store.js'
+import { warnOfTier } from './tiered-node.js'
 import { addToken } from './token.js'
 import { addTopic } from './topic.js'
 import { addTopics } from './topics.js'
@@ -54,6 +55,7 @@ export async function runCommandLine(argv: readonly string[], context = createCo
     .hook('preAction', (_program, command) => {
       refusePastedSecret(command)
       cluster = command.opts()['cluster']
+      warnOfTier(command.name(), command.opts(), stderr)
       const { tokenFile, secretFile, tlsCa } = command.opts<CredentialFlags>()
       const hasSecretVariable = Boolean(context.env['WALRUS_SECRET'] || context.env['WALRUS_SECRET_FILE'])
       context.givenCredentials = { tokenFile, secretFile, tlsCa, hasSecretVariable }

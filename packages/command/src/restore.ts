@@ -13,6 +13,7 @@ import { refuseStore } from './mirrored-log.js'
 import { count, counted } from './numbers.js'
 import { existingTopic, withLog } from './open-log.js'
 import { parseTopicWord } from './option-values.js'
+import { refuseTier } from './tiered-node.js'
 
 type RestoreOptions = Omit<CommonOptions, 'cluster'> & ClusterOptions & { partial?: boolean }
 
@@ -31,6 +32,7 @@ export function addRestore(program: Command, context: CommandContext, action: Co
 async function runRestore(topic: string, options: RestoreOptions, context: CommandContext): Promise<number> {
   const { dir, namespace, cluster, timeout, credentials, json, partial = false } = options
   refuseStore({ dir, namespace }, 'restore')
+  refuseTier({ dir, namespace })
   const signal = context.interruptible()
   const fromBackup = async (backup: Walrus): Promise<Restored> => {
     const source = await existingTopic(backup, topic)

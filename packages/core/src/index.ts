@@ -10,8 +10,16 @@ export {
 export { anotherLog } from './backup/backup-partition.js'
 export { changesTooFast } from './backup/cut.js'
 export { needsItsCluster, nodeIsNoCut } from './backup/node-backup.js'
-export { registerClusterProducers, writeTopicConfig } from './backup/node-copy.js'
-export { isIncomplete, markComplete, markIncomplete, markMoved, requireWholeBackup } from './backup/whole-backup.js'
+export { nodeFolderOf, registerClusterProducers, writeTopicConfig } from './backup/node-copy.js'
+export {
+  isIncomplete,
+  markComplete,
+  markIncomplete,
+  markMoved,
+  missingPartitions,
+  requireWholeBackup,
+  stoppedNodeWarning,
+} from './backup/whole-backup.js'
 export {
   type AnswerMessage,
   type AnswerOf,

@@ -39,6 +39,17 @@ const PLAN_FILE = '.plan'
 /** Names the cluster whose backup this is. */
 const CLUSTER_FILE = '.cluster'
 
+/** Says which records a backup of a node's folder lacks. */
+const OMISSION_FILE = '.omitted'
+const OMISSION_BYTES_MAX = 1024 * 1024
+
+/** Of a backup whose source was a node's folder, and not its cluster. */
+export interface Caveat {
+  isPartial: boolean
+  isOfStoppedNode: boolean
+  omission: string | undefined
+}
+
 export interface PlannedPartition extends Ends {
   /** What its stage does to the backup's folder; null: nothing is staged. */
   stage: 'replaces' | 'continues' | null
@@ -49,6 +60,8 @@ export interface PlannedTopic {
   partitions: PlannedPartition[]
   /** Read after the cut, so they may have later epochs. Undefined: the cluster has not told them. */
   histories?: History[] | undefined
+  /** The same in all topics of a plan, which earlier releases read as a list. */
+  caveat?: Caveat | undefined
 }
 
 export const stageOf = (target: string, config: TopicConfig, partition: number): string =>
@@ -56,6 +69,16 @@ export const stageOf = (target: string, config: TopicConfig, partition: number):
 
 export const isClusterBackup = (fs: FileSystem, directory: string): boolean =>
   fs.exists(path.join(directory, CLUSTER_FILE))
+
+/** For those who use the backup: `warning`, and which records it is known to lack. */
+export function warningOf(fs: FileSystem, directory: string, warning: string | undefined): string | undefined {
+  const file = path.join(directory, OMISSION_FILE)
+  if (!fs.exists(file)) return warning
+  const omission = Buffer.from(readWholeFile(fs, file, OMISSION_BYTES_MAX))
+    .toString()
+    .trim()
+  return warning === undefined ? omission : `${warning}; ${omission}`
+}
 
 /** Whether the backup has this very topic, and not an earlier one of its name. */
 export function hasTopic(fs: FileSystem, target: string, { name, createdMs }: TopicConfig): boolean {
@@ -117,7 +140,10 @@ export function finishBackup(disk: BackupDisk, target: string): void {
   markIncomplete(fs, target)
   new TopicStore(fs, target).finishDeletions()
   for (const topic of plan) moveTopicIn(disk, target, topic)
-  markComplete(fs, target)
+  const { isPartial, isOfStoppedNode, omission } = plan[0]?.caveat ?? {}
+  if (omission !== undefined) publishFile(fs, target, OMISSION_FILE, Buffer.from(`${omission}\n`))
+  else if (fs.exists(path.join(target, OMISSION_FILE))) fs.remove(path.join(target, OMISSION_FILE))
+  if (!isPartial) markComplete(fs, target, isOfStoppedNode)
   dropPlan(fs, target)
 }
 

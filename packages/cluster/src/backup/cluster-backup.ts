@@ -13,7 +13,15 @@ import {
 } from '@walrus-log/core'
 import type { Machine } from '../machine.js'
 import type { Ends } from '../replication/waiting-calls.js'
-import { claimTarget, commitBackup, finishBackup, hasTopic, type PlannedTopic, stageOf } from './backup-folder.js'
+import {
+  type Caveat,
+  claimTarget,
+  commitBackup,
+  finishBackup,
+  hasTopic,
+  type PlannedTopic,
+  stageOf,
+} from './backup-folder.js'
 import { cutCluster, idOf, requireBackupRights, type TopicCut, withCut } from './cluster-cut.js'
 import type { BackupDisk } from './partition-files.js'
 import { type BackupSource, historiesOf, unlessDeleted } from './source.js'
@@ -28,6 +36,7 @@ export interface ClusterBackupOptions {
   target: string
   /** Read what was copied once more, and check every batch. */
   verify: boolean
+  caveat?: Caveat
   isStopped?: () => boolean
   onProgress?: (progress: BackupProgress) => void
 }
@@ -168,7 +177,7 @@ class ClusterBackup {
   }
 
   async #commit(cut: readonly TopicCut[]): Promise<BackupReport> {
-    const { target, verify } = this.#options
+    const { target, verify, caveat } = this.#options
     const { fs } = this.#disk
     const segmentsIn = (directory: string): number =>
       fs.exists(directory) ? segmentBases(fs.list(directory)).length : 0
@@ -178,6 +187,7 @@ class ClusterBackup {
       const planned: PlannedTopic = {
         config,
         partitions: [],
+        caveat,
         histories: await historiesOf(this.#options.cluster, config),
       }
       for (const [partition, staged] of this.#staged.get(idOf(config))!.entries()) {

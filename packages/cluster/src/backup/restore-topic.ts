@@ -1,6 +1,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import type { LogRecord, Topic, Walrus } from '@walrus-log/actors'
 import { type FileSystem, findOwner, requireWholeBackup, type TopicConfig, WalrusError } from '@walrus-log/core'
+import { warningOf } from './backup-folder.js'
 
 // The producers have no name, because a name would take an offset. So each offset in the cluster is one record of the backup, and a
 // partition's end there says how many records the next run passes over.
@@ -21,7 +22,7 @@ export function requireRestorable(
     const message = `topic ${JSON.stringify(config.name)} ${what}, which depends on offsets and producer sequences that restore does not keep; bring back the whole backup with 'walrus cluster adopt'`
     throw new WalrusError('INVALID_ARGUMENT', message, { field: 'topic' })
   }
-  return isPartial ? undefined : requireWholeBackup(fs, directory, config.name)
+  return warningOf(fs, directory, isPartial ? undefined : requireWholeBackup(fs, directory, config.name))
 }
 
 export interface Restored {
@@ -38,7 +39,11 @@ export async function restoreTopic(source: Source, cluster: Cluster, signal: Abo
   for (const [partition, there] of ends.entries()) begins.push(await beginOf(source, target, partition, there, signal))
   let restored = 0
   for (const [partition, from] of begins.entries()) restored += await copy(source, target, partition, from, signal)
-  return { restored, there: ends.reduce((sum, end) => sum + end) }
+  const there = ends.reduce((sum, end) => sum + end)
+  const others = (await target.stats()).partitions.reduce((sum, { next }) => sum + next, 0) - there - restored
+  if (restored === 0 || others === 0) return { restored, there }
+  const message = `another writer, such as a second restore, appended to ${source.name} during this restore, so the topic may have records twice or out of order; stop that writer, delete the topic, and restore it again`
+  throw new WalrusError('TOPIC_MISMATCH', message)
 }
 
 /** A topic that the cluster has already keeps its settings, and is refused if its partitions or codec differ. An empty one may still lack the added partitions. */

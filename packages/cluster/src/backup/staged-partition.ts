@@ -79,8 +79,10 @@ export class StagedPartition {
   /** Finds out what earlier runs have copied. Throws if the backup is not this partition's past. Resolves to the records to be copied. */
   async prepare(ends: Ends): Promise<number> {
     if (this.#former === undefined) {
-      this.#former = this.#loadFormer()
-      if (!(await this.#isPast(this.#former, ends))) throw this.#anotherPast()
+      const former = this.#loadFormer()
+      if (!(await this.#isPast(former, ends))) throw this.#anotherPast()
+      // Such as a copy of a node's files, whose earlier records were in the object store or on other replicas.
+      this.#former = former.first > ends.first ? EMPTY : former
       await this.#resume(ends)
     }
     const isCopiedAgain = this.#isCompacted && this.#log === undefined && this.#next < ends.next
@@ -91,12 +93,12 @@ export class StagedPartition {
     return this.#log?.next ?? this.#former!.next
   }
 
-  #loadFormer(): CopyEnd {
+  #loadFormer(): CopyEnd & { first: number } {
     const { disk, former, config, partition } = this.#options
-    if (former === undefined || !disk.fs.exists(former)) return EMPTY
+    if (former === undefined || !disk.fs.exists(former)) return { ...EMPTY, first: 0 }
     const log = openPartition(disk, former, config, partition)
     try {
-      return endOf(log)
+      return { ...endOf(log), first: log.first }
     } finally {
       log.close()
     }
@@ -111,7 +113,13 @@ export class StagedPartition {
         const { first, next } = this.#log
         const former = this.#former!.next
         this.#replaces = former === 0 || first > former
-        if (first >= former && next > first && (await this.#isPast(endOf(this.#log), ends))) return
+        if (
+          first >= former &&
+          first <= Math.max(former, ends.first) &&
+          next > first &&
+          (await this.#isPast(endOf(this.#log), ends))
+        )
+          return
       } catch (error) {
         if (!isWalrusError(error) || error.code !== 'SEGMENT_CORRUPT') throw error
       }

@@ -17,16 +17,51 @@ interface NodeData {
   node: string
 }
 
+/** The folder of a tiered node, and its object store, without the cluster. */
+interface TieredData {
+  tiered: string
+  partial: boolean
+}
+
 /** So long the nodes that a folder names have to answer, and so long each later call may take. */
 const FIND_MS = 5000
 const TIMEOUT_MS = 30_000
 const STOP_LOOK_MS = 100
 
 export default async function backUp(
-  data: DestinationData | NodeData,
+  data: DestinationData | NodeData | TieredData,
   run: BackupRun,
 ): Promise<BackupReport | 'stopped'> {
+  if ('tiered' in data) return copyTiered(data, run)
   return copy('node' in data ? await clusterOf(data, run) : data, run)
+}
+
+async function copyTiered({ tiered, partial }: TieredData, run: BackupRun): Promise<BackupReport | 'stopped'> {
+  const [{ backupTieredNode }, { openBucket, settingsOf }] = await Promise.all([
+    import('../node/tier/node-backup.js'),
+    import('../node/tier/open-bucket.js'),
+  ])
+  let bucket: ReturnType<typeof openBucket> | undefined
+  // Closing ends the requests that wait through an outage.
+  const look = setInterval(() => run.isStopped() && void bucket?.close(), STOP_LOOK_MS)
+  try {
+    return await backupTieredNode({
+      ...run,
+      machine: { ...thisMachine, fs: run.fs },
+      directory: tiered,
+      partial,
+      openBucket: (note) => {
+        bucket = openBucket(settingsOf(note))
+        return bucket.tasks
+      },
+    })
+  } catch (error) {
+    if (run.isStopped()) return 'stopped'
+    throw error
+  } finally {
+    clearInterval(look)
+    await bucket?.close()
+  }
 }
 
 async function copy(

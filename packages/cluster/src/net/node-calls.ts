@@ -40,6 +40,8 @@ export interface NodeCalls {
   setBalancing(isEnabled: boolean): null
   /** `loseFrom`: the operator agrees to lose the records from there on; null: nothing is done, but said what would be. */
   rescue(topic: string, partition: number, loseFrom: number | null): Rescue
+  /** Makes this cluster the only one that writes to its object store. `acceptsLoss`: records whose objects are gone may be trimmed. */
+  takeOverStore(acceptsLoss: boolean): Takeover
   /** This node's data threads. */
   threads(): ThreadStatus[]
 
@@ -261,6 +263,14 @@ export interface PartitionStatus {
   lags: Readonly<Record<number, number>>
 }
 
+export interface Takeover {
+  url: string
+  /** False: records would be lost, and nothing was changed. */
+  isDone: boolean
+  /** The offsets whose objects are gone; `next` is exclusive. */
+  lost: { topic: string; partition: number; first: number; next: number }[]
+}
+
 /** A partition continues with one replica, because too few others are left. What that replica lacks is lost. */
 export interface Rescue {
   /** Who has the replica: the longest one of those that answer. */
@@ -370,6 +380,7 @@ const FORMS: { [Name in keyof NodeMethods]: z.ZodType } = {
   remove: z.tuple([node]),
   balance: z.tuple([z.boolean()]),
   setBalancing: z.tuple([z.boolean()]),
+  takeOverStore: z.tuple([z.boolean()]),
   rescue: z.tuple([z.string(), count, z.union([count, z.null()])]),
   createToken: z.tuple([z.string(), newToken]),
   listTokens: z.tuple([]),

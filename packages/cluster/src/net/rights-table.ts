@@ -102,6 +102,7 @@ export const RIGHTS_TABLE: Table = {
   remove: { needs: 'operate' },
   setBalancing: { needs: 'operate' },
   rescue: { needs: 'operate' },
+  takeOverStore: { needs: 'operate' },
 
   holdWrites: { needs: 'backup' },
   producersAt: { needs: 'backup' },

@@ -33,7 +33,7 @@ import {
   walkHeaders,
   withOpening,
 } from '@walrus-log/core'
-import { dropIncoming, finishBackup, isClusterBackup } from '../backup/backup-folder.js'
+import { dropIncoming, finishBackup, isClusterBackup, warningOf } from '../backup/backup-folder.js'
 import type { NodeMachine } from '../machine.js'
 import {
   historyKey,
@@ -79,8 +79,10 @@ export function adopt(machine: Pick<NodeMachine, 'fs' | 'lock' | 'dateMs'>, opti
     if (fs.exists(target))
       throw refused(`${target} already exists; start that node, or choose another id with --node-id`)
     if (!isLog(fs, source)) throw refused(`there is no log in ${source}; select one with --dir and --namespace`)
-    if (fs.exists(path.join(source, 'raft', 'partition.state')))
-      throw refused(`${source} already belongs to a node; start that node`)
+    if (fs.exists(path.join(source, 'raft', 'partition.state')) || hasStarted(fs, source))
+      throw refused(
+        `${source} already belongs to a node; start that node, or adopt a copy that 'walrus backup' has made of it`,
+      )
     if (fs.exists(path.join(source, STORE_NOTE)))
       throw refused(
         `${source} is mirrored to an object store, which may have its older records; copy the whole log with 'walrus backup', and adopt that copy`,
@@ -88,7 +90,7 @@ export function adopt(machine: Pick<NodeMachine, 'fs' | 'lock' | 'dateMs'>, opti
     const lock = machine.lock(source)
     try {
       finishBackup(machine, source)
-      const warning = options.partial ? undefined : requireWholeBackup(fs, source)
+      const warning = warningOf(fs, source, options.partial ? undefined : requireWholeBackup(fs, source))
       if (warning !== undefined) options.onWarning?.(warning)
       const registers = JSON.stringify(prepare(machine, source, node))
       dropIncoming(fs, source)
@@ -116,6 +118,10 @@ function moveUnlessOpened(machine: Pick<NodeMachine, 'fs' | 'lock'>, source: str
     throw error
   }
 }
+
+/** A log on one host may have a topic of this name. */
+const hasStarted = (fs: FileSystem, directory: string): boolean =>
+  fs.exists(path.join(directory, 'node.json')) && !isLog(fs, path.join(directory, 'node.json'))
 
 function isLog(fs: FileSystem, directory: string): boolean {
   try {

@@ -18,6 +18,7 @@ import { takeIn } from './joining.js'
 import type { NodeMembership } from './membership.js'
 import type { NodeParts } from './node-parts.js'
 import type { FilledNodeOptions } from './options.js'
+import { noStore } from './tier/takeover.js'
 import { topicDeleted } from './topics.js'
 
 export class Traffic implements ReplicaOutlet {
@@ -207,6 +208,7 @@ export class Traffic implements ReplicaOutlet {
       status: () => this.#parts.securing.addTo(this.#status()),
       kafkaOffsets: (topic, partition) => this.#parts.kafka?.backend.offsetsHere(topic, partition) ?? null,
       threads: () => this.#parts.threads.statuses(),
+      takeOverStore: (acceptsLoss) => this.#parts.tier?.takeOver(acceptsLoss) ?? Promise.reject(noStore()),
       places: (places) => {
         this.#parts.neighbours.learn(places)
         return this.#parts.neighbours.places

@@ -109,6 +109,7 @@ const CASES: Cases = {
   remove: () => [9],
   setBalancing: () => [true],
   rescue: () => ['trips', 0, null],
+  takeOverStore: () => [false],
   holdWrites: () => [1, 0],
   producersAt: (key) => [key, 3],
   purged: (key) => [key],
@@ -134,8 +135,8 @@ const CASES: Cases = {
 }
 const NAMES = Object.keys(CASES) as Name[]
 const THREAD_NAMES: Name[] = ['probe', 'appendAll', 'appendMany', 'read']
-/** With the right, these fail for another reason: there is no such node, and nothing to rescue. */
-const INVALID: Name[] = ['remove', 'rescue']
+/** With the right, these fail for another reason: there is no such node, nothing to rescue, and no store. */
+const INVALID: Name[] = ['remove', 'rescue', 'takeOverStore']
 /** With the right, these change what `snapshot` shows. That proves it would notice a refused call's effect. */
 const CHANGING =
   'append appendAll appendMany openProducer PUT GET attend trim trimAs deleteTopic drain undoDrain setBalancing createToken grantRights revokeToken'.split(

@@ -1,11 +1,15 @@
+import { cpSync, mkdirSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
 import { loadState } from '@walrus-log/core'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { Cluster, type JoinOptions } from '#cluster/index.js'
 import { thisMachine } from '#cluster/machine.js'
+import { folderId } from '#cluster/node/tier/open-bucket.js'
+import { startWalrus } from '../../../command/test/support/walrus-command.js'
 import { testStore } from '../../../store/test/support/s3-server.js'
 import { appendNumbers, numbers, valuesOf } from '../face/hosts.js'
 import { temporaryDirectory } from '../support/temporary.js'
+import { NodeProcesses, until } from './node-processes.js'
 
 test('real nodes move segments to a real store, and a node that joins later serves them', {
   timeout: 120_000,
@@ -37,4 +41,76 @@ test('real nodes move segments to a real store, and a node that joins later serv
   const two = await join(member)
   await vi.waitFor(() => expect(firstOn(2)).toBeGreaterThanOrEqual(850), { timeout: 60_000 })
   expect(await valuesOf(await two.topic('trips'))).toEqual(numbers(0, 1000))
+})
+
+test('a folder keeps its id while it is written, and a copy at the same path has another', () => {
+  const [folder, copy] = ['node-1', 'copy'].map((name) => path.join(temporaryDirectory(), name))
+  mkdirSync(folder)
+  // The system's clock for files is coarse.
+  const touch = (): string => {
+    for (let count = 0; folderId(folder).includes(' 0 ') && count < 1000; count++)
+      writeFileSync(path.join(folder, `${count}`), '', { flush: true })
+    return folderId(folder)
+  }
+  const id = touch()
+  writeFileSync(path.join(folder, 'node.json'), '')
+  expect(folderId(folder)).toBe(id)
+  cpSync(folder, copy, { recursive: true })
+  rmSync(folder, { recursive: true })
+  renameSync(copy, folder)
+  expect(touch()).not.toBe(id)
+})
+
+test("the commands on a tiered node's folder name its store, and a copy of it needs a takeover", {
+  timeout: 240_000,
+}, async () => {
+  const { options: store } = await testStore()
+  const { accessKeyId, secretAccessKey } = store.credentials
+  const keys = { AWS_ACCESS_KEY_ID: accessKeyId, AWS_SECRET_ACCESS_KEY: secretAccessKey, AWS_REGION: store.region }
+  const tiered = { env: { ...keys, AWS_ENDPOINT_URL: store.endpoint }, flags: ['--store', store.url] }
+  const walrus = (words: string[], env = keys) => startWalrus(words, { env }).ended
+  const nodes = new NodeProcesses()
+  const connect = async (from = nodes) => {
+    const cluster = await Cluster.connect(from.addresses())
+    onTestFinished(() => cluster.close())
+    return cluster
+  }
+  const offload = async (from: number, to: number): Promise<void> => {
+    const settings = { codec: 'json', segmentEntries: 50, localRetention: { bytes: 0 } } as const
+    const topic = await (await connect()).topic('trips', settings)
+    for (let at = from; at < to; at += 50) await appendNumbers(topic, at, at + 50)
+    const folder = path.join(nodes.folderOf(1), 'trips/0')
+    await until('the disk has the tail', async () => loadState(thisMachine.fs, folder).offsetFirst >= to - 150)
+  }
+  const { dataDir } = await nodes.start(1, tiered)
+  await offload(0, 300)
+  const place = ['--dir', dataDir, '--namespace', 'node-1']
+  const backUp = async (target: string, env = keys) => walrus(['backup', target, ...place, '--json'], env)
+  const [ofRunning, ofStopped, moved] = [1, 2, 3].map(() => temporaryDirectory())
+  const countIn = async (dir: string): Promise<number> =>
+    (await walrus(['read', 'trips', '--dir', dir, '--namespace', 'node-1'])).stdout.trim().split('\n').length
+  expect((await backUp(ofRunning)).code).toBe(0)
+  expect(await countIn(ofRunning)).toBe(300)
+  await nodes.stop(1)
+
+  const refused = await backUp(ofStopped, { ...keys, AWS_SECRET_ACCESS_KEY: 'made-up-and-wrong' })
+  expect(refused).toMatchObject({ code: 1, stderr: expect.stringContaining(store.url) })
+  expect(JSON.parse((await backUp(ofStopped)).stdout)).not.toHaveProperty('warning')
+  for (const words of [['read', 'trips'], ['verify']])
+    expect(await walrus([...words, ...place])).toMatchObject({ code: 0, stderr: expect.stringContaining(store.url) })
+
+  const plain = new NodeProcesses()
+  await plain.start(1)
+  const restore = ['restore', 'trips', '--cluster', plain.addresses()[0]]
+  expect(await walrus([...restore, ...place])).toMatchObject({ code: 2, stderr: expect.stringContaining(store.url) })
+  expect((await walrus([...restore, '--dir', ofStopped, '--namespace', 'node-1'])).code).toBe(0)
+  expect(await valuesOf(await (await connect(plain)).topic('trips'))).toEqual(numbers(0, 300))
+
+  cpSync(dataDir, moved, { recursive: true })
+  await nodes.start(1, { ...tiered, dataDir: moved })
+  await until('it says what it needs', async () => nodes.running.get(1)!.output.stderr.includes('cluster takeover'))
+  const takeover = await walrus(['cluster', 'takeover', '--cluster', nodes.addresses()[0]])
+  expect(takeover).toMatchObject({ code: 0, stdout: expect.stringContaining(`this cluster owns ${store.url}`) })
+  await offload(300, 600)
+  expect(await valuesOf(await (await connect()).topic('trips'))).toEqual(numbers(0, 600))
 })

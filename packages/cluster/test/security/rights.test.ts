@@ -41,7 +41,7 @@ describe('the table', () => {
       group: 'shortenCursors',
       admin: 'trim trimAs alterTopic deleteTopic',
       monitor: 'status threads balance /metrics',
-      operate: 'drain undoDrain remove setBalancing rescue',
+      operate: 'drain undoDrain remove setBalancing rescue takeOverStore',
       backup: 'holdWrites producersAt purged',
       secret: 'createToken listTokens grantRights revokeToken secure',
       node: 'join places propose readIndex changeMembers copyStatus kafkaOffsets copyHere take scheduleHere scheduledCountHere rewindGroups security refreshTokens',

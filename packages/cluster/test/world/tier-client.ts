@@ -1,8 +1,18 @@
 import type { DistantPartition } from '@walrus-log/actors'
-import { batchBaseOffset, loadState, Region, systemErrorCode, type TopicRequest } from '@walrus-log/core'
+import {
+  batchBaseOffset,
+  type FileSystem,
+  loadState,
+  Region,
+  systemErrorCode,
+  type TopicRequest,
+  TopicStore,
+} from '@walrus-log/core'
+import { openPartition } from '#cluster/backup/partition-files.js'
 import { ClusterDestination } from '#cluster/client/cluster-destination.js'
 import { isPassing } from '#cluster/client/node-connections.js'
 import { type NodeMachine, pause } from '#cluster/machine.js'
+import type { Batches } from '#cluster/replication/replica-log.js'
 import { batchOf, valuesOf } from '#cluster/replication/values.js'
 import { addressOf, CLIENT_PORT, type World, type WorldNode } from './world.js'
 
@@ -29,6 +39,14 @@ export class TierClient {
     this.machine = world.program().machine
     const addresses = world.nodes.map(({ host }) => ({ host: addressOf(host), port: CLIENT_PORT }))
     this.cluster = new ClusterDestination(this.machine, addresses, 30_000)
+  }
+
+  /** The same producer, which knows the first `count` offsets, as a client of a copy of the cluster. */
+  in(world: World, count = this.records.length): TierClient {
+    const client = Object.assign(new TierClient(world), { place: this.place, records: this.records.slice(0, count) })
+    client.#producer = this.#producer
+    client.#sequence = this.#sequence - (this.records.length - count)
+    return client
   }
 
   /** Again until the cluster answers. */
@@ -83,13 +101,28 @@ export class TierClient {
     const bytes = (await cluster.read(this.place, offset, 700, this.records.length))!
     const region = Region.allocate(bytes.length)
     region.u8.set(bytes)
-    const { first, values } = valuesOf({ bytes, first: batchBaseOffset(region, 0), next: 0 })
-    if (first > offset || first + values.length <= offset) throw new Error(`a read at ${offset} begins at ${first}`)
+    const first = batchBaseOffset(region, 0)
+    const next = this.#check({ bytes, first, next: 0 })
+    if (first > offset || next <= offset) throw new Error(`a read at ${offset} begins at ${first}`)
+    return next
+  }
+
+  #check(batches: Batches): number {
+    const { first, values } = valuesOf(batches)
     for (const [index, value] of values.entries()) {
       const [found, written] = [value && Buffer.from(value).toString(), this.records[first + index]?.value]
       if (found !== written) throw new Error(`offset ${first + index} has '${found}', where '${written}' was written`)
     }
     return first + values.length
+  }
+
+  /** Checks every record of the backup in that folder, and returns its offsets. */
+  readBackup(fs: FileSystem, directory: string): { first: number; next: number } {
+    const config = new TopicStore(fs, directory).get(TOPIC)
+    const log = openPartition({ fs, dateMs: () => 0 }, `${directory}/${TOPIC}/0`, config, 0)
+    for (let offset = log.first; offset < log.next; ) offset = this.#check(log.read(offset)!)
+    log.close()
+    return { first: log.first, next: log.next }
   }
 
   /** Reads all records from where the partition begins, and returns that offset. */

@@ -1,12 +1,13 @@
 import { systemErrorCode, type TopicRequest } from '@walrus-log/core'
-import { below } from '../../../core/test/support/random.js'
+import { below, type Random } from '../../../core/test/support/random.js'
+import type { SimulatedDisk } from '../../../core/test/support/simulated-disk.js'
 import { randomFaults } from '../../../store/test/support/simulated-store.js'
 import { NOBODY } from './agenda.js'
 import { isWell } from './checks.js'
 import { chosen, EVENTS, moveReplicas, OUTAGES, oneOf, start, type WorldEvent } from './events.js'
 import { firstOnDisk, TierClient, TOPIC } from './tier-client.js'
 import { World } from './world.js'
-import { WorldStore } from './world-store.js'
+import { BACKUP, WorldStore } from './world-store.js'
 
 const RETAINED = 40
 const SETTINGS: TopicRequest[] = [
@@ -20,14 +21,38 @@ const SETTINGS: TopicRequest[] = [
 const KINDS = /dies at|with all others|restarted|is stopped|lose messages|fails at times|is cut from|data thread/
 const FAULTS = [...OUTAGES, ...EVENTS.filter(([name]) => KINDS.test(name))]
 
+const LATE_MS_MAX = 8000
+
+const faultsOf = (random: Random) => ({ ...randomFaults(random), lateMsMax: LATE_MS_MAX, timeoutMs: 5000 })
+
+const untilWell = (world: World): Promise<void> =>
+  world.until(
+    'all is well',
+    async () => world.serving.length === world.nodes.length && (await world.settled('the status', isWell(world))),
+  )
+
+/** All nodes' disks at one moment, and what the story knew then. */
+interface Snapshot {
+  disks: SimulatedDisk[]
+  client: TierClient
+  deletions: number
+  trimmed: number
+  mayRetain: boolean
+}
+
 /**
  * A client appends to a tiered topic, reads, seeks, trims, and deletes it, while nodes and the store fail. In the end it can read all that
  * it has not given up, the bucket has each of these offsets once and nothing else, and the disks have only the tail.
+ *
+ * Meanwhile the disks are copied, and the copies are started for trials, which must leave the bucket alone. The last copy then takes the
+ * store over while the original runs, and the same must hold for it.
  */
 export class TierStory {
-  readonly world: World
+  /** The cluster that owns the store. */
+  world: World
   readonly counts = new Map<string, number>()
-  readonly #store: WorldStore
+  #store: WorldStore
+  #snapshot: Snapshot | undefined
   #client!: TierClient
   #deletions = 0
   #trimmed = 0
@@ -61,29 +86,140 @@ export class TierStory {
     await world.grow(size)
     this.#client = new TierClient(world)
     await world.settled('the topic is made', this.#client.create(oneOf(random, SETTINGS.slice(0, 2))))
-    bucket.faults = { ...randomFaults(random), lateMsMax: 8000, timeoutMs: 5000 }
+    bucket.faults = faultsOf(random)
     const mends = new Set<() => void>()
     for (let count = 0; count < 14; count++) {
       if (random() < 0.4) this.#disturb(mends)
       if (world.ways.threads > 1 && random() < 0.3) moveReplicas(world, [this.#key], 1000)
       const [name, action] = oneOf(random, this.#actions)
-      this.counts.set(name, (this.counts.get(name) ?? 0) + 1)
-      world.say(`the client ${name}`)
+      this.#count(`the client ${name}`)
       await world.settled('the client has its answer', action(), 120_000)
       await world.pass(random() * oneOf(random, [0, 1000, 3000]))
+      // Only a cluster that has made its first claim can be told from its copies.
+      if (random() < 0.1 && bucket.keys('shop/owners/').length > 0) this.#copyDisks()
+      if (this.#snapshot !== undefined && random() < 0.08) await this.#tryCopy(this.#snapshot)
     }
     for (const mend of mends) mend()
     bucket.heal()
     for (const node of world.nodes) start(world, node)
-    await world.until(
-      'all is well',
-      async () => world.serving.length === size && (await world.settled('the status', isWell(world))),
-    )
+    await this.#finish()
+    if (this.#snapshot !== undefined) await this.#restore(this.#snapshot)
+    await this.#backUpNode()
+  }
+
+  async #finish(): Promise<void> {
+    const { world } = this
+    await untilWell(world)
     await world.settled('the client appends', this.#client.append(12))
     // Late requests arrive.
-    await world.pass(bucket.faults.lateMsMax)
+    await world.pass(LATE_MS_MAX)
     await this.#requireTidy()
     await world.settled('the client reads', this.#read())
+  }
+
+  #count(what: string): void {
+    this.counts.set(what, (this.counts.get(what) ?? 0) + 1)
+    this.world.say(what)
+  }
+
+  #copyDisks(): void {
+    this.#count('the disks are copied')
+    this.#snapshot = {
+      disks: this.world.nodes.map(({ disk }) => disk.clone()),
+      client: this.#client.in(this.world),
+      deletions: this.#deletions,
+      trimmed: this.#trimmed,
+      mayRetain: this.#mayRetain,
+    }
+  }
+
+  /** The copy gets every reason to upload and to delete. */
+  async #tryCopy({ disks, client: original }: Snapshot): Promise<void> {
+    this.#count('a copy is started for a trial')
+    const { world, store } = this.#store.startCopy(disks)
+    store.bucket.onChange = (key) => world.fail(new Error(`a copy has changed ${key}`))
+    const client = original.in(world)
+    const end = client.records.length
+    await untilWell(world)
+    await world.settled('the copy is written', client.append(6))
+    await world.settled(
+      'the copy is trimmed',
+      client.insist((cluster) => cluster.trim(client.place, end)),
+    )
+    await world.pass(store.sweepMs + 2000)
+  }
+
+  async #restore(snapshot: Snapshot): Promise<void> {
+    this.#count('a copy takes the store over')
+    const [original, originalStore, client] = [this.world, this.#store, this.#client]
+    const { world, store } = originalStore.startCopy(snapshot.disks)
+    const { random } = world
+    await untilWell(world)
+    for (const { bucket } of [store, originalStore]) bucket.faults = faultsOf(random)
+    const passBoth = async (isOver: () => boolean): Promise<void> => {
+      for (let steps = 0; !isOver(); steps++) {
+        if (steps === 10_000) throw new Error('the takeover does not end')
+        for (const each of [original, world]) await each.pass(random() * 100)
+      }
+    }
+    const trimmed = below(random, client.records.length)
+    const busy = [client.append(10), client.insist((cluster) => cluster.trim(client.place, trimmed))]
+    const beginMs = world.agenda.nowMs + random() * 3000
+    await passBoth(() => world.agenda.nowMs >= beginMs)
+    const takeOver = () => world.at(oneOf(random, world.nodes)).takeOverStore(true)
+    let isOwner = false
+    const insist = (): void =>
+      void takeOver().then(
+        () => {
+          isOwner = true
+        },
+        (error) => {
+          if (random() < 0.3) store.bucket.heal()
+          if (/^(STORE_UNAVAILABLE|SEGMENT_CORRUPT|ASK_TIMEOUT)$/.test(systemErrorCode(error))) insist()
+          else world.fail(error)
+        },
+      )
+    insist()
+    await passBoth(() => isOwner)
+    // What the original had begun before the takeover comes to its end. That may delete more of the objects that it has trimmed.
+    for (const { bucket } of [store, originalStore]) bucket.heal()
+    const endMs = original.agenda.nowMs + 2 * LATE_MS_MAX
+    await passBoth(() => original.agenda.nowMs >= endMs)
+    await original.settled('the original is written', Promise.all(busy))
+    originalStore.bucket.onChange = (key) => original.fail(new Error(`the fenced original has changed ${key}`))
+    await world.settled('the takeover is repeated', takeOver())
+
+    const given = await original.settled(
+      'the ends',
+      client.insist((cluster) => cluster.ends(client.place)),
+    )
+    const firstMax = this.#deletions > snapshot.deletions ? Number.POSITIVE_INFINITY : given.first
+    this.world = world
+    this.#store = store
+    this.#client = snapshot.client.in(world)
+    this.#deletions = snapshot.deletions
+    this.#trimmed = snapshot.trimmed
+    this.#mayRetain = snapshot.mayRetain
+    const { first } = await world.settled(
+      'the ends',
+      this.#client.insist((cluster) => cluster.ends(this.#client.place)),
+    )
+    if (first > firstMax || first < snapshot.trimmed) this.#requireFirst(first)
+    this.#trimmed = first
+    await world.catching(() => this.#finish())
+    await original.settled('the original is written', client.append(6))
+    await original.pass(originalStore.sweepMs)
+  }
+
+  async #backUpNode(): Promise<void> {
+    const { world } = this
+    const { first, copies } = await world.settled('the status', world.nodes[0].node!.door.partitionStatus(TOPIC, 0))
+    const node = world.nodes[oneOf(world.random, copies) - 1]
+    await world.settled('it has stopped', world.stop(node))
+    await this.#store.backUp(node)
+    const found = this.#client.readBackup(node.disk, BACKUP)
+    if (found.first !== first || found.next !== this.#client.records.length)
+      throw new Error(`the backup of node ${node.id} has offsets ${found.first} to ${found.next}`)
   }
 
   #disturb(mends: Set<() => void>): void {

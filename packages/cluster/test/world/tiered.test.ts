@@ -293,15 +293,12 @@ test('a rescue gives up records that are being uploaded, and the bucket gets tho
 test('the collector spares an upload that the metadata can still take', async () => {
   const { world, done, store } = await tiered(1)
   const [node] = world.nodes
-  const objects = store.objects()
-  const last = objects.findLast(({ level }) => level === 0)!
+  const last = store.objects().findLast(({ level }) => level === 0)!
   const thread = store.threadOf(node, world.program().machine, STORE_URL)
-  const collect = (version: number) =>
-    done(thread.run(['call', 0, 'collect', [{ partition: last.partition, version, root: [] }, [last]]]))
-  await collect(last.version)
-  expect(store.objects()).toEqual(objects)
-  await collect(last.version + 1)
-  expect(store.objects()).toHaveLength(objects.length - 1)
+  const garbage = async (version: number) =>
+    (await done(thread.run(['call', 0, 'garbage', [{ partition: last.partition, version, root: [] }, [last]]])))[2]
+  expect(await garbage(last.version)).toEqual([])
+  expect(await garbage(last.version + 1)).toEqual([`topics/${last.partition}/${last.name}`])
 })
 
 test('a backup begins inside the bucket, with the sequences of its producers', async () => {

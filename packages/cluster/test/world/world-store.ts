@@ -1,14 +1,18 @@
 import { answerCall } from '@walrus-log/core'
 import type { NodeMachine, TierThread } from '#cluster/machine.js'
+import { backupTieredNode } from '#cluster/node/tier/node-backup.js'
+import type { ObjectStore } from '#store/object-store.js'
 import { parseKey } from '#store/tier/names.js'
 import { decodeHead, type RecordsHead } from '#store/tier/object-format.js'
 import { type TierLimits, TierTasks } from '#store/tier/tier-tasks.js'
 import { randomOf } from '../../../core/test/support/random.js'
+import type { SimulatedDisk } from '../../../core/test/support/simulated-disk.js'
 import { SimulatedBucket } from '../../../store/test/support/simulated-store.js'
 import { NOBODY } from './agenda.js'
 import type { World, WorldNode } from './world.js'
 
 export const STORE_URL = 's3://bucket/shop'
+export const BACKUP = '/backup/default'
 const TASK_MS_MAX = 20
 
 /** A world's bucket. All nodes that are added afterwards use it. */
@@ -17,17 +21,35 @@ export class WorldStore {
   /** A few batches make an object, and a few objects an index of several levels. */
   limits: TierLimits = { objectBytes: 1024, blockBytes: 512, fanout: 2 }
   sweepMs = 30_000
+  readonly #world: World
 
   constructor(world: World) {
     const clock = { after: (ms: number, action: () => void) => world.agenda.after(ms, NOBODY, action) }
     this.bucket = new SimulatedBucket({ clock, random: randomOf(Math.floor(world.random() * 2 ** 31)) })
+    this.#world = world
     world.store = this
     world.flags.store = STORE_URL
   }
 
+  /**
+   * Starts copies of the cluster's disks in a world of their own, with the same addresses and the same objects. The two worlds have
+   * separate clocks and networks. `areClones`: the folders cannot be told from the originals, as after a snapshot of the disks.
+   */
+  startCopy(disks: readonly SimulatedDisk[], areClones = false): { world: World; store: WorldStore } {
+    const world = this.#world.successor()
+    const store = Object.assign(new WorldStore(world), { limits: this.limits, sweepMs: this.sweepMs })
+    Object.assign(store.bucket, { objects: this.bucket.objects })
+    for (const [index, original] of disks.entries()) {
+      const disk = original.clone()
+      if (areClones) folderIds.set(disk, folderIdOf(this.#world.nodes[index].disk))
+      world.add(false, { disk })
+    }
+    return { world, store }
+  }
+
   threadOf({ id, disk }: WorldNode, machine: NodeMachine, url: string): TierThread {
     const store = this.bucket.open({ prefix: prefixOf(url), name: `node ${id}`, clock: machine })
-    const tasks = new TierTasks({ store, fs: disk, randomBytes: machine.randomBytes, limits: this.limits })
+    const tasks = this.#tasksOf(store, disk, machine)
     return {
       url,
       endpoint: undefined,
@@ -40,7 +62,20 @@ export class WorldStore {
     }
   }
 
-  /** All objects but the claim, in the order of their offsets. `next` is undefined for an index page. */
+  #tasksOf(store: ObjectStore, fs: SimulatedDisk, { randomBytes }: NodeMachine): TierTasks {
+    return new TierTasks({ store, fs, randomBytes, folderId: () => folderIdOf(fs), limits: this.limits })
+  }
+
+  /** Backs up a stopped node's folder into `BACKUP` on the same disk. */
+  backUp({ id, disk }: Pick<WorldNode, 'id' | 'disk'>, partial = false, isStopped = () => false) {
+    const { machine } = this.#world.program(undefined, disk)
+    const openBucket = ({ url }: { url: string }) =>
+      this.#tasksOf(this.bucket.open({ prefix: prefixOf(url), clock: machine }), disk, machine)
+    const options = { machine, directory: `/data/node-${id}`, target: BACKUP, verify: true, partial, isStopped }
+    return this.#world.settled('the backup is made', backupTieredNode({ ...options, openBucket }))
+  }
+
+  /** All objects but the claims, in the order of their offsets. `next` is undefined for an index page. */
   objects() {
     const prefix = prefixOf(STORE_URL)
     return this.bucket.keys(`${prefix}topics/`).map((key) => {
@@ -51,6 +86,15 @@ export class WorldStore {
       return { ...object, key, head, next: object.level > 0 ? undefined : head.blocks.at(-1)!.next }
     })
   }
+}
+
+const folderIds = new WeakMap<SimulatedDisk, string>()
+let folders = 0
+
+function folderIdOf(disk: SimulatedDisk): string {
+  // Of one length, so that a story does not depend on those before it.
+  if (!folderIds.has(disk)) folderIds.set(disk, String(++folders).padStart(9, '0'))
+  return folderIds.get(disk)!
 }
 
 const prefixOf = (url: string): string => `${url.split('/').slice(3).join('/')}/`

@@ -11,17 +11,25 @@ import { publishFile, readWholeFile } from '../storage/publish-file.js'
 const IDENTITY_FILE = 'node.json'
 const IDENTITY_BYTES_MAX = 64 * 1024
 
-/** Undefined: the folder is not a cluster node's. `isAlone`: its cluster has no other node, so it leads all partitions. */
-export function nodeFolderOf(fs: FileSystem, directory: string): { isAlone: boolean } | undefined {
+export interface NodeFolder {
+  /** Its cluster has no other node, so it leads all partitions. */
+  isAlone: boolean
+  /** Of the object store that may have its older records. */
+  storeUrl?: string | undefined
+}
+
+/** Undefined: the folder is not a cluster node's. */
+export function nodeFolderOf(fs: FileSystem, directory: string): NodeFolder | undefined {
   const file = path.join(directory, IDENTITY_FILE)
   if (!isNodeFolder(fs, directory)) return undefined
   // An adopted log whose node has not started yet.
   if (!fs.exists(file)) return { isAlone: true }
   const text = Buffer.from(readWholeFile(fs, file, IDENTITY_BYTES_MAX)).toString()
   try {
-    const { node, isFounder, places = {} } = JSON.parse(text) as { node: number; isFounder: boolean; places?: object }
+    type Identity = { node: number; isFounder: boolean; places?: object; store?: { url: string } }
+    const { node, isFounder, places = {}, store } = JSON.parse(text) as Identity
     const ids = Object.keys(places).map(Number)
-    return { isAlone: ids.length === 0 ? isFounder : ids.every((id) => id === node) }
+    return { isAlone: ids.length === 0 ? isFounder : ids.every((id) => id === node), storeUrl: store?.url }
   } catch {
     return { isAlone: false }
   }

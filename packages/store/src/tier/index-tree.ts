@@ -1,6 +1,8 @@
 // A partition's index: a tree of immutable pages, whose root is in the cluster's metadata. It grows at the end and shrinks at the start.
 
+import { isDeepStrictEqual } from 'node:util'
 import type { ObjectName } from './names.js'
+import type { Block } from './object-format.js'
 import type { IndexEntry, RetentionRequest } from './types.js'
 
 export type Children = (page: IndexEntry) => Promise<readonly IndexEntry[]>
@@ -15,21 +17,80 @@ export async function withObject(
   const entries = [...root, object]
   for (let level = 0; entries.length > fanout && entries.slice(-fanout).every((one) => one.level === level); level++) {
     const run = entries.splice(-fanout)
-    const sum = (field: 'objects' | 'bytes' | 'storedBytes'): number => run.reduce((all, one) => all + one[field], 0)
-    const max = (field: 'next' | 'timestampMax' | 'latestMs'): number => Math.max(...run.map((one) => one[field]))
-    entries.push({
-      ...(await writePage(run, run[0].first, level + 1)),
-      level: level + 1,
-      first: run[0].first,
-      next: max('next'),
-      objects: sum('objects'),
-      bytes: sum('bytes'),
-      storedBytes: sum('storedBytes'),
-      timestampMax: max('timestampMax'),
-      latestMs: max('latestMs'),
-    })
+    entries.push(pageEntry(await writePage(run, run[0].first, level + 1), run))
   }
   return entries
+}
+
+type Written = Pick<IndexEntry, 'name' | 'headBytes'>
+
+export function pageEntry(page: Written, children: readonly IndexEntry[]): IndexEntry {
+  const sum = (field: 'objects' | 'bytes' | 'storedBytes'): number => children.reduce((all, one) => all + one[field], 0)
+  const max = (field: 'next' | 'timestampMax' | 'latestMs'): number => Math.max(...children.map((one) => one[field]))
+  return {
+    ...page,
+    level: children[0].level + 1,
+    first: children[0].first,
+    next: max('next'),
+    objects: sum('objects'),
+    bytes: sum('bytes'),
+    storedBytes: sum('storedBytes'),
+    timestampMax: max('timestampMax'),
+    latestMs: max('latestMs'),
+  }
+}
+
+export function objectEntry(object: Written, first: number, blocks: readonly Block[], latestMs: number): IndexEntry {
+  return {
+    ...object,
+    level: 0,
+    first,
+    next: blocks.at(-1)!.next,
+    objects: 1,
+    bytes: blocks.reduce((sum, { bytes }) => sum + bytes, 0),
+    storedBytes: blocks.reduce((sum, { storedBytes }) => sum + storedBytes, 0),
+    timestampMax: Math.max(...blocks.map(({ timestampMax }) => timestampMax)),
+    latestMs,
+  }
+}
+
+/**
+ * The longest end of `entries` whose objects still exist, for a root that is older than the bucket. A later trim has deleted objects at the
+ * start, and also the pages that it unfolded, whose other children remain. Those are found among `present`, and `describe` reads their heads.
+ */
+export async function survivorsOf(
+  entries: readonly IndexEntry[],
+  present: readonly ObjectName[],
+  children: Children,
+  describe: (object: ObjectName, latestMs: number) => Promise<IndexEntry>,
+): Promise<IndexEntry[]> {
+  const names = new Set(present.map(({ name }) => name))
+  const childrenOfMissing = async (page: IndexEntry): Promise<IndexEntry[]> => {
+    // A page comes before its children, and the upload that was committed before abandoned ones.
+    const candidates = present
+      .filter(({ first, level }) => level < page.level && first >= page.first && first < page.next)
+      .sort((one, other) => other.level - one.level || other.first - one.first || other.version - one.version)
+    const found: IndexEntry[] = []
+    for (const object of candidates) {
+      const end = found[0]?.first ?? page.next
+      const entry = object.first < end ? await describe(object, page.latestMs) : undefined
+      if (entry?.next === end) found.unshift(entry)
+    }
+    return found
+  }
+  const survivors = async (run: readonly IndexEntry[]): Promise<IndexEntry[]> => {
+    const kept: IndexEntry[] = []
+    for (const entry of run.toReversed()) {
+      const exists = names.has(entry.name)
+      let below = exists ? [entry] : []
+      if (entry.level > 0) below = await survivors(await (exists ? children(entry) : childrenOfMissing(entry)))
+      const isIntact = exists && (entry.level === 0 || isDeepStrictEqual(below, await children(entry)))
+      kept.unshift(...(isIntact ? [entry] : below))
+      if (below[0]?.first !== entry.first) break
+    }
+    return kept
+  }
+  return withoutBefore(await survivors(entries), 0, children)
 }
 
 /** Drops the objects that end by `offset`, and unfolds pages until the root begins with an object. */

@@ -1,7 +1,9 @@
-// The keys of a cluster's objects: `cluster`, and `topics/<topic id>/<partition>/<first offset>.<version>.<random>.<level>`.
+// The keys of a cluster's objects: `cluster`, `owners/<number>`, and `topics/<topic id>/<partition>/<first offset>.<version>.<random>.<level>`.
 
 /** Says which cluster owns the prefix. */
 export const CLAIM_KEY = 'cluster'
+/** Numbered claims. The highest one says which copy of that cluster may write. */
+export const OWNERS_PREFIX = 'owners/'
 export const TOPICS_PREFIX = 'topics/'
 
 const OFFSET_DIGITS = 16
@@ -20,6 +22,8 @@ export interface ObjectName {
 }
 
 export const keyOf = (partition: string, name: string): string => `${TOPICS_PREFIX}${partition}/${name}`
+
+export const ownerKey = (number: number): string => `${OWNERS_PREFIX}${String(number).padStart(OFFSET_DIGITS, '0')}`
 
 export const nameOf = (first: number, version: number, random: string, level: number): string =>
   `${String(first).padStart(OFFSET_DIGITS, '0')}.${version}.${random}.${level}`

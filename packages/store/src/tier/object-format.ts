@@ -29,7 +29,7 @@ export interface RecordsHead {
   /** See `codecOf`; 0: the blocks are not compressed. */
   codec: number
   blocks: Block[]
-  /** The length of the producers' table, which follows the blocks. */
+  /** The length of the producers' table, which follows the blocks. `headBytesOf` needs this field to be the last. */
   producersBytes: number
 }
 
@@ -59,6 +59,15 @@ export function decodeHead<Head extends RecordsHead | PageHead>(key: string, giv
   }
   if (head.key !== key) throw damaged(key, `has the content of ${head.key}`)
   return head
+}
+
+/** The length of the head with which these bytes begin, for an object whose index entry is lost. */
+export function headBytesOf(key: string, start: Uint8Array, level: number): number {
+  if (level > 0) return start.length
+  const bytes = Buffer.from(start.buffer, start.byteOffset, start.length)
+  const last = bytes.indexOf('"producersBytes"')
+  if (last < 0) throw damaged(key, 'has a damaged head')
+  return bytes.indexOf('}', last) + 1
 }
 
 /** Returns a copy. The codecs take 128 KiB at a time, so each such chunk follows its stored length, and stays raw unless it shrinks. */

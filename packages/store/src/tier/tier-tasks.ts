@@ -17,13 +17,23 @@ import {
   WalrusError,
 } from '@walrus-log/core'
 import { CHECKS_PREFIX } from '../check-store.js'
-import type { ObjectStore } from '../object-store.js'
+import type { Listing, ObjectStore } from '../object-store.js'
 import { faultOf } from '../store-faults.js'
-import { type Children, isReachable, objectsOf, planExpiry, withObject, withoutBefore } from './index-tree.js'
+import {
+  type Children,
+  isReachable,
+  objectEntry,
+  objectsOf,
+  pageEntry,
+  planExpiry,
+  survivorsOf,
+  withObject,
+  withoutBefore,
+} from './index-tree.js'
 import { readSlice, surveyTail } from './local-tail.js'
-import { CLAIM_KEY, keyOf, nameOf, type ObjectName, parseKey, TOPICS_PREFIX } from './names.js'
+import { CLAIM_KEY, keyOf, nameOf, type ObjectName, OWNERS_PREFIX, ownerKey, parseKey, TOPICS_PREFIX } from './names.js'
 import { ObjectCache } from './object-cache.js'
-import { encodeHead } from './object-format.js'
+import { damaged, decodeHead, encodeHead, headBytesOf, type PageHead, type RecordsHead } from './object-format.js'
 import type {
   IndexEntry,
   LocalTail,
@@ -48,6 +58,8 @@ export interface TierTasksOptions {
   store: ObjectStore
   fs: FileSystem
   randomBytes(count: number): Buffer
+  /** See `TierTasks.folderId`. */
+  folderId(directory: string): string
   limits?: TierLimits | undefined
 }
 
@@ -55,6 +67,8 @@ const LIMITS: TierLimits = { objectBytes: 16 * 1024 * 1024, blockBytes: 1024 * 1
 const CLAIM = /^walrus cluster (\w+\.\w+)\n$/
 const CLAIM_BYTES_MAX = 1024
 const DELETES_AT_ONCE = 8
+/** Ample for the head of an object, which lists at most a few dozen blocks. */
+const HEAD_BYTES_MAX = 64 * 1024
 /** Partitions whose producers are carried from one upload to the next. */
 const CARRIED_MAX = 64
 
@@ -102,6 +116,46 @@ export class TierTasks {
     return this.identify()
   }
 
+  /** The same for a folder as long as it stays in its place, and different for any copy of its files. */
+  folderId(directory: string): string {
+    return this.#options.folderId(directory)
+  }
+
+  /** The numbers of the owners' claims, ascending. The highest is never deleted. */
+  async owners(): Promise<number[]> {
+    const keys = (await this.#listAll(OWNERS_PREFIX)).map(({ key }) => key.slice(OWNERS_PREFIX.length))
+    return keys
+      .filter((key) => /^\d{16}$/.test(key))
+      .map(Number)
+      .sort((one, other) => one - other)
+  }
+
+  async #listAll(prefix: string): Promise<Listing['objects']> {
+    const found: Listing['objects'] = []
+    let from: string | undefined
+    do {
+      const { objects, next } = await this.#options.store.list(prefix, { from })
+      found.push(...objects)
+      from = next
+    } while (from !== undefined)
+    return found
+  }
+
+  /** Writes that claim unless it exists. Resolves to whether it has this token. */
+  async claimOwner(number: number, token: string): Promise<boolean> {
+    await this.#options.store.put(ownerKey(number), [Buffer.from(token)], { ifAbsent: true })
+    return this.isOwner(number, token)
+  }
+
+  async isOwner(number: number, token: string): Promise<boolean> {
+    const claim = await this.#options.store.get(ownerKey(number), { bytesMax: CLAIM_BYTES_MAX })
+    return claim !== undefined && Buffer.from(claim).toString() === token
+  }
+
+  removeOwners(numbers: readonly number[]): Promise<void> {
+    return this.remove(numbers.map(ownerKey))
+  }
+
   survey(tail: LocalTail, localRetention?: Retention): TailSurvey {
     return surveyTail(this.#options.fs, tail, localRetention)
   }
@@ -130,17 +184,7 @@ export class TierTasks {
       return { name, headBytes: head.length }
     }
     const { first, next, latestMs, head } = slice
-    const object: IndexEntry = {
-      ...(await write(first, 0, head)),
-      level: 0,
-      first,
-      next,
-      objects: 1,
-      bytes: head.blocks.reduce((sum, { bytes }) => sum + bytes, 0),
-      storedBytes: head.blocks.reduce((sum, { storedBytes }) => sum + storedBytes, 0),
-      timestampMax: Math.max(...head.blocks.map(({ timestampMax }) => timestampMax)),
-      latestMs,
-    }
+    const object = objectEntry(await write(first, 0, head), first, head.blocks, latestMs)
     const grown = await withObject(root, object, fanout, (entries, from, level) => write(from, level, { entries }, []))
     this.#carried.set(keyOf(partition, grown.at(-1)!.name), slice.producers)
     if (this.#carried.size > CARRIED_MAX) this.#carried.delete(this.#carried.keys().next().value!)
@@ -199,7 +243,7 @@ export class TierTasks {
     return end
   }
 
-  /** The named producers after all batches that begin below `offset`, which may be the end of the last object. */
+  /** The producers after all batches that begin below `offset`, which may be the end of the last object. */
   async producersAt(stored: StoredPartition, offset: number): Promise<StoredProducer[]> {
     const { partition } = stored
     const object = await this.#objectAt(stored, Math.min(offset, stored.root.at(-1)!.next - 1))
@@ -220,15 +264,36 @@ export class TierTasks {
     return { objects: objects.flatMap(({ key }) => parseKey(key) ?? []), next }
   }
 
-  /** Deletes those of the partition's objects that neither this root nor any later one can have. */
-  async collect({ partition, version, root }: StoredPartition, objects: readonly ObjectName[]): Promise<void> {
+  /** The end of the root whose objects exist. See `survivorsOf`. */
+  async survivors({ partition, version, root }: StoredPartition): Promise<IndexEntry[]> {
+    const listed = await this.#listAll(keyOf(partition, ''))
+    const sizes = new Map(listed.map(({ key, bytes }) => [key, bytes]))
+    // Uploads that continue this version or a later one are not part of it.
+    const present = listed.flatMap(({ key }) => parseKey(key) ?? []).filter((object) => object.version < version)
+    return survivorsOf(root, present, this.#childrenIn(partition), async ({ name, first, level }, latestMs) => {
+      const key = keyOf(partition, name)
+      const length = Math.min(sizes.get(key)!, HEAD_BYTES_MAX)
+      const start = await this.#options.store.get(key, { range: { position: 0, length }, bytesMax: length })
+      if (start === undefined) throw damaged(key, 'is missing')
+      const written = { name, headBytes: headBytesOf(key, start, level) }
+      const head = decodeHead<RecordsHead | PageHead>(key, start.subarray(0, written.headBytes))
+      return 'entries' in head ? pageEntry(written, head.entries) : objectEntry(written, first, head.blocks, latestMs)
+    })
+  }
+
+  /** The keys of those of the partition's objects that neither this root nor any later one can have. */
+  async garbage({ partition, version, root }: StoredPartition, objects: readonly ObjectName[]): Promise<string[]> {
     const garbage: string[] = []
     for (const object of objects) {
       const isDead = object.version < version && !(await isReachable(root, object, this.#childrenIn(partition)))
       if (isDead) garbage.push(keyOf(partition, object.name))
     }
-    while (garbage.length > 0)
-      await Promise.all(garbage.splice(0, DELETES_AT_ONCE).map((key) => this.#options.store.delete(key)))
+    return garbage
+  }
+
+  async remove(keys: readonly string[]): Promise<void> {
+    for (let at = 0; at < keys.length; at += DELETES_AT_ONCE)
+      await Promise.all(keys.slice(at, at + DELETES_AT_ONCE).map((key) => this.#options.store.delete(key)))
   }
 
   async #objectAt({ partition, root }: StoredPartition, offset: number): Promise<IndexEntry> {

@@ -10,9 +10,11 @@ import {
   isLockHeld,
   lockDirectory,
   needsItsCluster,
+  nodeFolderOf,
   nodeIsNoCut,
   requireNoNodeFolder,
   systemErrorCode,
+  WalrusError,
   withCode,
 } from '@walrus-log/core'
 import { performance } from '../../runtime/timers.js'
@@ -33,7 +35,7 @@ export interface BackupRequest {
   partial: boolean
   /** Of a log that is kept elsewhere, in place of `directory`. */
   task: BackupTask | undefined
-  /** The task's module for the folder of a node that has others beside it. */
+  /** The task's module for the folder of a node that has others beside it, or an object store. */
   clusterModule: string | undefined
   /** Is told `BackupProgress` now and then. */
   progress: MessagePort
@@ -60,14 +62,17 @@ export async function backup(request: BackupRequest): Promise<BackupReply> {
   }
   try {
     const fs = await loadFileSystem(request.fileSystem)
-    const isOfNode = task === undefined && !partial && needsItsCluster(fs, directory)
+    const isOfNode =
+      task === undefined &&
+      !partial &&
+      (needsItsCluster(fs, directory) || (isTiered(fs, directory) && !isNodeStopped(directory)))
     requireNoNodeFolder(fs, target)
     fs.makeDirectory(target)
     const lock = lockDirectory(target)
     try {
       const run: BackupRun = { fs, target, verify, isStopped: () => Atomics.load(stop, 0) !== 0, onProgress }
       if (isOfNode) return { ok: true, report: await backUpNode(request, run) }
-      return { ok: true, report: task === undefined ? copyFiles(request, run) : await runTask(task, run) }
+      return { ok: true, report: await (task === undefined ? copyFolder(request, run) : runTask(task, run)) }
     } finally {
       lock.release()
     }
@@ -89,7 +94,7 @@ async function backUpNode(request: BackupRequest, run: BackupRun): Promise<Outco
     if (!['NO_QUORUM', 'NOT_CONNECTED'].includes(systemErrorCode(error))) throw error
     cause = error
   }
-  if (isNodeStopped(directory)) return copyFiles(request, run, true)
+  if (isNodeStopped(directory)) return copyFolder(request, run, true)
   const reason = cause
     ? 'its cluster, which could make one, does not answer'
     : 'this package cannot ask its cluster for one'
@@ -113,7 +118,18 @@ async function runTask({ module, data }: BackupTask, run: BackupRun): Promise<Ou
   return loaded.default(data, run)
 }
 
-function copyFiles({ directory, partial }: BackupRequest, run: BackupRun, isOfStoppedNode = false): Outcome {
+const isTiered = (fs: BackupRun['fs'], directory: string): boolean =>
+  nodeFolderOf(fs, directory)?.storeUrl !== undefined
+
+async function copyFolder(request: BackupRequest, run: BackupRun, isOfStoppedNode = false): Promise<Outcome> {
+  const { directory, partial, clusterModule } = request
+  if (!isTiered(run.fs, directory)) return copyFiles(request, run, isOfStoppedNode)
+  if (clusterModule !== undefined) return runTask({ module: clusterModule, data: { tiered: directory, partial } }, run)
+  const message = `older records of the node in ${directory} are in an object store, which this package cannot read; use 'walrus backup'`
+  throw new WalrusError('INVALID_ARGUMENT', message, { field: 'dir' })
+}
+
+function copyFiles({ directory, partial }: BackupRequest, run: BackupRun, isOfStoppedNode: boolean): Outcome {
   const { fs, target, verify, isStopped, onProgress } = run
   const steps = backupLog({ fs, directory, target, verify, nowMs: Date.now(), isPartial: partial, isOfStoppedNode })
   try {

@@ -3,7 +3,8 @@
 import { backoffMs, systemErrorCode } from '@walrus-log/core'
 import type { ObjectName } from '@walrus-log/store/internal/tier/names.js'
 import { storedKey, topicId } from '../../metadata/catalog.js'
-import { storedPartition, type TierParts } from './tier-parts.js'
+import type { Ownership } from './ownership.js'
+import { isForeign, storedPartition, THE_STORE, type TierParts } from './tier-parts.js'
 
 const AGAIN_MS_MIN = 1000
 const AGAIN_MS_MAX = 30_000
@@ -15,6 +16,7 @@ const WHOLE_BUCKET = ''
  */
 export class Collector {
   readonly #parts: TierParts
+  readonly #ownership: Ownership
   /** Prefixes of partitions' keys, each with the offset up to which its objects are looked at. */
   readonly #pending = new Map<string, number>()
   /** The first object of each partition, as last seen. */
@@ -25,8 +27,9 @@ export class Collector {
   #failures = 0
   #isBusy = false
 
-  constructor(parts: TierParts) {
+  constructor(parts: TierParts, ownership: Ownership) {
     this.#parts = parts
+    this.#ownership = ownership
   }
 
   stored(partition: string): void {
@@ -49,7 +52,7 @@ export class Collector {
   beat(): void {
     const { machine, node, catalog, binding, isAlive } = this.#parts
     const nowMs = machine.nowMs()
-    if ([...catalog.nodes.keys()].some((other) => other < node && isAlive(other))) {
+    if (!this.#ownership.mayWrite || [...catalog.nodes.keys()].some((other) => other < node && isAlive(other))) {
       this.#sweepAtMs = undefined
       return
     }
@@ -73,8 +76,8 @@ export class Collector {
       } catch (error) {
         this.#want(prefix, until)
         this.#againAtMs = machine.nowMs() + backoffMs(this.#failures++, AGAIN_MS_MIN, AGAIN_MS_MAX)
-        if (!/^(STORE_UNAVAILABLE|CLOSED)$/.test(systemErrorCode(error)))
-          onFailed('the store', (error as Error).message)
+        if (!/^(STORE_UNAVAILABLE|STORE_FENCED|CLOSED)$/.test(systemErrorCode(error)))
+          onFailed(THE_STORE, (error as Error).message)
         break
       }
     }
@@ -99,7 +102,8 @@ export class Collector {
   }
 
   async #collect(partition: string, objects: ObjectName[], isWholeSweep: boolean): Promise<void> {
-    const { binding, catalog, metadata, onFailed } = this.#parts
+    const { catalog, metadata, onFailed } = this.#parts
+    if (this.#ownership.wasTakenOver && isWholeSweep) await this.#collectForeign(partition, objects)
     const { version } = storedPartition(this.#parts, partition)
     // An upload for this version is under way, or was abandoned. A new version rules it out, and its leader repeats it at worst.
     if (isWholeSweep && catalog.chains.has(partition) && objects.some((object) => object.version === version)) {
@@ -107,14 +111,20 @@ export class Collector {
       await metadata.change({ expected: [[key, version]], set: [[key, catalog.stored(partition)]] })
     }
     const stored = storedPartition(this.#parts, partition)
-    await binding
-      .use('deletions', (tasks) => tasks.collect(stored, objects))
-      .catch((error) => {
-        // A damaged page keeps its partition's objects, but not those of the others.
-        if (systemErrorCode(error) !== 'SEGMENT_CORRUPT') throw error
-        if (storedPartition(this.#parts, partition).version !== stored.version) this.#want(`${partition}/`)
-        else onFailed(partition, error.message)
-      })
+    await this.#ownership.collect(stored, objects).catch((error) => {
+      // A damaged page keeps its partition's objects, but not those of the others.
+      if (systemErrorCode(error) !== 'SEGMENT_CORRUPT') throw error
+      if (storedPartition(this.#parts, partition).version !== stored.version) this.#want(`${partition}/`)
+      else onFailed(partition, error.message)
+    })
+  }
+
+  /** Deletes what the former owner uploaded after this cluster was copied from it. */
+  async #collectForeign(partition: string, objects: ObjectName[]): Promise<void> {
+    const foreign = (): ObjectName[] => objects.filter((object) => isForeign(this.#parts, object))
+    if (foreign().length === 0) return
+    await this.#parts.metadata.refresh()
+    await this.#ownership.collect({ partition, version: Number.POSITIVE_INFINITY, root: [] }, foreign())
   }
 
   /** Removes the entries of deleted topics from the metadata. */

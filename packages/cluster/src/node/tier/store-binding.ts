@@ -45,6 +45,14 @@ export class StoreBinding {
 
   /** Rejects if the node cannot use this store. `belong` makes the node a member of its cluster. */
   async start(belong: () => Promise<void>): Promise<void> {
+    await this.#bind(belong)
+    // A backup of this folder asks the running node for the bucket's records. Otherwise a node notes its address only once it has peers.
+    const { node, generation, places } = this.#standing.identity
+    if (Object.keys(places).every((id) => Number(id) === node))
+      this.#standing.remember({ places: { [node]: { generation, ...this.#standing.at! } } })
+  }
+
+  async #bind(belong: () => Promise<void>): Promise<void> {
     const { identity } = this.#standing
     const { url, endpoint } = this.thread
     if (identity.cluster !== '' && identity.store?.url === url && identity.store.endpoint === endpoint) {
@@ -99,6 +107,11 @@ export class StoreBinding {
 
   get id(): string | undefined {
     return this.#standing.identity.store?.id
+  }
+
+  /** Counts the node's starts. */
+  get generation(): number {
+    return this.#standing.identity.generation
   }
 
   isFailing(activity: Activity): boolean {

@@ -1,3 +1,4 @@
+import type { ObjectName } from '@walrus-log/store/internal/tier/names.js'
 import type { StoredPartition } from '@walrus-log/store/internal/tier/types.js'
 import type { Metadata } from '../../controller/metadata.js'
 import type { Machine } from '../../machine.js'
@@ -20,6 +21,15 @@ export interface TierParts {
   isAlive(node: number): boolean
   /** A failure other than the store's. */
   onFailed(partition: string, message: string): void
+}
+
+/** Stands for the partition in a failure that concerns all of them. */
+export const THE_STORE = 'the store'
+
+/** Whether no node of this cluster can have uploaded the object. Exact only if the metadata was refreshed after the object was listed. */
+export function isForeign({ catalog, metadata }: TierParts, { partition, version }: ObjectName): boolean {
+  if (catalog.isDeleted(partition)) return false
+  return !catalog.chains.has(partition) || version > metadata.registers.versionOf(storedKey(partition))
 }
 
 /** Nothing of a deleted topic is in use, whichever version it was uploaded for. */

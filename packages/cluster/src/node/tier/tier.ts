@@ -12,10 +12,13 @@ import {
 import type { TierTasks } from '@walrus-log/store/internal/tier/tier-tasks.js'
 import type { StoredPartition } from '@walrus-log/store/internal/tier/types.js'
 import { partitionOf, STORE_KEY } from '../../metadata/catalog.js'
+import type { Takeover } from '../../net/node-calls.js'
 import type { ReplicaStatus } from '../../replication/replica-calls.js'
 import { type Batches, PIECE_BYTES } from '../../replication/replica-log.js'
 import { topicDeleted } from '../topics.js'
 import { Collector } from './collector.js'
+import { Ownership } from './ownership.js'
+import { takeOver } from './takeover.js'
 import { storedPartition, type TierParts } from './tier-parts.js'
 import { Uploader } from './uploader.js'
 
@@ -30,6 +33,7 @@ const COLD_READ_MS = 8000
  */
 export class Tier {
   readonly #parts: TierParts
+  readonly #ownership: Ownership
   readonly #uploader: Uploader
   readonly #collector: Collector
   /** Partitions for which `fetchProducers` is under way. */
@@ -39,8 +43,12 @@ export class Tier {
 
   constructor(parts: TierParts) {
     this.#parts = parts
-    this.#uploader = new Uploader(parts)
-    this.#collector = new Collector(parts)
+    this.#ownership = new Ownership(parts, () => {
+      for (const partition of parts.catalog.chains.keys()) this.#uploader.look(partition)
+      this.#uploader.beat()
+    })
+    this.#uploader = new Uploader(parts, this.#ownership)
+    this.#collector = new Collector(parts, this.#ownership)
   }
 
   /** These registers have changed, and these partitions have new leases. */
@@ -70,8 +78,13 @@ export class Tier {
     const { binding, catalog, metadata } = this.#parts
     binding.beat(catalog, metadata)
     if (catalog.store === undefined) return
+    this.#ownership.beat()
     this.#uploader.beat()
     this.#collector.beat()
+  }
+
+  takeOver(acceptsLoss: boolean): Promise<Takeover> {
+    return takeOver(this.#parts, this.#ownership, acceptsLoss)
   }
 
   /** A leader asks for a trim by what its own files show: for retention, or because no replica has the earlier records (`isLost`). */
@@ -241,6 +254,7 @@ export class Tier {
   }
 
   close(): void {
+    this.#ownership.close()
     this.#uploader.close()
   }
 }

@@ -4,6 +4,7 @@ import { backoffMs, type OpenPlace, systemErrorCode, type TopicConfig, TopicStor
 import type { LocalTail, StoredPartition, TailSurvey } from '@walrus-log/store/internal/tier/types.js'
 import { leaseKey, partitionOf, type StoredEntry, storedKey, topicKey } from '../../metadata/catalog.js'
 import { isOwnTopic } from '../topics.js'
+import type { Ownership } from './ownership.js'
 import { storedPartition, type TierParts } from './tier-parts.js'
 
 /** Each one holds an object in memory. */
@@ -43,13 +44,15 @@ interface Step {
  */
 export class Uploader {
   readonly #parts: TierParts
+  readonly #ownership: Ownership
   readonly #led = new Map<string, Led>()
   readonly #queue: (() => void)[] = []
   #uploads = 0
   #isClosed = false
 
-  constructor(parts: TierParts) {
+  constructor(parts: TierParts, ownership: Ownership) {
     this.#parts = parts
+    this.#ownership = ownership
   }
 
   /** Something has happened that may give the partition work. */
@@ -107,8 +110,8 @@ export class Uploader {
   #report(partition: string, led: Led, error: Error): void {
     const { onFailed } = this.#parts
     const code = systemErrorCode(error)
-    // The binding reports the store's failures.
-    if (code === 'STORE_UNAVAILABLE') return
+    // The binding and the ownership report these.
+    if (code === 'STORE_UNAVAILABLE' || code === 'STORE_FENCED') return
     // These mean that the replica or its files have changed under the step, unless they persist.
     if (!/^(ENOENT|OFFSET_OUT_OF_RANGE|ASK_TIMEOUT|ACTOR_\w+)$/.test(code)) onFailed(partition, error.message)
     else if (++led.passingFailures === PASSING_FAILURES_MAX)
@@ -125,6 +128,8 @@ export class Uploader {
     const isTiered = config.cleanup !== 'compact'
     const survey = isTiered ? await binding.tasks.survey(tail, config.localRetention) : undefined
     led.lag = survey?.lag
+    // A copy also keeps its local records, because the owner may have deleted their objects.
+    if (!this.#ownership.mayWrite) return AGAIN_MS_MAX
     const local = Math.min(entry.next, Math.max(survey?.localFirst ?? 0, step.firstHere))
     if (local > catalog.localFirst(partition) && this.#canAllRead()) {
       await this.#commit(step, { ...entry, local })
@@ -204,6 +209,7 @@ export class Uploader {
     const { stored, entry, config, tail } = step
     const { partition } = stored
     if (this.#isClosed || !this.#leads(partition) || !this.#isCurrent(step)) return
+    await this.#ownership.require('uploads')
     const { root, next, objects } = await binding
       .use('uploads', (tasks) => tasks.upload(stored, { ...tail, compression: config.compression }))
       .catch(async (error) => {
@@ -213,7 +219,7 @@ export class Uploader {
         throw error
       })
     if (await this.#commit(step, { ...entry, root, next })) return
-    await binding.use('deletions', (tasks) => tasks.collect(storedPartition(this.#parts, partition), objects))
+    await this.#ownership.collect(storedPartition(this.#parts, partition), objects)
   }
 
   #isCurrent({ stored: { partition, version }, config, topicVersion }: Step): boolean {

@@ -1,0 +1,35 @@
+// The tier's tasks on a real store and a real disk, for a node's tier thread and for the backup of a stopped node.
+
+import { randomBytes } from 'node:crypto'
+import { realpathSync, statSync } from 'node:fs'
+import { NodeFileSystem } from '@walrus-log/core'
+import { openStore } from '@walrus-log/store/internal/s3/s3-store.js'
+import { type StoreSettings, storeSettings } from '@walrus-log/store/internal/settings.js'
+import { TierTasks } from '@walrus-log/store/internal/tier/tier-tasks.js'
+import type { StoreNote } from '../identity.js'
+
+export interface OpenBucket {
+  tasks: TierTasks
+  close(): Promise<void>
+}
+
+export function openBucket(settings: StoreSettings): OpenBucket {
+  const store = openStore(settings)
+  return {
+    tasks: new TierTasks({ store, fs: new NodeFileSystem(), randomBytes, folderId }),
+    close: () => store.close(),
+  }
+}
+
+/** The keys and the region come from the environment. So does the endpoint, if it is set there, because the store may have moved. */
+export function settingsOf({ url, endpoint }: StoreNote): StoreSettings {
+  const settings = storeSettings(url)
+  return settings.endpoint === undefined ? storeSettings({ url, endpoint }) : settings
+}
+
+/** A new folder may get a deleted one's inode, but not its birth time. A cloned disk has both, but is often mounted at another path. */
+export function folderId(directory: string): string {
+  const { ino, birthtimeNs, ctimeNs } = statSync(directory, { bigint: true })
+  // Where the system has no birth time, Node reports the time of the last change.
+  return `${ino} ${birthtimeNs === ctimeNs ? 0 : birthtimeNs} ${realpathSync(directory)}`
+}

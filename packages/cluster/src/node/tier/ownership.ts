@@ -1,0 +1,282 @@
+// Decides whether this node may write to the bucket. Copies of a cluster's directories have its id and its store, and only one of them may.
+// packages/store/src/tier/README.md has the design.
+
+import { backoffMs, systemErrorCode, WalrusError } from '@walrus-log/core'
+import type { ObjectName } from '@walrus-log/store/internal/tier/names.js'
+import type { StoredPartition } from '@walrus-log/store/internal/tier/types.js'
+import type { Activity } from './store-binding.js'
+import { isForeign, THE_STORE, type TierParts } from './tier-parts.js'
+
+const OWNER_KEY = 'settings/store-owner'
+/** Between two claims. A snapshot of running nodes is recognized once it is this old. */
+const RENEW_MS = 30_000
+const AGAIN_MS_MIN = 500
+const AGAIN_MS_MAX = 10_000
+/** How long a node on a new folder waits for a claim before it reports that, if no live node can make one. */
+const PATIENCE_MS = 5000
+/** Old claims that stay, so that a listing which overlaps a renewal shows one. */
+const CLAIMS_KEPT = 2
+/** Ownership is checked again after this many deletions. */
+const DELETES_PER_CHECK = 128
+
+/** One start of a node. */
+interface Incarnation {
+  generation: number
+  folder: string
+}
+
+type Incarnations = Record<number, Incarnation>
+
+/** The register. Its property names are part of the metadata's format. */
+interface OwnerEntry {
+  /** Of the cluster's last claim in the bucket; 0 before the first. */
+  number: number
+  /** The nodes that had started before that claim. Only they may write. */
+  nodes: Incarnations
+  /** Nodes that have started since. */
+  waiting: Incarnations
+  /** The following claim, which may be in the bucket already. */
+  next?: { token: string; nodes: Incarnations }
+  wasTakenOver?: boolean
+}
+
+const UNCLAIMED: OwnerEntry = { number: 0, nodes: {}, waiting: {} }
+
+const REASONS = {
+  copied: 'its nodes run on copied or moved directories',
+  superseded: 'another copy of this cluster has used the store since',
+}
+
+/**
+ * Invariants: a node writes only after a claim that began after its start, and only a node on its recorded folder makes a claim. Each upload
+ * and each deletion follows a listing in which this cluster's claim was the highest.
+ */
+export class Ownership {
+  readonly #parts: TierParts
+  readonly #onGranted: () => void
+  #folder: string | undefined
+  /** The entry's number when the bucket last had a rival's claim. */
+  #supersededAt: number | undefined
+  #seenNumber = 0
+  #renewAtMs = 0
+  #againAtMs = 0
+  #failures = 0
+  #waitingSinceMs: number | undefined
+  #couldWrite = false
+  #isBusy = false
+  #isClosed = false
+
+  /** `onGranted`: this node may write now, and could not before. */
+  constructor(parts: TierParts, onGranted: () => void) {
+    this.#parts = parts
+    this.#onGranted = onGranted
+  }
+
+  get #entry(): OwnerEntry {
+    return (this.#parts.metadata.registers.get(OWNER_KEY)?.value as OwnerEntry | undefined) ?? UNCLAIMED
+  }
+
+  get #self(): Incarnations {
+    return { [this.#parts.node]: { generation: this.#parts.binding.generation, folder: this.#folder! } }
+  }
+
+  #isAmong(nodes: Incarnations | undefined): boolean {
+    const { node, binding } = this.#parts
+    return nodes?.[node]?.generation === binding.generation && nodes[node].folder === this.#folder
+  }
+
+  /** As far as is known without a request. */
+  get mayWrite(): boolean {
+    const { number, nodes } = this.#entry
+    return this.#isAmong(nodes) && this.#supersededAt !== number
+  }
+
+  get wasTakenOver(): boolean {
+    return this.#entry.wasTakenOver === true
+  }
+
+  /** Rejects with `STORE_FENCED` unless this cluster owned the store at some moment during the call. */
+  async require(activity: Activity): Promise<void> {
+    if (this.mayWrite && (await this.#check(activity)) !== undefined) return
+    throw new WalrusError('STORE_FENCED', "this cluster does not own its store; see 'walrus cluster takeover'")
+  }
+
+  /** Deletes those of the listed objects that are garbage. A later owner's objects are not among them, because the check follows the listing. */
+  async collect(stored: StoredPartition, objects: readonly ObjectName[]): Promise<void> {
+    const { binding } = this.#parts
+    const garbage = await binding.use('deletions', (tasks) => tasks.garbage(stored, objects))
+    while (garbage.length > 0) {
+      await this.require('deletions')
+      await binding.use('deletions', (tasks) => tasks.remove(garbage.splice(0, DELETES_PER_CHECK)))
+    }
+  }
+
+  /** Resolves to the claims in the bucket, or to undefined if the highest is not this cluster's. */
+  async #check(activity: Activity): Promise<number[] | undefined> {
+    const { binding, metadata } = this.#parts
+    const before = this.#entry.number
+    const claims = await binding.use(activity, (tasks) => tasks.owners())
+    const highest = claims.at(-1) ?? 0
+    if (highest > this.#entry.number) await metadata.refresh()
+    const { number, next } = this.#entry
+    if (highest >= before && highest <= number) return claims
+    const isNext = next !== undefined && highest === number + 1
+    if (isNext && (await binding.use(activity, (tasks) => tasks.isOwner(highest, next.token)))) return claims
+    // This cluster may have moved on, and deleted that claim.
+    await metadata.refresh()
+    if (this.#entry.number !== number) return this.#check(activity)
+    this.#superseded()
+    return undefined
+  }
+
+  #superseded(): void {
+    this.#supersededAt = this.#entry.number
+    this.#againAtMs = this.#parts.machine.nowMs() + RENEW_MS
+    this.#report('superseded')
+  }
+
+  #report(reason: keyof typeof REASONS): void {
+    const { binding, onFailed } = this.#parts
+    const message = `this cluster neither uploads to nor deletes from ${binding.thread.url}, because ${REASONS[reason]}. That is right for a trial of a backup; if this cluster is to continue, run 'walrus cluster takeover', which fences all other copies`
+    onFailed(THE_STORE, message)
+  }
+
+  beat(): void {
+    const { machine } = this.#parts
+    const nowMs = machine.nowMs()
+    if (this.#entry.number !== this.#seenNumber) {
+      this.#seenNumber = this.#entry.number
+      // The first node whose time is up renews for all.
+      this.#renewAtMs = nowMs + RENEW_MS * (1 - machine.random() / 4)
+      this.#againAtMs = 0
+    }
+    this.#noteGrant()
+    if (!this.#isBusy && nowMs >= this.#againAtMs) void this.#run()
+  }
+
+  #noteGrant(): void {
+    const couldWrite = this.#couldWrite
+    this.#couldWrite = this.mayWrite
+    if (this.#couldWrite && !couldWrite && !this.#isClosed) this.#onGranted()
+  }
+
+  async #run(): Promise<void> {
+    const { machine, onFailed } = this.#parts
+    this.#isBusy = true
+    try {
+      await this.#step()
+      this.#failures = 0
+      this.#noteGrant()
+    } catch (error) {
+      this.#againAtMs = machine.nowMs() + backoffMs(this.#failures++, AGAIN_MS_MIN, AGAIN_MS_MAX)
+      if (!/^(STORE_UNAVAILABLE|CLOSED)$/.test(systemErrorCode(error))) onFailed(THE_STORE, (error as Error).message)
+    } finally {
+      this.#isBusy = false
+    }
+  }
+
+  async #step(): Promise<void> {
+    const { machine, node } = this.#parts
+    await this.#identify()
+    const { number, nodes, waiting, next } = this.#entry
+    // Before the first claim, nothing tells a copy from its original.
+    const known = number === 0 ? (next?.nodes ?? this.#self) : nodes
+    const isOriginal = known[node]?.folder === this.#folder
+    if (!isOriginal) return this.#wait()
+    this.#waitingSinceMs = undefined
+    const isWanted = !this.mayWrite || next !== undefined || Object.keys(waiting).length > 0
+    if (isWanted || machine.nowMs() >= this.#renewAtMs) await this.#renew()
+  }
+
+  async #identify(): Promise<void> {
+    this.#folder ??= await this.#parts.binding.tasks.folderId(this.#parts.directory)
+  }
+
+  /** A new or moved node is admitted by another node's next claim. In a copy of the whole cluster, no node makes one. */
+  async #wait(): Promise<void> {
+    const { machine, node, isAlive, onFailed } = this.#parts
+    const { nodes, waiting, next } = this.#entry
+    this.#waitingSinceMs ??= machine.nowMs()
+    if (!this.#isAmong(waiting) && !this.#isAmong(next?.nodes))
+      return void (await this.#change({ waiting: this.#ofMembers({ ...waiting, ...this.#self }) }))
+    const claimants = Object.keys({ ...nodes, ...next?.nodes })
+      .map(Number)
+      .filter((id) => waiting[id] === undefined && id !== node)
+    const patienceMs = claimants.some((id) => isAlive(id)) ? 2 * RENEW_MS : PATIENCE_MS
+    if (machine.nowMs() < this.#waitingSinceMs + patienceMs) return
+    if (claimants.length === 0) return this.#report('copied')
+    const message = `this node is new or has moved, and uploads once one of the nodes ${claimants.join(', ')} has claimed the store for it; start or upgrade them, and let them reach the store. If they are lost, or this cluster is a restored backup, run 'walrus cluster takeover'`
+    onFailed(THE_STORE, message)
+  }
+
+  /** The token is in the metadata before it is in the bucket, so that any node can finish the claim after a crash. */
+  async #renew(): Promise<void> {
+    const { machine, binding } = this.#parts
+    const before = this.#entry
+    const claims = await this.#check('uploads')
+    if (claims === undefined) return
+    if (before.number === 0 && before.next === undefined && (await this.#hasForeignObjects())) return this.#superseded()
+    if (this.#entry !== before) return
+    if (before.next === undefined) {
+      const nodes = this.#ofMembers({ ...before.nodes, ...before.waiting, ...this.#self })
+      await this.#change({ waiting: {}, next: { token: machine.randomBytes(16).toString('hex'), nodes } })
+    }
+    const { number, next } = this.#entry
+    if (next === undefined || number !== before.number) return
+    // If a rival was faster, the next check finds its claim.
+    if (!(await binding.use('uploads', (tasks) => tasks.claimOwner(number + 1, next.token)))) return
+    while (this.#entry.next?.token === next.token)
+      await this.#change({ number: number + 1, nodes: next.nodes, next: undefined })
+    this.#noteGrant()
+    await binding.use('deletions', (tasks) => tasks.removeOwners(claims.slice(0, -CLAIMS_KEPT)))
+  }
+
+  /** An earlier release makes no claims. Its uploads still show that it has gone on since this cluster was copied from it. */
+  async #hasForeignObjects(): Promise<boolean> {
+    const { binding, metadata } = this.#parts
+    let from: string | undefined
+    do {
+      const { objects, next } = await binding.use('uploads', (tasks) => tasks.list('', from))
+      await metadata.refresh()
+      if (objects.some((object) => isForeign(this.#parts, object))) return true
+      from = next
+    } while (from !== undefined)
+    return false
+  }
+
+  /** Fences all other copies of the cluster, runs `repair`, and only then lets this one write. An owner only repairs. */
+  async takeOver(repair: () => Promise<void>): Promise<void> {
+    const { machine, binding } = this.#parts
+    await this.#identify()
+    if (this.mayWrite && (await this.#check('uploads')) !== undefined) return repair()
+    const token = machine.randomBytes(16).toString('hex')
+    let number = 0
+    for (let isClaimed = false; ; ) {
+      const highest = (await binding.use('uploads', (tasks) => tasks.owners())).at(-1) ?? 0
+      // A number is also free once the owner has passed it and deleted that claim.
+      if (isClaimed && highest === number) break
+      // Above a claim that this cluster may have under way.
+      number = Math.max(highest, this.#entry.number + 1) + 1
+      isClaimed = await binding.use('uploads', (tasks) => tasks.claimOwner(number, token))
+    }
+    await repair()
+    while (this.#entry.number < number)
+      await this.#change({ number, nodes: this.#self, next: undefined, wasTakenOver: true })
+  }
+
+  #ofMembers(nodes: Incarnations): Incarnations {
+    return Object.fromEntries(Object.entries(nodes).filter(([id]) => this.#parts.catalog.nodes.has(Number(id))))
+  }
+
+  /** Has no effect if the entry changes first. */
+  #change(fields: { [Field in keyof OwnerEntry]?: OwnerEntry[Field] | undefined }): Promise<boolean> {
+    const { metadata } = this.#parts
+    const entry = Object.entries({ ...this.#entry, ...fields }).filter(([, value]) => value !== undefined)
+    const version = metadata.registers.versionOf(OWNER_KEY)
+    return metadata.change({ expected: [[OWNER_KEY, version]], set: [[OWNER_KEY, Object.fromEntries(entry)]] })
+  }
+
+  close(): void {
+    this.#isClosed = true
+  }
+}

@@ -1,0 +1,85 @@
+// `walrus cluster takeover`: makes a restored or moved cluster the owner of its store, and brings its index in line with the bucket.
+
+import { isDeepStrictEqual } from 'node:util'
+import { WalrusError } from '@walrus-log/core'
+import { partitionOf, type StoredEntry, storedKey, trimmedKey } from '../../metadata/catalog.js'
+import type { Change } from '../../metadata/registers.js'
+import type { Takeover } from '../../net/node-calls.js'
+import type { Ownership } from './ownership.js'
+import { storedPartition, type TierParts } from './tier-parts.js'
+
+/** Partitions that are listed at once. */
+const AUDITS_AT_ONCE = 8
+
+type Loss = Takeover['lost'][number]
+
+/** Changes nothing if records would be lost and the operator has not accepted that. */
+export async function takeOver(parts: TierParts, ownership: Ownership, acceptsLoss: boolean): Promise<Takeover> {
+  const { catalog, metadata, binding } = parts
+  await metadata.refresh()
+  if (catalog.store === undefined) throw noStore()
+  const { url } = binding.thread
+  const expected = acceptsLoss ? [] : await auditAll(parts, () => false)
+  if (expected.length > 0) return { url, isDone: false, lost: expected }
+  let lost: Loss[] = []
+  // The former owner may delete more until it is fenced.
+  await ownership.takeOver(async () => {
+    lost = await auditAll(parts, (loss) => acceptsLoss || loss === undefined)
+    if (acceptsLoss || lost.length === 0) return
+    const message = `objects were deleted from ${url} during the takeover, and no copy of the cluster writes to it now; run the command again`
+    throw new WalrusError('STORE_FENCED', message)
+  })
+  return { url, isDone: true, lost }
+}
+
+export const noStore = (): WalrusError =>
+  new WalrusError(
+    'INVALID_ARGUMENT',
+    'this cluster keeps no records in an object store, so there is nothing to take over',
+  )
+
+async function auditAll(parts: TierParts, mayRepair: (loss: Loss | undefined) => boolean): Promise<Loss[]> {
+  const { catalog, metadata } = parts
+  const queue = [...catalog.chains.keys()].values()
+  const lost: Loss[] = []
+  const work = async (): Promise<void> => {
+    for (const partition of queue) {
+      for (let isDone = false; !isDone; ) {
+        const found = await audit(parts, partition)
+        if (found === undefined) break
+        const { change, loss } = found
+        // Objects are rightly missing if the entry has changed since.
+        await (mayRepair(loss) ? metadata.change(change) : metadata.refresh())
+        const isCurrent = change.expected!.every(([key, version]) => metadata.registers.versionOf(key) === version)
+        const isRepaired = change.set.every(([key, value]) =>
+          isDeepStrictEqual(metadata.registers.get(key)?.value, value),
+        )
+        isDone = isCurrent || isRepaired
+        if (isDone && loss !== undefined) lost.push(loss)
+      }
+    }
+  }
+  await Promise.all(Array.from({ length: AUDITS_AT_ONCE }, work))
+  return lost.sort((one, other) => one.topic.localeCompare(other.topic) || one.partition - other.partition)
+}
+
+/** Undefined: the bucket has all that the partition's index names. */
+async function audit(parts: TierParts, partition: string): Promise<{ change: Change; loss?: Loss } | undefined> {
+  const { catalog, metadata, binding } = parts
+  const stored = storedPartition(parts, partition)
+  if (stored.root.length === 0) return undefined
+  const [entry, trimmed, local] = [catalog.stored(partition), catalog.trimmed(partition), catalog.localFirst(partition)]
+  const keys = [storedKey(partition), trimmedKey(partition)]
+  const expected = keys.map((key): [string, number] => [key, metadata.registers.versionOf(key)])
+  const root = await binding.use('reads', (tasks) => tasks.survivors(stored))
+  if (isDeepStrictEqual(root, stored.root)) return undefined
+  const survivorsFirst = root[0]?.first ?? entry.next
+  // The replicas still have the records from `local` on, and upload them again.
+  const repaired: StoredEntry = survivorsFirst > local ? { root: [], next: local, local } : { ...entry, root }
+  const first = Math.min(survivorsFirst, local)
+  const set: [string, unknown][] = [[keys[0], repaired]]
+  if (first <= trimmed) return { change: { expected, set } }
+  const { topic, partition: number } = partitionOf(partition)
+  const loss = { topic, partition: number, first: trimmed, next: first }
+  return { change: { expected, set: [...set, [keys[1], first]] }, loss }
+}

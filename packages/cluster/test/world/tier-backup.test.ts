@@ -1,0 +1,125 @@
+import { backupLog, isIncomplete, producerIdOf, TopicStore } from '@walrus-log/core'
+import { expect, onTestFailed, test } from 'vitest'
+import { openPartition } from '#cluster/backup/partition-files.js'
+import { adopt } from '#cluster/node/adoption.js'
+import { trimStoppedNode } from '#cluster/node/trim-stopped.js'
+import type { SimulatedDisk } from '../../../core/test/support/simulated-disk.js'
+import { firstOnDisk, TierClient, TOPIC } from './tier-client.js'
+import { World, type WorldNode } from './world.js'
+import { BACKUP, STORE_URL, WorldStore } from './world-store.js'
+
+// The backup of a tiered node's folder, when its cluster is gone.
+
+const unlocked = (fs: SimulatedDisk) => ({ fs, lock: () => ({ release() {} }), dateMs: () => 0 })
+
+async function tiered(nodes: number, settings = {}) {
+  const lines: string[] = []
+  onTestFailed(() => console.error(lines.join('\n')))
+  const world = new World(1, (line) => lines.push(line))
+  world.ways.leaseCheckMs = 3_600_000
+  // The metadata is in a snapshot and in later entries.
+  world.ways.entriesMax = 7
+  const store = new WorldStore(world)
+  const done = <Value>(promise: Promise<Value>): Promise<Value> => world.settled('it is done', promise)
+  await world.grow(nodes)
+  const client = new TierClient(world)
+  await done(client.create(settings))
+  await done(client.append(30))
+  await world.pass(5000)
+  const stop = async (node: WorldNode): Promise<WorldNode> => {
+    await done(world.stop(node))
+    return node
+  }
+  return { world, store, client, done, stop }
+}
+
+test.each([1, 3])("the backup of one of %i nodes has the bucket's records, and can be repeated", async (nodes) => {
+  const { world, store, client, done, stop } = await tiered(nodes, { compression: 'lz4' })
+  await done(client.cluster.trim(client.place, 14))
+  await world.pass(2000)
+  const node = await stop(world.nodes.at(-1)!)
+  expect(firstOnDisk(node)).toBeGreaterThan(40)
+  const report = await store.backUp(node)
+  expect(JSON.stringify(report).includes("a stopped node's files")).toBe(nodes > 1)
+  expect(await store.backUp(node)).toMatchObject({ copied: 0 })
+  expect(client.readBackup(node.disk, BACKUP)).toEqual({ first: 14, next: 61 })
+  const config = new TopicStore(node.disk, BACKUP).get(TOPIC)
+  const log = openPartition({ fs: node.disk, dateMs: () => 0 }, `${BACKUP}/${TOPIC}/0`, config, 0)
+  expect(log.producers.lastSequence(producerIdOf('till'))).toBe(59)
+})
+
+test('an interrupted backup is not adopted, and resumes', async () => {
+  const { world, store, client, stop } = await tiered(1)
+  const node = await stop(world.nodes[0])
+  const { get } = store.bucket.counts
+  expect(await store.backUp(node, false, () => store.bucket.counts.get > get + 12)).toBe('stopped')
+  const options = { dataDir: '/backup', namespace: 'default', node: 1 }
+  expect(() => adopt(unlocked(node.disk), options)).toThrow('is not one consistent cut')
+  await store.backUp(node)
+  expect(client.readBackup(node.disk, BACKUP)).toEqual({ first: 0, next: 61 })
+})
+
+test("an earlier release's copy of the files gets the bucket's records", async () => {
+  const { world, store, client, stop } = await tiered(1)
+  const node = await stop(world.nodes[0])
+  node.disk.makeDirectory(BACKUP)
+  Array.from(backupLog({ fs: node.disk, directory: '/data/node-1', target: BACKUP, verify: true, nowMs: 0 }))
+  expect(client.readBackup(node.disk, BACKUP).first).toBeGreaterThan(40)
+  await store.backUp(node)
+  expect(client.readBackup(node.disk, BACKUP)).toEqual({ first: 0, next: 61 })
+})
+
+test('a node without a replica contributes what the bucket has, and says what is missing', async () => {
+  const { world, store, client, done, stop } = await tiered(2, { copies: 1 })
+  const { holder } = await done(world.nodes[0].node!.door.partitionStatus(TOPIC, 0))
+  const node = await stop(world.nodes[2 - holder])
+  expect(await store.backUp(node)).toMatchObject({ warning: expect.stringContaining('the newest records of orders') })
+  const next = Math.max(...store.objects().map(({ next = 0 }) => next))
+  expect(client.readBackup(node.disk, BACKUP)).toEqual({ first: 0, next })
+})
+
+type Scene = Awaited<ReturnType<typeof tiered>> & { node: WorldNode }
+
+const LOSSES: Record<string, (scene: Scene) => unknown> = {
+  'an object is missing': ({ store }) => store.bucket.objects.delete(store.objects()[0].key),
+  'the prefix is empty': ({ store }) => store.bucket.objects.clear(),
+  'the store is down': ({ store }) => Object.assign(store.bucket, { outage: 'transient' }),
+  'the folder raft is lost': ({ node }) => node.disk.removeTree('/data/node-1/raft'),
+  'a trim by hand has left a gap': ({ node }) =>
+    trimStoppedNode(unlocked(node.disk), { directory: '/data/node-1', topic: TOPIC, before: 59 }),
+}
+
+test.each(Object.keys(LOSSES))('only a partial backup goes on, and its adoption warns, if %s', async (loss) => {
+  const scene = await tiered(1)
+  const { world, store, client, stop } = scene
+  const node = await stop(world.nodes[0])
+  await store.backUp(node)
+  LOSSES[loss]({ ...scene, node })
+  await expect(store.backUp(node)).rejects.toThrow(/s3:\/\/bucket\/shop.*--partial/)
+  await expect(store.backUp(node, true)).rejects.toThrow('has an earlier backup')
+  expect(client.readBackup(node.disk, BACKUP)).toEqual({ first: 0, next: 61 })
+
+  node.disk.removeTree(BACKUP)
+  for (const _ of [1, 2])
+    expect(await store.backUp(node, true)).toMatchObject({ warning: expect.stringContaining(STORE_URL) })
+  expect(isIncomplete(node.disk, BACKUP)).toBe(true)
+  expect(client.readBackup(node.disk, BACKUP).next).toBe(61)
+  const warnings: string[] = []
+  const options = { dataDir: '/backup', namespace: 'default', node: 1, partial: true }
+  adopt(unlocked(node.disk), { ...options, onWarning: (warning) => warnings.push(warning) })
+  expect(warnings).toEqual([expect.stringContaining(STORE_URL)])
+})
+
+test('wrong credentials stop a partial backup too', async () => {
+  const { world, store, stop } = await tiered(1)
+  const node = await stop(world.nodes[0])
+  store.bucket.outage = 'credentials'
+  await expect(store.backUp(node, true)).rejects.toThrow('AWS_ variables')
+})
+
+test("a node's own folder is not adopted, also without its folder raft", async () => {
+  const { world, stop } = await tiered(1)
+  const { disk } = await stop(world.nodes[0])
+  disk.removeTree('/data/node-1/raft')
+  expect(() => adopt(unlocked(disk), { dataDir: '/data', namespace: 'node-1', node: 2 })).toThrow('belongs to a node')
+})
