@@ -1,5 +1,6 @@
-import { verifyLog } from '@walrus-log/core'
+import { UNNAMED_PRODUCER_ID_MIN, verifyLog } from '@walrus-log/core'
 import { expect, onTestFailed, test } from 'vitest'
+import { batchOf } from '#cluster/replication/values.js'
 import { Client } from './clients.js'
 import { firstOnDisk, TierClient, TOPIC } from './tier-client.js'
 import { World, type WorldNode } from './world.js'
@@ -22,7 +23,7 @@ const LOSSES: Record<string, (node: WorldNode) => void> = {
 }
 
 /** The only node is down, and has lost records that the bucket has. */
-async function shortened(loss: string) {
+async function shortened(loss: string, midway = async (_client: TierClient): Promise<unknown> => undefined) {
   const lines: string[] = []
   onTestFailed(() => console.error(lines.join('\n')))
   const world = new World(1, (line) => lines.push(line))
@@ -32,7 +33,9 @@ async function shortened(loss: string) {
   const [node] = world.nodes
   const client = new TierClient(world)
   await done(client.create({ localRetention: { bytes: 5000 } }))
-  await done(client.append(30))
+  await done(client.append(20))
+  await done(midway(client))
+  await done(client.append(10))
   await world.pass(4000)
   const storedEnd = Math.max(...store.objects().map(({ next = 0 }) => next))
   expect(firstOnDisk(node)).toBeLessThan(storedEnd - 20)
@@ -40,7 +43,7 @@ async function shortened(loss: string) {
   LOSSES[loss](node)
   // The node's error advises this for a replica that was restored from an older backup.
   node.disk.remove(`${FOLDER}/.synced/${TOPIC}.0`)
-  return { world, node, client, bucket: store.bucket, storedEnd, lines, done }
+  return { world, node, client, bucket: store.bucket, store, storedEnd, lines, done }
 }
 
 test.each(Object.keys(LOSSES))('the only replica continues where the bucket ends, if %s', async (loss) => {
@@ -73,4 +76,29 @@ test.each(Object.keys(LOSSES))("the only replica waits for the bucket's producer
   bucket.heal()
   // Sequence 0 is at offset 1.
   expect(await done(reopened)).toEqual({ epoch: 2, lastSequence: storedEnd - 2 })
+})
+
+test.each(Object.keys(LOSSES))('a producer without a name stores no batch of the bucket again, if %s', async (loss) => {
+  const origin = { producerId: UNNAMED_PRODUCER_ID_MIN + 7, producerEpoch: 0, sequenceFirst: 0, timestampMs: 1 }
+  const batch = batchOf([{ key: null, value: Buffer.from('once') }], origin)
+  const send = (client: TierClient) =>
+    client.insist((cluster) => cluster.append(client.place, { batch, isFirst: true }))
+  let offset = -1
+  const { world, node, client, store, done } = await shortened(loss, async (client) => {
+    offset = await send(client)
+    client.records.push({ value: 'once', timestampMs: 1 })
+  })
+  expect(store.objects().findLast(({ level }) => level === 0)!.first).toBeGreaterThan(offset)
+  world.start(node)
+  expect(await done(send(client))).toBe(offset)
+})
+
+test('the only replica continues without a lost last object once a takeover has given its records up', async () => {
+  const { world, node, client, store, storedEnd, lines, done } = await shortened('its folder is removed')
+  const { key, name } = store.objects().findLast(({ level }) => level === 0)!
+  store.bucket.objects.delete(key)
+  world.start(node)
+  await world.until('it names the object', () => lines.some((line) => line.includes(name)))
+  expect((await done(world.at(node).takeOverStore(true))).lost).toMatchObject([{ first: 0, next: storedEnd }])
+  expect(await done(client.insist((cluster) => cluster.ends(client.place)))).toMatchObject({ first: storedEnd })
 })

@@ -81,7 +81,7 @@ export interface Slice {
   head: RecordsHead
   /** What follows the head. */
   parts: Uint8Array[]
-  /** The named producers at `next`, for the following slice. */
+  /** The producers at `next`, for the following slice. */
   producers: readonly StoredProducer[]
 }
 
@@ -115,10 +115,13 @@ export function readSlice(
   for (const region of piecesOf(fs, directory, from, index.baseOffset + index.recordCount, limits.window)) {
     if (blocks.length === 0) {
       first = batchBaseOffset(region, 0)
-      const found = known ?? producersAt(fs, directory, first)
+      // The replica's own table is preferred at a segment's start, because only the replica forgets idle producers without a name.
+      const found =
+        first === index.baseOffset
+          ? (producersAt(fs, directory, first) ?? known)
+          : (known ?? producersAt(fs, directory, first))
       if (found === undefined) throw missing(`${directory} has no intact .producers file for offset ${first}`)
       table.restore(found)
-      table.forgetNameless(first)
       producers = table.states()
     }
     let timestampMax = Number.MIN_SAFE_INTEGER
@@ -134,7 +137,6 @@ export function readSlice(
     if (bytes >= limits.objectBytes) break
   }
   const encoded = encodeProducers({ segmentId: 0, baseOffset: 0, offsetEnd: first, producers })
-  table.forgetNameless(next)
   return {
     first,
     next,

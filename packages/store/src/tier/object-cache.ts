@@ -77,7 +77,7 @@ export class ObjectCache {
     })
   }
 
-  /** The named producers before the object's first batch. */
+  /** The producers before the object's first batch. */
   async producers(partition: string, object: IndexEntry, head: RecordsHead): Promise<readonly StoredProducer[]> {
     const key = keyOf(partition, object.name)
     const table = await this.#fetch(key, object.headBytes + object.storedBytes, head.producersBytes)
