@@ -12,6 +12,7 @@ export function rightsText(rights: Rights): string {
     ...(['produce', 'consume', 'admin', 'group'] as const).flatMap((right) =>
       rights[right].map((pattern) => `--${right} ${quoted(pattern)}`),
     ),
+    ...(rights.askOnly ?? []).map((type) => `--ask-only ${type}`),
     ...(['monitor', 'operate'] as const).filter((right) => rights[right]).map((right) => `--${right}`),
   ].join(' ')
 }

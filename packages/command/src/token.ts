@@ -85,15 +85,12 @@ export function addToken(program: Command, context: CommandContext, action: Comm
 
 function addRightsOptions(command: Command): Command {
   return command
-    .option(
-      '--produce <pattern>',
-      'append to these topics, and create them; repeatable, like the next five',
-      repeatable,
-    )
+    .option('--produce <pattern>', 'append to these topics, and create them; repeatable, like the next six', repeatable)
     .option('--consume <pattern>', 'read these topics', repeatable)
     .option('--admin <pattern>', 'produce, consume, trim, delete, and change settings', repeatable)
     .option('--group <pattern>', 'use these consumer groups', repeatable)
-    .option('--ask <type>', 'send messages to the entities of this type', repeatable)
+    .option('--ask <type>', 'send messages to the entities of this type, and delete them', repeatable)
+    .option('--ask-only <type>', 'send messages to them, but not delete them', repeatable)
     .option('--entities <type>', 'run the entities of this type', repeatable)
     .option('--monitor', "read the cluster's status and metrics")
     .option('--operate', 'monitor, drain, remove, rebalance and rescue')

@@ -3,8 +3,16 @@
 
 import { CURSOR_TOPIC, SCHEDULE_TOPIC, WalrusError } from '@walrus-log/core'
 import type { Caller } from '../security/access.js'
-import { requireAnyGroup, requireClusterRight, requireGroupRight, requireTopicRight } from '../security/rights.js'
+import {
+  askOnlyType,
+  hasTopicRight,
+  requireAnyGroup,
+  requireClusterRight,
+  requireGroupRight,
+  requireTopicRight,
+} from '../security/rights.js'
 import { checkCommits } from './commits.js'
+import { checkMessages } from './inbox-messages.js'
 import { methodOf, type NodeMethods } from './node-calls.js'
 import { type Line, type Need, RIGHTS_TABLE, type TextOperation } from './rights-table.js'
 
@@ -55,6 +63,11 @@ function requireOnTopic(
   // A backup reads it. No token may write it.
   if (topic === SCHEDULE_TOPIC && /^(whereIs|ends|read|histories)$/.test(name)) {
     requireClusterRight(caller, 'backup')
+    return
+  }
+  const type = askOnlyType(caller.rights, topic, 'inbox')
+  if (type !== undefined && !hasTopicRight(caller.rights, 'produce', topic) && typeof onCursors === 'object') {
+    checkMessages(caller, type, onCursors.commit(args))
     return
   }
   requireTopicRight(caller, line.needs, topic, '', line.owner?.(args))

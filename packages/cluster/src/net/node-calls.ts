@@ -353,6 +353,7 @@ const rights = z.strictObject({
   group: patterns,
   monitor: z.boolean(),
   operate: z.boolean(),
+  askOnly: patterns.optional(),
 })
 const base64 = z.string().regex(/^[\w+/=-]{16,128}$/)
 const scramKeys = z.strictObject({ salt: base64, iterations: z.int().positive(), storedKey: base64, serverKey: base64 })

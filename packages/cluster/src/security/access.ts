@@ -8,6 +8,8 @@ export interface Rights {
   group: readonly string[]
   monitor: boolean
   operate: boolean
+  /** Types of entities that it may send messages to, but not delete. Left out if there are none, because an earlier release refuses it. */
+  askOnly?: readonly string[] | undefined
 }
 
 export type Caller =

@@ -49,19 +49,30 @@ function matches(patterns: readonly string[], name: string): boolean {
 /** No pattern covers the cluster's own topics. */
 export function hasTopicRight(rights: Rights, right: TopicRight, topic: string): boolean {
   if (isOwnTopic(topic)) return false
+  if (right === 'consume' && askOnlyType(rights, topic, 'answers') !== undefined) return true
   if (right !== 'describe') return matches(rights[right], topic) || matches(rights.admin, topic)
   return (
     hasTopicRight(rights, 'produce', topic) ||
-    matches(rights.consume, topic) ||
+    hasTopicRight(rights, 'consume', topic) ||
+    askOnlyType(rights, topic, 'inbox') !== undefined ||
     mayOpenForAsking(rights, topic, 'events') ||
     mayOpenForAsking(rights, topic, 'states')
   )
 }
 
+/** The type of entities that has this topic, if the rights have it in `askOnly`. */
+export function askOnlyType({ askOnly }: Rights, topic: string, owner: 'inbox' | 'answers'): string | undefined {
+  return askOnly?.find((type) => type + ENTITY_SUFFIXES[owner] === topic)
+}
+
+export const deletionForbidden = (caller: TokenCaller, type: string): WalrusError =>
+  forbidden(caller, `may send messages to the entities ${type}, but not delete them`, `--ask ${type}`)
+
 /** A sender to entities opens all four topics of their kind, and creates them if it starts first. It uses only two of them. */
 function mayOpenForAsking(rights: Rights, topic: string, owner: TopicOwner | null | undefined): boolean {
   const kind = entityKindOf(topic, owner)
   if (kind === undefined) return false
+  if (rights.askOnly?.includes(kind)) return true
   return hasTopicRight(rights, 'produce', `${kind}.inbox`) && hasTopicRight(rights, 'consume', `${kind}.answers`)
 }
 
@@ -141,12 +152,15 @@ function forbidden({ name }: TokenCaller, lack: string, flags: string): WalrusEr
   return new WalrusError('FORBIDDEN', `${who} ${lack}; grant it with: walrus token grant ${name} ${flags}`)
 }
 
-/** The rights to send to the kinds of entities in `ask`, and to run those in `entities`. */
-export function entityRights(kinds: { ask?: readonly string[]; entities?: readonly string[] }): Rights {
-  const { ask = [], entities = [] } = kinds
+/** The rights to send to the kinds of entities in `ask` and `askOnly`, and to run those in `entities`. */
+export function entityRights(
+  kinds: Pick<Rights, 'askOnly'> & { ask?: readonly string[]; entities?: readonly string[] },
+): Rights {
+  const { ask = [], askOnly, entities = [] } = kinds
   for (const kind of [...ask, ...entities]) checkName('topic', kind)
   return mergeRights(NO_RIGHTS, {
     ...NO_RIGHTS,
+    askOnly,
     produce: ask.map((kind) => `${kind}.inbox`),
     consume: ask.map((kind) => `${kind}.answers`),
     // Shards trim their topics.
@@ -159,7 +173,8 @@ export function entityRights(kinds: { ask?: readonly string[]; entities?: readon
 export function mergeRights(one: Rights, other: Rights): Rights {
   const merged = { ...NO_RIGHTS, monitor: one.monitor || other.monitor, operate: one.operate || other.operate }
   for (const right of PATTERN_RIGHTS) merged[right] = [...new Set([...one[right], ...other[right]])]
-  return merged
+  const askOnly = [...new Set([...(one.askOnly ?? []), ...(other.askOnly ?? [])])]
+  return askOnly.length === 0 ? merged : { ...merged, askOnly }
 }
 
 /** Of all patterns of one name together. Every node keeps them in memory, and compares them with each call. */
@@ -168,11 +183,13 @@ export const PATTERN_BYTES_MAX = 8 * 1024
 
 /** Throws `INVALID_ARGUMENT` unless each pattern is a name, the beginning of one followed by `*`, or `*`, and they are within the limits. */
 export function checkRights(rights: Rights): void {
-  const all = PATTERN_RIGHTS.flatMap((right) => rights[right])
+  const { askOnly = [] } = rights
+  const all = [...PATTERN_RIGHTS.flatMap((right) => rights[right]), ...askOnly]
   if (all.length > PATTERNS_MAX || all.join('').length > PATTERN_BYTES_MAX) {
     const message = `a token may have ${PATTERNS_MAX} names and patterns with ${PATTERN_BYTES_MAX} characters in all; use patterns such as 'orders*'`
     throw new WalrusError('INVALID_ARGUMENT', message, { field: 'rights' })
   }
+  for (const type of askOnly) checkName('topic', type)
   for (const right of PATTERN_RIGHTS) {
     for (const pattern of rights[right]) {
       if (right !== 'group' && isOwnTopic(pattern)) {

@@ -6,6 +6,7 @@ import { entityRights } from '#cluster/security/rights.js'
 import { caKeyOf } from '#cluster/security/secret.js'
 import { makeToken } from '#cluster/security/token.js'
 import { seedsOf } from '../programs/programs.js'
+import { Client } from '../world/clients.js'
 import { addressOf, CLIENT_PORT, SECRET_FILE } from '../world/world.js'
 import { endOf, forbidden, story } from './denials-scene.js'
 
@@ -63,6 +64,8 @@ test(
   'the refusal of one leader is final for its partitions, while the other nodes are still connected',
   story(3, async (scene) => {
     const { world } = scene
+    // Once the nodes hear each other, each gets one partition.
+    await world.pass(2000)
     const run = await scene.application('app', { produce: ['t'] })
     const topic = await run((walrus) => walrus.topic<number>('t', { codec: 'json', partitions: 3, copies: 1 }))
     const appendAll = () => Promise.all([0, 1, 2].map((partition) => endOf(topic.producer({ partition }).append(1))))
@@ -127,6 +130,23 @@ test(
     expect(await send((walrus) => endOf(join(walrus)))).toMatchObject({ message: expect.stringContaining('--ask k ') })
     await scene.grant('sender', entityRights({ ask: ['k'] }))
     expect(await send(async (walrus) => (await join(walrus)).get('a').ask.add())).toBe(2)
+  }),
+)
+
+test(
+  'a token with --ask-only asks entities, but can neither delete them nor write anything else',
+  story(1, async (scene) => {
+    await scene.client()((walrus) => walrus.entities(counter(), { topic: 'k' }))
+    const run = await scene.application('app', entityRights({ askOnly: ['k'] }))
+    const entities = await run((walrus) => walrus.entities(counter(), { topic: 'k', threads: 0 }))
+    expect(await run(() => entities.get('a').ask.add())).toBe(1)
+    expect(await run(() => endOf(entities.delete('a')))).toMatchObject(forbidden('--ask k'))
+    expect(await run(() => entities.get('a').ask.add())).toBe(2)
+    const client = new Client(scene.world, undefined, { token: scene.world.files.get('/app') })
+    expect(await scene.world.settled('it is refused', client.ask('PUT k.inbox x'))).toMatch(/^ERR FORBIDDEN/)
+    await scene.grant('app', entityRights({ ask: ['k'] }))
+    await run(() => entities.delete('a'))
+    expect(await run(() => entities.get('a').ask.add())).toBe(1)
   }),
 )
 
