@@ -1,5 +1,6 @@
 import { isDenial, type Remote, systemErrorCode, WalrusError } from '@walrus-log/core'
 import type { NodeMachine, Timer } from '../machine.js'
+import { nameOf } from '../net/addresses.js'
 import { askingLinks } from '../net/ask-cluster.js'
 import { OPENING } from '../net/binary-protocol.js'
 import { ClusterIdentity } from '../net/cluster-identity.js'
@@ -55,7 +56,8 @@ export class NodeConnections {
     credentials?: Credentials,
   ) {
     this.#machine = machine
-    this.#seeds = seeds
+    const given = new Set(seeds.map(nameOf))
+    this.#seeds = [...seeds, ...identity.addresses.filter((address) => !given.has(nameOf(address)))]
     this.#identity = identity
     this.#links = askingLinks(machine, identity, onUnreachable, credentials)
   }
@@ -130,7 +132,7 @@ export class NodeConnections {
     throw notConnected('no node is connected yet')
   }
 
-  /** Asks the next of the addresses that the client was given. */
+  /** Asks the next of the addresses that the client was given, or that an earlier thread of it knew. */
   #discover(): Promise<void> {
     this.#discovering ??= this.#links
       .at(this.#seeds[this.#turn++ % this.#seeds.length], { opening: OPENING })
@@ -197,6 +199,7 @@ export class NodeConnections {
     // One that has just started knows nothing yet.
     if (nodes.length === 0) return
     this.#nodes = nodes
+    this.#identity.addresses = nodes
     this.#links.setAddresses(new Map(nodes.map(({ id, host, port }) => [id, { host, port }])))
   }
 

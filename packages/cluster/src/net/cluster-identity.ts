@@ -3,7 +3,11 @@ import type { Address, Hello, Refusal } from './messages.js'
 
 /** A cluster's id has 16 characters. */
 const ID_BYTES_MAX = 64
-const LENGTH_BYTES = 4
+/** Two words: the lengths of the id and of the addresses. */
+const LENGTHS_BYTES = 8
+/** Room for 16 addresses with the longest host names. */
+const ADDRESSES_MAX = 16
+const ADDRESSES_BYTES_MAX = 8 * 1024
 /** How many addresses of other clusters are remembered for error messages. */
 const OTHERS_MAX = 64
 
@@ -12,6 +16,7 @@ const OTHERS_MAX = 64
  * clusters have a node 1 on the default port.
  *
  * The id is kept in shared memory, so that it outlives the thread that has the connections. It is written once, before a second thread uses it.
+ * So are the nodes' last addresses, because all that the application was given may be gone when that thread restarts.
  */
 export class ClusterIdentity {
   /** Makes the same identity in another thread. */
@@ -20,13 +25,15 @@ export class ClusterIdentity {
   onOtherCluster: ((reason: string) => void) | undefined
   readonly #length: Int32Array
   readonly #bytes: Buffer
+  readonly #addresses: Buffer
   /** The other cluster that answered last, by address. */
   readonly #others = new Map<string, string>()
 
-  constructor(memory: SharedArrayBuffer = new SharedArrayBuffer(LENGTH_BYTES + ID_BYTES_MAX)) {
+  constructor(memory: SharedArrayBuffer = new SharedArrayBuffer(LENGTHS_BYTES + ID_BYTES_MAX + ADDRESSES_BYTES_MAX)) {
     this.memory = memory
-    this.#length = new Int32Array(memory, 0, 1)
-    this.#bytes = Buffer.from(memory, LENGTH_BYTES)
+    this.#length = new Int32Array(memory, 0, 2)
+    this.#bytes = Buffer.from(memory, LENGTHS_BYTES, ID_BYTES_MAX)
+    this.#addresses = Buffer.from(memory, LENGTHS_BYTES + ID_BYTES_MAX)
   }
 
   /** For a client that knows its cluster before it connects. */
@@ -43,6 +50,22 @@ export class ClusterIdentity {
   /** Empty until a node has greeted. */
   get id(): string {
     return this.#bytes.toString('utf8', 0, Atomics.load(this.#length, 0))
+  }
+
+  /** Empty if a thread is writing them, or has died doing so. */
+  get addresses(): Address[] {
+    try {
+      const pairs = JSON.parse(this.#addresses.toString('utf8', 0, Atomics.load(this.#length, 1))) as [string, number][]
+      return pairs.map(([host, port]) => ({ host, port }))
+    } catch {
+      return []
+    }
+  }
+
+  set addresses(addresses: readonly Address[]) {
+    const text = JSON.stringify(addresses.slice(0, ADDRESSES_MAX).map(({ host, port }) => [host, port]))
+    Atomics.store(this.#length, 1, 0)
+    Atomics.store(this.#length, 1, this.#addresses.write(text))
   }
 
   /** Adopts the cluster of the first greeting, and refuses every other one from then on. */

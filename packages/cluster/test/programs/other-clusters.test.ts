@@ -56,6 +56,19 @@ test("a client refuses another cluster's node that has taken its node's address,
   expect(client.destination.meetsOtherCluster).toBe(false)
 })
 
+test('the successor of a forwarding thread finds the cluster after the only given node is gone', async () => {
+  const { world, done } = await networkScene(3, 3000)
+  const [given] = world.nodes
+  const { memory } = new ClusterIdentity()
+  const start = (): ClusterDestination =>
+    new ClusterDestination(world.program().machine, [clientAddress(given)], 30_000, new ClusterIdentity(memory))
+  const first = start()
+  await done(first.topics())
+  await done(first.close())
+  await done(world.stop(given))
+  expect(await done(start().topics())).toMatchObject([{ name: 'jobs' }])
+})
+
 test('the successor of a forwarding thread keeps to the cluster of its predecessor', async () => {
   const { world, own, done, swap } = await twoClusters()
   const seeds = [clientAddress(own)]
