@@ -51,11 +51,11 @@ export class Schedule {
   readonly #watch: NodeWatch
   readonly #running = new Map<string, Running>()
   #queue = new Map<string, PlannedMove>()
-  /** The length of each chain at the last look. */
+  /** Each partition's newest lease at the last look. */
   readonly #seen = new Map<string, number>()
   /** Until when partitions with a stalled move are left alone. */
   readonly #stalled = new Map<string, number>()
-  /** The same for those whose leader has declined to give up the lease. They do not make the cluster unbalanced. */
+  /** The same for those whose leader has declined to give up the lease. */
   readonly #pinned = new Map<string, number>()
   #version = -1
   #topics = ''
@@ -154,8 +154,9 @@ export class Schedule {
     }
     for (const [partition, chain] of chains) {
       const seen = this.#seen.get(partition)
-      if (seen === chain.length) continue
-      this.#seen.set(partition, chain.length)
+      const { number } = chain.at(-1)!
+      if (seen === number) continue
+      this.#seen.set(partition, number)
       this.#pinned.delete(partition)
       if (this.#followMove(partition, chain.at(-1)!)) continue
       if (seen !== undefined && this.#hasFailedOver(chain)) {
@@ -229,18 +230,27 @@ export class Schedule {
   }
 
   #plan(): void {
+    this.#queue = new Map(this.#moves(this.#pinned).map((move) => [move.partition, move]))
+    this.#planAtMs = Number.POSITIVE_INFINITY
+  }
+
+  /** The pinned partitions whose moves no other move can replace. */
+  #heldUp(): string[] {
+    if (this.#pinned.size === 0 || this.#movesLeft > 0) return []
+    return this.#moves(new Map()).length > 0 ? [...this.#pinned.keys()] : []
+  }
+
+  #moves(pinned: ReadonlyMap<string, number>): PlannedMove[] {
     const { catalog, isInternal } = this.#options
     // Chains are listed in another order after a snapshot, and each node is to make the same plan.
     const partitions = [...catalog.chains.keys()].sort().map((key): PlannedPartition => {
       const lease = catalog.chains.get(key)!.at(-1)!
       const { topic } = partitionOf(key)
       const { copies, holder } = this.#running.get(key)?.to ?? lease
-      const isFixed =
-        this.#running.has(key) || this.#stalled.has(key) || this.#pinned.has(key) || !this.#canMove(key, lease)
+      const isFixed = this.#running.has(key) || this.#stalled.has(key) || pinned.has(key) || !this.#canMove(key, lease)
       return { key, topic, copies, holder, isFixed, isInternal: isInternal(topic) }
     })
-    this.#queue = new Map(planMoves(this.#watch.nodes, partitions).map((move) => [move.partition, move]))
-    this.#planAtMs = Number.POSITIVE_INFINITY
+    return planMoves(this.#watch.nodes, partitions)
   }
 
   /** After a `look`. */
@@ -291,6 +301,7 @@ export class Schedule {
         'a failover or a change in the number of replicas',
       ),
       ...summary([...this.#stalled.keys()], 'another attempt to move the lease'),
+      ...summary(this.#heldUp(), 'a pause of five minutes in the writes of Kafka producers without idempotence'),
     ]
   }
 }

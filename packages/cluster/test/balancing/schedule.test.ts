@@ -48,7 +48,8 @@ function clusterOf(nodeCount: number, holders: readonly number[]) {
   after(0)
   const report = (partition: string, lags: [number, number][]): void =>
     schedule.noteProgress(partition, { first: 0, firstHere: 0, next: 100, lags }, nowMs)
-  return { catalog, dead, after, lease, report, status: () => schedule.status(1, nowMs) }
+  const pin = (partition: string): void => schedule.notePinned(partition, nowMs)
+  return { catalog, pin, dead, after, lease, report, status: () => schedule.status(1, nowMs) }
 }
 
 const inTurn = (count: number): number[] => Array.from({ length: count }, (_, index) => (index % 3) + 1)
@@ -66,6 +67,22 @@ test('a new node gets nothing until it has been up for a moment, and then a few 
   }
   expect(status()).toMatchObject({ isBalanced: true, nodes: Array(4).fill({ replicas: 18, leases: 6 }) })
   expect(status().movesDone).toBeGreaterThanOrEqual(18)
+})
+
+test('a cluster whose leaders decline their moves is not balanced, unless other moves make up for them', () => {
+  const held = clusterOf(3, [1, 1, 1])
+  for (let moves = held.after(UP_MS); moves.length > 0; moves = held.after(750))
+    for (const { partition } of moves) held.pin(partition)
+  expect(held.status()).toMatchObject({
+    isBalanced: false,
+    waitingFor: [expect.stringContaining('without idempotence')],
+  })
+
+  const { after, pin, lease, status } = clusterOf(3, [1, 1, 2])
+  pin(after(UP_MS)[0].partition)
+  for (const { partition, to } of after(750)) lease(partition, to)
+  after(750)
+  expect(status().isBalanced).toBe(true)
 })
 
 test('a node gets a limited number of leases with each beat', () => {
