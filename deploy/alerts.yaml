@@ -9,6 +9,17 @@ groups:
         for: 2m
         annotations:
           summary: "{{ $labels.instance }} is down. Another failure may stop topics. Start or replace the node."
+      # A pod that is deleted or pending leaves DNS, so its `up` ends instead of becoming 0. These two notice that.
+      - alert: WalrusMembersMissing
+        expr: max by (job) (walrus_members_missing) > 0
+        for: 2m
+        annotations:
+          summary: "{{ $value }} of the cluster's members do not answer. 'walrus cluster status' names them. Start or replace them."
+      - alert: WalrusNoNodeFound
+        expr: absent(up{job="walrus"})
+        for: 2m
+        annotations:
+          summary: "Prometheus finds no node. Either all are gone, or the service discovery is broken."
       - alert: WalrusNodeNotReady
         expr: walrus_node_ready == 0
         for: 2m

@@ -18,6 +18,7 @@ import { KAFKA_PRODUCERS_RULES } from './rules/kafka-producers.mjs'
 import { KAFKA_RECORDS_RULES } from './rules/kafka-records.mjs'
 import { KAFKA_WIRE_RULES } from './rules/kafka-wire.mjs'
 import { LINK_RULES } from './rules/links.mjs'
+import { NODE_RULES } from './rules/nodes.mjs'
 import { REMINDER_RULES } from './rules/reminders.mjs'
 import { REPLICA_WAL_RULES } from './rules/replica-wal.mjs'
 import { RIGHTS_RULES } from './rules/rights.mjs'
@@ -412,7 +413,11 @@ export const WORLD_RULES = [
   ),
   inStory(
     'is silent at first',
-    rule('a node that forgot --join is told so later', ['node/joining', '«astray !== undefined» &&', 'false']),
+    rule('a node that forgot --join is told so later', [
+      'node/joining',
+      '«astray !== undefined» && isDoubtful',
+      'false',
+    ]),
   ),
   inTest(
     'controller/raft-store',
@@ -444,7 +449,11 @@ export const WORLD_RULES = [
   inTest(
     'metadata/catalog',
     'from a snapshot',
-    rule('a snapshot of the metadata begins no lease anew', ['metadata/catalog', '«chain.length > known»', 'true']),
+    rule('a snapshot of the metadata begins no lease anew', [
+      'metadata/catalog',
+      '«(chain.at(-1)?.number ?? 0) > newest»',
+      'true',
+    ]),
   ),
   inTest(
     'replication/replica-log',
@@ -758,5 +767,6 @@ export const WORLD_RULES = [
   ...STORE_PROTOCOL_RULES,
   ...RIGHTS_RULES,
   ...LINK_RULES,
+  ...NODE_RULES,
   ...GATE_RULES,
 ]

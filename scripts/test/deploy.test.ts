@@ -32,3 +32,8 @@ it.skipIf(process.platform === 'win32')('Compose creates the secret at its first
   expect(secret).toMatch(/^wsk1\./)
   expect(start()).toBe(secret)
 })
+
+it('an alert fires for a node that has left DNS, and for all of them', () => {
+  expect(read('alerts.yaml')).toMatch(/expr: .*walrus_members_missing\) > 0/)
+  expect(read('alerts.yaml')).toMatch(/expr: absent\(up\{job="walrus"\}\)/)
+})

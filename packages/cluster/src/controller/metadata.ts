@@ -1,6 +1,8 @@
 import { setMaxListeners } from 'node:events'
 import { assert, backoffMs, WalrusError } from '@walrus-log/core'
 import { type Machine, pause } from '../machine.js'
+import { PRUNED_KEY } from '../metadata/catalog.js'
+import { isPrunable } from '../metadata/pruning.js'
 import { type Change, Registers, type RegistersState } from '../metadata/registers.js'
 import { Packr } from '../packr.js'
 import type { Entry, Proposed, Snapshot } from '../raft/raft.js'
@@ -64,7 +66,7 @@ export class Metadata {
     node: number
     generation: number
     group: Group
-    /** After changes that took effect, with the keys that they set. */
+    /** After changes that took effect, with the keys that they set or dropped. */
     onChange: (keys: readonly string[]) => void
   }) {
     this.#machine = options.machine
@@ -97,8 +99,14 @@ export class Metadata {
    * Resolves when the cluster has decided on the change, to whether it took effect: that is seen in `registers` then. False may also
    * come where this node was far behind, and learned of its own change by a snapshot: look at the registers before the next
    * attempt. Keeps retrying while there is no majority, until `signal` aborts; the outcome is unknown then.
+   *
+   * A change that expects a register which can be pruned fails after any later pruning. Otherwise it could arrive late, and take a dropped
+   * register for one that was never set.
    */
-  change(change: Change, signal?: AbortSignal): Promise<boolean> {
+  change(wanted: Change, signal?: AbortSignal): Promise<boolean> {
+    const { expected = [] } = wanted
+    const pruned: [string, number] = [PRUNED_KEY, this.registers.versionOf(PRUNED_KEY)]
+    const change = expected.some(([key]) => isPrunable(key)) ? { ...wanted, expected: [...expected, pruned] } : wanted
     if (signal !== undefined) return this.#whileOpen(this.#change(change, signal), signal)
     const text = JSON.stringify(change)
     const wish =
@@ -225,6 +233,7 @@ export class Metadata {
       const [node, generation, id, change] = packr.unpack(data) as Decided
       const isEffective = this.registers.apply(change)
       if (isEffective) for (const [key] of change.set) keys.push(key)
+      if (isEffective) for (const key of change.drop ?? []) keys.push(key)
       if (node === this.#node && generation === this.#generation) this.#pending.get(id)?.resolve(isEffective)
     }
     this.#changed(keys)

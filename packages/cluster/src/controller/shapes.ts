@@ -71,6 +71,7 @@ const decided: z.ZodType<Decided> = z.tuple([
     .object({
       expected: z.array(z.tuple([z.string(), count])).optional(),
       set: z.array(z.tuple([z.string(), z.unknown()])),
+      drop: z.array(z.string()).optional(),
     })
     .refine(isRepeatable, 'a register that is set takes no expected version'),
 ])

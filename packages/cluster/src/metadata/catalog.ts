@@ -43,6 +43,18 @@ export interface NodeEntry {
   isTlsOnly?: boolean
   /** The id of the object store that it was started with. */
   store?: string
+  /** Since when it has run versions that follow a pruning; 0: always. An earlier version leaves this out. */
+  canPruneSinceMs?: number
+  /** See `Hello`. An earlier version leaves both out. */
+  start?: string
+  stamp?: number
+}
+
+/** Written with each pruning. */
+export interface PrunedEntry {
+  count: number
+  /** More than deleted topics was pruned, so an earlier release cannot read the metadata. */
+  isFinal: boolean
 }
 
 /** The cluster's object store. Written once, when all members have it. */
@@ -114,15 +126,18 @@ export interface LeaseEntry {
   first: number
   /** Nodes that keep the records; the partition leader is among them. */
   copies: readonly number[]
+  /** Earlier leases were pruned because their records are trimmed. It is no longer known exactly where an earlier lease ends. */
+  isAfterPruned?: boolean
 }
 
 /** The right to write a stretch of a partition. It ends where the next one begins. */
 export interface Lease extends LeaseEntry {
-  /** Counts without a gap, from 1 or the topic's `leaseFirst`. Whatever speaks of a lease has it as `lease`, as `node` is a node's id. */
+  /** Counts from 1 or the topic's `leaseFirst`. Pruning leaves gaps in a chain. Whatever speaks of a lease has it as `lease`, as `node` is a node's id. */
   number: number
 }
 
 export const BALANCING_KEY = 'settings/balancing'
+export const PRUNED_KEY = 'settings/pruned'
 export const SECURITY_KEY = 'settings/security'
 export const STORE_KEY = 'settings/store'
 export const storedKey = (partition: string): string => `stored/${partition}`
@@ -172,6 +187,15 @@ export class Catalog {
   get security(): SecurityNote {
     const entry = this.#registers.get(SECURITY_KEY)?.value as SecurityEntry | undefined
     return { isSecure: entry?.isSecure === true, version: this.#registers.versionOf(SECURITY_KEY) }
+  }
+
+  get pruned(): PrunedEntry {
+    return (this.#registers.get(PRUNED_KEY)?.value as PrunedEntry | undefined) ?? { count: 0, isFinal: false }
+  }
+
+  /** See `PrunedEntry.isFinal`. */
+  get isPruned(): boolean {
+    return this.pruned.isFinal
   }
 
   /** Whether the node was in the cluster, and was taken out. */
@@ -231,9 +255,9 @@ export class Catalog {
     return Math.max(this.trimmed(partition), this.stored(partition).local)
   }
 
-  /** Takes over what has changed. Returns the partitions that have other leases now. */
+  /** Takes over what has changed. Returns the partitions that have a newer lease now. */
   update(keys: Iterable<string>): Set<string> {
-    const partitions = new Set<string>()
+    const changed = new Map<string, Set<number>>()
     let hasDeletion = false
     this.version++
     for (const key of keys) {
@@ -244,30 +268,45 @@ export class Catalog {
       else if (kind === 'topic')
         setOrDelete(isNodeFileName(name) ? this.unusable : this.topics, name, value as TopicEntry | undefined)
       else if (kind === 'deleted') setOrDelete(this.deleted, name, value as DeletedEntry | undefined)
-      else if (kind === 'lease') partitions.add(name.slice(0, name.lastIndexOf('/')))
+      else if (kind === 'lease') {
+        const partition = name.slice(0, name.lastIndexOf('/'))
+        changed.set(
+          partition,
+          (changed.get(partition) ?? new Set<number>()).add(Number(name.slice(partition.length + 1))),
+        )
+      }
       hasDeletion ||= kind === 'deleted'
     }
     for (const partition of hasDeletion ? this.chains.keys() : [])
       if (this.isDeleted(partition)) this.chains.delete(partition)
-    // A snapshot names all keys, also those that are as they were.
-    for (const partition of partitions)
-      if (this.isDeleted(partition) || isNodeFileName(partitionOf(partition).topic) || !this.#extend(partition))
-        partitions.delete(partition)
-    return partitions
+    const leased = new Set<string>()
+    for (const [partition, numbers] of changed) {
+      if (this.isDeleted(partition) || isNodeFileName(partitionOf(partition).topic)) continue
+      if (this.#updateChain(partition, numbers)) leased.add(partition)
+    }
+    return leased
   }
 
-  /** Returns whether there are further leases. */
-  #extend(partition: string): boolean {
+  /** Returns whether there is a newer lease. The chain and its unchanged leases keep their identity. */
+  #updateChain(partition: string, numbers: ReadonlySet<number>): boolean {
     const chain = this.chains.get(partition) ?? []
     this.chains.set(partition, chain)
-    const known = chain.length
-    const leaseFirst = this.topics.get(partitionOf(partition).topic)?.leaseFirst ?? 1
-    for (;;) {
-      const number = leaseFirst + chain.length
-      const lease = this.#registers.get(leaseKey(partition, number))?.value as LeaseEntry | undefined
-      if (lease === undefined) return chain.length > known
-      chain.push({ number, ...lease })
+    const newest = chain.at(-1)?.number ?? 0
+    const entryOf = (number: number) =>
+      this.#registers.get(leaseKey(partition, number))?.value as LeaseEntry | undefined
+    const sorted = [...numbers].sort((one, other) => one - other)
+    // After a pruning or a snapshot.
+    if (sorted[0] <= newest) {
+      for (const lease of chain.splice(0)) {
+        const entry = entryOf(lease.number)
+        if (entry !== undefined) chain.push(Object.assign(lease, entry))
+      }
     }
+    for (const number of sorted) {
+      const entry = number > newest ? entryOf(number) : undefined
+      if (entry !== undefined) chain.push({ number, ...entry })
+    }
+    return (chain.at(-1)?.number ?? 0) > newest
   }
 }
 

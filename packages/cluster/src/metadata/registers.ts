@@ -10,6 +10,8 @@ export interface Change {
   expected?: readonly [key: string, version: number][]
   /** Null takes the register away. */
   set: readonly [key: string, value: unknown][]
+  /** Registers that are removed with their versions. An earlier release ignores this: see `pruning.ts`. */
+  drop?: readonly string[] | undefined
 }
 
 /** The cluster's metadata: versioned registers, ordered by nothing but their changes. Pure: the same changes give the same registers. */
@@ -23,7 +25,11 @@ export class Registers {
     return register?.value === null ? undefined : register
   }
 
-  /** 0: it was never set. One that was taken away has a version still, so that a change which is repeated does not bring it back. */
+  get version(): number {
+    return this.#version
+  }
+
+  /** 0: it was never set, or was dropped. One that was taken away has a version still, so that a change which is repeated does not bring it back. */
   versionOf(key: string): number {
     return this.#registers.get(key)?.version ?? 0
   }
@@ -33,11 +39,17 @@ export class Registers {
     for (const [key, { value }] of this.#registers) if (value !== null) yield key
   }
 
+  /** Keys of all registers that have a version. */
+  everSet(): Iterable<string> {
+    return this.#registers.keys()
+  }
+
   /** Applies a change as a whole, or not at all. Returns whether it took effect. */
-  apply({ expected = [], set }: Change): boolean {
+  apply({ expected = [], set, drop = [] }: Change): boolean {
     if (expected.some(([key, version]) => this.versionOf(key) !== version)) return false
     this.#version++
     for (const [key, value] of set) this.#registers.set(key, { value, version: this.#version })
+    for (const key of drop) this.#registers.delete(key)
     return true
   }
 

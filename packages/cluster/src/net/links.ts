@@ -223,9 +223,10 @@ export class Links {
   }
 
   /** Dials a node's main port, and tells the dialler how the node has answered. `events.onClosed` gets a refusal of credentials as a denial. */
-  #dialMain(address: Address, opening: Uint8Array | undefined, events: LinkEvents): Link {
+  #dialMain(address: Address, opening: Uint8Array | undefined, events: LinkEvents, callee?: number): Link {
     let refusalDenial: WalrusError | undefined
-    const link: Link = new Link(this.#options.machine, this.#dialler.to(address, opening), this.#hello(), {
+    const own = { ...this.#hello(), ...(callee !== undefined && { callee }) }
+    const link: Link = new Link(this.#options.machine, this.#dialler.to(address, opening), own, {
       ...events,
       onHello: (hello) => {
         this.#dialler.accepted(address)
@@ -246,12 +247,17 @@ export class Links {
     way.dialledMs = machine.nowMs()
     way.link = this.#open(
       (events) =>
-        this.#dialMain(address, opening, {
-          ...events,
-          // Another node may have the address by now, or this one, where that of the other is no destination.
-          onHello: (hello) =>
-            checkAddress?.(hello, address) ?? (hello.node === node ? events.onHello(hello) : notThere(node, address)),
-        }),
+        this.#dialMain(
+          address,
+          opening,
+          {
+            ...events,
+            // Another node may have the address by now, or this one, where that of the other is no destination.
+            onHello: (hello) =>
+              checkAddress?.(hello, address) ?? (hello.node === node ? events.onHello(hello) : notThere(node, address)),
+          },
+          node,
+        ),
       (ending, denial) => {
         if (this.#ways.get(node)?.includes(way) !== true) return
         if (ending === 'nobody' && this.#heardMs.delete(node)) onGone(node)

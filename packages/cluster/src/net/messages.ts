@@ -35,6 +35,14 @@ export interface Hello extends Versions {
   security?: { isSecure: boolean; version: number }
   /** The id of the sending node's object store. */
   store?: string
+  /** Random, for each start of a node. It tells two copies of a directory apart. */
+  start?: string
+  /** What the node's disk had when it started: see `node/disk-stamp.ts`. */
+  stamp?: number
+  /** The sender reads pruned metadata. */
+  canPrune?: boolean
+  /** The member that the sender expects at the address that it has dialled. */
+  callee?: number
 }
 
 /** A data thread's port, on the same host as the node's main port. */
@@ -96,9 +104,9 @@ export const VERSIONS: Versions = { version: PROTOCOL_VERSION, versionMin: 4 }
 export type NodeMessage =
   /**
    * The sender is there, and hears these nodes; left out: it has just started. It is not well while its threads or disks hang: others are
-   * to take its leases.
+   * to take its leases. `isCopied`: another process has greeted the sender with the receiver's id.
    */
-  | { to: 'beat'; places: Places; isWell: boolean; hears?: readonly number[] }
+  | { to: 'beat'; places: Places; isWell: boolean; hears?: readonly number[]; isCopied?: boolean }
   | { to: 'raft'; message: RaftMessage }
   | { to: 'copy'; partition: string; message: ReplicaMessage }
   /** One of `NodeCalls`. */

@@ -69,7 +69,7 @@ export const fingerprintOf = ({ all, allowPlain, unreadable }: Proofs): string =
   unreadable?.message ?? [allowPlain, ...all.map(({ id }) => id)].join(' ')
 
 const IF_PLAIN: Record<Proofs['kind'], string> = {
-  node: 'start that node with --secret-file, or this one with --allow-plain until all nodes have the secret',
+  node: "start that node with --secret-file, or this one with --allow-plain until all nodes have the secret. If this node has missed 'walrus cluster secure --undo', restart any other with its secret file and --allow-plain",
   token: 'start that node with --secret-file, or connect without a token (check WALRUS_TOKEN and WALRUS_TOKEN_FILE)',
   secret:
     'start that node with --secret-file, or connect without a secret (check WALRUS_SECRET and WALRUS_SECRET_FILE)',

@@ -19,8 +19,10 @@ import { type ClientListener, startListener } from '../text/listener.js'
 import { finishAdoption, refuseBackupAsDataDir } from './adoption.js'
 import { ClusterAdminApi } from './api/cluster-admin.js'
 import type { TextApi } from './api/text.js'
+import { BackgroundTasks } from './background-tasks.js'
 import { Balancer } from './balancer.js'
 import { moveFormerCursors } from './cursor-migration.js'
+import { DiskStamp } from './disk-stamp.js'
 import { Traffic } from './dispatch.js'
 import { FailureDetector } from './failure-detector.js'
 import { HANGING } from './http/health.js'
@@ -31,6 +33,7 @@ import { type Metric, measureNode } from './metrics.js'
 import type { NodeParts } from './node-parts.js'
 import { NodeSecurity } from './node-security.js'
 import { BEAT_MS, type FilledNodeOptions, GONE_MS, hasSecret } from './options.js'
+import { Pruner } from './pruner.js'
 import { Quorum } from './quorum.js'
 import { RaftVoters } from './raft-voters.js'
 import { Securing } from './securing.js'
@@ -71,6 +74,7 @@ export class ClusterNode {
     this.#machine = machine
     this.#options = options
     this.#parts.security = security
+    this.#parts.tasks = new BackgroundTasks((event) => this.#isEnded || options.onEvent?.(event))
     this.#directory = path.join(options.dataDir, `node-${options.nodeId}`)
     refuseBackupAsDataDir(fs, this.#directory)
     // Before the lock, which is written to the folder.
@@ -171,7 +175,7 @@ export class ClusterNode {
     })
     security.onChange = () => {
       parts.links.recheck()
-      void parts.securing.publishKeys().catch(() => {})
+      parts.tasks.watch("publishing the secret's key ids", parts.securing.publishKeys())
     }
     const port = await parts.links.listen({ host: raftHost, port: raftPort })
     const own: Address = { host: raftAdvertiseHost ?? raftHost, port }
@@ -223,6 +227,9 @@ export class ClusterNode {
       },
       this.#standing.identity.places,
     )
+    this.#standing.peers = parts.neighbours
+    parts.stamp = new DiskStamp(this.#standing, parts)
+    parts.pruner = new Pruner({ ...parts, machine })
     const user = this.#system.spawn(
       defineActor<RaftUser & ReplicaUser>(() => this.#traffic.user()),
       { mailbox: { bytes: MAILBOX_BYTES } },
@@ -302,7 +309,7 @@ export class ClusterNode {
       other: { opening: OPENING, accept: (socket, incoming) => connections.accept(socket, incoming) },
     })
     if (this.#options.kafkaPort !== undefined) await this.#listenForKafka(this.#options.kafkaPort)
-    await register(this.#options, this.#standing, parts, this.#openDoor)
+    await register(machine, this.#options, this.#standing, parts, this.#openDoor)
     this.#isRegistered = true
     void moveFormerCursors(machine, parts)
     finishAdoption(machine.fs, this.#directory)
@@ -341,8 +348,17 @@ export class ClusterNode {
       this.#parts.neighbours.beat()
       if (this.#closing === undefined) this.#parts.balancer.beat()
       if (this.#closing === undefined && this.#isRegistered) this.#parts.tier?.beat()
+      if (this.#closing === undefined && this.#isRegistered && this.#parts.neighbours.isWell) this.#maintain()
+      // It fails only with the Raft peer, which is reported.
       void this.#lookForMajority().catch(() => {})
     })
+  }
+
+  #maintain(): void {
+    const { tasks, stamp, pruner } = this.#parts
+    tasks.run('writing node.json', () => this.#standing.notePruned())
+    tasks.run('stamping the disk', () => stamp.beat())
+    tasks.run('pruning the metadata', () => pruner.beat())
   }
 
   #peerFailed(message: string): void {
@@ -425,6 +441,8 @@ export class ClusterNode {
       groups: this.#parts.groups,
       tier: this.#parts.tier,
       kafka: this.#parts.kafka,
+      members: [...this.#parts.catalog.nodes.keys()],
+      isAlive: (id) => this.#parts.neighbours.isAlive(id),
       status: () => this.status(),
     })
   }

@@ -27,7 +27,8 @@ export async function moveFormerCursors(machine: Machine, parts: NodeParts): Pro
     try {
       await copyCursors(await readCursors(parts), parts)
       await topics.delete(FORMER_CURSORS_TOPIC, createdMs)
-    } catch {
+    } catch (error) {
+      parts.tasks.failed('moving the cursors of GET', error)
       await pause(machine, AGAIN_MS)
     }
   }

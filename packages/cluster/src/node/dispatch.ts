@@ -72,8 +72,8 @@ export class Traffic implements ReplicaOutlet {
       propose: (partition, lease) => void this.propose(partition, lease),
       failed: (partition, message) => this.copyFailed(partition, message),
       trim: (partition, lease, before, isLost = false) => {
-        const { tier, topics } = this.#parts
-        void (tier?.trim(partition, lease, before, isLost) ?? topics.trim(partition, lease, before)).catch(() => {})
+        const { tier, topics, tasks } = this.#parts
+        tasks.watch('trimming', tier?.trim(partition, lease, before, isLost) ?? topics.trim(partition, lease, before))
       },
       fetchProducers: (partition, offset) => void this.#parts.tier?.fetchProducers(partition, offset),
       upkeepFailed: (partition, message) => this.upkeepFailed(partition, message),
@@ -125,7 +125,7 @@ export class Traffic implements ReplicaOutlet {
   async propose(partition: string, { number, ...lease }: Lease): Promise<void> {
     const { metadata, catalog } = this.#parts
     const key = leaseKey(partition, number)
-    if (metadata.registers.get(key) !== undefined || catalog.isDeleted(partition)) return
+    if (number <= (catalog.chains.get(partition)?.at(-1)?.number ?? 0) || catalog.isDeleted(partition)) return
     // A removal that is decided first has not seen this lease, whose partition leader may be its only replica.
     if (catalog.isRemoved(lease.holder)) return
     const holder = nodeKey(lease.holder)
@@ -154,13 +154,14 @@ export class Traffic implements ReplicaOutlet {
       expected.push([historyKey(partition), metadata.registers.versionOf(historyKey(partition))])
       set.push(catalog.epochFor(partition, lease.first, this.#proposedMs.get(key)!))
     }
-    await metadata.change({ expected, set }).catch(() => {})
+    await metadata.change({ expected, set }).catch((error) => this.#parts.tasks.failed('taking a lease', error))
     this.#proposedMs.delete(key)
   }
 
   /** What another node says. */
   receive(from: number, message: NodeMessage): void {
     if (this.isClosing && message.to !== 'raft' && message.to !== 'copy') return
+    if (message.to === 'beat' && message.isCopied === true) this.#parts.stamp?.wake()
     if (message.to === 'beat') this.#parts.neighbours?.heard(from, message)
     else if (message.to === 'raft') this.#parts.peer?.tell.receive(message.message)
     else if (message.to === 'copy') this.#receiveCopy(from, message)
@@ -265,7 +266,7 @@ export class Traffic implements ReplicaOutlet {
     const nodes = [...catalog.nodes].map(([id, { generation, host, port }]) => [id, { generation, host, port }])
     neighbours.learn(Object.fromEntries(nodes) as Places)
     // The node that left may have had a vote, which this node can take now.
-    void peerGroup?.becomeVoter().catch(() => {})
+    if (peerGroup !== undefined) this.#parts.tasks.watch('becoming a voter', peerGroup.becomeVoter())
     neighbours.look()
   }
 
@@ -277,6 +278,7 @@ export class Traffic implements ReplicaOutlet {
 
   #dropDeleted(): void {
     const { catalog, door, groups, programs } = this.#parts
+    this.#parts.pruner.wake()
     door.dropDeleted()
     groups.dropDeleted()
     this.#parts.schedule.dropDeleted()

@@ -44,6 +44,8 @@ export class FailureDetector {
   readonly #hears = new Map<number, readonly number[] | undefined>()
   /** For how many beats in a row each node has been missing, once it was alive. */
   readonly #missedBeats = new Map<number, number>()
+  /** Nodes whose id another process has used since the last beat. */
+  readonly #copied = new Set<number>()
 
   constructor(options: FailureDetectorOptions, places: Places) {
     const { node, generation, own } = options
@@ -111,9 +113,10 @@ export class FailureDetector {
       .filter((id) => id !== node)
     // A node that has just started hears no others yet, which means nothing.
     const isOld = machine.nowMs() - this.#beganMs >= this.#options.goneMs
-    const hears = isOld ? { hears: others.filter((id) => this.#isHeard(id)) } : {}
+    const hears = isOld ? { hears: others.filter((id) => this.isHeard(id)) } : {}
     for (const id of others) {
-      links.send(id, { to: 'beat', places: this.#places, isWell: this.isWell, ...hears })
+      const copied = this.#copied.delete(id) && { isCopied: true }
+      links.send(id, { to: 'beat', places: this.#places, isWell: this.isWell, ...hears, ...copied })
       if (!this.#isConnected(id)) links.renew(id)
     }
     this.#keep()
@@ -156,19 +159,23 @@ export class FailureDetector {
     return id === this.#options.node || (this.#isConnected(id) && !this.#unwell.has(id))
   }
 
-  #isHeard(id: number): boolean {
+  reportCopy(id: number): void {
+    this.#copied.add(id)
+  }
+
+  isHeard(id: number): boolean {
     return this.#options.links.silentMs(id) < this.#options.goneMs
   }
 
   /** Whether the two hear each other. A node that is heard, and hears nothing, can do nothing for others. */
   #isConnected(id: number): boolean {
-    return this.#isHeard(id) && (this.#hears.get(id)?.includes(this.#options.node) ?? true)
+    return this.isHeard(id) && (this.#hears.get(id)?.includes(this.#options.node) ?? true)
   }
 
   /** Who can do its part, as the node hears it. Whose process has ended, or who is not well, this node may know better. */
   #heardBy(id: number): readonly number[] | undefined {
     const { links } = this.#options
-    if (!this.#isHeard(id)) return undefined
+    if (!this.isHeard(id)) return undefined
     return this.#hears.get(id)?.filter((other) => Number.isFinite(links.silentMs(other)) && !this.#unwell.has(other))
   }
 }

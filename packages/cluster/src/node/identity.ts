@@ -26,6 +26,12 @@ export interface Identity {
   /** The newest state of its cluster that it has learned. Left out: the cluster was never secure. */
   security?: SecurityNote
   store?: StoreNote | undefined
+  /** See `disk-stamp.ts`. Left out: an earlier release has run last, or the node has never registered. */
+  stamp?: number
+  /** See `PrunedEntry.isFinal`. */
+  isPruned?: boolean
+  /** It began a cluster, and then another cluster's node took it for a member: its own disk may not be mounted. */
+  isContested?: boolean
 }
 
 /** The object store that the node was last started with. */
@@ -40,6 +46,9 @@ export interface StoreNote {
 /** Stored as `excluded` beside an active store. An earlier release prints it and ends, instead of taking the store's records for lost. */
 const NO_ROLLBACK =
   "this node's cluster keeps records in an object store, which this release cannot read; run the newer release again"
+/** The same beside `isPruned`. */
+const NO_ROLLBACK_PRUNED =
+  "this node's cluster has pruned its metadata, which this release cannot read; run the newer release again"
 
 /** Reads who the node is, and counts this start, durably: what an earlier incarnation has said is never taken for this one's. */
 export function beginLife(machine: Machine, directory: string, node: number, hasSecret: boolean): Identity {
@@ -62,7 +71,7 @@ export function refuseIfSecure(identity: Identity | undefined, directory: string
 }
 
 export function secretMissing(directory: string): WalrusError {
-  const message = `${directory} belongs to a secure cluster; start the node with its secret (--secret-file, the option secretFile, or WALRUS_SECRET_FILE). To run without a secret, first run 'walrus cluster secure --undo' while this node is up`
+  const message = `${directory} belongs to a secure cluster; start the node with its secret (--secret-file, the option secretFile, or WALRUS_SECRET_FILE). To run without a secret, first run 'walrus cluster secure --undo' while this node is up. If that was done while it was down, start it and one other node with the same secret file and --allow-plain`
   return new WalrusError('INVALID_ARGUMENT', message, { field: 'secretFile' })
 }
 
@@ -77,7 +86,8 @@ function newIdentity({ fs, randomBytes }: Machine, directory: string, node: numb
 }
 
 export function writeIdentity(fs: FileSystem, directory: string, identity: Identity): void {
-  const excluded = identity.excluded || (identity.store?.isActive ? NO_ROLLBACK : '')
+  const excluded =
+    identity.excluded || (identity.isPruned ? NO_ROLLBACK_PRUNED : identity.store?.isActive ? NO_ROLLBACK : '')
   publishFile(fs, directory, IDENTITY_FILE, Buffer.from(`${JSON.stringify({ ...identity, excluded })}\n`))
 }
 
@@ -96,6 +106,9 @@ export function readIdentity(fs: FileSystem, directory: string): Identity | unde
       excluded = '',
       security,
       store,
+      stamp,
+      isPruned,
+      isContested,
     } = JSON.parse(text) as Identity
     if (Number.isSafeInteger(node) && Number.isSafeInteger(generation) && typeof disk === 'string') {
       const identity = {
@@ -105,8 +118,11 @@ export function readIdentity(fs: FileSystem, directory: string): Identity | unde
         isFounder: isFounder === true,
         generation,
         places,
-        excluded: excluded === NO_ROLLBACK ? '' : excluded,
+        excluded: [NO_ROLLBACK, NO_ROLLBACK_PRUNED].includes(excluded) ? '' : excluded,
         ...(store && { store }),
+        ...(Number.isSafeInteger(stamp) && { stamp: stamp! }),
+        ...(isPruned === true && { isPruned }),
+        ...(isContested === true && { isContested }),
       }
       if (security === undefined) return identity
       if (typeof security.isSecure === 'boolean' && Number.isSafeInteger(security.version))

@@ -26,9 +26,18 @@ export async function belong(
   standing: NodeMembership,
   links: Links,
 ): Promise<void> {
-  const { nodeId, join, onEvent } = options
+  const { nodeId, join, peers, onEvent } = options
   requireReachable(own.host, join)
-  if (standing.identity.cluster !== '') return requireSameCluster(join, standing, links)
+  if (standing.identity.isContested) {
+    // The other cluster's nodes end this one again, before it serves.
+    await Promise.race([
+      Promise.all([pause(machine, FOUNDING_MS), requireOwnPeers(peers, standing, links)]),
+      standing.excluded,
+    ])
+    standing.remember({ isContested: false })
+  }
+  // A node that knows others is in its cluster. The one that it names may be astray, with its disk not mounted.
+  if (standing.identity.cluster !== '') return standing.isAlone ? requireSameCluster(join, standing, links) : undefined
   if (join.length > 0) {
     if (isAdopted(machine.fs, standing.directory)) {
       const message = `${standing.directory} has an adopted log, which begins a cluster of its own; start this node without --join, and have the others join it`
@@ -44,9 +53,10 @@ export async function belong(
     standing.remember(joined)
     return
   }
-  await pause(machine, FOUNDING_MS)
+  // The members may not know this address. Their greetings tell whether they have a cluster.
+  await Promise.allSettled([pause(machine, FOUNDING_MS), ...peers.map((peer) => links.at(peer).places({}))])
   if (standing.isKnownElsewhere) {
-    const message = `${standing.directory} is empty, but the cluster already has a node ${nodeId} with another disk; start a node with a new id and --join, then 'walrus cluster remove ${nodeId}'`
+    const message = `${standing.directory} is empty, but the cluster already has a node ${nodeId} with another disk; mount that disk, or start a node with a new id and --join, then 'walrus cluster remove ${nodeId}'`
     throw new WalrusError('INVALID_ARGUMENT', message, { field: 'dataDir' })
   }
   const security = isTlsOnly(options) && { security: { isSecure: true, version: 0 } }
@@ -72,6 +82,17 @@ async function requireSameCluster(
     const astray = astrayError(directory, address, error)
     if (astray !== undefined) throw astray
   }
+}
+
+async function requireOwnPeers(peers: readonly Address[], standing: NodeMembership, links: Links): Promise<void> {
+  const ask = async (peer: Address): Promise<void> => {
+    const answer = await links
+      .at(peer)
+      .places({})
+      .catch((error: Error) => error)
+    if (astrayError(standing.directory, peer, answer) !== undefined) standing.contest(peer)
+  }
+  await Promise.all(peers.map(ask))
 }
 
 /** What ends the node, if the member at that address has answered that it belongs to another cluster. */
@@ -112,9 +133,11 @@ export async function joinCluster({ machine, links, addresses, own, onWaiting }:
 export async function takeIn(
   joining: Hello & Address,
   { identity }: NodeMembership,
-  { neighbours, catalog, peerGroup }: NodeParts,
+  { neighbours, metadata, catalog, peerGroup }: NodeParts,
 ): Promise<Joined> {
   const { node, disk, host, port } = joining
+  // A member that has just started does not know yet which disk that id had.
+  await metadata.refresh()
   const mismatch = storeMismatch(joining, identity, catalog)
   if (mismatch !== undefined) throw new WalrusError('INVALID_ARGUMENT', mismatch, { field: 'store' })
   const own = neighbours.places[identity.node].host
@@ -147,18 +170,22 @@ export async function announce(
       const astray = astrayError(standing.directory, address, error)
       const isDoubtful = Object.keys(neighbours.places).length === 1 && join.includes(address)
       if (astray !== undefined && isDoubtful) return standing.end(astray)
+      if (astray !== undefined) standing.contest(address)
       const reason = `${reasonOf(error as WalrusError)}, and this node serves a cluster of its own`
       if (isDoubtful && !isTold) onEvent?.({ type: 'joining', reason })
-      isTold ||= isDoubtful
+      else if (astray !== undefined && !isTold)
+        onEvent?.({ type: 'refused', reason: `${nameOf(address)} ${OTHER_CLUSTER}` })
+      isTold ||= isDoubtful || astray !== undefined
     }
   }
 }
 
 /** Tells the cluster where this incarnation of the node is, and gets a vote for it. `listener`: where it listens for clients. */
 export async function register(
+  machine: Machine,
   options: FilledNodeOptions,
   standing: NodeMembership,
-  { metadata, catalog, copies, peerGroup, security, securing, kafka }: NodeParts,
+  { metadata, catalog, copies, peerGroup, security, securing, kafka, stamp }: NodeParts,
   listener: Address,
 ): Promise<void> {
   const key = nodeKey(options.nodeId)
@@ -178,13 +205,19 @@ export async function register(
   if (kafka !== undefined) entry.kafka = options.kafkaAdvertise ?? { host: clientHost, port: kafka.address.port }
   await security.refresh()
   if (standing.storeError !== undefined) throw standing.storeError
+  if (standing.isExcluded()) return standing.excluded
   copies.open()
+  const raised = stamp.raiseOnDisk()
+  if (raised !== undefined) entry.stamp = raised
+  entry.start = standing.hello().start!
   for (let isDone = false; !isDone; ) {
     await metadata.refresh()
     if (standing.storeError !== undefined) throw standing.storeError
     // Two may have joined by one id at the same time.
     if (standing.isExcluded()) return
-    const isDraining = catalog.nodes.get(options.nodeId)?.isDraining ?? false
+    const before = catalog.nodes.get(options.nodeId)
+    const isDraining = before?.isDraining ?? false
+    entry.canPruneSinceMs = before === undefined ? 0 : (before.canPruneSinceMs ?? machine.dateMs())
     const { fields, expected } = securing.registration()
     isDone = await metadata.change({
       expected: [

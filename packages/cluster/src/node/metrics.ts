@@ -44,6 +44,8 @@ export interface Measured {
   ports: AdmissionReport
   expiries: Expiry[]
   status: () => Promise<RaftStatus>
+  members: readonly number[]
+  isAlive: (node: number) => boolean
 }
 
 /** What the node knows of itself. All parts are asked at the same time, and one that does not answer is left out. */
@@ -57,6 +59,7 @@ export async function measureNode(measured: Measured): Promise<Metric[]> {
     ofSecurity,
     ofGroups,
     ofRaft,
+    ofMembers,
     ofDisk,
     ofStore,
     ofActors,
@@ -206,6 +209,14 @@ async function ofRaft({ status }: Measured): Promise<Metric[]> {
     metric('walrus_raft_leader', 'Id of the Raft leader, or 0 if none is known', leader),
     metric('walrus_raft_term', 'Term of the metadata', term),
     metric('walrus_raft_committed_index', 'Last committed change of the metadata', committed),
+  ]
+}
+
+async function ofMembers({ members, isAlive }: Measured): Promise<Metric[]> {
+  const missing = members.filter((id) => !isAlive(id))
+  return [
+    metric('walrus_members', 'Nodes that belong to the cluster', members.length),
+    metric('walrus_members_missing', 'Members that do not answer this node, or report that they hang', missing.length),
   ]
 }
 

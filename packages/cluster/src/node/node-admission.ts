@@ -9,7 +9,7 @@ import type { Identity } from './identity.js'
  * number of a node's starts never falls.
  */
 export function refusalOf(hello: Hello, own: Identity, catalog: Catalog | undefined): Refusal | undefined {
-  const { node, generation, disk, cluster, at } = hello
+  const { node, generation, disk, cluster, at, start, stamp } = hello
   const forNow = (reason: string): Refusal => ({ reason, isFinal: false })
   const forEver = (reason: string): Refusal => ({ reason, isFinal: true })
   if (own.cluster !== '' && cluster !== '' && cluster !== own.cluster)
@@ -21,10 +21,17 @@ export function refusalOf(hello: Hello, own: Identity, catalog: Catalog | undefi
   // A node that joins is told by the answer to that.
   const mismatch = cluster === '' ? undefined : storeMismatch(hello, own, catalog)
   if (mismatch !== undefined) return forNow(mismatch)
+  if (catalog.isPruned && hello.canPrune !== true)
+    return forNow(`this cluster has pruned its metadata, which the release of node ${node} cannot read; upgrade it`)
   const known = catalog.nodes.get(node)
   if (known === undefined) return undefined
   if (known.disk !== disk) return forEver(otherDisk(node))
-  const isElsewhere = at !== undefined && (at.host !== known.host || at.port !== known.port)
+  const isOtherStart = start !== undefined && known.start !== undefined && start !== known.start
+  if (isOtherStart && stamp !== undefined && stamp < (known.stamp ?? 0))
+    return forEver(
+      `node ${node} ${OLDER_COPY}, and has run since at ${known.host}:${known.port}; use that node's current directory. If it is lost, start a node with a new id and an empty directory, then 'walrus cluster remove ${node}'. To restore a backup, stop all nodes and restore them all`,
+    )
+  const isElsewhere = isOtherStart || (at !== undefined && (at.host !== known.host || at.port !== known.port))
   if (known.generation < generation || (known.generation === generation && !isElsewhere)) return undefined
   return forEver(
     `node ${node} was started from another copy of this directory, at ${known.host}:${known.port}, and may have newer records there; use that copy, and start any further node with a new id and an empty directory`,
@@ -45,7 +52,9 @@ export const isStoreOf = (store: string, cluster: string): boolean => store.star
 export const storeNeeded = (node: number, url: string): string =>
   `this cluster keeps records in the object store ${url}; start node ${node} with that store (--store, or the option store), and with a release that supports it`
 
+export const OLDER_COPY = 'was started from an older copy of its directory'
+
 export const OTHER_CLUSTER = 'belongs to another cluster'
 
 export const otherDisk = (node: number): string =>
-  `node ${node} has another disk in this cluster; start it with a new id and an empty directory, then 'walrus cluster remove ${node}'`
+  `node ${node} has another disk in this cluster; mount that disk, or start it with a new id and an empty directory, then 'walrus cluster remove ${node}'`

@@ -21,6 +21,7 @@ export function levelOf(event: NodeEvent): Level {
     case 'peer-failed':
     case 'thread-failed':
     case 'tier-failed':
+    case 'task-failed':
       return 'error'
     case 'security':
     case 'kafka':
@@ -68,6 +69,7 @@ export function textOf(event: NodeEvent): string {
       : `the object store fails ${event.activity}: ${event.message}`
   }
   if (event.type === 'tier-failed') return `${event.partition}: ${event.message}`
+  if (event.type === 'task-failed') return `${event.task} failed, and is tried again: ${event.message}`
   if (event.type === 'joining') return `${event.reason}; trying again`
   if (event.type === 'excluded') return `this node is shutting down: ${event.reason}`
   if (event.type === 'majority') {

@@ -12,10 +12,13 @@ import type { ScheduleApi } from './api/schedule.js'
 import type { TextApi } from './api/text.js'
 import type { TokenApi } from './api/tokens.js'
 import type { TopicAdminApi } from './api/topic-admin.js'
+import type { BackgroundTasks } from './background-tasks.js'
 import type { Balancer } from './balancer.js'
+import type { DiskStamp } from './disk-stamp.js'
 import type { FailureDetector } from './failure-detector.js'
 import type { KafkaListener } from './kafka/listener.js'
 import type { NodeSecurity } from './node-security.js'
+import type { Pruner } from './pruner.js'
 import type { RaftVoters } from './raft-voters.js'
 import type { Replicas } from './replicas.js'
 import type { Securing } from './securing.js'
@@ -28,12 +31,15 @@ import type { Topics } from './topics.js'
 /** What a node consists of. The parts start one after the other: what comes for one before is lost, and said again. */
 export interface NodeParts {
   security: NodeSecurity
+  tasks: BackgroundTasks
   securing: Securing
   links: Links
   connections: ClientConnections
   metadata: Metadata
   catalog: Catalog
   neighbours: FailureDetector
+  stamp: DiskStamp
+  pruner: Pruner
   /** The replicas of thread 0. */
   main: ThreadReplicas
   copies: Replicas

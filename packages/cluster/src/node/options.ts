@@ -104,6 +104,8 @@ export type NodeEvent =
   | { type: 'upkeep-failed'; partition: string; message: string }
   /** The node's Raft peer: it restarts until the disk accepts its writes. */
   | { type: 'peer-failed'; message: string }
+  /** Other work that has no caller. It is tried again. */
+  | { type: 'task-failed'; task: string; message: string }
   | { type: 'refused'; reason: string }
   /** The node has no part in its cluster any more, and ends. */
   | { type: 'excluded'; reason: string }

@@ -35,8 +35,9 @@ export interface ReplicasOptions {
 
 interface RunningReplica extends StartedReplica {
   host: ReplicaHost
-  /** What it was told: the number of leases, `Catalog.localFirst`, and the settings. */
+  /** What it was told: how many leases and which newest one, `Catalog.localFirst`, and the settings. */
   leases: number
+  newest: number
   trimmed: number
   entry: TopicEntry
   /** `moved`: it is to end, and its successor is on the way. */
@@ -147,12 +148,16 @@ export class Replicas {
     const { topic } = partitionOf(partition)
     const { inlet } = copy
     const [trimmed, entry] = [catalog.localFirst(partition), catalog.topics.get(topic)!]
-    const leases = catalog.chains.get(partition)!.slice(copy.leases)
+    const chain = catalog.chains.get(partition)!
+    const newest = chain.at(-1)!.number
+    const isPruned = chain.length - copy.leases !== newest - copy.newest
     // A partition leader shows nothing that was trimmed before its lease.
     if (trimmed > copy.trimmed) inlet.trim(trimmed)
     if (entry !== copy.entry) inlet.configure(topicConfigOf(topic, entry), limitsOf(topic))
-    if (leases.length > 0) inlet.addLeases(leases)
-    Object.assign(copy, { trimmed, entry, leases: copy.leases + leases.length })
+    Object.assign(copy, { trimmed, entry })
+    if (newest === copy.newest) return
+    inlet.addLeases(chain.slice(isPruned ? 0 : copy.leases))
+    Object.assign(copy, { leases: chain.length, newest })
   }
 
   /** Where the partition's replica is running. */
@@ -205,7 +210,7 @@ export class Replicas {
       const config = topicConfigOf(topic, entry)
       const start = { key, config, partition, limits: limitsOf(topic), hasStore, ...succession }
       const { ref, inlet, read, release, ended } = await host.start(start)
-      const copy: RunningReplica = { ref, inlet, read, release, ended, host, leases: 0, trimmed: 0, entry }
+      const copy: RunningReplica = { ref, inlet, read, release, ended, host, leases: 0, newest: 0, trimmed: 0, entry }
       void ended.then(({ error }) => {
         if (this.#running.get(key) === copy) this.#running.delete(key)
         if (copy.move !== 'moved') this.#ended(key, host, error)

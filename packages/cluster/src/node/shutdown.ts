@@ -1,9 +1,9 @@
 // Graceful shutdown of a node: it finishes the requests in flight and hands its leases over before it stops.
 
-import type { Metadata } from '../controller/metadata.js'
 import { type Machine, pause } from '../machine.js'
-import { type Catalog, nodeKey } from '../metadata/catalog.js'
+import type { Catalog } from '../metadata/catalog.js'
 import type { ClientListener } from '../text/listener.js'
+import type { DiskStamp } from './disk-stamp.js'
 import type { FailureDetector } from './failure-detector.js'
 import type { RaftVoters } from './raft-voters.js'
 import type { Replicas } from './replicas.js'
@@ -12,7 +12,7 @@ export interface ShutdownOptions {
   machine: Machine
   node: number
   catalog: Catalog
-  metadata: Metadata
+  stamp: DiskStamp
   peerGroup: RaftVoters
   neighbours: FailureDetector
   copies: Replicas
@@ -71,14 +71,12 @@ async function handOver({
   machine,
   node,
   catalog,
-  metadata,
+  stamp,
   peerGroup,
   neighbours,
   copies,
 }: ShutdownOptions): Promise<void> {
-  const key = nodeKey(node)
-  const expected: [string, number][] = [[key, metadata.registers.versionOf(key)]]
-  await metadata.change({ expected, set: [[key, { ...catalog.nodes.get(node), isLeaving: true }]] })
+  await stamp.raise({ isLeaving: true })
   while (!(await copies.leave())) await pause(machine, LOOK_MS)
   await peerGroup.giveLead([...catalog.nodes.keys()].filter((id) => id !== node && neighbours.isAlive(id)))
 }

@@ -205,14 +205,15 @@ export class Topics {
 
   /**
    * Has all replicas forget the records before, which were committed by the partition
-   * leader of that lease. Resolves to false if there is a later lease:
+   * leader of that lease. Resolves to false if the topic is deleted, or there is a later lease:
    * each partition leader knows of all trims before its lease, and an operator may have given the records up.
    */
   async trim(partition: string, lease: number, before: number, signal?: AbortSignal): Promise<boolean> {
     const { registers } = this.#metadata
     const [key, next] = [trimmedKey(partition), leaseKey(partition, lease + 1)]
     while (this.#catalog.trimmed(partition) < before) {
-      if (registers.versionOf(next) > 0) return false
+      const newest = this.#catalog.chains.get(partition)?.at(-1)
+      if (newest === undefined || newest.number > lease) return false
       await this.#metadata.change(
         {
           expected: [

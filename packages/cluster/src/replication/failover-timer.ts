@@ -31,13 +31,13 @@ export class FailoverTimer {
     this.#vacantLease = lease
   }
 
-  /** To be asked with each beat while the replica follows. */
-  isDue(lease: Lease): boolean {
+  /** To be asked with each beat while the replica follows. `delayMs` lets the other replicas go first. */
+  isDue(lease: Lease, delayMs = 0): boolean {
     const { nowMs } = this.#state
     const isHeld = this.#isHeld(lease)
     this.#hasSeenLeader ||= isHeld
     if (isHeld || this.#mayNotHaveHeard(lease)) this.#dueMs = undefined
-    else this.#dueMs ??= nowMs + this.#patience(lease)
+    else this.#dueMs ??= nowMs + delayMs + this.#patience(lease)
     if (this.#dueMs === undefined || nowMs < this.#dueMs) return false
     this.#dueMs = undefined
     return true

@@ -6,7 +6,7 @@ import type { Fed, Feed } from './messages.js'
 import { MissingPrefix } from './missing-prefix.js'
 import type { ReplicaState } from './replica-state.js'
 import { Replicator } from './replicator.js'
-import { agreedEnd } from './truncation.js'
+import { cutStale } from './truncation.js'
 
 /**
  * How long a failover that could continue alone waits for a replica whose node is alive. Its disk may have failed. Longer than a fenced leader
@@ -37,7 +37,7 @@ export class Failover {
     this.epoch = lease.number + 1
     this.#state = state
     this.#lease = lease
-    log.cut(agreedEnd(chain, log))
+    cutStale(chain, log)
     // A trim has gone beyond the end of the only replica that is left. No offset is given twice.
     if (lease.copies.length === 1 && log.next < trimmed) {
       // The store's entries are the later ones, but it soon forgets producers without a name.

@@ -4,7 +4,7 @@ import { type Beginning, decodeProducers } from '@walrus-log/core'
 import { checkBatches } from './checked-batches.js'
 import type { Fed, Feed } from './messages.js'
 import type { ReplicaState } from './replica-state.js'
-import { agreedEnd } from './truncation.js'
+import { agreedEnd, cutStale, hasStale } from './truncation.js'
 
 /** Invariant: from its first answer to a writer on, this replica's log is a prefix of the writer's. */
 export class Follower {
@@ -20,7 +20,7 @@ export class Follower {
     const { log, chain } = this.#state
     // A failover whose own disk has failed may begin again with less than it had.
     if (this.#source?.node !== node || this.#source.epoch !== feed.epoch || feed.next < log.next) {
-      if (agreedEnd(chain, log) < log.next && !log.loan.reclaim()) return undefined
+      if (hasStale(chain, log) && !log.loan.reclaim()) return undefined
       if (this.#begin(node, feed) === 'ahead') return 'ahead'
     }
     this.#source!.session = feed.session
@@ -37,13 +37,12 @@ export class Follower {
 
   #begin(node: number, { epoch, lease, session, next }: Feed): 'ahead' | undefined {
     const { log, chain } = this.#state
-    const agreed = agreedEnd(chain, log)
     const isRecovery = epoch > lease
     if (isRecovery) {
-      if (agreed > next) return 'ahead'
+      if (agreedEnd(chain, log) > next) return 'ahead'
       log.fence(epoch)
     }
-    log.cut(agreed)
+    cutStale(chain, log)
     this.#source = { node, epoch, session }
     return undefined
   }

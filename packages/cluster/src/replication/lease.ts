@@ -2,8 +2,26 @@ import type { Lease } from '../metadata/catalog.js'
 
 export type { Lease } from '../metadata/catalog.js'
 
-/** All leases of a partition, from the first one on. */
+/** A partition's leases in order, with the first and the newest. Others may have been pruned: see `metadata/pruning.ts`. */
 export type Chain = readonly Lease[]
+
+/**
+ * The offset at which a lease ends; infinite for the newest. That is where any later lease begins, because a rescue's lease may begin
+ * before older ones. The first lease of an adopted log stands for all epochs up to its own.
+ */
+export function leaseEnd(chain: Chain, number: number): number {
+  let end = Number.POSITIVE_INFINITY
+  for (let index = chain.length - 1; index > 0 && chain[index].number > number; index--)
+    end = Math.min(end, chain[index].first)
+  return end
+}
+
+/** Whether `leaseEnd` may be too high for that lease. All its records are trimmed then. */
+export function isEndForgotten(chain: Chain, number: number): boolean {
+  for (let index = chain.length - 1; index > 0 && chain[index].number > number; index--)
+    if (chain[index].isAfterPruned) return true
+  return false
+}
 
 /** How many records each lease has, but for the newest one. */
 export function recordCounts(chain: Chain): number[] {

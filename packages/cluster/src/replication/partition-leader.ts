@@ -30,7 +30,7 @@ const JOIN_BEATS = 2
 const STUCK_BEATS = 10
 /** How long a leader looks for records that it lacks before it warns. */
 const WARN_BEATS = 20
-/** After this many leases of a partition they become twice as long: the metadata keeps them all, and must stay small. */
+/** After this many leases of a partition they become twice as long: the metadata keeps all that have records, and must stay small. */
 const LEASES_OF_A_LENGTH = 1000
 
 /** A submission whose records are in the log, and not committed yet. */

@@ -1,6 +1,7 @@
 // One replica's files. Unlike a single-host log, batches keep the offset and epoch that their partition leader gave them,
 // the tail can be truncated at any batch, and everything written is readable, committed or not.
 
+import path from 'node:path'
 import {
   assert,
   type Beginning,
@@ -34,6 +35,8 @@ import { SyncedOffset } from './synced-offset.js'
 
 export { type Batches, PIECE_BYTES } from './replica-reader.js'
 
+const PROBE_FILE = 'room.tmp'
+
 /** Totals for a replica's files since its actor started. */
 export interface ReplicaCounts {
   records: number
@@ -56,6 +59,8 @@ export class ReplicaLog {
   readonly rolled: RolledSegment[] = []
   /** How long the last attempt to open the files took. */
   openingMs = 0
+  /** Size of the last append, also if that has failed. */
+  appendBytesLast = 0
   /** As of the last `open`. */
   foreignTail: ForeignTail | undefined
   /** Called when a sync fails that no caller of `sync` waits for, such as a checkpoint's. Treat it as a failed `sync`. */
@@ -189,6 +194,7 @@ export class ReplicaLog {
    */
   append(region: Region, bytes: number, epoch?: number, from = 0): void {
     const first = this.next
+    this.appendBytesLast = bytes
     this.#appender.stage(this.#log, region, bytes, epoch, from)
     this.counted.records += this.next - first
     this.counted.bytes += bytes
@@ -341,6 +347,25 @@ export class ReplicaLog {
     const { fs, directory } = this.#options
     this.forget(offset)
     removeForgotten(fs, directory, this.#syncer.durable.baseOffset, loadState(fs, directory).producersSince)
+  }
+
+  /** Whether the disk takes that many bytes now. It writes them, because free blocks say nothing about quotas and reserves. */
+  hasRoom(bytes: number): boolean {
+    const { fs, directory } = this.#options
+    const probe = path.join(directory, PROBE_FILE)
+    try {
+      if (fs.exists(probe)) fs.remove(probe)
+      const file = fs.open(probe, 'create')
+      try {
+        file.write(new Uint8Array(bytes), 0, bytes, 0)
+      } finally {
+        file.close()
+        fs.remove(probe)
+      }
+      return true
+    } catch {
+      return false
+    }
   }
 
   /** See `purged`. */

@@ -117,7 +117,7 @@ function runReplica(
     failed: (error) => void user.tell.upkeepFailed(key, (error as Error).message),
   })
   const failureText = (): string | null => {
-    const failure = partition.failure ?? partition.unreadable
+    const failure = partition.failure ?? partition.shortage ?? partition.unreadable
     if (failure === undefined) return null
     const { message } = failure as Error
     const copies = partition.lease?.copies.length ?? limits.copiesWanted

@@ -12,13 +12,28 @@ import { PartitionLeader } from './partition-leader.js'
 import type { Batches, ReplicaLog } from './replica-log.js'
 import type { NodeView, PartitionLimits, ReplicaServices, ReplicaState } from './replica-state.js'
 import type { Settled, Submission } from './submission.js'
-import { agreedEnd } from './truncation.js'
+import { agreedEnd, hasStale } from './truncation.js'
 
 /** How often files that have failed are tried again. */
 const MEND_MS = 1000
 /** To open them may mean to read much, which holds up the thread. So the pause grows by this multiple of the time that took. */
 const MEND_OPENINGS = 20
 const MEND_MS_MAX = 30_000
+/** A replica without room lets the others fail over first. */
+const SHORTAGE_WAIT_MS = 2000
+/** If none does, it leads for readers and trims, and refuses records for this long: each write that fails ends a lease. */
+const SHORTAGE_LEAD_MS = 30_000
+/** Room for one batch does not last, so a shortage ends only with this much more. */
+const ROOM_BYTES_MIN = 4096
+
+/** The disk was full, and the files have been repaired since. */
+interface Shortage {
+  error: unknown
+  /** The room that ends it. A sync beyond `synced` does too. */
+  bytes: number
+  synced: number
+  refusesUntilMs: number
+}
 
 /**
  * Pure except for its log's files. Time, messages, metadata and randomness are passed in, so the simulation runs the same code as a
@@ -57,6 +72,7 @@ export class Replica implements ReplicaState {
   #syncMs = 0
   /** What the files have failed with: until they are mended, nothing is taken or answered. */
   #failure: unknown
+  #shortage: Shortage | undefined
   #beatAtMs = 0
   #mendAtMs = 0
 
@@ -134,13 +150,22 @@ export class Replica implements ReplicaState {
     return this.#failure
   }
 
-  /** Takes over what the metadata says of the partition: the leases behind those that it knows. Others are no news. */
+  /** Why records cannot be written, although the files can be read. */
+  get shortage(): unknown {
+    return this.#shortage?.error
+  }
+
+  /** Takes over what the metadata says of the partition: the leases that follow those that it knows, or the whole chain after a pruning. */
   addLeases(leases: Chain): void {
     const newest = this.lease?.number ?? 0
+    const isWhole = leases[0]?.number === this.chain[0]?.number && (leases.at(-1)?.number ?? 0) > newest
+    if (isWhole) this.chain.length = 0
     for (const lease of leases)
-      if (this.lease === undefined || lease.number === this.lease.number + 1) this.chain.push(lease)
+      if (isWhole || newest === 0 || lease.number === this.lease!.number + 1) this.chain.push(lease)
     if ((this.lease?.number ?? 0) === newest) return
     this.#recoveryTurn.leased()
+    // A lease that is handed over later is tried at once.
+    if (this.#shortage !== undefined && !(this.#role instanceof Failover)) this.#shortage.refusesUntilMs = 0
     this.#follow()
     const lease = this.lease!
     const isMine = lease.holder === this.node && lease.generation === this.generation && lease.number > this.#resigned
@@ -261,7 +286,8 @@ export class Replica implements ReplicaState {
   /** `done` is called once, maybe at once. */
   submit(submission: Submission, done: (settled: Settled) => void): void {
     const role = this.#role
-    if (role instanceof PartitionLeader) this.#guard(() => role.submit(submission, done))
+    const isRefusing = this.#shortage !== undefined && this.nowMs < this.#shortage.refusesUntilMs
+    if (role instanceof PartitionLeader && !isRefusing) this.#guard(() => role.submit(submission, done))
     else done('not-holder')
   }
 
@@ -335,11 +361,12 @@ export class Replica implements ReplicaState {
     // With its own sequences, producers would write the records again that it skips and the object store has.
     const startsOver = this.lease!.copies.length === 1 && agreedEnd(chain, log) < this.trimmed
     if (startsOver && stored === undefined && services.fetchProducers) return services.fetchProducers(this.trimmed)
-    const isCut = agreedEnd(chain, log) < log.next || log.next < this.trimmed
+    const isCut = hasStale(chain, log) || log.next < this.trimmed
     if (isCut && !log.loan.reclaim()) return
     this.#role.end()
     this.#role = new Failover(this, this.lease!, stored ?? [])
     this.#stored = undefined
+    if (this.#shortage !== undefined) this.#shortage.refusesUntilMs = this.nowMs + SHORTAGE_LEAD_MS
   }
 
   /** To be called when a few messages were dealt with, and every some ten milliseconds: what was written is synced and sent on. */
@@ -361,6 +388,7 @@ export class Replica implements ReplicaState {
     const lease = this.lease
     if (this.#failure !== undefined && this.nowMs >= this.#mendAtMs && this.log.loan.reclaim()) this.#mend()
     this.#forget()
+    this.#lookForRoom()
     if (lease === undefined) return
     if (this.#role instanceof PartitionLeader && (this.#isDiskStuck || this.#role.isStuck)) this.#resign()
     // Another replica may do better.
@@ -376,13 +404,20 @@ export class Replica implements ReplicaState {
     })
   }
 
+  #lookForRoom(): void {
+    if (this.#shortage === undefined || this.#failure !== undefined || this.nowMs < this.#mendAtMs) return
+    this.#mendAtMs = this.nowMs + MEND_MS
+    if (this.log.hasRoom(this.#shortage.bytes)) this.#shortage = undefined
+  }
+
   get #isDiskStuck(): boolean {
     return this.log.isSyncing && this.nowMs > this.#syncMs + this.limits.syncMsMax
   }
 
   #isRecoveryDue(lease: Lease): boolean {
     if (!(this.#role instanceof Follower) || !lease.copies.includes(this.node)) return false
-    return !lacksLease(lease, this.log) && !this.#isDiskStuck && this.#recoveryTurn.isDue(lease)
+    const delayMs = this.#shortage !== undefined && lease.copies.length > 1 ? SHORTAGE_WAIT_MS : 0
+    return !lacksLease(lease, this.log) && !this.#isDiskStuck && this.#recoveryTurn.isDue(lease, delayMs)
   }
 
   #sync(): void {
@@ -395,6 +430,7 @@ export class Replica implements ReplicaState {
     try {
       this.#guard(() => {
         if (error !== undefined) throw error
+        if (this.#shortage !== undefined && this.log.synced > this.#shortage.synced) this.#shortage = undefined
         this.#role.synced()
         this.#sync()
       })
@@ -412,6 +448,10 @@ export class Replica implements ReplicaState {
       // An assertion that fails is a mistake of ours, which no disk mends.
       if (systemErrorCode(error) === 'UNKNOWN') throw error
       this.#failure = error
+      if (isDiskFull(error)) {
+        const { appendBytesLast, synced } = this.log
+        this.#shortage = { error, bytes: appendBytesLast + ROOM_BYTES_MIN, synced, refusesUntilMs: 0 }
+      }
       this.log.fail()
       // What is damaged stays so: a leader has a moment to send it again.
       if (this.#isDamaged) this.#mendLater()
@@ -428,6 +468,7 @@ export class Replica implements ReplicaState {
       this.log.repair()
       this.#requireKept()
       this.#failure = undefined
+      if (this.#shortage !== undefined && this.log.hasRoom(this.#shortage.bytes)) this.#shortage = undefined
     } catch (error) {
       this.#failure = error
     }

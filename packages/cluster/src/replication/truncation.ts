@@ -1,17 +1,26 @@
 // Decides where a replica's log diverges from the partition's, so that the stale tail of an old leader can be truncated.
 
-import type { Chain } from './lease.js'
+import { type Chain, isEndForgotten, leaseEnd } from './lease.js'
 import type { ReplicaLog } from './replica-log.js'
+
+type LogEnd = Pick<ReplicaLog, 'epochLast' | 'next'>
 
 /**
  * The offset up to which the replica's records are those of the partition. A replica has an epoch's records only after all earlier
- * ones, so its last epoch decides: anything past the end of that lease is stale. The newest lease has no end yet. A lease also ends
- * where a later one begins at or before its start, which happens when an operator gives records up.
+ * ones, so its last epoch decides: anything past the end of that lease is stale.
  */
-export function agreedEnd(chain: Chain, { epochLast, next }: Pick<ReplicaLog, 'epochLast' | 'next'>): number {
-  if (epochLast === 0 || chain.length === 0) return next
-  // The first lease of an adopted log stands for all epochs up to its own.
-  const place = Math.max(epochLast - chain[0].number, 0) + 1
-  const later = chain.slice(place)
-  return later.reduce((end, { first }) => Math.min(end, first), next)
+export function agreedEnd(chain: Chain, { epochLast, next }: LogEnd): number {
+  return epochLast === 0 ? next : Math.min(leaseEnd(chain, epochLast), next)
+}
+
+/** The replica was away for so long that its stale tail cannot be told from its trimmed records. */
+const isOutdated = (chain: Chain, { epochLast }: LogEnd): boolean => epochLast > 0 && isEndForgotten(chain, epochLast)
+
+/** Whether `cutStale` would change the files. */
+export const hasStale = (chain: Chain, log: LogEnd): boolean =>
+  agreedEnd(chain, log) < log.next || isOutdated(chain, log)
+
+export function cutStale(chain: Chain, log: ReplicaLog): void {
+  if (isOutdated(chain, log)) log.beginAt({ offset: 0, producers: [], offsetPurged: 0 })
+  else log.cut(agreedEnd(chain, log))
 }

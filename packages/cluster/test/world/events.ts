@@ -1,5 +1,6 @@
 import { chooseFaults } from '../../../core/test/simulation/run-seeds.js'
 import { below, type Random } from '../../../core/test/support/random.js'
+import { SimulatedDisk } from '../../../core/test/support/simulated-disk.js'
 import { NOBODY } from './agenda.js'
 import { isWell } from './checks.js'
 import { Client } from './clients.js'
@@ -45,6 +46,7 @@ export const EVENTS: WorldEvent[] = [
   ['is asked for a topic that cannot be', 0.3, registerWrong],
   ['is restarted at once', 1.5, restart],
   ['is stopped', 1, stop],
+  ['starts before its disk is mounted', 0.5, mountLate],
   ['goes on while all others stand still', 0.5, ({ world, node }) => still(world, othersOf(world, node))],
   ['is cut from another', 1, ({ world, node, other }) => cut(world, [node], [other], true)],
   ['is not heard by another', 1, ({ world, node, other }) => cut(world, [node], [other], false)],
@@ -155,6 +157,21 @@ function dieSoon({ world, node }: Scene): () => void {
 function restart({ world, node }: Scene): undefined {
   world.kill(node, world.random() < 0.7)
   start(world, node)
+}
+
+/** For a moment a process with the node's id and `--join` runs in an empty directory, at any address. */
+function mountLate({ world, node }: Scene): (() => void) | undefined {
+  if (world.serving.length < 2 || !world.serving.includes(node)) return undefined
+  const mend = down(world, [node], false)
+  // As if astray, so that the rules do not take it for the node.
+  const empty: WorldNode = { ...node, disk: new SimulatedDisk(), isAstray: true }
+  world.move(empty)
+  world.start(empty)
+  return () => {
+    if (empty.node !== undefined) world.fail(new Error(`node ${node.id} serves from an empty directory`))
+    world.kill(empty, false)
+    mend()
+  }
 }
 
 function stop({ world, node }: Scene): () => void {

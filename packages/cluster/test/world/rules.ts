@@ -49,7 +49,8 @@ interface Copy {
   partition: Replica
   history: History
   records: Written[]
-  leases: number
+  /** The newest lease that was looked at. */
+  lease: number
   synced: number
   committed: number
   /** The lease that it held after the event before; 0: none. */
@@ -153,7 +154,7 @@ export class Rules {
     this.#histories.set(key, history)
     const records = history.files.get(node) ?? []
     history.files.set(node, records)
-    const copy = { key, partition, history, records, leases: 0, synced: 0, committed: 0, held: 0 }
+    const copy = { key, partition, history, records, lease: 0, synced: 0, committed: 0, held: 0 }
     const append = log.append.bind(log)
     log.append = (region, bytes, epoch, from = 0) => {
       this.#note(copy, region, [from, from + bytes], epoch)
@@ -229,7 +230,9 @@ export class Rules {
     let broken = this.#intact(copy)
     if (isSound) noteSynced(copy)
     if (isSound) broken ??= this.#fenced(copy)
-    for (; copy.leases < chain.length; copy.leases++) broken ??= this.#leased(copy, chain[copy.leases])
+    for (const lease of (partition.lease?.number ?? 0) > copy.lease ? chain : [])
+      if (lease.number > copy.lease) broken ??= this.#leased(copy, lease)
+    copy.lease = partition.lease?.number ?? 0
     broken ??= held(copy)
     if (isSound) {
       copy.committed = Math.max(copy.committed, log.first)
@@ -265,7 +268,7 @@ export class Rules {
     const known = history.leases[number - 1]
     if (known !== undefined)
       return textOf(known) === textOf(lease) ? undefined : `lease ${number} is ${textOf(known)}, and ${textOf(lease)}`
-    history.leases.push(lease)
+    history.leases[number - 1] = lease
     this.#turn(partition.node)
     if (history.committed.length > first)
       return `lease ${number} begins at ${first}, and ${history.committed.length} records were committed before`

@@ -5,6 +5,7 @@ import { NO_RIGHTS } from '#cluster/security/rights.js'
 import { caKeyOf, keyIdOf } from '#cluster/security/secret.js'
 import { makeToken } from '#cluster/security/token.js'
 import { tokenKeysOf } from '#cluster/security/token-entries.js'
+import { NOBODY } from './agenda.js'
 import { Client } from './clients.js'
 import { SECRET_FILE, World, type WorldNode } from './world.js'
 
@@ -98,11 +99,12 @@ test('a node that was down when the cluster was secured gives a plain client no 
 
 test('a node that restarts without its secret while the cluster is being secured either prevents that or never serves', async () => {
   const outcomes = new Set<string>()
-  for (const delayMs of [0, 5, 20, 100, 2000]) {
+  for (const delayMs of [-20, -5, 0, 5, 20, 2000]) {
     const { world, nodes, stop, start, secure } = await cluster(BOTH)
     await stop(nodes[2])
-    start(nodes[2], NONE)
-    await world.pass(delayMs)
+    // With a negative delay, the command comes first.
+    world.agenda.after(Math.max(-delayMs, 0), NOBODY, () => start(nodes[2], NONE))
+    await world.pass(Math.max(delayMs, 0))
     const outcome = await secure(nodes[0]).then(
       () => 'secured',
       (error) => error.code,

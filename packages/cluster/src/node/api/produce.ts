@@ -198,12 +198,13 @@ export class ProduceApi {
 
   async #ends(partition: string, beyond: number | null): Promise<Ends & { partitions?: number }> {
     const { topics, catalog, majority, node, tier } = this.#options
-    const known = catalog.chains.get(partition)?.length ?? 1
+    const known = catalog.chains.get(partition)?.at(-1)?.number ?? 0
     const ends = await (await this.#copyOf(partition)).ask.with({ timeout: WAIT_MS }).ends(beyond)
     // "Nothing newer" is true only if this node still had the lease when it looked. Who follows asks again anyway.
     if (ends !== undefined && beyond === null) await topics.refresh(majority.signal)
     else if (ends !== undefined && ends.next <= beyond!) majority.signal.throwIfAborted()
-    const leases = catalog.chains.get(partition)?.slice(known - 1)
+    const chain = catalog.chains.get(partition)
+    const leases = chain?.slice(chain.findLastIndex(({ number }) => number < known) + 1)
     if (ends === undefined || !leases?.every(({ holder }) => holder === node)) throw refusal(partition, 'not-holder')
     const whole = tier === undefined ? ends : { first: tier.first(partition, ends.next), next: ends.next }
     // This is how running clients learn of added partitions.

@@ -88,7 +88,8 @@ export async function rescue(
   ]
   // The replica starts over where the store ends.
   if (stored.next > best.end) set.push([storedKey(partition), { ...stored, local: stored.next }])
-  const isDone = await metadata.change({ expected: [[key, 0], ...unchanged], set })
+  const isNewest = catalog.chains.get(partition)?.at(-1) === lease
+  const isDone = isNewest && (await metadata.change({ expected: [[key, 0], ...unchanged], set }))
   if (!isDone) throw refused(`${partition} has just got a new lease; check again`)
   return plan
 }

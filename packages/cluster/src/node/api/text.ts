@@ -7,7 +7,7 @@ import type { Catalog, Lease } from '../../metadata/catalog.js'
 import type { Links } from '../../net/links.js'
 import type { ClientBatch, NodeCalls, PartitionStatus, Taken } from '../../net/node-calls.js'
 import type { RaftStatus } from '../../raft/raft.js'
-import { majorityOf, recordCounts } from '../../replication/lease.js'
+import { isEndForgotten, majorityOf, recordCounts } from '../../replication/lease.js'
 import type { ReplicaStatus } from '../../replication/replica-calls.js'
 import type { Batches } from '../../replication/replica-log.js'
 import { nextValue, noValues, type Values, valuesOf } from '../../replication/values.js'
@@ -248,8 +248,13 @@ export class TextApi implements TextHandler {
     await this.#require(topic)
     const partition = this.#options.catalog.keyOf(topic, 0)
     const chain = this.#options.catalog.chains.get(partition)
-    const lease = chain?.[number - chain[0].number]
-    if (lease === undefined) return undefined
+    // A lease without entries may have been pruned. It began where the next one does.
+    const lease = chain?.[chain.findLastIndex((earlier) => earlier.number < number) + 1]
+    if (lease === undefined || number < chain![0].number) return undefined
+    if (lease.number !== number && isEndForgotten(chain!, number)) {
+      const message = `the entries of segment ${number} of ${topic} are trimmed; STATE lists the remaining segments`
+      throw new WalrusError('OFFSET_OUT_OF_RANGE', message)
+    }
     for (let at = lease.first + offset; ; ) {
       try {
         if (at >= (await this.endOf(partition, at + 1))) return undefined

@@ -1,0 +1,64 @@
+// Decides which registers the cluster no longer needs. Pure.
+
+import { type Catalog, type Lease, leaseKey } from './catalog.js'
+import type { Registers } from './registers.js'
+
+/** The balancer, clients and delayed messages refer to the last few leases. */
+export const LEASES_KEPT = 8
+
+const OF_PARTITIONS = /^(lease|trimmed|stored|history)\//
+const OF_TOKENS = /^(token|used-hash)\//
+
+/** A pruned register has version 0 again, so a change that expects such a key must not outlast a pruning: see `Metadata.change`. */
+export const isPrunable = (key: string): boolean => OF_PARTITIONS.test(key) || OF_TOKENS.test(key)
+
+/** The registers of deleted topics' partitions. Their keys are never used again, so a node that keeps them decides alike. */
+export function deletedRegisters(registers: Registers, catalog: Pick<Catalog, 'isDeleted'>): string[] {
+  return [...registers.everSet()].filter((key) => {
+    if (!OF_PARTITIONS.test(key)) return false
+    // The collector clears this one after it has deleted the objects.
+    if (key.startsWith('stored/') && registers.get(key) !== undefined) return false
+    return catalog.isDeleted(
+      key.slice(key.indexOf('/') + 1, key.startsWith('lease/') ? key.lastIndexOf('/') : undefined),
+    )
+  })
+}
+
+/** The traces that tokens have left up to that version. They only stop delayed calls from restoring a revoked token. */
+export function tokenTraces(registers: Registers, versionMax: number): string[] {
+  return [...registers.everSet()].filter(
+    (key) => OF_TOKENS.test(key) && registers.get(key) === undefined && registers.versionOf(key) <= versionMax,
+  )
+}
+
+export interface ChainPruning {
+  drop: string[]
+  /** The lease that is to get `isAfterPruned`, at the latest with the first of these drops. */
+  base: Lease | undefined
+}
+
+/**
+ * Drops the leases without a record, which changes no result of `leaseEnd`, and those that end below `trimmed`, whose end then stays below
+ * it. Keeps the first lease, the newest ones, and each rescue with the lease before it.
+ */
+export function pruneChain(partition: string, chain: readonly Lease[], trimmed: number): ChainPruning {
+  const isRescue = (index: number): boolean => {
+    const [before, { first, copies }] = [chain[index - 1], chain[index]]
+    return copies.length === 1 && (first < before.first || before.copies.length > 2)
+  }
+  const drop: string[] = []
+  let base: Lease | undefined
+  let isBaseNeeded = false
+  let end = Number.POSITIVE_INFINITY
+  for (let index = chain.length - 1; index > 0; index--) {
+    const lease = chain[index]
+    const isKept = index >= chain.length - LEASES_KEPT || isRescue(index) || isRescue(index + 1)
+    if (base !== undefined && !isKept) {
+      isBaseNeeded = true
+      drop.push(leaseKey(partition, lease.number))
+    } else if (!isKept && lease.first >= end && !lease.isAfterPruned) drop.push(leaseKey(partition, lease.number))
+    else if (lease.first < trimmed && index <= chain.length - LEASES_KEPT) base ??= lease
+    end = Math.min(end, lease.first)
+  }
+  return { drop, base: isBaseNeeded ? base : undefined }
+}

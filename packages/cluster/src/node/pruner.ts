@@ -1,0 +1,97 @@
+// Removes the registers that the cluster no longer needs. Every node looks at its own registers; of two equal changes, one takes effect.
+
+import type { Metadata } from '../controller/metadata.js'
+import type { Machine } from '../machine.js'
+import { type Catalog, leaseKey, nodeKey, PRUNED_KEY, type PrunedEntry } from '../metadata/catalog.js'
+import { deletedRegisters, pruneChain, tokenTraces } from '../metadata/pruning.js'
+import type { FailureDetector } from './failure-detector.js'
+
+export interface PrunerOptions {
+  machine: Machine
+  metadata: Metadata
+  catalog: Catalog
+  neighbours: FailureDetector
+}
+
+/** About a minute. */
+const LOOK_BEATS = 80
+/** About an hour, which no call that creates a token outlasts. */
+const TOKEN_LOOKS = 60
+/** Pruning anything but deleted topics rules out a rollback. So it waits until it frees some megabytes, and the upgrade is a week old. */
+const PRUNABLE_MIN = 10_000
+const ROLLBACK_MS = 7 * 86_400_000
+/** Keeps one Raft entry below 1 MiB. */
+const KEYS_MAX = 2000
+
+export class Pruner {
+  readonly #options: PrunerOptions
+  #beatsLeft = 0
+  #looks = 0
+  /** The registers' version one and two periods of `TOKEN_LOOKS` ago. */
+  #versions = { recent: 0, settled: 0 }
+
+  constructor(options: PrunerOptions) {
+    this.#options = options
+  }
+
+  /** A topic was deleted, so the next beat looks. */
+  wake(): void {
+    this.#beatsLeft = 0
+  }
+
+  /** To be called with each beat, unless the last call is still running. */
+  async beat(): Promise<void> {
+    const { machine, metadata, catalog } = this.#options
+    if (--this.#beatsLeft > 0 || !this.#isPossible) return
+    this.#beatsLeft = this.#sooner(LOOK_BEATS)
+    if (this.#looks++ % this.#sooner(TOKEN_LOOKS) === 0)
+      this.#versions = { recent: metadata.registers.version, settled: this.#versions.recent }
+    if (!(await this.#drop(deletedRegisters(metadata.registers, catalog), new Map(), false))) return this.wake()
+
+    const upgradedMs = Math.max(...[...catalog.nodes.values()].map(({ canPruneSinceMs = 0 }) => canPruneSinceMs))
+    if (!catalog.isPruned && upgradedMs > 0 && machine.dateMs() < upgradedMs + ROLLBACK_MS) return
+    const keys = tokenTraces(metadata.registers, this.#versions.settled)
+    const marks = new Map<string, [string, unknown]>()
+    for (const [partition, chain] of catalog.chains) {
+      const { drop, base } = pruneChain(partition, chain, catalog.trimmed(partition))
+      for (const key of drop) keys.push(key)
+      if (base === undefined) continue
+      const { number, ...entry } = base
+      marks.set(drop[0], [leaseKey(partition, number), { ...entry, isAfterPruned: true }])
+    }
+    if (keys.length >= this.#sooner(PRUNABLE_MIN) && !(await this.#drop(keys, marks, true))) this.wake()
+  }
+
+  #sooner(count: number): number {
+    return this.#options.machine.sooner?.(count) ?? count
+  }
+
+  /** An earlier release proposes changes that outlast a pruning. A member that is silent, or is starting, may be running one. */
+  get #isPossible(): boolean {
+    const { catalog, neighbours } = this.#options
+    return [...catalog.nodes].every(
+      ([id, { canPruneSinceMs, generation }]) =>
+        canPruneSinceMs !== undefined && neighbours.isAlive(id) && neighbours.places[id]?.generation === generation,
+    )
+  }
+
+  /** `marks`: what is set together with the drop of a key. Resolves to false if anything came between. */
+  async #drop(keys: string[], marks: Map<string, [string, unknown]>, isFinal: boolean): Promise<boolean> {
+    const { metadata, catalog } = this.#options
+    const { registers } = metadata
+    for (let at = 0, count = catalog.pruned.count; at < keys.length; at += KEYS_MAX) {
+      // Another node's pruning may have changed what can go.
+      if (!this.#isPossible || catalog.pruned.count !== count) return false
+      const drop = keys.slice(at, at + KEYS_MAX)
+      const entry: PrunedEntry = { count: ++count, isFinal: isFinal || catalog.isPruned }
+      const set: [string, unknown][] = [
+        [PRUNED_KEY, entry],
+        ...drop.flatMap((key) => (marks.has(key) ? [marks.get(key)!] : [])),
+      ]
+      const read = [...set.map(([key]) => key), ...[...catalog.nodes.keys()].map(nodeKey)]
+      const expected = read.map((key): [string, number] => [key, registers.versionOf(key)])
+      if (!(await metadata.change({ expected, set, drop }))) return false
+    }
+    return true
+  }
+}

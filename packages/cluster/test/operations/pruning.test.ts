@@ -1,0 +1,180 @@
+import { readWholeFile } from '@walrus-log/core'
+import { expect, onTestFinished, test, vi } from 'vitest'
+import { Metadata } from '#cluster/controller/metadata.js'
+import { leaseKey, type NodeEntry, nodeKey } from '#cluster/metadata/catalog.js'
+import { LEASES_KEPT } from '#cluster/metadata/pruning.js'
+import type { Change } from '#cluster/metadata/registers.js'
+import { refusalOf } from '#cluster/node/node-admission.js'
+import { replayWals } from '#cluster/replication/replica-storage.js'
+import { isWell } from '../world/checks.js'
+import { Client } from '../world/clients.js'
+import { World, type WorldNode } from '../world/world.js'
+
+/** Three nodes whose leases end after each record. With a small `entriesMax` they prune at once. */
+async function scene(entriesMax: number) {
+  const applied = vi.spyOn(Metadata.prototype, 'appliedEntries')
+  onTestFinished(() => applied.mockRestore())
+  const lines: string[] = []
+  const world = new World(1, (line) => lines.push(line))
+  Object.assign(world.ways, { entriesMax, leaseEntriesMax: 1, leaseCheckMs: 100 })
+  await world.grow(3)
+  const done = <Value>(promise: Promise<Value>): Promise<Value> => world.settled('it is done', promise)
+  const [first] = world.nodes
+  // The first node is never restarted.
+  const metadata = applied.mock.contexts[0] as Metadata
+  const ask = (request: string, node = first) => done(new Client(world, node).ask(request))
+  const write = async (count: number): Promise<void> => {
+    for (let index = 0; index < count; index++) {
+      expect(await ask(`PUT trips ${index}`)).toBe('OK')
+      await world.pass(300)
+    }
+  }
+  const keysWith = (text: string): string[] => [...metadata.registers.everSet()].filter((key) => key.includes(text))
+  const trim = async (before: number): Promise<void> => {
+    const { holder } = await done(first.node!.door.partitionStatus('trips', 0))
+    await done(world.at(world.nodes[holder - 1]).trim('trips/0', before))
+  }
+  const deleteTopic = async (): Promise<void> => {
+    const { createdMs } = (await done(world.at(first).topicConfigs())).find(({ name }) => name === 'trips')!
+    await done(world.at(first).deleteTopic('trips', createdMs))
+  }
+  const change = (wanted: Change): Promise<boolean> =>
+    done(new Promise((resolve) => first.program!.machine.soon(() => resolve(metadata.change(wanted)))))
+  const rewrite = ({ id }: WorldNode, fields: { [Name in keyof NodeEntry]?: NodeEntry[Name] | undefined }) => {
+    const { value, version } = metadata.registers.get(nodeKey(id))!
+    return change({ expected: [[nodeKey(id), version]], set: [[nodeKey(id), { ...(value as NodeEntry), ...fields }]] })
+  }
+  await ask('REGISTER trips')
+  return { world, lines, done, metadata, ask, write, keysWith, trim, deleteTopic, rewrite }
+}
+
+const contentOf = (disk: WorldNode['disk'], file: string): string =>
+  Buffer.from(readWholeFile(disk, file, 2 ** 20)).toString()
+const identityOf = ({ disk, id }: WorldNode): string => contentOf(disk, `/data/node-${id}/node.json`)
+
+test("a deleted topic's leases go once no member runs an earlier release, and a rollback stays possible", async () => {
+  const { world, write, keysWith, deleteTopic, rewrite } = await scene(100_000)
+  await write(12)
+  await rewrite(world.nodes[2], { canPruneSinceMs: undefined })
+  await deleteTopic()
+  await world.pass(3000)
+  expect(keysWith('lease/trips/').length).toBeGreaterThan(10)
+  await rewrite(world.nodes[2], { canPruneSinceMs: 0 })
+  await world.pass(3000)
+  expect(keysWith('trips/')).toEqual([])
+  expect(JSON.parse(identityOf(world.nodes[0])).excluded).toBe('')
+})
+
+test('a proposal from before a pruning does not bring a lease back', async () => {
+  const { world, done, metadata, write, keysWith, deleteTopic } = await scene(100_000)
+  await write(3)
+  const prototype = Object.getPrototypeOf(metadata.registers)
+  const apply = vi.spyOn(prototype, 'apply')
+  onTestFinished(() => apply.mockRestore())
+  await write(1)
+  const changes = apply.mock.calls.map(([change]) => change as Change)
+  const proposal = changes.findLast(({ set }) => set[0][0].startsWith('lease/trips/'))!
+  await deleteTopic()
+  await world.pass(3000)
+  expect(await done(metadata.change(proposal))).toBe(false)
+  expect(keysWith('trips/')).toEqual([])
+})
+
+test('trimmed leases go, but not within a week of an upgrade, and then an earlier release is refused', async () => {
+  const { world, ask, write, keysWith, trim, rewrite } = await scene(3)
+  const [first] = world.nodes
+  await rewrite(first, { canPruneSinceMs: first.program!.machine.dateMs() })
+  await write(30)
+  await trim(28)
+  await world.pass(5000)
+  expect(keysWith('lease/trips/').length).toBeGreaterThan(25)
+  await rewrite(first, { canPruneSinceMs: 0 })
+  await world.pass(5000)
+  expect(keysWith('lease/trips/').length).toBeLessThanOrEqual(LEASES_KEPT + 1)
+  expect(keysWith('lease/trips/')).not.toContain(leaseKey('trips/0', 5))
+  expect(await ask('GET trips')).toBe('OK 28')
+  expect(await ask('FETCH trips 5 0')).toMatch(/^ERR .*are trimmed/)
+  for (const node of world.nodes) expect(JSON.parse(identityOf(node)).excluded).toMatch(/run the newer release/)
+  const earlier = { version: 5, node: 4, generation: 1, disk: 'a', cluster: '' }
+  const catalog = { isPruned: true, isRemoved: () => false } as never
+  expect(refusalOf(earlier, JSON.parse(identityOf(first)), catalog)?.reason).toMatch(/upgrade it/)
+})
+
+test('the restarts of an idle cluster leave a bounded number of leases', async () => {
+  const { world, done, write, keysWith, ask } = await scene(3)
+  await write(1)
+  // A drain moves the lease off the first node, and the other two then pass it back and forth.
+  await done(world.at(world.nodes[0]).drain(1))
+  for (let round = 0; round < 20; round++) {
+    const node = world.nodes[1 + (round % 2)]
+    await world.settled('it stops', world.stop(node))
+    world.start(node)
+    await world.until('it is back', () => node.node !== undefined)
+    await world.pass(2000)
+  }
+  const { current_segment: newest } = await done(world.nodes[0].node!.door.state('trips'))
+  expect(newest).toBeGreaterThan(LEASES_KEPT + 8)
+  expect(keysWith('lease/trips/').length).toBeLessThanOrEqual(LEASES_KEPT + 3)
+  expect(await ask('GET trips')).toBe('OK 0')
+})
+
+test('a replica whose last lease was pruned keeps nothing of its uncommitted tail', async () => {
+  const { world, lines, done, ask, write, keysWith, trim } = await scene(3)
+  await world.pass(2000)
+  const statusAt = (node: WorldNode) => done(node.node!.door.partitionStatus('trips', 0))
+  do await write(1)
+  while ((await statusAt(world.nodes[0])).holder === 1 || (await statusAt(world.nodes[0])).next! < 3)
+  const { holder, next } = await statusAt(world.nodes[0])
+  const away = world.nodes[holder - 1]
+  const client = new Client(world, away)
+  await done(client.ask('STATE trips'))
+  for (const { host } of world.nodes) if (host !== away.host) world.net.cut.add(`${away.host}>${host}`)
+  // One batch, so that no later lease begins at its boundary.
+  void Promise.all(client.askTogether(Array.from({ length: 40 }, () => 'PUT trips stale')))
+  await world.pass(500)
+  world.kill(away, false)
+  world.net.cut.clear()
+  // It runs, so that the others prune, but its replica stays as it is.
+  const folder = `/data/node-${away.id}/trips`
+  const backup = away.disk.clone()
+  replayWals({ ...world.nodes[0].program!.machine, fs: backup }, `/data/node-${away.id}`)
+  world.start(away)
+  await world.until('it is back', () => away.node !== undefined)
+  await write(30)
+  await trim(next! + 28)
+  await world.until('the leases are pruned', () => keysWith('lease/trips/').length <= LEASES_KEPT + 4)
+  await done(world.stop(away))
+  for (const name of [folder, `/data/node-${away.id}/.synced`]) copyTree(backup, away.disk, name)
+  away.disk.remove(`/data/node-${away.id}/watermarks`)
+  world.start(away)
+  await world.until('all is well', async () => away.node !== undefined && (await done(isWell(world, { copiesMin: 3 }))))
+  await world.pass(3000)
+  const textOf = (disk: WorldNode['disk']) =>
+    disk
+      .list(`${folder}/0`)
+      .map((name) => contentOf(disk, `${folder}/0/${name}`))
+      .join()
+  expect(textOf(backup)).toContain('stale')
+  expect(textOf(away.disk)).not.toContain('stale')
+  expect(lines.filter((line) => /trips\/0: its files cannot/.test(line))).toEqual([])
+  expect(await ask('GET trips')).toBe('OK 28')
+})
+
+function copyTree(from: WorldNode['disk'], to: WorldNode['disk'], name: string): void {
+  let names: string[] | undefined
+  try {
+    names = from.list(name)
+  } catch {
+    // It is a file.
+  }
+  if (names !== undefined) {
+    to.removeTree(name)
+    to.makeDirectory(name)
+    for (const inner of names) copyTree(from, to, `${name}/${inner}`)
+    return
+  }
+  const [source, target] = [from.open(name, 'read'), to.open(name, 'create')]
+  const bytes = new Uint8Array(source.size())
+  target.write(bytes, 0, source.read(bytes, 0, bytes.length, 0), 0)
+  for (const file of [source, target]) file.close()
+}

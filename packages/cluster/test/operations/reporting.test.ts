@@ -1,0 +1,33 @@
+import { setTimeout } from 'node:timers/promises'
+import { expect, onTestFinished, test, vi } from 'vitest'
+import type { Metric } from '#cluster/node/metrics.js'
+import { Pruner } from '#cluster/node/pruner.js'
+import { quietCluster } from '../world/quiet-cluster.js'
+
+test('a background task that fails is reported once with its cause, and is run again', async () => {
+  const { world, lines } = await quietCluster(1)
+  const beat = vi.spyOn(Pruner.prototype, 'beat').mockRejectedValue(new Error('out of luck'))
+  onTestFinished(() => beat.mockRestore())
+  await world.pass(3000)
+  expect(beat.mock.calls.length).toBeGreaterThan(2)
+  expect(
+    lines.filter((line) => line.includes('pruning the metadata failed, and is tried again: out of luck')),
+  ).toHaveLength(1)
+})
+
+test('a node counts the members that do not answer', async () => {
+  const { world } = await quietCluster(3)
+  const measured = async () => {
+    let metrics: Metric[] | undefined
+    void world.nodes[0].node!.measure().then((all) => {
+      metrics = all
+    })
+    // One of them comes from the real file system.
+    await world.until('it is measured', () => setTimeout(1, metrics !== undefined), Number.POSITIVE_INFINITY)
+    return metrics!.filter(({ name }) => name.startsWith('walrus_members')).map(({ values }) => values[0].value)
+  }
+  expect(await measured()).toEqual([3, 0])
+  world.kill(world.nodes[2], true)
+  await world.pass(4000)
+  expect(await measured()).toEqual([3, 1])
+})
