@@ -79,7 +79,7 @@ export const STORE_MIRROR_RULES = [
   ]),
   inRounds('is shared by all that come during the one before', 'stored() waits for a later cut', [
     'mirror/mirror',
-    '{ resolve } of «this.#waiting.splice(0, count)»',
+    'resolve, reject } of «this.#waiting.splice(0, count)»',
     'this.#waiting.splice(0)',
   ]),
   inRounds('is told once, shows as lag', 'an outage closes the pinned files', [
@@ -91,6 +91,21 @@ export const STORE_MIRROR_RULES = [
     'mirror/cut-files',
     '«this.#pinned.size < PINNED_FILES_MAX»',
     'true',
+  ]),
+  inRounds('is not starved by compaction', 'rewrites pause for cuts that keep failing', [
+    'mirror/mirror',
+    '«this.#outdatedCount >= OUTDATED_CUTS_TO_PAUSE»',
+    'false',
+  ]),
+  inRounds('is not over because idle commits succeed', 'recovery needs the failed request', [
+    '@store/protocol/session',
+    '«this.#retryingCount === 0»',
+    'true',
+  ]),
+  inCuts('holds back only its topic', "an entity type's topics stay in one cut", [
+    'mirror/damaged-topics',
+    '«typeOf(damaged) === typeOf(topic)»',
+    'damaged === topic',
   ]),
   inRounds('a fenced mirror stops the log', 'a fenced log refuses appends', [
     'mirror/mirror',

@@ -34,11 +34,7 @@ export const STORE_OPENING_RULES = [
     "«action === 'create' || hasMoved»",
     'false',
   ]),
-  inTable('keeps others out', 'a copy of a directory waits for the lease', [
-    TAKE_OVER,
-    '«follower.manifest.tenure.owner».startsWith',
-    "host + ' '",
-  ]),
+  inTable('keeps others out', 'a copy of a directory waits for the lease', [TAKE_OVER, '«ownerHost === host»', 'true']),
   inTable('answer was lost', 'a stale directory is marked before its fence', [DECISION, '«!note?.isStale»', 'true']),
   inTable('answer was lost', 'an unconfirmed fence is recognized', [
     DECISION,
@@ -88,11 +84,7 @@ export const STORE_OPENING_RULES = [
     "'resume' && «isCurrent»",
     'true',
   ]),
-  inSnapshots('restored directory', 'a restore takes the revision', [
-    TAKE_OVER,
-    'revision: «revisionOf(writer.manifest)»',
-    '0',
-  ]),
+  inSnapshots('restored directory', 'a restore takes the revision', [TAKE_OVER, 'revision: «revisionStored» }', '0']),
   inSnapshots('full disk', 'a full disk holds no commit back', [
     '@store/mirror/mirror',
     '«isDiskFull(error)»',

@@ -78,10 +78,11 @@ const SWEEP_MS = 6 * 3600 * 1000
 
 /** A pool of one thread, which replaces that thread if it dies. A node without a store loads none of this. */
 async function startTier(store: string | StoreOptions): Promise<TierThread> {
-  const [{ Piscina }, { storeSettings }, { requestCounts }] = await Promise.all([
+  const [{ Piscina }, { storeSettings }, { requestCounts }, { serveCredentials }] = await Promise.all([
     import('piscina'),
     import('@walrus-log/store/internal/settings.js'),
     import('@walrus-log/store/internal/request-counts.js'),
+    import('@walrus-log/store/internal/s3/credentials-channel.js'),
   ])
   const settings = storeSettings(store)
   const pool = new Piscina({
@@ -94,6 +95,7 @@ async function startTier(store: string | StoreOptions): Promise<TierThread> {
     atomics: 'disabled',
     execArgv: [],
   }).on('error', () => {})
+  const stopServing = serveCredentials(settings, store)
   return {
     url: settings.url,
     endpoint: settings.endpoint,
@@ -105,7 +107,7 @@ async function startTier(store: string | StoreOptions): Promise<TierThread> {
         throw new WalrusError('STORE_UNAVAILABLE', message, { cause })
       }),
     requests: () => requestCounts(settings.requests),
-    close: () => pool.destroy(),
+    close: () => pool.destroy().finally(stopServing),
   }
 }
 

@@ -26,9 +26,18 @@ export function refuseStore(options: CommonOptions, subcommand: string): void {
 /** The `store` option that the directory's application has given, so that a subcommand's changes reach the bucket too. */
 export async function storeOfDirectory(options: CommonOptions): Promise<StoreOptions | undefined> {
   if (isUrl(options.dir) || !hasStore(options)) return undefined
-  const { readStoreNote } = await import('@walrus-log/store/internal/opening/store-note.js')
+  const { optionOf, readStoreNote } = await import('@walrus-log/store/internal/opening/store-note.js')
   const note = readStoreNote(new NodeFileSystem(), logDirectory(options))
-  return note && { url: note.url, endpoint: note.endpoint, region: note.region }
+  return note && optionOf(note)
+}
+
+/** Refuses a mirrored directory whose restore has not finished. */
+export async function requireWholeLog(directory: string): Promise<void> {
+  const [{ readStoreNote }, { requireRestored }] = await Promise.all([
+    import('@walrus-log/store/internal/opening/store-note.js'),
+    import('@walrus-log/store/internal/opening/local-log.js'),
+  ])
+  requireRestored(directory, readStoreNote(new NodeFileSystem(), directory)!)
 }
 
 /** Lends `use` a file system for a namespace's directory. Reading a stub blocks this thread until the store has answered. */
@@ -38,13 +47,13 @@ export async function withFiles<Result>(
 ): Promise<Result> {
   const fs = new NodeFileSystem()
   if (!isMirrored(directory)) return use(fs)
-  const [{ inNamespace, readStoreNote }, { ColdReads }, { storeSettings }] = await Promise.all([
+  const [{ inNamespace, optionOf, readStoreNote }, { ColdReads }, { storeSettings }] = await Promise.all([
     import('@walrus-log/store/internal/opening/store-note.js'),
     import('@walrus-log/store/internal/cold/index.js'),
     import('@walrus-log/store/internal/settings.js'),
   ])
-  const { url, endpoint, region, namespace } = readStoreNote(fs, directory)!
-  const cold = new ColdReads({ store: inNamespace(storeSettings({ url, endpoint, region }), namespace) })
+  const note = readStoreNote(fs, directory)!
+  const cold = new ColdReads({ store: inNamespace(storeSettings(optionOf(note)), note.namespace) })
   try {
     return await use(await cold.blocking())
   } finally {

@@ -15,6 +15,8 @@ export function storeReporter(reporter: ProgressReporter): (event: WalrusEvent) 
         return
       case 'store-failed':
         return reporter.line(`warning: retrying after an error of the store: ${event.error.message}`)
+      case 'store-incomplete':
+        return reporter.line(`warning: ${event.error.message}`)
       case 'store-put-aside':
         return reporter.line(
           `warning: another host has written the log since; it is restored from the bucket, and the old files are in ${event.directory}`,

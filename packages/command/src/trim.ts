@@ -2,9 +2,11 @@
 
 import type { TrimmedPartition } from '@walrus-log/actors'
 import {
+  type FileSystem,
   isNodeFolder,
   lockDirectory,
   NodeFileSystem,
+  systemErrorCode,
   type TopicConfig,
   TopicStore,
   WalrusError,
@@ -14,6 +16,7 @@ import type { CommandAction } from './action.js'
 import type { CommandContext, CommonOptions } from './context.js'
 import { EXIT_OK } from './exit-code.js'
 import { existingLogDirectory, isUrl } from './log-directory.js'
+import { hasStore, requireWholeLog, withFiles } from './mirrored-log.js'
 import { count } from './numbers.js'
 import { existingTopic, placeOf, withLog } from './open-log.js'
 import { parseBefore, parseCount, type TrimBefore } from './option-values.js'
@@ -43,7 +46,9 @@ export function addTrim(program: Command, context: CommandContext, action: Comma
 async function trimTopic(name: string, options: TrimOptions, { stdout, stderr }: CommandContext): Promise<number> {
   const folder = options.cluster === undefined && !isUrl(options.dir) ? existingLogDirectory(options) : undefined
   const isNode = folder !== undefined && isNodeFolder(new NodeFileSystem(), folder)
-  const partitions = isNode ? await trimNode(folder, name, options) : await trimLog(name, options, stderr)
+  const partitions = isNode
+    ? await trimNode(folder, name, options)
+    : await trimLog(name, options, stderr).catch((error) => trimInOutage(error, folder, name, options, stderr))
   if (isNode)
     stderr.line('only the replicas of this node were trimmed; start it, and then repeat the trim with --cluster')
   if (options.json) {
@@ -67,14 +72,38 @@ function trimLog(name: string, options: TrimOptions, stderr: Output): Promise<Tr
   )
 }
 
+/** A mirrored directory does not open while its store is down, which is when its disk fills up. Other errors are thrown again. */
+async function trimInOutage(
+  error: unknown,
+  directory: string | undefined,
+  topic: string,
+  options: TrimOptions,
+  stderr: Output,
+): Promise<TrimmedPartition[]> {
+  if (systemErrorCode(error) !== 'STORE_UNAVAILABLE' || directory === undefined || !hasStore(options)) throw error
+  await requireWholeLog(directory)
+  const partitions = await withFiles(directory, (fs) => trimNode(directory, topic, options, fs))
+  stderr.line(
+    `warning: only the directory was trimmed, and the bucket follows when the log is next opened: ${(error as Error).message}`,
+  )
+  return partitions
+}
+
 /** A node's folder is never opened as a log, because that may append to it. */
-async function trimNode(directory: string, topic: string, options: TrimOptions): Promise<TrimmedPartition[]> {
+async function trimNode(
+  directory: string,
+  topic: string,
+  options: TrimOptions,
+  fs: FileSystem = new NodeFileSystem(),
+): Promise<TrimmedPartition[]> {
   const { trimStoppedNode } = await import('@walrus-log/cluster/internal/node/trim-stopped.js')
-  const fs = new NodeFileSystem()
   const config = new TopicStore(fs, directory).list().find(({ name }) => name === topic)
   if (config !== undefined) requirePartition(config, options)
   const { before, partition } = options
-  return trimStoppedNode({ fs, lock: lockDirectory }, { directory, topic, before, partition })
+  return trimStoppedNode(
+    { fs, lock: lockDirectory },
+    { directory, topic, before, partition, isHost: hasStore(options) },
+  )
 }
 
 function requirePartition({ name, partitions }: TopicConfig, { before, partition }: TrimOptions): void {

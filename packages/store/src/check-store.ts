@@ -2,6 +2,8 @@
 
 import { isWalrusError } from '@walrus-log/core'
 import type { ObjectStore } from './object-store.js'
+import { EXTENT_BYTES_MAX } from './protocol/formats.js'
+import { RAISE_BODY_LIMIT } from './s3/diagnosis.js'
 import { faultOf, storeError } from './store-faults.js'
 
 export const CHECKS_PREFIX = 'checks/'
@@ -77,6 +79,7 @@ export async function checkStore(store: ObjectStore, options: CheckOptions): Pro
       if (await step('conditional write', () => check.writeTwice())) {
         await step('racing writes', () => check.race(ROUNDS_IN_REPORT))
       }
+      await step('large write', () => check.writeLarge())
       await step('list', () => check.list())
       await step('delete', () => check.delete())
     }
@@ -112,6 +115,16 @@ class Check {
   async write(): Promise<string> {
     await this.#put('sample', sample(), false)
     return `stored ${SAMPLE_BYTES / 1024} KiB`
+  }
+
+  async writeLarge(): Promise<string> {
+    await this.#put('large', new Uint8Array(EXTENT_BYTES_MAX), false).catch((error: Error) => {
+      // A proxy that refuses a body may close the connection before its answer can be read.
+      throw faultOf(error) === 'transient'
+        ? storeError('transient', `${error.message}. If that lasts: ${RAISE_BODY_LIMIT}`, error)
+        : error
+    })
+    return `stored ${EXTENT_BYTES_MAX / 2 ** 20} MiB, the size of a log's largest data objects`
   }
 
   async read(): Promise<string> {

@@ -7,6 +7,8 @@ export interface RequestOptions {
 export interface PutOptions extends RequestOptions {
   /** Stores the object only if the key is free, atomically. */
   ifAbsent?: boolean
+  /** Called with the size of each large part of the body that has been sent, in every attempt. */
+  onSent?: ((bytes: number) => void) | undefined
 }
 
 export interface GetOptions extends RequestOptions {

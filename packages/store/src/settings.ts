@@ -1,6 +1,7 @@
 // Turns the `store` option and the environment into checked settings. No message quotes a text that could hold a secret.
 
-import { createSecretKey, type KeyObject } from 'node:crypto'
+import { createSecretKey, type KeyObject, randomUUID } from 'node:crypto'
+import { isIP } from 'node:net'
 import { shown, WalrusError } from '@walrus-log/core'
 import { newRequestCounters, type RequestCounters } from './request-counts.js'
 
@@ -20,8 +21,15 @@ export interface StoreSettings {
   /** Without a final slash. Undefined: Amazon. */
   readonly endpoint: string | undefined
   readonly region: string
-  /** See `credentialsOf`. A key object shows nothing when it is logged. Undefined: Amazon's provider finds the credentials. */
+  /** Whether the bucket is in the path or in the host name. Undefined: see `bucketUrl`. */
+  readonly addressing: (typeof ADDRESSINGS)[number] | undefined
+  /** Undefined: as the bucket's default says. */
+  readonly encryption: (typeof ENCRYPTIONS)[number] | undefined
+  readonly kmsKeyId: string | undefined
+  /** See `credentialsOf`. A key object shows nothing when it is logged. Undefined: a function or Amazon's provider finds them. */
   readonly keys: KeyObject | undefined
+  /** Set if the credentials are a function. The thread that has it must call `serveCredentials`. */
+  readonly credentialsChannel: string | undefined
   readonly everyMs: number
   readonly graceMs: number
   readonly leaseMs: number
@@ -34,7 +42,23 @@ type Environment = Readonly<Record<string, string | undefined>>
 /** A value, and the name of the option or variable that it came from. */
 type Given = readonly [value: unknown, name: string]
 
-const OPTIONS = ['url', 'endpoint', 'region', 'credentials', 'everyMs', 'graceMs', 'leaseMs', 'timeoutMs']
+const OPTIONS = [
+  'url',
+  'endpoint',
+  'region',
+  'credentials',
+  'everyMs',
+  'graceMs',
+  'leaseMs',
+  'timeoutMs',
+  'addressing',
+  'encryption',
+  'kmsKeyId',
+]
+const ADDRESSINGS = ['path', 'virtual'] as const
+const ENCRYPTIONS = ['AES256', 'aws:kms', 'aws:kms:dsse'] as const
+/** What can go into a header. */
+const WORD = /^[!-~]+$/
 const EVERY_MS_DEFAULT = 1000
 const GRACE_MS_DEFAULT = 600_000
 const LEASE_MS_DEFAULT = 30_000
@@ -58,10 +82,18 @@ export function storeSettings(option: unknown, env: Environment = process.env): 
     const variable = variables.find((one) => env[one])
     return variable === undefined ? undefined : [env[variable], variable]
   }
-  const credentials = checkCredentials(options['credentials'], env)
+  const isProvided = typeof options['credentials'] === 'function'
+  const credentials = isProvided ? undefined : checkCredentials(options['credentials'], env)
+  const place = parseUrl(options['url'])
+  const endpoint = checkEndpoint(given('endpoint', 'AWS_ENDPOINT_URL_S3', 'AWS_ENDPOINT_URL'))
+  const encryption = checkChoice(given('encryption', 'WALRUS_STORE_ENCRYPTION'), ENCRYPTIONS)
   return Object.freeze({
-    ...parseUrl(options['url']),
-    endpoint: checkEndpoint(given('endpoint', 'AWS_ENDPOINT_URL_S3', 'AWS_ENDPOINT_URL')),
+    ...place,
+    endpoint,
+    addressing: checkAddressing(given('addressing', 'WALRUS_STORE_ADDRESSING'), place.bucket, endpoint),
+    encryption,
+    kmsKeyId: checkKmsKey(given('kmsKeyId', 'WALRUS_STORE_KMS_KEY_ID'), encryption),
+    credentialsChannel: isProvided ? `walrus-credentials-${randomUUID()}` : undefined,
     region: checkRegion(given('region', 'AWS_REGION', 'AWS_DEFAULT_REGION')),
     keys: credentials && createSecretKey(JSON.stringify(credentials), 'utf8'),
     everyMs: checkMs(given('everyMs'), HOUR_MS) ?? EVERY_MS_DEFAULT,
@@ -109,6 +141,36 @@ function checkEndpoint(given: Given | undefined): string | undefined {
   return url.origin + url.pathname.replace(/\/+$/, '')
 }
 
+function checkChoice<Choice>(given: Given | undefined, choices: readonly Choice[]): Choice | undefined {
+  if (given === undefined || choices.includes(given[0] as Choice)) return given?.[0] as Choice | undefined
+  throw invalid(`${given[1]} must be one of ${choices.join(', ')}`)
+}
+
+function checkAddressing(
+  given: Given | undefined,
+  bucket: string,
+  endpoint: string | undefined,
+): StoreSettings['addressing'] {
+  const addressing = checkChoice(given, ADDRESSINGS)
+  if (addressing !== 'virtual') return addressing
+  if (endpoint !== undefined && isIP(new URL(endpoint).hostname.replace(/^\[|\]$/g, '')))
+    throw invalid(`${given![1]} is virtual, so the endpoint must have a host name and not an IP address`)
+  if (!/^[a-z0-9.-]+$/.test(bucket))
+    throw invalid(
+      `${given![1]} is virtual, so the bucket's name must have only lowercase letters, digits, dots and hyphens`,
+    )
+  return addressing
+}
+
+function checkKmsKey(given: Given | undefined, encryption: StoreSettings['encryption']): string | undefined {
+  if (given === undefined) return undefined
+  const [value, name] = given
+  if (!encryption?.startsWith('aws:kms'))
+    throw invalid(`${name} needs the encryption aws:kms or aws:kms:dsse; set that too`)
+  if (typeof value === 'string' && WORD.test(value) && value.length <= 2048) return value
+  throw invalid(`${name} must be the id, alias or ARN of a key`)
+}
+
 function checkRegion(given: Given | undefined): string {
   if (given === undefined) return 'us-east-1'
   const [value, name] = given
@@ -133,10 +195,19 @@ function checkCredentials(option: unknown, env: Environment): Credentials | unde
   }
   if (!isRecord(option))
     throw invalid(
-      'option store.credentials must be { accessKeyId, secretAccessKey, sessionToken }; leave it out to use a role',
+      'option store.credentials must be { accessKeyId, secretAccessKey, sessionToken }, or a function that returns them; leave it out to use a role',
     )
   const given = (name: string): Given => [option[name], `option store.credentials.${name}`]
   return checkKeys(given('accessKeyId'), given('secretAccessKey'), given('sessionToken'))
+}
+
+/** Checks what a `credentials` function has returned. */
+export function checkProvided(result: unknown): Credentials & { expiration: Date | undefined } {
+  if (!isRecord(result)) throw invalid('it must return { accessKeyId, secretAccessKey, sessionToken, expiration }')
+  const given = (name: string): Given => [result[name], `its ${name}`]
+  const expiration = result['expiration'] === undefined ? undefined : new Date(result['expiration'] as Date)
+  if (Number.isNaN(expiration?.getTime())) throw invalid('its expiration must be a Date')
+  return { ...checkKeys(given('accessKeyId'), given('secretAccessKey'), given('sessionToken')), expiration }
 }
 
 function checkKeys(id: Given, secret: Given, token: Given): Credentials {
@@ -145,12 +216,10 @@ function checkKeys(id: Given, secret: Given, token: Given): Credentials {
     if (typeof value === 'string' && pattern.test(value)) return value
     throw invalid(`${name} must be text without line breaks or surrounding spaces; check how it was copied`)
   }
-  // The id and the token go into headers.
-  const word = /^[!-~]+$/
   return {
-    accessKeyId: check(id, word),
+    accessKeyId: check(id, WORD),
     secretAccessKey: check(secret, /^\S(.*\S)?$/),
-    sessionToken: token[0] === undefined || token[0] === '' ? undefined : check(token, word),
+    sessionToken: token[0] === undefined || token[0] === '' ? undefined : check(token, WORD),
   }
 }
 

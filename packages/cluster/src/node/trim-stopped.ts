@@ -22,6 +22,8 @@ export interface StoppedTrim {
   before: 'end' | number | Date
   /** All partitions if left out. */
   partition?: number | undefined
+  /** The folder is a single host's, whose `producers.json` says which segments the producers need. */
+  isHost?: boolean | undefined
 }
 
 /** What a replica has after the trim. */
@@ -71,7 +73,8 @@ function trimReplicas({ fs }: Pick<NodeMachine, 'fs'>, trim: StoppedTrim): Trimm
   return replicas.map(({ partition, directory, first, next, openBase }, index) => {
     if (offsets[index] > first) writeState(fs, directory, { offsetFirst: offsets[index] })
     // Also finishes a trim that was interrupted.
-    if (next > 0) removeForgotten(fs, directory, openBase, loadState(fs, directory).producersSince)
+    const since = trim.isHost ? undefined : loadState(fs, directory).producersSince
+    if (next > 0) removeForgotten(fs, directory, openBase, since)
     return { partition, first: Math.max(first, offsets[index]), next }
   })
 }

@@ -5,14 +5,17 @@
 // 3. Take the notices again, and begin again if a topic was opened or closed: a cause may be in a partition that was not read.
 // 4. Plan the changes, with the producers as they are now. A file that is needed later must still be the one that was seen.
 //
+// A damaged topic is left out, and the cut is that of all others.
+//
 // `core/backup/cut.ts` does the same from another process, and therefore has to look at every file.
 
 import type { LogLink, LogNotice } from '@walrus-log/actors'
 import { CURSOR_TOPIC, type FileSystem, isName, WalrusError } from '@walrus-log/core'
 import type { Changes, Manifest } from '../protocol/index.js'
 import { BatchVerifier } from './batch-verifier.js'
-import { CutFiles, isOutdated } from './cut-files.js'
-import { mirroredTopics, parsePartitionPath } from './layout.js'
+import { CutFiles, isOutdated, outdated } from './cut-files.js'
+import { DamagedTopics, isDamage } from './damaged-topics.js'
+import { DAMAGED_KEY, mirroredTopics, parsePartitionPath } from './layout.js'
 import type { MirroredPartition, PartitionChanges, Point, Upload } from './mirrored-partition.js'
 import { type LogFolder, MirroredTopic, type TopicChanges } from './mirrored-topic.js'
 import { type OpenSlot, readSteadyPoints } from './steady-points.js'
@@ -24,6 +27,8 @@ export interface Cut {
   changes: Changes | undefined
   /** To be uploaded. */
   bytes: number
+  /** Why topics are left out, by the damaged topic. */
+  damage: ReadonlyMap<string, unknown>
   /** Call it once the bucket has the cut. Returns the ends that have moved since the last such call. */
   confirm(): { slot: number; point: Point }[]
 }
@@ -65,6 +70,10 @@ export class Cutter {
   readonly #open = new Map<MirroredPartition, OpenPartition>()
   /** The values of `#open`, in the order of `readSteadyPoints`. */
   #slots: OpenPartition[] | undefined
+  readonly #damaged = new DamagedTopics()
+  #isRetryDue = false
+  /** The topic whose files have last changed under a cut. */
+  #changedTopic: string | undefined
   #hasListed = false
 
   constructor(
@@ -83,11 +92,17 @@ export class Cutter {
 
   /**
    * Pins some of the cut's files until `release`. The first cut reads the open segment of every partition that is not open, so it
-   * returns undefined when `mustPause` says so: call it again. Throws `SEGMENT_CORRUPT`, and what the disk throws.
+   * returns undefined when `mustPause` says so: call it again. Throws what the disk throws, unless that is one topic's damage.
    */
   take(mustPause: () => boolean): Cut | undefined {
+    this.takeNotices()
+    if (this.#isRetryDue) this.#damaged.retry()
+    this.#isRetryDue = false
     let cause: unknown
+    const changed = new Set<string | undefined>()
     for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
+      const damagedCount = this.#damaged.errors.size
+      this.#changedTopic = undefined
       try {
         if (!this.#look(mustPause)) return undefined
         const cut = this.#maybeCut()
@@ -97,12 +112,23 @@ export class Cutter {
         if (!isOutdated(error)) throw error
         cause = error
       }
+      if (this.#damaged.errors.size > damagedCount) attempt--
+      else changed.add(this.#changedTopic)
     }
-    throw new WalrusError(
+    const error = new WalrusError(
       'STORE_UNAVAILABLE',
       `no consistent cut of ${this.#log.directory} could be taken, because its files keep changing or one is missing; this is retried. If it lasts, close the log and run 'walrus verify'`,
       { cause },
     )
+    const [topic] = changed
+    if (topic === undefined || changed.size > 1) throw error
+    this.#damaged.add(topic, error)
+    return undefined
+  }
+
+  /** The next cut tries the damaged topics again. */
+  retryDamaged(): void {
+    this.#isRetryDue = true
   }
 
   /** Closes the pinned files. The cut stays usable for as long as its files stay. */
@@ -142,6 +168,8 @@ export class Cutter {
 
   #note(notice: LogNotice): void {
     const topic = this.#topicOf(notice.topic)
+    // A trim, a deletion or a recovery may have removed the damage.
+    this.#isRetryDue ||= this.#damaged.isHeld(topic.name)
     if (notice.type === 'partition') {
       const partition = topic.partitions[notice.partition]
       if (partition === undefined) return
@@ -151,6 +179,7 @@ export class Cutter {
     }
     this.#dirty.add(topic)
     if (notice.type === 'topic') return
+    this.#damaged.delete(topic.name)
     if (notice.type === 'opened') this.#opening.set(topic.name, notice)
     else this.#opening.delete(topic.name)
     for (const partition of topic.partitions) {
@@ -182,8 +211,10 @@ export class Cutter {
   #look(mustPause: () => boolean): boolean {
     if (!this.#hasListed) this.#listTopics()
     this.takeNotices()
-    for (const topic of this.#dirty) this.#lookAtTopic(topic)
-    for (const partition of this.#active.keys()) {
+    for (const topic of this.#dirty)
+      if (!this.#damaged.isHeld(topic.name)) this.#inTopic(topic, () => this.#lookAtTopic(topic))
+    for (const [partition, { name }] of this.#active) {
+      if (this.#damaged.isHeld(name)) continue
       this.#guarded(partition, () => partition.look())
       if (this.#open.has(partition) || partition.knowsEndAtRest) continue
       this.#guarded(partition, () => partition.endAtRest())
@@ -222,15 +253,31 @@ export class Cutter {
   }
 
   /** After a failure, nothing that was seen of the partition or its topic is trusted. */
-  #guarded<Result>(partition: MirroredPartition, action: () => Result): Result {
+  #guarded<Result>(partition: MirroredPartition, action: () => Result, probe?: () => void): Result {
     try {
       return action()
     } catch (error) {
       partition.noteChange('all')
       const topic = this.#topicOf(parsePartitionPath(partition.path).topic)
       this.#dirty.add(topic)
-      throw error
+      throw this.#blame(topic, error, probe)
     }
+  }
+
+  #inTopic(topic: MirroredTopic, action: () => void): void {
+    try {
+      action()
+    } catch (error) {
+      throw this.#blame(topic, error)
+    }
+  }
+
+  /** Damage only outdates the cut: the next one leaves the topic out. */
+  #blame({ name }: MirroredTopic, error: unknown, probe?: () => void): unknown {
+    this.#changedTopic = name
+    if (!isDamage(error)) return error
+    this.#damaged.add(name, error, probe)
+    return outdated(name)
   }
 
   #endOf(partition: MirroredPartition): Point {
@@ -239,7 +286,9 @@ export class Cutter {
 
   #plan(slots: readonly OpenPartition[]): Cut {
     const moved = slots.filter(
-      ({ point, confirmed }) => point.offset !== confirmed?.offset || point.baseOffset !== confirmed.baseOffset,
+      ({ point, confirmed, topic }) =>
+        (point.offset !== confirmed?.offset || point.baseOffset !== confirmed.baseOffset) &&
+        !this.#damaged.isHeld(topic.name),
     )
     for (const { partition, topic } of moved) this.#active.set(partition, topic)
     const changes: PartitionChanges & TopicChanges = {
@@ -252,12 +301,17 @@ export class Cutter {
     const touched = new Set(this.#dirty)
     const owners = new Map<string, MirroredPartition>()
     for (const [partition, topic] of this.#active) {
+      if (this.#damaged.isHeld(topic.name)) continue
       touched.add(topic)
       owners.set(partition.path, partition)
       const plan = (): boolean => partition.plan(this.#endOf(partition), this.#open.has(partition), changes)
       if (!this.#guarded(partition, plan)) this.#active.delete(partition)
     }
-    for (const topic of touched) this.#planTopic(topic, changes)
+    for (const topic of touched)
+      if (!this.#damaged.isHeld(topic.name)) this.#inTopic(topic, () => this.#planTopic(topic, changes))
+    const damage = this.#damaged.errors
+    const names = [...damage.keys()].sort().join(' ') || null
+    if (names !== (this.#log.manifest().state.get(DAMAGED_KEY) ?? null)) changes.state.push([DAMAGED_KEY, names])
     const isEmpty = Object.values(changes).every((list) => list.length === 0)
     // The cursors first, to be sure of a pin: their log is shortened all the time.
     const isCursors = ({ partition }: Upload): number => Number(partition.startsWith(`${CURSOR_TOPIC}/`))
@@ -267,6 +321,7 @@ export class Cutter {
     return {
       changes: isEmpty ? undefined : changes,
       bytes: changes.files.reduce((sum, { bytesNew }) => sum + bytesNew, 0),
+      damage,
       confirm: () => {
         for (const [place, open] of moved.entries()) open.confirmed = points[place].point
         return points
@@ -287,7 +342,9 @@ export class Cutter {
     const { files } = this.#log.uploads
     if (file.bytesNew > 0) this.#guarded(partition, () => files.maybePin(file.source))
     const read = (position: number, into: Uint8Array): void => {
-      this.#guarded(partition, () => file.read(position, into))
+      const { length } = into
+      const probe = (): void => void file.read(position, Buffer.allocUnsafe(length))
+      this.#guarded(partition, () => file.read(position, into), probe)
       if (position + into.length === file.bytes) files.unpin(file.source)
       this.#onRead(into.length)
     }

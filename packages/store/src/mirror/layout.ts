@@ -1,7 +1,7 @@
 // How a log's directory maps to a manifest. The mirror writes it, and a restore or a read-only log reads it.
 //
 //   log.id                             `tenure.logId`
-//   `revision` in .store               the entry `revision` of `state`, which is never ahead of it
+//   `revision` in .store               the entry `revision` of `state`, which is never ahead of it, or the entry `settings`
 //   <topic>/<name>.json                the entry of `state` with that path, as text
 //   <topic>/<partition>/               the partition with that path; `partition.state` and its watermark are its offsets and `meta`
 //   <topic>/<partition>/<offset>.log   a file of that partition, as are `.index`, `.producers` and `.gaps`
@@ -33,6 +33,18 @@ export const REVISION_KEY = 'revision'
 
 /** Rises when a stored topic is deleted or gets other settings. A directory with a lower one is an earlier copy of the disk. */
 export const revisionOf = ({ state }: Pick<Manifest, 'state'>): number => Number(state.get(REVISION_KEY) ?? 0)
+
+export const SETTINGS_KEY = 'settings'
+
+/**
+ * Rises when a topic is first stored, and when a full disk cannot take a new revision. A directory whose revision is lower may be
+ * current, but is an earlier copy if its topics' settings differ from the bucket's.
+ */
+export const settingsRevisionOf = (manifest: Pick<Manifest, 'state'>): number =>
+  Math.max(revisionOf(manifest), Number(manifest.state.get(SETTINGS_KEY) ?? 0))
+
+/** The entry of `state` that lists the damaged topics, separated by spaces. The commit has them as of an earlier cut. */
+export const DAMAGED_KEY = 'damaged'
 
 export const partitionPath = (topic: string, partition: number): string => `${topic}/${partition}`
 

@@ -81,7 +81,7 @@ const COMPANIONS: Record<string, { headBytes: number; decode(bytes: Uint8Array, 
 export function damaged(file: string, position: number, offset?: number): WalrusError {
   return new WalrusError(
     'SEGMENT_CORRUPT',
-    `${file} is damaged at byte ${position}${offset === undefined ? '' : ` (offset ${offset})`}, so nothing more is uploaded; the object store keeps its last commit. Close the log and run 'walrus verify'`,
+    `${file} is damaged at byte ${position}${offset === undefined ? '' : ` (offset ${offset})`}, so nothing more of its topic is uploaded; the object store keeps what it has. Trim the topic past that segment, or close the log and run 'walrus verify'`,
     { file, position, offset },
   )
 }

@@ -9,10 +9,12 @@ import {
   WalrusError,
   withCode,
 } from '@walrus-log/core'
-import type { Changes, Clock, Manifest, StoredFile, Update, Writer } from '../protocol/index.js'
+import type { Changes, Clock, Manifest, StoredFile, Update, Work, Writer } from '../protocol/index.js'
+import { faultOf } from '../store-faults.js'
 import { isOutdated } from './cut-files.js'
 import { type Cut, Cutter } from './cutter.js'
-import { partitionPath, REVISION_KEY } from './layout.js'
+import { holdsBack } from './damaged-topics.js'
+import { partitionPath, REVISION_KEY, SETTINGS_KEY, settingsRevisionOf } from './layout.js'
 import { readLocal, settledSegments } from './stored-files.js'
 
 export interface Lag {
@@ -23,8 +25,9 @@ export interface Lag {
 }
 
 export type MirrorEvent =
-  /** Once per outage, and once when the disk cannot be read or is damaged. */
+  /** Once per outage, per failing background task and per damaged topic, and once when the disk cannot be read. */
   | { type: 'store-failed'; error: WalrusError }
+  /** All that had failed has succeeded. */
   | { type: 'store-recovered' }
   | { type: 'store-fenced'; error: WalrusError }
   | { type: 'store-uploading'; bytes: number; bytesTotal: number }
@@ -37,16 +40,27 @@ export interface MirrorOptions {
   clock: Clock
   everyMs: number
   link: Pick<LogLink, 'localPoint' | 'takeNotices' | 'onWaiting' | 'committed' | 'fence'>
-  /** Raises the directory's revision durably, and returns it. See `revisionOf`. */
-  raiseRevision(): number
+  /** Raises the directory's revision durably, at least to `revisionMin`, and returns it. See `revisionOf`. */
+  raiseRevision(revisionMin: number): number
   onEvent(event: MirrorEvent): void
   /** Called every `everyMs` while there is a lag, and after each commit. */
   onLag(lag: Lag): void
   /** `settled` may have more to tell. */
   onSettled(): void
+  /** The upload of a cut has advanced. */
+  onProgress?(): void
+  /** A cut is about to be uploaded. `hasDamage`: it leaves topics out. */
+  onCut?(hasDamage: boolean): void
+  /** While cuts keep losing files before their upload, the log must not compact or compress. */
+  pauseRewrites?(isPaused: boolean): void
 }
 
+/** What can fail, and recover, by itself. */
+type Failing = Work | 'disk' | `topic ${string}`
+
 interface Waiter {
+  /** Undefined: it waits for all topics. */
+  topic: string | undefined
   resolve(): void
   reject(error: Error): void
 }
@@ -58,6 +72,10 @@ const PROGRESS_EVERY_MS = 1000
 const IN_FLIGHT_BYTES_MAX = 64 * 1024 * 1024
 /** After so many cuts in a row have lost a file before its upload, the next one waits for the timer. */
 const OUTDATED_CUTS_MAX = 8
+/** Rewrites pause after this many such cuts. */
+const OUTDATED_CUTS_TO_PAUSE = 2
+/** If this many have failed all the same, retention is the cause, and rewrites get a turn. */
+const OUTDATED_CUTS_TO_RESUME = 32
 const PAUSE_EVERY_MS = 200
 
 /**
@@ -77,11 +95,15 @@ export class Mirror {
   #isRunning = false
   /** Settings have changed, and no commit with a higher revision has succeeded since. */
   #isRevisionDue = false
-  #failure: 'store' | 'disk' | undefined
+  /** With the error that was reported. */
+  readonly #failures = new Map<Failing, WalrusError>()
+  #outdatedCount = 0
   /** Why there will be no more rounds. */
   #end: WalrusError | undefined
   #closing: Promise<void> | undefined
   #lagSinceMs: number | undefined
+  /** A mirror that replaces another one ends the lag of that. */
+  #isLagTold = false
   #progressMs = 0
   #upload = { bytes: 0, bytesTotal: 0, toldMs: 0, isTold: false }
 
@@ -97,11 +119,14 @@ export class Mirror {
     readLocal: (file: StoredFile, position: number, into: Uint8Array): boolean =>
       this.#writer !== undefined && readLocal(this.#options, file, position, into),
     onCommit: (update: Update): void => this.#onCommit(update),
-    onFailure: (error: unknown): void => {
-      // The writer retries for as long as it takes. Meanwhile retention must be able to free the disk.
+    onFailure: (error: unknown, work: Work): void => {
+      // The writer retries for as long as it takes. Meanwhile retention and compaction must be able to free the disk.
       this.#cutter.release()
-      this.#fail('store', error)
+      this.#options.pauseRewrites?.(false)
+      this.#fail(work, error)
     },
+    onRecovered: (work: Work): void => this.#recover(work),
+    onProgress: (): void => this.#progress(),
     onFenced: (error: unknown): void => this.#fence(error),
   }
 
@@ -116,15 +141,15 @@ export class Mirror {
 
   /** Begins a round at once, or right after the current one. */
   hurry(): void {
-    // A damaged disk is tried again by the timer, not by every append.
-    if (this.#failure !== 'disk') this.#want()
+    // A failing disk is tried again by the timer, not by every append.
+    if (!this.#failures.has('disk')) this.#want()
   }
 
-  /** Resolves when the bucket has all that was acknowledged before the call. Waits through outages. */
-  stored(): Promise<void> {
+  /** Resolves when the bucket has all that was acknowledged before the call. Waits through outages. With `topic`, ignores damage in others. */
+  stored(topic?: string): Promise<void> {
     if (this.#end !== undefined) return Promise.reject(this.#end)
     return new Promise((resolve, reject) => {
-      this.#waiting.push({ resolve, reject })
+      this.#waiting.push({ topic, resolve, reject })
       this.#want()
     })
   }
@@ -161,6 +186,7 @@ export class Mirror {
     let watchdog = clock.after(timeoutMs, watch)
     try {
       this.#cutter.recheckOpenTopics()
+      this.#cutter.retryDamaged()
       await this.stored()
     } finally {
       const canFree = this.#end === undefined
@@ -181,12 +207,14 @@ export class Mirror {
     this.#end ??= reason
     this.#timer?.cancel()
     this.#cutter.release()
+    this.#options.pauseRewrites?.(false)
     for (const { reject } of this.#waiting.splice(0)) reject(this.#end)
   }
 
   #tick(): void {
     const { clock, everyMs } = this.#options
     this.#timer = clock.after(everyMs, () => this.#tick())
+    this.#cutter.retryDamaged()
     if (this.#isRunning) {
       // Or they would pile up during an outage.
       this.#cutter.takeNotices()
@@ -204,18 +232,23 @@ export class Mirror {
 
   async #run(writer: Writer): Promise<void> {
     this.#isRunning = true
-    let outdatedCount = 0
     while (this.#isWanted && this.#end === undefined) {
       this.#isWanted = false
       const count = this.#waiting.length
       try {
-        await this.#round(writer)
-        outdatedCount = 0
-        for (const { resolve } of this.#waiting.splice(0, count)) resolve()
+        const damage = [...(await this.#round(writer))]
+        this.#countOutdated(0)
+        for (const { topic, resolve, reject } of this.#waiting.splice(0, count)) {
+          const found = damage.find(([damaged]) => topic === undefined || holdsBack(damaged, topic))
+          if (found === undefined) resolve()
+          else reject(this.#explained(found[1]))
+        }
       } catch (error) {
         if (writer.isFenced) this.#fence(error)
-        else if (isOutdated(error)) this.#isWanted = ++outdatedCount < OUTDATED_CUTS_MAX
-        else if (this.#end === undefined) {
+        else if (isOutdated(error)) {
+          this.#countOutdated(this.#outdatedCount + 1)
+          this.#isWanted = this.#outdatedCount % OUTDATED_CUTS_MAX !== 0
+        } else if (this.#end === undefined) {
           this.#fail('disk', error)
           this.#tellLag()
           for (const { reject } of this.#waiting.splice(0, count)) reject(this.#explained(error))
@@ -225,7 +258,13 @@ export class Mirror {
     this.#isRunning = false
   }
 
-  async #round(writer: Writer): Promise<void> {
+  #countOutdated(count: number): void {
+    this.#outdatedCount = count % OUTDATED_CUTS_TO_RESUME
+    this.#options.pauseRewrites?.(this.#end === undefined && this.#outdatedCount >= OUTDATED_CUTS_TO_PAUSE)
+  }
+
+  /** Returns the damage for which the commit has left topics out. */
+  async #round(writer: Writer): Promise<Cut['damage']> {
     const { clock, link, onEvent } = this.#options
     const cutMs = clock.nowMs()
     const wasLagging = this.#lagSinceMs !== undefined
@@ -233,42 +272,50 @@ export class Mirror {
     let cut = this.#takeCut()
     for (; cut === undefined; cut = this.#takeCut()) {
       await new Promise<void>((resolve) => clock.after(0, resolve))
-      if (this.#end !== undefined) return
+      if (this.#end !== undefined) throw this.#end
     }
+    const { damage } = cut
+    this.#options.onCut?.(damage.size > 0)
+    for (const [topic, error] of damage) this.#fail(`topic ${topic}`, error)
     this.#upload = { bytes: 0, bytesTotal: cut.bytes, toldMs: cutMs, isTold: false }
     try {
       const revised = this.#maybeRevise(cut.changes, writer.manifest)
-      const changes = revised ?? cut.changes
+      const changes = revised ? { ...cut.changes, state: [...(cut.changes?.state ?? []), revised] } : cut.changes
       // Also without changes it yields, so that the callers of one turn share the next round.
       await (changes && writer.commit(changes))
-      if (revised !== undefined) this.#isRevisionDue = false
+      if (revised?.[0] === REVISION_KEY) this.#isRevisionDue = false
     } finally {
       this.#cutter.release()
     }
-    if (this.#end !== undefined) return
+    if (this.#end !== undefined) throw this.#end
     this.#progressMs = clock.nowMs()
     const points = cut.confirm()
     if (points.length > 0) link.committed(points)
     if (this.#upload.isTold) onEvent({ type: 'store-uploading', bytes: cut.bytes, bytesTotal: cut.bytes })
     this.#recover('disk')
-    this.#lagSinceMs = undefined
-    if (cut.changes === undefined && !wasLagging) return
+    for (const failing of this.#failures.keys())
+      if (failing.startsWith('topic ') && !damage.has(failing.slice('topic '.length))) this.#recover(failing)
+    if (damage.size === 0) this.#lagSinceMs = undefined
+    if (cut.changes === undefined && !wasLagging && this.#isLagTold) return damage
     const bytes = this.#cutter.lagBytes()
-    if (bytes > 0) this.#lagSinceMs = cutMs
+    if (bytes > 0) this.#lagSinceMs ??= cutMs
     this.#tellLag(bytes)
+    return damage
   }
 
-  /** Adds a new revision if one is due. The directory gets it first, so that a crash never makes it look like an earlier copy. */
-  #maybeRevise(changes: Changes | undefined, manifest: Manifest): Changes | undefined {
-    const state = changes?.state ?? []
-    this.#isRevisionDue ||= state.some(([key]) => key.endsWith(`/${CONFIG_FILE}`) && manifest.state.has(key))
-    if (!this.#isRevisionDue) return undefined
+  /** The entry of a new revision, if one is due. The directory gets it first, so that a crash never makes it look like an earlier copy. */
+  #maybeRevise(changes: Changes | undefined, manifest: Manifest): [key: string, revision: string] | undefined {
+    const settings = (changes?.state ?? []).filter(([key]) => key.endsWith(`/${CONFIG_FILE}`))
+    this.#isRevisionDue ||= settings.some(([key]) => manifest.state.has(key))
+    if (!this.#isRevisionDue && settings.length === 0) return undefined
+    const revisionMin = settingsRevisionOf(manifest) + 1
     try {
-      return { ...changes, state: [...state, [REVISION_KEY, String(this.#options.raiseRevision())]] }
+      return [this.#isRevisionDue ? REVISION_KEY : SETTINGS_KEY, String(this.#options.raiseRevision(revisionMin))]
     } catch (error) {
+      if (!isDiskFull(error)) throw error
       // Commits are what frees a full disk, so they go on, and a later one brings the revision.
-      if (isDiskFull(error)) return undefined
-      throw error
+      this.#isRevisionDue = true
+      return settings.length > 0 ? [SETTINGS_KEY, String(revisionMin)] : undefined
     }
   }
 
@@ -277,19 +324,25 @@ export class Mirror {
     const { clock } = this.#options
     const untilMs = clock.nowMs() + PAUSE_EVERY_MS
     const cut = this.#cutter.take(() => clock.nowMs() >= untilMs)
-    if (cut === undefined) this.#progressMs = clock.nowMs()
+    if (cut === undefined) this.#progress()
     return cut
+  }
+
+  #progress(): void {
+    this.#progressMs = this.#options.clock.nowMs()
+    this.#options.onProgress?.()
   }
 
   #tellLag(bytes = this.#cutter.lagBytes()): void {
     const nowMs = this.#options.clock.nowMs()
+    this.#isLagTold = true
     this.#options.onLag({ seconds: (nowMs - (this.#lagSinceMs ?? nowMs)) / 1000, bytes })
   }
 
   #onRead(bytes: number): void {
     const upload = this.#upload
     const { bytesTotal } = upload
-    this.#progressMs = this.#options.clock.nowMs()
+    this.#progress()
     upload.bytes = Math.min(upload.bytes + bytes, bytesTotal)
     if (bytesTotal < PROGRESS_BYTES_MIN || this.#progressMs - upload.toldMs < PROGRESS_EVERY_MS) return
     upload.toldMs = this.#progressMs
@@ -298,18 +351,20 @@ export class Mirror {
   }
 
   #onCommit({ partitions }: Update): void {
-    this.#recover('store')
     for (const [partition, names] of partitions) {
       const files = this.#writer?.manifest.partitions.get(partition)?.files
       for (const name of names) if (files?.get(name)?.isSettled) return this.#options.onSettled()
     }
   }
 
-  #fail(failure: 'store' | 'disk', error: unknown): void {
-    // Damage is told during an outage too, because it does not end by itself.
-    if (this.#end !== undefined || this.#failure === failure || this.#failure === 'disk') return
-    this.#failure = failure
-    this.#options.onEvent({ type: 'store-failed', error: this.#explained(error) })
+  #fail(failing: Failing, cause: unknown): void {
+    const told = this.#failures.get(failing)
+    // An outage that turns into a refusal is reported again, because it will not end by itself.
+    const isGraver = failing === 'request' && faultOf(told) === 'transient' && faultOf(cause) !== 'transient'
+    if (this.#end !== undefined || (told !== undefined && !isGraver)) return
+    const error = this.#explained(cause)
+    this.#failures.set(failing, error)
+    this.#options.onEvent({ type: 'store-failed', error })
   }
 
   #explained(cause: unknown): WalrusError {
@@ -319,10 +374,8 @@ export class Mirror {
     return new WalrusError('STORE_UNAVAILABLE', message, { cause })
   }
 
-  #recover(failure: 'store' | 'disk'): void {
-    if (this.#failure !== failure) return
-    this.#failure = undefined
-    this.#options.onEvent({ type: 'store-recovered' })
+  #recover(failing: Failing): void {
+    if (this.#failures.delete(failing) && this.#failures.size === 0) this.#options.onEvent({ type: 'store-recovered' })
   }
 
   #fence(cause: unknown): void {

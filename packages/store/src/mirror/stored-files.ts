@@ -54,7 +54,8 @@ export function findDifference(
   return undefined
 }
 
-function checksumOf(open: OpenFile, from: number, to: number): number | undefined {
+/** Undefined if the file ends before `to`. */
+export function checksumOf(open: OpenFile, from: number, to: number): number | undefined {
   const buffer = Buffer.allocUnsafe(Math.min(to - from, READ_CHUNK_BYTES))
   let crc = 0
   for (let at = from; at < to; at += buffer.length) {

@@ -12,14 +12,18 @@ import {
   type FileSystem,
   fileBytes,
   gapsFileName,
+  HISTORY_FILE,
   isWalrusError,
+  loadHistory,
   loadRegistry,
   loadState,
+  noteLoss,
   type ProducerRegistry,
   publishFile,
   REGISTRY_FILE,
   readStub,
   STATE_FILE,
+  saveHistory,
   segmentBases,
   segmentFileName,
   type TopicConfig,
@@ -44,6 +48,8 @@ import {
 export interface CatchUpOptions extends Transfer {
   /** For the names of damaged files. */
   timeMs: number
+  /** The directory is a whole log. What it lacks, it has lost, and perhaps later records too. */
+  isResume?: boolean | undefined
 }
 
 /** Room for a stub with another head, so that a torn stub is not taken for a segment. */
@@ -60,6 +66,8 @@ class CatchUp {
   readonly #tails: Tail[] = []
   /** Segments that are about to be overwritten. */
   readonly #damaged: string[] = []
+  /** Those that end before the bucket does. */
+  readonly #shortened = new Set<StoredTopic>()
 
   constructor(options: CatchUpOptions) {
     this.#options = options
@@ -79,6 +87,8 @@ class CatchUp {
         await pause()
       }
     }
+    // Before the downloads, after which nothing shows the loss.
+    if (this.#options.isResume) for (const topic of topics) this.#maybeNoteLoss(topic)
     for (const name of this.#damaged) fs.rename(name, `${name}.damaged-${timeMs}`)
     if (!(await downloadAll(this.#options, this.#downloads, this.#tails))) return false
     for (const file of this.#stubs) {
@@ -150,6 +160,8 @@ class CatchUp {
       }
       const comparison = log === undefined ? 'same' : compareSegment(fs, directory, segment, log)
       if (comparison === 'other') return false
+      const isCut = typeof comparison === 'object' ? comparison.from < log!.bytes : comparison === 'lost' && !isTrimmed
+      if (isCut && offsetEndOf(log!) === range.offset) this.#shortened.add(topic)
       if (comparison === 'lost') {
         if (names.has(log!.name)) this.#keepIfDamaged(segment)
         filesOf(segment).forEach(fetch)
@@ -185,6 +197,17 @@ class CatchUp {
     }
   }
 
+  /** An earlier copy of the disk takes the bucket's history, and may lack records that its original had acknowledged. */
+  #maybeNoteLoss(topic: StoredTopic): void {
+    const fs = this.#fs
+    const folder = path.join(this.#options.directory, topic.name)
+    const stored = topic.files.get(HISTORY_FILE)
+    const { epochId } = loadHistory(fs, folder)
+    const { check: _, ...history } = JSON.parse(stored ?? '{}')
+    if (history.epochId > epochId) saveHistory(fs, folder, { ...history, loss: 'restore' })
+    else if (this.#shortened.has(topic)) noteLoss(fs, folder, 'restore')
+  }
+
   /** The settings come last: with them the topic exists. */
   #publishTopic({ name, files, partitions }: StoredTopic): void {
     const fs = this.#fs
@@ -193,7 +216,9 @@ class CatchUp {
     const topics = new TopicStore(fs, this.#options.directory)
     // The directory is from before partitions were added, so its settings and producers would hide those.
     const hasGrown = topics.has(name) && topics.get(name).partitions < partitions.length
-    const missing = [...files.keys()].filter((file) => hasGrown || !fs.exists(path.join(folder, file)))
+    const missing = [...files.keys()].filter(
+      (file) => (hasGrown && file !== HISTORY_FILE) || !fs.exists(path.join(folder, file)),
+    )
     const registry = files.get(REGISTRY_FILE)
     if (registry !== undefined && !missing.includes(REGISTRY_FILE) && isBehind(fs, folder, registry))
       publish(REGISTRY_FILE)

@@ -1,9 +1,11 @@
-// Brings files of the bucket to the disk. Each one is whole and durable before it gets its name.
+// Brings files of the bucket to the disk. Each one is whole and durable before it gets its name. What an interrupted
+// download has left is kept as far as it has the right checksums.
 
 import path from 'node:path'
-import type { FileSystem, OpenFile } from '@walrus-log/core'
+import { type FileSystem, fileBytes, type OpenFile } from '@walrus-log/core'
+import { checksumOf } from '../mirror/stored-files.js'
 import type { ObjectStore } from '../object-store.js'
-import { download, type Manifest, type StoredFile } from '../protocol/index.js'
+import { download, extentsOf, type Manifest, type StoredFile, type Wanted } from '../protocol/index.js'
 import { writeFile } from './stored-log.js'
 
 export interface Transfer {
@@ -52,8 +54,9 @@ export async function downloadAll(
   const temporary = (file: StoredFile): string => localPath(directory, file) + TEMPORARY_SUFFIX
   const tailsByPath = new Map(tails.map((tail) => [localPath(directory, tail.file), tail]))
   let isSameHistory = true
-  for (const file of files) writeFile(fs, temporary(file), new Uint8Array(0))
-  await downloadMoving(transfer, [...tails, ...files.map((file) => ({ file, from: 0 }))], (file, position, bytes) => {
+  const wanted: Wanted[] = [...tails]
+  for (const file of files) wanted.push(...(await missingRanges(transfer, file, temporary(file))))
+  await downloadMoving(transfer, wanted, (file, position, bytes) => {
     const name = localPath(directory, file)
     const tail = tailsByPath.get(name)
     if (!isSameHistory) return
@@ -74,17 +77,34 @@ export async function downloadAll(
   return true
 }
 
+/** Creates the temporary file, or finds out what it lacks. */
+async function missingRanges({ fs, pause }: Transfer, file: StoredFile, name: string): Promise<Wanted[]> {
+  if (!fs.exists(name) || fileBytes(fs, name) > file.bytes) {
+    writeFile(fs, name, new Uint8Array(0))
+    return [{ file }]
+  }
+  const ranges: Wanted[] = []
+  let to = 0
+  for (const { length, crc } of extentsOf(file)) {
+    const from = to
+    to += length
+    if (withFile(fs.open(name, 'read'), (local) => checksumOf(local, from, to)) !== crc) ranges.push({ file, from, to })
+    await pause()
+  }
+  return ranges
+}
+
 /** The writer moves short extents to packs, and may delete their former objects before a long download has reached them. */
 async function downloadMoving(
   { store, manifest, onProgress }: Transfer,
-  wanted: readonly { file: StoredFile; from: number }[],
+  wanted: readonly Wanted[],
   write: (file: StoredFile, position: number, bytes: Uint8Array) => void,
 ): Promise<void> {
   const current = (file: StoredFile): StoredFile =>
     manifest.partitions.get(file.partition)?.files.get(file.name) ?? file
-  const bytesTotal = wanted.reduce((sum, { file, from }) => sum + file.bytes - from, 0)
+  const bytesTotal = wanted.reduce((sum, { file, from = 0, to = file.bytes }) => sum + to - from, 0)
   for (;;) {
-    const parts = wanted.map(({ file, from }) => ({ file: current(file), from }))
+    const parts = wanted.map(({ file, from, to }) => ({ file: current(file), from, to }))
     let bytesDone = 0
     try {
       return await download(store, parts, (file, position, bytes) => {

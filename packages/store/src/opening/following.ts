@@ -15,6 +15,8 @@ export interface FollowingOptions {
   place: StorePlace
   clock: Clock
   everyMs: number
+  /** The directory is in use, and has what an earlier follower has left. */
+  isRestart?: boolean | undefined
   /** Once for each outage. */
   onFailed(error: unknown): void
   onRecovered(): void
@@ -47,6 +49,7 @@ export class Following {
     const { fs, directory, place } = options
     const following = new Following(options)
     fs.makeDirectory(directory)
+    if (options.isRestart) following.#stubs.adopt()
     await following.#poll()
     if (following.#commit === 0) {
       const message = `there is no log at ${logUrl(place)}; check the URL and the namespace, or write to it first. A cluster's prefix can only be read through its nodes, with Cluster.connect or --cluster`

@@ -14,13 +14,25 @@ export interface StoreThreadData {
   lockWaitMs: number
   /** Undefined: the log is read-only. */
   link: LinkPlace | undefined
+  /** The log is open, and this thread replaces one that has ended. */
+  isRestart: boolean
+  /** Shared, and written by the store thread alone: see `PROGRESS_AT`. */
+  signals: Int32Array
 }
+
+/** Changes whenever an upload advances. */
+export const PROGRESS_AT = 0
+/** 1 while the log must not compact or compress. */
+export const REWRITES_PAUSED_AT = 1
+/** 1 while commits leave a damaged topic out. */
+export const DAMAGE_AT = 2
+export const SIGNAL_COUNT = 3
 
 /** See `OpenStore`. */
 export interface StoreCalls {
   open(): Promise<void>
   start(): void
-  stored(): Promise<void>
+  stored(topic: string | undefined): Promise<void>
   settled(topic: string, partition: number, baseOffsets: number[]): SettledSegment[]
   refresh(): Promise<void>
   close(timeoutMs: number): Promise<void>
@@ -31,3 +43,7 @@ export type StoreThreadMessage =
   | readonly ['event', event: { type: StoreEvent['type'] }, error?: EncodedError]
   | readonly ['lag', seconds: number, bytes: number]
   | readonly ['settled']
+  /** An attempt has failed, which is no outage yet. */
+  | readonly ['retry', error: EncodedError]
+  /** The thread is of no more use, and has to be replaced. */
+  | readonly ['broken', error: EncodedError]

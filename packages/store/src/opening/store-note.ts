@@ -14,6 +14,9 @@ export interface StorePlace {
   url: string
   endpoint?: string | undefined
   region: string
+  addressing?: StoreSettings['addressing']
+  encryption?: StoreSettings['encryption']
+  kmsKeyId?: string | undefined
   namespace: string
 }
 
@@ -40,10 +43,14 @@ export interface Restoring {
   topics: string[]
 }
 
-export const placeOf = ({ url, endpoint, region }: Omit<StorePlace, 'namespace'>, namespace: string): StorePlace => ({
-  url,
-  endpoint,
-  region,
+/** The `store` option that leads to the place. */
+export function optionOf(place: Omit<StorePlace, 'namespace'>): Omit<StorePlace, 'namespace'> {
+  const { url, endpoint, region, addressing, encryption, kmsKeyId } = place
+  return { url, endpoint, region, addressing, encryption, kmsKeyId }
+}
+
+export const placeOf = (settings: Omit<StorePlace, 'namespace'>, namespace: string): StorePlace => ({
+  ...optionOf(settings),
   namespace,
 })
 
@@ -84,13 +91,13 @@ export function writeStoreNote(fs: FileSystem, directory: string, note: StoreNot
 }
 
 /** For the mirror of a directory that has been taken over. Returns the new revision. */
-export function raiseRevision(fs: FileSystem, directory: string): number {
+export function raiseRevision(fs: FileSystem, directory: string, revisionMin: number): number {
   const note = readStoreNote(fs, directory)
   if (note === undefined) {
     const message = `${path.join(directory, STORE_NOTE)} was removed while the log was open; close the log, and open an empty directory to continue from the store`
     throw new WalrusError('STORE_UNAVAILABLE', message)
   }
-  const revision = (note.revision ?? 0) + 1
+  const revision = Math.max((note.revision ?? 0) + 1, revisionMin)
   writeStoreNote(fs, directory, { ...note, revision })
   return revision
 }

@@ -1,23 +1,39 @@
 // The entry of a log's store thread. It takes the log over and then mirrors it, or follows the bucket for a read-only log.
 
 import { createHash } from 'node:crypto'
-import { statSync } from 'node:fs'
+import { existsSync, readFileSync, statSync } from 'node:fs'
 import os from 'node:os'
 import { parentPort, workerData } from 'node:worker_threads'
 import type { LinkPlace, OpenLink, StoreEvent } from '@walrus-log/actors'
-import { answerCall, type CallMessage, encodeError, type FileSystem, withCode } from '@walrus-log/core'
+import { answerCall, type CallMessage, encodeError, type FileSystem, systemErrorCode, withCode } from '@walrus-log/core'
 import { innerFileSystem } from '../cold/inner-file-system.js'
 import { Mirror } from '../mirror/index.js'
 import type { Clock } from '../protocol/index.js'
 import { openStore } from '../s3/s3-store.js'
 import { Following } from './following.js'
-import type { StoreCalls, StoreThreadData, StoreThreadMessage } from './messages.js'
+import {
+  DAMAGE_AT,
+  PROGRESS_AT,
+  REWRITES_PAUSED_AT,
+  type StoreCalls,
+  type StoreThreadData,
+  type StoreThreadMessage,
+} from './messages.js'
 import { raiseRevision } from './store-note.js'
-import { giveUp, takeOver } from './take-over.js'
+import { giveUp, rejoin, takeOver } from './take-over.js'
 
-const { settings, place, directory, fileSystem, lockWaitMs, link: linkPlace } = workerData as StoreThreadData
+const {
+  settings,
+  place,
+  directory,
+  fileSystem,
+  lockWaitMs,
+  link: linkPlace,
+  isRestart,
+  signals,
+} = workerData as StoreThreadData
 const { everyMs, graceMs, leaseMs, timeoutMs } = settings
-const store = openStore(settings, { timeoutMs })
+const store = openStore(settings, { timeoutMs, onRetry: (error) => send(['retry', encodeError(error)]) })
 const clock: Clock = {
   nowMs: () => performance.now(),
   random: Math.random,
@@ -31,11 +47,22 @@ const send = (message: StoreThreadMessage): void => parentPort!.postMessage(mess
 const onEvent = (event: StoreEvent): void =>
   send('error' in event ? ['event', { type: event.type }, encodeError(withCode(event.error))] : ['event', event])
 const onFailed = (error: unknown): void => onEvent({ type: 'store-failed', error: error as Error })
+const onBroken = (error: unknown): void => send(['broken', encodeError(error)])
 const onRecovered = (): void => onEvent({ type: 'store-recovered' })
 
 async function follow(fs: FileSystem): Promise<Partial<StoreCalls>> {
-  const following = await Following.open({ fs, directory, store, place, clock, everyMs, onFailed, onRecovered })
-  return { refresh: () => following.refresh(), close: async () => following.close() }
+  const following = await Following.open({
+    fs,
+    directory,
+    store,
+    place,
+    clock,
+    everyMs,
+    isRestart,
+    onFailed,
+    onRecovered,
+  })
+  return { refresh: () => following.refresh() }
 }
 
 async function write(fs: FileSystem, linkPlace: LinkPlace): Promise<Partial<StoreCalls>> {
@@ -46,22 +73,28 @@ async function write(fs: FileSystem, linkPlace: LinkPlace): Promise<Partial<Stor
     clock,
     everyMs,
     link,
-    raiseRevision: () => raiseRevision(fs, directory),
+    raiseRevision: (revisionMin) => raiseRevision(fs, directory, revisionMin),
     onEvent,
     onSettled: () => send(['settled']),
+    onProgress: () => void Atomics.add(signals, PROGRESS_AT, 1),
+    pauseRewrites: (isPaused) => void Atomics.store(signals, REWRITES_PAUSED_AT, Number(isPaused)),
+    onCut: (hasDamage) => void Atomics.store(signals, DAMAGE_AT, Number(hasDamage)),
     onLag: ({ seconds, bytes }) => send(['lag', seconds, bytes]),
   })
-  const writer = await takeOver({
+  const writer = await (isRestart ? rejoin : takeOver)({
     fs,
     directory,
     store,
     place,
     clock,
     timeMs: Date.now,
-    host: hostOf(directory),
+    ...identityOf(directory),
     lockWaitMs,
-    writer: { ...mirror.writerHooks, graceMs, tuning: { leaseMs } },
+    writer: { ...mirror.writerHooks, onBroken, graceMs, tuning: { leaseMs } },
     onEvent,
+  }).catch((error: unknown) => {
+    if (systemErrorCode(error) === 'STORE_FENCED') mirror.writerHooks.onFenced(error)
+    throw error
   })
   let isStarted = false
   return {
@@ -69,16 +102,23 @@ async function write(fs: FileSystem, linkPlace: LinkPlace): Promise<Partial<Stor
       mirror.start(writer)
       isStarted = true
     },
-    stored: () => mirror.stored(),
+    stored: (topic) => mirror.stored(topic),
     settled: (topic, partition, baseOffsets) => mirror.settled(topic, partition, baseOffsets),
     close: (limitMs) => (isStarted ? mirror.close(limitMs) : giveUp(writer, clock)),
   }
 }
 
-/** A copy of the files has another inode, and a clone of the whole disk mostly runs under another name. */
-function hostOf(directory: string): string {
-  const inode = statSync(directory, { bigint: true, throwIfNoEntry: false })?.ino
-  return createHash('sha256').update(`${os.hostname()} ${inode}`).digest('hex').slice(0, 16)
+const BOOT_ID_FILE = '/proc/sys/kernel/random/boot_id'
+
+/** A copy of the files has another inode. A clone of the whole disk is another device, or runs on a machine that has booted separately. */
+function identityOf(directory: string): { host: string; mount: string } {
+  const { ino, dev } = statSync(directory, { bigint: true, throwIfNoEntry: false }) ?? {}
+  // Elsewhere the time of the boot has to do. If a restart computes another one, it only waits for the lease.
+  const boot = existsSync(BOOT_ID_FILE)
+    ? readFileSync(BOOT_ID_FILE, 'utf8')
+    : Math.round((Date.now() / 1000 - os.uptime()) / 60)
+  const hash = (text: string): string => createHash('sha256').update(text).digest('hex').slice(0, 16)
+  return { host: hash(`${os.hostname()} ${ino}`), mount: hash(`${boot} ${dev}`) }
 }
 
 const calls: Partial<StoreCalls> = {

@@ -45,7 +45,7 @@ export interface StoredSegment {
   companions: StoredFile[]
 }
 
-const NO_RECORDS: PartitionRange = {
+export const NO_RECORDS: PartitionRange = {
   offsetFirst: 0,
   producersSince: 0,
   offset: 0,

@@ -15,13 +15,16 @@ import {
   type FileSystem,
   LOG_ID_FILE,
   STATE_FILE,
+  segmentBases,
+  TopicStore,
   WATERMARKS_FILE,
 } from '@walrus-log/core'
-import type { PartitionRange } from '../mirror/layout.js'
+import { type PartitionRange, partitionPath } from '../mirror/layout.js'
 import type { Manifest, StoredFile } from '../protocol/index.js'
 import {
   encodeWatermarks,
   filesOf,
+  NO_RECORDS,
   type StoredTopic,
   segmentsOf,
   storedTopics,
@@ -39,6 +42,7 @@ interface LocalTopic extends StoredTopic {
 }
 
 interface LocalPartition extends TopicPartition {
+  /** Only the names of adopted files are known. */
   files: Map<string, StoredFile>
   /** What its state file says. */
   begin?: string
@@ -50,11 +54,29 @@ export class StubDirectory {
   readonly #topics = new Map<string, LocalTopic>()
   #logId: string | undefined
   #watermarks: Uint8Array = new Uint8Array(0)
+  /** The directory's watermarks are those of an earlier follower, and not known. */
+  #isAdopted = false
 
   /** `fs` is the real file system, and `directory` exists. */
   constructor(fs: FileSystem, directory: string) {
     this.#fs = fs
     this.#directory = directory
+  }
+
+  /** Takes in what an earlier follower has left, so that the next update replaces or removes every file, in the usual order. */
+  adopt(): void {
+    const store = new TopicStore(this.#fs, this.#directory)
+    for (const { name, createdMs, partitions } of store.list()) {
+      const partitionAt = (_: unknown, partition: number): LocalPartition => {
+        const names = this.#fs.list(store.partitionDirectory(name, partition))
+        const range = { ...NO_RECORDS, baseOffset: segmentBases(names).at(-1) ?? 0 }
+        const files = new Map(names.map((name) => [name, { name } as StoredFile]))
+        return { path: partitionPath(name, partition), range, files }
+      }
+      const local = Array.from({ length: partitions }, partitionAt)
+      this.#topics.set(name, { name, createdMs, staysLocal: false, files: new Map(), partitions: local })
+    }
+    this.#isAdopted = true
   }
 
   update(manifest: Manifest): void {
@@ -65,8 +87,10 @@ export class StubDirectory {
     const createdMs = new Map(topics.map((topic) => [topic.name, topic.createdMs]))
     for (const topic of this.#topics.values()) if (createdMs.get(topic.name) !== topic.createdMs) this.#delete(topic)
     for (const topic of topics) this.#create(topic)
-    this.#writeWatermarks([...this.#topics.values()])
-    for (const topic of topics) this.#writeSettings(topic)
+    if (!this.#isAdopted) {
+      this.#writeWatermarks([...this.#topics.values()])
+      for (const topic of topics) this.#writeSettings(topic)
+    }
 
     const pairs = topics.flatMap(({ name, partitions }) =>
       partitions.map((stored, index) => [this.#topics.get(name)!.partitions[index], stored] as const),
@@ -74,6 +98,8 @@ export class StubDirectory {
     for (const [local, stored] of pairs) this.#writeStubs(local, stored, local.range.baseOffset)
     this.#writeWatermarks(topics)
     for (const [local, stored] of pairs) local.range = stored.range
+    if (this.#isAdopted) for (const topic of topics) this.#writeSettings(topic)
+    this.#isAdopted = false
     for (const [local, stored] of pairs) {
       this.#writeStubs(local, stored, 0)
       this.#trim(local, stored)

@@ -4,6 +4,7 @@
 // that stale records are current. Nothing else in the directory changes before the fence has been won.
 
 import path from 'node:path'
+import { crc32 } from 'node:zlib'
 import type { StoreEvent } from '@walrus-log/actors'
 import {
   assert,
@@ -18,15 +19,16 @@ import {
   noteLoss,
   publishFile,
   RESERVE_FILE,
+  readWholeFile,
   replayWal,
   STORE_NOTE,
   WATERMARKS_FILE,
   WalrusError,
 } from '@walrus-log/core'
 import { CHECKS_PREFIX, requireAtomicWrites } from '../check-store.js'
-import { revisionOf } from '../mirror/layout.js'
+import { DAMAGED_KEY, revisionOf, settingsRevisionOf } from '../mirror/layout.js'
 import type { ObjectStore } from '../object-store.js'
-import { type Clock, Follower, Writer, type WriterOptions } from '../protocol/index.js'
+import { type Clock, Follower, type Manifest, Writer, type WriterOptions } from '../protocol/index.js'
 import { faultOf } from '../store-faults.js'
 import { catchUp } from './catch-up.js'
 import {
@@ -62,6 +64,8 @@ export interface TakeOverOptions {
   timeMs(): number
   /** Tells this directory from a copy of it, as far as that is possible. */
   host: string
+  /** Tells this boot and mount from those of a clone of the whole disk. Default: nothing does. */
+  mount?: string | undefined
   /** How long to wait for a host that still commits, and for a store that is down. */
   lockWaitMs: number
   writer: Omit<WriterOptions, 'logId' | 'owner' | 'mayFence'>
@@ -81,6 +85,12 @@ const LIST_PAGES_MAX = 8
 /** Resolves when the directory has everything that the bucket has. Throws `LOCKED`, `INVALID_ARGUMENT`, `STORE_UNAVAILABLE`. */
 export const takeOver = (options: TakeOverOptions): Promise<Writer> => new TakeOver(options).run()
 
+/**
+ * Replaces the writer of a log that is open, and changes no file but the note. Throws `STORE_FENCED` if another host has taken over
+ * meanwhile.
+ */
+export const rejoin = (options: TakeOverOptions): Promise<Writer> => new TakeOver(options).rejoin()
+
 /** Ends a writer that has committed no records. Frees the lease if the store answers soon. */
 export async function giveUp(writer: Writer, clock: Clock): Promise<void> {
   const timer = clock.after(POLL_MS, () => writer.abort())
@@ -88,6 +98,12 @@ export async function giveUp(writer: Writer, clock: Clock): Promise<void> {
   timer.cancel()
   writer.abort()
 }
+
+const incomplete = (place: StorePlace, topics: readonly string[]): WalrusError =>
+  new WalrusError(
+    'SEGMENT_CORRUPT',
+    `the last host of ${logUrl(place)} had damaged files in ${topics.join(', ')}, so these topics end earlier than the others; their later records are only on that host's disk`,
+  )
 
 class TakeOver {
   readonly #options: TakeOverOptions
@@ -115,6 +131,22 @@ class TakeOver {
     }
   }
 
+  async rejoin(): Promise<Writer> {
+    const { store, clock, directory, place } = this.#options
+    const follower = new Follower({ store, clock })
+    await follower.poll()
+    const { epoch } = follower.manifest
+    const mayFence = (): boolean => follower.manifest.epoch === epoch
+    const options = isOwnFence(this.#note, follower.manifest) && (await this.#announce(follower, 'resume'))
+    const writer = options && (await Writer.open(follower, { ...options, mayFence }))
+    // The fence that has come in between may be that of an earlier attempt.
+    if (!writer && isOwnFence(this.#note, follower.manifest)) return this.rejoin()
+    if (!writer) throw new WalrusError('STORE_FENCED', `${logUrl(place)} is no longer written from ${directory}`)
+    const { ownerNext: owner, revision } = this.#note!
+    this.#write({ ...place, epoch: writer.epoch, owner, revision })
+    return writer
+  }
+
   /** A standby outlasts an outage of the store, as it outlasts the other host. */
   async #outlast<Result>(attempt: () => Promise<Result>): Promise<Result> {
     for (;;) {
@@ -132,7 +164,7 @@ class TakeOver {
    * beyond `lockWaitMs`: otherwise an opening without that option could never follow a lost host.
    */
   async #fence(): Promise<{ writer: Writer; action: Action }> {
-    const { store, clock, host } = this.#options
+    const { store, clock } = this.#options
     const follower = new Follower({ store, clock })
     let commitFirst: number | undefined
     for (;;) {
@@ -140,7 +172,7 @@ class TakeOver {
       const action = await this.#decide(follower)
       const { commit, epoch } = follower.manifest
       commitFirst ??= commit
-      const isOwn = isOwnFence(this.#note, follower.manifest) && follower.manifest.tenure!.owner.startsWith(`${host} `)
+      const isOwn = isOwnFence(this.#note, follower.manifest) && this.#isThisHost(follower.manifest.tenure!.owner)
       if (isOwn || follower.leaseLeftMs === 0) {
         const options = await this.#announce(follower, action)
         const mayFence = (): boolean => follower.manifest.epoch === epoch && (isOwn || follower.leaseLeftMs === 0)
@@ -155,6 +187,13 @@ class TakeOver {
         await this.#sleep(Math.min(POLL_MS, leaseMs / 10, follower.leaseLeftMs))
       }
     }
+  }
+
+  /** Only then does the directory's lock prove that the owner has ended. The owners of earlier releases name no mount. */
+  #isThisHost(owner: string): boolean {
+    const { host, mount = '' } = this.#options
+    const [ownerHost, , ownerMount = mount] = owner.split(' ')
+    return ownerHost === host && ownerMount === mount
   }
 
   #locked(): WalrusError {
@@ -183,9 +222,9 @@ class TakeOver {
     let from: string | undefined
     for (let page = 0; page < LIST_PAGES_MAX; page++) {
       const { objects, next } = await this.#options.store.list('', { from })
-      // Consoles create an empty object for each folder.
+      // Consoles and scripts mark a folder by an empty object.
       const isForeign = ({ key, bytes }: { key: string; bytes: number }): boolean =>
-        !NOT_FOREIGN.some((folder) => key.startsWith(folder)) && !(bytes === 0 && /(^|\/)$/.test(key))
+        !NOT_FOREIGN.some((folder) => key.startsWith(folder)) && bytes > 0
       const found = objects.find(isForeign)
       if (found !== undefined || next === undefined) return found?.key
       from = next
@@ -195,9 +234,13 @@ class TakeOver {
 
   /** All that has to be done before the fence is sent. */
   async #announce({ manifest }: Follower, action: Action): Promise<WriterOptions> {
-    const { fs, directory, store, place, clock, host, writer } = this.#options
+    const { fs, directory, store, place, clock, host, mount = '', writer } = this.#options
     const note = this.#note
-    const hasMoved = note !== undefined && note.epoch > 0 && note.endpoint !== place.endpoint
+    const server = crc32(place.endpoint ?? '').toString(16)
+    // The bucket may have been copied from the server of its last writer.
+    const serverBefore = manifest.tenure?.owner.split(' ')[3] ?? server
+    const hasMoved =
+      serverBefore !== server || (note !== undefined && note.epoch > 0 && note.endpoint !== place.endpoint)
     if (!this.#isStoreChecked && (action === 'create' || hasMoved)) {
       await requireAtomicWrites(store, { url: logUrl(place), random: () => clock.random() })
       this.#isStoreChecked = true
@@ -208,8 +251,9 @@ class TakeOver {
       throw new WalrusError('DISK_FULL', `${directory} has no room for the log's id; free some space, then open again`)
     }
     // The same until it is confirmed, because the fence of an earlier attempt may still arrive.
-    const owner = note?.ownerNext ?? `${host} ${this.#randomId()}`
-    const isStale = action === 'replace' || undefined
+    const owner = note?.ownerNext ?? `${host} ${this.#randomId()} ${mount} ${server}`
+    const isOvertaken = note?.restoring !== undefined && (note.isStale || !isOwnFence(note, manifest))
+    const isStale = action === 'replace' || isOvertaken || undefined
     const isEmptied = action === 'create' || (action === 'restore' && note?.restoring === undefined)
     this.#write({ ...(note ?? place), epoch: isEmptied ? 0 : (note?.epoch ?? 0), ownerNext: owner, isStale })
     return { ...writer, logId, owner }
@@ -217,14 +261,16 @@ class TakeOver {
 
   async #prepare(writer: Writer, action: Action): Promise<void> {
     const { fs, directory, place, timeMs } = this.#options
-    const { ownerNext: owner, restoring, revision = 0 } = this.#note!
+    const { ownerNext: owner, restoring, isStale, revision = 0 } = this.#note!
     const current: StoreNote = { ...place, epoch: writer.epoch, owner, revision }
     // An earlier copy of the disk has the same fence, but would bring back old settings and deleted topics.
-    const isCurrent = revision >= revisionOf(writer.manifest)
+    const revisionStored = settingsRevisionOf(writer.manifest)
+    const isCurrent =
+      revision >= revisionStored || (revision >= revisionOf(writer.manifest) && this.#hasSettingsOf(writer.manifest))
     if (action === 'create' || (action === 'resume' && isCurrent)) {
-      this.#write(current)
+      this.#write({ ...current, revision: Math.max(revision, revisionStored) })
       replayWal(fs, directory, timeMs())
-      if (await this.#catchUp(writer)) return
+      if (await this.#catchUp(writer, true)) return
     }
     const logId = writer.manifest.tenure!.logId
     const topics = storedTopics(writer.manifest)
@@ -232,7 +278,9 @@ class TakeOver {
     const isInTheWay = ({ name }: StoredTopic): boolean =>
       !restoring?.topics.includes(name) && fs.exists(path.join(directory, name))
     const aside = restoring?.aside ?? (action !== 'restore' || topics.some(isInTheWay) ? this.#freeAside() : undefined)
-    for (const topic of restoring?.topics ?? []) fs.removeTree(path.join(directory, topic))
+    // An interrupted restore continues, unless another host has written the log since.
+    if (isStale || aside !== undefined)
+      for (const topic of restoring?.topics ?? []) fs.removeTree(path.join(directory, topic))
     if (aside !== undefined) {
       this.#write({ ...current, restoring: { logId, aside, topics: [] } })
       this.#putAside(aside)
@@ -240,11 +288,26 @@ class TakeOver {
     this.#write({ ...current, restoring: { logId, topics: topics.map(({ name }) => name) } })
     publishFile(fs, directory, WATERMARKS_FILE, encodeWatermarks([]))
     publishFile(fs, directory, LOG_ID_FILE, Buffer.from(`${logId}\n`))
-    assert(await this.#catchUp(writer), 'an empty directory has no other history')
+    if (!(await this.#catchUp(writer))) {
+      for (const { name } of topics) fs.removeTree(path.join(directory, name))
+      assert(await this.#catchUp(writer), 'an empty directory has no other history')
+    }
     for (const { name } of topics) noteLoss(fs, path.join(directory, name), 'takeover')
     publishFile(fs, directory, WATERMARKS_FILE, encodeWatermarks(topics))
     this.#options.onEvent({ type: 'store-takeover' })
-    this.#write({ ...current, revision: revisionOf(writer.manifest) })
+    this.#write({ ...current, revision: revisionStored })
+    const damaged = writer.manifest.state.get(DAMAGED_KEY)?.split(' ')
+    if (damaged !== undefined)
+      this.#options.onEvent({ type: 'store-incomplete', topics: damaged, error: incomplete(place, damaged) })
+  }
+
+  /** Whether each stored topic that the directory has is set alike there. */
+  #hasSettingsOf(manifest: Manifest): boolean {
+    const { fs, directory } = this.#options
+    return storedTopics(manifest).every(({ name, files }) => {
+      const file = path.join(directory, name, CONFIG_FILE)
+      return !fs.exists(file) || Buffer.from(files.get(CONFIG_FILE)!).equals(readWholeFile(fs, file))
+    })
   }
 
   #freeAside(): string {
@@ -267,7 +330,7 @@ class TakeOver {
     onEvent({ type: 'store-put-aside', directory: path.join(directory, aside) })
   }
 
-  #catchUp({ manifest }: Writer): Promise<boolean> {
+  #catchUp({ manifest }: Writer, isResume = false): Promise<boolean> {
     const { fs, directory, store, clock, timeMs } = this.#options
     const startMs = clock.nowMs()
     const onProgress = (bytes: number, bytesTotal: number): void => {
@@ -281,7 +344,9 @@ class TakeOver {
       this.#pausedMs = clock.nowMs()
       return this.#sleep(0)
     }
-    return this.#outlast(() => catchUp({ fs, directory, store, manifest, timeMs: timeMs(), onProgress, pause }))
+    return this.#outlast(() =>
+      catchUp({ fs, directory, store, manifest, timeMs: timeMs(), isResume, onProgress, pause }),
+    )
   }
 
   #write(note: StoreNote): void {

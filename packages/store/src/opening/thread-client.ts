@@ -1,90 +1,256 @@
-import { setTimeout } from 'node:timers/promises'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { Worker } from 'node:worker_threads'
-import type { StoreEvent } from '@walrus-log/actors'
-import { type AnswerOf, Calls, decodeError, remedyFor, threadNotStarted, WalrusError } from '@walrus-log/core'
-import type { StoreCalls, StoreThreadData, StoreThreadMessage } from './messages.js'
+import type { LinkPlace, StoreEvent } from '@walrus-log/actors'
+import {
+  type AnswerOf,
+  backoffMs,
+  Calls,
+  decodeError,
+  remedyFor,
+  systemErrorCode,
+  threadNotStarted,
+  unlessAborted,
+  WalrusError,
+} from '@walrus-log/core'
+import {
+  DAMAGE_AT,
+  PROGRESS_AT,
+  REWRITES_PAUSED_AT,
+  SIGNAL_COUNT,
+  type StoreCalls,
+  type StoreThreadData,
+  type StoreThreadMessage,
+} from './messages.js'
 
 /** The thread's garbage is mostly socket buffers, which are freed sooner if it is collected often. */
 const YOUNG_GENERATION_MB = 8
-/** Readers that wait through an outage ask again at once, and must not starve their thread. */
-const RETRY_MS = 1000
+const RESTART_MS_MIN = 100
+/** A thread that has lived this long is replaced after the shortest pause again. */
+const RESTART_MS_MAX = 10_000
 
 export interface ThreadListener {
+  /** Undefined: the log is read-only. */
+  newLink: (() => LinkPlace) | undefined
   onEvent(event: StoreEvent): void
   onSettled(): void
 }
 
-/** A store thread, as the thread that opened the log sees it. It keeps the process alive only while a call is under way. */
-export class StoreThread {
-  readonly #worker: Worker
-  readonly #listener: ThreadListener
-  readonly #calls: Calls<StoreCalls>
-  #lag = { seconds: 0, bytes: 0 }
-  #crashedMs: number | undefined
-  /** What calls reject with once the thread is gone. */
-  #end: Error | undefined
+type Start = Omit<StoreThreadData, 'link' | 'isRestart' | 'signals'>
 
-  constructor(data: StoreThreadData, listener: ThreadListener) {
-    try {
-      this.#worker = new Worker(new URL('./store-thread.js', import.meta.url), {
-        name: 'walrus-store',
-        workerData: data,
-        transferList: data.link === undefined ? [] : [data.link.port],
-        execArgv: [],
-        resourceLimits: { maxYoungGenerationSizeMb: YOUNG_GENERATION_MB },
-      })
-    } catch (error) {
-      throw threadNotStarted(error)
-    }
+interface Life {
+  worker: Worker
+  calls: Calls<StoreCalls>
+  startedMs: number
+  /** Why it has ended. */
+  error?: Error
+}
+
+/**
+ * A store thread, as the thread that opened the log sees it. It keeps the process alive only while a call is under way. Once the log
+ * is open, a thread that ends is replaced, and its calls are repeated.
+ *
+ * Invariant: the former thread has exited before the next one starts.
+ */
+export class StoreThread {
+  readonly #start: Start
+  readonly #listener: ThreadListener
+  readonly #signals = new Int32Array(new SharedArrayBuffer(SIGNAL_COUNT * Int32Array.BYTES_PER_ELEMENT))
+  /** Its reason is what calls reject with once there will be no more thread. */
+  readonly #ending = new AbortController()
+  #life: Life
+  #isOpen = false
+  #callCount = 0
+  #lag = { seconds: 0, bytes: 0 }
+  #restart: { sinceMs: number; done: Promise<void> } | undefined
+  #restartCount = 0
+  /** A crash was reported, and no thread has done its work since. */
+  #isRecoveryDue = false
+  /** The last `store-failed` that is not over. */
+  #failure: Error | undefined
+  #retry: { error: Error; atMs: number } | undefined
+
+  constructor(start: Start, listener: ThreadListener) {
+    this.#start = start
     this.#listener = listener
-    this.#calls = new Calls((_, call) => this.#worker.postMessage(call))
-    this.#worker.on('message', (message: StoreThreadMessage) => this.#receive(message))
-    this.#worker.on('error', (cause) => this.#onCrash(cause))
-    this.#worker.on('exit', (code) => this.#onCrash(new Error(`it exited with code ${code}`)))
+    this.#life = this.#spawn(false)
   }
 
-  /** Once the thread has crashed, the lag grows for good, so that an alert shows it. */
+  /** While there is no thread, the lag grows, so that an alert shows it. */
   get lag(): { lagSeconds: number; lagBytes: number } {
-    const crashedSeconds = this.#crashedMs === undefined ? 0 : (performance.now() - this.#crashedMs) / 1000
-    return { lagSeconds: this.#lag.seconds + crashedSeconds, lagBytes: this.#lag.bytes }
+    const downSeconds = this.#restart === undefined ? 0 : (performance.now() - this.#restart.sinceMs) / 1000
+    return { lagSeconds: this.#lag.seconds + downSeconds, lagBytes: this.#lag.bytes }
+  }
+
+  get progress(): number {
+    return Atomics.load(this.#signals, PROGRESS_AT)
+  }
+
+  get hasDamage(): boolean {
+    return Atomics.load(this.#signals, DAMAGE_AT) === 1
+  }
+
+  get areRewritesPaused(): boolean {
+    return Atomics.load(this.#signals, REWRITES_PAUSED_AT) === 1
+  }
+
+  /** A request counts as failed only after `timeoutMs`, when its callers have just given up. So a recent attempt's error counts too. */
+  get failure(): Error | undefined {
+    const isRecent = performance.now() - (this.#retry?.atMs ?? -Infinity) < this.#start.settings.timeoutMs
+    return isRecent ? this.#retry!.error : this.#failure
+  }
+
+  get isRestarting(): boolean {
+    return this.#restart !== undefined
   }
 
   async ask<Name extends keyof StoreCalls>(
     name: Name,
     ...args: Parameters<StoreCalls[Name]>
   ): Promise<AnswerOf<StoreCalls, Name>> {
-    if (this.#crashedMs !== undefined && name === 'refresh') await setTimeout(RETRY_MS)
-    if (this.#end !== undefined) throw this.#end
-    this.#worker.ref()
+    if (this.#callCount++ === 0) this.#life.worker.ref()
     try {
-      return await this.#calls.ask(undefined, name, ...args)
+      for (;;) {
+        while (this.#restart !== undefined) await this.#restarted(name)
+        this.#ending.signal.throwIfAborted()
+        const life = this.#life
+        try {
+          const answer = await life.calls.ask(undefined, name, ...args)
+          this.#isOpen ||= name === (this.#listener.newLink === undefined ? 'open' : 'start')
+          return answer
+        } catch (error) {
+          if (life.error === undefined) throw error
+        }
+      }
     } finally {
-      if (this.#calls.count === 0 && this.#end === undefined) this.#worker.unref()
+      if (--this.#callCount === 0 && !this.#ending.signal.aborted) this.#life.worker.unref()
     }
   }
 
   /** Calls that are still under way reject with `CLOSED`. */
   async stop(): Promise<void> {
-    this.#end ??= new WalrusError('CLOSED', 'the log is closed; open it again')
-    this.#calls.rejectAll(this.#end)
-    this.#worker.ref()
-    await this.#worker.terminate()
+    this.#ending.abort(new WalrusError('CLOSED', 'the log is closed; open it again'))
+    await this.#endLife(this.#life, this.#ending.signal.reason)
   }
 
-  #receive(message: StoreThreadMessage): void {
+  /** Only `stored` waits without a limit. */
+  async #restarted(name: keyof StoreCalls): Promise<void> {
+    const limit = new AbortController()
+    const { timeoutMs } = this.#start.settings
+    // Also keeps the process alive between two threads.
+    const timer = setInterval(() => name === 'stored' || limit.abort(this.#life.error ?? this.#failure), timeoutMs)
+    try {
+      await unlessAborted(limit.signal, this.#restart!.done)
+    } finally {
+      clearInterval(timer)
+    }
+  }
+
+  #spawn(isRestart: boolean): Life {
+    const link = this.#listener.newLink?.()
+    let worker: Worker
+    try {
+      worker = new Worker(new URL('./store-thread.js', import.meta.url), {
+        name: 'walrus-store',
+        workerData: { ...this.#start, link, isRestart, signals: this.#signals } satisfies StoreThreadData,
+        transferList: link === undefined ? [] : [link.port],
+        execArgv: [],
+        resourceLimits: { maxYoungGenerationSizeMb: YOUNG_GENERATION_MB },
+      })
+    } catch (error) {
+      throw threadNotStarted(error)
+    }
+    const life: Life = { worker, calls: new Calls((_, call) => worker.postMessage(call)), startedMs: performance.now() }
+    worker.on('message', (message: StoreThreadMessage) => life.error ?? this.#receive(life, message))
+    worker.on('error', (cause) => this.#onCrash(life, cause))
+    worker.on('exit', (code) => this.#onCrash(life, new Error(`it exited with code ${code}`)))
+    if (isRestart && this.#callCount === 0) worker.unref()
+    return life
+  }
+
+  async #endLife(life: Life, error: Error): Promise<void> {
+    life.error ??= error
+    life.calls.rejectAll(error)
+    life.worker.ref()
+    await life.worker.terminate()
+    Atomics.store(this.#signals, REWRITES_PAUSED_AT, 0)
+  }
+
+  #receive(life: Life, message: StoreThreadMessage): void {
     if (message[0] === 'lag') this.#lag = { seconds: message[1], bytes: message[2] }
     else if (message[0] === 'settled') this.#listener.onSettled()
-    else if (message[0] !== 'event') this.#calls.receive(message)
-    else this.#listener.onEvent({ ...message[1], ...(message[2] && { error: decodeError(message[2]) }) } as StoreEvent)
+    else if (message[0] === 'retry') this.#retry = { error: decodeError(message[1]), atMs: performance.now() }
+    else if (message[0] === 'broken') this.#onCrash(life, decodeError(message[1]))
+    else if (message[0] !== 'event') life.calls.receive(message)
+    else this.#emit({ ...message[1], ...(message[2] && { error: decodeError(message[2]) }) } as StoreEvent)
   }
 
-  #onCrash(cause: unknown): void {
-    if (this.#end !== undefined) return
+  #emit(event: StoreEvent): void {
+    if (event.type === 'store-failed') this.#failure = event.error
+    if (event.type === 'store-recovered') {
+      this.#failure = undefined
+      this.#retry = undefined
+      this.#isRecoveryDue = false
+    }
+    this.#listener.onEvent(event)
+  }
+
+  #onCrash(life: Life, cause: unknown): void {
+    if (life.error !== undefined) return
     const reason = cause instanceof Error ? cause.message : String(cause)
-    const message = `the log's store thread has ended (${reason}); ${remedyFor(cause)}, then close the log and open it again`
-    this.#end = new WalrusError('STORE_UNAVAILABLE', message, { cause })
-    this.#crashedMs = performance.now()
-    this.#calls.rejectAll(this.#end)
-    this.#listener.onEvent({ type: 'store-failed', error: this.#end })
+    const next = this.#isOpen
+      ? `it is restarted. If that recurs, ${remedyFor(cause)}`
+      : `${remedyFor(cause)}, then open the log again`
+    const error = new WalrusError('STORE_UNAVAILABLE', `the log's store thread has ended (${reason}); ${next}`, {
+      cause,
+    })
+    if (!this.#isOpen) this.#ending.abort(error)
+    const ended = this.#endLife(life, error)
+    if (!this.#isOpen) return
+    this.#restart ??= { sinceMs: performance.now(), done: ended.then(() => this.#replace()) }
+    if (performance.now() - life.startedMs >= RESTART_MS_MAX) this.#restartCount = 0
+    this.#report(error)
+  }
+
+  /** Once for each cause. */
+  #report(error: Error): void {
+    const isKnown = this.#isRecoveryDue && this.#failure?.message === error.message
+    this.#isRecoveryDue = true
+    if (!isKnown) this.#emit({ type: 'store-failed', error })
+  }
+
+  /** Ends when a new thread runs, or there will be none. Never rejects. */
+  async #replace(): Promise<void> {
+    const { signal } = this.#ending
+    for (let isReported = false; !signal.aborted; isReported = true) {
+      try {
+        await sleep(backoffMs(this.#restartCount++, RESTART_MS_MIN, RESTART_MS_MAX), undefined, { signal, ref: false })
+        const life = this.#spawn(true)
+        this.#life = life
+        await life.calls.ask(undefined, 'open')
+        if (this.#listener.newLink !== undefined) await life.calls.ask(undefined, 'start')
+        if (life.error !== undefined) throw life.error
+        this.#lag = { seconds: this.lag.lagSeconds, bytes: this.#lag.bytes }
+        void this.#awaitRecovery(life)
+        break
+      } catch (error) {
+        if (systemErrorCode(error) === 'STORE_FENCED') this.#ending.abort(error)
+        if (!signal.aborted && !isReported) this.#report(error as Error)
+        await this.#endLife(this.#life, error as Error)
+      }
+    }
+    this.#restart = undefined
+  }
+
+  /** If this thread fails at its work, it reports that, and its recovery, by itself. */
+  async #awaitRecovery({ calls }: Life): Promise<void> {
+    const work =
+      this.#listener.newLink === undefined ? calls.ask(undefined, 'refresh') : calls.ask(undefined, 'stored', undefined)
+    const isDone = await work.then(
+      () => true,
+      () => false,
+    )
+    if (!isDone) return
+    if (this.#isRecoveryDue) this.#emit({ type: 'store-recovered' })
+    this.#listener.onSettled()
   }
 }

@@ -60,7 +60,7 @@ export class Checkpoints {
     const superseded = this.superseded()
     const session = this.#session
     const { epoch, pending } = session
-    const { commit, tenure, writer, isClosed, fences, state, partitions } = this.#manifest
+    const { commit, tenure, writer, isClosed, fences, isFenceSpare, staged, state, partitions } = this.#manifest
     const { kept, added, loose } = this.#arrange()
     const checkpoint: Checkpoint = {
       commit,
@@ -68,6 +68,8 @@ export class Checkpoints {
       writer,
       isClosed,
       fences,
+      isFenceSpare: isFenceSpare || undefined,
+      staged: staged.size > 0 ? [...staged.values()] : undefined,
       state: [...state],
       partitions: [...partitions.values()].map(offsetsOf),
       pages: [...kept, ...added].map((page) => ({ serial: page.serial, removed: this.#removedRows(page) })),

@@ -2,7 +2,7 @@
 //
 // The writer reports every object that it stops naming, so the usual garbage needs no listing. A sweep lists the prefix for the rest: what earlier
 // writers left, and PUTs that arrived late. Anything may be a candidate, because `#garbage` decides just before the deletion. That is
-// safe because an object that is neither named nor pending is never named again, by this writer or a later one.
+// safe because an object that is neither named nor pending is never named again, by this writer or a later one. Staged extents count as named.
 
 import { faultOf } from '../store-faults.js'
 import { inParallel } from './bucket.js'
@@ -85,7 +85,8 @@ export class Collector {
         refusal ??= error
       })
     await inParallel(garbage, DELETES_MAX, (key) => this.#session.persist(() => remove(key)))
-    if (refusal !== undefined) this.#session.onFailure(refusal)
+    if (refusal !== undefined) this.#session.failed('deletion', refusal)
+    else if (garbage.length > 0) this.#session.succeeded('deletion')
   }
 
   #garbage(): (key: string) => boolean {
@@ -105,7 +106,7 @@ export class Collector {
 
   /** Whether a file has an extent in the object. Only the keys of shared objects are gathered: a data object's key names its file. */
   #names(): (key: string) => boolean {
-    const shared = new Set<string>()
+    const shared = new Set([...this.#manifest.staged.values()].map((extent) => keyOf(extent, extent.location)))
     for (const file of this.#manifest.files()) {
       const { locations } = file
       for (let at = 0; at < locations.length; at += LOCATION_NUMBERS)
@@ -114,7 +115,7 @@ export class Collector {
     }
     return (key) => {
       const parsed = parseKey(key)
-      if (parsed?.kind !== 'data') return shared.has(key)
+      if (parsed?.kind !== 'data' || shared.has(key)) return shared.has(key)
       const file = this.#manifest.file(parsed)
       return file !== undefined && extentsOf(file).some((extent) => extent.key === key)
     }

@@ -33,7 +33,13 @@ export async function fence(
   }
   for (await follower.findEnd(); isAllowed(); await follower.poll()) {
     const number = follower.manifest.commit + 1
-    const commit: Commit = { commit: number, epoch: number, writer, fence: tenure }
+    const commit: Commit = {
+      commit: number,
+      epoch: number,
+      writer,
+      fence: tenure,
+      staged: follower.hasStaged ? [] : undefined,
+    }
     const frame = encodeFrame('commit', commit)
     const outcome = await bucket.store.put(commitKey(number), commitParts(frame), { ifAbsent: true, signal })
     if (outcome === 'exists' && (await bucket.readCommit(number))?.commit.writer !== writer) continue

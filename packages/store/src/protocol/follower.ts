@@ -58,6 +58,10 @@ export class Follower {
     return this.#manifest
   }
 
+  get hasStaged(): boolean {
+    return this.#manifest.staged.size > 0
+  }
+
   /** How much longer polls must find nothing until the writer's lease is over. 0 if there is no writer. */
   get leaseLeftMs(): number {
     const { tenure, isClosed } = this.#manifest

@@ -1,7 +1,7 @@
 // The headers of commits, checkpoints and pages. Their property names are the bucket's format.
 
 import { damaged, decodeFrame } from './frame.js'
-import { checkpointKey, commitKey, IN_COMMIT, isPath, KIND, LENGTH, LOCATION_NUMBERS } from './keys.js'
+import { checkpointKey, commitKey, IN_COMMIT, isPath, KIND, LENGTH, LOCATION_NUMBERS, type Location } from './keys.js'
 import type { FileName, PartitionOffsets, StoredFile, Tenure } from './types.js'
 
 /** A shorter commit is padded with zeros, so that one ranged GET reads most headers without knowing the object's size. */
@@ -20,12 +20,25 @@ export interface Splice extends FileName {
   meta?: string | undefined
 }
 
+/** An uploaded range of a file that no commit names yet. A later writer may use it if its own file has that checksum there. */
+export interface Staged extends FileName {
+  from: number
+  /** In a data object or a pack. */
+  location: Location
+}
+
+export const placeOf = ({ partition, name }: FileName, from: number): string => `${partition}/${name}@${from}`
+
 export interface Edits {
   removePartitions?: readonly string[] | undefined
   removeFiles?: readonly FileName[] | undefined
   state?: readonly (readonly [string, string | null])[] | undefined
   partitions?: readonly PartitionOffsets[] | undefined
   splices?: readonly Splice[] | undefined
+  /** Places whose staged extents are dropped. See `placeOf`. */
+  unstaged?: readonly string[] | undefined
+  /** A fence without this field drops all staged extents, because its writer does not know them and will collect them. */
+  staged?: readonly Staged[] | undefined
 }
 
 export interface Commit extends Edits {
@@ -45,8 +58,11 @@ export interface Checkpoint {
   tenure: Tenure
   writer: string
   isClosed: boolean
-  /** The numbers of all fences, in order. */
+  /** The numbers of the fences that are kept, in order. */
   fences: readonly number[]
+  /** The last fence has followed a closing commit. */
+  isFenceSpare?: true | undefined
+  staged?: readonly Staged[] | undefined
   state: [string, string][]
   partitions: PartitionOffsets[]
   /** The pages are of the last fence's epoch. `removed` lists the rows that no longer count. */
@@ -108,6 +124,9 @@ const isFileRow = tupleOf(
 )
 const FILE_NAME = { partition: isPartition, name: isName }
 const FILE = { ...FILE_NAME, id: isText, isSealed: isFlag, meta: optional(isText) }
+const isStagedLocation: Check = (value) =>
+  isLocations(value) && (value as number[]).length === LOCATION_NUMBERS && (value as number[])[KIND] !== IN_COMMIT
+const isStaged = optional(listOf(objectOf({ ...FILE_NAME, from: isCount, location: isStagedLocation })))
 const EDITS = {
   removePartitions: optional(listOf(isPartition)),
   removeFiles: optional(listOf(objectOf(FILE_NAME))),
@@ -121,6 +140,8 @@ export const isChanges = objectOf({ ...EDITS, files: optional(listOf(objectOf({ 
 const isCommit = objectOf({
   ...EDITS,
   splices: optional(listOf(objectOf({ ...FILE, from: isCount, locations: isLocations, isSettled: isFlag }))),
+  unstaged: optional(listOf(isText)),
+  staged: isStaged,
   commit: isCount,
   epoch: isCount,
   writer: isText,
@@ -134,6 +155,8 @@ const isCheckpoint = objectOf({
   writer: isText,
   isClosed: isFlag,
   fences: (value) => listOf(isCount)(value) && (value as number[]).length > 0,
+  isFenceSpare: optional((value) => value === true),
+  staged: isStaged,
   state: listOf(tupleOf(isStateName, isString)),
   partitions: listOf(isOffsets),
   pages: listOf(objectOf({ serial: isCount, removed: listOf(isCount) })),

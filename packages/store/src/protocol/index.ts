@@ -1,6 +1,7 @@
 export { download, type Wanted } from './download.js'
 export { Follower, type FollowerOptions } from './follower.js'
 export { extentsOf, isPath, parseKey } from './keys.js'
+export type { Work } from './session.js'
 export type { Tuning } from './tuning.js'
 export type * from './types.js'
 export { Writer, type WriterOptions } from './writer.js'

@@ -49,6 +49,7 @@ export const KIND = 0
 export const SERIAL = 2
 export const POSITION = 3
 export const LENGTH = 4
+export const CRC = 5
 export const LOCATION_NUMBERS = 6
 
 export function splitLocations(numbers: readonly number[]): Location[] {

@@ -3,8 +3,18 @@
 // Invariants:
 //   file.bytes = the sum of its extents' lengths
 //   epoch = the last of fences <= commit
+//   fences.length <= FENCES_MAX
 
-import { bytesOf, type Checkpoint, type Commit, type FileRow, fileOf, type Splice } from './formats.js'
+import {
+  bytesOf,
+  type Checkpoint,
+  type Commit,
+  type FileRow,
+  fileOf,
+  placeOf,
+  type Splice,
+  type Staged,
+} from './formats.js'
 import { damaged } from './frame.js'
 import { checkpointKey, commitKey, IN_COMMIT, KIND, LENGTH, LOCATION_NUMBERS, POSITION, SERIAL } from './keys.js'
 import type { FileName, Manifest, PartitionOffsets, StoredFile, Tenure, Update } from './types.js'
@@ -12,6 +22,9 @@ import type { FileName, Manifest, PartitionOffsets, StoredFile, Tenure, Update }
 interface Partition extends PartitionOffsets {
   readonly files: Map<string, StoredFile>
 }
+
+/** A writer that wakes after more takeovers than this has to notice them by itself: see `Writer`. */
+export const FENCES_MAX = 1024
 
 export const newUpdate = (): Update => ({ isReloaded: false, state: new Set(), partitions: new Map() })
 export const offsetsOf = ({ partition, first, next, meta }: PartitionOffsets): PartitionOffsets => ({
@@ -54,13 +67,30 @@ export class ManifestState implements Manifest {
   /** The random id of the last fence's writer. */
   writer = ''
   isClosed = false
+  /** The commits that are never collected. */
   fences: readonly number[] = []
+  /** The last fence has followed a closing commit. It stops no writer, so the next one replaces it in `fences`. */
+  isFenceSpare = false
+  /** By `placeOf`. */
+  readonly staged = new Map<string, Staged>()
   readonly state = new Map<string, string>()
   readonly partitions = new Map<string, Partition>()
 
   /** Without the files, which `addRows` adds. */
-  static of({ commit, tenure, writer, isClosed, fences, state, partitions }: Checkpoint): ManifestState {
-    const manifest = Object.assign(new ManifestState(), { commit, tenure, writer, isClosed, fences })
+  static of(checkpoint: Checkpoint): ManifestState {
+    const {
+      commit,
+      tenure,
+      writer,
+      isClosed,
+      fences,
+      isFenceSpare = false,
+      staged = [],
+      state,
+      partitions,
+    } = checkpoint
+    const manifest = Object.assign(new ManifestState(), { commit, tenure, writer, isClosed, fences, isFenceSpare })
+    manifest.#stage(staged)
     for (const [name, value] of state) manifest.state.set(name, value)
     for (const offsets of partitions) manifest.#setOffsets(offsets)
     return manifest
@@ -139,12 +169,17 @@ export class ManifestState implements Manifest {
       touch(name.partition).add(name.name)
     }
     this.commit = commit.commit
-    this.isClosed = commit.isClosing === true
     if (commit.fence !== undefined) {
       this.tenure = commit.fence
       this.writer = commit.writer
-      this.fences = [...this.fences, commit.commit]
+      const kept = this.isFenceSpare ? this.fences.slice(0, -1) : this.fences
+      this.fences = [...kept.slice(1 - FENCES_MAX), commit.commit]
+      this.isFenceSpare = this.isClosed
+      if (commit.staged === undefined) this.staged.clear()
     }
+    this.isClosed = commit.isClosing === true
+    for (const place of commit.unstaged ?? []) this.staged.delete(place)
+    this.#stage(commit.staged ?? [])
     for (const partition of commit.removePartitions ?? []) {
       for (const file of this.partitions.get(partition)?.files.values() ?? []) replace(file)
       if (this.partitions.delete(partition)) touch(partition)
@@ -161,6 +196,10 @@ export class ManifestState implements Manifest {
     }
     for (const file of files) replace(file, file)
     return replaced
+  }
+
+  #stage(extents: readonly Staged[]): void {
+    for (const extent of extents) this.staged.set(placeOf(extent, extent.from), extent)
   }
 
   #setOffsets(offsets: PartitionOffsets): void {

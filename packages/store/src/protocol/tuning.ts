@@ -8,6 +8,8 @@ export interface Tuning {
   idleMs: number
   /** The short tail of a sealed file waits this long for others to share its pack. */
   settleMs: number
+  /** Uploads that have waited this long for their commit are staged, so that they outlive the writer. */
+  stageMs: number
   checkpointCommits: number
   /** A data object of an open file has at least this size, and less than twice as much. Also limits the data in a commit or pack. */
   dataBytes: number
@@ -26,11 +28,12 @@ export function tuningOf(given: Partial<Tuning> = {}): Tuning {
     leaseMs = 30_000,
     idleMs = leaseMs / 3,
     settleMs = 10_000,
+    stageMs = 1000,
     checkpointCommits = 300,
     dataBytes = EXTENT_BYTES_MAX / 2,
     packBelowBytes = dataBytes / 8,
     pageFiles = 16_384,
     looseFiles = 256,
   } = given
-  return { leaseMs, idleMs, settleMs, checkpointCommits, dataBytes, packBelowBytes, pageFiles, looseFiles }
+  return { leaseMs, idleMs, settleMs, stageMs, checkpointCommits, dataBytes, packBelowBytes, pageFiles, looseFiles }
 }

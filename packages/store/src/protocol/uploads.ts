@@ -2,12 +2,16 @@
 //
 // A file is a run of data objects and then a tail of less than `dataBytes`, which is in packs and commits. A tail is always replaced
 // from an extent's start, so no extent is ever split.
+//
+// Two kinds of earlier uploads are used again. The leftovers of this writer's failed commit are known by their file's id. Staged extents
+// may be of an earlier writer, whose ids were others, so they are compared with the file by their checksums.
 
 import { crc32 } from 'node:zlib'
 import { inParallel } from './bucket.js'
-import { bytesOf, type Splice } from './formats.js'
+import { bytesOf, placeOf, type Splice, type Staged } from './formats.js'
 import { encodeFrame } from './frame.js'
 import {
+  CRC,
   dataKey,
   IN_COMMIT,
   IN_DATA,
@@ -16,6 +20,7 @@ import {
   keyOf,
   LENGTH,
   LOCATION_NUMBERS,
+  type Location,
   packKey,
   splitLocations,
 } from './keys.js'
@@ -32,6 +37,17 @@ interface Piece {
   to: number
   read: Read
 }
+
+/** What the uploads of a commit can continue. */
+export interface Earlier {
+  /** By path: what a failed commit has uploaded. */
+  leftovers: ReadonlyMap<string, Splice>
+  staged: ReadonlyMap<string, Staged>
+  /** `extents` has grown. */
+  onUploaded(): void
+}
+
+const NOTHING_EARLIER: Earlier = { leftovers: new Map(), staged: new Map(), onUploaded() {} }
 
 /** With objects of at most 16 MiB, this bounds the memory of a commit. */
 const UPLOADS_MAX = 4
@@ -65,8 +81,11 @@ export class Uploads {
   body: Uint8Array = new Uint8Array(0)
   /** The objects that are uploaded. They are pending until the caller releases them. */
   readonly keys = new Set<string>()
-  /** By path: what a failed commit has uploaded. */
-  readonly #leftovers: ReadonlyMap<string, Splice>
+  /** By place: the extents that are in the bucket, and are worth staging. */
+  readonly extents = new Map<string, Staged>()
+  readonly #earlier: Earlier
+  /** Staged extents that have not been compared with their files yet, by place. */
+  readonly #checks = new Map<string, () => Promise<void>>()
   readonly #session: Session
   readonly #tuning: Tuning
   readonly #tasks: (() => Promise<void>)[] = []
@@ -77,8 +96,8 @@ export class Uploads {
   /** Kept apart, so that a settled file does not keep the superseded tails of open files in the bucket. */
   readonly #packs: Record<'settled' | 'open', Piece[]> = { settled: [], open: [] }
 
-  constructor(session: Session, tuning: Tuning, leftovers: ReadonlyMap<string, Splice> = new Map()) {
-    this.#leftovers = leftovers
+  constructor(session: Session, tuning: Tuning, earlier = NOTHING_EARLIER) {
+    this.#earlier = earlier
     this.#session = session
     this.#tuning = tuning
   }
@@ -135,10 +154,12 @@ export class Uploads {
     const leftovers = new Map<string, Splice>()
     for (const splice of this.splices) {
       const locations: number[] = []
+      let from = splice.from
       for (const location of splitLocations(splice.locations)) {
-        const isFinal = location[KIND] === IN_DATA || splice.isSettled
-        if (!isFinal || !this.keys.has(keyOf(splice, location))) break
+        const place = placeOf(splice, from)
+        if (!this.extents.has(place) || this.#checks.has(place)) break
         locations.push(...location)
+        from += location[LENGTH]
       }
       if (locations.length > 0) leftovers.set(pathOf(splice), { ...splice, locations })
     }
@@ -146,21 +167,73 @@ export class Uploads {
   }
 
   async run(): Promise<void> {
-    for (const pieces of Object.values(this.#packs)) this.#toPacks(pieces)
-    await inParallel(this.#tasks, UPLOADS_MAX, (task) => task()).finally(() => this.#spares.splice(0))
+    try {
+      // What the bucket lacks comes first, so that even a writer with a short life adds something.
+      await this.#upload()
+      await inParallel([...this.#checks.values()], UPLOADS_MAX, (check) => check())
+      await this.#upload()
+    } finally {
+      this.#spares.length = 0
+    }
     this.body = await this.#gather(this.#inline, IN_COMMIT, 0, 0)
+  }
+
+  async #upload(): Promise<void> {
+    for (const pieces of Object.values(this.#packs)) this.#toPacks(pieces.splice(0))
+    await inParallel(this.#tasks.splice(0), UPLOADS_MAX, (task) => task())
   }
 
   /** Begins the splice with the file's leftovers, if they replace the whole stored tail. */
   #resume(splice: Splice, tail: number, bytes: number): boolean {
-    const left = this.#leftovers.get(pathOf(splice))
+    const left = this.#earlier.leftovers.get(pathOf(splice))
     if (left?.id !== splice.id || left.from !== tail || (left.isSealed && !splice.isSealed)) return false
     const end = tail + bytesOf(left.locations)
     if (end < splice.from || end > bytes) return false
     splice.from = tail
     splice.locations = [...left.locations]
-    for (const location of splitLocations(left.locations)) this.keys.add(keyOf(splice, location))
+    let from = tail
+    for (const location of splitLocations(left.locations)) {
+      this.#hold(splice, from, location)
+      from += location[LENGTH]
+    }
     return true
+  }
+
+  /** Notes an extent that the bucket has. */
+  #hold({ partition, name }: Splice, from: number, location: Location): void {
+    const extent = { partition, name, from, location }
+    const key = keyOf(extent, location)
+    this.#session.pending.add(key)
+    this.keys.add(key)
+    this.extents.set(placeOf(extent, from), extent)
+  }
+
+  /** Keeps a staged extent until it has been compared with the file. */
+  #reuse({ splice, from, read }: Piece, location: Location, onChecked: (isSame: boolean) => void): void {
+    const place = placeOf(splice, from)
+    this.#hold(splice, from, location)
+    this.#checks.set(place, async () => {
+      const isSame = await this.#withBuffer(location[LENGTH], async (bytes) => {
+        await read(from, bytes)
+        return crc32(bytes) === location[CRC]
+      })
+      this.#checks.delete(place)
+      if (!isSame) this.extents.delete(place)
+      onChecked(isSame)
+    })
+  }
+
+  async #withBuffer<Result>(length: number, use: (bytes: Buffer) => Promise<Result>): Promise<Result> {
+    const spare = this.#spares.pop()
+    const buffer = spare !== undefined && spare.length >= length ? spare : Buffer.allocUnsafe(length)
+    const result = await use(buffer.subarray(0, length))
+    this.#spares.push(buffer)
+    return result
+  }
+
+  #stagedAt({ splice, from }: Piece, kind: number): Location | undefined {
+    const location = this.#earlier.staged.get(placeOf(splice, from))?.location
+    return location?.[KIND] === kind ? location : undefined
   }
 
   #settle(piece: Piece): void {
@@ -168,29 +241,54 @@ export class Uploads {
     splice.isSettled = true
     splice.from = Math.min(splice.from, from)
     if (to - from >= this.#tuning.packBelowBytes) this.#toData(piece)
-    else if (to > from) this.#packs.settled.push(piece)
+    else if (to > from) {
+      const staged = this.#stagedAt(piece, IN_PACK)
+      if (staged?.[LENGTH] !== to - from) this.#packs.settled.push(piece)
+      else
+        this.#reuse(piece, staged, (isSame) =>
+          isSame ? splice.locations.push(...staged) : this.#packs.settled.push(piece),
+        )
+    }
   }
 
-  /** In equal parts, which leaves no tail. */
-  #toData({ splice, from, to, read }: Piece): void {
-    const { epoch } = this.#session
-    const count = Math.max(1, Math.floor((to - from) / this.#tuning.dataBytes))
-    const startOf = (part: number): number => from + Math.floor(((to - from) * part) / count)
-    splice.from = Math.min(splice.from, from)
-    for (let part = 0; part < count; part++) {
-      const length = startOf(part + 1) - startOf(part)
-      const serial = this.#session.nextSerial()
-      const crcAt = splice.locations.push(IN_DATA, epoch, serial, 0, length, 0) - 1
-      this.#tasks.push(async () => {
-        const spare = this.#spares.pop()
-        const buffer = spare !== undefined && spare.length >= length ? spare : Buffer.allocUnsafe(length)
-        const bytes = buffer.subarray(0, length)
-        await read(startOf(part), bytes)
-        splice.locations[crcAt] = crc32(bytes)
-        await this.#put(dataKey(splice, epoch, serial), [bytes])
-        this.#spares.push(buffer)
-      })
+  /** As far as it is staged, and the rest in equal parts, which leaves no tail. */
+  #toData(piece: Piece): void {
+    const { splice, to } = piece
+    const { dataBytes } = this.#tuning
+    splice.from = Math.min(splice.from, piece.from)
+    let { from } = piece
+    while (from < to) {
+      const part = { ...piece, from }
+      const staged = this.#stagedAt(part, IN_DATA)
+      const rest = to - from - (staged?.[LENGTH] ?? 0)
+      if (staged === undefined || (rest !== 0 && rest < dataBytes)) break
+      const at = splice.locations.push(...staged) - LOCATION_NUMBERS
+      from += staged[LENGTH]
+      part.to = from
+      this.#reuse(part, staged, (isSame) => isSame || this.#toObject(part, at))
     }
+    const count = from === to ? 0 : Math.max(1, Math.floor((to - from) / dataBytes))
+    const startOf = (part: number): number => from + Math.floor(((to - from) * part) / count)
+    for (let part = 0; part < count; part++)
+      this.#toObject({ ...piece, from: startOf(part), to: startOf(part + 1) }, splice.locations.length)
+  }
+
+  /** One data object, whose location is at index `at` of the splice's. */
+  #toObject({ splice, from, to, read }: Piece, at: number): void {
+    const { epoch } = this.#session
+    const serial = this.#session.nextSerial()
+    const location: Location = [IN_DATA, epoch, serial, 0, to - from, 0]
+    splice.locations.splice(at, LOCATION_NUMBERS, ...location)
+    this.#tasks.push(() =>
+      this.#withBuffer(to - from, async (bytes) => {
+        await read(from, bytes)
+        location[CRC] = crc32(bytes)
+        splice.locations[at + CRC] = location[CRC]
+        await this.#put(dataKey(splice, epoch, serial), [bytes])
+        this.#hold(splice, from, location)
+        this.#earlier.onUploaded()
+      }),
+    )
   }
 
   #toPacks(pieces: readonly Piece[]): void {
@@ -210,6 +308,9 @@ export class Uploads {
       this.#tasks.push(async () => {
         const frame = encodeFrame('pack', { epoch, serial })
         await this.#put(packKey(epoch, serial), [frame, await this.#gather(pack, IN_PACK, serial, frame.length)])
+        for (const { splice, from } of pack)
+          if (splice.isSettled) this.#hold(splice, from, splice.locations.slice(-LOCATION_NUMBERS) as Location)
+        this.#earlier.onUploaded()
       })
     }
   }

@@ -3,7 +3,7 @@
 // Three queues keep one kind of work from delaying another:
 //   #calls        the caller's commits, with their uploads
 //   #maintenance  moves to packs, with their uploads, and checkpoints
-//   #commits      the conditional PUTs of both, and idle commits. One is in flight, and is repeated until its outcome is known
+//   #commits      the conditional PUTs of both, staging and idle commits. One is in flight, and is repeated until its outcome is known
 
 import { inOrder, WalrusError } from '@walrus-log/core'
 import { Checkpoints } from './checkpoints.js'
@@ -11,16 +11,16 @@ import { Collector, PASSES_PER_GRACE } from './collector.js'
 import { download } from './download.js'
 import { commitParts, fence } from './fence.js'
 import type { Follower, Handover } from './follower.js'
-import { bytesOf, type Commit, type Edits, isChanges, isTenure, type Splice } from './formats.js'
+import { bytesOf, type Commit, type Edits, isChanges, isTenure, placeOf, type Splice } from './formats.js'
 import { encodeFrame } from './frame.js'
 import { commitKey, IN_DATA, KIND, keyOf, LOCATION_NUMBERS, splitLocations } from './keys.js'
 import { boundaryAt, type ManifestState, newUpdate, offsetsOf, pathOf } from './manifest.js'
-import { Session } from './session.js'
+import { Session, type SessionListener, type Work } from './session.js'
 import { GRACE_MS, type Tuning, tuningOf } from './tuning.js'
 import type { Changes, Manifest, StoredFile, Update } from './types.js'
 import { Uploads } from './uploads.js'
 
-export interface WriterOptions {
+export interface WriterOptions extends SessionListener {
   logId: string
   /** Appears in the manifest's `tenure`. */
   owner?: string | undefined
@@ -31,11 +31,14 @@ export interface WriterOptions {
   readLocal?: ((file: StoredFile, position: number, into: Uint8Array) => boolean | Promise<boolean>) | undefined
   /** After each commit, including the writer's own. */
   onCommit?: ((update: Update) => void) | undefined
-  /** A request or a background task has failed, and will be repeated. */
-  onFailure?: ((error: unknown) => void) | undefined
   onFenced?: ((error: WalrusError) => void) | undefined
+  /** The writer has ended, because it cannot find out whether the store has a commit. A new writer can continue. */
+  onBroken?: ((error: WalrusError) => void) | undefined
   tuning?: Partial<Tuning> | undefined
 }
+
+/** Keeps a checkpoint below its size limit. That many data objects are 800 GB. */
+const STAGED_MAX = 100_000
 
 const invalid = (problem: string): WalrusError =>
   new WalrusError('INVALID_ARGUMENT', `nothing was committed to the store: ${problem}`)
@@ -54,7 +57,10 @@ export class Writer {
   #failed: Uploads | undefined
   #checkpointAt: number
   #committedMs: number
+  /** When the last commit that succeeded was first sent. Another writer can have begun only since. */
+  #sentMs: number
   #isSettlingDue = false
+  #isStagingDue = false
   #isFenced = false
   #closing: Promise<void> | undefined
 
@@ -81,14 +87,15 @@ export class Writer {
     this.#options = options
     this.#tuning = tuning
     this.#manifest = manifest
-    this.#session = new Session(store, clock, manifest.epoch, (error) => options.onFailure?.(error))
+    this.#session = new Session(store, clock, manifest.epoch, options)
     this.#checkpoints = new Checkpoints(this.#session, manifest, tuning, base, (key) => this.#collector.release(key))
     this.#collector = new Collector(this.#session, manifest, this.#checkpoints, graceMs)
     this.#checkpointAt = base.commit + tuning.checkpointCommits
     this.#committedMs = clock.nowMs()
+    this.#sentMs = this.#committedMs
     for (const [key, ageMs] of base.garbage) this.#collector.release(key, ageMs)
-    if (tuning.idleMs < Infinity) this.#repeat(() => this.#keepLease())
-    this.#repeat(() => this.#collect(graceMs))
+    if (tuning.idleMs < Infinity) this.#repeat('lease', () => this.#keepLease())
+    this.#repeat('collection', () => this.#collect(graceMs))
     if ([...manifest.files()].some((file) => file.isSealed && !file.isSettled)) this.#settleSoon()
   }
 
@@ -113,8 +120,10 @@ export class Writer {
       this.#failed = uploads
       this.#release([...(earlier?.keys ?? [])].filter((key) => !uploads.keys.has(key)))
       await uploads.run()
-      await this.#commits(() => this.#put(this.#editsOf(changes, uploads), uploads.body))
-      this.#failed = undefined
+      await this.#commits(async () => {
+        await this.#put(this.#editsOf(changes, uploads), uploads.body)
+        this.#failed = undefined
+      })
       this.#release(uploads.keys)
     })
   }
@@ -131,7 +140,7 @@ export class Writer {
       this.#maintenance(async () => {
         this.#session.signal.throwIfAborted()
         // Open tails move too: otherwise writers that each make few commits would never move them.
-        await this.#move(() => true).catch((error) => this.#report(error))
+        await this.#session.attempt('move', () => this.#move(() => true))
         await this.#commits(() => this.#put({ isClosing: true }))
         this.#release(this.#failed?.keys ?? [])
         await this.#collector.deleteDue()
@@ -153,7 +162,11 @@ export class Writer {
 
   #plan(changes: Changes, settle: boolean): Uploads {
     if (!isChanges(changes)) throw invalid('a name is not a plain relative path, or a number or text is out of range')
-    const uploads = new Uploads(this.#session, this.#tuning, this.#failed?.leftovers())
+    const uploads = new Uploads(this.#session, this.#tuning, {
+      leftovers: this.#failed?.leftovers() ?? new Map(),
+      staged: this.#manifest.staged,
+      onUploaded: () => this.#stageSoon(),
+    })
     const survivor = this.#manifest.survivors(changes)
     const hasPartition = this.#manifest.partitionsAfter(changes)
     const paths = new Set<string>()
@@ -174,7 +187,9 @@ export class Writer {
 
   #editsOf(changes: Changes, uploads: Uploads): Edits {
     const survivor = this.#manifest.survivors(changes)
+    const { staged } = this.#manifest
     return {
+      unstaged: staged.size > 0 ? [...staged.keys()] : undefined,
       removePartitions: changes.removePartitions,
       removeFiles: changes.removeFiles?.map(({ partition, name }) => ({ partition, name })),
       state: changes.state,
@@ -187,6 +202,27 @@ export class Writer {
           : splice
       }),
     }
+  }
+
+  /** Records the uploads of a commit that takes long, so that the next writer need not repeat them. */
+  #stageSoon(): void {
+    if (this.#isStagingDue) return
+    this.#isStagingDue = true
+    void this.#session.attempt('staging', async () => {
+      await this.#session.sleep(this.#tuning.stageMs)
+      await this.#commits(async () => {
+        this.#isStagingDue = false
+        const extents = this.#failed?.extents
+        if (extents === undefined || this.#manifest.isClosed) return
+        const known = this.#manifest.staged
+        const wanted = new Map([...extents].slice(0, STAGED_MAX))
+        const staged = [...wanted].flatMap(([place, extent]) =>
+          known.get(place)?.location.join() === extent.location.join() ? [] : [extent],
+        )
+        if (staged.length > 0)
+          await this.#put({ unstaged: [...known.keys()].filter((place) => !wanted.has(place)), staged })
+      })
+    })
   }
 
   /** Leaves uploads to the collector, which keeps those that the manifest names. */
@@ -206,6 +242,10 @@ export class Writer {
     const apply = manifest.prepare(commit, frame.length)
     if (!(await this.#win(commit, commitParts(frame, body)))) throw this.#fenced(commit.commit)
     const update = newUpdate()
+    for (const place of [...(commit.unstaged ?? []), ...(commit.staged ?? []).map((one) => placeOf(one, one.from))]) {
+      const old = manifest.staged.get(place)
+      if (old !== undefined) this.#collector.release(keyOf(old, old.location))
+    }
     for (const old of apply(update)) this.#releaseExtents(old)
     this.#committedMs = clock.nowMs()
     if (commit.splices?.some(({ isSealed, isSettled }) => isSealed && !isSettled)) this.#settleSoon()
@@ -216,19 +256,30 @@ export class Writer {
   /** Whether the commit under that number is this one. Without an answer the writer ends, because it could not use the number again. */
   async #win({ commit, writer }: Commit, parts: readonly Uint8Array[]): Promise<boolean> {
     const session = this.#session
+    const sentMs = session.clock.nowMs()
     try {
-      for (;;) {
-        if ((await session.put(commitKey(commit), parts, true)) === 'stored') return true
-        const found = await session.persist(() => session.bucket.readCommit(commit))
-        if (found !== undefined) return found.commit.writer === writer
-        await session.sleep(this.#tuning.leaseMs / 100)
-      }
+      const isWon = await this.#create(commit, writer, parts)
+      // Only the newest fences are kept. After a pause in which its own could have been collected, the writer checks as an opener does.
+      const hasPaused = session.clock.nowMs() - this.#sentMs >= this.#manifest.tenure!.graceMs
+      this.#sentMs = sentMs
+      return isWon && !(hasPaused && (await session.persist(() => session.bucket.newest('checkpoints/'))) >= commit)
     } catch (cause) {
       const message = `the writer has ended without knowing whether the store has commit ${commit}. Open the log again`
       const error = new WalrusError('UNKNOWN_OUTCOME', message, { cause })
-      this.#report(error)
+      const isBroken = !session.signal.aborted
       session.end(error)
+      if (isBroken) this.#options.onBroken?.(error)
       throw error
+    }
+  }
+
+  async #create(commit: number, writer: string, parts: readonly Uint8Array[]): Promise<boolean> {
+    const session = this.#session
+    for (;;) {
+      if ((await session.put(commitKey(commit), parts, true)) === 'stored') return true
+      const found = await session.persist(() => session.bucket.readCommit(commit))
+      if (found !== undefined) return found.commit.writer === writer
+      await session.sleep(this.#tuning.leaseMs / 100)
     }
   }
 
@@ -291,7 +342,7 @@ export class Writer {
   #settleSoon(): void {
     if (this.#isSettlingDue) return
     this.#isSettlingDue = true
-    this.#inBackground(async () => {
+    void this.#session.attempt('move', async () => {
       await this.#session.sleep(this.#tuning.settleMs)
       this.#isSettlingDue = false
       if (this.#closing === undefined) await this.settle()
@@ -300,11 +351,11 @@ export class Writer {
 
   #checkpointSoon(): void {
     this.#checkpointAt = Infinity
-    this.#inBackground(async () => {
+    void this.#session.attempt('checkpoint', async () => {
       if (this.#closing !== undefined) return
       await this.#maintenance(async () => {
         // A tail that cannot be read stays where it is, and must not keep the checkpoint back.
-        await this.#move(() => true).catch((error) => this.#report(error))
+        await this.#session.attempt('move', () => this.#move(() => true))
         this.#checkpointAt = this.#manifest.commit + this.#tuning.checkpointCommits
         await this.#checkpoints.write()
       })
@@ -330,17 +381,9 @@ export class Writer {
     await this.#collector.deleteDue()
   }
 
-  #repeat(task: () => Promise<void>): void {
+  #repeat(work: Work, task: () => Promise<void>): void {
     void (async () => {
-      while (!this.#session.signal.aborted) await task().catch((error) => this.#report(error))
+      while (!this.#session.signal.aborted) await this.#session.attempt(work, task)
     })()
-  }
-
-  #inBackground(task: () => Promise<void>): void {
-    task().catch((error) => this.#report(error))
-  }
-
-  #report(error: unknown): void {
-    if (!this.#session.signal.aborted) this.#session.onFailure(error)
   }
 }

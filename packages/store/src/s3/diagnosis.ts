@@ -41,9 +41,12 @@ const REMEDIES: Readonly<Record<StoreFault, string>> = {
   unsupported: "check that the endpoint is an S3 API, and run 'walrus store check'",
 }
 
+export const RAISE_BODY_LIMIT =
+  "a log writes objects of up to 16 MiB, so raise the limit on request bodies in the server or its proxy, such as nginx's client_max_body_size"
+
 /** Without `s3:ListBucket`, Amazon answers 403 for a missing key. */
 const PERMISSIONS: Readonly<Record<StoreMethod, string>> = {
-  put: 's3:PutObject on the prefix',
+  put: 's3:PutObject on the prefix, and set store.encryption if a policy demands it',
   get: 's3:GetObject on the prefix and s3:ListBucket on the bucket',
   list: 's3:ListBucket on the bucket',
   delete: 's3:DeleteObject on the prefix',
@@ -91,6 +94,7 @@ export function diagnoseRefusal({ method, status, headers, body, dateMs, secrets
       'restore the object from its archive, and remove the lifecycle rule that moved it',
     )
   }
+  if (status === 413 || code === 'EntityTooLarge') return new Failure('unsupported', what, RAISE_BODY_LIMIT)
   if (fault === 'permission') return new Failure(fault, what, `allow these credentials ${PERMISSIONS[method]}`)
   const region = String(headers['x-amz-bucket-region'] ?? textOf(body, 'Region') ?? '')
   if (fault === 'region' && /^[a-z\d-]{1,32}$/.test(region)) {

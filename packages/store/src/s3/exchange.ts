@@ -32,6 +32,7 @@ export interface Exchange {
   /** May throw, to refuse the answer before its body is read. */
   roomFor(head: Head): Room
   onProgress(): void
+  onSent: ((bytes: number) => void) | undefined
   signal: AbortSignal
 }
 
@@ -54,7 +55,7 @@ export class Connections {
   }
 
   /** Rejects with a `Failure`, or with the signal's reason. Once it has settled, it touches neither the body nor the room. */
-  exchange({ method, path, headers, body, roomFor, onProgress, signal }: Exchange): Promise<Answer> {
+  exchange({ method, path, headers, body, roomFor, onProgress, onSent, signal }: Exchange): Promise<Answer> {
     return new Promise((resolve, reject) => {
       signal.throwIfAborted()
       const request = this.#client.request({ ...this.#options, method, path, headers })
@@ -79,7 +80,10 @@ export class Connections {
           fail(error)
         }
       })
-      send(request, slices(body, STEP_BYTES), onProgress)
+      send(request, slices(body, STEP_BYTES), (bytes) => {
+        onProgress()
+        onSent?.(bytes)
+      })
     })
   }
 
@@ -97,7 +101,7 @@ export function* slices(parts: readonly Uint8Array[], bytesMax: number): Generat
 }
 
 /** Node gathers the writes of one turn into one system call, so many small parts cost no more than one. */
-function send(request: ClientRequest, rest: Iterator<Uint8Array, undefined>, onProgress: () => void): void {
+function send(request: ClientRequest, rest: Iterator<Uint8Array, undefined>, onSent: (bytes: number) => void): void {
   for (let bytes = 0; !request.destroyed; ) {
     const { value: slice } = rest.next()
     if (slice === undefined) return void request.end()
@@ -106,8 +110,8 @@ function send(request: ClientRequest, rest: Iterator<Uint8Array, undefined>, onP
     else {
       return void request.write(slice, (error) => {
         if (error) return
-        onProgress()
-        send(request, rest, onProgress)
+        onSent(bytes)
+        send(request, rest, onSent)
       })
     }
   }

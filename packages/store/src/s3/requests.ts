@@ -9,6 +9,7 @@ import { countRequest, type StoreMethod } from '../request-counts.js'
 import { type Credentials, credentialsOf, type StoreSettings } from '../settings.js'
 import { storeError } from '../store-faults.js'
 import { bucketUrl } from './address.js'
+import { channelProvider } from './credentials-channel.js'
 import { diagnoseRefusal, Failure } from './diagnosis.js'
 import { type Answer, Connections, type Head, type Room } from './exchange.js'
 import { amazonProvider, type Provider, RoleCredentials } from './role-credentials.js'
@@ -18,6 +19,8 @@ export interface ClientOptions {
   timeoutMs?: number | undefined
   /** Replaces Amazon's provider, for settings without keys. */
   provider?: Provider | undefined
+  /** An attempt has failed, and the call is repeated. */
+  onRetry?: ((error: WalrusError) => void) | undefined
 }
 
 export interface S3Request<Result> {
@@ -28,6 +31,7 @@ export interface S3Request<Result> {
   target: string
   headers?: Record<string, string | number>
   body?: readonly Uint8Array[]
+  onSent?: ((bytes: number) => void) | undefined
   signal: AbortSignal | undefined
   /** For an answer that has what was asked for. Undefined for any other. */
   roomFor?(head: Head): Room | undefined
@@ -46,16 +50,19 @@ export class Requests {
   readonly #timeoutMs: number
   readonly #credentials: Pick<RoleCredentials, 'get' | 'refused'>
   readonly #connections: Connections
+  readonly #onRetry: ClientOptions['onRetry']
   readonly #closing = new AbortController()
 
-  constructor(settings: StoreSettings, { timeoutMs = settings.timeoutMs, provider }: ClientOptions) {
+  constructor(settings: StoreSettings, { timeoutMs = settings.timeoutMs, provider, onRetry }: ClientOptions) {
     const keys = credentialsOf(settings)
+    const { credentialsChannel: channel, region } = settings
+    this.#onRetry = onRetry
     this.#settings = settings
     this.#url = new URL(bucketUrl(settings))
     this.#timeoutMs = timeoutMs
     this.#credentials = keys
       ? { get: async () => keys, refused: () => {} }
-      : new RoleCredentials(provider ?? amazonProvider(settings.region))
+      : new RoleCredentials(provider ?? (channel ? channelProvider(channel, timeoutMs) : amazonProvider(region)))
     this.#connections = new Connections(this.#url)
   }
 
@@ -70,6 +77,7 @@ export class Requests {
         const mayPass = failure.fault === 'transient' && (retries === 0 || performance.now() < endMs)
         const mayRenew = failure.fault === 'credentials' && retries === 0 && this.#settings.keys === undefined
         if (!mayPass && !mayRenew) throw this.#errorOf(request, failure, retries + 1)
+        this.#onRetry?.(this.#errorOf(request, failure, retries + 1))
       }
       const pauseMs = Math.random() * backoffMs(retries, RETRY_MS_FIRST, Math.min(RETRY_MS_MAX, this.#timeoutMs / 4))
       await this.#abortable(request.signal, ({ signal }) =>
@@ -117,6 +125,7 @@ export class Requests {
         body: request.body ?? [],
         roomFor: (head) => request.roomFor?.(head) ?? { bytesMax: ERROR_BYTES_MAX },
         onProgress: watch.progressed,
+        onSent: request.onSent,
         signal,
       })
       const accepted = request.read(answer)

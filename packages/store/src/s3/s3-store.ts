@@ -18,27 +18,33 @@ const HASH_STEP_BYTES = 1024 * 1024
 
 /** Works in any thread. Sends nothing until the first call. */
 export function openStore(settings: StoreSettings, options: ClientOptions = {}): ObjectStore {
-  return new S3Store(settings.prefix, new Requests(settings, options))
+  return new S3Store(settings, new Requests(settings, options))
 }
 
 class S3Store implements ObjectStore {
   readonly #prefix: string
+  readonly #encryption: Record<string, string>
   readonly #requests: Requests
 
-  constructor(prefix: string, requests: Requests) {
+  constructor({ prefix, encryption, kmsKeyId }: StoreSettings, requests: Requests) {
     this.#prefix = prefix
+    this.#encryption = {
+      ...(encryption && { 'X-Amz-Server-Side-Encryption': encryption }),
+      ...(kmsKeyId && { 'X-Amz-Server-Side-Encryption-Aws-Kms-Key-Id': kmsKeyId }),
+    }
     this.#requests = requests
   }
 
   async put(
     key: string,
     parts: readonly Uint8Array[],
-    { ifAbsent, signal }: PutOptions = {},
+    { ifAbsent, onSent, signal }: PutOptions = {},
   ): Promise<'stored' | 'exists'> {
     const headers = {
       'Content-Length': parts.reduce((bytes, part) => bytes + part.length, 0),
       'Content-Type': 'application/octet-stream',
       'Content-MD5': await md5(parts),
+      ...this.#encryption,
       ...(ifAbsent && { 'If-None-Match': '*' }),
     }
     return this.#requests.send<'stored' | 'exists'>({
@@ -47,6 +53,7 @@ class S3Store implements ObjectStore {
       target: this.#pathOf(key),
       headers,
       body: parts,
+      onSent,
       signal,
       read: (answer) => {
         if (isSuccess(answer)) return { result: 'stored' }
@@ -92,7 +99,10 @@ class S3Store implements ObjectStore {
       roomFor: ({ status }) => (status === 200 ? { bytesMax: LISTING_BYTES_MAX } : undefined),
       read: (answer) => {
         if (!isSuccess(answer)) return undefined
-        const listing = answer.isTooLong ? undefined : parseListing(bodyText(answer), this.#prefix)
+        const xml = answer.isTooLong ? '' : bodyText(answer)
+        if (xml.includes('<ListBucketResult') && !xml.includes('</ListBucketResult>'))
+          throw new Failure('transient', 'the listing is cut short')
+        const listing = parseListing(xml, this.#prefix)
         if (listing === undefined) throw new Failure('unsupported', 'the answer is not a listing of the prefix')
         if (from !== undefined && listing.next === from)
           throw new Failure('unsupported', 'the listing does not advance')

@@ -180,7 +180,7 @@ test('an outage ends appends and close at the time limit, and the next opening u
   const producer = await named(await first.topic('orders', UTF8))
   interrupt()
   const ends = [producer.append('a'), first.topic('orders', { retention: { ms: 1e9 } })].map(codeOf)
-  expect(await Promise.all(ends)).toEqual(['UNKNOWN_OUTCOME', 'STORE_UNAVAILABLE'])
+  expect(await Promise.all(ends)).toEqual(['UNKNOWN_OUTCOME', 'UNKNOWN_OUTCOME'])
   expect(await Promise.all([first.stored(), first.close()].map(codeOf))).toEqual([
     'STORE_UNAVAILABLE',
     'STORE_UNAVAILABLE',

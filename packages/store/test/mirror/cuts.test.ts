@@ -1,5 +1,5 @@
 import path from 'node:path'
-import { indexFileName, publishFile, readWholeFile, segmentFileName } from '@walrus-log/core'
+import { indexFileName, publishFile, readWholeFile, SCHEDULE_TOPIC, segmentFileName } from '@walrus-log/core'
 import { describe, expect, test } from 'vitest'
 import { MirroredHost, restore, valuesOf, World } from './mirrored-host.js'
 import { DIRECTORY, type SimulatedPartition } from './simulated-log.js'
@@ -227,6 +227,78 @@ describe('a damaged disk', () => {
     await world.time.pass(2000)
     expect(host.events.at(-1)).toEqual({ type: 'store-recovered' })
     expect(valuesOf(await world.restore(), 'events')).toEqual(['good', 'bad'])
+  })
+
+  test('holds back only its topic, which the next host reports', async () => {
+    const { world, host } = await started()
+    const [[events], [states], [others]] = ['events', 'events.states', 'others'].map((name) => host.log.topic(name))
+    for (const partition of [events, states, others]) partition.append('before')
+    await host.stored()
+    for (const partition of [events, states, others]) partition.append('after')
+    flip(host, events, segmentFileName(0), events.point.position - 6)
+    await host.stored('others')
+    for (const topic of ['events', 'events.states', undefined])
+      await expect(host.stored(topic)).rejects.toMatchObject({ code: 'SEGMENT_CORRUPT' })
+    expect([events, states, others].map(({ committed }) => committed?.offset)).toEqual([1, 1, 2])
+    const restored = await world.restore()
+    expect([...restored.keys()].map((name) => valuesOf(restored, name)?.length)).toEqual([1, 1, 2])
+    expect(host.events.map(({ type }) => type)).toEqual(['store-failed'])
+    await expect(host.close()).rejects.toMatchObject({ code: 'SEGMENT_CORRUPT' })
+
+    const next = await new MirroredHost(world).start('next')
+    expect(next.openingEvents).toMatchObject([
+      { type: 'store-takeover' },
+      { type: 'store-incomplete', topics: ['events'] },
+    ])
+    await next.close()
+    expect((await new MirroredHost(world).start('third')).openingEvents).toEqual([{ type: 'store-takeover' }])
+  })
+
+  test('is not uploaded again and again up to the damage, and a trim past it ends the failure', async () => {
+    const { world, host } = await started()
+    const [events] = host.log.topic('events', { segmentEntries: 1 })
+    appendEach(
+      events,
+      numbers(0, 12).map((number) => number.repeat(1000)),
+    )
+    flip(host, events, segmentFileName(9), 500)
+    await world.time.pass(5000)
+    let uploads = 0
+    world.bucket.onChange = (key, bytes) => void (bytes && key.startsWith('data/') && uploads++)
+    await world.time.pass(30_000)
+    expect(uploads).toBe(0)
+    events.trim(10)
+    await host.stored()
+    expect(host.events.map(({ type }) => type)).toEqual(['store-failed', 'store-recovered'])
+    expect(valuesOf(await world.restore(), 'events')).toHaveLength(2)
+  })
+
+  test.each([
+    [
+      'unreadable settings',
+      (host: MirroredHost) => publishFile(host.disk, path.join(DIRECTORY, 'events'), 'topic.json', Buffer.from('{')),
+    ],
+    [
+      'a missing open segment',
+      (host: MirroredHost) => host.disk.remove(path.join(DIRECTORY, 'events', '0', segmentFileName(0))),
+    ],
+  ])('with %s holds back no other topic', async (_, damage) => {
+    const { world, host } = await started()
+    for (const name of ['events', 'others']) host.log.topic(name)[0].append('0')
+    damage(host)
+    await host.stored('others')
+    await expect(host.stored()).rejects.toThrow()
+    expect([...(await world.restore()).keys()]).toEqual(['others'])
+  })
+
+  test('in the scheduled records holds back every topic, because their sequences must not get ahead', async () => {
+    const { world, host } = await started()
+    const [[scheduled], [others]] = [SCHEDULE_TOPIC, 'others'].map((name) => host.log.topic(name))
+    await host.stored()
+    for (const partition of [scheduled, others]) partition.append('0')
+    flip(host, scheduled, segmentFileName(0), scheduled.point.position - 6)
+    await expect(host.stored('others')).rejects.toMatchObject({ code: 'SEGMENT_CORRUPT' })
+    expect(valuesOf(await world.restore(), 'others')).toEqual([])
   })
 
   test('does not replace good bytes that are merged into a larger object', async () => {

@@ -52,6 +52,31 @@ export class History {
     return topic
   }
 
+  /** Throws unless `found` has lost only records of `'os'` topics, and none that `stored` has. Returns how many it has lost. */
+  checkSurvivors(found: Restored, stored: Restored): number {
+    const live = this.#topics.filter(({ deleted }) => deleted === Infinity)
+    const identities = (topics: Iterable<{ config: TopicConfig }>) =>
+      new Set([...topics].map(({ config }) => config.createdMs))
+    assert.deepEqual(identities(found.values()), identities(live), 'a power failure has changed the topics')
+    let lost = 0
+    for (const topic of live) {
+      const { name, createdMs, durability } = topic.config
+      const inBucket = stored.get(name)?.config.createdMs === createdMs ? stored.get(name) : undefined
+      for (const [place, partition] of found.get(name)!.partitions.entries()) {
+        const { records, trims } = topic.partitions[place]
+        const offsetMin = durability === 'os' ? (inBucket?.partitions[place].offsetNext ?? 0) : records.length
+        assert(
+          partition.offsetNext >= offsetMin,
+          `${name}/${place} ends at ${partition.offsetNext}, before ${offsetMin}`,
+        )
+        assert.equal(partition.offsetFirst, Math.max(...trims.keys()), `${name}/${place} has lost a trim`)
+        checkRecords(topic, place, partition)
+        lost += records.length - partition.offsetNext
+      }
+    }
+    return lost
+  }
+
   /** Throws unless `restored` is the log at one moment, from `promised` on. */
   check(restored: Restored, promised: number): void {
     let [from, to] = [

@@ -1,6 +1,7 @@
 // A host that takes a simulated bucket over and mirrors a simulated log to it, and the restore of what the bucket has.
 
 import path from 'node:path'
+import type { StoreEvent } from '@walrus-log/actors'
 import { type FileSystem, PartitionLog, type TopicConfig, TopicStore, verifyLog } from '@walrus-log/core'
 import { objectSource, StubFileSystem } from '#store/cold/index.js'
 import { type Lag, Mirror, type MirrorEvent } from '#store/mirror/index.js'
@@ -48,6 +49,8 @@ export class MirroredHost {
   readonly log: SimulatedLog
   readonly mirror: Mirror
   readonly events: MirrorEvent[] = []
+  readonly openingEvents: StoreEvent[] = []
+  areRewritesPaused = false
   /** Of the mirror's own use of the disk. */
   readonly counts = { calls: 0, openFiles: 0, openFilesMax: 0 }
   lag: Lag = { seconds: 0, bytes: 0 }
@@ -66,12 +69,15 @@ export class MirroredHost {
       clock: world.clock,
       everyMs: EVERY_MS,
       link: this.log.link,
-      raiseRevision: () => raiseRevision(disk, DIRECTORY),
+      raiseRevision: (revisionMin) => raiseRevision(disk, DIRECTORY, revisionMin),
       onEvent: (event) => this.events.push(event),
       onLag: (lag) => {
         this.lag = lag
       },
       onSettled() {},
+      pauseRewrites: (isPaused) => {
+        this.areRewritesPaused = isPaused
+      },
     })
   }
 
@@ -87,15 +93,15 @@ export class MirroredHost {
       host: name,
       lockWaitMs: 600_000,
       writer: { ...this.mirror.writerHooks, graceMs: 20_000, tuning },
-      onEvent() {},
+      onEvent: (event) => this.openingEvents.push(event),
     })
     this.writer = await time.run(opening)
     this.mirror.start(this.writer)
     return this
   }
 
-  stored(): Promise<void> {
-    return this.#world.time.run(this.mirror.stored(), 120_000)
+  stored(topic?: string): Promise<void> {
+    return this.#world.time.run(this.mirror.stored(topic), 120_000)
   }
 
   close(timeoutMs = 30_000): Promise<void> {

@@ -73,7 +73,31 @@ describe('an outage', () => {
     world.bucket.heal()
     await world.time.run(stored)
     expect((await world.restore()).get('events')?.partitions[0]).toMatchObject({ offsetFirst: 41, offsetNext: 44 })
+    // Background requests may still be pausing before their retry.
+    await world.time.pass(6000)
     expect(host.events.map(({ type }) => type)).toEqual(['store-failed', 'store-recovered'])
+  })
+
+  test('of uploads is not over because idle commits succeed', async () => {
+    const { world, host, events } = await started()
+    world.bucket.intercept = ({ key }) => (key.startsWith('data/') ? 'failed' : undefined)
+    appendLarge(events, 4)
+    const { commit } = host.writer.manifest
+    await world.time.pass(4 * LEASE_MS)
+    expect(host.writer.manifest.commit).toBeGreaterThan(commit + 5)
+    expect(host.events.map(({ type }) => type)).toEqual(['store-failed'])
+    world.bucket.intercept = undefined
+    await host.stored()
+    expect(host.events.map(({ type }) => type)).toEqual(['store-failed', 'store-recovered'])
+  })
+
+  test('is reported again when it turns into a refusal', async () => {
+    const { world, host } = await started()
+    for (const fault of ['transient', 'credentials'] as const) {
+      world.bucket.outage = fault
+      await world.time.pass(30_000)
+    }
+    expect(host.events).toMatchObject([{ error: { fault: 'transient' } }, { error: { fault: 'credentials' } }])
   })
 
   test('at the close is reported within the time limit', async () => {
@@ -136,6 +160,56 @@ describe('a backlog', () => {
     await host.stored()
     expect(seenByTimer).toEqual([1, 2, 3])
     expect(valuesOf(await world.restore(), 'events', 2)).toEqual(['0'])
+  })
+
+  test('is not starved by compaction that keeps replacing more files than a cut can pin', async () => {
+    const { world, host } = await started()
+    const partitions = host.log.topic('states', { partitions: PINNED_FILES_MAX, cleanup: 'compact', segmentEntries: 2 })
+    const change = (): void => {
+      for (const partition of partitions) {
+        for (const key of ['a', 'b', 'a']) partition.write([{ key, value: 'x'.repeat(600) }])
+        partition.acknowledge()
+        partition.seal()
+        if (!host.areRewritesPaused) partition.compact()
+      }
+    }
+    change()
+    world.bucket.faults.delayMsMax = 300
+    let isStored = false
+    void host.mirror.stored().then(() => (isStored = true))
+    for (let turn = 0; turn < 60 && !isStored; turn++) {
+      await world.time.pass(1000)
+      if (!host.areRewritesPaused) change()
+    }
+    expect([isStored, host.areRewritesPaused]).toEqual([true, false])
+  })
+
+  test.each([
+    ['is sent slowly', 1, 'resolved'],
+    ['is sent again and again', Infinity, 'STORE_UNAVAILABLE'],
+  ])('of which an object %s counts as progress only at first', async (_, sendings, end) => {
+    const world = new World()
+    const open = world.bucket.open.bind(world.bucket)
+    world.bucket.open = (options) => {
+      const store = open(options)
+      const put: typeof store.put = async (key, parts, options) => {
+        for (let step = 0; key.startsWith('data/') && step < 20 * sendings; step++) {
+          await world.time.sleep(1000)
+          options?.signal?.throwIfAborted()
+          options?.onSent?.(parts[0].length / 20)
+        }
+        return store.put(key, parts, options)
+      }
+      return { ...store, put }
+    }
+    const host = await new MirroredHost(world).start()
+    appendLarge(host.log.topic('events')[0], 3)
+    expect(
+      await host.close(5000).then(
+        () => 'resolved',
+        (error) => error.code,
+      ),
+    ).toBe(end)
   })
 
   test('extends the time limit of the close for as long as it makes progress', async () => {

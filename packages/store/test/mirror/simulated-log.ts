@@ -87,8 +87,10 @@ export class SimulatedPartition {
   }
 
   acknowledge(): void {
-    this.log.sync()
-    this.log.acknowledgedOffset = this.log.offsetNext
+    if (this.#config.durability !== 'os') {
+      this.log.sync()
+      this.log.acknowledgedOffset = this.log.offsetNext
+    }
     this.point = this.#written()
   }
 

@@ -1,5 +1,5 @@
-// One seed: a log does random work, also between any two of the mirror's looks at it, while the store fails, processes crash and
-// hosts are lost. Every commit that changes the log is restored, and compared with the history.
+// One seed: a log does random work, also between any two of the mirror's looks at it, while the store fails, processes crash, the
+// power fails and hosts are lost. Every commit that changes the log is restored, and compared with the history.
 
 import assert from 'node:assert/strict'
 import { CURSOR_TOPIC, type TopicRequest } from '@walrus-log/core'
@@ -17,6 +17,7 @@ const TOPICS: Record<string, TopicRequest> = {
   orders: { partitions: 2, segmentEntries: 6, compression: 'lz4' },
   states: { segmentEntries: 4, cleanup: 'compact' },
   brief: { segmentEntries: 8 },
+  unsynced: { partitions: 2, segmentEntries: 10, durability: 'os' },
 }
 const NAMES = Object.keys(TOPICS)
 const TURNS = 40
@@ -66,6 +67,7 @@ class Story {
       else if (chance < 0.4) this.#toggleOutage()
       else if (chance < 0.44) await this.#crash()
       else if (chance < 0.47) await this.#loseHost()
+      else if (chance < 0.52) await this.#losePower()
       await time.pass(below(random, 1500))
       await this.#checkCommits()
     }
@@ -142,6 +144,30 @@ class Story {
     const { disk } = this.#host
     disk.restart()
     await this.#start(new MirroredHost(this.#world, disk))
+  }
+
+  async #losePower(): Promise<void> {
+    const world = this.#world
+    this.#count('power failure')
+    this.#kill()
+    const { disk } = this.#host
+    if (this.#random() < 0.5) disk.writeBack(this.#random)
+    disk.losePower(this.#random)
+    const faults = { ...world.bucket.faults }
+    const host = new MirroredHost(world, disk)
+    await this.#start(host)
+    assert.deepEqual(host.openingEvents, [], 'a directory does not resume after a power failure')
+    this.#noteCommit()
+    await this.#checkCommits()
+    const stored = await world.restore()
+    // Each partition has kept another part, which is no moment of the history. So a new one begins with the next cut.
+    world.bucket.heal()
+    await host.stored()
+    world.bucket.faults = faults
+    this.#commits.length = 0
+    const found = await world.restore()
+    if (this.#history.checkSurvivors(found, stored) > 0) this.#count('records lost with the power')
+    this.#history = new History(found)
   }
 
   async #loseHost(): Promise<void> {
@@ -235,6 +261,11 @@ class Story {
       return isCompacted ? { key: `k${below(random, 4)}`, value: random() < 0.3 ? null : value } : { key: null, value }
     })
     const producer = this.#producers.get(name)
+    assert.equal(
+      partition.log.offsetNext,
+      topic.partitions[place].records.length,
+      `${name}/${place} reuses or skips offsets`,
+    )
     partition.write(records, producer)
     this.#unacknowledged = () => {
       partition.acknowledge()

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import { checkStore, requireAtomicWrites } from '#store/check-store.js'
-import { faultOf } from '#store/store-faults.js'
+import { faultOf, storeError } from '#store/store-faults.js'
 import { randomOf } from '../../../core/test/support/random.js'
 import { randomFaults, SimulatedBucket } from '../support/simulated-store.js'
 import { SimulatedTime } from '../support/simulated-time.js'
@@ -62,4 +62,17 @@ test('a late request of the simulated store takes effect after it has failed', a
   expect(bucket.keys()).toEqual([])
   await clock.pass(bucket.faults.lateMsMax)
   expect(bucket.keys()).toEqual(['a'])
+})
+
+test('a store that cuts large bodies off fails the check, which names the limit', async () => {
+  const store = new SimulatedBucket().open()
+  const { put } = store
+  store.put = (key, parts, options) =>
+    parts[0].length >= 16 * 2 ** 20
+      ? Promise.reject(storeError('transient', 'the connection failed'))
+      : put(key, parts, options)
+  const { steps } = await checkStore(store, { url })
+  expect(steps.filter(({ ok }) => !ok)).toMatchObject([
+    { name: 'large write', detail: expect.stringContaining('16 MiB') },
+  ])
 })

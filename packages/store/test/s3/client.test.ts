@@ -206,7 +206,6 @@ test('a listing is unescaped, has no folder markers, and returns its token as it
 
 test.each<[string, Reply]>([
   ['a web page', reply(200, '<html>Welcome</html>')],
-  ['half a listing', reply(200, `<ListBucketResult>${entry('shop/a')}`)],
   ['a key of another prefix', listing(entry('other/a'))],
   ['a size that is no number', listing(entry('shop/a', '-1'))],
   ['a page without its token', listing('<IsTruncated>true</IsTruncated>')],
@@ -218,4 +217,36 @@ test.each<[string, Reply]>([
 test('https to a server without TLS says so', async () => {
   const { endpoint } = await scriptedServer(reply(200))
   await expect(storeAt(endpoint.replace('http', 'https')).store.list('')).rejects.toThrow('does not speak TLS')
+})
+
+test('half a listing is asked for again', async () => {
+  const { store } = await answering(reply(200, `<ListBucketResult>${entry('shop/a')}`), listing(entry('shop/b')))
+  expect((await store.list('')).objects).toEqual([{ key: 'b', bytes: 1 }])
+})
+
+test('a limit on the size of bodies is explained', async () => {
+  const { store } = await answering(reply(413, '<html>Request Entity Too Large</html>'))
+  expect((await failureOf(store.put('a', []))).message).toMatch(/413.*up to 16 MiB.*client_max_body_size/)
+})
+
+test('a PUT reports the bytes that it sends', async () => {
+  const { store } = await answering(reply(200))
+  let sent = 0
+  await store.put('a', [Buffer.alloc(2 ** 20)], { onSent: (bytes) => (sent += bytes) })
+  expect(sent).toBe(2 ** 20)
+})
+
+test('only a PUT has the headers for encryption, and they are signed', async () => {
+  const { endpoint, seen } = await scriptedServer(reply(200))
+  const option = { url: 's3://bucket/shop', endpoint, credentials: KEYS, encryption: 'aws:kms', kmsKeyId: 'alias/log' }
+  const store = openStore(storeSettings(option, {}))
+  onTestFinished(() => store.close())
+  await store.put('a', [])
+  await store.get('a', ANY)
+  expect(seen[0].headers).toMatchObject({
+    'x-amz-server-side-encryption': 'aws:kms',
+    'x-amz-server-side-encryption-aws-kms-key-id': 'alias/log',
+    authorization: expect.stringContaining('x-amz-server-side-encryption;x-amz-server-side-encryption-aws-kms-key-id'),
+  })
+  expect(Object.keys(seen[1].headers).join()).not.toContain('encryption')
 })

@@ -67,7 +67,7 @@ test.each<[unknown, string, Record<string, string>?]>([
   [{ url, timeoutMs: 2 ** 31 }, 'store.timeoutMs'],
   [{ url, everyMs: 0 }, 'store.everyMs'],
   [{ url, graceMs: '10' }, 'store.graceMs'],
-  [{ url, credentials: () => credentials }, 'leave it out to use a role'],
+  [{ url, credentials: 'HIDDEN' }, 'leave it out to use a role'],
   [{ url, credentials: { accessKeyId: 'HIDDEN' } }, 'secretAccessKey is missing'],
   [{ url, credentials: { ...credentials, secretAccessKey: 'HIDDEN\n' } }, 'line breaks'],
   [url, 'AWS_ACCESS_KEY_ID is missing', { AWS_SECRET_ACCESS_KEY: 'HIDDEN' }],
@@ -101,4 +101,24 @@ test.each([
   ['bucket', 'auto', 'http://127.0.0.1:9000', 'http://127.0.0.1:9000/bucket'],
 ])('%s in %s at %s is %s', (bucket, region, endpoint, expected) => {
   expect(bucketUrl({ bucket, region, endpoint })).toBe(expected)
+})
+
+test('the bucket goes into the host name or the path on request', () => {
+  const at = (option: object, env = {}): string => bucketUrl(storeSettings({ url, ...option }, env))
+  const endpoint = 'https://s3.example.com:9000/base'
+  expect(at({ endpoint, addressing: 'virtual' })).toBe('https://bucket.s3.example.com:9000/base')
+  expect(at({ endpoint }, { WALRUS_STORE_ADDRESSING: 'virtual' })).toBe('https://bucket.s3.example.com:9000/base')
+  expect(at({ addressing: 'path' })).toBe('https://s3.us-east-1.amazonaws.com/bucket')
+})
+
+test.each([
+  [{ addressing: 'host' }, /must be one of path, virtual/],
+  [{ addressing: 'virtual', endpoint: 'http://127.0.0.1:1' }, /not an IP address/],
+  [{ addressing: 'virtual', endpoint: 'http://[::1]:1' }, /not an IP address/],
+  [{ addressing: 'virtual', url: 's3://My_Bucket' }, /only lowercase letters/],
+  [{ encryption: true }, /must be one of AES256/],
+  [{ encryption: 'AES256', kmsKeyId: 'key' }, /needs the encryption aws:kms/],
+  [{ encryption: 'aws:kms', kmsKeyId: 'a\nb' }, /id, alias or ARN/],
+])('%j is refused', (option, message) => {
+  expect(() => storeSettings({ url, ...option }, {})).toThrow(message)
 })

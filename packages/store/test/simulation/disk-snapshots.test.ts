@@ -1,4 +1,5 @@
-import { type TopicRequest, TopicStore } from '@walrus-log/core'
+import path from 'node:path'
+import { loadHistory, saveHistory, type TopicRequest, TopicStore } from '@walrus-log/core'
 import { expect, test } from 'vitest'
 import { DIRECTORY, type Host, numbered, OpeningWorld } from '../support/opening-world.js'
 
@@ -77,4 +78,41 @@ test('a full disk holds no commit back, and snapshots are recognized once it has
   host.disk.bytesFree = bytesFree
   await host.close()
   expect(settingsOf(await snapshot.open())).toEqual(settingsOf(host))
+})
+
+test('a snapshot does not undo a change that came before the first commit of its topic', async () => {
+  const host = await new OpeningWorld().host().open()
+  host.log('t', { retention: { ms: 1000 } })
+  const snapshot = snapshotOf(host)
+  await change(host, { retention: { ms: 1e9 } }).close()
+  expect(settingsOf(await snapshot.open())).toEqual(settingsOf(host))
+})
+
+test('a disk that stays full until the log closes resumes, and is told from its snapshot', async () => {
+  const host = await started()
+  const snapshot = snapshotOf(host)
+  const { bytesFree } = host.disk
+  change(host, { retention: { ms: 1e9 } }).disk.bytesFree = 0
+  ;(await host.stored()).crash().disk.bytesFree = bytesFree
+  const elsewhere = new OpeningWorld()
+  for (const [key, bytes] of host.world.bucket.objects) elsewhere.bucket.objects.set(key, bytes)
+  expect(wasPutAside(await elsewhere.host(host.disk.clone(), host.name).open())).toBe(false)
+  expect(settingsOf(await snapshot.open())).toEqual(settingsOf(host))
+})
+
+test('a snapshot that catches up takes the history of the bucket, and notes that it may have lost records', async () => {
+  const host = await started()
+  host.log('reopened')
+  await host.stored()
+  const snapshot = snapshotOf(host)
+  saveHistory(host.disk, path.join(DIRECTORY, 'reopened'), { epochId: 7, leaderEpoch: 0, partitions: [] })
+  host.changed('reopened')
+  await host.append('t', ['new']).close()
+  await snapshot.open()
+  const histories = ['t', 'reopened', 'other'].map((name) => loadHistory(snapshot.disk, path.join(DIRECTORY, name)))
+  expect(histories.map(({ epochId, loss }) => [epochId, loss])).toEqual([
+    [0, 'restore'],
+    [7, 'restore'],
+    [0, undefined],
+  ])
 })

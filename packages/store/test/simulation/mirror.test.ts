@@ -6,4 +6,5 @@ test('every commit restores to a consistent cut with all that was promised', { t
   const { failed, counts } = await runSeeds({ from: 1, seeds: 8, only: 'simulation/mirror' }, runStory)
   expect(failed).toEqual([])
   expect(counts.recoveries).toBeGreaterThan(counts.seeds * 3)
+  expect(counts.faults.get('records lost with the power')).toBeGreaterThan(0)
 })

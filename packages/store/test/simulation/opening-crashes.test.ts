@@ -74,6 +74,36 @@ describe('a restore', () => {
     }
   })
 
+  test.each([false, true])(
+    'that is interrupted again and again ends (another host in between: %s)',
+    async (isOvertaken) => {
+      const world = new OpeningWorld()
+      world.tuning = { dataBytes: 256, packBelowBytes: 32 }
+      const first = await world.host().open()
+      const values = numbered('x'.repeat(300), 40)
+      first.log('kept', { cleanup: 'compact' })
+      await first.append('kept', values).close()
+      const host = world.host()
+      let lives = 0
+      for (let isOpen = false; !isOpen && lives < 20; lives++) {
+        let left = 20
+        world.bucket.intercept = ({ key, client }) =>
+          client === host.name && key.startsWith('data/') && left-- <= 0 ? 'failed' : undefined
+        isOpen = await host.open().then(
+          () => true,
+          () => false,
+        )
+        if (!isOvertaken || lives > 0) continue
+        const other = await world.host().open()
+        other.delete('kept')
+        other.log('kept', { cleanup: 'compact' })
+        await other.append('kept', values.reverse()).close()
+      }
+      expect(lives).toBeGreaterThan(2)
+      expect([host.values('kept'), wasPutAside(host)]).toEqual([values, false])
+    },
+  )
+
   test('writes the empty stub of a segment with a gap again', async () => {
     const world = new OpeningWorld()
     const first = (await world.host().open()).append('t', ['a'])

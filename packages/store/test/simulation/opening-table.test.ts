@@ -123,9 +123,20 @@ describe('the decision table', () => {
     expect([filesIn(host.disk), world.bucket.keys()]).toEqual([{}, []])
   })
 
+  test('a bucket that was copied to another server is checked before a restore', async () => {
+    const world = new OpeningWorld()
+    await mirrored(world)
+    world.bucket.faults.conditions = 'ignored'
+    const host = Object.assign(world.host(), { endpoint: 'https://other.example' })
+    await expect(host.open()).rejects.toThrow(/use another store/)
+  })
+
   test('other namespaces and folder markers are not foreign', async () => {
     const world = new OpeningWorld()
-    world.bucket.objects.set('', new Uint8Array(0)).set('namespaces/a/commits/1', Buffer.from('x'))
+    world.bucket.objects
+      .set('', new Uint8Array(0))
+      .set('.keep', new Uint8Array(0))
+      .set('namespaces/a/commits/1', Buffer.from('x'))
     expect((await world.host().open()).topics).toEqual([])
   })
 
@@ -199,6 +210,14 @@ describe('the lease', () => {
     await world.time.pass(2 * LEASE_MS)
     ;(await live.append('t', OLD).stored()).crash()
     expect((await world.time.run(standby)).values('t')).toEqual(OLD)
+  })
+
+  test('a clone of the whole disk, under the same name, is refused beside its original', async () => {
+    const world = new OpeningWorld()
+    const original = await (await world.host().open()).append('t', OLD).stored()
+    const clone = Object.assign(world.host(original.disk.clone(), original.name), { mount: 'another' })
+    await expect(clone.open()).rejects.toMatchObject({ code: 'LOCKED' })
+    await original.append('t', ['still']).stored()
   })
 
   test('a clone that looks like its host fences it once, and then neither is taken for the other', async () => {

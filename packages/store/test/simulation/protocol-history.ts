@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import { decodeCheckpoint, decodeCommit } from '#store/protocol/formats.js'
 import { frameBytes } from '#store/protocol/frame.js'
 import { extentsOf, type Manifest, parseKey } from '#store/protocol/index.js'
-import { checkpointKey, commitKey, pageKey } from '#store/protocol/keys.js'
+import { checkpointKey, commitKey, keyOf, pageKey } from '#store/protocol/keys.js'
 import { ManifestState, newUpdate } from '#store/protocol/manifest.js'
 import type { SimulatedBucket } from '../support/simulated-store.js'
 
@@ -46,6 +46,8 @@ export class History {
   /** By number. */
   readonly commits = [{ client: '', atMs: 0, lines: new Map<string, string>() }]
   readonly manifest = new ManifestState()
+  /** Also those that the manifest has dropped. */
+  readonly fences: number[] = []
   /** Clients that fence without waiting for the lease. */
   readonly impatient = new Set<string>()
   version = EMPTY
@@ -104,6 +106,7 @@ export class History {
     else if (manifest.tenure !== undefined && !manifest.isClosed && !this.impatient.has(client))
       assert(this.#nowMs() - last.atMs >= manifest.tenure.leaseMs, `${client} has not waited for the lease`)
     manifest.prepare(commit, frameBytes('commit', '', bytes))(newUpdate())
+    if (commit.fence !== undefined) this.fences.push(number)
     this.commits.push({ client, atMs: this.#nowMs(), lines: linesOf(manifest) })
     const version = this.versions.get(manifest.state.get('version') ?? '')!
     if (version !== this.version) assert.equal(version.parent, this.version.name, `commit ${number} skips a version`)
@@ -141,6 +144,7 @@ export class History {
     const needed = new Set([...this.#checkpoint.keys, ...manifest.fences.map(commitKey)])
     for (let number = this.#checkpoint.commit + 1; number <= manifest.commit; number++) needed.add(commitKey(number))
     for (const file of filesOf(manifest)) for (const { key } of extentsOf(file)) needed.add(key)
+    for (const extent of manifest.staged.values()) needed.add(keyOf(extent, extent.location))
     for (const key of needed) assert(this.#bucket.objects.has(key), `${key} is needed, and missing`)
     for (const key of this.#needed) if (!needed.has(key)) this.#neededUntilMs.set(key, this.#nowMs())
     this.#needed = needed

@@ -73,6 +73,7 @@ export class ProtocolStory {
     this.#tuning = {
       leaseMs: LEASE_MS,
       settleMs: [100, 3000][below(random, 2)],
+      stageMs: [1, 50, 1000][below(random, 3)],
       checkpointCommits: [3, 10, 30][below(random, 3)],
       dataBytes: 64,
       packBelowBytes: 24,
@@ -197,6 +198,9 @@ export class ProtocolStory {
           into.set(local.data.subarray(position, position + into.length))
           return true
         },
+        onBroken: (error) => {
+          this.#failure ??= error
+        },
         // A writer that has paused may try to move a tail that has been collected.
         onFailure: (error) => {
           const code = systemErrorCode(error)
@@ -256,7 +260,7 @@ export class ProtocolStory {
       assert(manifest.commit >= newest, `${process.name} is stuck at commit ${manifest.commit}`)
       const lines = linesOf(manifest)
       assert.deepEqual(lines, history.commits[manifest.commit].lines, `${process.name} has left the history`)
-      const fences = history.manifest.fences.filter((number) => number <= manifest.commit)
+      const fences = history.fences.filter((number) => number <= manifest.commit)
       assert.equal(manifest.epoch, fences.at(-1) ?? 0, `${process.name} has followed a false fence`)
       if (update?.isReloaded) this.#count('reload', process.name)
       else requireReported(seen, lines, update)

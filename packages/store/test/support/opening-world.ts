@@ -81,6 +81,9 @@ export class Host {
   readonly disk: SimulatedDisk
   readonly name: string
   readonly events: StoreEvent[] = []
+  /** Another one for a clone of the disk, or after a reboot. */
+  mount = 'mount'
+  endpoint: string | undefined
   readonly #logs = new Map<string, PartitionLog>()
   readonly #slots: PartitionLog[] = []
   readonly #notices: LogNotice[] = []
@@ -123,7 +126,7 @@ export class Host {
       ...common,
       everyMs: 1e9,
       link,
-      raiseRevision: () => raiseRevision(this.disk, DIRECTORY),
+      raiseRevision: (revisionMin) => raiseRevision(this.disk, DIRECTORY, revisionMin),
       onLag() {},
       onSettled() {},
     })
@@ -132,7 +135,18 @@ export class Host {
     this.#running = running
     const writer = { ...mirror.writerHooks, graceMs, tuning }
     const timeMs = (): number => Math.floor(time.nowMs())
-    mirror.start(await takeOver({ ...common, store, place: PLACE, timeMs, host: this.name, lockWaitMs, writer }))
+    mirror.start(
+      await takeOver({
+        ...common,
+        store,
+        place: { ...PLACE, endpoint: this.endpoint },
+        timeMs,
+        host: this.name,
+        mount: this.mount,
+        lockWaitMs,
+        writer,
+      }),
+    )
     await mirror.stored()
     return this
   }

@@ -4,8 +4,10 @@ import { durabilityLevel } from '../shared/durability.js'
 import { NO_RECORD_OPTIONS, type RecordOptions } from '../shared/options.js'
 import { encodeHeaders, encodeKey } from '../values/codec.js'
 
-/** The strongest durability that a record may name. Only a whole topic waits for the store, and a scratch directory keeps nothing. */
-export type DurabilityMax = 'none' | 'disk' | 'store'
+/** The strongest durability that a record may name. Only a whole topic waits for the store, and a scratch directory keeps nothing. It changes with the topic's. */
+export type DurabilityMax = () => 'none' | 'disk' | 'store'
+
+const UP_TO_DISK: DurabilityMax = () => 'disk'
 
 /** A record's options, checked and encoded. */
 export interface GivenOptions {
@@ -38,7 +40,7 @@ const given: GivenOptions = { ...NOTHING_GIVEN }
 export function takeOptions(
   options: RecordOptions,
   takesSequences: boolean,
-  durabilityMax: DurabilityMax = 'disk',
+  durabilityMax: DurabilityMax = UP_TO_DISK,
 ): Readonly<GivenOptions> {
   if (options === NO_RECORD_OPTIONS) return NOTHING_GIVEN
   if (typeof options !== 'object' || options === null) throw noOptions(options)
@@ -71,7 +73,7 @@ function noOptions(options: unknown, cause?: unknown): WalrusError {
 
 function recordLevel(durability: RecordOptions['durability'], durabilityMax: DurabilityMax): number {
   if (durability === undefined) return 0
-  if (durabilityMax === 'none' && (durability === 'os' || durability === 'disk')) {
+  if (durabilityMax() === 'none' && (durability === 'os' || durability === 'disk')) {
     throw new WalrusError(
       'INVALID_ARGUMENT',
       `durability '${durability}' cannot be set for one record of a 'none' topic in a log that is opened by its URL; set it for the topic, or await walrus.stored() after the append`,
@@ -80,7 +82,7 @@ function recordLevel(durability: RecordOptions['durability'], durabilityMax: Dur
   }
   if (durability === 'none' || durability === 'os' || durability === 'disk') return durabilityLevel(durability)
   if (durability === 'store') {
-    if (durabilityMax === 'store') return 0
+    if (durabilityMax() === 'store') return 0
     // Readers would see the record, or wait for it, against the topic's setting.
     throw new WalrusError(
       'INVALID_ARGUMENT',

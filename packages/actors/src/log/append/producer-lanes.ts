@@ -63,7 +63,12 @@ export class ProducerLanes {
       partitions: topic.partitions.length,
       codec: CODECS[topic.config.codec],
       takesSequences: producerId !== undefined && this.#isOfOnePartition,
-      durabilityMax: topic.config.durability === 'store' ? 'store' : client.memory.isScratch ? 'none' : 'disk',
+      durabilityMax: () => {
+        const { memory } = client
+        if (!memory.hasStore) return 'disk'
+        if (new SharedPartition(memory, topic.partitions[partition ?? 0].slot).awaitsStore) return 'store'
+        return memory.isScratch ? 'none' : 'disk'
+      },
       fixed: partition,
       batchBytesMax: client.isForwarded ? CLUSTER_BATCH_BYTES_MAX : BATCH_BYTES_MAX,
       openLane: (number) => this.#openLane(number),

@@ -108,8 +108,11 @@ export interface ControlCalls extends GroupCalls, GroupAdminCalls {
   schedule?: (request: ScheduleRequest) => Promise<ScheduleReply>
   /** Of a log that this process writes: see `KafkaListenerCalls`. */
   kafkaGroups?: (request: KafkaGroupRequest) => Promise<unknown>
-  /** Of a writing log with an object store: see `Walrus.stored`. A patient call has no time limit until the log closes. */
-  stored?: (isPatient: boolean) => Promise<void>
+  /**
+   * Of a writing log with an object store: see `Walrus.stored`. A patient call has no time limit until the log closes. With
+   * `changedTopic`, it ignores damage in other topics, and rejects with `UNKNOWN_OUTCOME`.
+   */
+  stored?: (isPatient: boolean, changedTopic?: string) => Promise<void>
   /** Of a log that is kept elsewhere, in place of these two. */
   fetch?: (request: FetchRequest) => Promise<FillReply>
   /** Of such a log: where the topic's partitions end as of the call, whatever is acknowledged while it is answered. */

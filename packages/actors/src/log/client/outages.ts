@@ -8,6 +8,7 @@ import type { LogClient } from './log-client.js'
 export function isOutage({ isForwarded }: LogClient, error: unknown): boolean {
   const code = systemErrorCode(error)
   if (code === 'STORE_UNAVAILABLE') return true
+  if (code === 'UNKNOWN_OUTCOME' && systemErrorCode((error as Error).cause) === 'STORE_UNAVAILABLE') return true
   return isForwarded && (code === 'NO_QUORUM' || code === 'UNKNOWN_OUTCOME' || code === 'NOT_CONNECTED')
 }
 

@@ -1,4 +1,11 @@
-import { COMMIT_BYTES_MAX, type CursorEntry, cursorBatches, encodeCursor, systemErrorCode } from '@walrus-log/core'
+import {
+  COMMIT_BYTES_MAX,
+  CURSOR_TOPIC,
+  type CursorEntry,
+  cursorBatches,
+  encodeCursor,
+  systemErrorCode,
+} from '@walrus-log/core'
 import { offsetOf, type Receipt } from '../append/ack.js'
 import type { OwnProducer } from '../append/own-producer.js'
 import { Producer } from '../append/producer.js'
@@ -52,7 +59,7 @@ export class CursorWriter {
     return {
       write: async (cursors) => {
         await this.write(cursors)
-        if (shared.awaitsStore) await control.stored!(true)
+        if (shared.awaitsStore) await control.stored!(true, CURSOR_TOPIC)
       },
     }
   }

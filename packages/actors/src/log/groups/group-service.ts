@@ -127,7 +127,7 @@ export class GroupService implements GroupCalls, GroupAdminCalls {
     if (method === 'commit') await this.#stored((args[1] as { topic: string }[]).map(({ topic }) => topic))
     // Some of the deleted cursors may be those of a `'store'` topic.
     if (method === 'remove' && result === null && this.#client.memory.hasStore)
-      await this.#client.control.stored!(false)
+      await this.#client.control.stored!(false, CURSOR_TOPIC)
     return result
   }
 
@@ -154,7 +154,7 @@ export class GroupService implements GroupCalls, GroupAdminCalls {
     if (
       places.some((place) => place === undefined || new SharedPartition(memory, place.partitions[0].slot).awaitsStore)
     )
-      await control.stored!(false)
+      await control.stored!(false, CURSOR_TOPIC)
   }
 
   async #placeOf(topic: string, createdMs: number): Promise<TopicPlace> {

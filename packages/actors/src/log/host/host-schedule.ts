@@ -61,8 +61,10 @@ export class HostSchedule {
   async handle(request: ScheduleRequest): Promise<ScheduleReply> {
     const reply = await (await this.#start()).handle(request)
     try {
-      if ((await this.#configOf(request))?.durability === 'store') await this.#options.client.control.stored!(false)
-    } catch (cause) {
+      if ((await this.#configOf(request))?.durability === 'store')
+        await this.#options.client.control.stored!(false, SCHEDULE_TOPIC)
+    } catch (error) {
+      const { cause = error } = error as Error
       const message = `the change of the records scheduled for ${request.topic} is on the local disk, and may or may not reach the bucket (${(cause as Error).message}); unschedule again, but schedule again only if a second record would do no harm`
       throw new WalrusError('UNKNOWN_OUTCOME', message, { cause })
     }

@@ -14,7 +14,7 @@ import { clearInterval, performance, setInterval } from '../../runtime/timers.js
 import { CURSOR_TOPIC } from '../groups/cursor-log.js'
 import { storeFencedError } from '../shared/errors.js'
 import { SharedPartition } from '../shared/shared-partition.js'
-import type { LogNotice, OpenStore } from '../shared/store.js'
+import type { LinkPlace, LogNotice, OpenStore } from '../shared/store.js'
 import { hasLocalLimits } from '../shared/store-options.js'
 import { type LogLocation, openStore } from './store-opening.js'
 import { StoreWaits } from './store-waits.js'
@@ -28,6 +28,35 @@ const LOOK_MS_MAX = 500
 /** The last commit gets one attempt, even if closing has used up the time limit. */
 const LAST_COMMIT_MS_MIN = 1000
 
+const WAIT_MS_MAX = 2 ** 31 - 1
+
+/** Brings the notices to the store thread, and to the next one if that is replaced. */
+class Notices {
+  count = 0
+  /** The last `opened` of each open topic. */
+  readonly #opened = new Map<string, LogNotice>()
+  #port: MessagePort | undefined
+
+  newLink({ buffers }: SharedMemory): LinkPlace {
+    this.close()
+    const { port1, port2 } = new MessageChannel()
+    this.#port = port1
+    for (const notice of this.#opened.values()) port1.postMessage(notice)
+    return { module: bundleOf(new URL('../commit/store-link.js', import.meta.url)).href, port: port2, buffers }
+  }
+
+  post(notice: LogNotice): void {
+    this.count++
+    if (notice.type === 'opened') this.#opened.set(notice.topic, notice)
+    else if (notice.type === 'closed') this.#opened.delete(notice.topic)
+    this.#port?.postMessage(notice)
+  }
+
+  close(): void {
+    this.#port?.close()
+  }
+}
+
 /** A writing log's object store, as its host uses it: tells it of changes, waits for it, and ends waits that take too long. */
 export class HostStore {
   readonly store: OpenStore
@@ -37,22 +66,25 @@ export class HostStore {
   /** The slots of the open partitions with `durability: 'store'`. */
   readonly awaiting = new Set<number>()
   readonly #memory: SharedMemory
-  readonly #port: MessagePort
+  readonly #notices: Notices
   readonly #waits: StoreWaits
+  readonly #lookMs: number
   readonly #timer: NodeJS.Timeout
   readonly #keepAlive = new KeepAlive()
-  #notices = 0
+  /** Since when appends have been waiting for the store without a break. */
+  #laggingSinceMs: number | undefined
   /** The changes for which `beforeExit` has last waited. */
   #changesAtExit = 0
 
-  private constructor(store: OpenStore, isScratch: boolean, memory: SharedMemory, port: MessagePort) {
+  private constructor(store: OpenStore, isScratch: boolean, memory: SharedMemory, notices: Notices) {
     this.store = store
     this.isScratch = isScratch
     this.#memory = memory
-    this.#port = port
+    this.#notices = notices
     this.#waits = new StoreWaits(store.url, store.timeoutMs)
-    this.#timer = setInterval(() => this.#look(), Math.min(store.timeoutMs / 4, LOOK_MS_MAX)).unref()
-    Atomics.store(memory.words, HEADER_STORE_WAIT_MS_AT, Math.min(store.timeoutMs, 2 ** 31 - 1))
+    this.#lookMs = Math.ceil(Math.min(store.timeoutMs / 4, LOOK_MS_MAX))
+    this.#timer = setInterval(() => this.#look(), this.#lookMs).unref()
+    Atomics.store(memory.words, HEADER_STORE_WAIT_MS_AT, Math.min(store.timeoutMs, WAIT_MS_MAX))
     Atomics.store(memory.words, HEADER_SCRATCH_AT, Number(isScratch))
     // The store thread may have been fenced already.
     Atomics.compareExchange(memory.words, HEADER_STORE_AT, STORE_NONE, STORE_OPEN)
@@ -60,22 +92,21 @@ export class HostStore {
 
   /** The directory is locked, and not recovered yet. */
   static async open(location: LogLocation, memory: SharedMemory, lockWaitMs: number): Promise<HostStore | undefined> {
-    const { port1, port2 } = new MessageChannel()
-    const module = bundleOf(new URL('../commit/store-link.js', import.meta.url)).href
+    const notices = new Notices()
     let opened: HostStore | undefined
     try {
       const store = await openStore(location, {
-        link: { module, port: port2, buffers: memory.buffers },
+        newLink: () => notices.newLink(memory),
         lockWaitMs,
         onEvent: ({ type }) => {
           if (type === 'store-fenced' && opened !== undefined) opened.#look()
         },
         onSettled: () => opened?.onSettled(),
       })
-      opened = store && new HostStore(store, location.scratch !== undefined, memory, port1)
+      opened = store && new HostStore(store, location.scratch !== undefined, memory, notices)
       return opened
     } finally {
-      if (opened === undefined) port1.close()
+      if (opened === undefined) notices.close()
     }
   }
 
@@ -90,25 +121,41 @@ export class HostStore {
     return this.isScratch && !hasLocalLimits(config) ? { ...config, localRetention: SCRATCH_RETENTION } : config
   }
 
-  readonly notify = (notice: LogNotice): void => {
-    this.#notices++
-    this.#port.postMessage(notice)
-  }
+  readonly notify = (notice: LogNotice): void => this.#notices.post(notice)
 
-  /** Resolves when all that has its local durability is in the bucket. See `StoreWaits.limit`. */
-  async stored(isPatient: boolean): Promise<void> {
+  /** Resolves when all that has its local durability is in the bucket. See `StoreWaits.limit` and `OpenStore.stored`. */
+  async stored(isPatient: boolean, topic?: string): Promise<void> {
     if (this.#memory.isFenced) throw storeFencedError()
     this.#keepAlive.hold()
     try {
-      await this.#waits.limit(this.store.stored(), isPatient, performance.now())
+      await this.#waits.limit(this.store.stored(topic), isPatient, performance.now())
+    } catch (error) {
+      throw this.#withCause(error)
     } finally {
       this.#keepAlive.release()
     }
   }
 
+  /** The same after a change of `topic`. The change is made and will be uploaded, so a failure does not say that nothing has happened. */
+  async changeStored(isPatient: boolean, topic: string): Promise<void> {
+    await this.stored(isPatient, topic).catch((cause: Error) => {
+      const message = `the change is made on this host, but the object store has not confirmed it; check whether it holds before you repeat it (${cause.message})`
+      throw new WalrusError('UNKNOWN_OUTCOME', message, { cause })
+    })
+  }
+
+  /** A time limit does not know why the store has made no progress. */
+  #withCause(error: unknown): unknown {
+    const { failure: cause } = this.store.health()
+    if (!isWalrusError(error) || error.code !== 'STORE_UNAVAILABLE' || error.cause !== undefined || cause === undefined)
+      return error
+    const message = `${error.message.replace(`${error.code}: `, '')}. The cause: ${cause.message}`
+    return new WalrusError(error.code, message, { cause })
+  }
+
   /** The process is about to end by itself. Keeps it alive for one more commit if the log has changed. `records`: written so far. */
   beforeExit(records: number): void {
-    const changes = records + this.#notices
+    const changes = records + this.#notices.count
     if (changes === this.#changesAtExit) return
     this.#changesAtExit = changes
     this.stored(false).catch((error: Error) => {
@@ -128,16 +175,18 @@ export class HostStore {
     try {
       await this.store.close(Math.max(this.#waits.leftMs(performance.now()), Math.min(timeoutMs, LAST_COMMIT_MS_MIN)))
     } catch (error) {
-      if (!this.isScratch || !isWalrusError(error) || error.code !== 'STORE_UNAVAILABLE') throw error
+      if (!this.isScratch || !isWalrusError(error) || error.code !== 'STORE_UNAVAILABLE') throw this.#withCause(error)
       // The store's advice is to keep the directory, which is about to be removed.
-      throw new WalrusError(
-        'STORE_UNAVAILABLE',
-        `${this.store.url} makes no progress, and may lack the last changes. It has every append acknowledged with 'store'; open the log again and check the others`,
+      throw this.#withCause(
+        new WalrusError(
+          'STORE_UNAVAILABLE',
+          `${this.store.url} makes no progress, and may lack the last changes. It has every append acknowledged with 'store'; open the log again and check the others`,
+        ),
       )
     } finally {
       Atomics.store(this.#memory.words, HEADER_STORE_WAIT_MS_AT, 0)
       clearInterval(this.#timer)
-      this.#port.close()
+      this.#notices.close()
     }
   }
 
@@ -145,8 +194,19 @@ export class HostStore {
     const lagging = [...this.awaiting]
       .map((slot) => new SharedPartition(this.#memory, slot))
       .filter((shared) => shared.localOffset > shared.durableOffset)
-    this.#waits.look(this.store.stats(), performance.now(), lagging.length > 0)
-    if (this.#waits.hasGivenUp) Atomics.store(this.#memory.words, HEADER_STORE_WAIT_MS_AT, 0)
+    const nowMs = performance.now()
+    const { progress, hasDamage } = this.store.health()
+    this.#waits.look({ ...this.store.stats(), progress }, nowMs, lagging.length > 0)
+    this.#laggingSinceMs = lagging.length > 0 ? (this.#laggingSinceMs ?? nowMs) : undefined
+    // Appends wait for as long as an upload advances, unless they may be those of a topic that is left out of it.
+    const isExtended = this.#waits.hasRecentProgress(nowMs) && !hasDamage
+    const waitMs =
+      this.store.timeoutMs + (isExtended ? Math.ceil(nowMs - (this.#laggingSinceMs ?? nowMs)) + this.#lookMs : 0)
+    Atomics.store(
+      this.#memory.words,
+      HEADER_STORE_WAIT_MS_AT,
+      this.#waits.hasGivenUp ? 0 : Math.min(waitMs, WAIT_MS_MAX),
+    )
     // The writers end the appends that have waited too long.
     for (const shared of lagging) shared.callForStore()
   }

@@ -88,6 +88,8 @@ export class Host implements LogHost, GroupHost {
   #stats: StatsPublisher | undefined
   readonly #topics = new Map<string, OpenTopic>()
   readonly #changes = new Changes()
+  /** The `'store'` topics that were created or altered, as long as the bucket has not confirmed that. */
+  readonly #unconfirmed = new Set<string>()
   readonly #producers: ProducerOpenings
   readonly #feed: TopicFeed
   readonly #histories: TopicHistories
@@ -144,7 +146,11 @@ export class Host implements LogHost, GroupHost {
     )
     this.#store = store
     if (store === undefined) return
-    this.maintenance.useStore((topic, partition, bases) => store.store.settled(topic, partition, bases), store.notify)
+    this.maintenance.useStore(
+      (topic, partition, bases) => store.store.settled(topic, partition, bases),
+      store.notify,
+      () => store.store.health().areRewritesPaused,
+    )
     store.onSettled = () => this.maintenance.onSettled()
   }
 
@@ -219,14 +225,18 @@ export class Host implements LogHost, GroupHost {
     return this.#store?.store
   }
 
-  async stored(isPatient: boolean): Promise<void> {
-    await this.#store?.stored(isPatient)
+  async stored(isPatient: boolean, changedTopic?: string): Promise<void> {
+    if (changedTopic === undefined) await this.#store?.stored(isPatient)
+    else await this.#store?.changeStored(isPatient, changedTopic)
   }
 
   /** Resolves when the bucket has all of a `'store'` topic, and readers see it. Call it outside a change where that is possible. */
   async #whenStored({ config, partitions }: TopicPlace, isPatient = false): Promise<void> {
     if (config.durability !== 'store') return
-    await this.stored(isPatient)
+    // Once the settings have changed, the repeated call has to wait as well.
+    if (!isPatient && this.#unconfirmed.has(config.name)) await this.stored(false, config.name)
+    else await this.#store?.stored(isPatient, config.name)
+    if (!isPatient) this.#unconfirmed.delete(config.name)
     await this.#partitions.acknowledgeStored(partitions)
   }
 
@@ -282,7 +292,9 @@ export class Host implements LogHost, GroupHost {
 
   /** Makes an open topic follow its files. If added partitions cannot be opened, the next call tries again. */
   async #reconfigure(place: TopicPlace, { config, registry }: TopicFiles): Promise<void> {
-    if (isDeepStrictEqual(config, place.config)) return this.#watch(place)
+    if (isDeepStrictEqual(config, place.config) && !this.#unconfirmed.has(config.name)) return this.#watch(place)
+    if (config.durability === 'store') this.#unconfirmed.add(config.name)
+    else this.#unconfirmed.delete(config.name)
     this.#store?.notify({ type: 'topic', topic: config.name })
     const { partitions: before, config: known } = place
     if (!isDeepStrictEqual(config.durability, known.durability))
@@ -330,7 +342,10 @@ export class Host implements LogHost, GroupHost {
       if (known === undefined || !isDeepStrictEqual(changedTopicConfig(known, request), known)) throw storeFencedError()
     }
     const defaults = { durability: this.#options.durability, segmentBytes: store && STORE_SEGMENT_BYTES }
+    const before = store && (await this.#pool.store.topic(name).catch(() => undefined))
     const { config, ...files } = await this.#pool.store.openTopic(name, request, defaults)
+    if (store?.effective(config).durability === 'store' && !isDeepStrictEqual(config, before))
+      this.#unconfirmed.add(name)
     if (store === undefined) requireNoStoreSettings({ durability: config.durability })
     return { ...files, config: store?.effective(config) ?? config }
   }
@@ -459,7 +474,8 @@ export class Host implements LogHost, GroupHost {
       this.#schedule.dropDeleted()
       return this.#store?.effective(config) ?? config
     })
-    if (durability === 'store') await this.stored(false)
+    this.#unconfirmed.delete(name)
+    if (durability === 'store') await this.stored(false, name)
   }
 
   async trim(request: TrimRequest): Promise<TrimmedPartition[]> {
@@ -469,7 +485,7 @@ export class Host implements LogHost, GroupHost {
     const trimmed = await trimTopic(this.memory, topic, request, (slot, before) => this.maintenance.trim(slot, before))
     await this.#histories.saveUnsaved((name, action) => this.change(name, action))
     // An owner's trim only frees space, and needs no commit of its own.
-    if (topic.config.durability === 'store' && !request.isOwner) await this.stored(false)
+    if (topic.config.durability === 'store' && !request.isOwner) await this.stored(false, request.topic)
     return trimmed
   }
 

@@ -39,7 +39,7 @@ export const hasStore = (location: LogLocation): boolean =>
 
 /** What only a writing log gives its store. */
 interface Writing {
-  link: LinkPlace
+  newLink: () => LinkPlace
   lockWaitMs: number
   onEvent: (event: StoreEvent) => void
   onSettled: () => void
@@ -55,7 +55,7 @@ export async function openStore(location: LogLocation, writing?: Writing): Promi
     isScratch: location.scratch !== undefined,
     lockWaitMs: writing?.lockWaitMs ?? 0,
     fileSystem,
-    link: writing?.link,
+    newLink: writing?.newLink,
     onSettled: writing?.onSettled ?? (() => {}),
     onEvent(event) {
       writing?.onEvent(event)

@@ -7,7 +7,7 @@ interface Wait {
   reject: (error: unknown) => void
 }
 
-type Lag = Pick<StoreStats, 'lagSeconds' | 'lagBytes'>
+type Lag = Pick<StoreStats, 'lagSeconds' | 'lagBytes'> & { progress?: number }
 
 /**
  * The calls that wait for a log's store, and their time limit. The limit counts from the store's last progress, so that the upload
@@ -20,7 +20,7 @@ export class StoreWaits {
   readonly #timeoutMs: number
   readonly #waits = new Set<Wait>()
   #lag: Lag = { lagSeconds: 0, lagBytes: 0 }
-  #progressMs = 0
+  #progressMs = Number.NEGATIVE_INFINITY
   #closingMs: number | undefined
 
   constructor(url: string, timeoutMs: number) {
@@ -30,6 +30,10 @@ export class StoreWaits {
 
   get isEmpty(): boolean {
     return this.#waits.size === 0
+  }
+
+  hasRecentProgress(nowMs: number): boolean {
+    return this.#leftMs(Number.NEGATIVE_INFINITY, nowMs) > 0
   }
 
   /** Settles as `work` does, or rejects at the limit. A patient wait has no limit until the log closes. */
@@ -53,7 +57,9 @@ export class StoreWaits {
 
   /** `hasAppends`: some wait for the store, which `lag` shows only once per `everyMs`. */
   look(lag: Lag, nowMs: number, hasAppends = false): void {
-    if (lag.lagSeconds < this.#lag.lagSeconds || lag.lagBytes < this.#lag.lagBytes) this.#progressMs = nowMs
+    const { lagSeconds, lagBytes, progress = 0 } = this.#lag
+    if (lag.lagSeconds < lagSeconds || lag.lagBytes < lagBytes || (lag.progress ?? 0) !== progress)
+      this.#progressMs = nowMs
     this.#lag = lag
     // The actors may take long to stop, while the store has nothing to do.
     if (this.#closingMs !== undefined && lag.lagSeconds === 0 && this.isEmpty && !hasAppends) this.#closingMs = nowMs
@@ -71,7 +77,7 @@ export class StoreWaits {
     wait.reject(
       new WalrusError(
         'STORE_UNAVAILABLE',
-        `${this.#url} has made no progress for ${this.#timeoutMs / 1000} s, so the latest changes may not be in the bucket; they are uploaded when it answers again: see the event store-failed for the cause`,
+        `${this.#url} has made no progress for ${this.#timeoutMs / 1000} s, so the latest changes may not be in the bucket; they are uploaded when it works again`,
       ),
     )
   }

@@ -31,6 +31,9 @@ import { isRewritten, Rewriting } from './rewriting.js'
 /** What could not be forgotten is tried again after this long, or at the next seal. */
 const AGAIN_MS = 60_000
 
+/** A rewrite that waits for the store's upload is tried again after this long. */
+const PAUSED_MS = 1000
+
 /** No timer is set shorter than this: what is due at once is done at once, and what follows can wait. */
 const PAUSE_MS_MIN = 50
 
@@ -83,6 +86,7 @@ export class Maintenance {
   #isClosed = false
   #offloading: Offloading | undefined
   #notify: (notice: LogNotice) => void = () => {}
+  #areRewritesPaused: () => boolean = () => false
 
   constructor(
     memory: SharedMemory,
@@ -98,7 +102,8 @@ export class Maintenance {
   }
 
   /** For a log with a store, before any topic is watched. `notify` is told whenever records are removed or files rewritten. */
-  useStore(settled: Settled, notify: (notice: LogNotice) => void): void {
+  useStore(settled: Settled, notify: (notice: LogNotice) => void, areRewritesPaused: () => boolean): void {
+    this.#areRewritesPaused = areRewritesPaused
     this.#offloading = new Offloading(this.#pool, settled)
     this.#notify = notify
   }
@@ -229,6 +234,11 @@ export class Maintenance {
     const { rewriting, config, place } = watched
     rewriting.isQueued = false
     if (this.#isClosed || !this.#watched.has(place.slot) || !isRewritten(config)) return
+    if (this.#areRewritesPaused()) {
+      watched.retainDueMs = Math.min(watched.retainDueMs, performance.now() + PAUSED_MS)
+      this.#due.add(place.slot, Math.min(watched.retainDueMs, watched.rollDueMs))
+      return this.#arm()
+    }
     let { retainDueMs } = watched
     try {
       const openBaseOffset = watched.shared.durable.baseOffset

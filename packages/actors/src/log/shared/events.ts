@@ -121,14 +121,14 @@ interface StoreTakeover {
 }
 
 interface StoreFailed {
-  /** The store cannot be reached, or refuses requests. Emitted once per outage. Requests are retried. */
+  /** The store fails, a topic is damaged, or the store thread has ended. Emitted once for each cause. The work is retried. */
   type: 'store-failed'
   /** The cause. */
   error: Error
 }
 
 interface StoreRecovered {
-  /** The store works again after `store-failed`. */
+  /** All the work that had failed has succeeded. */
   type: 'store-recovered'
 }
 
@@ -136,6 +136,15 @@ interface StoreFenced {
   /** Another host has taken the log over. This one refuses all writes with `STORE_FENCED`. */
   type: 'store-fenced'
   /** Says what to do. */
+  error: Error
+}
+
+interface StoreIncomplete {
+  /** The log was restored from a commit that lacks the latest records of some topics, because the last host's files were damaged. */
+  type: 'store-incomplete'
+  /** The damaged topics. */
+  topics: string[]
+  /** Says where their records are. */
   error: Error
 }
 
@@ -156,7 +165,14 @@ interface StorePutAside {
 }
 
 /** Events of a log's object store. */
-export type StoreEvent = StoreFailed | StoreRecovered | StoreFenced | StoreProgress | StorePutAside | StoreTakeover
+export type StoreEvent =
+  | StoreFailed
+  | StoreRecovered
+  | StoreFenced
+  | StoreIncomplete
+  | StoreProgress
+  | StorePutAside
+  | StoreTakeover
 
 /** An event passed to `onEvent`. */
 export type WalrusEvent = WriterEvent | CursorEvent | DivergenceEvent | StoreEvent | ActorSystemEvent

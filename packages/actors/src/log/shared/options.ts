@@ -91,8 +91,17 @@ export type StoreOptions = {
   endpoint?: string | undefined
   /** Default: `$AWS_REGION`, `$AWS_DEFAULT_REGION`, or `'us-east-1'`. */
   region?: string | undefined
-  /** Default: the `AWS_*` variables, or Amazon's credential provider if it is installed. */
-  credentials?: StoreCredentials | undefined
+  /**
+   * A function is called again before the `expiration` that it has returned, and when the store refuses its keys. Default: the
+   * `AWS_*` variables, or Amazon's credential provider if it is installed.
+   */
+  credentials?: StoreCredentials | (() => StoreCredentials | Promise<StoreCredentials>) | undefined
+  /** `'virtual'` puts the bucket into the host name. Default: `$WALRUS_STORE_ADDRESSING`, else `'path'` if there is an `endpoint`. */
+  addressing?: 'path' | 'virtual' | undefined
+  /** Server-side encryption of new objects. Default: `$WALRUS_STORE_ENCRYPTION`, else the bucket's default. */
+  encryption?: 'AES256' | 'aws:kms' | 'aws:kms:dsse' | undefined
+  /** The id, alias or ARN of the key for `'aws:kms'` and `'aws:kms:dsse'`. Default: `$WALRUS_STORE_KMS_KEY_ID`. */
+  kmsKeyId?: string | undefined
   /** The time between commits, in milliseconds. `'store'` appends and `stored()` do not wait for it. Default: 1,000. */
   everyMs?: number | undefined
   /** How long objects stay in the bucket after the log has stopped using them, in milliseconds. Default: 600,000. */
@@ -111,6 +120,8 @@ export type StoreCredentials = {
   secretAccessKey: string
   /** The token of temporary credentials. */
   sessionToken?: string | undefined
+  /** When the keys that a function has returned expire. */
+  expiration?: Date | undefined
 }
 
 /** The module that creates the `Destination`, its argument, and the name that the log uses instead of a directory. */

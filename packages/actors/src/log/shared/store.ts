@@ -47,8 +47,8 @@ export interface StoreRequest {
   lockWaitMs: number
   /** The user's own file system. */
   fileSystem: string | undefined
-  /** Undefined: the log is read-only. */
-  link: LinkPlace | undefined
+  /** Call it for each store thread. Its notices begin with the topics that are open. Undefined: the log is read-only. */
+  newLink: (() => LinkPlace) | undefined
   /** Call it after each commit that has settled a segment. */
   onSettled: () => void
   /** Never throws. */
@@ -69,8 +69,10 @@ export interface OpenStore {
   readonly fileSystem: string
   /** The directory is recovered, and no topic is open yet: commits may begin. Called for a writing log only. */
   start(): Promise<void>
-  /** Resolves when a cut taken after the call is in the bucket, and `LogLink.committed` has been told. Waits through outages. */
-  stored(): Promise<void>
+  /** Resolves when a cut taken after the call is in the bucket, and `LogLink.committed` has been told. Waits through outages. With `topic`, ignores damage in others. */
+  stored(topic?: string): Promise<void>
+  /** Of a writing log. Cheap, and never waits. */
+  health(): StoreHealth
   /**
    * Those of these segments that are sealed and settled in the committed manifest. Makes no request.
    *
@@ -86,6 +88,18 @@ export interface OpenStore {
    * `timeoutMs` without progress. Also called if the opening fails, with or without `start`.
    */
   close(timeoutMs: number): Promise<void>
+}
+
+/** @internal */
+export interface StoreHealth {
+  /** Changes whenever an upload advances. */
+  readonly progress: number
+  /** What keeps the store from working, as far as that is known. */
+  readonly failure: Error | undefined
+  /** The last commit has left a damaged topic out. */
+  readonly hasDamage: boolean
+  /** Compaction and compression keep replacing files before they are uploaded, and have to wait. */
+  readonly areRewritesPaused: boolean
 }
 
 /**

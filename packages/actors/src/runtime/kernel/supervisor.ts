@@ -30,7 +30,10 @@ export class Supervisor {
   #decide(parent: Cell, child: Child, error: Error, hasState: boolean, options: FilledSupervision): void {
     const { services } = this.#kernel
     const history = child.history ?? []
-    const isOutage = isWalrusError(error) && (error.code === 'NO_QUORUM' || error.code === 'STORE_UNAVAILABLE')
+    const reason = isWalrusError(error) && error.code === 'UNKNOWN_OUTCOME' ? error.cause : error
+    const isOutage =
+      (isWalrusError(error) && error.code === 'NO_QUORUM') ||
+      (isWalrusError(reason) && reason.code === 'STORE_UNAVAILABLE')
     const isRefusal = child.isLocal && child.extras?.isRefusing === true
     const [nowMs, random] = [services.nowMs(), services.random()]
     const verdict = judge({ options, history, nowMs, random, hasState, isOutage, isRefusal })

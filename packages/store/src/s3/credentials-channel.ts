@@ -1,0 +1,60 @@
+// Brings the results of a `credentials` function to the threads that make requests. The function stays in the thread that gave it.
+// A broadcast channel needs no port to be handed over, so any clone of the settings can ask, also in a thread that was restarted.
+
+import { randomUUID } from 'node:crypto'
+import { BroadcastChannel } from 'node:worker_threads'
+import { checkProvided, type StoreSettings } from '../settings.js'
+import { Failure, quoted } from './diagnosis.js'
+import type { Provider } from './role-credentials.js'
+
+interface Question {
+  replyTo: string
+  forceRefresh: boolean
+}
+
+type Reply = { credentials: Awaited<ReturnType<Provider>> } | { problem: string }
+
+function post(name: string, message: Question | Reply): void {
+  const channel = new BroadcastChannel(name)
+  channel.postMessage(message)
+  channel.close()
+}
+
+/** Answers for the function in `option`, if it has one, until the result is called. Keeps no process alive. */
+export function serveCredentials({ credentialsChannel }: StoreSettings, option: unknown): () => void {
+  if (credentialsChannel === undefined) return () => {}
+  const provide = (option as { credentials: Provider }).credentials
+  const channel = new BroadcastChannel(credentialsChannel)
+  channel.onmessage = async (event) => {
+    const { replyTo, forceRefresh } = (event as { data: Question }).data
+    try {
+      post(replyTo, { credentials: checkProvided(await provide({ forceRefresh })) })
+    } catch (error) {
+      post(replyTo, { problem: String((error as Error | undefined)?.message ?? error) })
+    }
+  }
+  channel.unref()
+  return () => channel.close()
+}
+
+/** Asks `serveCredentials`, from any thread. */
+export function channelProvider(name: string, timeoutMs: number): Provider {
+  return ({ forceRefresh }) =>
+    new Promise((resolve, reject) => {
+      const replies = new BroadcastChannel(`${name}/${randomUUID()}`)
+      const remedy = 'check that function'
+      const timer = setTimeout(() => {
+        replies.close()
+        reject(new Failure('transient', `store.credentials has not returned within ${timeoutMs} ms`, remedy))
+      }, timeoutMs).unref()
+      replies.onmessage = (event) => {
+        const reply = (event as { data: Reply }).data
+        clearTimeout(timer)
+        replies.close()
+        if ('credentials' in reply) resolve(reply.credentials)
+        else reject(new Failure('credentials', `store.credentials has failed: ${quoted(reply.problem)}`, remedy))
+      }
+      replies.unref()
+      post(name, { replyTo: replies.name, forceRefresh })
+    })
+}

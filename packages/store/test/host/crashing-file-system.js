@@ -1,0 +1,26 @@
+// The real file system. In a store thread, it ends that thread at its next look at the disk once the file `crash` in the URL exists.
+
+import { existsSync, rmSync } from 'node:fs'
+import { workerData } from 'node:worker_threads'
+import { NodeFileSystem } from '@walrus-log/core'
+
+const crash = /** @type {string} */ (new URL(import.meta.url).searchParams.get('crash'))
+
+class CrashingFileSystem extends NodeFileSystem {
+  /** @override @param {string} name */
+  exists(name) {
+    if (workerData?.signals !== undefined && existsSync(crash)) {
+      rmSync(crash)
+      process.exit(7)
+    }
+    return super.exists(name)
+  }
+
+  /** @override @param {string} directory */
+  list(directory) {
+    this.exists(directory)
+    return super.list(directory)
+  }
+}
+
+export default () => new CrashingFileSystem()
