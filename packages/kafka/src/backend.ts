@@ -79,6 +79,8 @@ export interface StoredBatches {
 export interface PartitionFiles {
   readonly fs: FileSystem
   readonly directory: string
+  /** Offsets that are known to have no record, among those of the segments that were removed before the one at `base`. */
+  emptyOffsets?(base: number): ReadonlySet<number>
 }
 
 /** A partition that this broker leads. Look it up again for each request: that costs little. */

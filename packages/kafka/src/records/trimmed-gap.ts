@@ -45,12 +45,15 @@ export function trimmedGapStart(
 
 async function search(
   name: string,
-  { fs, directory }: PartitionFiles,
+  { fs, directory, emptyOffsets }: PartitionFiles,
   { first, end }: PartitionOffsets,
   pace: ReadPace,
 ): Promise<number> {
   const [oldest = end, second = end] = segmentBases(fs.list(directory))
-  if (oldest > first) return first
+  const empty = emptyOffsets?.(oldest)
+  let start = Math.min(oldest, first)
+  while (empty?.has(start - 1)) start--
+  if (oldest > first) return start
   const reader = new SegmentReader(fs, directory)
   try {
     const files = sourceOf(reader, end)
@@ -59,7 +62,7 @@ async function search(
     // The last record was in a segment that is gone. If a consumer had caught up by then, the next segment has no record either.
     const oldestEnd = Math.min(second, end)
     const isEmpty = oldest < oldestEnd && (await searchBack(name, files, first, oldestEnd, pace)) === undefined
-    return isEmpty ? 0 : oldest
+    return isEmpty ? 0 : start
   } finally {
     reader.close()
   }

@@ -2,7 +2,10 @@
 
 import {
   checkName,
+  isKafkaProducer,
+  loadProducers,
   newTopicConfig,
+  type StoredProducer,
   systemErrorCode,
   type TopicConfig,
   type TopicRequest,
@@ -23,6 +26,7 @@ import { undeletable } from '@walrus-log/kafka/internal/failures.js'
 import { visibleEnd } from '@walrus-log/kafka/internal/records/index.js'
 import { topicIdOf } from '@walrus-log/kafka/internal/topic-id.js'
 import { partitionKey, type TopicEntry, topicConfigOf } from '../../metadata/catalog.js'
+import { fenceOf } from '../../replication/producer-ids.js'
 import { requireUnowned } from '../api/validation.js'
 import { isOwnTopic, requireReplicated } from '../topics.js'
 import { failureOf } from './failures.js'
@@ -185,8 +189,9 @@ export class NodeBackend implements Backend {
   }
 
   filesOf(topic: string, index: number): PartitionFiles {
-    const { machine, directory } = this.#node
-    return { fs: machine.fs, directory: new TopicStore(machine.fs, directory).partitionDirectory(topic, index) }
+    const { fs } = this.#node.machine
+    const directory = new TopicStore(fs, this.#node.directory).partitionDirectory(topic, index)
+    return { fs, directory, emptyOffsets: (base) => marksOf(loadProducers(fs, directory, base) ?? []) }
   }
 
   async offsetsOf(topic: string, index: number): Promise<Offsets | undefined> {
@@ -221,4 +226,15 @@ export class NodeBackend implements Backend {
   close(): void {
     for (const partition of this.#partitions.values()) partition.close()
   }
+}
+
+/**
+ * The offsets of each name's last marks. The producer table outlasts the segments, and a new replica gets it too. It lists a fence like a
+ * named producer, but a fence has no fence of its own.
+ */
+function marksOf(producers: readonly StoredProducer[]): Set<number> {
+  const ids = new Set(producers.map(({ id }) => id))
+  const fences = producers.filter(({ id, epoch }) => epoch > 0 && !isKafkaProducer(id, epoch) && !ids.has(fenceOf(id)))
+  const marks = fences.flatMap(({ recent }) => recent.filter(({ recordCount }) => recordCount === 1))
+  return new Set(marks.map(({ baseOffset }) => baseOffset))
 }
