@@ -91,6 +91,8 @@ export interface MessageRouter {
   /** A watched actor takes messages, also again after the end of its thread. */
   onThere(ref: ActorRef<object>): void
   onThreadEnded(thread: number): void
+  /** Attributes for the spans of a child's handlers. */
+  describeChild?(child: Cell): Record<string, string | number | undefined>
 }
 
 /**

@@ -189,7 +189,11 @@ export class Dispatcher {
   }
 
   #handleInTrace(cell: Cell, envelope: Envelope): void {
-    const operation = beginHandling(envelope.method, envelope.trace!)
+    const operation = beginHandling(
+      envelope.method,
+      envelope.trace!,
+      cell.parent?.extras?.router?.describeChild?.(cell),
+    )
     inContext(operation.context, () => this.#handle(cell, envelope, operation))
   }
 

@@ -1,6 +1,8 @@
 import { workerData } from 'node:worker_threads'
 import { WalrusError } from '@walrus-log/core'
 import type { Inbox, KernelServices } from '../kernel/contract.js'
+import { setTimeout } from '../timers.js'
+import { findSdk } from '../tracing/open-telemetry.js'
 import { type ActorBuffers, ActorMemory } from '../transport/actor-memory.js'
 import { LaneTransport } from '../transport/lane-transport.js'
 import {
@@ -79,6 +81,21 @@ function remoteThreads(transport: LaneTransport): Threads {
   }
 }
 
+/** An exporter that cannot reach its collector delays the end of a thread by at most this much. */
+const FLUSH_MS_MAX = 2_000
+
+/** The application cannot reach this thread's OpenTelemetry SDK, whose processor may still hold spans. */
+function exitAfterFlush(): void {
+  const exit = (): never => process.exit(0)
+  const provider = findSdk()?.trace.getDelegate?.()
+  if (provider?.forceFlush === undefined) exit()
+  setTimeout(exit, FLUSH_MS_MAX)
+  // The SDK reports its own failures.
+  Promise.resolve()
+    .then(() => provider?.forceFlush?.())
+    .then(exit, exit)
+}
+
 /** Runs in each thread that a `ThreadHost` starts: the whole of its entry. */
 export function runActorThread(makeKernel: MakeKernel, walrus?: () => unknown): ThreadRuntime {
   const { buffers, thread } = workerData as ActorThreadData
@@ -93,7 +110,7 @@ export function runActorThread(makeKernel: MakeKernel, walrus?: () => unknown): 
       transport.endTurn()
       loop.close()
       Atomics.store(memory.words, threadAt(thread) + THREAD_STATE_AT, THREAD_DONE)
-      process.exit(0)
+      exitAfterFlush()
     })
   }
   loop.ref()

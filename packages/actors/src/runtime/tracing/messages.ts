@@ -13,10 +13,21 @@ export function traceAsk(method: string, ask: () => Promise<unknown>, attributes
   )
 }
 
+export function entityAttributes(type: string, key: string): Attributes {
+  return { 'messaging.walrus.entity.type': type, 'messaging.walrus.entity.key': key }
+}
+
 /** Begins the span of a message's handler. */
-export function beginHandling(method: string, trace: TraceHeaders): Operation {
+export function beginHandling(method: string, trace: TraceHeaders, attributes?: Attributes): Operation {
   const links = [{ context: spanContextOf(trace) }]
-  return new Operation({ name: 'process', destination: method, kind: CONSUMER, parent: contextOf(trace), links })
+  return new Operation({
+    name: 'process',
+    destination: method,
+    kind: CONSUMER,
+    parent: contextOf(trace),
+    attributes,
+    links,
+  })
 }
 
 /** Between threads, a traced message has this before its name, and its trace as one more argument. Transports know nothing of it. */

@@ -40,7 +40,7 @@ interface Tracer {
 }
 
 export interface Sdk {
-  trace: { getTracer(name: string): Tracer }
+  trace: { getTracer(name: string): Tracer; getDelegate?(): { forceFlush?(): Promise<void> } }
   context: { active(): Context; with<Result>(context: Context, run: () => Result): Result }
 }
 

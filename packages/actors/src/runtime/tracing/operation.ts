@@ -24,7 +24,8 @@ export interface OperationOptions {
 /** The sending or processing of a message. In a thread without an SDK it has no span, and passes its parent on. */
 export class Operation {
   readonly context: Context
-  readonly #span: Span | undefined
+  /** Undefined once it has ended. */
+  #span: Span | undefined
 
   constructor({ name, destination, kind, parent, attributes: own, links = [] }: OperationOptions) {
     const attributes = {
@@ -67,6 +68,7 @@ export class Operation {
   end(attributes?: Attributes): void {
     if (attributes !== undefined) this.#span?.setAttributes(attributes)
     this.#span?.end()
+    this.#span = undefined
   }
 
   fail(thrown: unknown): void {

@@ -1,6 +1,6 @@
 // Traces of the records of topics.
 
-import { shown, WalrusError } from '@walrus-log/core'
+import { shown, systemErrorCode, WalrusError } from '@walrus-log/core'
 import { activeContext, activeTrace, inContext, isTracing, outsideTrace, propagation } from './active-context.js'
 import { type Attributes, contextOf, EMPTY_CONTEXT, type Link, spanContextOf, traceOf } from './open-telemetry.js'
 import { CLIENT, CONSUMER, Operation, PRODUCER } from './operation.js'
@@ -53,13 +53,17 @@ function traceOfRecord(record: Pick<TracedRecord, 'headers'>): TraceHeaders | un
   }
 }
 
-/** Makes each call of a record's handler run in that record's trace. Without tracing, no headers are decoded. */
+/**
+ * Makes each call of a record's handler run in that record's trace. Without tracing, no headers are decoded. `signalOf` is for calls
+ * with a time limit.
+ */
 export function tracedHandler<Item extends TracedRecord & { headersContain(bytes: Uint8Array): boolean }, Second>(
   source: Source,
   handle: (record: Item, second: Second) => unknown,
+  signalOf?: (second: Second) => AbortSignal,
 ): (record: Item, second: Second) => unknown {
   const inTrace = (record: Item, second: Second): unknown =>
-    traceProcessing(source, [record], () => handle(record, second))
+    traceProcessing(source, [record], () => handle(record, second), signalOf && (() => signalOf(second)))
   // Looks for an SDK once. One that is registered later is noticed with the first traced record.
   isTracing()
   return (record, second) =>
@@ -68,12 +72,14 @@ export function tracedHandler<Item extends TracedRecord & { headersContain(bytes
 
 /**
  * Calls the handler of some records at once, in a span that links to each record's trace. The span continues that trace if all
- * records have the same. Otherwise it begins a new one, so that no record's work appears in the trace of another.
+ * records have the same. Otherwise it begins a new one, so that no record's work appears in the trace of another. If the signal
+ * aborts because the call has timed out, the span ends with that error.
  */
 export function traceProcessing<Result>(
   { topic, group }: Source,
   records: readonly TracedRecord[],
   handle: () => Result,
+  signalOf?: () => AbortSignal,
 ): Result | Promise<Awaited<Result>> {
   const links: Link[] = []
   let shared: TraceHeaders | undefined
@@ -88,6 +94,10 @@ export function traceProcessing<Result>(
   const attributes = { 'messaging.consumer.group.name': group, ...own }
   const parent = shared === undefined ? EMPTY_CONTEXT : contextOf(shared)
   const operation = new Operation({ name: 'process', destination: topic, kind: CONSUMER, parent, attributes, links })
+  const signal = signalOf?.()
+  signal?.addEventListener('abort', () => {
+    if (systemErrorCode(signal.reason) === 'HANDLER_TIMEOUT') operation.fail(signal.reason)
+  })
   return operation.run(handle)
 }
 

@@ -1,0 +1,21 @@
+import { writeFileSync } from 'node:fs'
+import { context, trace } from '@opentelemetry/api'
+import { AsyncLocalStorageContextManager } from '@opentelemetry/context-async-hooks'
+import { BasicTracerProvider, BatchSpanProcessor } from '@opentelemetry/sdk-trace-base'
+import { defineActor } from '@walrus-log/actors'
+
+/** Has an SDK that exports only when it is flushed, to the file that `args` names. */
+export default defineActor(({ args }) => {
+  /** @type {import('@opentelemetry/sdk-trace-base').SpanExporter} */
+  const exporter = {
+    export(spans, done) {
+      writeFileSync(String(args), spans.map(({ name }) => name).join())
+      done({ code: 0 })
+    },
+    async shutdown() {},
+  }
+  const processor = new BatchSpanProcessor(exporter, { scheduledDelayMillis: 3_600_000 })
+  trace.setGlobalTracerProvider(new BasicTracerProvider({ spanProcessors: [processor] }))
+  context.setGlobalContextManager(new AsyncLocalStorageContextManager())
+  return { work() {} }
+})
