@@ -22,7 +22,7 @@ export const REMINDER_RULES = [
   ]),
   simulated('on one host', "changes travel with their command's events", [
     'entities/entity',
-    '«changes?.length» ?',
+    'if («changes?.length»)',
     'false',
   ]),
   scripted('waits in the mailbox', 'a cancelled reminder does not run', [
@@ -39,8 +39,23 @@ export const REMINDER_RULES = [
   ]),
   scripted('is retried with a backoff', 'a failure backs off', [
     'entities/reminder-set',
-    '«retryPauseMs(failures + 1)»',
+    ': «retryPauseMs(failures)»)',
     '1000',
+  ]),
+  scripted('while the clock was ahead runs again', 'an opening looks at states that are dated ahead', [
+    'entities/due-states',
+    'if («isDue»)',
+    'false',
+  ]),
+  scripted('that ends its process', 'a crash counts against the suspect that ran alone', [
+    'entities/crash-guard',
+    '«token === marks.alone»',
+    'false',
+  ]),
+  scripted('precede it after an await', 'events after an await wait for their reminders', [
+    'entities/entity',
+    'if («decision.isAtOnce»)',
+    'true',
   ]),
   onDisk('keeps earlier releases out', 'a checkpoint keeps earlier releases out', [
     'entities/states',
@@ -59,7 +74,7 @@ export const REMINDER_RULES = [
   ]),
   scripted("does not let a subscription's records", "a deletion keeps the subscriptions' offsets", [
     'entities/states',
-    'return «done === undefined» ?',
+    'if («done === undefined»)',
     'true',
   ]),
 ]

@@ -13,7 +13,7 @@ export function cutOffError(method: string, by: CutOffBy, cause: unknown): Walru
   )
 }
 
-function cutOffBy(error: unknown): CutOffBy | undefined {
+export function cutOffBy(error: unknown): CutOffBy | undefined {
   if (!(error instanceof WalrusError) || error.code !== 'ACTOR_FAILED') return undefined
   return error.field === 'partition' || error.field === 'thread' ? error.field : undefined
 }

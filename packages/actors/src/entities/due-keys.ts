@@ -69,6 +69,13 @@ export class DueKeys {
     this.#byKey.get(key)!.failures = failures
   }
 
+  /** The clock has gone back by this much. Each item is looked at when it would have been. */
+  bringForward(byMs: number): void {
+    const { ids, dueMs } = this.#index.items()
+    for (let at = 0; at < ids.length; at++) this.#index.set(ids[at], dueMs[at] - byMs)
+    this.onChange()
+  }
+
   /** The first key or state that is due. Its item moves to `againMs`, so that a look that fails loses nothing. */
   take(nowMs: number, againMs: number): string | number | undefined {
     const id = this.#index.peek(nowMs)

@@ -27,6 +27,7 @@ export class DueStates {
   #offsets: Float64Array = new Float64Array(0)
   #dueMs: Float64Array = new Float64Array(0)
   #count = 0
+  #batchFrom = 0
 
   add(offset: number, dueMs: number): void {
     if (this.#count === this.#offsets.length) {
@@ -35,6 +36,12 @@ export class DueStates {
     }
     this.#offsets[this.#count] = offset
     this.#dueMs[this.#count++] = dueMs
+  }
+
+  /** `isDue`: the states that were added since the last call are due at once. */
+  endBatch(isDue: boolean): void {
+    if (isDue) this.#dueMs.fill(0, this.#batchFrom, this.#count)
+    this.#batchFrom = this.#count
   }
 
   /** Ends the collection. Leaves out the states that have a newer one, which compaction has not removed yet. */

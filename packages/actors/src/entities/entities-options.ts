@@ -37,6 +37,11 @@ export type EntitiesOptions<Args = unknown> = {
    * answers gets `UNKNOWN_OUTCOME`. Default: 512 MiB.
    */
   keepBytes?: number | undefined
+  /**
+   * A deleted entity remembers for this many milliseconds which records of subscriptions it has handled. After that nothing of it is
+   * left, and a group that is reset would deliver those records again. Default: forever.
+   */
+  keepDeletedMs?: number | undefined
   /** What happens when an entity fails. A stopped entity is activated again by its next message. */
   supervision?: SupervisionOptions | undefined
   /** When an event counts as durable. Default: the log's setting. */
@@ -73,6 +78,7 @@ const entitiesOptions = z.later(() => {
     idsMs: z.optional(z.whole(0)),
     replayMax: z._default(z.whole(2), 100_000),
     keepBytes: z._default(z.whole(1), 512 * 1024 * 1024),
+    keepDeletedMs: z.optional(z.whole(60_000)),
     supervision: checkedApart<SupervisionOptions>(),
     durability: checkedApart<EntitiesOptions['durability']>(),
     copies: checkedApart<number>(),

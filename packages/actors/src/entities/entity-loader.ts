@@ -106,6 +106,7 @@ export class EntityLoader {
             : EntityState.restore(stored.value, headers.done, options, versionOf(headers))
         if (headers.reminders !== undefined) memory.reminders = ReminderSet.restore(headers.reminders)
         if (headers.deleted) Object.assign(memory, { state: initialState(this.#kind), isDeleted: true })
+        if (headers.deleted && settings.keepDeletedMs !== undefined) memory.expiresMs = headers.due
       } catch (cause) {
         throw unreadable('state', this.#log.states.name, location.offset, 'restore', cause)
       }
@@ -114,7 +115,8 @@ export class EntityLoader {
     for (const record of entry.events ?? NONE) {
       if (record.offset < at) continue
       isChanged = true
-      if (record === deletion) memory.forget(initialState(this.#kind))
+      if (record === deletion)
+        memory.forget(initialState(this.#kind), this.#kind.log.isShared ? record.timestamp : undefined)
       if (record.bytes === null || record.offset < deletedAt) {
         memory.noteEvents(record.headers ?? {}, [], memory.state, record.timestamp)
         continue

@@ -23,6 +23,7 @@ import {
   bytesOf,
   dueMsOf,
   isReminder,
+  newReminder,
   packChanges,
   type Reminder,
   type ReminderChange,
@@ -101,8 +102,8 @@ export class EntityReminders implements ReminderStore {
     return this.#controlRecords > 0 || this.#lost !== undefined
   }
 
-  set(cause: Cause | undefined, name: string, { atMs, everyMs }: ReminderTime, method: string, args: unknown[]): void {
-    const reminder: Reminder = [name, atMs, everyMs, method, encodeValue(args)]
+  set(cause: Cause | undefined, name: string, time: ReminderTime, method: string, args: unknown[]): void {
+    const reminder = newReminder(name, time, method, encodeValue(args), thisClock.dateMs())
     // Otherwise `onStart` would postpone the very reminder that has activated the entity, for ever.
     if (this.#owner.isStarting && isSamePeriodic(this.#decided(name), reminder)) return
     this.#checkRoom(reminder)
@@ -177,7 +178,8 @@ export class EntityReminders implements ReminderStore {
       done()
     }
     if (!this.#isPending(firing)) return end()
-    this.#writeAlone([afterFailure(firing.reminder, thisClock.dateMs())], undefined)
+    const isCrash = (error as WalrusError | undefined)?.code === 'HANDLER_CRASHED'
+    this.#writeAlone([afterFailure(firing.reminder, thisClock.dateMs(), isCrash)], undefined)
     void this.#store.eventsSettled().then(end)
   }
 

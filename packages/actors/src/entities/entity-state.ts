@@ -48,7 +48,7 @@ export type StateHeaders = VersionHeaders & {
   at: number
   /** `StoredDone`, packed, because an opening looks at `at` alone. */
   done?: Uint8Array
-  /** When its first reminder is due. It is the first header, so that an opening finds it without decoding. */
+  /** When its first reminder is due, or a deleted entity expires. It is the first header, so that an opening finds it without decoding. */
   due?: number
   reminders?: Uint8Array
   /** The entity is deleted, and the state is kept only for `done`. */
@@ -72,6 +72,8 @@ interface StoredDone {
 
 /** A sender that still waits for an answer after a crash sends its message again within this time. */
 const BEGUN_MS = 24 * 3_600_000
+/** The same for an id that a deletion would forget. Shorter, because a message that failed after its events looks the same. */
+const RESENT_ID_MS = 10 * 60_000
 /** Of the past states that a state takes along. */
 const PAST_BYTES_MAX = 1024 * 1024
 /** Age keeps the id of a message that failed after its events only while it is among this many. */
@@ -88,6 +90,8 @@ export class EntityState {
   reminders: ReminderSet | undefined
   /** It has had neither an event nor a reminder since a deletion. */
   isDeleted = false
+  /** When a deleted entity forgets its subscriptions' records too. See `keepDeletedMs`. */
+  expiresMs: number | undefined
   /** Lets `store` leave out the ids that have expired since the last answer. */
   idLimits: IdLimits | undefined
   #answers: RememberedAnswers | undefined
@@ -142,16 +146,35 @@ export class EntityState {
     return { value: encodeInPool(snapshot(this.state), keyBytes + done.length), done }
   }
 
-  /** A deletion is durable. What tells redelivered records and inbox messages from new ones stays. */
-  forget(initial: unknown): void {
+  /**
+   * A deletion is durable. What tells redelivered records and inbox messages from new ones stays. `inboxMs` is the deletion's time if
+   * the log is shared: an inbox message that has an id is known only by that, and its sender may be about to resend it.
+   */
+  forget(initial: unknown, inboxMs?: number): void {
     this.state = initial
     this.isDeleted = true
     this.reminders = undefined
     this.#answers = undefined
     for (const [id, begun] of this.#begun ?? []) {
-      if (typeof id === 'string') this.#begun!.delete(id)
-      else begun.past = undefined
+      const mayBeResent = typeof id === 'number' || (inboxMs !== undefined && inboxMs - begun.timeMs < RESENT_ID_MS)
+      if (mayBeResent) begun.past = undefined
+      else this.#begun!.delete(id)
     }
+  }
+
+  /** When it has to be looked at next, for a reminder that is not busy or for its expiry. Infinite: never. */
+  dueMs(busy?: { has(name: string): boolean }): number {
+    return this.reminders?.next(busy)?.dueMs ?? this.expiresMs ?? Number.POSITIVE_INFINITY
+  }
+
+  /** Returns whether it has expired now. Its next state is then a tombstone. */
+  maybeExpire(nowMs: number): boolean {
+    if (this.expiresMs === undefined || nowMs < this.expiresMs) return false
+    this.expiresMs = undefined
+    this.#sources = undefined
+    this.#answers = undefined
+    for (const [id, { timeMs }] of this.#begun ?? []) if (nowMs - timeMs > BEGUN_MS) this.#begun!.delete(id)
+    return true
   }
 
   answerOf(id: MessageId): Uint8Array | undefined {
@@ -172,6 +195,7 @@ export class EntityState {
     const before = this.state
     this.state = state
     if (headers.deleted === undefined) this.isDeleted = false
+    this.expiresMs = undefined
     if (headers.reminders !== undefined) {
       this.reminders ??= new ReminderSet()
       this.reminders.apply(headers.reminders)
@@ -198,6 +222,7 @@ export class EntityState {
   noteAnswer(id: MessageId, answer: Uint8Array | undefined, limits: IdLimits, timeMs: number): boolean {
     const wasBegun = this.#begun?.delete(id) ?? false
     if (typeof id === 'number') return wasBegun
+    this.expiresMs = undefined
     this.#answers ??= new RememberedAnswers()
     this.#answers.add(id, answer!, limits, timeMs)
     return true

@@ -9,6 +9,7 @@ import {
   type RetryPause,
   type StopOptions,
   stopDeadlineOf,
+  withLongestPause,
 } from '../log/groups/each-options.js'
 import type { LogRecord } from '../log/read/batch.js'
 import { awaitEnd } from '../log/shared/giving-up.js'
@@ -22,9 +23,15 @@ import { ASK_TIMEOUT_MS } from '../runtime/kernel/post-office.js'
 import type { AskOptions } from '../runtime/kernel/ref.js'
 import { withinDeadline } from '../runtime/system/deadline.js'
 import type { SubscriptionSnapshot, SubscriptionStats } from '../runtime/system/snapshot.js'
-import { endOf, type SubscribedRecord, type Subscription, type SubscriptionEnd } from '../subscription/subscription.js'
+import {
+  endOf,
+  reported,
+  type SubscribedRecord,
+  type Subscription,
+  type SubscriptionEnd,
+} from '../subscription/subscription.js'
 import { checkSubscribeOptions } from '../subscription/subscription-options.js'
-import { CutOffRetries } from './cut-off.js'
+import { CutOffRetries, cutOffBy } from './cut-off.js'
 import type { EntitySubscribeOptions } from './entity-ref.js'
 import { keyText } from './entity-type.js'
 import type { Mark } from './messages.js'
@@ -75,7 +82,11 @@ export class EntitySubscription<Value> implements Subscription<Value> {
     const { retryMs, deadLetters, timeoutMs, ratePerSecond, inFlight: parallel = IN_FLIGHT, ...others } = options
     const { group, method, from, commitEvery, signal } = checkSubscribeOptions({ ...others, inFlight: parallel })
     const limits = { parallel, deadLetters, timeoutMs, ratePerSecond }
-    const { pauseMs } = checkEach(this.#deliver, { ...limits, retryMs: retryMs ?? forEver }, topic.name)
+    const { pauseMs, pauseMsMax } = checkEach(
+      this.#deliver,
+      { ...limits, retryMs: retryMs ?? withLongestPause(defaultPause(deadLetters !== undefined), PAUSE_MS_MAX) },
+      topic.name,
+    )
     this.group = group
     this.#topic = topic
     this.#entities = entities
@@ -83,17 +94,17 @@ export class EntitySubscription<Value> implements Subscription<Value> {
     this.#hasTimeout = timeoutMs !== undefined
     this.#retries = new CutOffRetries(entities.routes.kernel)
     this.#consumer = topic.consumer(group, { checkpoint: { every: commitEvery }, from, signal: this.#stopping.signal })
-    // In a cluster the record waits in the entity's inbox.
+    // In a cluster the record waits in the entity's inbox, and its shard counts the crashes.
     if (topic.parts.client.isForwarded) markAsRelay(this.#deliver)
     const letGo = signal && whenAborted(signal, () => void this.stop())
     this.ended = this.#consumer
-      .each(this.#deliver, { ...limits, order: 'key', retryMs: ifWorthRetrying(pauseMs) })
+      .each(this.#deliver, { ...limits, order: 'key', retryMs: withLongestPause(ifWorthRetrying(pauseMs), pauseMsMax) })
       .catch((error) => {
         if (error !== this.#stopping.signal.reason) throw error
       })
       .then(
         (): SubscriptionEnd => ({ reason: 'stopped' }),
-        (error) => endOf(toError(error)),
+        (error) => reported(endOf(toError(error)), topic.name, group),
       )
       .finally(letGo)
     if (signal?.aborted) void this.stop()
@@ -153,9 +164,14 @@ export class EntitySubscription<Value> implements Subscription<Value> {
   }
 }
 
-/** But for a record that crashes the process, which would take the other keys down with it each time. */
-const forEver: RetryPause = (attempt, error) =>
-  systemErrorCode(error) === 'HANDLER_CRASHED' ? undefined : backoffMs(attempt - 1, PAUSE_MS, PAUSE_MS_MAX)
+/** Retries forever, except a record that ends its process or thread, which would take the other keys down with it each time. */
+function defaultPause(hasDeadLetters: boolean): RetryPause {
+  return (attempt, error) => {
+    const endsThread = hasDeadLetters && attempt > 1 && cutOffBy(error) === 'thread'
+    if (endsThread || systemErrorCode(error) === 'HANDLER_CRASHED') return undefined
+    return backoffMs(attempt - 1, PAUSE_MS, PAUSE_MS_MAX)
+  }
+}
 
 function ifWorthRetrying(pauseMs: RetryPause): RetryPause {
   return (attempt, error) => {

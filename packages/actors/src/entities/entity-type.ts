@@ -42,17 +42,22 @@ export const keeperName = (topic: string, partition: number): string => `entitie
 /** What is left of a record for its value and key. */
 const BYTES_MAX = RECORD_BYTES_MAX - 4096
 
+/** Throws `RECORD_TOO_LARGE`. */
+export function requireRoom(bytes: number): void {
+  if (bytes > BYTES_MAX) throw recordTooLargeError(bytes)
+}
+
 /** A value as journals store it. Throws `INVALID_ARGUMENT`, and `RECORD_TOO_LARGE` if it has no room beside `bytesBeside`. */
 export function encodeValue(value: unknown, bytesBeside = 0): Uint8Array {
   const bytes = CODECS.msgpack.encode(withStoredMaps(value))
-  if (bytes.length + bytesBeside > BYTES_MAX) throw recordTooLargeError(bytes.length + bytesBeside)
+  requireRoom(bytes.length + bytesBeside)
   return bytes
 }
 
 /** The same for bytes that are not kept for long: they share the packer's buffer with others, which saves a copy. */
 export function encodeInPool(value: unknown, bytesBeside: number): Uint8Array {
   const packed = CODECS.msgpack.prepare(isFlat(value) ? value : withStoredMaps(value)) as Uint8Array
-  if (packed.length + bytesBeside > BYTES_MAX) throw recordTooLargeError(packed.length + bytesBeside)
+  requireRoom(packed.length + bytesBeside)
   return packed
 }
 

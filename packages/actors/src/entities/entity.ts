@@ -5,15 +5,16 @@ import { type Cell, RUNNING } from '../runtime/kernel/cell.js'
 import { failedError, stoppedError, toError } from '../runtime/kernel/errors.js'
 import type { KernelParts } from '../runtime/kernel/parts.js'
 import { queueMicrotask } from '../runtime/timers.js'
+import type { CrashGuard, Guarded } from './crash-guard.js'
 import { cutOffError } from './cut-off.js'
 import { type Command, Deadlocks, PROBE_METHOD } from './deadlocks.js'
 import type { OpenWork } from './drain.js'
 import { alreadyDone, encodedAnswer, isOutage, lifeOver, mailboxFull } from './entity-errors.js'
 import { causeHeaders, EntityReminders, Firing } from './entity-reminders.js'
-import type { AnswerHeaders, MessageId } from './entity-state.js'
-import { type EntityType, encodeInPool, encodeValue } from './entity-type.js'
+import type { AnswerHeaders, EventHeaders, MessageId } from './entity-state.js'
+import { type EntityType, encodeInPool, encodeValue, requireRoom } from './entity-type.js'
 import type { Entry } from './entry.js'
-import { Handling, unansweredOf, withTrace } from './handling.js'
+import { Handling, TRACED_EVENT_BYTES_BESIDE, unansweredOf, withTrace } from './handling.js'
 import type { LocalAnswers } from './local-answers.js'
 import type { Message } from './messages.js'
 import type { PartitionStore } from './partition-store.js'
@@ -25,6 +26,7 @@ export interface Home {
   readonly kind: EntityType
   readonly store: PartitionStore
   readonly answers: LocalAnswers
+  readonly guard: CrashGuard
   /** The shard takes no more messages. */
   readonly isClosing: boolean
   /** Why it ends, if it has failed. */
@@ -34,6 +36,12 @@ export interface Home {
   fail(error: Error): void
   /** The entity has no actor, and nothing in flight. */
   onAsleep(entity: Entity): void
+}
+
+interface EncodedDecision {
+  readonly decision: Decision
+  readonly values: Uint8Array[]
+  readonly headers: EventHeaders | undefined
 }
 
 /** Delay before retrying a failed activation. It doubles with each failure. */
@@ -55,7 +63,7 @@ const HANDLERS_UNCOUNTED = 1_000
  * Invariants: at most one `#cell` lives; messages reach it in the order of `take`; `#open` counts the messages that were taken and whose
  * answers have not left.
  */
-export class Entity implements JournalStore {
+export class Entity implements JournalStore, Guarded {
   /** For `Passivation`: its neighbours in the order of their last messages, and when it had one. */
   earlier: Entity | undefined
   later: Entity | undefined
@@ -81,6 +89,8 @@ export class Entity implements JournalStore {
   #refusal: Error | undefined
   #failure: { error: Error; untilMs: number; retries: number } | undefined
   #deadlocks: Deadlocks | undefined
+  /** Events that were persisted after an `await`. They wait until that code yields, for the reminders that it may still set. */
+  #deferred: EncodedDecision | undefined
 
   constructor(home: Home, entry: Entry) {
     this.#home = home
@@ -91,7 +101,7 @@ export class Entity implements JournalStore {
   /** Whether it has work in flight, or a timer. */
   get isBusy(): boolean {
     const cell = this.#cell
-    if (this.#open > 0 || this.#isLoading) return true
+    if (this.#open > 0 || this.#isLoading || this.#deferred !== undefined) return true
     if (cell === undefined) return false
     return (
       cell.state !== RUNNING || cell.isBusy || cell.inFlight > 0 || cell.depth > 0 || Boolean(cell.extras?.timers?.size)
@@ -114,6 +124,15 @@ export class Entity implements JournalStore {
     this.#openBytes += message.bytes
     if (message.isLate) this.#openLate++
     if (message.method === PROBE_METHOD) return void this.#answerProbe(message)
+    // A message of this process is not delivered again after a crash.
+    if (message.envelope !== undefined || !this.#home.guard.maybeHold(this, message)) this.start(message)
+  }
+
+  refuse(message: Message, error: Error): void {
+    this.#reply(message, undefined, error)
+  }
+
+  start(message: Message): void {
     if (this.#waiting === undefined && this.#cell?.isClosed === false) return this.#deliver(message)
     if (this.#waiting === undefined) this.#waiting = [message]
     else this.#waiting.push(message)
@@ -198,6 +217,7 @@ export class Entity implements JournalStore {
   }
 
   #onEnded(): void {
+    this.#appendDeferred()
     this.#cell = undefined
     // One that was killed has not waited for its events, which its next incarnation has to see.
     if (this.entry.appends > 0) {
@@ -279,6 +299,7 @@ export class Entity implements JournalStore {
   }
 
   onHandled(handling: Handling, answer: unknown, failure: Error | undefined): void {
+    this.#appendDeferred()
     handling.isOver = true
     this.#deadlocks?.onHandled(handling.ask)
     const { reminders } = this
@@ -359,9 +380,11 @@ export class Entity implements JournalStore {
   }
 
   /** A message is over. */
-  #close({ bytes, isLate }: Message): void {
-    this.#openBytes -= bytes
-    if (isLate) this.#openLate--
+  #close(message: Message): void {
+    // A message that is cut off by the shard's end may still be a suspect.
+    if (message.envelope === undefined && this.#home.failure === undefined) this.#home.guard.onEnded(message)
+    this.#openBytes -= message.bytes
+    if (message.isLate) this.#openLate--
     if (--this.#open > 0) return
     if (this.#isRetiring) this.retire()
     else if (this.#cell === undefined) this.#maybeLeave()
@@ -417,37 +440,66 @@ export class Entity implements JournalStore {
   }
 
   append(decision: Decision): void {
+    this.#appendDeferred()
+    const values = this.#encodedEvents(decision.events)
+    if (values === undefined) return refuseSoon(decision, this.#refusal!)
+    const headers = withTrace(causeHeaders(decision.cause, decision), this.entry.keyBytes, values)
+    if (decision.isAtOnce) return this.#appendEncoded(decision, values, headers)
+    this.#deferred = { decision, values, headers }
+    void RESOLVED.then(() => this.#appendDeferred())
+  }
+
+  #appendDeferred(): void {
+    if (this.#deferred === undefined) return
+    const { decision, values, headers } = this.#deferred
+    this.#deferred = undefined
+    this.#appendEncoded(decision, values, headers)
+  }
+
+  /** The events take their command's changes of reminders along. */
+  #appendEncoded(decision: Decision, values: Uint8Array[], given: EventHeaders | undefined): void {
     const { entry, reminders } = this
     const changes = reminders?.changesOf(decision.cause)
-    const packed = changes?.length ? packChanges(changes) : undefined
-    const values = this.#encodedEvents(decision.events, packed?.length ?? 0)
-    if (values === undefined) return refuseSoon(decision, this.#refusal!)
-    const caused = causeHeaders(decision.cause, decision)
-    const headers = withTrace(packed ? { ...caused, reminders: packed } : caused, entry.keyBytes, values)
+    let headers = given
+    if (changes?.length) {
+      headers = { ...given, reminders: packChanges(changes) }
+      const beside = entry.keyBytes.length + TRACED_EVENT_BYTES_BESIDE + headers.reminders!.length
+      try {
+        requireRoom(values.reduce((bytes, { length }) => bytes + length + beside, 0))
+      } catch (error) {
+        return refuseSoon(decision, this.#refuseEvents(error))
+      }
+    }
     this.#home.store.appendEvents(entry, values, headers, reminders?.along(decision, changes!) ?? decision)
   }
 
   /** Undefined where they cannot be stored, or earlier ones could not, which these have seen. */
-  #encodedEvents(events: readonly unknown[], remindersBytes: number): Uint8Array[] | undefined {
+  #encodedEvents(events: readonly unknown[]): Uint8Array[] | undefined {
     if (this.#refusal !== undefined) return undefined
     const values = new Array<Uint8Array>(events.length)
     let bytes = 0
     try {
       for (let index = 0; index < events.length; index++) {
-        bytes += this.entry.keyBytes.length + EVENT_BYTES_BESIDE + remindersBytes
+        bytes += this.entry.keyBytes.length + EVENT_BYTES_BESIDE
         values[index] = encodeInPool(events[index], bytes)
         bytes += values[index].length
       }
       return values
     } catch (error) {
-      this.#refusal = toError(error)
-      // As a rule it is an argument that cannot be stored. A timer or a hook would fail again at once.
-      if (this.#open > 0 && this.#cell?.state === RUNNING) this.onRefused()
+      this.#refuseEvents(error)
       return undefined
     }
   }
 
+  #refuseEvents(error: unknown): Error {
+    this.#refusal = toError(error)
+    // As a rule it is an argument that cannot be stored. A timer or a hook would fail again at once.
+    if (this.#open > 0 && this.#cell?.state === RUNNING) this.onRefused()
+    return this.#refusal
+  }
+
   close(): Promise<void> | undefined {
+    this.#appendDeferred()
     this.#refusal ??= lifeOver()
     return this.entry.appends === 0 ? undefined : this.#home.store.eventsSettled()
   }
@@ -455,6 +507,8 @@ export class Entity implements JournalStore {
 
 /** More than the headers of an event take. */
 const EVENT_BYTES_BESIDE = 1024
+
+const RESOLVED = Promise.resolve()
 
 function refuseSoon(decision: Decision, error: Error): void {
   queueMicrotask(() => decision.settle(error))

@@ -2,6 +2,7 @@
 
 import { type VersionHeaders, versionHeaders } from '../journal/versions.js'
 import type { FoundRecord, RecordLookup } from '../log/read/record-lookup.js'
+import { thisClock } from '../runtime/due-alarm.js'
 import { Backlog } from './backlog.js'
 import type { DueKeys } from './due-keys.js'
 import { EntityLoader } from './entity-loader.js'
@@ -101,9 +102,18 @@ export class EntryTable {
   }
 
   /** Brings the item of a loaded key up to date. */
-  trackReminders({ key, memory, busyReminders }: Entry): void {
-    if (memory !== undefined)
-      this.due.setKey(key, memory.reminders?.next(busyReminders)?.dueMs ?? Number.POSITIVE_INFINITY)
+  trackReminders(entry: Entry): void {
+    const { key, memory, busyReminders } = entry
+    if (memory !== undefined && !this.#correctReminders(entry)) this.due.setKey(key, memory.dueMs(busyReminders))
+  }
+
+  /** Returns whether it had times that were chosen while the clock was ahead. */
+  #correctReminders(entry: Entry): boolean {
+    const { key, memory, busyReminders } = entry
+    if (!memory?.reminders?.correct(thisClock.dateMs(), busyReminders)) return false
+    entry.isChanged = true
+    this.due.setKey(key, memory.dueMs(busyReminders))
+    return true
   }
 
   /** The key's entry, which stays until `unpin`. */
@@ -155,10 +165,11 @@ export class EntryTable {
 
   #maybeDrop(entry: Entry): void {
     if (entry.holder !== undefined || entry.saves > 0 || entry.pins > 0 || isUnsaved(entry)) return
+    if (this.#correctReminders(entry)) return this.#save(entry)
     this.#entries.delete(entry.key)
     if (entry.memory === undefined || !this.#progress.checkpoint().hasControl) return
     // Its state's item takes over.
-    this.#index.setDue(entry.keyBytes, entry.memory.reminders?.next()?.dueMs ?? Number.POSITIVE_INFINITY)
+    this.#index.setDue(entry.keyBytes, entry.memory.dueMs())
     this.due.setKey(entry.key, Number.POSITIVE_INFINITY)
   }
 
@@ -166,6 +177,11 @@ export class EntryTable {
   #save(entry: Entry): void {
     if (this.#progress.failure() !== undefined) return
     const { keyBytes } = entry
+    const { keepDeletedMs } = this.#kind.settings
+    // An opening recognizes wrong times by the date of their state, which is about to be a right one.
+    this.#correctReminders(entry)
+    if (entry.memory!.isDeleted && keepDeletedMs !== undefined)
+      entry.memory!.expiresMs ??= thisClock.dateMs() + keepDeletedMs
     const at = this.#progress.eventsEnd()
     if (this.#plainHeaders?.at !== at) this.#plainHeaders = { at, ...this.#version }
     let stored: ReturnType<typeof stateRecord>

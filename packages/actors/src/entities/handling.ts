@@ -60,7 +60,7 @@ export function headersOf(
 }
 
 /** More than the headers of an event take together with a trace. */
-const TRACED_EVENT_BYTES_BESIDE = 2048
+export const TRACED_EVENT_BYTES_BESIDE = 2048
 
 /** Adds the active trace to the headers of a command's events, unless that could make them too large to store. */
 export function withTrace(

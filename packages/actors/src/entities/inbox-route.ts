@@ -5,9 +5,10 @@ import { invalid } from '../runtime/kernel/checks.js'
 import type { Kernel } from '../runtime/kernel/kernel.js'
 import { isActorRef } from '../runtime/kernel/ref.js'
 import type { Alarm } from '../runtime/timer-queue.js'
+import { isOutage } from './entity-errors.js'
 import type { EntityPartition, PartitionWriter, StoredRecord } from './entity-log.js'
 import type { AnswerHeaders } from './entity-state.js'
-import { encodeValue } from './entity-type.js'
+import { encodeValue, warn } from './entity-type.js'
 import type { InboxHeaders, InboxValue, Mark } from './messages.js'
 import { Call, Route } from './route.js'
 
@@ -147,6 +148,7 @@ export class InboxRoute extends Route {
   async #follow(signal: AbortSignal): Promise<void> {
     const { answers, inbox } = this.#log
     let offset: number | undefined
+    let reported: string | undefined
     while (!signal.aborted) {
       try {
         if (offset === undefined) {
@@ -172,6 +174,10 @@ export class InboxRoute extends Route {
         }
         if (code === 'OFFSET_OUT_OF_RANGE') return this.#refuseAll(answersGone(error))
         if (code === 'CLOSED' || code === 'UNKNOWN_TOPIC') return this.#refuseAll(error)
+        if (!isOutage(error) && String(error) !== reported) {
+          reported = String(error)
+          warn(`messages to entities wait, because the answers in ${answers.name} cannot be read`, error)
+        }
         await new Promise<void>((resolve) => this.kernel.setAlarm(AGAIN_MS, resolve))
       }
     }

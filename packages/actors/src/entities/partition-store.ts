@@ -13,8 +13,8 @@ import type { AnswerHeaders, EventHeaders } from './entity-state.js'
 import { type EntityType, keyText } from './entity-type.js'
 import type { Entry } from './entry.js'
 import { EntryTable } from './entry-table.js'
-import { earliestOf } from './reminder-set.js'
-import { CHECKPOINT_KEY, type Checkpoint, encodeCheckpoint, isRedriven, readStates } from './states.js'
+import { earliestOf, SKEW_MS_MAX } from './reminder-set.js'
+import { CHECKPOINT_KEY, type Checkpoint, type CrashMarks, encodeCheckpoint, isRedriven, readStates } from './states.js'
 import { Trimmer } from './trimming.js'
 import { TurnWriter } from './turn-writer.js'
 
@@ -134,7 +134,7 @@ export class PartitionStore {
         moveTo(offset + 1)
         if (what === 'answers') this.#trimmer.answers.add(key, record.bytes, offset + 1)
         if (key === null || isRedriven(record)) continue
-        if (what === 'events') this.#noteReplayed(key, record.headers, forgotten)
+        if (what === 'events') this.#noteReplayed(key, record, forgotten)
         else if (forgotten.size > 0 && isForgotten(record, forgotten.get(keyText(key)))) continue
         // An answer without an id only ends what the key's events have begun.
         const isWanted =
@@ -153,13 +153,16 @@ export class PartitionStore {
     moveTo(end)
   }
 
-  #noteReplayed(key: Uint8Array, headers: EventHeaders | null, forgotten: Map<string, number>): void {
+  #noteReplayed(key: Uint8Array, record: StoredRecord, forgotten: Map<string, number>): void {
+    const headers: EventHeaders | null = record.headers
     // The states know the version, unless they were deleted, or are older than the events as in a backup.
     requireKnownVersion(this.#kind.options, versionOf(headers), this.#log.events.name)
     if (headers?.reminders === undefined && headers?.deleted === undefined) return
     this.#claimControl()
-    if (headers.deleted === undefined) this.entries.due.lowerKey(keyText(key), earliestOf(headers.reminders!))
-    else if (headers.deleted > this.#checkpoint.answers) forgotten.set(keyText(key), headers.deleted)
+    if (headers.deleted === undefined) {
+      const isDatedAhead = record.timestamp > Date.now() + SKEW_MS_MAX
+      this.entries.due.lowerKey(keyText(key), isDatedAhead ? 0 : earliestOf(headers.reminders!))
+    } else if (headers.deleted > this.#checkpoint.answers) forgotten.set(keyText(key), headers.deleted)
   }
 
   #claimVersion(): Promise<void> | undefined {
@@ -181,6 +184,17 @@ export class PartitionStore {
     if (this.#checkpoint.hasControl) return
     this.#checkpoint = { ...this.#checkpoint, hasControl: true }
     this.#events.holdUntil(this.#appendCheckpoint())
+  }
+
+  get marks(): CrashMarks | undefined {
+    return this.#checkpoint.marks
+  }
+
+  /** Resolves when they are durable. */
+  storeMarks(marks: CrashMarks | undefined): Promise<void> {
+    const { marks: _earlier, ...checkpoint } = this.#checkpoint
+    this.#checkpoint = marks === undefined ? checkpoint : { ...checkpoint, marks }
+    return this.#appendCheckpoint()
   }
 
   /** The decision is settled when its events, which `values` has, are durable and in the entry's memory; or with why they may not be. */
@@ -220,7 +234,8 @@ export class PartitionStore {
         this.entries.takeBacklog(entry)
         entry.events = [...(entry.events ?? []), { offset, timestamp, key, headers, value: null, bytes: null }]
       } else {
-        if (headers.deleted !== undefined) entry.memory.forget(initialState(this.#kind))
+        if (headers.deleted !== undefined)
+          entry.memory.forget(initialState(this.#kind), this.#kind.log.isShared ? timestamp : undefined)
         entry.memory.noteEvents(headers, [], entry.memory.state, timestamp)
         entry.isChanged = true
       }

@@ -9,6 +9,7 @@ import { isOutage } from './entity-errors.js'
 import { Firing } from './entity-reminders.js'
 import { warn } from './entity-type.js'
 import type { Entry } from './entry.js'
+import { SKEW_MS_MAX } from './reminder-set.js'
 
 /** So many keys are looked at before other messages get their turn, and the disk has to catch up. */
 const LOOKS_AT_ONCE = 256
@@ -26,7 +27,13 @@ interface Target extends Home {
 /** Owned by the shard. Invariant: the alarm is set to the first item, unless `#isPaused`. */
 export class ReminderDriver {
   readonly #shard: Target
-  readonly #alarm = new DueAlarm(thisClock, () => void this.#run())
+  readonly #alarm = new DueAlarm(
+    thisClock,
+    () => void this.#run(),
+    (byMs) => {
+      if (byMs > SKEW_MS_MAX) this.#shard.store.entries.due.bringForward(byMs)
+    },
+  )
   /** Reminders that were given to their entities and are not over. `awakeMax` bounds them, because each keeps its entity active. */
   #running = 0
   #isLooking = false
@@ -121,6 +128,7 @@ export class ReminderDriver {
   /** One reminder at a time, so that those of other keys that were due earlier come between. */
   #fire(entry: Entry): void {
     const shard = this.#shard
+    if (entry.memory!.maybeExpire(thisClock.dateMs())) entry.isChanged = true
     const next = entry.memory!.reminders?.next(entry.busyReminders)
     const mayFire = !this.#isClosed && !shard.isClosing && !shard.isDeleting(entry.key)
     if (next !== undefined && next.dueMs <= thisClock.dateMs() && mayFire) {

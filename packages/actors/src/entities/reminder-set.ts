@@ -1,19 +1,29 @@
 // The durable reminders of one entity, and their stored form. Pure.
 
 import { backoffMs } from '@walrus-log/core'
+import type { ReminderTime } from '../journal/journal-store.js'
 import { unpack } from '../log/values/msgpack.js'
 import { encodeValue } from './entity-type.js'
 
-/** As it is stored. The last two are there once its handler has failed. `everyMs` is 0 unless it is repeated. */
+/** As it is stored. `everyMs` is 0 unless it is repeated. `failures` and `retryMs` are set once its handler has failed. Earlier releases ignore `flags`. */
 export type Reminder = readonly [
   name: string,
   atMs: number,
   everyMs: number,
   method: string,
   packedArgs: Uint8Array,
-  failures?: number,
-  retryMs?: number,
+  failures?: number | undefined,
+  retryMs?: number | undefined,
+  flags?: number,
 ]
+
+/** `atMs` was at most one period away when it was chosen. */
+const WITHIN_PERIOD = 1
+/** Its handler has ended the thread. */
+const CRASHED = 2
+
+/** A clock that goes back by less than this only delays reminders. The clocks of a cluster's processes may differ by as much. */
+export const SKEW_MS_MAX = 60_000
 
 /** Sets a reminder, or removes the one of that name. Applying a command's changes twice is harmless, so each of its events has them all. */
 export type ReminderChange = Reminder | readonly [name: string]
@@ -37,10 +47,14 @@ export interface PendingReminder {
 /** The pause after a handler's first failure. It doubles with each further one. */
 const RETRY_MS = 1_000
 const RETRY_MS_MAX = 60_000
+/** The pause after a crash. Each attempt may cost all entities of the thread a restart. */
+const CRASHED_RETRY_MS = 3_600_000
 
 export const isReminder = (change: ReminderChange): change is Reminder => change.length > 1
 
 export const dueMsOf = (reminder: Reminder): number => reminder[6] ?? reminder[1]
+
+export const hasCrashed = (reminder: Reminder): boolean => ((reminder[7] ?? 0) & CRASHED) !== 0
 
 export const retryPauseMs = (failures: number): number => backoffMs(failures - 1, RETRY_MS, RETRY_MS_MAX)
 
@@ -49,15 +63,41 @@ export function bytesOf(change: ReminderChange | undefined): number {
   return change !== undefined && isReminder(change) ? 32 + change[0].length + change[3].length + change[4].length : 0
 }
 
+export function newReminder(
+  name: string,
+  { atMs, everyMs }: ReminderTime,
+  method: string,
+  args: Uint8Array,
+  nowMs: number,
+): Reminder {
+  if (everyMs === 0 || atMs > nowMs + everyMs) return [name, atMs, everyMs, method, args]
+  return [name, atMs, everyMs, method, args, undefined, undefined, WITHIN_PERIOD]
+}
+
 /** What a handled reminder leaves: nothing, or its first period after now. So missed periods become one, and none is handled twice. */
 export function afterSuccess([name, atMs, everyMs, method, args]: Reminder, nowMs: number): ReminderChange {
   if (everyMs === 0) return [name]
   const periods = Math.max(Math.floor((nowMs - atMs) / everyMs), 0) + 1
-  return [name, atMs + periods * everyMs, everyMs, method, args]
+  return [name, atMs + periods * everyMs, everyMs, method, args, undefined, undefined, WITHIN_PERIOD]
 }
 
-export function afterFailure([name, atMs, everyMs, method, args, failures = 0]: Reminder, nowMs: number): Reminder {
-  return [name, atMs, everyMs, method, args, failures + 1, Math.max(nowMs, atMs) + retryPauseMs(failures + 1)]
+export function afterFailure(reminder: Reminder, nowMs: number, isCrash = false): Reminder {
+  const [name, atMs, everyMs, method, args, before, , flags = 0] = reminder
+  const failures = (before ?? 0) + 1
+  const retryMs = Math.max(nowMs, atMs) + (isCrash ? CRASHED_RETRY_MS : retryPauseMs(failures))
+  return [name, atMs, everyMs, method, args, failures, retryMs, isCrash ? flags | CRASHED : flags & ~CRASHED]
+}
+
+/** The same reminder, unless its next period or its retry is further away than it can have been chosen. A period keeps its rhythm. */
+function corrected(reminder: Reminder, nowMs: number): Reminder {
+  if (reminder.length <= 5) return reminder
+  const [name, atMs, everyMs, method, args, failures, retryMs, flags = 0] = reminder
+  const isAhead = (flags & WITHIN_PERIOD) !== 0 && atMs > nowMs + everyMs + SKEW_MS_MAX
+  const rightMs = isAhead ? atMs - (Math.ceil((atMs - nowMs) / everyMs) - 1) * everyMs : atMs
+  const pauseMsMax = hasCrashed(reminder) ? CRASHED_RETRY_MS : RETRY_MS_MAX
+  const isRetryAhead = retryMs != null && retryMs > Math.max(nowMs, rightMs) + pauseMsMax + SKEW_MS_MAX
+  if (!isAhead && !isRetryAhead) return reminder
+  return [name, rightMs, everyMs, method, args, failures, isRetryAhead ? Math.max(nowMs, rightMs) : retryMs, flags]
 }
 
 export const packChanges = (changes: readonly ReminderChange[]): Uint8Array => encodeValue(changes)
@@ -110,6 +150,18 @@ export class ReminderSet {
     return first && { reminder: first, dueMs: dueMsOf(first) }
   }
 
+  /** Corrects the times that were chosen while the clock was ahead, except of busy reminders. Returns whether there were any. */
+  correct(nowMs: number, busy?: { has(name: string): boolean }): boolean {
+    let isChanged = false
+    for (const reminder of this.#byName.values()) {
+      const right = corrected(reminder, nowMs)
+      if (right === reminder || busy?.has(reminder[0])) continue
+      this.#byName.set(reminder[0], right)
+      isChanged = true
+    }
+    return isChanged
+  }
+
   pack(): Uint8Array {
     return packChanges([...this.#byName.values()])
   }
@@ -119,7 +171,7 @@ export class ReminderSet {
     const shown = (reminder: Reminder): PendingReminder => {
       const [name, , everyMs, method, args, failures] = reminder
       const pending = { name, at: dueMsOf(reminder), method, args: unpack(args) as unknown[] }
-      return { ...pending, ...(everyMs > 0 && { everyMs }), ...(failures !== undefined && { failures }) }
+      return { ...pending, ...(everyMs > 0 && { everyMs }), ...(failures != null && { failures }) }
     }
     return [...this.#byName.values()].map(shown).sort((one, other) => one.at - other.at)
   }

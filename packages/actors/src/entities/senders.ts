@@ -4,12 +4,13 @@ import { partitionOfKey } from '../log/append/partitioner.js'
 import type { Topic } from '../log/topic.js'
 import type { Asker } from '../runtime/kernel/asks.js'
 import { checkDelay, checkNames, checkShortText, checkSignal, invalid } from '../runtime/kernel/checks.js'
+import { toError } from '../runtime/kernel/errors.js'
 import type { Kernel } from '../runtime/kernel/kernel.js'
 import { ASK_TIMEOUT_MS } from '../runtime/kernel/post-office.js'
 import type { AskOptions } from '../runtime/kernel/ref.js'
 import { defineFace } from '../runtime/kernel/ref-methods.js'
 import { isTracing } from '../runtime/tracing/active-context.js'
-import { traceAsk } from '../runtime/tracing/messages.js'
+import { entityAttributes, traceAsk } from '../runtime/tracing/messages.js'
 import type { Subscription } from '../subscription/subscription.js'
 import { senderOf } from './deadlocks.js'
 import { DELETE_METHOD } from './deleted.js'
@@ -185,7 +186,7 @@ class KeyRef implements EntityRef<object> {
   }
 
   #requestInTrace(method: string, args: unknown[], mark: Mark, options: EntityAskOptions): Promise<unknown> {
-    const attributes = { 'messaging.walrus.entity.type': this.#senders.topic }
+    const attributes = entityAttributes(this.#senders.topic, this.key)
     return traceAsk(method, () => this.#request(method, args, mark, options), attributes)
   }
 
@@ -213,8 +214,10 @@ class KeyRef implements EntityRef<object> {
       reject: (error) => {
         const { code, field } = error as Partial<WalrusError>
         // The entity's thread has counted a message without a handler.
-        if (code !== 'UNKNOWN_MESSAGE' && field !== 'answer')
-          this.#senders.routes.kernel.deadLetters.add('stopped', method)
+        if (code === 'UNKNOWN_MESSAGE' || field === 'answer') return
+        const { topic, routes } = this.#senders
+        routes.kernel.deadLetters.add('stopped', method)
+        if (code !== 'CLOSED') routes.kernel.reportUnnoticed('failed', `/entities:${topic}/${this.key}`, toError(error))
       },
     }
     this.#route.send(this.key, method, args, undefined, nobody, Number.POSITIVE_INFINITY)

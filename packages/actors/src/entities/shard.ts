@@ -12,13 +12,16 @@ import { stoppedError, toError } from '../runtime/kernel/errors.js'
 import { type FilledOptions, fillOptions, OPTIONS_OF_DEFINITIONS } from '../runtime/kernel/options.js'
 import type { KernelParts } from '../runtime/kernel/parts.js'
 import type { Alarm } from '../runtime/timer-queue.js'
+import { entityAttributes } from '../runtime/tracing/messages.js'
+import type { Attributes } from '../runtime/tracing/open-telemetry.js'
+import { CrashGuard } from './crash-guard.js'
 import { DELETE_METHOD } from './deleted.js'
 import { Deletions } from './deletions.js'
 import type { Drainable, OpenWork } from './drain.js'
 import { ENTITY_MAILBOX_BYTES, Entity, type Home } from './entity.js'
 import type { StoredRecord } from './entity-log.js'
 import { Firing } from './entity-reminders.js'
-import { type EntityType, encodeValue, keeperName, keyText } from './entity-type.js'
+import { type EntityType, encodeValue, keeperName, keyText, warn } from './entity-type.js'
 import { InboxOrder } from './inbox-order.js'
 import { LocalAnswers } from './local-answers.js'
 import { type InboxHeaders, type InboxValue, Message, messagesOf } from './messages.js'
@@ -46,6 +49,7 @@ class Shard implements MessageRouter, Home, Drainable {
   readonly kind: EntityType
   readonly store: PartitionStore
   readonly answers: LocalAnswers
+  readonly guard: CrashGuard
   readonly #cell: Cell
   readonly #args: ShardArgs
   readonly #definition: AnyDefinition
@@ -70,6 +74,16 @@ class Shard implements MessageRouter, Home, Drainable {
     this.#args = args
     const clockAndChance = { nowMs: () => services.nowMs(), random: () => services.random() }
     this.store = new PartitionStore(kind, partition, clockAndChance, (error) => this.fail(error))
+    this.guard = new CrashGuard({
+      kernel,
+      log: kind.log.partitions[partition],
+      store: (marks) => this.store.storeMarks(marks),
+      onRefused: (message, error) => {
+        const outcome =
+          message instanceof Firing ? `the reminder '${message.name}' is postponed` : 'a message is refused'
+        warn(`entity ${JSON.stringify(message.key)} of ${kind.log.name}: ${outcome}`, error)
+      },
+    })
     this.#passivation = new Passivation(kernel, kind.settings, () => this.store.entries.rest())
     const setUp = setUpJournaled(kind.options, ({ name }) => this.store.entries.entryOf(name).holder as Entity)
     // Handlers that wait must not keep out the messages that they wait for. The entity bounds them by their bytes.
@@ -105,6 +119,7 @@ class Shard implements MessageRouter, Home, Drainable {
     const { log } = this.kind
     const { partition, onOpen } = this.#args
     await this.store.open()
+    this.guard.open(this.store.marks)
     if (log.isShared) this.store.inboxEnd = (await log.partitions[partition].inbox.ends()).next
     if (this.isClosing) return
     if (log.isShared) this.#followInbox().catch((error) => this.fail(toError(error)))
@@ -132,6 +147,7 @@ class Shard implements MessageRouter, Home, Drainable {
     this.#passivation.close()
     this.#backlogAlarm?.cancel()
     await this.#opening
+    this.guard.close()
     await this.store.close(end.reason === 'stopped' && this.#cell.end === end)
   }
 
@@ -148,6 +164,10 @@ class Shard implements MessageRouter, Home, Drainable {
   onThere(): void {}
 
   onThreadEnded(): void {}
+
+  describeChild({ name }: Cell): Attributes {
+    return entityAttributes(this.kind.log.name, name!)
+  }
 
   spawn(key: string): Cell {
     return this.kernel.spawner.spawnKeyed(this.#cell, this.#definition, key, this.kind.settings.args, this.#options)
@@ -183,7 +203,9 @@ class Shard implements MessageRouter, Home, Drainable {
     if (!this.#order.admits(headers) || (this.#isDraining && !isNested)) return
     const [method, args, mark] = record.value as InboxValue
     const bytes = bytesOfCopied(record.bytes!.length)
-    this.take(new Message(keyText(record.key!), method, args, mark, bytes, undefined, call).from(headers))
+    const message = new Message(keyText(record.key!), method, args, mark, bytes, undefined, call).from(headers)
+    if (isNested) this.guard.noteNested(message)
+    this.take(message)
   }
 
   /** Tells senders the epoch. A greeting that is already queued is appended after all that their messages could know. */

@@ -42,6 +42,11 @@ export class StateIndex {
     this.#dueStates.add(offset, dueMs)
   }
 
+  /** `isDatedAhead`: the batch was written while the clock was ahead, so its states are looked at without delay. */
+  endBatch(isDatedAhead: boolean): void {
+    this.#dueStates?.endBatch(isDatedAhead)
+  }
+
   /** The opening has read all records. */
   endReading(): void {
     if (this.#dueStates !== undefined) this.due.loadStates(this.#dueStates.keep(this.#table))

@@ -4,6 +4,7 @@ import type { KeyVisitor } from '../log/read/batch.js'
 import type { LogPartition, StoredRecord } from './entity-log.js'
 import type { EntityState, StateHeaders } from './entity-state.js'
 import { type EntityType, encodeValue, keyText } from './entity-type.js'
+import { SKEW_MS_MAX } from './reminder-set.js'
 import { StateIndex } from './state-index.js'
 import type { TurnWriter } from './turn-writer.js'
 
@@ -21,6 +22,17 @@ export interface Checkpoint extends Position {
   version?: number | undefined
   /** The partition may have reminders or deletions. */
   hasControl?: true
+  /** Set while a shard watches for a crash. Earlier releases keep it, and ignore it. */
+  marks?: CrashMarks
+}
+
+/** See `crash-guard.ts`. The numbers identify messages. */
+export interface CrashMarks {
+  running: number[]
+  /** The one of them that was started alone. */
+  alone?: number | undefined
+  /** How many crashes each suspect has been part of. */
+  crashes: [token: number, count: number][]
 }
 
 /** Earlier releases would misread a partition that has a version, reminders or deletions. They fail to open it, because `behind` has another name then. */
@@ -50,6 +62,7 @@ export async function readStates(
   let found: Checkpoint = { events: 0, answers: 0, behind: [] }
   let isAhead = false
   let checkpointAt = -1
+  const futureMs = Date.now() + SKEW_MS_MAX
   const visit: KeyVisitor = (bytes, at, length, offset, headersLength, hasValue) => {
     if (length > 0 && bytes[at] === CHECKPOINT_KEY[0]) checkpointAt = offset
     else index.noteRead(bytes, at, length, offset, headersLength, hasValue)
@@ -58,6 +71,7 @@ export async function readStates(
   for await (const batch of states.read(0)) {
     checkpointAt = -1
     const last = batch.visitKeys(visit)
+    index.endBatch(last !== undefined && last.timestamp > futureMs)
     if (checkpointAt >= 0) found = checkpointOf([...batch].find(({ offset }) => offset === checkpointAt)!)
     // `at` grows within a batch.
     if (last !== undefined && atOf(last) > eventsEnd) isAhead = true
@@ -127,7 +141,9 @@ export function stateRecord(
   const headers = done === undefined ? plain : { ...plain, done }
   if (due !== undefined) return { headers: { due, ...headers, reminders: reminders! }, value }
   if (!memory.isDeleted) return { headers, value }
-  return done === undefined ? { headers, value: null } : { headers: { ...headers, deleted: true }, value }
+  if (done === undefined) return { headers, value: null }
+  const { expiresMs } = memory
+  return { headers: { ...(expiresMs !== undefined && { due: expiresMs }), ...headers, deleted: true }, value }
 }
 
 /** One key's records between two offsets, in memory of their own. */

@@ -4,8 +4,9 @@
 import { traces, tracing } from '../journal/tracing.js'
 import type { Cell } from '../runtime/kernel/cell.js'
 import { IncarnationContext } from '../runtime/kernel/context.js'
+import { toError } from '../runtime/kernel/errors.js'
 import type { KernelParts } from '../runtime/kernel/parts.js'
-import { relayWarnings, warnAtFailure } from '../runtime/threads/thread-warnings.js'
+import { relayWarnings, reportedErrors, warnAtFailure } from '../runtime/threads/thread-warnings.js'
 import { WARNING_CODE, warn } from './entity-type.js'
 
 /** The runners of this thread, with the topics of their entity types. */
@@ -47,7 +48,9 @@ function onUncaught(error: Error, origin: NodeJS.UncaughtExceptionOrigin): void 
   const life = traces.getStore()?.life
   if (life?.isEntity) {
     warn(`the entity ${JSON.stringify(life.name)} has left an error uncaught`, error)
-    life.fail(error)
+    const failure = toError(error)
+    reportedErrors.add(failure)
+    life.fail(failure)
   } else if (origin === 'unhandledRejection' && hasOnlyRunners()) {
     // Handlers that begin from now on are traced.
     tracing.isOn = true

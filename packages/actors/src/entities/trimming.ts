@@ -1,6 +1,7 @@
 // Decides which events, answers and inbox messages of a partition are deleted after a checkpoint.
 
-import { isDenial } from '@walrus-log/core'
+import { systemErrorCode } from '@walrus-log/core'
+import { isOutage } from './entity-errors.js'
 import type { EntityPartition } from './entity-log.js'
 import { type EntityType, warn } from './entity-type.js'
 import type { Checkpoint, Position } from './states.js'
@@ -70,7 +71,8 @@ export class Trimmer {
   readonly inbox: TrimDelay
   readonly #kind: EntityType
   readonly #log: EntityPartition
-  #hasWarned = false
+  /** The code of the last failure that was reported. */
+  #reported: string | undefined
 
   constructor(kind: EntityType, log: EntityPartition) {
     this.#kind = kind
@@ -106,10 +108,10 @@ export class Trimmer {
       if (befores[what] > 0) this.#log[what].trim(befores[what]).catch(this.#onFailed)
   }
 
-  /** No later trim makes up for one that is denied. */
   readonly #onFailed = (error: unknown): void => {
-    if (!isDenial(error) || this.#hasWarned) return
-    this.#hasWarned = true
+    const code = systemErrorCode(error)
+    if (isOutage(error) || code === 'CLOSED' || code === 'UNKNOWN_TOPIC' || code === this.#reported) return
+    this.#reported = code
     warn(`the topics of the entities of ${this.#kind.log.name} keep growing, because they cannot be trimmed`, error)
   }
 }

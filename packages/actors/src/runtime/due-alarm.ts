@@ -29,10 +29,15 @@ export const thisClock: DueClock = {
 export class DueAlarm {
   readonly #clock: DueClock
   readonly #ring: (nowMs: number) => void
+  readonly #onSetBack: ((byMs: number) => void) | undefined
   #dueMs = Number.POSITIVE_INFINITY
+  /** The latest date that it has seen since the last check. */
+  #latestMs = Number.NEGATIVE_INFINITY
   #timer: { cancel(): void } | undefined
 
-  constructor(clock: DueClock, ring: (nowMs: number) => void) {
+  /** `onSetBack` is called, like `ring`, when the alarm is set and finds that the clock has gone back. */
+  constructor(clock: DueClock, ring: (nowMs: number) => void, onSetBack?: (byMs: number) => void) {
+    this.#onSetBack = onSetBack
     this.#clock = clock
     this.#ring = ring
   }
@@ -53,18 +58,23 @@ export class DueAlarm {
   }
 
   #sleep(nowMs: number): void {
+    this.#latestMs = Math.max(this.#latestMs, nowMs)
     const ms = Math.min(Math.max(Math.ceil(this.#dueMs - nowMs), 0), this.#clock.recheckMs ?? RECHECK_MS)
     this.#timer = this.#clock.after(ms, this.#check)
   }
 
   readonly #check = (): void => {
     const nowMs = this.#clock.dateMs()
+    const backMs = this.#latestMs - nowMs
+    this.#latestMs = nowMs
     if (nowMs < this.#dueMs) {
       this.#sleep(nowMs)
+      if (backMs > 0) this.#onSetBack?.(backMs)
       return
     }
     this.#timer = undefined
     this.#dueMs = Number.POSITIVE_INFINITY
+    if (backMs > 0) this.#onSetBack?.(backMs)
     this.#ring(nowMs)
   }
 }

@@ -9,6 +9,7 @@ import { toError } from '../runtime/kernel/errors.js'
 import type { ActorRef } from '../runtime/kernel/ref.js'
 import { withinDeadline } from '../runtime/system/deadline.js'
 import type { SubscriptionSnapshot, SubscriptionStats } from '../runtime/system/snapshot.js'
+import { emitWarning } from '../runtime/threads/thread-warnings.js'
 import { clearTimeout, setTimeout } from '../runtime/timers.js'
 import { isTracing } from '../runtime/tracing/active-context.js'
 import { traceProcessing } from '../runtime/tracing/records.js'
@@ -194,7 +195,7 @@ export class ActorSubscription<Value> implements Subscription<Value> {
       // What is handled and could not be committed is redelivered.
       if (this.#end!.reason === 'stopped') this.#end = endOf(error)
     })
-    return this.#end!
+    return reported(this.#end!, this.#topic, this.group)
   }
 
   /** Resolves when all of them are handled, or when it is over. What is not handled is put back, also where this throws. */
@@ -327,6 +328,15 @@ function isWorthRetrying(error: unknown): boolean {
 export function endOf(error: Error): SubscriptionEnd {
   const isClosed = error instanceof WalrusError && error.code === 'CLOSED'
   return { reason: isClosed ? 'closed' : 'failed', error }
+}
+
+/** Warns of a failure, because few applications await `ended`. */
+export function reported(end: SubscriptionEnd, topic: string, group: string): SubscriptionEnd {
+  const error = end.reason === 'failed' ? end.error : end.actor?.error
+  if (error === undefined) return end
+  const words = `the subscription of group ${group} to topic ${topic} has ended, and delivers no more records: ${String(error)}`
+  emitWarning({ words, code: 'WALRUS_SUBSCRIPTION_FAILED' })
+  return end
 }
 
 function cut<Value>(records: readonly LogRecord<Value>[], batch: number): SubscribedRecord<Value>[][] {

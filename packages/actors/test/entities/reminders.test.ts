@@ -1,9 +1,12 @@
 import { describe, expect, expectTypeOf, onTestFinished, test, vi } from 'vitest'
-import { type ReminderOptions, type Reminders, withTestKit } from '#actors/index.js'
+import { defineJournaledActor, type ReminderOptions, type Reminders, Walrus, withTestKit } from '#actors/index.js'
+import { thisClock } from '#actors/runtime/due-alarm.js'
+import { temporaryDirectory } from '../log/fixture.js'
 import { type Diary, diaryOf } from './reminding.js'
 
 const START_MS = Date.UTC(2030, 0, 1)
 const HOUR_MS = 3_600_000
+const YEAR_MS = 365 * 24 * HOUR_MS
 
 function muteWarnings(): string[] {
   const warnings: string[] = []
@@ -11,6 +14,58 @@ function muteWarnings(): string[] {
   onTestFinished(() => spy.mockRestore())
   return warnings
 }
+
+/** Runs `work` while the kit's date is a year ahead. */
+async function aYearAhead(work: () => Promise<void>): Promise<void> {
+  const { dateMs } = thisClock
+  const right = Date
+  globalThis.Date = new Proxy(right, {
+    get: (date, name) => (name === 'now' ? () => right.now() + YEAR_MS : Reflect.get(date, name)),
+  })
+  try {
+    expect(dateMs()).toBe(right.now() + YEAR_MS)
+    await work()
+  } finally {
+    globalThis.Date = right
+  }
+}
+
+test("a subscription's retry that was set while the clock was ahead is due within the longest pause", () =>
+  withTestKit(async (kit) => {
+    const { open, seen, rung } = diaryOf()
+    const subscribe = async (): Promise<void> => {
+      await kit.walrus.subscribe('notes', await open(kit.walrus), { group: 'g', method: 'ring', commitEvery: 1 })
+    }
+    await (await kit.walrus.topic('notes', { codec: 'utf8' })).producer().append('note', { key: 'a' })
+    await aYearAhead(async () => {
+      seen.isBroken = true
+      await subscribe()
+      await kit.advance(1_000)
+      await kit.restart()
+    })
+    Object.assign(seen, { isBroken: false, rings: [] })
+    await subscribe()
+    await kit.advance(31_000)
+    expect(rung()).toHaveLength(1)
+  }))
+
+test('a tell that fails warns with the cause', async () => {
+  const warnings = muteWarnings()
+  await using walrus = await Walrus.open(temporaryDirectory(), { writerThreadsMax: 1 })
+  const diary = (await diaryOf().open(walrus)).get('a')
+  diary.tell.setAndFail('x')
+  await diary.ask.with({ timeout: 60_000 }).notes()
+  expect(warnings).toEqual([expect.stringMatching(/diaries\/a has failed.*told to fail/)])
+})
+
+test('a subscription that fails warns with the cause', () =>
+  withTestKit(async (kit) => {
+    const warnings = muteWarnings()
+    await (await kit.walrus.topic('notes', { codec: 'utf8' })).producer().append('without a key')
+    await kit.walrus.subscribe('notes', await diaryOf().open(kit.walrus), { group: 'g' })
+    await kit.advance(1_000)
+    expect(warnings).toEqual([expect.stringMatching(/group g to topic notes has ended.*has no string key/)])
+  }))
 
 describe('a reminder', () => {
   test('activates its passivated entity when it is due, and a restart activates none', () =>
@@ -107,6 +162,83 @@ describe('a reminder', () => {
       await (await open(kit.walrus)).get('a').ask.notes()
       await kit.advance(3.5 * HOUR_MS)
       expect(rung()).toEqual(['tick', 'tick', 'tick'])
+    }))
+
+  test.each(['restart', 'crash', 'no restart', 'passivation'] as const)(
+    'that ran or failed while the clock was ahead runs again within its period (%s)',
+    (end) =>
+      withTestKit(async (kit) => {
+        muteWarnings()
+        const { open, seen, rung } = diaryOf()
+        const options = { idleMs: end === 'passivation' ? 500 : HOUR_MS }
+        const diaries = await open(kit.walrus, options)
+        await diaries.get('a').ask.set('tick', { everyMs: 20_000 })
+        await diaries.get('a').ask.set('far', { everyMs: 1_000, afterMs: 2 * YEAR_MS })
+        await aYearAhead(async () => {
+          await kit.advance(21_000)
+          seen.isBroken = true
+          await diaries.get('b').ask.set('failed', { at: START_MS })
+          await kit.advance(1_500)
+          if (end === 'restart' || end === 'crash') await kit[end]()
+        })
+        await open(kit.walrus, options)
+        expect(new Set(rung())).toEqual(new Set(['tick', 'failed']))
+        Object.assign(seen, { isBroken: false, rings: [] })
+        await kit.advance(41_000)
+        expect(new Set(rung())).toEqual(new Set(['tick', 'failed']))
+      }),
+  )
+
+  test('that ends its process is postponed for an hour, and then costs one crash', () =>
+    withTestKit(async (kit) => {
+      const warnings = muteWarnings()
+      let hasCrashed = false
+      const crash = (): Promise<void> => {
+        hasCrashed = true
+        return new Promise(() => {})
+      }
+      const { open, rung } = diaryOf({ onRing: (note) => (note === 'bad' ? crash() : undefined) })
+      const crashesIn = async (ms: number): Promise<number> => {
+        let crashes = 0
+        for (const untilMs = Date.now() + ms; Date.now() < untilMs && crashes < 10; hasCrashed = false) {
+          await kit.advance(ms / 100)
+          if (!hasCrashed) continue
+          crashes++
+          await kit.crash()
+          await open(kit.walrus)
+        }
+        return crashes
+      }
+      const diaries = await open(kit.walrus)
+      await diaries.get('a').ask.set('bad', { afterMs: 1_000 })
+      await diaries.get('b').ask.set('good', { afterMs: 1_000 })
+      expect(await crashesIn(20_000)).toBe(4)
+      expect(rung()).toContain('good')
+      expect(warnings).toContainEqual(expect.stringContaining("the reminder 'bad' is postponed"))
+      expect([await crashesIn(HOUR_MS - 60_000), await crashesIn(120_000)]).toEqual([0, 1])
+    }))
+
+  test('is stored with the events that precede it after an await', () =>
+    withTestKit(async (kit) => {
+      const definition = defineJournaledActor<{ hold(): void; release(): void }, number, number>({
+        initial: 0,
+        apply: (sum, event) => sum + event,
+        commands: (_context, { persist, remind }) => ({
+          async hold() {
+            await kit.sleep(1)
+            const persisted = persist(1)
+            remind('expiry', { afterMs: HOUR_MS }).release()
+            await persisted
+          },
+          release: () => persist(-1),
+        }),
+      })
+      const holds = await kit.walrus.entities(definition, { topic: 'holds', partitions: 1 })
+      await kit.until(holds.get('a').ask.hold())
+      const headers: unknown[] = []
+      for await (const batch of (await kit.walrus.topic('holds')).read())
+        for (const record of batch) headers.push(record.headers)
+      expect(headers).toMatchObject([{ reminders: expect.any(Uint8Array) }])
     }))
 
   test('whose handler throws is retried with a backoff that outlasts a crash', () =>
@@ -237,6 +369,31 @@ describe('a deletion', () => {
       await diaries.delete('a')
       expect(await diaries.get('a').ask.notes()).toEqual([])
     }))
+
+  test.each(['settle', 'restart'] as const)('leaves nothing of a subscribed key after keepDeletedMs (%s)', (then) =>
+    withTestKit(async (kit) => {
+      const { open } = diaryOf()
+      const options = { keepDeletedMs: HOUR_MS }
+      const hasState = async (): Promise<boolean | undefined> => {
+        let isStored: boolean | undefined
+        for await (const batch of (await kit.walrus.topic('diaries.states')).read())
+          for (const { key, bytes } of batch) if (key!.join() === '97') isStored = bytes !== null
+        return isStored
+      }
+      const topic = await kit.walrus.topic<string>('notes', { codec: 'utf8' })
+      await topic.producer().append('note', { key: 'a' })
+      const diaries = await open(kit.walrus, options)
+      await kit.walrus.subscribe(topic, diaries, { group: 'g' })
+      await kit.advance(1_000)
+      await diaries.delete('a')
+      await kit[then]()
+      await open(kit.walrus, options)
+      await kit.advance(HOUR_MS - 1_000)
+      expect(await hasState()).toBe(true)
+      await kit.advance(2_000)
+      expect(await hasState()).toBe(false)
+    }),
+  )
 
   test("does not let a subscription's records be handled again", () =>
     withTestKit(async (kit) => {

@@ -28,10 +28,12 @@ interface DiaryOptions {
   reentrant?: boolean
   /** Sets this reminder in `onStart`. */
   tickMs?: number
+  /** A promise that it returns takes the place of the handler's event. */
+  onRing?: (note: string) => Promise<void> | undefined
 }
 
 /** Keeps notes. It runs in the test's thread, which so sees what it does, and can break it. */
-export function diaryOf({ wait = async () => {}, reentrant, tickMs }: DiaryOptions = {}) {
+export function diaryOf({ wait = async () => {}, reentrant, tickMs, onRing }: DiaryOptions = {}) {
   const seen = { starts: 0, rings: [] as { note: string; atMs: number }[], isBroken: false, isUnreadable: false }
   const definition = defineJournaledActor<Diary, string[], string>({
     initial: [],
@@ -74,7 +76,7 @@ export function diaryOf({ wait = async () => {}, reentrant, tickMs }: DiaryOptio
       ring(note) {
         seen.rings.push({ note, atMs: Date.now() })
         if (seen.isBroken) throw new Error('broken')
-        return persist(note)
+        return onRing?.(note) ?? persist(note)
       },
       notes: state,
       onRecords: ([{ value }]) => persist(value),

@@ -36,7 +36,7 @@ test('a subscription of entities keeps its rate, and buries a record that times 
     await kit.crash()
   }))
 
-test('in a cluster, where inboxes redeliver by themselves, crashes count against no record', () =>
+test('in a cluster, only the record that was running in every crash becomes a dead letter', () =>
   withTestKit(async (kit) => {
     const { entity } = await jobsOf(kit)
     for (let crashes = 0; crashes < 6; crashes++) {
@@ -45,7 +45,9 @@ test('in a cluster, where inboxes redeliver by themselves, crashes count against
       await kit.advance(100)
       await kit.crash()
     }
-    expect(await readAll(await kit.walrus.topic('dead'))).toEqual([])
+    expect(await readAll(await kit.walrus.topic('dead'))).toMatchObject([
+      { value: 'hangs', headers: { 'walrus-dead-letter': { error: expect.stringContaining('HANDLER_CRASHED') } } },
+    ])
   }))
 
 test.each([

@@ -96,13 +96,15 @@ describe.each([false, true])('in a shared log: %s', (isShared) => {
     await outcome(ask('ada', 'add', 1))
     await old.stop()
     const { states, events } = log.partitions[0]
-    const before = [states.records.length, events.records.length]
+    // Not the checkpoints, in which a shard notes that it is running.
+    const counts = () => [states.records.filter(({ key }) => key![0] !== 0xff).length, events.records.length]
+    const before = counts()
     const broken = await start({ ...cents, migrate: { ...cents.migrate!, state } })
     expect(await outcome(ask('ada', 'add', 2))).toMatchObject({
       code: 'ACTOR_FAILED',
       cause: { field: 'migrate', message: expect.stringMatching(words) },
     })
-    expect([states.records.length, events.records.length]).toEqual(before)
+    expect(counts()).toEqual(before)
     await broken.stop()
     await start(euros)
     expect(await outcome(ask('ada', 'total'))).toBe(1)

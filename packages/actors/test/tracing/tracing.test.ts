@@ -1,4 +1,4 @@
-import { mkdtempSync, rmSync } from 'node:fs'
+import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { context, defaultTextMapGetter, ROOT_CONTEXT, SpanKind, SpanStatusCode, trace } from '@opentelemetry/api'
@@ -337,6 +337,32 @@ test('commands of entities that become durable together continue in their own tr
   const ids = await Promise.all([0, 1, 2, 3].map((index) => sdk.request('request', () => add(index))))
   expect(answers).toEqual(ids)
   await expect.poll(() => reminded).toStrictEqual(ids.map(() => undefined))
+  const spans = ['ask add', 'process add'].map((name) =>
+    sdk.named(name).find((span) => span.spanContext().traceId === ids[0]),
+  )
+  const attributes = { 'messaging.walrus.entity.type': 'entities', 'messaging.walrus.entity.key': 'key 0' }
+  expect(spans).toMatchObject([{ attributes }, { attributes }])
+})
+
+test('the span of a call that times out ends with that error, although the call never ends', async () => {
+  const sdk = new Sdk()
+  const topic = await newTopic()
+  await sdk.request('request', () => topic.producer().append(1))
+  const each = topic.consumer('group', { follow: false }).each(() => new Promise(() => {}), { timeoutMs: 10 })
+  await expect(each).rejects.toMatchObject({ code: 'HANDLER_TIMEOUT' })
+  expect(sdk.named(`process ${topic.name}`)).toMatchObject([
+    { status: { code: SpanStatusCode.ERROR }, attributes: { 'error.type': 'HANDLER_TIMEOUT' } },
+  ])
+})
+
+test.each(['evented', 'blocking'] as const)('a thread exports its batched spans before it ends (%s)', async (loop) => {
+  const sdk = new Sdk()
+  const file = join(directory, `spans of ${loop}`)
+  const url = new URL('./batching.actor.js', import.meta.url)
+  const actor = (await walrus.spawn(url, { placement: 'pinned', loop, args: file })) as ActorRef<{ work(): void }>
+  await sdk.request('request', () => actor.ask.with({ timeout: 60_000 }).work())
+  await walrus.stop(actor)
+  await expect.poll(() => existsSync(file) && readFileSync(file, 'utf8'), { timeout: 60_000 }).toBe('process work')
 })
 
 test('without an SDK, no module of OpenTelemetry is loaded, no header is added, and no context is tracked', () => {

@@ -82,7 +82,7 @@ export class OpenRecords<Item> {
   #failed: number
   #dead: number
 
-  constructor(partition: number, generation: number, { offset, marks }: Cursor) {
+  constructor(partition: number, generation: number, { offset, marks }: Cursor, dueMsMax = Number.POSITIVE_INFINITY) {
     this.partition = partition
     this.generation = generation
     this.#next = offset
@@ -95,7 +95,7 @@ export class OpenRecords<Item> {
         const delivery = this.#append(at)
         if (retries[retry] !== at) continue
         delivery.tries = retries[retry + 1]
-        delivery.dueMs = retries[retry + 2]
+        delivery.dueMs = Math.min(retries[retry + 2], dueMsMax)
         if (delivery.tries > 0) this.retrying++
         retry += 3
       }

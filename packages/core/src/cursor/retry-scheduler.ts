@@ -21,6 +21,8 @@ export interface DeliveryRules {
   ratePerSecond?: number | undefined
   /** Whether records that crash the process are found. That takes commits, so it has no effect with `'manual'`. */
   countsCrashes?: boolean | undefined
+  /** The latest time at which a retry can be due. A stored one that is later was set while the clock was ahead. */
+  dueMsMax?: (() => number) | undefined
   /** Limits on the number and the bytes of a partition's records that are read and not yet handled. */
   openMax?: number
   openBytesMax?: number
@@ -73,6 +75,7 @@ export class RetryScheduler<Item> {
   readonly #order: DeliveryOrder
   readonly #isManual: boolean
   readonly #repeatsMax: number
+  readonly #dueMsMax: (() => number) | undefined
   readonly #openMax: number
   readonly #openBytesMax: number
   readonly #partitions = new Map<number, OpenRecords<Item>>()
@@ -92,7 +95,9 @@ export class RetryScheduler<Item> {
   #failed = 0
   #dead = 0
 
-  constructor({ parallel, order, checkpoint, ratePerSecond, countsCrashes, openMax, openBytesMax }: DeliveryRules) {
+  constructor(rules: DeliveryRules) {
+    const { parallel, order, checkpoint, ratePerSecond, countsCrashes, openMax, openBytesMax } = rules
+    this.#dueMsMax = rules.dueMsMax
     this.#parallel = parallel
     this.#order = order
     this.#isManual = checkpoint === 'manual'
@@ -119,7 +124,7 @@ export class RetryScheduler<Item> {
   /** A partition is this consumer's from `cursor` on. `isDurable`: the cursor log says the same. */
   assign(partition: number, generation: number, cursor: Cursor, isDurable = true): void {
     assert(!this.#partitions.has(partition), 'a partition is assigned once')
-    const open = new OpenRecords<Item>(partition, generation, cursor)
+    const open = new OpenRecords<Item>(partition, generation, cursor, this.#dueMsMax?.())
     if (!isDurable) open.changes++
     this.#partitions.set(partition, open)
     this.#guard?.assign(open, cursor.marks)

@@ -108,11 +108,21 @@ export function markAsRelay(deliver: Deliver<never>): void {
   relays.add(deliver)
 }
 
+const longestPauses = new WeakMap<RetryPause, number>()
+
+/** Declares that the function gives no pause longer than `pauseMsMax`. */
+export function withLongestPause(pauseMs: RetryPause, pauseMsMax: number): RetryPause {
+  longestPauses.set(pauseMs, pauseMsMax)
+  return pauseMs
+}
+
 export interface FilledEachOptions {
   parallel: number
   order: DeliveryOrder
   /** Throws what the user's function throws, and `INVALID_ARGUMENT` where that gives no pause. */
   pauseMs: RetryPause
+  /** The longest pause that it can give. */
+  pauseMsMax: number
   deadLetters: string | undefined
   timeoutMs: number | undefined
   ratePerSecond: number | undefined
@@ -131,9 +141,11 @@ export function checkEach(deliver: unknown, options: EachOptions, topic: string)
   }
   const countsCrashes = deadLetters !== undefined && !relays.has(deliver)
   const filled = { parallel, order, deadLetters, timeoutMs, ratePerSecond, countsCrashes }
-  if (typeof retryMs === 'function') return { ...filled, pauseMs: checkedPause(retryMs) }
+  if (typeof retryMs === 'function')
+    return { ...filled, pauseMs: checkedPause(retryMs), pauseMsMax: longestPauses.get(retryMs) ?? PAUSE_MS_MAX }
   const pauses = [...retryMs]
-  return { ...filled, pauseMs: (attempt) => pauses[attempt - 1] }
+  const pauseMsMax = pauses.length === 0 ? PAUSE_MS_MAX : pauses.reduce((one, other) => Math.max(one, other))
+  return { ...filled, pauseMs: (attempt) => pauses[attempt - 1], pauseMsMax }
 }
 
 function checkedPause(pauseMs: RetryPause): RetryPause {

@@ -70,11 +70,16 @@ export class EachRun implements Contender {
   constructor(parts: EachParts, deliver: Deliver<unknown>, options: FilledEachOptions) {
     const { parallel, order, ratePerSecond, timeoutMs, countsCrashes } = options
     const { checkpoint } = parts.options
-    this.deliveries = new RetryScheduler({ parallel, order, checkpoint, ratePerSecond, countsCrashes })
+    const dueMsMax = (): number => Math.ceil(this.#nowMs + options.pauseMsMax)
+    this.deliveries = new RetryScheduler({ parallel, order, checkpoint, ratePerSecond, countsCrashes, dueMsMax })
     this.#deadlines = timeoutMs === undefined ? undefined : new CallDeadlines(timeoutMs)
     this.#exclusion = Exclusion.of(parts.client)
     this.#parts = parts
-    this.#deliver = tracedHandler({ topic: parts.topic.config.name, group: parts.group }, deliver)
+    this.#deliver = tracedHandler(
+      { topic: parts.topic.config.name, group: parts.group },
+      deliver,
+      timeoutMs === undefined ? undefined : ({ signal }) => signal,
+    )
     this.#options = options
   }
 

@@ -308,8 +308,10 @@ export class Kernel implements Inbox, KernelParts {
     this.#tell({ type, path: this.pathOf(cell), address: this.addressOf(cell), ...details } as ActorEvent)
   }
 
-  reportUnnoticed(what: 'failed' | 'ended', cell: Cell, error: Error | undefined): void {
-    if (this.#onEvent === undefined) this.#onUnnoticed?.(what, this.pathOf(cell), error)
+  /** `actor`: its cell, or its path. */
+  reportUnnoticed(what: 'failed' | 'ended', actor: Cell | string, error: Error | undefined): void {
+    if (this.#onEvent === undefined)
+      this.#onUnnoticed?.(what, typeof actor === 'string' ? actor : this.pathOf(actor), error)
   }
 
   /** Of a child whose thread has ended. */

@@ -5,7 +5,7 @@ import { isActorRef } from '../kernel/ref.js'
 import { simulation } from '../simulation.js'
 import type { MakeKernel, ThreadRuntime } from '../threads/actor-thread.js'
 import type { Loop } from '../threads/loop.js'
-import { emitWarning } from '../threads/thread-warnings.js'
+import { emitWarning, reportedErrors } from '../threads/thread-warnings.js'
 import type { LaneTransport } from '../transport/lane-transport.js'
 import type { SystemCalls } from '../transport/system-messages.js'
 import { countLetters } from './letter-counts.js'
@@ -142,8 +142,7 @@ export function kernelMaker(hooks: {
       onEvent: hooks.onEvent,
       onUnnoticed(what, path, error) {
         const words = what === 'failed' ? 'has failed' : 'has stopped after a failure'
-        // Entities have warnings and dead letters of their own.
-        if (path !== '' && !path.startsWith('/entities:')) warnings.warn(what, `actor ${path} ${words}`, error)
+        if (path !== '' && !(error && reportedErrors.has(error))) warnings.warn(what, `actor ${path} ${words}`, error)
       },
     })
     hooks.onMade(kernel)

@@ -15,6 +15,9 @@ type WarningMessage =
 
 let isRelayed = false
 
+/** Errors that a warning has named already. An actor that fails with one needs no second warning. */
+export const reportedErrors = new WeakSet<object>()
+
 /** For a thread that a `ThreadHost` has started. */
 export function relayWarnings(): void {
   isRelayed = parentPort !== null

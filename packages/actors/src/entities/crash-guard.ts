@@ -1,0 +1,340 @@
+// Finds the message that ends its shard's thread or process. Messages from the inbox and reminders are delivered again after a crash, so
+// such a message would stop all entities of that thread for good.
+//
+// A crash leaves no trace, so a shard notes in the checkpoint what it is about to risk:
+//
+//   the checkpoint at the opening   the shard
+//   has no marks                    stores empty marks before its first message, runs at full speed, and removes them after `WATCH_MS`
+//   has marks                       records for `WATCH_MS` which messages run, each before it starts
+//   lists a message as running      runs that suspect alone
+//   says that a suspect ran alone   counts a crash against it, and refuses it at `CRASHES_MAX`
+//
+// So a healthy shard writes two records, and none per message.
+
+import { createHash } from 'node:crypto'
+import { WalrusError } from '@walrus-log/core'
+import type { KernelParts } from '../runtime/kernel/parts.js'
+import type { Alarm } from '../runtime/timer-queue.js'
+import { queueMicrotask } from '../runtime/timers.js'
+import type { EntityPartition } from './entity-log.js'
+import { Firing } from './entity-reminders.js'
+import type { Message } from './messages.js'
+import { hasCrashed } from './reminder-set.js'
+import type { CrashMarks } from './states.js'
+
+/** A message that takes longer than this to end its thread is not found. */
+const WATCH_MS = 60_000
+/** One crash among other messages, and two alone. */
+const CRASHES_MAX = 3
+/** Bounds the marks, which are written for each turn's messages. Further messages wait for room. */
+const RUNNING_MAX = 1_000
+/** How long a suspect waits for the running messages, and later ones for it. Also the longest wait for room. */
+const HOLD_MS = 5_000
+/** The same in a suspect's first run. A thousand slow messages may have become suspects together. */
+const FIRST_HOLD_MS = 50
+
+/** The entity that has taken a message. */
+export interface Guarded {
+  start(message: Message): void
+  refuse(message: Message, error: Error): void
+}
+
+/** What the guard needs of its shard. */
+interface GuardParts {
+  readonly kernel: Pick<KernelParts, 'setAlarm'>
+  readonly log: EntityPartition
+  /** Resolves when the marks are durable. If it rejects, the shard has failed. */
+  store(marks: CrashMarks | undefined): Promise<void>
+  onRefused(message: Message, error: Error): void
+}
+
+interface Held {
+  readonly entity: Guarded
+  readonly message: Message
+  /** Identifies the message across deliveries. */
+  readonly token: number
+}
+
+/** A crash ends all shards of a thread, so they all wait for the suspect of one. */
+interface Thread {
+  readonly guards: Set<CrashGuard>
+  /** The guard whose suspect is about to run, or runs. */
+  holder: CrashGuard | undefined
+}
+
+const threads = new WeakMap<object, Thread>()
+/** Partitions whose last shard in this thread could not remove its marks. Those tell of no crash. */
+const leftAlive = new WeakSet<EntityPartition>()
+
+/**
+ * Owned by the shard.
+ *
+ * Invariants: the messages of one key start in the order of `maybeHold`; while `#isRecording`, a message starts only after marks that
+ * have it in `#running` are durable, except for an entity's message that finds no room; `#queuedOf` has the messages of `#queue`.
+ */
+export class CrashGuard {
+  readonly #parts: GuardParts
+  readonly #thread: Thread
+  /** Whether messages have to pass through `#queue`. */
+  #isOn = true
+  #isRecording = false
+  /** Whether the checkpoint has marks, or is about to. */
+  #hasMarks = false
+  readonly #queue = new Set<Held>()
+  readonly #queuedOf = new Map<Guarded, Held[]>()
+  /** Start after the next write. */
+  #starting: Held[] = []
+  readonly #nested = new WeakSet<Message>()
+  readonly #running = new Map<Message, number>()
+  #alone: Message | undefined
+  /** By token, of the suspects. */
+  #crashes = new Map<number, number>()
+  #watch: Alarm | undefined
+  /** Bounds the present wait: of the first message in `#queue`, or of all for `#alone`. */
+  #deadline: Alarm | undefined
+  #hasWaited = false
+  #isChanged = false
+  #isBusy = false
+  #isClosed = false
+
+  constructor(parts: GuardParts) {
+    this.#parts = parts
+    this.#thread = threads.get(parts.kernel) ?? { guards: new Set(), holder: undefined }
+    threads.set(parts.kernel, this.#thread)
+  }
+
+  /** `marks`: those that the opening has found. */
+  open(marks: CrashMarks | undefined): void {
+    const hasSurvived = leftAlive.delete(this.#parts.log)
+    if (marks === undefined) return
+    this.#hasMarks = true
+    const crashes = new Map(marks.crashes)
+    for (const token of hasSurvived ? [] : marks.running) {
+      const before = crashes.get(token) ?? 0
+      crashes.delete(token)
+      crashes.set(token, token === marks.alone ? before + 1 : Math.max(before, 1))
+    }
+    this.#crashes = new Map([...crashes].slice(-2 * RUNNING_MAX))
+    this.#isRecording = !hasSurvived || crashes.size > 0
+  }
+
+  /** An entity has sent the message. It does not wait for others, because one of those may be waiting for it. */
+  noteNested(message: Message): void {
+    if (this.#isRecording) this.#nested.add(message)
+  }
+
+  /** False: the message may start at once. */
+  maybeHold(entity: Guarded, message: Message): boolean {
+    const isKnown = message instanceof Firing && hasCrashed(message.reminder)
+    if (!(this.#isOn || isKnown) || this.#isClosed) return false
+    if (isKnown) this.#isOn = this.#isRecording = true
+    const held = { entity, message, token: this.#isRecording ? tokenOf(message) : 0 }
+    if (isKnown) this.#crashes.set(held.token, Math.max(this.#crashesOf(held), CRASHES_MAX - 1))
+    const queued = this.#queuedOf.get(entity) ?? []
+    this.#queuedOf.set(entity, queued)
+    queued.push(held)
+    this.#queue.add(held)
+    if (this.#nested.has(message) && this.#crashesOf(held) === 0) while (queued.length > 0) this.#admit(queued[0])
+    this.#thread.guards.add(this)
+    this.#hasMarks = true
+    this.#watch ??= this.#parts.kernel.setAlarm(WATCH_MS, () => this.#endWatch())
+    this.#proceedSoon()
+    return true
+  }
+
+  /** The message's outcome is durable. */
+  onEnded(message: Message): void {
+    if (this.#running.size === 0 || !this.#running.has(message)) return
+    this.#crashes.delete(this.#running.get(message)!)
+    this.#running.delete(message)
+    this.#isChanged = true
+    if (message === this.#alone) {
+      this.#alone = undefined
+      this.#release()
+    }
+    for (const guard of this.#thread.guards) guard.#proceedSoon()
+  }
+
+  /** The shard ends, and its thread is alive. So what is running has not crashed. */
+  close(): void {
+    this.#isClosed = true
+    this.#watch?.cancel()
+    this.#thread.guards.delete(this)
+    this.#release()
+    if (!this.#hasMarks) return
+    const { log, store } = this.#parts
+    leftAlive.add(log)
+    store(this.#crashes.size > 0 ? { running: [], crashes: [...this.#crashes] } : undefined).then(
+      () => leftAlive.delete(log),
+      () => {},
+    )
+  }
+
+  #endWatch(): void {
+    if (this.#alone !== undefined || [...this.#queue].some((held) => this.#crashesOf(held) > 0)) {
+      this.#watch = this.#parts.kernel.setAlarm(WATCH_MS, () => this.#endWatch())
+      return
+    }
+    this.#watch = undefined
+    this.#isRecording = this.#hasMarks = false
+    this.#crashes.clear()
+    this.#running.clear()
+    this.#isChanged = true
+    this.#release()
+    this.#proceedSoon()
+  }
+
+  /** Gathers the messages of a turn, and those that come during a write. */
+  #proceedSoon(): void {
+    if (this.#isBusy) return
+    this.#isBusy = true
+    // A failed write has ended the shard.
+    queueMicrotask(() => void this.#proceed().catch(() => {}))
+  }
+
+  async #proceed(): Promise<void> {
+    while (!this.#isClosed) {
+      const suspect = this.#admitQueued()
+      if (this.#starting.length === 0 && !this.#isChanged) break
+      const starting = this.#starting.splice(0)
+      const holdMs = suspect && this.#holdMsOf(suspect)
+      await Promise.all([this.#store(), ...(suspect === undefined ? [] : this.#unmarkOthers())])
+      if (this.#isClosed) return
+      if (holdMs !== undefined) this.#setDeadline(holdMs, () => this.#release())
+      for (const { entity, message } of starting) entity.start(message)
+      if (this.#isRecording) continue
+      for (const held of this.#queue) this.#admit(held)
+      for (const { entity, message } of this.#starting.splice(0)) entity.start(message)
+      this.#isOn = false
+    }
+    this.#isBusy = false
+  }
+
+  /** Admits the first messages of the queue that need not wait. Returns the suspect among them, which is the last. */
+  #admitQueued(): Held | undefined {
+    const thread = this.#thread
+    for (const held of this.#queue) {
+      const crashes = this.#crashesOf(held)
+      const isSuspect = crashes > 0 && crashes < CRASHES_MAX
+      // The suspect that it held the thread for was admitted ahead of an entity's message.
+      if (thread.holder === this && this.#alone === undefined && !isSuspect) this.#release()
+      if (this.#isRecording && this.#mustWait(held, isSuspect)) return undefined
+      this.#admit(held)
+      if (!isSuspect) continue
+      this.#alone = held.message
+      return held
+    }
+    if (thread.holder === this && this.#alone === undefined) this.#release()
+    return undefined
+  }
+
+  #mustWait(held: Held, isSuspect: boolean): boolean {
+    const thread = this.#thread
+    if (thread.holder !== undefined && (thread.holder !== this || this.#alone !== undefined)) return true
+    if (isSuspect && thread.holder === undefined) {
+      thread.holder = this
+      // An earlier suspect that is still running is no longer alone.
+      this.#alone = undefined
+      this.#clearDeadline()
+    }
+    const isBlocked = isSuspect
+      ? [...thread.guards].some((guard) => guard.#running.size > 0)
+      : this.#running.size >= RUNNING_MAX
+    if (isBlocked && !this.#hasWaited) {
+      if (this.#deadline !== undefined) return true
+      this.#setDeadline(isSuspect ? this.#holdMsOf(held) : HOLD_MS, () => {
+        this.#hasWaited = true
+        this.#proceedSoon()
+      })
+      return true
+    }
+    this.#clearDeadline()
+    // Messages that have run for so long are the least likely to end the thread.
+    if (this.#running.size >= RUNNING_MAX)
+      for (const message of this.#running.keys()) if (message !== this.#alone) this.#running.delete(message)
+    return false
+  }
+
+  /** `held` is the first of its entity's. */
+  #admit(held: Held): void {
+    const { entity, message, token } = held
+    const queued = this.#queuedOf.get(entity)!
+    queued.shift()
+    if (queued.length === 0) this.#queuedOf.delete(entity)
+    this.#queue.delete(held)
+    if (this.#crashesOf(held) < CRASHES_MAX) {
+      if (this.#isRecording && this.#running.size < RUNNING_MAX) this.#running.set(message, token)
+      this.#starting.push(held)
+      return
+    }
+    // A retry runs alone, and costs one more crash.
+    this.#crashes.set(token, CRASHES_MAX - 1)
+    this.#isChanged = true
+    const error = crashError(message.method)
+    this.#parts.onRefused(message, error)
+    entity.refuse(message, error)
+  }
+
+  /** Only the suspect that started last counts as alone. */
+  #unmarkOthers(): Promise<void>[] {
+    const others = [...this.#thread.guards].filter((guard) => guard !== this && guard.#alone !== undefined)
+    return others.map((guard) => {
+      guard.#alone = undefined
+      return guard.#store().catch(() => {})
+    })
+  }
+
+  #store(): Promise<void> {
+    this.#isChanged = false
+    if (!this.#hasMarks) return this.#parts.store(undefined)
+    const alone = this.#alone && this.#running.get(this.#alone)
+    return this.#parts.store({ running: [...this.#running.values()], alone, crashes: [...this.#crashes] })
+  }
+
+  /** Lets the thread's messages continue, those of the other shards first. */
+  #release(): void {
+    const thread = this.#thread
+    this.#clearDeadline()
+    if (thread.holder !== this) return
+    thread.holder = undefined
+    if (thread.guards.delete(this)) thread.guards.add(this)
+    for (const guard of thread.guards) guard.#proceedSoon()
+  }
+
+  #setDeadline(ms: number, onPassed: () => void): void {
+    this.#clearDeadline()
+    this.#deadline = this.#parts.kernel.setAlarm(ms, onPassed)
+  }
+
+  #clearDeadline(): void {
+    this.#deadline?.cancel()
+    this.#deadline = undefined
+    this.#hasWaited = false
+  }
+
+  #crashesOf({ token }: Held): number {
+    return this.#crashes.get(token) ?? 0
+  }
+
+  #holdMsOf(suspect: Held): number {
+    return this.#crashesOf(suspect) > 1 ? HOLD_MS : FIRST_HOLD_MS
+  }
+}
+
+/** A subscription's record and a message with an id keep their token when another process sends them again. */
+function tokenOf(message: Message): number {
+  const { key, source, position, id, call } = message
+  const name = message instanceof Firing ? [message.name] : source === undefined ? id : [source, position!.offset]
+  if (name === undefined) return call!
+  return createHash('sha256')
+    .update(JSON.stringify([key, name]))
+    .digest()
+    .readUIntBE(0, 6)
+}
+
+function crashError(method: string): WalrusError {
+  return new WalrusError(
+    'HANDLER_CRASHED',
+    `the entity's process or thread ended repeatedly while only '${method}' was being handled; see that process's output for the cause`,
+  )
+}

@@ -1,0 +1,166 @@
+import { expect, onTestFinished, test, vi } from 'vitest'
+import { checkEntitiesOptions } from '#actors/entities/entities-options.js'
+import { EntityState } from '#actors/entities/entity-state.js'
+import { optionsOfKind } from '#actors/entities/entity-type.js'
+import type { Mark } from '#actors/entities/messages.js'
+import { defineRunner } from '#actors/entities/runner.js'
+import { Routes, Senders } from '#actors/entities/senders.js'
+import { defineJournaledActor } from '#actors/journal/define-journaled-actor.js'
+import { TestSystem } from '#actors/testkit/test-system.js'
+import { runSeeds } from '../../../core/test/simulation/run-seeds.js'
+import { below, randomOf } from '../../../core/test/support/random.js'
+import { Link, SimulatedEntityLog } from '../journal/simulation/simulated-kind-log.js'
+import { settle } from '../journal/simulation/worlds.js'
+import type { Definition } from './simulated-type.js'
+
+const PATIENT = { timeout: Number.POSITIVE_INFINITY }
+const STEP_MS = 50
+
+/** A cluster with one process that sends, and one that runs the entities and is restarted after each crash. */
+function crashingType(seed = 1) {
+  const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
+  onTestFinished(() => warn.mockRestore())
+  const log = new SimulatedEntityLog(randomOf(seed), 2, true)
+  const sending = new TestSystem({ settle, seed })
+  const senders = new Senders(new Routes(sending.kernel(0), log.viewOf(new Link())), async () => {})
+  const settings = checkEntitiesOptions({ topic: 'lists' })
+  const seen = { crashes: 0 }
+  const start = () => {
+    const link = new Link()
+    const system = new TestSystem({ settle, seed: seed + seen.crashes })
+    const own = new Senders(new Routes(system.kernel(0), log.viewOf(link)), async () => {})
+    const sleep = (ms: number) => new Promise<void>((resolve) => system.kernel(0).setAlarm(ms, resolve))
+    const crash = (): Promise<void> => {
+      link.isDead = true
+      return new Promise(() => {})
+    }
+    const definition: Definition = {
+      initial: [],
+      apply: (list, item) => [...list, item],
+      commands: (_context, { state, persist }) => ({
+        add: (item: unknown) => persist(item),
+        addAfter: (ms: number, item: unknown) => sleep(ms).then(() => persist(item)),
+        relay: (key: string, item: unknown) => own.get(key).request('add', [item], undefined, { timeout: 1_000 }),
+        explode: (afterMs: number) => (afterMs > 0 ? sleep(afterMs).then(crash) : crash()),
+        all: state,
+      }),
+    }
+    const options = optionsOfKind(defineJournaledActor(definition))
+    const runner = system.spawn(defineRunner<undefined>(() => ({ options, settings, log: log.viewOf(link) })))
+    runner.tell.open()
+    return { link, system, crash }
+  }
+  let running = start()
+  const pass = async (ms: number): Promise<void> => {
+    for (let passedMs = 0; passedMs < ms; passedMs += STEP_MS) {
+      for (let hasWork = true; hasWork; ) {
+        await sending.run()
+        if (!running.link.isDead) await running.system.run()
+        for (hasWork = false; log.step(); ) hasWork = true
+      }
+      await sending.advance(STEP_MS)
+      if (!running.link.isDead) await running.system.advance(STEP_MS)
+      if (!running.link.isDead) continue
+      seen.crashes++
+      log.putOut(running.link)
+      running = start()
+    }
+  }
+  const send = (mark: Mark, key: string, method: string, ...args: unknown[]): Promise<unknown> =>
+    senders
+      .get(key)
+      .request(method, args, mark, PATIENT)
+      // The handler has persisted after an `await`, and a crash has taken its answer.
+      .catch(({ code }) => (code === 'ALREADY_DONE' ? undefined : code))
+  return {
+    log,
+    seen,
+    warn,
+    pass,
+    send,
+    ask: send.bind(undefined, undefined),
+    kill: () => void running.crash(),
+    async outcome<Result>(promise: Promise<Result>): Promise<Result | 'no answer'> {
+      let result: Result | 'no answer' = 'no answer'
+      void promise.then((value) => {
+        result = value
+      })
+      for (let ms = 0; result === 'no answer' && ms < 120_000; ms += STEP_MS) await pass(STEP_MS)
+      return result
+    },
+  }
+}
+
+async function runStory(seed: number): Promise<void> {
+  const { ask, outcome, warn } = crashingType(seed)
+  const random = randomOf(seed)
+  const keys = ['a', 'b', 'c', 'd', 'e']
+  const added = new Map(keys.map((key) => [key, [] as number[]]))
+  const bad = [below(random, 20), 20 + below(random, 20)]
+  const answers = Array.from({ length: 40 }, (_, number) => {
+    const key = keys[below(random, keys.length)]
+    if (bad.includes(number)) return ask(key, 'explode', [0, 300][below(random, 2)])
+    if (number % 8 === 0) return ask(`slow ${number}`, 'addAfter', 200 + below(random, 1_000), number)
+    if (number % 8 === 1) return ask('relay', 'relay', `target ${number}`, number)
+    added.get(key)!.push(number)
+    return ask(key, 'add', number)
+  })
+  expect(await outcome(Promise.all(answers))).toEqual(
+    answers.map((_, number) => (bad.includes(number) ? 'HANDLER_CRASHED' : undefined)),
+  )
+  expect(await outcome(Promise.all(keys.map((key) => ask(key, 'all'))))).toEqual([...added.values()])
+  expect(String(warn.mock.calls)).toContain("while only 'explode' was being handled")
+}
+
+test('only the messages that end the process are refused', { timeout: 0 }, async () => {
+  const { failed } = await runSeeds({ from: 1, seeds: 6, only: 'entities/crashes' }, runStory)
+  expect(failed).toEqual([])
+})
+
+test("a subscription's record is refused after four crashes, and each retry costs one more", async () => {
+  const { send, outcome, seen } = crashingType()
+  const attempt = () => outcome(send(['source', 7], 'a', 'explode', 0))
+  expect([await attempt(), seen.crashes]).toEqual(['HANDLER_CRASHED', 4])
+  expect([await attempt(), seen.crashes]).toEqual(['HANDLER_CRASHED', 5])
+})
+
+test('a slow message survives three kills in a row', async () => {
+  const { ask, pass, kill, outcome } = crashingType()
+  const answer = ask('a', 'addAfter', 3_000, 'slow')
+  for (let kills = 0; kills < 3; kills++) {
+    await pass(2_000)
+    kill()
+  }
+  expect([await outcome(answer), await outcome(ask('a', 'all'))]).toEqual([undefined, ['slow']])
+})
+
+test('a message is not blamed for a partition that keeps failing', async () => {
+  const { log, ask, pass, outcome } = crashingType()
+  await outcome(ask('a', 'add', 'first'))
+  const answer = ask('a', 'addAfter', 200, 'second')
+  log.failureRate = 0.15
+  await pass(20_000)
+  log.failureRate = 0
+  expect([await outcome(answer), await outcome(ask('a', 'all'))]).toEqual([undefined, ['first', 'second']])
+})
+
+test('a healthy shard sets its marks once and removes them once, however many messages it handles', async () => {
+  const { log, ask, pass, outcome } = crashingType()
+  const marks = () =>
+    log.partitions.flatMap(({ states }) =>
+      states.records.filter(({ key }) => key![0] === 0xff).map(({ value }) => 'marks' in (value as object)),
+    )
+  for (let count = 0; count < 20; count++) await outcome(ask('a', 'add', count))
+  expect(marks()).toEqual([true])
+  await pass(60_000)
+  for (let count = 0; count < 20; count++) await outcome(ask('a', 'add', count))
+  expect(marks()).toEqual([true, false])
+})
+
+test('a deletion keeps the id of a message whose answer was lost, because its sender is about to resend it', () => {
+  const memory = new EntityState([])
+  memory.noteEvents({ id: 'old' }, [], ['old'], 0)
+  memory.noteEvents({ id: 'recent' }, [], ['old', 'recent'], 3_600_000)
+  memory.forget([], 3_601_000)
+  expect([memory.begunOf('old'), memory.begunOf('recent')]).toEqual([undefined, { timeMs: 3_600_000, past: undefined }])
+})
