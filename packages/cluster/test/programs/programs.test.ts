@@ -152,7 +152,7 @@ test('a program goes to the next holder within seconds when the one before stand
   expect(await world.settled('it is acknowledged', append(producer, 'a'), 7000)).toBe(0)
 })
 
-test('a group gets the records that come in the place of those that an operator gave up', async () => {
+test('after a rescue, a group gets the records that replace the lost ones, and readers past the end fail', async () => {
   const { world, programs, topics, done } = await connected(30_000, 5)
   const statusOf = (topic: string) => done(world.serving[0].node!.door.partitionStatus(topic, 0))
   const rescue = async (topic: string): Promise<void> => {
@@ -167,6 +167,12 @@ test('a group gets the records that come in the place of those that an operator 
   await world.pass(1000)
   world.kill(late, false)
   await done(append(producer, 'lost'))
+  const following = { partition: 0, follow: true }
+  const [plain, positioned] = [topics[0].read(following), topics[0].read({ ...following, positions: [] })]
+  for (const reader of [plain, plain, positioned, positioned]) await done(reader.next())
+  const fromEnd = topics[0].read({ ...following, from: 'end' })
+  const outcomes = Promise.allSettled([plain, positioned, fromEnd].map((reader) => reader.next()))
+  const lagging = topics[0].read(following)
   expect(await done(consumer.read())).toHaveLength(2)
   await done(consumer.commit())
   await world.pass(1000)
@@ -179,4 +185,21 @@ test('a group gets the records that come in the place of those that an operator 
   expect(await cursorOf()).toBe(2)
   await rescue('jobs')
   expect(await cursorOf()).toBe(1)
+
+  const valuesOf = async (batches: AsyncIterable<Iterable<{ value: unknown }>>, count = Infinity) => {
+    const values: unknown[] = []
+    for await (const batch of batches) if (values.push(...Array.from(batch, ({ value }) => value)) >= count) break
+    return values
+  }
+  expect(await done(valuesOf(topics[0].read({ partition: 0 })))).toEqual(['kept'])
+  const other = topics[1].producer({ partition: 0 })
+  for (const value of ['new', 'newer']) await done(append(other, value))
+  const reason = { code: 'LOG_DIVERGED', topic: 'jobs', partition: 0, offset: 1 }
+  expect(await done(outcomes)).toMatchObject([{ reason }, { reason }, { reason }])
+  expect(await done(valuesOf(lagging, 3))).toEqual(['kept', 'new', 'newer'])
+  const handled: unknown[] = []
+  while (handled.length < 2) for (const { value } of await done(consumer.read({ wait: true }))) handled.push(value)
+  expect(handled).toEqual(['new', 'newer'])
+  // Its sequence is past what the partition remembers of it.
+  expect(await done(append(producer, 'last'))).toBe(3)
 })

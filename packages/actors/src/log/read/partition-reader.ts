@@ -1,5 +1,6 @@
 import {
   batchBaseOffset,
+  batchEpoch,
   batchLength,
   batchRecordCount,
   batchTimestampMax,
@@ -28,6 +29,8 @@ export type ReadStart = { offset: number; timestampMs?: number }
  */
 export class PartitionReader<Value> {
   readonly place: PartitionPlace
+  /** Of the last batch that `take` has passed; 0 before the first. */
+  leaseEpoch = 0
   readonly #shared: SharedPartition
   readonly #codec: ValueCodec
   readonly #source: WindowSource
@@ -77,6 +80,7 @@ export class PartitionReader<Value> {
     while (this.#at < window.bytes) {
       const at = this.#at
       this.#at += batchLength(region, at)
+      this.leaseEpoch = batchEpoch(region, at)
       if (batchBaseOffset(region, at) + batchRecordCount(region, at) <= this.#offsetFrom) continue
       if (batchTimestampMax(region, at) < this.#timestampFrom) continue
       if (this.#timestampFrom !== Number.NEGATIVE_INFINITY && !this.#maybeBeginInBatch(region, at)) continue
@@ -107,6 +111,11 @@ export class PartitionReader<Value> {
       return true
     }
     return false
+  }
+
+  /** Where the next `fill` begins. */
+  get offsetNext(): number {
+    return 'offset' in this.#from ? this.#from.offset : this.#offsetFrom
   }
 
   /** Whether there is something below the watermark that is not in memory. */

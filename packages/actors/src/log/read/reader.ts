@@ -16,6 +16,7 @@ import { giveAtHand } from './buffered-batches.js'
 import { withoutControlRecords } from './control-records.js'
 import type { Gap } from './gap.js'
 import { PartitionReader, type ReadStart } from './partition-reader.js'
+import { RescueWatch } from './rescue-watch.js'
 
 /** How a thread reaches the files: `fs` in threads that may wait for a disk, the reader pool elsewhere. */
 export interface ReadAccess {
@@ -90,8 +91,8 @@ async function* readPlaces<Value>(
     signal?.throwIfAborted()
     throw client.isClosed ? closedError() : deletedTopicError(name)
   }
-  const ask = (call: () => Promise<void>): Promise<void> => {
-    const attempt = (): Promise<void> => {
+  const ask = <Result>(call: () => Promise<Result>): Promise<Result> => {
+    const attempt = (): Promise<Result> => {
       requireReadable()
       return call()
     }
@@ -101,11 +102,17 @@ async function* readPlaces<Value>(
       outlast(client, () => follow, attempt),
     )
   }
-  if (client.hasOtherWriters) await ask(() => control.refresh(name))
+  // After a rescue, a partition ends before the high watermark that this process has seen.
+  const told = client.isForwarded ? await ask(() => control.ends!(name)) : undefined
+  if (told === undefined && client.hasOtherWriters) await ask(() => control.refresh(name))
   const fs = isMainThread || options.readAhead === true ? undefined : access.fs
   const isOfAll = options.partition === undefined
   const places = isOfAll && ends === undefined ? currentPartitions(client.memory, topic) : known
-  const nexts = ends ?? highWatermarks(client, places)
+  const nexts = ends ?? places.map((place) => told?.[place.partition] ?? highWatermark(client, place))
+  // Positions are checked by their own reader, and journals and entities check their own offsets.
+  const isWatched = follow && client.isForwarded && starts === undefined && !topic.config.owner
+  const rescues = isWatched ? new RescueWatch(client, topic) : undefined
+  if (rescues !== undefined) await ask(() => rescues.start())
   const readerOf = (place: PartitionPlace, start: ReadStart, offsetEnd: number): PartitionReader<Value> => {
     const codec = codecOf(topic.config)
     const { fileSystem } = access
@@ -140,6 +147,7 @@ async function* readPlaces<Value>(
         if (!reader.hasMore) continue
         let batch = reader.take()
         if (batch === undefined) {
+          const { offsetNext, leaseEpoch } = reader
           try {
             const filling = reader.fill()
             if (filling !== undefined) await unlessGivenUp(client, signal, filling)
@@ -157,6 +165,8 @@ async function* readPlaces<Value>(
           // A window may hold nothing but what lies before the start: there is more behind it.
           gave = true
           batch = reader.take()
+          if (rescues !== undefined && reader.leaseEpoch !== leaseEpoch)
+            await ask(() => rescues.check(reader.place.partition, offsetNext, leaseEpoch))
         }
         for (; batch !== undefined; batch = reader.take()) {
           gave = true

@@ -1,0 +1,45 @@
+import { type History, isDivergence, systemErrorCode, WalrusError } from '@walrus-log/core'
+import type { LogClient } from '../client/log-client.js'
+import type { TopicPlace } from '../client/place.js'
+
+/**
+ * Stops a reader that follows a topic of a cluster if a rescue has given up records before its offset. Otherwise it would skip the records
+ * that replace them. On one host, no reader outlives such a loss.
+ */
+export class RescueWatch {
+  readonly #client: LogClient
+  readonly #topic: TopicPlace
+  #atStart: History[] = []
+
+  constructor(client: LogClient, topic: TopicPlace) {
+    this.#client = client
+    this.#topic = topic
+  }
+
+  async start(): Promise<void> {
+    this.#atStart = await this.#histories()
+  }
+
+  /** For a reader at `offset` whose next batch has another lease epoch than its last one, which is 0 if there was none. */
+  async check(partition: number, offset: number, leaseEpochLast: number): Promise<void> {
+    const known = this.#atStart[partition]?.findLast(isDivergence)?.leaderEpoch ?? 0
+    const lost = (await this.#histories())[partition]
+      ?.filter(isDivergence)
+      .find((epoch) => epoch.leaderEpoch > Math.max(known, leaseEpochLast) && epoch.offset < offset)
+    if (lost === undefined) return
+    const topic = this.#topic.config.name
+    throw new WalrusError(
+      'LOG_DIVERGED',
+      `a rescue has replaced the records from offset ${lost.offset} on in partition ${partition} of ${topic}, and this reader is at ${offset}; read again from ${lost.offset}`,
+      { topic, partition, offset: lost.offset },
+    )
+  }
+
+  /** A node of an earlier release has none. */
+  #histories(): Promise<History[]> {
+    const { config, partitions } = this.#topic
+    return this.#client.control
+      .histories({ topic: config.name, slot: partitions[0].slot })
+      .catch((error) => (systemErrorCode(error) === 'UNKNOWN_MESSAGE' ? [] : Promise.reject(error)))
+  }
+}
