@@ -43,7 +43,7 @@ export async function restoreTopic(source: Source, cluster: Cluster, signal: Abo
   const others = (await target.stats()).partitions.reduce((sum, { next }) => sum + next, 0) - there - restored
   if (restored === 0 || others === 0) return { restored, there }
   const message = `another writer, such as a second restore, appended to ${source.name} during this restore, so the topic may have records twice or out of order; stop that writer, delete the topic, and restore it again`
-  throw new WalrusError('TOPIC_MISMATCH', message)
+  throw new WalrusError('UNKNOWN_OUTCOME', message)
 }
 
 /** A topic that the cluster has already keeps its settings, and is refused if its partitions or codec differ. An empty one may still lack the added partitions. */

@@ -2,6 +2,7 @@ import { readdirSync, renameSync } from 'node:fs'
 import path from 'node:path'
 import type { Topic, Walrus } from '@walrus-log/actors'
 import { expect, onTestFinished, test } from 'vitest'
+import { restoreTopic } from '#cluster/backup/restore-topic.js'
 import { Cluster } from '#cluster/index.js'
 import { type CommandResult, startWalrus } from '../../../command/test/support/walrus-command.js'
 import { temporaryDirectory } from '../support/temporary.js'
@@ -121,4 +122,20 @@ test("a running node's backup is restored into a new cluster, only once, or is a
   await again.ready()
   expect(again.lastSequence).toBe(2)
   for (const entry of entries.slice(3, 7)) expect(await adopted.ask('GET trips')).toEqual([`OK ${entry}`])
+})
+
+test('a restore fails if a second one has run beside it', async () => {
+  const { walrus } = await startOne()
+  const source = await walrus.topic('source', { codec: 'utf8' })
+  await source.producer().appendBatch(['a', 'b', 'c'])
+  const { signal } = new AbortController()
+  const backup = { name: 'copy', config: { ...source.config, name: 'copy' }, offsets: () => source.offsets() }
+  const plain = { ...backup, read: source.read.bind(source) }
+  // The second restore runs after the first has found the topic empty.
+  async function* read(options: { partition: number; from?: number }) {
+    if (options.from !== undefined) await restoreTopic(plain, walrus, signal)
+    yield* source.read(options)
+  }
+  const overtaken = { ...backup, read } as unknown as typeof plain
+  await expect(restoreTopic(overtaken, walrus, signal)).rejects.toThrow('another writer, such as a second restore')
 })

@@ -127,6 +127,20 @@ test('a trimmed replica gets no lease in turn', async () => {
   expect(taken.filter((line) => line.includes(`node ${trimmed.id}:`))).toEqual([])
 })
 
+test('a trimmed replica is refilled once its folder is removed', async () => {
+  const { world, replicas, done } = await filled(3, 3)
+  const trimmed = replicas[1]
+  await done(world.stop(trimmed))
+  trim(trimmed)
+  world.rules!.harmed.add(trimmed.id)
+  trimmed.disk.removeTree(folderOf(trimmed))
+  world.start(trimmed)
+  const stored = (): number =>
+    trimmed.disk.exists(folderOf(trimmed)) ? segmentBases(trimmed.disk.list(folderOf(trimmed))).length : 0
+  await world.until('it has the records again', () => stored() > 2)
+  expect(firstOf(trimmed)).toBe(0)
+})
+
 test.each([1, 3])('records that all of %i replicas have lost are trimmed in the metadata', async (count) => {
   const { world, replicas, ask, status, topic, done, program } = await filled(count, count)
   for (const node of replicas) world.kill(node, false)

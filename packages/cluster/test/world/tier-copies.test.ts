@@ -228,6 +228,23 @@ test('a copy from an earlier release makes no first claim once the original has 
   expect(store.bucket.keys('shop/owners/')).toEqual([])
 })
 
+test('a copy of a node that was down at the first claim makes no claim', async () => {
+  const world = new World(1)
+  const store = new WorldStore(world)
+  store.bucket.intercept = ({ key }) => (key.includes('owners/') ? 'failed' : undefined)
+  await world.grow(3)
+  await world.pass(3000)
+  world.kill(world.nodes[2], false)
+  store.bucket.intercept = undefined
+  await world.pass(15_000)
+  const claims = store.bucket.keys('shop/owners/')
+  expect(claims).not.toEqual([])
+  const copy = store.startCopy(world.nodes.map(({ disk }) => disk))
+  await copy.world.until('all nodes serve', () => copy.world.serving.length === 3)
+  await copy.world.pass(5000)
+  expect(store.bucket.keys('shop/owners/')).toEqual(claims)
+})
+
 test('a cluster without a store refuses a takeover', async () => {
   const world = new World(1)
   await world.grow(1)
