@@ -22,7 +22,7 @@ const QUICK = [
   'packages/actors/test/journal/simulation/!(reminders).test.ts',
   'packages/actors/test/entities/{failing-alone,own-offsets,source-marks}.test.ts',
   'packages/cluster/test/{balancing,metadata,raft,raft/simulation,replication}/*.test.ts',
-  'packages/cluster/test/world/!(backup|many-clients|securing).test.ts',
+  'packages/cluster/test/world/!(tier-backup|tier-copies|backup|many-clients|securing).test.ts',
   'packages/cluster/test/{client/*,applications/denials}.test.ts',
   'packages/cluster/test/security/{secret,certificates,own-certificates,tls,openssl-tls}.test.ts',
   'packages/store/test/{protocol,simulation}/!(opening-crashes).test.ts',
