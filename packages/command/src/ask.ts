@@ -69,7 +69,7 @@ export function addGet(program: Command, context: CommandContext, action: Comman
         const answer = await askOnce(`GET ${topic}`, /^(OK |EMPTY$)/, await chooseNode(options), context)
         const payload = answer === 'EMPTY' ? null : answer.slice('OK '.length)
         const line = options.json ? JSON.stringify({ topic, payload }) : (payload ?? 'EMPTY')
-        context.stdout.line(context.stdout.escaped(line))
+        await context.stdout.write(`${context.stdout.escaped(line)}\n`)
         return EXIT_OK
       }),
     )

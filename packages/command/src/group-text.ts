@@ -40,10 +40,14 @@ export function descriptionText(description: GroupDescription, { cluster }: Comm
     ...ofMembers(String(member ?? '-')),
   ])
   const head = ['partition', 'first offset', 'cursor', 'next offset', 'lag', ...ofMembers('member')]
-  return `Group ${group} of topic ${topic}: ${facts.join(', ')}\n${renderTable(head, rows, stdout)}`
+  return `Group ${printable(group)} of topic ${topic}: ${facts.join(', ')}\n${renderTable(head, rows, stdout)}`
 }
 
-export function resetText({ topic, group, dryRun, members, partitions }: GroupReset, stdout: Output): string {
+export function resetText(
+  { topic, group, dryRun, members, partitions }: GroupReset,
+  date: string | undefined,
+  stdout: Output,
+): string {
   const rows = partitions.map(({ partition, from, to, lag }) => [
     count(partition),
     from === null ? '-' : count(from),
@@ -51,12 +55,12 @@ export function resetText({ topic, group, dryRun, members, partitions }: GroupRe
     count(lag),
   ])
   const table = renderTable(['partition', 'old cursor', 'new cursor', 'new lag'], rows, stdout)
-  const name = `group ${group} of topic ${topic}`
+  const name = `group ${printable(group)} of topic ${topic}${date === undefined ? '' : ` to ${date}`}`
   return dryRun ? `Would reset ${name}\n${table}\n${dryRunText(members)}` : `Reset ${name}\n${table}`
 }
 
 export function deletionText({ topic, group, members, lag }: GroupDescription, dryRun: boolean): string {
-  const name = `group ${group} of topic ${topic}, with a lag of ${count(lag)}`
+  const name = `group ${printable(group)} of topic ${topic}, with a lag of ${count(lag)}`
   return dryRun ? `Would delete ${name}\n${dryRunText(members.length)}` : `Deleted ${name}`
 }
 

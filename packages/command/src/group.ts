@@ -70,7 +70,8 @@ export function addGroup(program: Command, context: CommandContext, action: Comm
         const reset = await withTopic(name, options, dryRun, (topic) =>
           topic.resetGroup(group, { to, partition, dryRun }),
         )
-        return print(options, reset, () => resetText(reset, stdout))
+        const date = to instanceof Date ? to.toISOString() : undefined
+        return print(options, { ...reset, date }, () => resetText(reset, date, stdout))
       }),
     )
   ofGroup('delete', "delete a group's cursors in a topic; it must have no members")

@@ -62,7 +62,25 @@ export function parseFrom(text: string): ReadFrom {
   if (!/^\d{4}-/.test(text) || Number.isNaN(date.getTime())) {
     throw new InvalidArgumentError('Expected start, end, an offset, or a date such as 2026-01-31T12:00:00Z.')
   }
+  if (!isOnCalendar(text)) throw new InvalidArgumentError('That month has no such day.')
+  const [, hour, minute] = LOCAL_TIME.exec(text) ?? []
+  if (hour !== undefined && (date.getHours() !== Number(hour) % 24 || date.getMinutes() !== Number(minute)))
+    throw new InvalidArgumentError('The local clock skips that time; add Z or an offset such as +01:00.')
   return date
+}
+
+const MONTHS = ['jan', 'feb', 'mar', 'apr', 'may', 'jun', 'jul', 'aug', 'sep', 'oct', 'nov', 'dec']
+const CALENDAR_DAY = /^(\d{4})-\W*(\d+|[a-z]+)[^\w:]+(\d+)(?![\d:])/i
+const LOCAL_TIME = /^[\d-]+[T ](\d\d?):(\d\d)(?::[\d.]+)?$/i
+
+/** `new Date` takes 31 February for a day in March. */
+function isOnCalendar(text: string): boolean {
+  const [, year, month, day] = CALENDAR_DAY.exec(text) ?? []
+  if (day === undefined) return true
+  const monthIndex = /\d/.test(month) ? Number(month) - 1 : MONTHS.indexOf(month.slice(0, 3).toLowerCase())
+  const date = new Date(0)
+  date.setUTCFullYear(Number(year), monthIndex, Number(day))
+  return date.getUTCDate() === Number(day)
 }
 
 export type TrimBefore = 'end' | number | Date

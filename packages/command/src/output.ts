@@ -2,10 +2,14 @@
 
 import fs from 'node:fs'
 import type { WriteStream } from 'node:tty'
+import { printableLines } from '@walrus-log/core'
 import picocolors from 'picocolors'
-import { printable } from './record-text.js'
 
 export type Colours = ReturnType<typeof picocolors.createColors>
+
+/** Bold, red, green and yellow, and their ends. */
+// biome-ignore lint/suspicious/noControlCharactersInRegex: these sequences begin with ESC.
+const OWN_COLOURS = /(\x1b\[(?:1|22|3[1239])m)/
 
 /**
  * `bigint` avoids a bug in Node: after a plain `fstatSync` of a pipe or socket, the next import leaves symbolic links unresolved, and so
@@ -65,20 +69,30 @@ export class Output {
    * JSON, except for tabs and newlines. Pipes and files get the text unchanged.
    */
   escaped(text: string): string {
-    return this.isTerminal ? text.replace(/[^\P{Cc}\t\n]/gu, printable) : text
+    return this.isTerminal ? printableLines(text) : text
   }
 
   get stream(): NodeJS.WriteStream {
     return this.#stream
   }
 
+  /** A message, a table or JSON. Whatever names it quotes, it is escaped, also for a pipe, which may end at a terminal. */
   line(text = ''): void {
-    if (!this.isClosed) this.#send(`${text}\n`)
+    if (!this.isClosed) this.#send(`${this.#printable(text)}\n`)
   }
 
-  /** Writes and, where the reader is slower, waits for it. */
-  async write(text: string): Promise<void> {
-    if (this.isClosed || this.#send(text) || this.isClosed) return
+  #printable(text: string): string {
+    if (!this.colours.isColorSupported) return printableLines(text)
+    return text
+      .split(OWN_COLOURS)
+      .map((part, index) => (index % 2 === 0 ? printableLines(part) : part))
+      .join('')
+  }
+
+  /** Writes data, which only a terminal gets escaped, and waits for a slower reader. `control`: the command's own escape sequence. */
+  async write(text: string, control = ''): Promise<void> {
+    const sent = control + (this.isTerminal ? this.#printable(text) : text)
+    if (this.isClosed || this.#send(sent) || this.isClosed) return
     await new Promise<void>((resolve) => {
       this.#wake = resolve
     })
@@ -159,7 +173,7 @@ export class LineLog {
   }
 
   line(text: string): void {
-    if (this.#waiting.length < this.#system.linesMax) this.#waiting.push(`${text}\n`)
+    if (this.#waiting.length < this.#system.linesMax) this.#waiting.push(`${printableLines(text)}\n`)
     else this.#dropped++
     this.#write()
   }

@@ -153,7 +153,7 @@ async function consumeRecords(
     stderr.line(
       `--from is ignored where group ${group} already has an offset; use a new group, or leave out --group, to read from there`,
     )
-  }
+  } else if (from instanceof Date) stderr.line(`group ${group} begins at ${from.toISOString()}`)
   const consumer = topic.consumer(group, { from, follow, checkpoint, signal })
   try {
     for await (const record of consumer) {

@@ -1,7 +1,9 @@
 // Formats records and gaps as text or JSON.
 
 import type { Codec, Gap, LogRecord } from '@walrus-log/actors'
-import { keyText, toBase64, toJson, toUtf8 } from '@walrus-log/core'
+import { keyText, printable, toBase64, toJson, toUtf8 } from '@walrus-log/core'
+
+export { printable }
 
 type PrintedRecord = Pick<
   LogRecord<unknown>,
@@ -69,9 +71,4 @@ export function gapAsJson({ partition, gap, from, to }: Gap): string {
 
 export function gapAsLine({ partition, gap, from, to }: Pick<Gap, 'partition' | 'gap' | 'from' | 'to'>): string {
   return `${partition}/${from}  (${gap}: the records ${from} to ${to - 1} are not there)`
-}
-
-/** Records hold anything, escape sequences for a terminal included. */
-export function printable(text: string): string {
-  return text.replace(/\p{Cc}/gu, (character) => `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`)
 }

@@ -56,12 +56,11 @@ async function watchStats(
   const isRemote = options.cluster !== undefined || isUrl(options.dir)
   let rows = 0
   const show = (look: Look): string => {
-    if (json) return JSON.stringify(look)
+    if (json) return printable(JSON.stringify(look))
     if (!stdout.isTerminal) return lookLines(look, isRemote).join('\n')
     const tables = lookTables(look, stdout, isRemote)
-    const shown = rows > 0 ? `\x1b[${rows}A\x1b[J${tables}` : tables
     rows = rowsOf(tables, stdout.columns)
-    return shown
+    return tables
   }
   const { watchLog } = await import('./watch.js')
   return withLog(
@@ -70,7 +69,8 @@ async function watchStats(
       if (topic !== undefined) await existingTopic(walrus, topic)
       let looks = 0
       for await (const look of watchLog(walrus, { topic, intervalMs: every * 1000, signal })) {
-        await stdout.write(`${show(look)}\n`)
+        const erase = rows > 0 ? `\x1b[${rows}A\x1b[J` : ''
+        await stdout.write(`${show(look)}\n`, erase)
         if (++looks >= limit || stdout.isClosed) return EXIT_OK
       }
       return EXIT_INTERRUPTED

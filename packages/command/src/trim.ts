@@ -46,13 +46,15 @@ export function addTrim(program: Command, context: CommandContext, action: Comma
 async function trimTopic(name: string, options: TrimOptions, { stdout, stderr }: CommandContext): Promise<number> {
   const folder = options.cluster === undefined && !isUrl(options.dir) ? existingLogDirectory(options) : undefined
   const isNode = folder !== undefined && isNodeFolder(new NodeFileSystem(), folder)
+  const before = options.before instanceof Date ? options.before.toISOString() : undefined
+  if (before !== undefined && !options.json) stdout.line(`Trimming topic ${name} before ${before}`)
   const partitions = isNode
     ? await trimNode(folder, name, options)
     : await trimLog(name, options, stderr).catch((error) => trimInOutage(error, folder, name, options, stderr))
   if (isNode)
     stderr.line('only the replicas of this node were trimmed; start it, and then repeat the trim with --cluster')
   if (options.json) {
-    stdout.line(JSON.stringify({ dir: placeOf(options), topic: name, partitions }))
+    stdout.line(JSON.stringify({ dir: placeOf(options), topic: name, before, partitions }))
   } else {
     const rows = partitions.map(({ partition, first, next }) => [count(partition), count(first), count(next)])
     stdout.line(renderTable(['partition', 'first offset', 'next offset'], rows, stdout))

@@ -25,6 +25,7 @@ describe('walrus trim', () => {
     expect((await valuesOf(dir, 'trips'))[0]).toBe('12')
     expect(fs.existsSync(path.join(dir, 'default', 'trips', '0', '00000000000000000000.log'))).toBe(false)
     const past = await walrus(['trim', 'trips', '--dir', dir, '--before', '2020-01-01'])
+    expect(past.stdout).toContain('before 2020-01-01T00:00:00.000Z')
     expect(past.stdout).toMatch(/partition.*first offset.*next offset[\s\S]*0 │\s+12 │\s+35/)
     const { stdout: all } = await walrus(['trim', 'two', '--dir', dir, '--before', 'end', '--json'])
     for (const { first, next } of JSON.parse(all).partitions) expect(first).toBe(next)

@@ -25,6 +25,9 @@ test('lists, describes and plans while another process writes the log', async ()
   expect(await json('describe', 'trips', 'billing')).toMatchObject({ dir, ...described })
   const { stdout } = await run('reset', 'trips', 'billing', '--to', '1=2', '--dry-run')
   expect(stdout).toMatch(/^Would reset group billing of topic trips\n.*1 │ +3 │ +2 │ +1 │.*Nothing was changed/s)
+  expect(await json('reset', 'trips', 'billing', '--to', '2020-01-01T01:00+01:00', '--dry-run')).toMatchObject({
+    date: '2020-01-01T00:00:00.000Z',
+  })
   expect(await json('delete', 'trips', 'billing', '--dry-run')).toMatchObject({ dryRun: true, ...described })
 })
 

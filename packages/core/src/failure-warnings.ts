@@ -1,6 +1,7 @@
 // A background task has no caller to reject. If the application has no listener either, its failure becomes a process warning.
 
 import { isError } from './is-error.js'
+import { printableLines } from './shown.js'
 
 const WINDOW_MS = 60_000
 /** Of one kind in a window. A full disk fails every partition, and a few of them tell the story. */
@@ -47,7 +48,7 @@ export class FailureWarnings {
       window = { startMs: nowMs, emitted: new Set(), omitted: window?.omitted ?? 0 }
       this.#windows.set(kind, window)
     }
-    const words = withCauses(what, cause)
+    const words = printableLines(withCauses(what, cause))
     if (window.emitted.size === WARNINGS_MAX || window.emitted.has(words)) {
       window.omitted++
       return

@@ -314,7 +314,7 @@ export {
 } from './segment/segment-reader.js'
 export { COLD_READ, isStubFile, readStub, STUB_REPLACED, stubHeadBytes, stubIn } from './segment/stub-file.js'
 export { walkHeaders } from './segment/walk.js'
-export { looksSecret, shown } from './shown.js'
+export { looksSecret, printable, printableLines, shown } from './shown.js'
 export { BoundedFileSystem } from './storage/bounded-file-system.js'
 export { type DirectoryLock, LOCK_FILE, lockDirectory } from './storage/directory-lock.js'
 export type { FileSystem, OpenFile, OpenStub } from './storage/file-system.js'

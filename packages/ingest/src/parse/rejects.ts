@@ -1,3 +1,4 @@
+import { printable } from '@walrus-log/core'
 import { countNewlines } from '../boundaries/boundaries.js'
 
 /** One record that was not taken; `line` is counted from 0 at the beginning of its chunk. */
@@ -41,8 +42,6 @@ export class ChunkRejects {
 
 /** Reasons quote what they are about, and that may hold anything, escape sequences for a terminal included. */
 export function oneLine(text: string): string {
-  const clean = text.replace(/\p{Cc}/gu, (character) => {
-    return `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`
-  })
+  const clean = printable(text)
   return clean.length <= REASON_LENGTH_MAX ? clean : `${clean.slice(0, REASON_LENGTH_MAX - 1)}…`
 }
