@@ -173,6 +173,14 @@ function notACursor(offset: number): WalrusError {
 }
 
 /**
+ * A tombstone is dropped when the cursor log has grown by this many records. That is more than two segments hold, so a trim removes
+ * it together with any late commit or copy that it has overruled.
+ */
+export const TOMBSTONE_RECORDS = 65_536
+/** No topic has this name, so earlier releases drop the entry. */
+const DROPPED: CursorKey = { group: 'tombstones', topic: '.dropped', createdMs: 0, partition: 0 }
+
+/**
  * The cursors that a cursor log speaks of: for each key the entry that is highest by generation, then by version.
  *
  * Taking the highest makes the order of taking irrelevant, and taking one twice harmless: a copy that was written while
@@ -204,14 +212,14 @@ export class CursorTable {
     return entry?.isDeleted ? undefined : entry
   }
 
-  /** Whether there is a cursor or its tombstone. */
-  has(key: CursorKey): boolean {
-    return this.#entries.has(cursorKeyText(key))
+  /** The last one that was used, even if the cursor was deleted since. For an unknown key: the highest of any tombstone that was dropped, or 0. */
+  generationOf(key: CursorKey): number {
+    return (this.#entries.get(cursorKeyText(key)) ?? this.#entries.get(cursorKeyText(DROPPED)))?.generation ?? 0
   }
 
-  /** The last one that was used, even if the cursor was deleted since; 0 if there was none. */
-  generationOf(key: CursorKey): number {
-    return this.#entries.get(cursorKeyText(key))?.generation ?? 0
+  /** Whether there is a cursor or a tombstone. */
+  has(key: CursorKey): boolean {
+    return this.#entries.has(cursorKeyText(key))
   }
 
   /** Tombstones too. */
@@ -231,7 +239,20 @@ export class CursorTable {
 
   /** Forgets the cursors for which `isDead` holds; who copies the table leaves them behind. A group's data belongs to no topic, and stays. */
   forget(isDead: (key: CursorKey) => boolean): void {
-    for (const [text, entry] of this.#entries) if (!isGroupData(entry) && isDead(entry)) this.#delete(text, entry.group)
+    for (const [text, entry] of this.#entries)
+      if (!isGroupData(entry) && entry.topic !== DROPPED.topic && isDead(entry)) this.#delete(text, entry.group)
+    this.#dropOldTombstones()
+  }
+
+  /** One tombstone stands for all of them, so that a group that comes back still has a higher generation than its former members. */
+  #dropOldTombstones(): void {
+    let newest = 0
+    for (const { version } of this.#entries.values()) newest = Math.max(newest, version)
+    for (const [text, { isDeleted, group, topic, version, generation }] of this.#entries) {
+      if (!isDeleted || topic === DROPPED.topic || newest - version < TOMBSTONE_RECORDS) continue
+      this.#delete(text, group)
+      this.maybeTake({ ...DROPPED, offset: 0, isDeleted: true, generation, version })
+    }
   }
 
   #delete(key: string, group: string): void {
