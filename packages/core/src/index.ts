@@ -11,6 +11,7 @@ export { anotherLog } from './backup/backup-partition.js'
 export { changesTooFast } from './backup/cut.js'
 export { needsItsCluster, nodeIsNoCut } from './backup/node-backup.js'
 export { nodeFolderOf, registerClusterProducers, writeTopicConfig } from './backup/node-copy.js'
+export { dropStage, finishStagedBackup } from './backup/staged-backup.js'
 export {
   isIncomplete,
   markComplete,
@@ -207,6 +208,7 @@ export {
   newKafkaProducerId,
 } from './log/kafka-producers.js'
 export type { KnownGood } from './log/known-good.js'
+export { openKnownPartitions, requireKnownPartitions } from './log/known-partitions.js'
 export { ensureLogId, LOG_ID_FILE, loadLogId } from './log/log-id.js'
 export { checkName, checkNewTopicName, isName, isNodeFileName, nameConflict } from './log/names.js'
 export { isNodeFolder, requireNoNodeFolder } from './log/node-folder.js'
@@ -279,6 +281,7 @@ export { Wal, type WalCounts, type WalOptions } from './log/wal.js'
 export { WalCheck } from './log/wal-check.js'
 export { WAL_FOLDER } from './log/wal-folder.js'
 export type { WalMember, WalOwner } from './log/wal-member.js'
+export { WalSegmentReader as SegmentReader } from './log/wal-reader.js'
 export { replayWal, settleTicket, type WalReplay } from './log/wal-replay.js'
 export { type WatermarkPlace, WatermarkPlaces } from './log/watermark-places.js'
 export { WatermarkSlot, WatermarkWriter, watermarkImageBytes } from './log/watermark-writer.js'
@@ -308,7 +311,6 @@ export {
   type ReadFill,
   type ReadGap,
   type ReadPosition,
-  SegmentReader,
   type SegmentReaderOptions,
   type WrittenEnd,
 } from './segment/segment-reader.js'

@@ -1,6 +1,14 @@
 import path from 'node:path'
 import { type ActorRef, defineActor } from '@walrus-log/actors'
-import { type DirectoryLock, isWalrusError, openWatermarks, WalrusError, WatermarkPlaces } from '@walrus-log/core'
+import {
+  type DirectoryLock,
+  isWalrusError,
+  openKnownPartitions,
+  openWatermarks,
+  requireKnownPartitions,
+  WalrusError,
+  WatermarkPlaces,
+} from '@walrus-log/core'
 import { Metadata } from '../controller/metadata.js'
 import type { RaftUser } from '../controller/raft.actor.js'
 import { type Actors, type NodeMachine, pause, type Timer, thisMachine } from '../machine.js'
@@ -82,10 +90,12 @@ export class ClusterNode {
     fs.makeDirectory(this.#directory)
     this.#lock = machine.lock(this.#directory)
     try {
+      requireKnownPartitions(fs, this.#directory, true)
       this.#standing = new NodeMembership(machine, this.#directory, options)
       replayWals(machine, this.#directory)
       const opening = 1 + Math.floor(machine.random() * (2 ** 32 - 1))
       const opened = { opening, pid: process.pid, openedMs: machine.dateMs() }
+      openKnownPartitions(fs, this.#directory, opening)
       const entries = openWatermarks(fs, this.#directory, opened)
       const watermarks = new WatermarkPlaces(this.#directory, opening, entries)
       this.#traffic = new Traffic(machine, options, this.#standing, watermarks, this.#parts)

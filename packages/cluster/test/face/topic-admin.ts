@@ -53,6 +53,12 @@ export function topicAdminTests(host: Host): void {
       expect(await codeOf(walrus.topic('altered', { partitions }))).toBe('TOPIC_MISMATCH')
     for (const options of [{ partitions: 3 }, { codec: 'json' }, { partitions: 5, cleanup: 'compact' }])
       expect(await codeOf(topic.alter({ segmentEntries: 3, ...options } as never))).toBe('INVALID_ARGUMENT')
+    // Keys have moved, and a tombstone would not reach their old values.
+    for (const compacting of [
+      () => topic.alter({ cleanup: 'compact' }),
+      () => walrus.topic('altered', { cleanup: 'compact' }),
+    ])
+      await expect(compacting()).rejects.toMatchObject({ code: 'INVALID_ARGUMENT', field: 'cleanup' })
     expect((await walrus.topic('altered')).config).toEqual(topic.config)
   })
 

@@ -2,6 +2,7 @@ import path from 'node:path'
 import { CURSOR_TOPIC } from '../cursor/cursor-store.js'
 import { isWalrusError, systemErrorCode } from '../errors.js'
 import { WATERMARKS_FILE } from '../format/watermarks-file.js'
+import { requireKnownPartitions } from '../log/known-partitions.js'
 import { ensureLogId, loadLogId } from '../log/log-id.js'
 import { isNodeFolder } from '../log/node-folder.js'
 import { clampRegistry, loadRegistry, REGISTRY_FILE } from '../log/producer-registry.js'
@@ -21,6 +22,7 @@ import {
 } from './backup-partition.js'
 import { type Cut, type CutPartition, type CutTopic, changesTooFast, cutLog, isGone } from './cut.js'
 import { registerClusterProducers } from './node-copy.js'
+import { dropStage, finishStagedBackup, StagedBackup } from './staged-backup.js'
 import { isIncomplete, markComplete, markIncomplete, missingPartitions, stoppedNodeWarning } from './whole-backup.js'
 
 export interface BackupOptions {
@@ -78,11 +80,26 @@ const ROUNDS_MAX = 32
 
 /**
  * Copies one cut of a log (see `cutLog`). If a trim or a compaction takes away a part of it first, the copy continues to a later cut.
- * The target is marked as incomplete from its first change until it holds a whole cut.
+ * A complete backup in the target stays unchanged until the new one is complete. Any other target is written in place, and is marked
+ * as incomplete until it holds a whole cut.
  */
 export function* backupLog(options: BackupOptions): Generator<BackupProgress, BackupReport, undefined> {
-  const { fs, directory, target, filesMax, isPartial = false, isOfStoppedNode = false } = options
+  const { fs, directory, target, isPartial } = options
+  if (!isPartial) requireKnownPartitions(fs, directory)
   requireOwnCopy(options)
+  finishStagedBackup(fs, target)
+  if (isIncomplete(fs, target) || new TopicStore(fs, target).list().length === 0) {
+    dropStage(fs, target)
+    return yield* copyLog(options)
+  }
+  const staged = new StagedBackup(fs, target)
+  const report = yield* copyLog({ ...options, fs: staged })
+  staged.commit()
+  return report
+}
+
+function* copyLog(options: BackupOptions): Generator<BackupProgress, BackupReport, undefined> {
+  const { fs, directory, target, filesMax, isPartial = false, isOfStoppedNode = false } = options
   // What an earlier run was about to remove.
   new TopicStore(fs, target).finishDeletions()
   const progress: BackupProgress = { bytes: 0, bytesTotal: 0 }
@@ -241,10 +258,7 @@ function planTopics({ fs, directory }: BackupOptions, topics: readonly CutTopic[
     const plans = topics.map((view) => {
       const place = path.join(directory, view.config.name)
       const others = new Map<string, Uint8Array>()
-      for (const file of fs.list(place)) {
-        if (file === CONFIG_FILE || file === REGISTRY_FILE || !OTHER_FILE.test(file)) continue
-        others.set(file, readWholeFile(fs, path.join(place, file)))
-      }
+      for (const file of fs.list(place).filter(isOtherFile)) others.set(file, readWholeFile(fs, path.join(place, file)))
       return { view, settings: withoutStore(readWholeFile(fs, path.join(place, CONFIG_FILE))), others }
     })
     const store = new TopicStore(fs, directory)
@@ -264,7 +278,8 @@ function withoutStore(bytes: Uint8Array): Uint8Array {
 }
 
 /** What others keep beside a topic's partitions, such as the command's account of what was ingested. */
-const OTHER_FILE = /^[a-z]+\.json$/
+const isOtherFile = (file: string): boolean =>
+  /^[a-z]+\.json$/.test(file) && file !== CONFIG_FILE && file !== REGISTRY_FILE
 
 /**
  * Makes room for a topic that was deleted and made again. Returns the place of the old copy, which is to be removed.
@@ -302,6 +317,10 @@ function publishTopic(options: BackupOptions, { view, settings, others }: Planne
   if (!isBefore) return
   publishUnlessSame(fs, place, CONFIG_FILE, settings)
   for (const [file, bytes] of others) publishUnlessSame(fs, place, file, bytes)
+  // Such as what a trial opening of the backup has written.
+  const stale = fs.list(place).filter((file) => isOtherFile(file) && !others.has(file))
+  for (const file of stale) fs.remove(path.join(place, file))
+  if (stale.length > 0) fs.syncDirectory(place)
 }
 
 function publishUnlessSame(fs: FileSystem, directory: string, file: string, bytes: Uint8Array): void {

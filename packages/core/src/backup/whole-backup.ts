@@ -8,8 +8,12 @@ import type { FileSystem } from '../storage/file-system.js'
 import { publishFile, removeIfThere } from '../storage/publish-file.js'
 
 /** Exists in a backup while its partitions may be from different moments. */
-const INCOMPLETE_FILE = '.incomplete'
+export const INCOMPLETE_FILE = '.incomplete'
 const INCOMPLETE_TEXT = 'This backup is not one consistent cut. Run the backup again.\n'
+
+/** The next backup, until it moves in, and the file in it that says that it is complete: see `staged-backup.ts`. */
+export const STAGE_FOLDER = '.next'
+export const READY_FILE = '.ready'
 
 /** Exists in the copy of a stopped node's files, which is complete, but may be no cut. */
 const STOPPED_NODE_FILE = '.stopped-node'
@@ -71,6 +75,10 @@ export function requireWholeBackup(fs: FileSystem, directory: string, topic?: st
       `${directory} ${reason}; use a complete backup ('walrus backup --cluster' creates one of a cluster), or adopt or restore it with --partial to accept it as it is`,
       { field: 'dir' },
     )
+  if (isIncomplete(fs, directory) && fs.exists(path.join(directory, STAGE_FOLDER, READY_FILE))) {
+    const message = `${directory} is a complete backup whose last files are not in place yet; run the backup again, or open it once with Walrus.open`
+    throw new WalrusError('INVALID_ARGUMENT', message, { field: 'dir' })
+  }
   if (isIncomplete(fs, directory))
     throw refused('is not one consistent cut: its backup was interrupted, or created with --partial')
   // A backup makes every partition's folder. A log that is written has this file, and makes a folder when it first opens the partition.

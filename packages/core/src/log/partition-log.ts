@@ -10,6 +10,7 @@ import { type RolledSegment, sealIfRoom } from '../segment/seal.js'
 import type { FileSystem } from '../storage/file-system.js'
 import type { ProducerTable } from './idempotence.js'
 import type { KnownGood } from './known-good.js'
+import { notePartition } from './known-partitions.js'
 import { recoverPartition } from './partition-recovery.js'
 import { noteBatch, recoverProducers, snapshotProducers } from './producer-recovery.js'
 import { producersSince, settleProducersSince } from './producer-since.js'
@@ -42,6 +43,8 @@ export interface PartitionLogOptions {
   acknowledged?: number
   /** See `RecoveryOptions`. */
   acknowledgedFile?: string
+  /** See `RecoveryOptions`. */
+  mayBeUnsynced?: boolean
   /** Called for each batch that recovery found behind the known-good point, for some maybe twice: see `RecoveryOptions.onBatch`. */
   onRecovered?: (region: Region, at: number, position: number) => void
   /**
@@ -98,6 +101,7 @@ export class PartitionLog {
       hasSyncFailed: options.hasSyncFailed,
       acknowledged: options.acknowledged,
       acknowledgedFile: options.acknowledgedFile,
+      mayBeUnsynced: options.mayBeUnsynced,
       onBatch: options.onRecovered,
     })
     this.#options = options
@@ -110,7 +114,10 @@ export class PartitionLog {
     this.cutBytes = recovered.cutBytes
     this.kept = recovered.kept
     try {
-      if (options.tidy ?? true) ensureState(options.fs, options.directory, recovered.offsetFirst)
+      if (options.tidy ?? true) {
+        ensureState(options.fs, options.directory, recovered.offsetFirst)
+        notePartition(options.fs, options.directory)
+      }
       const since = producersSince(options.producersSince, recovered)
       const { table, isIncomplete } = recoverProducers({
         fs: options.fs,

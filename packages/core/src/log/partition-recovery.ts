@@ -34,6 +34,7 @@ import { damagedObject } from '../segment/stub-file.js'
 import { removeIfThere } from '../storage/publish-file.js'
 import { cutTornTail, makeRaw } from './cut-torn-tail.js'
 import { decideHeaderless, withoutHeader } from './lost-header.js'
+import { isLostPage } from './lost-pages.js'
 import { loadProducers } from './producer-file.js'
 import {
   corrupt,
@@ -160,6 +161,10 @@ function recoverOnce(options: RecoveryOptions): RecoveredPartition {
     result.offsetNext = base
     try {
       if (!sealed.has(base) || !takeSealed(segment)) recoverSegment(segment)
+    } catch (error) {
+      if (!isLostPage(segment, error, sealed)) throw error
+      segment.mode = 'tail'
+      recoverSegment(segment)
     } finally {
       if (result.open === undefined) segment.file.close()
     }

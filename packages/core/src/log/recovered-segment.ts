@@ -38,6 +38,8 @@ export interface RecoveryOptions {
   hasSyncFailed?: boolean
   /** Records below it are known to have been acknowledged and synced: where they are missing, that is damage. */
   acknowledged?: number
+  /** The topic acknowledges without a sync, so mode `strict` cuts at pages that a power failure has lost: see `lost-pages.ts`. */
+  mayBeUnsynced?: boolean
   /** The file that says so: the namespace's, if it is left out. */
   acknowledgedFile?: string
   /** What mode `tail` will cut off is kept beside already. */

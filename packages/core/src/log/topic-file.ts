@@ -3,6 +3,8 @@ import { hex } from '../format/index-file.js'
 import { FORMAT_VERSION } from '../format/layout.js'
 import { Region } from '../format/region.js'
 
+export const CONFIG_FILE = 'topic.json'
+
 /** Some hundred bytes are written; a longer file is none, and is not read into memory. */
 export const SETTINGS_BYTES_MAX = 64 * 1024
 

@@ -4,7 +4,7 @@ import type { FileSystem } from '../storage/file-system.js'
 import { isKept } from './cleanup-config.js'
 import { checkNewTopicName } from './names.js'
 import { described, findOwner, isSynced, isTopicOwner, requireSafeSettings } from './topic-owner.js'
-import { type TopicConfig, type TopicOwner, type TopicRequest, TopicStore } from './topic-store.js'
+import { changedTopicConfig, type TopicConfig, type TopicOwner, type TopicRequest, TopicStore } from './topic-store.js'
 
 // What a caller may ask of a topic, on one host and in a cluster. `TopicStore` does not apply these rules, because it also writes what a
 // cluster has already decided, possibly under an earlier version.
@@ -61,4 +61,5 @@ export function admitTopic(fs: FileSystem, directory: string, name: string, requ
   }
   const owner = config && dependsOnOwner(request) ? findOwner(fs, directory, config) : config?.owner
   checkTopicRequest(name, request, owner ?? undefined)
+  if (config !== undefined) changedTopicConfig(config, request)
 }

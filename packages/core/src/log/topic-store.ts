@@ -13,9 +13,17 @@ import { shown } from '../shown.js'
 import type { FileSystem } from '../storage/file-system.js'
 import { publishFile, readWholeFile } from '../storage/publish-file.js'
 import { type CleanupConfig, wrongKeepingField } from './cleanup-config.js'
+import { forgetPartitions } from './known-partitions.js'
 import { checkName, isName, isNodeFileName, topicNameError } from './names.js'
 import { deletionMark, STORE_NOTE } from './store-note.js'
-import { checkSettings, encodeSettings, mendSettings, SETTINGS_BYTES_MAX, settingsVersion } from './topic-file.js'
+import {
+  CONFIG_FILE,
+  checkSettings,
+  encodeSettings,
+  mendSettings,
+  SETTINGS_BYTES_MAX,
+  settingsVersion,
+} from './topic-file.js'
 
 /** How a topic's values are encoded. */
 export type Codec = 'bytes' | 'utf8' | 'json' | 'msgpack'
@@ -63,7 +71,7 @@ export type TopicRequest = Partial<Omit<TopicConfig, 'name' | 'createdMs' | 'ini
 /** The defaults that depend on how the log was opened. */
 type TopicDefaults = Pick<TopicConfig, 'durability'> & Pick<TopicRequest, 'segmentBytes'>
 
-export const CONFIG_FILE = 'topic.json'
+export { CONFIG_FILE }
 export const DELETED_PREFIX = '.deleted-'
 
 /** What the process that writes has counted, for others to look at. */
@@ -149,7 +157,7 @@ export class TopicStore {
       return config
     }
     const existing = this.get(name)
-    const config = changedTopicConfig(existing, request)
+    const config = mergedTopicConfig(existing, request)
     if (JSON.stringify(config) !== JSON.stringify(existing)) this.#write(directory, config)
     return config
   }
@@ -173,9 +181,10 @@ export class TopicStore {
    * has to have a later one.
    */
   delete(name: string, nowMs: number): number {
-    const { createdMs } = this.get(name)
+    const { createdMs, partitions } = this.get(name)
     const doomed = path.join(this.#directory, `${DELETED_PREFIX}${name}.${nowMs}`)
     if (this.#fs.exists(path.join(this.#directory, STORE_NOTE))) this.#markDeleted(name, createdMs)
+    forgetPartitions(this.#fs, this.#directory, name, partitions)
     // Under its new name, which no topic can have, it is gone at once and whole; the space follows.
     this.#fs.rename(path.join(this.#directory, name), doomed)
     this.#fs.syncDirectory(this.#directory)
@@ -315,8 +324,22 @@ export function newTopicConfig(
   return config
 }
 
-/** Settings of a topic that is there, with those that are given. See `TopicStore.open`. */
+/** The settings after a caller's request. See `TopicStore.open`. */
 export function changedTopicConfig(existing: TopicConfig, request: TopicRequest): TopicConfig {
+  const config = mergedTopicConfig(existing, request)
+  const { name, partitions, initialPartitions = partitions } = existing
+  // Compaction works within a partition, so no later record or tombstone would ever remove a moved key's old value.
+  if (config.cleanup === 'compact' && existing.cleanup !== 'compact' && initialPartitions < partitions) {
+    throw new WalrusError(
+      'INVALID_ARGUMENT',
+      `topic ${JSON.stringify(name)} cannot be compacted: it has grown from ${initialPartitions} to ${partitions} partitions, and keys that moved would keep their old values, even after a tombstone; copy its records into a new compacted topic`,
+      { field: 'cleanup' },
+    )
+  }
+  return config
+}
+
+function mergedTopicConfig(existing: TopicConfig, request: TopicRequest): TopicConfig {
   const given = givenOf(request)
   if (given.partitions !== undefined && acceptsPartitions(existing, given.partitions)) delete given.partitions
   for (const field of ['partitions', 'codec'] as const) {

@@ -5,6 +5,9 @@ import type { FileSystem, OpenFile } from '../storage/file-system.js'
 import { removeIfThere } from '../storage/publish-file.js'
 import { WAL_FOLDER, walFilePath } from './wal-folder.js'
 
+/** Replay reads all of a writer's files into memory. */
+const KEPT_FILES_MAX = 8
+
 /**
  * One writer's WAL files: the current one, which takes frames, and retired ones, which wait for their checkpoint.
  *
@@ -18,6 +21,10 @@ export class WalAppender {
   readonly #namespace: string
   readonly #writer: number
   readonly #retired: string[] = []
+  /** By partition that cannot leave: the files that may have its entries. */
+  readonly #pins = new Map<object, string[]>()
+  /** Retired files that only those need. */
+  readonly #kept = new Set<string>()
   #current: { file: OpenFile; name: string } | undefined
   /** Random, so that no record can contain a valid frame of its own file. */
   #id = randomInt(2 ** 32)
@@ -81,10 +88,26 @@ export class WalAppender {
     }
   }
 
+  /** Keeps the present files until `unpin`, so that no checkpoint has to wait for `owner`. Returns false if too many are kept. */
+  pin(owner: object): boolean {
+    if (this.#pins.has(owner)) return true
+    if (this.#kept.size >= KEPT_FILES_MAX) return false
+    this.#pins.set(owner, this.#current === undefined ? [...this.#retired] : [...this.#retired, this.#current.name])
+    return true
+  }
+
+  unpin(owner: object): void {
+    if (!this.#pins.delete(owner)) return
+    this.#retired.push(...this.#kept)
+    this.#kept.clear()
+  }
+
   /** The removal is not synced: a file that comes back has only void entries, and bytes that their segments have too. */
   removeRetired(): void {
     while (this.hasRetired) {
-      removeIfThere(this.#fs, this.#retired[0])
+      const [name] = this.#retired
+      if ([...this.#pins.values()].some((names) => names.includes(name))) this.#kept.add(name)
+      else removeIfThere(this.#fs, name)
       this.#retired.shift()
     }
   }

@@ -12,6 +12,7 @@ import { indexFileName, segmentFileName } from '../segment/segment-name.js'
 import type { FileSystem, OpenFile } from '../storage/file-system.js'
 import { removeIfThere } from '../storage/publish-file.js'
 import { Aside } from './aside.js'
+import { findMissingPartitions, missingError } from './known-partitions.js'
 import { isName } from './names.js'
 import { clearTicket, loadTicket, STATE_FILE } from './state-file.js'
 import { listWalFiles, namespaceOf, readWal, WAL_FOLDER, type WalContents, writerOf } from './wal-folder.js'
@@ -40,6 +41,8 @@ export function replayWal(fs: FileSystem, namespace: string, nowMs: number, writ
 function replayWriter(fs: FileSystem, namespace: string, writer: number, nowMs: number, replay: WalReplay): void {
   const contents = readWal(fs, namespace, writer)
   const failuresBefore = replay.failures.length
+  for (const missing of findMissingPartitions(fs, namespace))
+    replay.failures.push({ directory: missing.directory, error: missingError([missing]) })
   for (const directory of partitionDirectories(fs, namespace, replay)) {
     try {
       const held = ticketIfReadable(fs, directory)

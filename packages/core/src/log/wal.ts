@@ -4,6 +4,7 @@ import { assert } from '../errors.js'
 import { WAL_ENTRY_HEADER_BYTES, WAL_FILE_BYTES_MAX, WAL_FRAME_BYTES_MAX, type WalSegment } from '../format/wal-file.js'
 import type { FileSystem } from '../storage/file-system.js'
 import type { KnownGood } from './known-good.js'
+import { notePartition } from './known-partitions.js'
 import { clearTicket, loadTicket, writeTicket } from './state-file.js'
 import { Admission } from './wal-admission.js'
 import { WalAppender } from './wal-appender.js'
@@ -83,6 +84,8 @@ export class Wal {
   readonly #entering = new Set<Member>()
   /** Those that need the retired files. */
   readonly #checkpointing = new Set<Member>()
+  /** Those whose tickets cannot be ended for now. Their files are pinned, and checkpoints go on without them. */
+  readonly #stuck = new Set<Member>()
   /** Whether the tickets that stay have yet to be synced in the current file. */
   #isRelisting = false
   #isCommitting = false
@@ -160,7 +163,7 @@ export class Wal {
     return !this.#isCommitting && (this.#requesting.length > 0 || this.#listing.length > 0)
   }
 
-  /** There are two files at most. */
+  /** There are two files at most, beside pinned ones. */
   #isCheckpointPossible(): boolean {
     return !this.#isCommitting && this.#files.hasCurrent && !this.#files.hasRetired
   }
@@ -302,6 +305,7 @@ export class Wal {
   #retire(): void {
     this.#files.retire()
     for (const member of this.#holders) {
+      if (this.#stuck.has(member)) continue
       member.offsetRetired = member.offsetCopied
       member.askAgainMs = AT_ONCE
       this.#checkpointing.add(member)
@@ -341,6 +345,7 @@ export class Wal {
   *#steps(nowMs: number): Generator<() => void> {
     const { fs, directory, checkpointSyncs = CHECKPOINT_SYNCS } = this.#options
     for (const member of this.#entering) yield () => this.#enter(member)
+    for (const member of this.#stuck) yield* this.#finishLeaving(member, nowMs)
     let inFlight = 0
     for (const member of this.#checkpointing) {
       if (member.isBehind) {
@@ -369,6 +374,11 @@ export class Wal {
     const { fs } = this.#options
     member.clearAgainMs = nowMs + RETRY_MS
     yield () => {
+      // Until `#release`, which a failure here does not reach.
+      if (this.#files.pin(member)) {
+        this.#stuck.add(member)
+        this.#checkpointing.delete(member)
+      }
       if (member.owner !== undefined) clearTicket(fs, member.directory)
       // Without its log the partition may belong to another thread, so its state is only read.
       else if (loadTicket(fs, member.directory)?.ticket === member.ticket) return this.#retryAt(member.clearAgainMs)
@@ -381,6 +391,8 @@ export class Wal {
     if (member.phase !== 'listed') return
     // If the write fails, the ticket may be on the disk all the same.
     member.phase = 'leaving'
+    // Replay must miss the partition if its folder is not there.
+    notePartition(this.#options.fs, member.directory, true)
     writeTicket(this.#options.fs, member.directory, member.ticket)
     member.phase = 'in'
   }
@@ -406,5 +418,7 @@ export class Wal {
     this.#holders.delete(member)
     this.#entering.delete(member)
     this.#checkpointing.delete(member)
+    this.#stuck.delete(member)
+    this.#files.unpin(member)
   }
 }

@@ -40,6 +40,8 @@ export class WatermarkSlot {
 
 /** One thread's writer of the file. Invariant: the first `#pendingCount` of `#pending` are the slots with `isPending`. */
 export class WatermarkWriter {
+  /** Why the last `flush` that returned false has failed. */
+  failure: unknown
   readonly #fs: Pick<FileSystem, 'open'>
   readonly #path: string
   readonly #image: Uint8Array
@@ -77,7 +79,8 @@ export class WatermarkWriter {
         else this.#writeLast(this.#file)
       }
       return true
-    } catch {
+    } catch (error) {
+      this.failure = error
       while (this.#pendingCount > 0) this.#pending[--this.#pendingCount].isPending = false
       return false
     }

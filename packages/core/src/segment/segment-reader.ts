@@ -13,6 +13,7 @@ import type { SegmentGap } from '../format/gaps-file.js'
 import { decodeIndexParts, hex, type IndexEntries, type SegmentIndex } from '../format/index-file.js'
 import { BATCH_CHECKSUM_FROM, BATCH_HEADER_BYTES, SEGMENT_HEADER_BYTES } from '../format/layout.js'
 import type { Region } from '../format/region.js'
+import type { WalEntry } from '../format/wal-file.js'
 import type { FileSystem, OpenFile } from '../storage/file-system.js'
 import { identifySegment, unlessDamaged } from './gaps.js'
 import { findOffset, findTimestamp, type IndexedBatch } from './index-builder.js'
@@ -62,6 +63,8 @@ export interface ReadGap {
 export interface SegmentReaderOptions {
   /** Show a gap in place of what is damaged, instead of throwing `SEGMENT_CORRUPT`. */
   skip?: boolean
+  /** Asked at damage: the partition's writes that are durable elsewhere, and may be missing from its segments. */
+  unsyncedWrites?: () => readonly WalEntry[]
 }
 
 /**
@@ -72,6 +75,7 @@ export class SegmentReader {
   readonly #fs: FileSystem
   readonly #directory: string
   readonly #skip: boolean
+  readonly #unsyncedWrites: SegmentReaderOptions['unsyncedWrites']
   #file: OpenFile | undefined
   #fileBase = -1
   #segmentId = 0
@@ -81,10 +85,11 @@ export class SegmentReader {
   /** What of the open file's segment was given up. */
   #gaps: readonly SegmentGap[] = []
 
-  constructor(fs: FileSystem, directory: string, { skip = false }: SegmentReaderOptions = {}) {
+  constructor(fs: FileSystem, directory: string, { skip = false, unsyncedWrites }: SegmentReaderOptions = {}) {
     this.#fs = fs
     this.#directory = directory
     this.#skip = skip
+    this.#unsyncedWrites = unsyncedWrites
   }
 
   /**
@@ -182,6 +187,7 @@ export class SegmentReader {
   #fill(from: ReadPosition, region: Region, highWatermark: number, verify: boolean, written?: WrittenEnd): ReadFill {
     let { baseOffset, position, offset } = from
     let hasRefetched = false
+    let unsynced: readonly WalEntry[] | undefined
     let { generation } = from
     let end = written
     for (;;) {
@@ -211,6 +217,7 @@ export class SegmentReader {
       const room = bytesLeft > 0 ? Math.min(region.byteLength, bytesLeft) : region.byteLength
       const bytesWanted = this.#bytesWanted(file, room, position)
       const available = file.read(region.u8, 0, bytesWanted, position)
+      if (unsynced !== undefined) this.#overlay(unsynced, region, position, available)
       let at = 0
       let damage: string | undefined
       while (offset < highWatermark) {
@@ -255,9 +262,24 @@ export class SegmentReader {
         }
         if (!this.#skip) throw damagedObject(this.#path(baseOffset), keys, position, offset)
       }
+      if (stub === undefined && unsynced === undefined && this.#knownGap(here) === undefined) {
+        unsynced = this.#unsyncedWrites?.()
+        // Also without any: they may have been written back just now.
+        if (unsynced !== undefined) continue
+      }
       const leap = this.#leapDamage(here, highWatermark, damage)
       if (leap.gap !== undefined) return leap
       ;({ baseOffset, position, offset, generation } = leap.next)
+    }
+  }
+
+  /** Copies the writes to the open segment over the `length` bytes that were read from `from`. */
+  #overlay(writes: readonly WalEntry[], region: Region, from: number, length: number): void {
+    for (const { baseOffset, segmentId, generation, position, bytes } of writes) {
+      if (baseOffset !== this.#fileBase || segmentId !== this.#segmentId || generation !== (this.#generation ?? 0))
+        continue
+      const [start, end] = [Math.max(position, from), Math.min(position + bytes.length, from + length)]
+      if (start < end) region.u8.set(bytes.subarray(start - position, end - position), start - from)
     }
   }
 

@@ -3,6 +3,7 @@ import { types } from 'node:util'
 import { isWalrusError, WalrusError, withCode } from '../errors.js'
 import { watermarkKey } from '../format/watermarks-file.js'
 import { noteLoss } from '../log/history-file.js'
+import { requireKnownPartitions } from '../log/known-partitions.js'
 import { isName } from '../log/names.js'
 import { loadRegistry, REGISTRY_FILE } from '../log/producer-registry.js'
 import { checkSettings, SETTINGS_BYTES_MAX } from '../log/topic-file.js'
@@ -54,6 +55,8 @@ export function* verifyLog(given: VerifyOptions): Generator<TopicReport, void, u
     throw new WalrusError('UNKNOWN_TOPIC', `there is no topic ${JSON.stringify(topic)} in ${directory}; ${known}`)
   }
   try {
+    // A repair must not write to an empty mount point, and a check must not pass over it.
+    requireKnownPartitions(fs, directory)
     // Of all topics, as an open would. A partition for which that fails keeps its ticket, and is reported below.
     if (options.repair !== undefined) replayWal(fs, directory, options.nowMs)
     const walCheck = new WalCheck(fs)

@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest'
 import { backupLog } from '#core/backup/backup-log.js'
+import { finishStagedBackup } from '#core/backup/staged-backup.js'
 import { compactPartition } from '#core/compaction/compact-partition.js'
 import { cutPartition } from '#core/log/cut-partition.js'
 import { writeState } from '#core/log/state-file.js'
@@ -81,6 +82,7 @@ test.each(replacements)(
         again.losePower(randomOf(seed))
         const what = `the power went at call ${calls}, seed ${seed}`
         const copy = { topic: 't', partition: 0, directory: `${COPY}/t/0` }
+        finishStagedBackup(again, COPY)
         openPartition(copy.directory, { fs: again }).close()
         expect(verifyPartition(again, copy).findings, what).toEqual([])
       }

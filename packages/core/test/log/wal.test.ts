@@ -174,13 +174,23 @@ describe('a write-ahead log', () => {
   it('keeps two files of a bounded size while a partition holds up the checkpoint', () => {
     const fixture = start(3, { checkpointBytes: 5000 }).fill()
     const [stuck, busy] = fixture.partitions
-    stuck.abandon()
+    stuck.syncSegments = () => {}
     for (let round = 0; round < 20; round++) fixture.round([busy]).wait(100)
     expect(fixture.files).toHaveLength(2)
     // Without a request, the entries stay in memory until the frame is full.
     for (let write = 0; write < 120; write++) busy.append('a'.padEnd(60_000, '.'))
     expect(busy.log!.wal!.requestSync()).toBe(false)
     busy.requestSync()
+    expectWhole(losePower(fixture))
+  })
+
+  it('goes on with its checkpoints beside a partition that cannot leave', () => {
+    const fixture = start(3, { checkpointBytes: 5000 }).fill()
+    const [stuck, busy] = fixture.partitions
+    stuck.abandon()
+    for (let round = 0; round < 60; round++) fixture.round([busy]).wait(100)
+    expect(fixture.wal.counts.checkpoints).toBeGreaterThan(5)
+    expect(fixture.files.length).toBeLessThanOrEqual(3)
     expectWhole(losePower(fixture))
   })
 

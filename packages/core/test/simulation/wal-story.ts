@@ -71,7 +71,10 @@ class WalStory {
         this.#act()
         if (disk.isDead) this.#crash()
         const files = disk.calmly(() => listWalFiles(disk, NAMESPACE))
-        for (const writer of WRITERS) assert(files.filter((file) => file.writer === writer).length <= 2, 'a third file')
+        // Each partition that cannot leave may keep two more.
+        const filesMax = 2 + 2 * this.#partitions.length
+        for (const writer of WRITERS)
+          assert(files.filter((file) => file.writer === writer).length <= filesMax, 'too many files')
       }
       this.#end()
     } finally {

@@ -174,6 +174,7 @@ export class Host implements LogHost, GroupHost {
       requireNoNodeFolder(fs, directory)
       lock = await waitForLock(directory, options.lockWaitMs)
       requireNoNodeFolder(fs, directory)
+      await pool.store.requireWhole(hasStore(location))
       if (isIncomplete(fs, directory)) {
         process.emitWarning(
           `${directory} is a backup that was interrupted or created with --partial, so it may have effects without their causes; use a complete backup, or remove the file .incomplete to accept this one`,

@@ -9,12 +9,14 @@ import {
   CursorTable,
   cursorCopies,
   type Durability,
+  dropStage,
   type EncodedError,
   encodeError,
   ensureLogId,
   ensureReserve,
   type FileSystem,
   findOwner,
+  finishStagedBackup,
   type KnownTimes,
   type LocalRetention,
   loadHistory,
@@ -24,6 +26,7 @@ import {
   type OffloadPlan,
   type OffsetRange,
   type OpenPlace,
+  openKnownPartitions,
   openWatermarks,
   type PartitionSize,
   type ProducerOpening,
@@ -33,6 +36,7 @@ import {
   readCursorLog,
   registerProducers,
   replayWal,
+  requireKnownPartitions,
   requireSafeTrim,
   type SettledSegment,
   saveHistory,
@@ -78,6 +82,8 @@ export interface OpenedFiles extends TopicFiles {
 /** What the reader pool does with a namespace's directory and its topics' settings, so that the host's thread waits for no disk. */
 export interface StoreCalls {
   makeDirectory(): void
+  /** The first step under the lock. Finishes an interrupted backup, and refuses a log whose folders are not all there. */
+  requireWhole(hasStore: boolean): void
   /** Finishes what a crash has left, before anything is opened. */
   prepare(opened: WatermarksHeader): Map<string, WatermarkEntry>
   openTopic(name: string, request: TopicRequest, defaults: { durability: Durability }): OpenedFiles
@@ -123,12 +129,18 @@ export function storeCalls(fs: FileSystem, directory: string): StoreCalls {
   const topics = new TopicStore(fs, directory)
   return {
     makeDirectory: () => fs.makeDirectory(directory),
+    requireWhole(hasStore) {
+      finishStagedBackup(fs, directory)
+      requireKnownPartitions(fs, directory, hasStore)
+    },
     prepare(opened) {
+      dropStage(fs, directory)
       topics.finishDeletions()
       // A partition that cannot be replayed keeps its ticket, and tries again or refuses when it is opened.
       replayWal(fs, directory, Date.now())
       ensureLogId(fs, directory, randomBytes(16).toString('hex'))
       maybeNoteRestore(fs, directory)
+      openKnownPartitions(fs, directory, opened.opening)
       return openWatermarks(fs, directory, opened)
     },
     openTopic(name, request, defaults) {

@@ -64,6 +64,7 @@ export class PartitionFiles {
   #open(isResumed: boolean, tidy: boolean, onFound?: OnFound, hasSyncFailed = false): PartitionLog {
     const { topic, directory, partition, segmentBytes, segmentEntries, recovery, producers, watermark } =
       this.#assignment
+    const { durability } = this.#assignment
     const { leaseEpoch } = this.#shared
     const log = PartitionLog.open({
       fs: this.#fs,
@@ -77,6 +78,7 @@ export class PartitionFiles {
       tidy,
       hasSyncFailed,
       acknowledged: tidy ? watermark.synced : undefined,
+      mayBeUnsynced: tidy && durability !== 'disk' && durability !== 'store',
       leaseEpoch: leaseEpoch === 0 ? undefined : leaseEpoch + 1,
       leaseEpochMin: this.#assignment.leaseEpochMin,
       onRecovered: onFound,

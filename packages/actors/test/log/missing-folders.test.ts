@@ -1,0 +1,114 @@
+import fs from 'node:fs'
+import path from 'node:path'
+import { describe, expect, test } from 'vitest'
+import { Walrus } from '#actors/index.js'
+import { BlockingFileSystem, WalFixture } from '../../../core/test/support/wal-fixture.js'
+import { expectRefusal, openLog, readValues, temporaryDirectory } from './fixture.js'
+
+const open = (root: string, recovery: 'strict' | 'skip' = 'strict') => openLog(root, { writers: 'inline', recovery })
+
+/** A log whose topic `t0` has `values`. After a power failure, only the write-ahead log has the last three. */
+async function logWith(hasWal: boolean): Promise<{ root: string; log: string; values: string[] }> {
+  const root = temporaryDirectory()
+  const log = path.join(root, 'default')
+  const walrus = await open(root)
+  if (!hasWal) await (await walrus.topic('t0', { codec: 'utf8' })).producer().append('a')
+  await walrus.close()
+  if (!hasWal) return { root, log, values: ['a'] }
+  const fixture = new WalFixture(new BlockingFileSystem(), log).fill()
+  fixture.abandon()
+  const [{ directory, ends, values }] = fixture.partitions
+  fs.truncateSync(path.join(directory, `${'0'.repeat(20)}.log`), ends[0].position)
+  return { root, log, values }
+}
+
+function filesOf(directory: string): Record<string, string> {
+  const names = (fs.readdirSync(directory, { recursive: true }) as string[]).filter((name) => name !== 'LOCK')
+  const textOf = (file: string): string => (fs.statSync(file).isFile() ? fs.readFileSync(file, 'base64') : '')
+  return Object.fromEntries(names.map((name) => [name, textOf(path.join(directory, name))]))
+}
+
+async function valuesOf(root: string, topic = 't0'): Promise<unknown[]> {
+  await using walrus = await open(root)
+  return await readValues(await walrus.topic(topic))
+}
+
+/** Returns what undoes it. */
+function takeAway(place: string, leavesMountPoint: boolean): () => void {
+  const away = path.join(temporaryDirectory(), 'away')
+  fs.renameSync(place, away)
+  if (leavesMountPoint) fs.mkdirSync(path.join(place, 'lost+found'), { recursive: true })
+  return () => {
+    fs.rmSync(place, { recursive: true, force: true })
+    fs.renameSync(away, place)
+  }
+}
+
+describe.each([true, false])('with a write-ahead log: %s', (hasWal) => {
+  test.each([
+    ['t0', true],
+    ['t0', false],
+    ['t0/0', true],
+    ['t0/0', false],
+  ])(
+    'a log without %s (mount point: %s) is refused unchanged, and is whole once that is back',
+    async (folder, isMount) => {
+      const { root, log, values } = await logWith(hasWal)
+      const putBack = takeAway(path.join(log, folder), isMount)
+      const before = filesOf(log)
+      await expectRefusal(Walrus.open(root, { recovery: 'skip' }), 'SEGMENT_CORRUPT', {
+        file: path.join(log, 't0', '0'),
+      })
+      expect(filesOf(log)).toEqual(before)
+      putBack()
+      expect(await valuesOf(root)).toEqual(values)
+    },
+  )
+
+  test('a renamed topic is not missing', async () => {
+    const { root, log, values } = await logWith(hasWal)
+    fs.renameSync(path.join(log, 't0'), path.join(log, 'renamed'))
+    for (let opening = 0; opening < 2; opening++) expect(await valuesOf(root, 'renamed')).toEqual(values)
+  })
+
+  test('removing the file that the error names accepts the loss', async () => {
+    const { root, log } = await logWith(hasWal)
+    takeAway(path.join(log, 't0'), true)
+    const entry = path.join(log, '.partitions', 't0.0')
+    await expect(Walrus.open(root)).rejects.toThrow(`remove ${entry}`)
+    fs.rmSync(entry)
+    expect(await valuesOf(root)).toEqual([])
+  })
+})
+
+test('a write-ahead log that is mounted late loses nothing', async () => {
+  const { root, log, values } = await logWith(true)
+  const putBack = takeAway(path.join(log, '.wal'), true)
+  await expectRefusal(valuesOf(root), 'SEGMENT_CORRUPT')
+  putBack()
+  expect(await valuesOf(root)).toEqual(values)
+})
+
+test('a deleted topic is not missing', async () => {
+  const { root } = await logWith(true)
+  const walrus = await open(root)
+  await walrus.deleteTopic('t0')
+  await walrus.close()
+  expect((await (await open(root)).topics()).map(({ name }) => name)).toEqual(['t1', 't2'])
+})
+
+test('nor is one that an earlier release has deleted', async () => {
+  const { root, log } = await logWith(true)
+  // It has opened the log under a number of its own.
+  for (const name of fs.readdirSync(path.join(log, '.partitions')))
+    if (name.startsWith('.opening-')) fs.rmSync(path.join(log, '.partitions', name))
+  fs.rmSync(path.join(log, 't0'), { recursive: true })
+  for (let opening = 0; opening < 2; opening++) expect(await valuesOf(root, 't1')).toHaveLength(4)
+})
+
+test('a backup does not pass over a missing topic', async () => {
+  const { root, log } = await logWith(false)
+  takeAway(path.join(log, 't0'), true)
+  const walrus = await openLog(root, { readOnly: true })
+  await expectRefusal(walrus.backup(temporaryDirectory()), 'SEGMENT_CORRUPT')
+})
