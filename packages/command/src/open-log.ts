@@ -29,17 +29,21 @@ export async function withLog<Result>(
   opening: Opening = {},
 ): Promise<Result> {
   const { stderr } = opening
-  if (stderr === undefined || !hasStore(options)) return closingAfter(await open(options, opening), use)
-  const reporter = new ProgressReporter(stderr)
-  const report = storeReporter(reporter)
+  const reporter = stderr !== undefined && hasStore(options) ? new ProgressReporter(stderr) : undefined
+  if (reporter === undefined && opening.onEvent === undefined) return closingAfter(await open(options, opening), use)
+  const report = reporter && storeReporter(reporter)
+  // With a listener the log would not warn by itself.
+  const { warnOfFailures } = await import('@walrus-log/actors/internal/log/host/unheard-events.js')
+  const warn = warnOfFailures(placeOf(options))
   const onEvent: Opening['onEvent'] = (event) => {
-    report(event)
+    if (report !== undefined && event.type.startsWith('store-')) report(event)
+    else warn(event)
     opening.onEvent?.(event)
   }
   try {
     return await closingAfter(await open(options, { ...opening, onEvent }), use)
   } finally {
-    reporter.end()
+    reporter?.end()
   }
 }
 

@@ -1,3 +1,5 @@
+import fs from 'node:fs'
+import path from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
 import { ActorSystem, type OpenOptions } from '#actors/index.js'
 import { actorUrl, type EndsModule } from '../system/fixture.js'
@@ -34,6 +36,21 @@ test("a log's failure is a warning only if there is no onEvent", async () => {
     .toEqual([
       `log ${directory}, topic 'orders', partition 0: a sync has failed, and the unacknowledged records were rejected: EIO`,
     ])
+})
+
+test('watermarks and statistics that cannot be written are reported, and appends go on', async () => {
+  const directory = temporaryDirectory()
+  const failures = new Set<string>()
+  const onEvent: OpenOptions['onEvent'] = (event) => {
+    if (event.type === 'task-failed') failures.add(`${event.task}: ${event.error.message.split(':')[0]}`)
+  }
+  const walrus = await openLog(directory, { durability: 'disk', onEvent })
+  fs.rmSync(path.join(directory, 'default', 'watermarks'))
+  for (const name of ['watermarks', 'stats.json.tmp']) fs.mkdirSync(path.join(directory, 'default', name))
+  expect(await (await walrus.topic('t')).producer().append(Uint8Array.of(1))).toMatchObject({ offset: 0 })
+  await expect
+    .poll(() => [...failures].sort())
+    .toEqual(['publishing statistics: EISDIR', 'publishing watermarks for other processes: EISDIR'])
 })
 
 test("an actor's failure is a warning unless an ask reports it, and so is the end of its thread", async () => {

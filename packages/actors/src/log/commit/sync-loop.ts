@@ -285,6 +285,8 @@ export class SyncLoop {
     }
     const reached = shared.acknowledgeable(point)
     this.#watermarks.publish(slot, reached, true)
+    // The writer tries again, and reports a failure.
+    if (this.#watermarks.hasFailed) shared.setPublishWanted()
     acknowledge(this.#memory, this.#writer, shared, snapshot, reached)
     shared.letGo()
     // Looked at behind that: a writer that came in vain set it, or found it set, before.

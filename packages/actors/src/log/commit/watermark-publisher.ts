@@ -22,9 +22,13 @@ export class WatermarkPublisher {
   readonly #memory: SharedMemory
   readonly #entries = new Map<number, Entry>()
   #writer: WatermarkWriter | undefined
+  readonly #onFailed: ((error: Error) => void) | undefined
   #failures = 0
+  #hasFailed = false
 
-  constructor(memory: SharedMemory) {
+  /** `onFailed` is called once for each series of failed writes. */
+  constructor(memory: SharedMemory, onFailed?: (error: Error) => void) {
+    this.#onFailed = onFailed
     this.#memory = memory
   }
 
@@ -81,8 +85,17 @@ export class WatermarkPublisher {
     this.#writer!.set(entry.slot, entry)
   }
 
+  get hasFailed(): boolean {
+    return this.#hasFailed
+  }
+
   flush(): void {
-    if (this.#writer?.flush() === false) this.#failures++
+    const isWritten = this.#writer?.flush() !== false
+    if (!isWritten) {
+      this.#failures++
+      if (!this.#hasFailed) this.#onFailed?.(this.#writer!.failure as Error)
+    }
+    this.#hasFailed = !isWritten
   }
 
   /** The entry of a partition that ends lower than it said: the power must not bring the old one back. */

@@ -31,6 +31,7 @@ import { finishMove, WriterLane } from '../lanes/writer-lane.js'
 import type { FillReply } from '../pool/tasks.js'
 import type { Destination, PartitionEnds } from '../shared/destination.js'
 import { deletedTopicError } from '../shared/errors.js'
+import type { TaskFailed } from '../shared/events.js'
 import type { Machine } from '../shared/machine.js'
 import { SharedDenials } from '../shared/shared-denials.js'
 import { endReading, SharedPartition } from '../shared/shared-partition.js'
@@ -270,6 +271,7 @@ export class ForwardingLoop {
 
   async #followOn(partition: OpenPartition): Promise<void> {
     const { place, shared } = partition
+    let hasFailed = false
     while (
       shared.hasWaiters &&
       !shared.isDeleted &&
@@ -278,12 +280,18 @@ export class ForwardingLoop {
     ) {
       try {
         this.#moveEnds(partition, await this.#ends(partition, shared.durableOffset))
+        hasFailed = false
       } catch (error) {
         if (isDenial(error)) {
           // A reader that waits again asks again.
           shared.deny(this.#denials.store(error))
           break
         }
+        if (!hasFailed && !this.#isClosed && !shared.isDeleted) {
+          const notice: TaskFailed = { type: 'task-failed', task: 'waiting for new records', error: error as Error }
+          this.#options.control.postMessage(notice)
+        }
+        hasFailed = true
         await new Promise<void>((resolve) => this.#options.machine.after(AGAIN_MS, resolve))
       }
     }

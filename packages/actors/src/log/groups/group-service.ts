@@ -33,7 +33,7 @@ import type { LogClient } from '../client/log-client.js'
 import type { TopicPlace } from '../client/place.js'
 import { highWatermark } from '../read/reader.js'
 import { closedError, deletedTopicError } from '../shared/errors.js'
-import type { CursorEvent } from '../shared/events.js'
+import type { CursorEvent, TaskFailed } from '../shared/events.js'
 import { readFirstOffset, SharedPartition } from '../shared/shared-partition.js'
 import { CURSOR_TOPIC, type CursorFiles, CursorLog } from './cursor-log.js'
 import { type ConsumerThread, GroupLinks } from './group-links.js'
@@ -63,7 +63,7 @@ export class GroupService implements GroupCalls, GroupAdminCalls {
   readonly #host: GroupHost
   readonly #client: LogClient
   #loading: Promise<unknown> = Promise.resolve()
-  readonly #onEvent: (event: CursorEvent) => void
+  readonly #onEvent: (event: CursorEvent | TaskFailed) => void
   /** Those that have members: what else there is to know of a group is in the cursor log. */
   readonly #groups = new Map<string, Group>()
   #log: CursorLog | undefined
@@ -77,7 +77,7 @@ export class GroupService implements GroupCalls, GroupAdminCalls {
   #members = 0
   #isClosed = false
 
-  constructor(host: GroupHost, client: LogClient, onEvent: (event: CursorEvent) => void) {
+  constructor(host: GroupHost, client: LogClient, onEvent: (event: CursorEvent | TaskFailed) => void) {
     this.#host = host
     this.#client = client
     this.#onEvent = onEvent
@@ -90,7 +90,17 @@ export class GroupService implements GroupCalls, GroupAdminCalls {
 
   async compactCursors(isLong = false): Promise<number> {
     const log = await this.#loaded()
-    return log.compact(() => this.#deadKeys(), isLong)
+    try {
+      return await log.compact(() => this.#deadKeys(), isLong)
+    } catch (error) {
+      this.#report('compacting the cursor log', error)
+      throw error
+    }
+  }
+
+  #report(task: string, error: unknown): void {
+    if (!this.#isClosed && this.#client.memory.isOpen)
+      this.#onEvent({ type: 'task-failed', task, error: error as Error })
   }
 
   async joinGroup(request: JoinRequest): Promise<number> {
@@ -229,7 +239,7 @@ export class GroupService implements GroupCalls, GroupAdminCalls {
 
   async #pastEnd(place: TopicPlace): Promise<CursorEntry[]> {
     // A cursor log that cannot be read is reported to consumers; records can be read and written without it.
-    const log = await this.#load(false).catch(() => undefined)
+    const log = await this.#load(false).catch((error) => void this.#report('reading the cursor log', error))
     if (log === undefined) return []
     const { name, createdMs } = place.config
     return cursorsPastEnd(log.table, (key) =>

@@ -7,13 +7,7 @@ import {
   type TopicRequest,
   WalrusError,
 } from '@walrus-log/core'
-import {
-  HEADER_FORWARDED_AT,
-  HEADER_STATE_AT,
-  PARTITIONS_OPEN_MAX,
-  STATE_CLOSED,
-  STATE_CLOSING,
-} from '../../runtime/memory/layout.js'
+import { HEADER_FORWARDED_AT, HEADER_STATE_AT, STATE_CLOSED, STATE_CLOSING } from '../../runtime/memory/layout.js'
 import type { SharedMemory } from '../../runtime/memory/shared-memory.js'
 import { tellUser } from '../../runtime/system/events.js'
 import type { InspectedLog } from '../../runtime/system/snapshot.js'
@@ -48,6 +42,7 @@ import type { StartWriter } from '../write/writer-threads.js'
 import { Changes } from './changes.js'
 import type { LogHost } from './log-host.js'
 import { inspectLog, writerNode } from './log-tree.js'
+import { PartitionSlots } from './partition-slots.js'
 import type { WalrusStats } from './stats.js'
 import { topicStatsOf } from './topic-stats.js'
 import { wakeAll } from './wake-all.js'
@@ -85,12 +80,13 @@ export class ForwardingHost implements LogHost {
   /** Topics grow one at a time. */
   readonly #inOrder = inOrder()
   #watching: Promise<void> | undefined
-  #slots = 0
+  readonly #slots: PartitionSlots
   #closing: Promise<void> | undefined
 
   constructor({ memory, name, start, machine, onEvent }: ForwardingHostOptions) {
     this.directory = name
     this.memory = memory
+    this.#slots = new PartitionSlots(memory)
     this.#onEvent = (event) => onEvent && tellUser(onEvent, event)
     memory.words[HEADER_FORWARDED_AT] = 1
     this.#writer = new SupervisedWriter<ForwardedPartition>({
@@ -158,8 +154,10 @@ export class ForwardingHost implements LogHost {
     const { awaitGrowth } = this.#writer.asking<ForwardingCalls>({ keepsAlive: false })
     for (;;) {
       for (const { topic, createdMs, partitions } of await awaitGrowth()) {
-        // The next read of the topic meets the failure too, and reports it.
-        await this.#grow(topic, createdMs, partitions).catch(() => {})
+        // The next read of the topic tries again.
+        await this.#grow(topic, createdMs, partitions).catch((error: Error) => {
+          if (this.memory.isOpen) this.#onEvent({ type: 'task-failed', task: 'opening added partitions', error })
+        })
       }
     }
   }
@@ -181,12 +179,7 @@ export class ForwardingHost implements LogHost {
   }
 
   async #open(config: TopicConfig, partition: number, { first, next }: PartitionEnds): Promise<PartitionPlace> {
-    const slot = this.#slots++
-    if (slot >= PARTITIONS_OPEN_MAX)
-      throw new WalrusError(
-        'MAILBOX_FULL',
-        `${PARTITIONS_OPEN_MAX} partitions are open already; close the log and open fewer topics`,
-      )
+    const slot = this.#slots.take()
     const shared = new SharedPartition(this.memory, slot)
     shared.setFirstOffset(first)
     shared.moveDurable({ baseOffset: 0, position: 0, offset: next })
@@ -306,6 +299,7 @@ export class ForwardingHost implements LogHost {
   async #closePartitions(partitions: readonly PartitionPlace[]): Promise<void> {
     endReading(this.memory, partitions)
     await Promise.all(partitions.map(({ slot }) => this.#writer.close(slot)))
+    for (const { slot } of partitions) this.#slots.retire(slot)
   }
 
   trim(request: TrimRequest): Promise<TrimmedPartition[]> {
@@ -336,14 +330,14 @@ export class ForwardingHost implements LogHost {
   async #close(): Promise<void> {
     const { words } = this.memory
     Atomics.store(words, HEADER_STATE_AT, STATE_CLOSING)
-    wakeAll(this.memory, this.#slots)
+    wakeAll(this.memory, this.#slots.used)
     await this.#changes.settled()
     try {
       await this.#writer.stop()
     } finally {
       this.#writer.refuseAll(encodeRefusal('closed'))
       Atomics.store(words, HEADER_STATE_AT, STATE_CLOSED)
-      wakeAll(this.memory, this.#slots)
+      wakeAll(this.memory, this.#slots.used)
     }
   }
 

@@ -216,10 +216,14 @@ export class Host implements LogHost, GroupHost {
       trim: (slot, before) => this.maintenance.trim(slot, before),
       historyOf: (place) => this.#histories.of(place, 0),
     })
-    this.#stats = new StatsPublisher(this.directory, () => ({
-      writers: publishedWriters(this.memory, this.stats()),
-      store: this.store?.stats(),
-    }))
+    this.#stats = new StatsPublisher(
+      this.directory,
+      () => ({
+        writers: publishedWriters(this.memory, this.stats()),
+        store: this.store?.stats(),
+      }),
+      (error) => this.#options.onEvent?.({ type: 'task-failed', task: 'publishing statistics', error }),
+    )
   }
 
   get store(): OpenStore | undefined {

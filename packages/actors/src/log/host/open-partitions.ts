@@ -1,12 +1,6 @@
 import path from 'node:path'
-import {
-  type Durability,
-  type ProducerRegistry,
-  type TopicConfig,
-  WalrusError,
-  type WatermarkPlaces,
-} from '@walrus-log/core'
-import { PARTITIONS_OPEN_MAX, SYNC_THREADS_MAX } from '../../runtime/memory/layout.js'
+import { type Durability, type ProducerRegistry, type TopicConfig, type WatermarkPlaces } from '@walrus-log/core'
+import { SYNC_THREADS_MAX } from '../../runtime/memory/layout.js'
 import type { Point, SharedMemory } from '../../runtime/memory/shared-memory.js'
 import type { ActorNode } from '../../runtime/system/snapshot.js'
 import type { PartitionPlace, TopicPlace } from '../client/place.js'
@@ -20,13 +14,11 @@ import { SupervisedWriter } from '../write/supervised-writer.js'
 import type { StartWriter } from '../write/writer-threads.js'
 import type { HostStore } from './host-store.js'
 import { writerNode } from './log-tree.js'
+import { PartitionSlots } from './partition-slots.js'
 import type { WalrusStats } from './stats.js'
 import { readStats } from './writer-stats.js'
 
-/**
- * The writers of an open log, and the slot and the writer of each open partition. Owned by the host. A slot never
- * goes to another partition, because lanes that still lead to it must not reach another topic.
- */
+/** The writers of an open log, and the slot and the writer of each open partition. Owned by the host. */
 export class OpenPartitions {
   readonly #directory: string
   readonly #memory: SharedMemory
@@ -35,10 +27,7 @@ export class OpenPartitions {
   readonly #startWriter: StartWriter
   readonly #store: HostStore | undefined
   readonly #writers: SupervisedWriter[] = []
-  /** Slots that were ever taken; all below are, but for the free ones. */
-  #slots = 0
-  /** Of partitions that could not be opened: they were never announced. */
-  readonly #freeSlots: number[] = []
+  readonly #slots: PartitionSlots
 
   /** `directory` is the namespace's. */
   constructor(
@@ -52,13 +41,14 @@ export class OpenPartitions {
     this.#store = store
     this.#directory = directory
     this.#memory = memory
+    this.#slots = new PartitionSlots(memory)
     this.#options = options
     this.#watermarks = watermarks
     this.#startWriter = startWriter
   }
 
   get slots(): number {
-    return this.#slots
+    return this.#slots.used
   }
 
   /** Opens all of a topic's partitions from `from` on, or none. */
@@ -90,6 +80,7 @@ export class OpenPartitions {
     for (const { writer, slot } of places) {
       await this.#writers[writer].close(slot)
       this.#store?.awaiting.delete(slot)
+      this.#slots.retire(slot)
     }
   }
 
@@ -143,7 +134,7 @@ export class OpenPartitions {
     registry: ProducerRegistry | undefined,
     leaseEpochMin: number,
   ): Promise<PartitionPlace> {
-    const slot = this.#takeSlot()
+    const slot = this.#slots.take()
     const writer = this.#chooseWriter()
     const { segmentBytes, segmentEntries, durability } = config
     const directory = path.join(this.#directory, config.name, String(partition))
@@ -165,7 +156,7 @@ export class OpenPartitions {
         isScratch: this.#store?.isScratch,
       })
     } catch (error) {
-      this.#freeSlots.push(slot)
+      this.#slots.giveBack(slot)
       throw error
     }
     if (durability === 'store') this.#store?.awaiting.add(slot)
@@ -192,18 +183,6 @@ export class OpenPartitions {
     return (alive.length > 0 ? alive : this.#writers).reduce((least, writer) =>
       writer.load < least.load ? writer : least,
     )
-  }
-
-  #takeSlot(): number {
-    const slot = this.#freeSlots.pop() ?? this.#slots
-    if (slot >= PARTITIONS_OPEN_MAX)
-      throw new WalrusError(
-        'MAILBOX_FULL',
-        `${PARTITIONS_OPEN_MAX} partitions are open already; close the log and open fewer topics`,
-      )
-    this.#slots = Math.max(this.#slots, slot + 1)
-    new SharedPartition(this.#memory, slot).clear()
-    return slot
   }
 }
 

@@ -46,10 +46,13 @@ export class StatsPublisher {
   readonly #file: string
   readonly #collect: () => Counted
   readonly #timer: NodeJS.Timeout
+  readonly #onFailed: (error: Error) => void
+  #hasFailed = false
   #said = ''
   #saying: Promise<void> | undefined
 
-  constructor(directory: string, collect: () => Counted) {
+  constructor(directory: string, collect: () => Counted, onFailed: (error: Error) => void) {
+    this.#onFailed = onFailed
     this.#file = path.join(directory, STATS_FILE)
     this.#collect = collect
     this.#timer = setInterval(() => this.#publish(), PUBLISH_MS)
@@ -74,8 +77,11 @@ export class StatsPublisher {
     try {
       await files.writeFile(`${this.#file}.tmp`, text)
       await files.rename(`${this.#file}.tmp`, this.#file)
-    } catch {
-      // Said with the next change.
+      this.#hasFailed = false
+    } catch (error) {
+      if (!this.#hasFailed) this.#onFailed(error as Error)
+      this.#hasFailed = true
+      // The next tick tries again.
       this.#said = ''
     }
   }

@@ -15,8 +15,9 @@ import {
   WalrusError,
   watermarkKey,
 } from '@walrus-log/core'
-import { HEADER_READ_ONLY_AT, HEADER_STATE_AT, PARTITIONS_OPEN_MAX, STATE_CLOSED } from '../../runtime/memory/layout.js'
+import { HEADER_READ_ONLY_AT, HEADER_STATE_AT, STATE_CLOSED } from '../../runtime/memory/layout.js'
 import type { Point, SharedMemory } from '../../runtime/memory/shared-memory.js'
+import { tellUser } from '../../runtime/system/events.js'
 import type { InspectedLog } from '../../runtime/system/snapshot.js'
 import { publishPartitions } from '../client/added-partitions.js'
 import type { TopicSlot, TopicStats } from '../client/calls.js'
@@ -33,6 +34,7 @@ import { endReading, SharedPartition } from '../shared/shared-partition.js'
 import type { OpenStore } from '../shared/store.js'
 import type { LogHost } from './log-host.js'
 import { inspectLog } from './log-tree.js'
+import { PartitionSlots } from './partition-slots.js'
 import { emptyStats, type WalrusStats } from './stats.js'
 import { sizeByFiles, topicStatsOf } from './topic-stats.js'
 import { wakeAll } from './wake-all.js'
@@ -56,7 +58,7 @@ export class ReadOnlyHost implements LogHost {
   readonly #topics = new Map<string, TopicPlace>()
   /** Topics that have partitions which are not open here yet. */
   readonly #grown = new Set<TopicPlace>()
-  #slots = 0
+  readonly #slots: PartitionSlots
   /** Topics are opened and found to be gone one after the other. */
   #changes: Promise<unknown> = Promise.resolve()
   #closing: Promise<void> | undefined
@@ -69,12 +71,14 @@ export class ReadOnlyHost implements LogHost {
   ) {
     this.directory = directory
     this.memory = memory
+    this.#slots = new PartitionSlots(memory)
     this.#options = options
     this.#store = store
     this.#pool = new ReaderPool(directory, this.fileSystem)
     this.#follower = new WatermarkFollower({
       directory,
       onChanged: (name) => this.#onChanged(name),
+      onFailed: this.#reporter("following the writer's watermarks"),
       isReplaced: store !== undefined,
     })
     memory.words[HEADER_READ_ONLY_AT] = 1
@@ -161,7 +165,7 @@ export class ReadOnlyHost implements LogHost {
         if (this.#grown.has(place)) return
         this.#grown.add(place)
         // The next `refresh` tries again, and reports the error.
-        this.#growAll().catch(() => {})
+        this.#growAll().catch(this.#reporter('opening added partitions'))
       },
     )
   }
@@ -183,13 +187,7 @@ export class ReadOnlyHost implements LogHost {
   }
 
   #takeSlot({ name, createdMs }: TopicConfig, { partition, readable, watermark }: PartitionView): number {
-    if (this.#slots === PARTITIONS_OPEN_MAX) {
-      throw new WalrusError(
-        'MAILBOX_FULL',
-        `${PARTITIONS_OPEN_MAX} partitions are open already; close the log and open fewer topics`,
-      )
-    }
-    const slot = this.#slots++
+    const slot = this.#slots.take()
     this.#move(slot, readable)
     this.#follower.follow(slot, watermarkKey(name, createdMs, partition), watermark, (moved) =>
       this.#move(slot, moved).signal(),
@@ -206,7 +204,14 @@ export class ReadOnlyHost implements LogHost {
 
   /** A name in the directory has changed: the topic of that name may be gone, also one that is being opened. */
   #onChanged(name: string): void {
-    void this.#change(() => this.#requireThere(name)).catch(() => {})
+    void this.#change(() => this.#requireThere(name)).catch(this.#reporter('looking for deleted topics'))
+  }
+
+  #reporter(task: string): (error: Error) => void {
+    const { onEvent } = this.#options
+    return (error) => {
+      if (onEvent !== undefined && this.#closing === undefined) tellUser(onEvent, { type: 'task-failed', task, error })
+    }
   }
 
   async #requireThere(name: string): Promise<void> {
@@ -227,6 +232,7 @@ export class ReadOnlyHost implements LogHost {
     this.#topics.delete(config.name)
     for (const { slot } of partitions) this.#follower.unfollow(slot)
     endReading(this.memory, partitions)
+    for (const { slot } of partitions) this.#slots.retire(slot)
   }
 
   #configOf(name: string): Promise<TopicConfig> {
@@ -360,7 +366,7 @@ export class ReadOnlyHost implements LogHost {
     await this.#changes.catch(() => {})
     await this.#follower.close()
     Atomics.store(this.memory.words, HEADER_STATE_AT, STATE_CLOSED)
-    wakeAll(this.memory, this.#slots)
+    wakeAll(this.memory, this.#slots.used)
     await this.#pool.close()
   }
 

@@ -18,11 +18,14 @@ export function warnOfFailures(log: string): (event: WalrusEvent) => void {
   const warnings = new FailureWarnings({ emit: emitWarning })
   return (event) => {
     const error = 'error' in event ? event.error : undefined
-    const what = FAILURES[event.type] ?? (error && event.type)
+    const kept = event.type === 'recovered' && event.kept.length > 0 ? event.kept.join(', ') : undefined
+    const lost = kept && `acknowledged records were truncated at damage, and saved in ${kept}`
+    const task = event.type === 'task-failed' ? `${event.task} has failed, and is retried` : undefined
+    const what = FAILURES[event.type] ?? task ?? lost ?? (error && event.type)
     if (what === undefined) return
     const topic = 'topic' in event ? `, topic '${event.topic}'` : ''
     const partition = 'partition' in event ? `, partition ${event.partition}` : ''
     const cause = error ?? ('code' in event ? event.code : 'reason' in event ? event.reason : undefined)
-    warnings.warn(event.type, `log ${log}${topic}${partition}: ${what}`, cause)
+    warnings.warn(task ?? event.type, `log ${log}${topic}${partition}: ${what}`, cause)
   }
 }

@@ -32,6 +32,8 @@ export interface FollowerOptions {
   directory: string
   /** Something else in it has come, gone, or been renamed. */
   onChanged: (name: string) => void
+  /** Called once for each series of failed reads. */
+  onFailed?: (error: Error) => void
   /** The file is replaced as a whole at each change, so it is opened for each look. */
   isReplaced?: boolean
   /** Tells of each change of a name in the directory until it is closed; throws where the system cannot. */
@@ -52,13 +54,16 @@ export class WatermarkFollower {
   #handle: fs.promises.FileHandle | undefined
   #region = Region.allocate(WATERMARK_BYTES)
   #looking: Promise<void> | undefined
+  readonly #onFailed: FollowerOptions['onFailed']
+  #hasFailed = false
   #isStirred = false
   /** Entries without a place are looked for at the next look. */
   #isSearchDue = true
   #isClosed = false
 
-  constructor({ directory, onChanged, isReplaced = false, watch = watchDirectory }: FollowerOptions) {
+  constructor({ directory, onChanged, onFailed, isReplaced = false, watch = watchDirectory }: FollowerOptions) {
     this.#isReplaced = isReplaced
+    this.#onFailed = onFailed
     this.#file = path.join(directory, WATERMARKS_FILE)
     this.#watch = () =>
       watch(directory, (name) => {
@@ -150,9 +155,12 @@ export class WatermarkFollower {
       const bytes = await this.#read()
       this.#region.u8.fill(0, bytes)
       this.#tell()
+      this.#hasFailed = false
     } catch (error) {
-      // The log has not been opened for writing yet, or it cannot be read now: the next look tries again.
-      if (systemErrorCode(error) === 'UNKNOWN') throw error
+      // The log has not been opened for writing yet.
+      if (systemErrorCode(error) === 'ENOENT' || this.#isClosed) return
+      if (!this.#hasFailed) this.#onFailed?.(error as Error)
+      this.#hasFailed = true
     }
   }
 

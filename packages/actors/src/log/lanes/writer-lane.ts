@@ -23,6 +23,7 @@ import {
   LANE_SETTLED_AT,
   LANE_STATE_AT,
   LANE_TAIL_AT,
+  LANE_WRITER_AT,
   LANE_WRITTEN_AT,
   laneAt,
 } from '../../runtime/memory/layout.js'
@@ -68,6 +69,7 @@ export class WriterLane {
   /** Which life of the lane's slot this is; another one needs another object. */
   readonly life: number
   readonly slot: number
+  readonly writer: number
   readonly reader: LaneReader
   /** How much of the ring one pass takes, in the lane's 8-byte units. */
   readonly passUnits: number
@@ -91,6 +93,7 @@ export class WriterLane {
     this.lane = lane
     this.life = Atomics.load(words, at + LANE_LIFE_AT)
     this.slot = words[at + LANE_PARTITION_AT]
+    this.writer = words[at + LANE_WRITER_AT]
     this.reader = new LaneReader(memory.arena, new AtomicWords(words), lanePlace(words, lane), RECORD_FRAMING)
     this.passUnits = words[at + LANE_RING_BYTES_AT] / PASS_SHARE / 8
     this.#memory = memory

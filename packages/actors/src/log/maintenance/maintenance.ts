@@ -212,6 +212,8 @@ export class Maintenance {
         await this.#offload(watched)
       } catch (error) {
         watched.retainDueMs = performance.now() + AGAIN_MS
+        // A roll that is due would repeat the failure at once.
+        watched.rollDueMs = Math.max(watched.rollDueMs, watched.retainDueMs)
         if (!this.#isClosed) this.#tell(watched, error as Error)
       }
       this.#due.add(watched.place.slot, Math.min(watched.retainDueMs, watched.rollDueMs))

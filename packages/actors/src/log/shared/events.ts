@@ -80,10 +80,20 @@ export interface WalFailedNotice {
   code: string
 }
 
+/** Reports a failure of a background task that has no event of its own. */
+export interface TaskFailed {
+  /** A background task failed. It is retried. */
+  type: 'task-failed'
+  /** What it does, in words that may change between releases. */
+  task: string
+  /** The cause. */
+  error: Error
+}
+
 export type PartitionNotice = RecoveryNotice | SyncFailedNotice
 
 /** What a writer's thread says without being asked. */
-export type WriterNotice = PartitionNotice | WalFailedNotice
+export type WriterNotice = PartitionNotice | WalFailedNotice | TaskFailed
 
 /** A consumer's cursor was moved because the record that it pointed to does not exist. */
 export interface CursorEvent {
@@ -175,4 +185,4 @@ export type StoreEvent =
   | StoreTakeover
 
 /** An event passed to `onEvent`. */
-export type WalrusEvent = WriterEvent | CursorEvent | DivergenceEvent | StoreEvent | ActorSystemEvent
+export type WalrusEvent = WriterEvent | TaskFailed | CursorEvent | DivergenceEvent | StoreEvent | ActorSystemEvent

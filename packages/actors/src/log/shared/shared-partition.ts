@@ -14,6 +14,7 @@ import {
   PARTITION_DURABLE_SELECT_AT,
   PARTITION_FIRST_OFFSET_AT,
   PARTITION_LEASE_EPOCH_AT,
+  PARTITION_LIFE_AT,
   PARTITION_LOCAL_AT,
   PARTITION_LOCAL_SELECT_AT,
   PARTITION_NEXT_SLOT_AT,
@@ -33,6 +34,7 @@ import {
   PARTITION_WORDS,
   PARTITION_WRITTEN_AT,
   PARTITION_WRITTEN_SELECT_AT,
+  PARTITIONS_OPEN_MAX,
   partitionAt,
   STORE_DOORBELL_AT,
   STORE_WANTED_AT,
@@ -158,6 +160,7 @@ export class SharedPartition {
 
   /** The store thread says that the bucket has all before the point. */
   moveStored({ baseOffset, position, offset }: Point): void {
+    if (this.#isReused) return
     const selectAt = this.#at + PARTITION_STORED_SELECT_AT
     this.#memory.writePoint(selectAt, this.#at + PARTITION_STORED_AT, baseOffset, position, offset)
     this.callForStore()
@@ -226,7 +229,16 @@ export class SharedPartition {
 
   /** Whether its topic is deleted. All partitions of a topic are marked before any reader is woken for that. */
   get isDeleted(): boolean {
-    return Atomics.load(this.#memory.words, this.#at + PARTITION_DELETED_AT) === 1
+    return Atomics.load(this.#memory.words, this.#at + PARTITION_DELETED_AT) === 1 || this.#isReused
+  }
+
+  get #life(): number {
+    return Math.floor(this.#slot / PARTITIONS_OPEN_MAX)
+  }
+
+  /** Whether the words are a later partition's by now. Ask after reading them. */
+  get #isReused(): boolean {
+    return Atomics.load(this.#memory.words, this.#at + PARTITION_LIFE_AT) !== this.#life
   }
 
   setDeleted(): void {
@@ -259,7 +271,7 @@ export class SharedPartition {
   get next(): { slot: number; writer: number } | undefined {
     const { words } = this.#memory
     const slot = Atomics.load(words, this.#at + PARTITION_NEXT_SLOT_AT) - 1
-    return slot < 0 ? undefined : { slot, writer: words[this.#at + PARTITION_NEXT_WRITER_AT] }
+    return slot < 0 || this.#isReused ? undefined : { slot, writer: words[this.#at + PARTITION_NEXT_WRITER_AT] }
   }
 
   setNext({ slot, writer }: { slot: number; writer: number }): void {
@@ -268,9 +280,14 @@ export class SharedPartition {
     Atomics.store(words, this.#at + PARTITION_NEXT_SLOT_AT, slot + 1)
   }
 
-  /** Makes the slot a new partition's. */
+  /** Makes the words a new partition's. The signal and its waiters stay, because a former partition's reader may still count among them. */
   clear(): void {
-    this.#memory.words.fill(0, this.#at, this.#at + PARTITION_WORDS)
+    const { words } = this.#memory
+    const at = this.#at
+    Atomics.store(words, at + PARTITION_LIFE_AT, this.#life)
+    words.fill(0, at, at + PARTITION_SIGNAL_AT)
+    words.fill(0, at + PARTITION_WAITERS_AT + 1, at + PARTITION_LIFE_AT)
+    words.fill(0, at + PARTITION_LIFE_AT + 1, at + PARTITION_WORDS)
   }
 
   /** Lease epoch of the last writer; 0: there was none. */
@@ -451,6 +468,10 @@ export class SharedPartition {
     const { words } = this.#memory
     Atomics.store(words, this.#at + PARTITION_SYNC_BUSY_AT, 0)
     notifyAll(words, this.#at + PARTITION_SYNC_BUSY_AT)
+  }
+
+  get isSyncBusy(): boolean {
+    return Atomics.load(this.#memory.words, this.#at + PARTITION_SYNC_BUSY_AT) === 1
   }
 
   /** Waits until the sync thread does not work on the files. Only a wanted cut keeps it from beginning again. */

@@ -129,7 +129,9 @@ export class WriterLoop {
       onRolled: (assignment, segment) => this.#tellSync(assignment, { type: 'rolled', slot: assignment.slot, segment }),
       onPoisoned: (assignment) => this.#watch(assignment),
       onNotice,
-      watermarks: new WatermarkPublisher(memory),
+      watermarks: new WatermarkPublisher(memory, (error) =>
+        onNotice({ type: 'task-failed', task: 'publishing watermarks for other processes', error }),
+      ),
       snapshot: emptySnapshot(),
       patience: options.patience,
       count,
@@ -245,7 +247,8 @@ export class WriterLoop {
     if (known?.isAlive) return known
     if (Atomics.load(this.#memory.words, laneAt(id) + LANE_STATE_AT) !== LANE_OPEN) return undefined
     const lane = new WriterLane(this.#memory, id, this.#options.largeBatches)
-    if (!lane.isSound) return undefined
+    // A late bit may be of a slot that has gone to another writer.
+    if (!lane.isSound || lane.writer !== this.#options.writer) return undefined
     this.#lanes.set(id, lane)
     return lane
   }

@@ -117,8 +117,8 @@ function tellChanged(words: Int32Array, lane: number, writer: number): void {
 }
 
 /**
- * Takes a lane's slot: a new one, or one that has always led to this writer. A slot never goes to another writer. So
- * a ready bit that comes late from a former life reaches the writer that may look at the lane.
+ * Takes a lane's slot: a new one, or one that last led to this writer, so that each writer has few words of ready bits to look at.
+ * If there is none, any free one.
  */
 function claimLane(words: Int32Array, writer: number, lanesMax: number): number {
   for (let lane = 0; lane < lanesMax; lane++) {
@@ -129,6 +129,8 @@ function claimLane(words: Int32Array, writer: number, lanesMax: number): number 
     if (isLaneOf(words, at, writer)) return lane
     Atomics.store(words, at + LANE_STATE_AT, LANE_FREE)
   }
+  for (let lane = 0; lane < lanesMax; lane++)
+    if (Atomics.compareExchange(words, laneAt(lane) + LANE_STATE_AT, LANE_FREE, LANE_CLAIMED) === LANE_FREE) return lane
   return -1
 }
 

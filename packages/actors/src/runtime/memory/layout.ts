@@ -184,6 +184,8 @@ export const PARTITION_DELETED_AT = 3 * LINE_WORDS + 6
 /** How often a cluster has refused to report the partition's end, and the last reason (`shared-denials.ts`). Written by the forwarding thread. */
 export const PARTITION_DENIALS_AT = 3 * LINE_WORDS + 7
 export const PARTITION_DENIAL_AT = 3 * LINE_WORDS + 8
+/** The slot that has these words now, divided by `PARTITIONS_OPEN_MAX`: see `log/host/partition-slots.ts`. Written by the host. */
+export const PARTITION_LIFE_AT = 3 * LINE_WORDS + 9
 /**
  * The slot, plus one, of the partition that was added to the topic after this one; 0: none was. And that partition's writer. Written once,
  * by the host. Producers read the first word for each record, so it is a cache line away from the signal.
@@ -247,7 +249,8 @@ export const writerAt = (writer: number): number => WRITERS_AT + writer * WRITER
 export const syncThreadAt = (writer: number, thread: number): number =>
   writerAt(writer) + WRITER_SYNCS_AT + thread * SYNC_WORDS
 export const clientAt = (client: number): number => CLIENTS_AT + client * CLIENT_WORDS
-export const partitionAt = (slot: number): number => PARTITIONS_AT + slot * PARTITION_WORDS
+export const partitionAt = (slot: number): number =>
+  PARTITIONS_AT + (slot & (PARTITIONS_OPEN_MAX - 1)) * PARTITION_WORDS
 export const laneAt = (lane: number): number => LANES_AT + lane * LANE_WORDS
 
 // An acknowledgement slot of a lane, two doubles in the arena, one for each batch in flight.

@@ -1,3 +1,8 @@
+import { PARTITIONS_OPEN_MAX } from './layout.js'
+
+/** Slots that share their words share their bit. */
+const INDEX_MASK = PARTITIONS_OPEN_MAX - 1
+
 /**
  * A bit for each partition's slot that says "look at this one". So a thread that cares for thousands of partitions
  * looks only at those with news. Any thread sets a bit after it has stored the news. One thread takes the bit, and
@@ -11,6 +16,8 @@ export class SlotBits {
   readonly #at: number
   /** Words that a partition of the taker's ever stood in. */
   #count = 0
+  /** By bit: the slot that it stands for, if that is not its own number. */
+  #reused: Map<number, number> | undefined
 
   /** `at`: the first word of the bits. */
   constructor(words: Int32Array, at: number) {
@@ -20,7 +27,9 @@ export class SlotBits {
 
   /** The taker looks after this partition from now on. Bits that were set before are still there. */
   include(slot: number): void {
-    this.#count = Math.max(this.#count, (slot >>> 5) + 1)
+    const index = slot & INDEX_MASK
+    this.#count = Math.max(this.#count, (index >>> 5) + 1)
+    if (slot !== index) this.#reused = (this.#reused ?? new Map<number, number>()).set(index, slot)
   }
 
   get hasAny(): boolean {
@@ -34,7 +43,8 @@ export class SlotBits {
     for (let word = 0; word < this.#count; word++) {
       if (Atomics.load(this.#words, this.#at + word) === 0) continue
       for (let bits = Atomics.exchange(this.#words, this.#at + word, 0); bits !== 0; bits &= bits - 1) {
-        onSlot(word * 32 + 31 - Math.clz32(bits & -bits))
+        const index = word * 32 + 31 - Math.clz32(bits & -bits)
+        onSlot(this.#reused?.get(index) ?? index)
         hasAny = true
       }
     }
@@ -44,7 +54,7 @@ export class SlotBits {
 
 /** Sets one bit of those that begin at `at`. */
 export function setBit(words: Int32Array, at: number, index: number): void {
-  const word = at + (index >>> 5)
+  const word = at + ((index & INDEX_MASK) >>> 5)
   const bit = 1 << (index & 31)
   if ((Atomics.load(words, word) & bit) === 0) Atomics.or(words, word, bit)
 }

@@ -1,0 +1,74 @@
+import { expect, onTestFinished, test, vi } from 'vitest'
+import { currentPartitions } from '#actors/log/client/added-partitions.js'
+import type { TopicPlace } from '#actors/log/client/place.js'
+import { PartitionSlots } from '#actors/log/host/partition-slots.js'
+import { openLanes } from '#actors/log/lanes/lane-table.js'
+import { SharedPartition } from '#actors/log/shared/shared-partition.js'
+import { giveLaneSlot, takeLaneSlot } from '#actors/runtime/lanes/lane-slots.js'
+import { PARTITIONS_OPEN_MAX } from '#actors/runtime/memory/layout.js'
+import { SharedMemory } from '#actors/runtime/memory/shared-memory.js'
+import { performance } from '#actors/runtime/timers.js'
+import { Walrus } from '#actors/walrus/walrus.js'
+import { expectRefusal, openLog, readValues } from './fixture.js'
+
+const LANE_BYTES = 16 << 20
+
+test("a closed partition's words go to a new one after a rest, and its old slot reads as deleted", () => {
+  const memory = SharedMemory.allocate(LANE_BYTES)
+  let nowMs = 0
+  const slots = new PartitionSlots(memory, () => nowMs)
+  for (let count = 0; count < PARTITIONS_OPEN_MAX; count++) slots.take()
+  const old = new SharedPartition(memory, 7)
+  old.addWaiter()
+  old.moveDurable({ baseOffset: 0, position: 100, offset: 5 })
+  slots.retire(7)
+  expect(() => slots.take()).toThrow('MAILBOX_FULL')
+  nowMs = 60_000
+  const reused = new SharedPartition(memory, slots.take())
+  expect([old.isDeleted, reused.isDeleted, reused.durableOffset]).toEqual([true, false, 0])
+  reused.addWaiter()
+  old.removeWaiter()
+  expect(reused.hasWaiters).toBe(true)
+  reused.setNext({ slot: 8, writer: 0 })
+  expect(currentPartitions(memory, { partitions: [{ slot: 7 }] } as TopicPlace)).toHaveLength(1)
+})
+
+test("a topic in reused slots works, and a deleted topic's producer and reader do not reach it", async () => {
+  // As if all other slots were in use, and each closed one had rested.
+  const { take, retire } = PartitionSlots.prototype
+  onTestFinished(() => void vi.restoreAllMocks())
+  vi.spyOn(PartitionSlots.prototype, 'retire').mockImplementation(function (this: PartitionSlots, slot) {
+    const clock = vi.spyOn(performance, 'now').mockReturnValue(Number.NEGATIVE_INFINITY)
+    retire.call(this, slot)
+    clock.mockRestore()
+    this.used = PARTITIONS_OPEN_MAX
+  })
+  const taken: number[] = []
+  vi.spyOn(PartitionSlots.prototype, 'take').mockImplementation(function (this: PartitionSlots) {
+    taken.push(take.call(this))
+    return taken.at(-1)!
+  })
+  const walrus = await openLog(undefined, { durability: 'disk' }, Walrus)
+  const settings = { codec: 'utf8', segmentEntries: 2 } as const
+  const deleted = await walrus.topic<string>('t', settings)
+  const stale = deleted.producer()
+  await stale.append('old')
+  await walrus.deleteTopic('t')
+  const topic = await walrus.topic<string>('t', settings)
+  expect(taken).toEqual([0, PARTITIONS_OPEN_MAX])
+  const producer = topic.producer()
+  for (const value of 'abcde') await producer.append(value)
+  await expectRefusal(stale.append('late'), 'UNKNOWN_TOPIC')
+  await expectRefusal(readValues(deleted), 'UNKNOWN_TOPIC')
+  await topic.trim({ before: 2 })
+  expect(await readValues(topic)).toEqual([...'cde'])
+})
+
+test("a lane's slot goes to another writer when that has none of its own", () => {
+  const memory = SharedMemory.allocate(LANE_BYTES)
+  const take = (writer: number): number => takeLaneSlot(memory, { writer, slot: writer, client: 0, producerId: 1 }, 2)
+  for (const lane of [take(0), take(0)]) giveLaneSlot(memory, lane, 0)
+  expect([take(1), take(1)]).toEqual([0, 1])
+  expect([openLanes(memory, 0, 2), openLanes(memory, 1, 2)]).toEqual([[], [0, 1]])
+  expect(() => take(0)).toThrow('all 2 lanes are taken')
+})
