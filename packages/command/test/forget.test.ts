@@ -52,7 +52,13 @@ describe('walrus delete', () => {
     const dir = await filledLog()
     const { code, stdout } = await walrus(['delete', 'trips', '--dir', dir, '--json'])
     expect({ code, told: JSON.parse(stdout) }).toEqual({ code: 0, told: { dir, topic: 'trips', records: 35 } })
-    expect(fs.readdirSync(path.join(dir, 'default')).sort()).toEqual(['LOCK', 'log.id', 'two', 'watermarks'])
+    expect(fs.readdirSync(path.join(dir, 'default')).sort()).toEqual([
+      '.partitions',
+      'LOCK',
+      'log.id',
+      'two',
+      'watermarks',
+    ])
     expect(await valuesOf(dir, 'two')).toHaveLength(10)
     expect((await walrus(['delete', 'trips', '--dir', dir])).code).toBe(2)
   })

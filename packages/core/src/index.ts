@@ -306,13 +306,13 @@ export {
   segmentFileName,
   segmentStem,
 } from './segment/segment-name.js'
-export {
-  type GapReason,
-  type ReadFill,
-  type ReadGap,
-  type ReadPosition,
-  type SegmentReaderOptions,
-  type WrittenEnd,
+export type {
+  GapReason,
+  ReadFill,
+  ReadGap,
+  ReadPosition,
+  SegmentReaderOptions,
+  WrittenEnd,
 } from './segment/segment-reader.js'
 export { COLD_READ, isStubFile, readStub, STUB_REPLACED, stubHeadBytes, stubIn } from './segment/stub-file.js'
 export { walkHeaders } from './segment/walk.js'

@@ -8,12 +8,14 @@ import { temporaryDirectory, workerUrl } from './fixture.js'
 const canMount =
   process.platform === 'linux' && spawnSync('unshare', ['-rm', 'mount', '-t', 'tmpfs', 'tmpfs', '/mnt']).status === 0
 
-/** Runs the program of the zoo, which has to end by itself and without a word on standard error. */
+/** Runs the program of the zoo, which has to end by itself and with nothing on standard error but the warnings of its failures. */
 async function outcomeIn(what: 'full' | 'read-only' | 'gone'): Promise<Record<string, unknown>> {
   const script = fileURLToPath(workerUrl('places'))
   const argument = JSON.stringify({ place: temporaryDirectory(), what })
   const command = what === 'gone' ? [process.execPath] : ['unshare', '-rm', process.execPath]
-  const child = spawn(command[0], [...command.slice(1), script, argument], { stdio: ['ignore', 'pipe', 'pipe'] })
+  const child = spawn(command[0], [...command.slice(1), '--disable-warning=WALRUS_FAILURE', script, argument], {
+    stdio: ['ignore', 'pipe', 'pipe'],
+  })
   onTestFinished(() => void child.kill('SIGKILL'))
   let [said, complained] = ['', '']
   child.stdout.on('data', (data) => {

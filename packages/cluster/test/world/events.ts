@@ -326,6 +326,8 @@ function rotRecords({ world: { random }, node: { id, disk }, topics }: Scene): v
 
 function loseRecords({ world, node: { id, disk }, topics }: Scene): void {
   disk.removeTree(`/data/node-${id}/${oneOf(world.random, topics)}`)
+  // The operator accepts the loss. Otherwise a node with a write-ahead log waits for the folder.
+  disk.removeTree(`/data/node-${id}/.partitions`)
 }
 
 function loseVotes({ node: { id, disk } }: Scene): void {

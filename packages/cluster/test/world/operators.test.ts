@@ -116,7 +116,7 @@ test('a holder is not removed for what the only other node had before it came ba
   const holder = await holderOf('trips')
   const other = world.nodes.find((node) => node !== holder)!
   world.kill(other, false)
-  other.disk.removeTree(`/data/node-${other.id}/trips`)
+  for (const name of ['trips', '.partitions']) other.disk.removeTree(`/data/node-${other.id}/${name}`)
   world.rules!.harmed.add(other.id)
   world.start(other)
   // An operator asks again and again.

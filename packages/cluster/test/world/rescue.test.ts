@@ -118,7 +118,8 @@ test('a topic whose files are lost on two nodes goes on with the third one, with
   const [holder, other, last] = (await nodesOf()) as [WorldNode, WorldNode, WorldNode]
   for (const node of [holder, other]) {
     world.kill(node, false)
-    node.disk.calmly(() => node.disk.removeTree(`/data/node-${node.id}/trips`))
+    for (const name of ['trips', '.partitions'])
+      node.disk.calmly(() => node.disk.removeTree(`/data/node-${node.id}/${name}`))
   }
   for (const node of [holder, other]) world.start(node)
   await world.pass(20_000)

@@ -138,7 +138,7 @@ test('a holder goes on when both other copies have lost the files of its topic',
   const holder = await holderOf('trips')
   for (const node of world.nodes.filter((other) => other !== holder)) {
     world.kill(node, false)
-    node.disk.removeTree(`/data/node-${node.id}/trips`)
+    for (const name of ['trips', '.partitions']) node.disk.removeTree(`/data/node-${node.id}/${name}`)
     world.rules!.harmed.add(node.id)
     world.start(node)
   }

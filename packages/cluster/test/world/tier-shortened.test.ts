@@ -9,7 +9,9 @@ import { WorldStore } from './world-store.js'
 const FOLDER = '/data/node-1'
 
 const LOSSES: Record<string, (node: WorldNode) => void> = {
-  'its folder is removed': ({ disk }) => disk.removeTree(`${FOLDER}/${TOPIC}/0`),
+  'its folder is removed': ({ disk }) => {
+    for (const name of [`${TOPIC}/0`, '.partitions']) disk.removeTree(`${FOLDER}/${name}`)
+  },
   'a repair cuts it': ({ disk }) => {
     const name = disk
       .list(`${FOLDER}/${TOPIC}/0`)

@@ -240,7 +240,7 @@ export class CursorTable {
   /** Forgets the cursors for which `isDead` holds; who copies the table leaves them behind. A group's data belongs to no topic, and stays. */
   forget(isDead: (key: CursorKey) => boolean): void {
     for (const [text, entry] of this.#entries)
-      if (!isGroupData(entry) && entry.topic !== DROPPED.topic && isDead(entry)) this.#delete(text, entry.group)
+      if (entry.topic !== DROPPED.topic && !isGroupData(entry) && isDead(entry)) this.#delete(text, entry.group)
     this.#dropOldTombstones()
   }
 

@@ -115,7 +115,7 @@ export function missingError([{ directory, entry }, ...others]: readonly Missing
   const more = others.length === 0 ? '' : `, as are ${others.length} more partitions,`
   return new WalrusError(
     'SEGMENT_CORRUPT',
-    `${directory} is missing or empty${more} although its topic was not deleted; mount its disk or move the folder back. If its records are lost for good, remove ${entry} to accept that`,
+    `${directory} is missing or empty${more} although its topic was not deleted; mount its disk or move the folder back. If its records are lost for good, remove ${entry}${more && ', and the files of the others beside it,'} to accept that`,
     { file: directory },
   )
 }

@@ -1,5 +1,5 @@
 import path from 'node:path'
-import { type Durability, type ProducerRegistry, type TopicConfig, type WatermarkPlaces } from '@walrus-log/core'
+import type { Durability, ProducerRegistry, TopicConfig, WatermarkPlaces } from '@walrus-log/core'
 import { SYNC_THREADS_MAX } from '../../runtime/memory/layout.js'
 import type { Point, SharedMemory } from '../../runtime/memory/shared-memory.js'
 import type { ActorNode } from '../../runtime/system/snapshot.js'
