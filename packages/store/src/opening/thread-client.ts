@@ -47,7 +47,7 @@ interface Life {
 
 /**
  * A store thread, as the thread that opened the log sees it. It keeps the process alive only while a call is under way. Once the log
- * is open, a thread that ends is replaced, and its calls are repeated.
+ * is open, a thread that ends is replaced, and its calls are repeated. Only `stored` waits for that without a limit.
  *
  * Invariant: the former thread has exited before the next one starts.
  */
@@ -61,10 +61,11 @@ export class StoreThread {
   #isOpen = false
   #callCount = 0
   #lag = { seconds: 0, bytes: 0 }
-  #restart: { sinceMs: number; done: Promise<void> } | undefined
+  #restart: Promise<void> | undefined
   #restartCount = 0
-  /** A crash was reported, and no thread has done its work since. */
-  #isRecoveryDue = false
+  #progress = 0
+  /** When a thread has crashed, if none has done its work since. */
+  #crashedMs: number | undefined
   /** The last `store-failed` that is not over. */
   #failure: Error | undefined
   #retry: { error: Error; atMs: number } | undefined
@@ -75,14 +76,17 @@ export class StoreThread {
     this.#life = this.#spawn(false)
   }
 
-  /** While there is no thread, the lag grows, so that an alert shows it. */
+  /** After a crash the lag grows until the work is done, so that an alert shows it. */
   get lag(): { lagSeconds: number; lagBytes: number } {
-    const downSeconds = this.#restart === undefined ? 0 : (performance.now() - this.#restart.sinceMs) / 1000
-    return { lagSeconds: this.#lag.seconds + downSeconds, lagBytes: this.#lag.bytes }
+    const downSeconds = this.#crashedMs === undefined ? 0 : (performance.now() - this.#crashedMs) / 1000
+    return { lagSeconds: Math.max(this.#lag.seconds, downSeconds), lagBytes: this.#lag.bytes }
   }
 
+  /** Threads that keep crashing read the same bytes again and again, which is no progress. */
   get progress(): number {
-    return Atomics.load(this.#signals, PROGRESS_AT)
+    if (this.#restartCount > 1 && performance.now() - this.#life.startedMs < RESTART_MS_MAX) return this.#progress
+    this.#progress = Atomics.load(this.#signals, PROGRESS_AT)
+    return this.#progress
   }
 
   get hasDamage(): boolean {
@@ -108,9 +112,13 @@ export class StoreThread {
     ...args: Parameters<StoreCalls[Name]>
   ): Promise<AnswerOf<StoreCalls, Name>> {
     if (this.#callCount++ === 0) this.#life.worker.ref()
+    let untilMs = name === 'stored' ? Number.POSITIVE_INFINITY : undefined
     try {
       for (;;) {
-        while (this.#restart !== undefined) await this.#restarted(name)
+        while (this.#restart !== undefined) {
+          untilMs ??= performance.now() + this.#start.settings.timeoutMs
+          await this.#restarted(this.#restart, untilMs)
+        }
         this.#ending.signal.throwIfAborted()
         const life = this.#life
         try {
@@ -132,14 +140,15 @@ export class StoreThread {
     await this.#endLife(this.#life, this.#ending.signal.reason)
   }
 
-  /** Only `stored` waits without a limit. */
-  async #restarted(name: keyof StoreCalls): Promise<void> {
+  async #restarted(restart: Promise<void>, untilMs: number): Promise<void> {
     const limit = new AbortController()
-    const { timeoutMs } = this.#start.settings
+    const check = (): void => {
+      if (performance.now() >= untilMs) limit.abort(this.#life.error ?? this.#failure)
+    }
     // Also keeps the process alive between two threads.
-    const timer = setInterval(() => name === 'stored' || limit.abort(this.#life.error ?? this.#failure), timeoutMs)
+    const timer = setInterval(check, RESTART_MS_MIN)
     try {
-      await unlessAborted(limit.signal, this.#restart!.done)
+      await unlessAborted(limit.signal, restart)
     } finally {
       clearInterval(timer)
     }
@@ -189,7 +198,7 @@ export class StoreThread {
     if (event.type === 'store-recovered') {
       this.#failure = undefined
       this.#retry = undefined
-      this.#isRecoveryDue = false
+      this.#crashedMs = undefined
     }
     this.#listener.onEvent(event)
   }
@@ -206,15 +215,15 @@ export class StoreThread {
     if (!this.#isOpen) this.#ending.abort(error)
     const ended = this.#endLife(life, error)
     if (!this.#isOpen) return
-    this.#restart ??= { sinceMs: performance.now(), done: ended.then(() => this.#replace()) }
+    this.#restart ??= ended.then(() => this.#replace())
     if (performance.now() - life.startedMs >= RESTART_MS_MAX) this.#restartCount = 0
     this.#report(error)
   }
 
   /** Once for each cause. */
   #report(error: Error): void {
-    const isKnown = this.#isRecoveryDue && this.#failure?.message === error.message
-    this.#isRecoveryDue = true
+    const isKnown = this.#crashedMs !== undefined && this.#failure?.message === error.message
+    this.#crashedMs ??= performance.now()
     if (!isKnown) this.#emit({ type: 'store-failed', error })
   }
 
@@ -229,7 +238,6 @@ export class StoreThread {
         await life.calls.ask(undefined, 'open')
         if (this.#listener.newLink !== undefined) await life.calls.ask(undefined, 'start')
         if (life.error !== undefined) throw life.error
-        this.#lag = { seconds: this.lag.lagSeconds, bytes: this.#lag.bytes }
         void this.#awaitRecovery(life)
         break
       } catch (error) {
@@ -250,7 +258,7 @@ export class StoreThread {
       () => false,
     )
     if (!isDone) return
-    if (this.#isRecoveryDue) this.#emit({ type: 'store-recovered' })
+    if (this.#crashedMs !== undefined) this.#emit({ type: 'store-recovered' })
     this.#listener.onSettled()
   }
 }

@@ -8,7 +8,7 @@ export interface Tuning {
   idleMs: number
   /** The short tail of a sealed file waits this long for others to share its pack. */
   settleMs: number
-  /** Uploads that have waited this long for their commit are staged, so that they outlive the writer. */
+  /** The finished uploads of a commit that takes longer are staged this often, so that they outlive the writer. */
   stageMs: number
   checkpointCommits: number
   /** A data object of an open file has at least this size, and less than twice as much. Also limits the data in a commit or pack. */

@@ -61,6 +61,8 @@ export class Writer {
   #sentMs: number
   #isSettlingDue = false
   #isStagingDue = false
+  /** When the current uploads began, or were last staged. */
+  #stagedMs = 0
   #isFenced = false
   #closing: Promise<void> | undefined
 
@@ -118,6 +120,7 @@ export class Writer {
       const uploads = this.#plan(changes, settle)
       const earlier = this.#failed
       this.#failed = uploads
+      this.#stagedMs = this.#session.clock.nowMs()
       this.#release([...(earlier?.keys ?? [])].filter((key) => !uploads.keys.has(key)))
       await uploads.run()
       await this.#commits(async () => {
@@ -209,9 +212,13 @@ export class Writer {
     if (this.#isStagingDue) return
     this.#isStagingDue = true
     void this.#session.attempt('staging', async () => {
-      await this.#session.sleep(this.#tuning.stageMs)
+      const leftMs = (): number => this.#stagedMs + this.#tuning.stageMs - this.#session.clock.nowMs()
+      // The commit of the last upload goes first, and may be followed by other uploads.
+      do await this.#session.sleep(Math.max(leftMs(), 1))
+      while (leftMs() > 0)
       await this.#commits(async () => {
         this.#isStagingDue = false
+        this.#stagedMs = this.#session.clock.nowMs()
         const extents = this.#failed?.extents
         if (extents === undefined || this.#manifest.isClosed) return
         const known = this.#manifest.staged

@@ -2,12 +2,13 @@
 
 import fs from 'node:fs'
 import path from 'node:path'
-import { type OpenOptions, type Topic, Walrus, type WalrusEvent } from '@walrus-log/actors'
+import { defineJournaledActor, type OpenOptions, type Topic, Walrus, type WalrusEvent } from '@walrus-log/actors'
 import { expect, onTestFinished, test } from 'vitest'
 import { temporaryDirectory } from '../../../core/test/support/temporary.js'
 import { memoryServer } from '../support/memory-server.js'
 
 const STORED = { codec: 'utf8', durability: 'store' } as const
+const PATIENT = { timeout: 60_000 }
 
 async function open(directory: string, options: OpenOptions) {
   const events: WalrusEvent[] = []
@@ -139,6 +140,33 @@ test('a change that the store has not confirmed has an unknown outcome, and ever
     message: expect.stringContaining('ExpiredToken'),
     cause: { fault: 'credentials' },
   })
+})
+
+const counter = defineJournaledActor<{ add(): number }, number, number>({
+  initial: 0,
+  apply: (sum, event) => sum + event,
+  commands: (_context, { persist }) => ({ add: () => persist(1, (sum) => sum) }),
+})
+
+test('an ask or a commit that the store has not confirmed has an unknown outcome', async () => {
+  const server = await memoryServer()
+  const { walrus } = await open(temporaryDirectory(), {
+    store: { ...server.store, timeoutMs: 8000 },
+    durability: 'store',
+  })
+  const actor = await walrus.spawn(counter, { name: 'counter' })
+  const entity = (await walrus.entities(counter, { topic: 'counters', partitions: 1 })).get('a')
+  const orders = await walrus.topic('orders', STORED)
+  const consumer = orders.consumer('billing', { checkpoint: 'manual' })
+  await Promise.all([actor.ask.with(PATIENT).add(), entity.ask.with(PATIENT).add(), orders.producer().append('a')])
+  await consumer.read()
+  server.refuse = () => [400, 'ExpiredToken']
+  const commit = endOf(consumer.commit())
+  const failed = { code: 'ACTOR_FAILED', cause: { code: 'UNKNOWN_OUTCOME' } }
+  await Promise.all([actor, entity].map((ref) => expect(ref.ask.with(PATIENT).add()).rejects.toMatchObject(failed)))
+  // A commit outlasts the outage, until the log closes.
+  await walrus.close().catch(() => {})
+  expect(await commit).toMatch(/^UNKNOWN_OUTCOME/)
 })
 
 test('a credentials function is asked again when its keys are refused, by the mirror and by readers', async () => {
