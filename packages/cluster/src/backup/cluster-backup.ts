@@ -6,6 +6,8 @@ import {
   BoundedFileSystem,
   backoffMs,
   changesTooFast,
+  dropStage,
+  finishStagedBackup,
   isDamage,
   segmentBases,
   verifyPartition,
@@ -88,11 +90,16 @@ class ClusterBackup {
     const { fs } = this.#disk
     fs.makeDirectory(target)
     finishBackup(this.#disk, target)
+    // The last run may have copied a node's files.
+    finishStagedBackup(fs, target)
     await requireBackupRights(cluster)
     for (let round = 0; round < ROUNDS_MAX; round++) {
       const copy = async (cut: TopicCut[]): Promise<TopicCut[] | undefined> => {
         const topics = cut.map(({ config }) => config)
-        if (round === 0) claimTarget(fs, target, cluster.clusterId, topics)
+        if (round === 0) {
+          claimTarget(fs, target, cluster.clusterId, topics)
+          dropStage(fs, target)
+        }
         return (await this.#copy(cut)) ? cut : undefined
       }
       const cut = await (round < ROUNDS_UNHELD

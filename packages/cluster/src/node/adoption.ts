@@ -6,7 +6,9 @@ import {
   CLUSTER_BATCH_BYTES_MAX,
   CURSOR_TOPIC,
   type CursorKey,
+  dropStage,
   type FileSystem,
+  finishStagedBackup,
   HISTORY_FILE,
   isDamage,
   leaderEpochAfterLoss,
@@ -90,10 +92,12 @@ export function adopt(machine: Pick<NodeMachine, 'fs' | 'lock' | 'dateMs'>, opti
     const lock = machine.lock(source)
     try {
       finishBackup(machine, source)
+      finishStagedBackup(fs, source)
       const warning = warningOf(fs, source, options.partial ? undefined : requireWholeBackup(fs, source))
       if (warning !== undefined) options.onWarning?.(warning)
       const registers = JSON.stringify(prepare(machine, source, node))
       dropIncoming(fs, source)
+      dropStage(fs, source)
       markComplete(fs, source)
       publishFile(fs, source, ADOPTED_FILE, Buffer.from(`${crc32(registers)} ${registers}`))
     } finally {

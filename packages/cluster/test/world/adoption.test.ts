@@ -1,6 +1,8 @@
 import {
+  backupLog,
   decodeRecords,
   encodeBatch,
+  loadState,
   openWatermarks,
   PartitionLog,
   producerIdOf,
@@ -94,6 +96,35 @@ test('an adoption that loses its power at any call leaves the log or the node, a
     expect(adopted(disk)).toEqual(adopted(whole))
     expect(findingsOf(disk, '/data/node-1')).toEqual([])
   }
+})
+
+test('a backup whose next run died at any call is adopted whole, as the earlier or the later one', () => {
+  const whole = new SimulatedDisk()
+  writeLog(whole)
+  const target = '/backup/default'
+  whole.makeDirectory(target)
+  const backUp = (fs: SimulatedDisk) => Array.from(backupLog({ fs, directory: LOG, target, verify: true, nowMs: 1 }))
+  backUp(whole)
+  writeState(whole, PARTITION, { offsetFirst: NAMED_FROM })
+  const firsts = new Set<number>()
+  for (let calls = 0, isDone = false; !isDone; calls++) {
+    const disk = whole.clone()
+    disk.callsLeft = calls
+    try {
+      backUp(disk)
+      isDone = !disk.isDead
+    } catch (error) {
+      if (!disk.isDead) throw error
+    }
+    disk.restart()
+    adopt(
+      { fs: disk, lock: () => ({ release() {} }), dateMs: () => 2 },
+      { dataDir: '/backup', namespace: 'default', node: 1 },
+    )
+    expect(disk.list('/backup/node-1')).not.toContain('.next')
+    firsts.add(loadState(disk, '/backup/node-1/orders/0').offsetFirst)
+  }
+  expect([...firsts]).toEqual([FIRST, NAMED_FROM])
 })
 
 test('a damaged log is not adopted, and stays where it is', () => {
