@@ -148,6 +148,22 @@ test('a node that missed the undo learns of it from a follower that still has th
   expect(await askPlain(nodes[2])).toBe('OK')
 })
 
+test('a node that missed the undo is told the way back after the secret is gone, and any new secret serves for it', async () => {
+  const { world, lines, nodes, stop, start, serves, restart, askPlain, secure } = await cluster(BOTH)
+  await secure(nodes[0])
+  await stop(nodes[2])
+  await secure(nodes[0], false)
+  for (const node of nodes.slice(0, 2)) await restart(node, NONE)
+  const secret = world.makeSecret()
+  for (const node of nodes) node.files.set(SECRET_FILE, secret)
+  start(nodes[2])
+  await world.until('it says what to do', () => lines.some((line) => line.includes("has missed 'walrus cluster secure --undo'")))
+  await restart(nodes[1], BOTH)
+  await serves(nodes[2])
+  await restart(nodes[2], NONE)
+  expect(await askPlain(nodes[2])).toBe('OK')
+})
+
 test('the last node that drops --allow-plain secures the cluster, but a restart does not cancel an undo', async () => {
   const { nodes, restart, secure, status, requireRefusedStart } = await cluster(BOTH)
   for (const node of nodes) {
