@@ -158,8 +158,8 @@ export class NodeMembership {
     this.#refusal = reason
     this.#options.onEvent?.({ type: isFinal ? 'excluded' : 'refused', reason })
     if (!isFinal) return
-    this.end(new WalrusError('CLOSED', reason))
     this.#isOlderCopy ||= reason.includes(OLDER_COPY)
+    this.end(new WalrusError(this.#isOlderCopy ? 'INVALID_ARGUMENT' : 'CLOSED', reason))
     this.remember({ excluded: reason })
   }
 

@@ -7,7 +7,7 @@ import { freePorts, NodeProcesses, until } from './node-processes.js'
 import { begin, finish } from './under-load.js'
 
 const REMOVED = /node \d was removed from this cluster; start it with a new id and an empty directory/
-const COPIED = /node 2 was started from another copy of this directory/
+const COPIED = /node 2 was started from an older copy of its directory/
 
 function connectionTo(nodes: NodeProcesses, id: number): TextConnection {
   const connection = new TextConnection(nodes.places.get(id)!.clientPort)
@@ -52,22 +52,18 @@ test('a node is removed while its clients write', async () => {
   await finish(underLoad)
 })
 
-test('of two processes with copies of one directory, the one that started first ends', async () => {
+test('of two processes with copies of one directory, the one that started second ends', async () => {
   const nodes = new NodeProcesses()
   await nodes.startAll(2)
-  expect(await connectionTo(nodes, 2).ask('REGISTER trips', 'PUT trips first')).toEqual(['OK', 'OK'])
-  const original = nodes.running.get(2)!
-  const { dataDir } = nodes.places.get(2)!
+  const connection = connectionTo(nodes, 2)
+  expect(await connection.ask('REGISTER trips', 'PUT trips first')).toEqual(['OK', 'OK'])
   const copyDir = temporaryDirectory()
   cpSync(nodes.folderOf(2), path.join(copyDir, 'node-2'), { recursive: true })
 
-  await nodes.start(2, { dataDir: copyDir, ports: await freePorts() })
-  const { code, stderr } = await original.ended
-  expect(code).toBe(1)
+  const original = nodes.running.get(2)!
+  onTestFinished(() => void original.child.kill('SIGKILL'))
+  const { code, stderr } = await nodes.spawn(2, { dataDir: copyDir, ports: await freePorts() }).ended
+  expect(code).toBe(2)
   expect(stderr).toMatch(COPIED)
-  expect(await connectionTo(nodes, 2).ask('PUT trips second', 'GET trips')).toEqual(['OK', 'OK first'])
-
-  const again = await nodes.spawn(2, { dataDir, ports: await freePorts() }).ended
-  expect(again.code).toBe(2)
-  expect(again.stderr).toMatch(COPIED)
+  expect(await connection.ask('PUT trips second', 'GET trips')).toEqual(['OK', 'OK first'])
 })

@@ -276,7 +276,8 @@ export class KeepingStory {
     const given: string[] = []
     for (let value = await door.get(TOPIC, signal); value !== undefined; value = await door.get(TOPIC, signal))
       if (value.length > 0) given.push(Buffer.from(value).toString())
-    const kept = records.slice(trimmed)
+    // A producer that was opened twice leaves a hole.
+    const kept = Array.from(records).slice(trimmed)
     const values = kept.map((record) => record?.value)
     if (given.join() !== values.filter((value) => given.includes(value!)).join()) throw new Error(`GET gave ${given}`)
     const last = new Map(kept.slice(mayRetain ? -30 : 0).map((record) => [record?.key, record?.value]))

@@ -157,7 +157,9 @@ test('a node that missed the undo is told the way back after the secret is gone,
   const secret = world.makeSecret()
   for (const node of nodes) node.files.set(SECRET_FILE, secret)
   start(nodes[2])
-  await world.until('it says what to do', () => lines.some((line) => line.includes("has missed 'walrus cluster secure --undo'")))
+  await world.until('it says what to do', () =>
+    lines.some((line) => line.includes("has missed 'walrus cluster secure --undo'")),
+  )
   await restart(nodes[1], BOTH)
   await serves(nodes[2])
   await restart(nodes[2], NONE)
