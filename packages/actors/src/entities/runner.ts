@@ -1,5 +1,5 @@
 import type { WalrusError } from '@walrus-log/core'
-import { backoffMs, isDenial } from '@walrus-log/core'
+import { backoffMs, isDenial, systemErrorCode } from '@walrus-log/core'
 import { isNewerVersion } from '../journal/versions.js'
 import { IncarnationContext } from '../runtime/kernel/context.js'
 import type { ActorContext } from '../runtime/kernel/context-types.js'
@@ -9,6 +9,7 @@ import { toError } from '../runtime/kernel/errors.js'
 import type { KernelParts } from '../runtime/kernel/parts.js'
 import type { ActorRef } from '../runtime/kernel/ref.js'
 import { type Drainable, drain } from './drain.js'
+import { isOutage } from './entity-errors.js'
 import type { Held, InboxCursor, Member } from './entity-log.js'
 import { type EntityType, warn } from './entity-type.js'
 import { keeper } from './shard.js'
@@ -75,6 +76,8 @@ class Runner {
   /** By partition. */
   readonly #uncommitted = new Map<number, InboxCursor>()
   #member: Promise<Member> | undefined
+  /** The code of the last failed commit that was reported. */
+  #commitFailure: string | undefined
   #mayOpen = false
   #isOver = false
   /** It has met a partition of a newer version, so it leaves the group to the members that run that version. */
@@ -131,13 +134,25 @@ class Runner {
       ?.then((member) => member.commit(cursors))
       .then(
         () => true,
-        () => false,
+        (error) => this.#commitFailed(error),
       )
     for (const cursor of cursors) {
       if (this.#uncommitted.get(cursor.partition) !== cursor) continue
       if (isCommitted) this.#uncommitted.delete(cursor.partition)
       else this.#commitSoon(cursor)
     }
+  }
+
+  #commitFailed(error: unknown): false {
+    const code = systemErrorCode(error)
+    if (this.#isOver || isOutage(error) || /^(CLOSED|\w+_FENCED)$/.test(code) || code === this.#commitFailure)
+      return false
+    this.#commitFailure = code
+    warn(
+      `entities of ${this.#kind.log.name}: the lag of their inbox is out of date, because a commit has failed`,
+      error,
+    )
+    return false
   }
 
   #membership(): Promise<Member> {
