@@ -41,6 +41,7 @@ const files = values.exhaustive
       'packages/actors/test/simulation/writer-store.test.ts',
       'packages/actors/test/journal/simulation/journals.test.ts',
       'packages/actors/test/journal/simulation/reminders.test.ts',
+      'packages/actors/test/entities/crashes.test.ts',
       'packages/actors/test/schedule/scheduler.test.ts',
       'packages/cluster/test/raft/simulation/simulation.test.ts',
       'packages/cluster/test/replication/partition.test.ts',
