@@ -11,10 +11,9 @@ import type { CredentialFlags } from './credential-options.js'
 import { EXIT_FAILED, EXIT_INTERRUPTED, EXIT_OK } from './exit-code.js'
 import { outcomeLines, planLines, summaryTables } from './ingest-text.js'
 import { hasStore, storeOfDirectory } from './mirrored-log.js'
-import { requireListener, timeoutMsOf } from './open-log.js'
+import { eventReporter, requireListener, timeoutMsOf } from './open-log.js'
 import { countFrom, parseDelimiter, parseDurability, parseNames } from './option-values.js'
 import { ingestShown, ProgressReporter } from './progress-reporter.js'
-import { storeReporter } from './store-reporter.js'
 
 interface IngestCommandOptions extends CommonOptions, CredentialFlags {
   topic?: string
@@ -124,7 +123,7 @@ async function runIngest(files: string[], options: IngestCommandOptions, context
           for (const line of planLines(plan)) reporter.line(line)
         },
         onProgress: (progress) => reporter.update(ingestShown(progress)),
-        onEvent: hasStore(options) ? storeReporter(reporter) : undefined,
+        onEvent: hasStore(options) ? await eventReporter(options, reporter) : undefined,
         onReject: ({ file, line, reason }) => reporter.line(stderr.colours.yellow(`${file}:${line}: ${reason}`)),
       },
     )

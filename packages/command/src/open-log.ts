@@ -31,13 +31,9 @@ export async function withLog<Result>(
   const { stderr } = opening
   const reporter = stderr !== undefined && hasStore(options) ? new ProgressReporter(stderr) : undefined
   if (reporter === undefined && opening.onEvent === undefined) return closingAfter(await open(options, opening), use)
-  const report = reporter && storeReporter(reporter)
-  // With a listener the log would not warn by itself.
-  const { warnOfFailures } = await import('@walrus-log/actors/internal/log/host/unheard-events.js')
-  const warn = warnOfFailures(placeOf(options))
+  const report = await eventReporter(options, reporter)
   const onEvent: Opening['onEvent'] = (event) => {
-    if (report !== undefined && event.type.startsWith('store-')) report(event)
-    else warn(event)
+    report(event)
     opening.onEvent?.(event)
   }
   try {
@@ -45,6 +41,18 @@ export async function withLog<Result>(
   } finally {
     reporter?.end()
   }
+}
+
+/** Shows the store's events on `reporter`, and warns of other failures, which a log with a listener does not do by itself. */
+export async function eventReporter(
+  options: CommonOptions,
+  reporter: ProgressReporter | undefined,
+): Promise<NonNullable<OpenOptions['onEvent']>> {
+  const { warnOfFailures } = await import('@walrus-log/actors/internal/log/host/unheard-events.js')
+  const warn = warnOfFailures(placeOf(options))
+  if (reporter === undefined) return warn
+  const report = storeReporter(reporter)
+  return (event) => (event.type.startsWith('store-') ? report(event) : warn(event))
 }
 
 async function closingAfter<Result>(walrus: Walrus, use: (walrus: Walrus) => Promise<Result>): Promise<Result> {

@@ -10,6 +10,7 @@ import { decodeWatermarksHeader } from '../format/watermarks-file.js'
 import type { FileSystem } from '../storage/file-system.js'
 import { readWholeFile, removeIfThere } from '../storage/publish-file.js'
 import { isName } from './names.js'
+import { STATE_FILE } from './state-file.js'
 import { CONFIG_FILE, SETTINGS_BYTES_MAX } from './topic-file.js'
 import { listWalFiles, namespaceOf } from './wal-folder.js'
 import { loadWatermarks } from './watermarks.js'
@@ -73,7 +74,7 @@ export function findMissingPartitions(fs: FileSystem, namespace: string): Missin
 /** A folder that may not be read is reported by whoever needs it. */
 function isThere(fs: FileSystem, directory: string): boolean {
   try {
-    return namesIn(fs, directory).length > 0
+    return fs.exists(path.join(directory, STATE_FILE)) || namesIn(fs, directory).length > 0
   } catch (error) {
     if (systemErrorCode(error) === 'EACCES') return true
     throw error
