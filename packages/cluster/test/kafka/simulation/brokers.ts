@@ -16,6 +16,8 @@ export interface Setting {
   world: World
   requestMs: number
   login?: { user: string; token: string; caKey: string }
+  /** Whether a disaster may shorten the log. If not, a consumer that is past the end fails the story. */
+  mayShorten?: boolean
   count(what: string): void
 }
 

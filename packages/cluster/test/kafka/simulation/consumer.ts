@@ -4,12 +4,13 @@ import { type Brokers, LEADER_ERRORS, TOPIC, type Told } from './brokers.js'
 import type { GroupLedger, Ownership } from './ledger.js'
 
 const FETCH_WAIT_MS = 1500
+const LATEST = -1
 const EARLIEST = -2
 /** After these a client looks for its coordinator again. */
 const COORDINATOR_ERRORS = ['NOT_COORDINATOR', 'COORDINATOR_NOT_AVAILABLE'] as const
 
 interface Owned extends Ownership {
-  /** Undefined until the coordinator has told it. `EARLIEST`: the group has no commit. */
+  /** Undefined until the coordinator has told it. `EARLIEST`: the group has no commit. `LATEST`: it was out of range. */
   position?: number
   committed?: number
   /** The leader epoch of the last record, and that of the leader which has confirmed that it has this record. */
@@ -211,9 +212,9 @@ export abstract class KafkaConsumer {
     const ready: Owned[] = []
     for (const owned of all) if (await this.#locate(leader, owned)) ready.push(owned)
     if (ready.length === 0) return false
-    const partitions = ready.map(({ partition, position }) => ({
+    const partitions = ready.map(({ partition, position, validatedEpoch }) => ({
       partition,
-      currentLeaderEpoch: brokers.leaders[partition].epoch,
+      currentLeaderEpoch: validatedEpoch,
       fetchOffset: position!,
       partitionMaxBytes: this.#bytesMax,
     }))
@@ -228,8 +229,14 @@ export abstract class KafkaConsumer {
       const owned = ready[place]
       if (currentLeader.leaderId !== -1)
         brokers.learnLeader(partitionIndex, currentLeader.leaderId, currentLeader.leaderEpoch)
-      if (brokers.told('Fetch', errorCode, [...LEADER_ERRORS, 'UNKNOWN_TOPIC_ID']) !== 'NONE') isCurrent = false
-      else if (this.owned.get(partitionIndex) === owned && !owned.isRevoking) this.#handle(owned, records)
+      const outOfRange = brokers.setting.mayShorten ? (['OFFSET_OUT_OF_RANGE'] as const) : []
+      const told = brokers.told('Fetch', errorCode, [...LEADER_ERRORS, 'UNKNOWN_TOPIC_ID', ...outOfRange])
+      isCurrent &&= told === 'NONE'
+      const isStale = this.owned.get(partitionIndex) !== owned || owned.position !== partitions[place].fetchOffset
+      if (isStale || owned.isRevoking) continue
+      if (told === 'NONE') this.#handle(owned, records)
+      // The default of `auto.offset.reset`, which skips the most.
+      else if (told === 'OFFSET_OUT_OF_RANGE') Object.assign(owned, { position: LATEST, recordEpoch: -1 })
     }
     return isCurrent
   }
@@ -249,24 +256,30 @@ export abstract class KafkaConsumer {
     const { partition, position, recordEpoch } = owned
     const currentLeaderEpoch = brokers.leaders[partition].epoch
     const harmless = [...LEADER_ERRORS, 'LEADER_NOT_AVAILABLE', 'REQUEST_TIMED_OUT'] as const
-    if (position === EARLIEST) {
+    if (position === EARLIEST || position === LATEST) {
       const topics = [
-        { name: TOPIC, partitions: [{ partitionIndex: partition, currentLeaderEpoch, timestamp: EARLIEST }] },
+        { name: TOPIC, partitions: [{ partitionIndex: partition, currentLeaderEpoch, timestamp: position }] },
       ]
       const found = (await brokers.call(leader, 'ListOffsets', { replicaId: -1, topics }))?.topics[0].partitions[0]
       if (brokers.told('ListOffsets', found?.errorCode, harmless) !== 'NONE') return false
-      if (found!.offset !== 0) throw new Error(`partition ${partition} is said to begin at ${found!.offset}`)
-      if (owned.position === EARLIEST) owned.position = 0
+      if (position === EARLIEST && found!.offset !== 0)
+        throw new Error(`partition ${partition} is said to begin at ${found!.offset}`)
+      if (owned.position === position) owned.position = found!.offset
     } else if (recordEpoch >= 0 && owned.validatedEpoch < currentLeaderEpoch) {
       const topics = [{ topic: TOPIC, partitions: [{ partition, currentLeaderEpoch, leaderEpoch: recordEpoch }] }]
       const response = await brokers.call(leader, 'OffsetForLeaderEpoch', { replicaId: -1, topics })
       const found = response?.topics[0].partitions[0]
       if (brokers.told('OffsetForLeaderEpoch', found?.errorCode, harmless) !== 'NONE') return false
-      // Java would take that for a truncation, and read again from there.
-      if (found!.endOffset < position!)
-        throw new Error(
-          `epoch ${recordEpoch} of partition ${partition} ends at ${found!.endOffset}, before ${position}`,
-        )
+      // Java takes that for a truncation, and reads again from there. Without an end, it resets its position.
+      if (found!.endOffset < position!) {
+        const what = `epoch ${recordEpoch} of partition ${partition} ends at ${found!.endOffset}, before ${position}`
+        if (!brokers.setting.mayShorten) throw new Error(what)
+        brokers.say(`is told that ${what}`)
+        brokers.setting.count('(truncations detected)')
+        if (owned.position === position)
+          Object.assign(owned, { position: Math.max(found!.endOffset, LATEST), recordEpoch: found!.leaderEpoch })
+        return false
+      }
     }
     owned.validatedEpoch = currentLeaderEpoch
     return true
