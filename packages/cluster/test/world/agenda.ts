@@ -19,8 +19,14 @@ export interface Event {
 /** What happens when, on a time that passes only by these events. A binary heap. */
 export class Agenda {
   nowMs = 0
+  /** The date at time 0. */
+  startDateMs = 0
   readonly #events: Event[] = []
   #planned = 0
+
+  get dateMs(): number {
+    return this.startDateMs + Math.floor(this.nowMs)
+  }
 
   after(ms: number, owner: Owner, action: () => void): Event {
     return this.at(this.nowMs + Math.max(ms, 0), owner, action)

@@ -120,7 +120,7 @@ export class Program implements Owner {
         after,
       ),
       nowMs: () => agenda.nowMs,
-      dateMs: () => Math.floor(agenda.nowMs),
+      dateMs: () => agenda.dateMs,
       random,
       randomBytes: (count) => randomBytes(random, count),
       after,

@@ -1,0 +1,217 @@
+// The log that `Walrus.open` gives, on a simulated disk and on virtual time. The host, the segment writer and its sync loop, the reader
+// pool's tasks, the groups and the scheduler all run as they are. What would have a thread of its own runs in events of one simulated thread.
+
+import fs from 'node:fs'
+import { syncBuiltinESMExports } from 'node:module'
+import os from 'node:os'
+import path from 'node:path'
+import threads, { type MessagePort, receiveMessageOnPort } from 'node:worker_threads'
+import type { Walrus } from '@walrus-log/actors'
+import { type FileSystem, NodeFileSystem } from '@walrus-log/core'
+import { claimClient, LogClient, openClient } from '#actors/log/client/log-client.js'
+import openLink from '#actors/log/commit/store-link.js'
+import { SyncLoop } from '#actors/log/commit/sync-loop.js'
+import { answerAttachedThreads } from '#actors/log/host/answer-threads.js'
+import { Host } from '#actors/log/host/host.js'
+import { hostActors } from '#actors/log/host/hosting.js'
+import { simulatedStore } from '#actors/log/host/load-store.js'
+import { LargeBatches } from '#actors/log/lanes/large-batches.js'
+import { TaskPool } from '#actors/log/pool/task-pool.js'
+import { ahead, type FillRequest, fill, store } from '#actors/log/pool/tasks.js'
+import { checkOpenOptions, type OpenOptions } from '#actors/log/shared/options.js'
+import type { LogLink, OpenStore, StoreModule, StoreRequest } from '#actors/log/shared/store.js'
+import { WriterLoop } from '#actors/log/write/writer-loop.js'
+import type { WriterStart, WriterThreads } from '#actors/log/write/writer-threads.js'
+import { EventedDoorbell } from '#actors/runtime/lanes/doorbell.js'
+import {
+  ARENA_CHUNK_BYTES,
+  SYNC_DOORBELL_AT,
+  syncThreadAt,
+  WRITER_DOORBELL_AT,
+  writerAt,
+} from '#actors/runtime/memory/layout.js'
+import { SharedMemory } from '#actors/runtime/memory/shared-memory.js'
+import { simulation } from '#actors/runtime/simulation.js'
+import { setImmediate, setInterval, setTimeout } from '#actors/runtime/timers.js'
+import { simulatedChannel } from '#actors/testkit/simulated-port.js'
+import { OpenWalrus } from '#actors/walrus/open-walrus.js'
+import { replace } from '../support/replace.js'
+// The host imports this on first use, which would otherwise wait for the real disk.
+import '#actors/log/schedule/scheduler.js'
+
+/** Each folder below this one is a simulated disk. */
+export const DISKS = path.resolve('/simulated')
+const SYNC_MS_MAX = 10
+/** Both loops also have timed work. */
+const TURN_MS = 1000
+const FILE_CALLS = [
+  'open',
+  'list',
+  'makeDirectory',
+  'syncDirectory',
+  'rename',
+  'remove',
+  'removeTree',
+  'exists',
+] as const
+
+export interface SimulatedHostOptions {
+  /** The log's directory, inside a folder of `DISKS`. */
+  root: string
+  /** All that is in that folder. It must read stubs. */
+  fs: FileSystem
+  /** When the computer was last turned on. */
+  bootMs: number
+  /** Does the work of the store thread. */
+  openStore(request: StoreRequest, link: LogLink): Promise<OpenStore>
+  onEvent: NonNullable<OpenOptions['onEvent']>
+}
+
+/** Replaces the disk and the threads for logs below `DISKS`, until `release`. It needs `installVirtualTime`. */
+export class SimulatedHosts {
+  readonly #hosts = new Map<string, SimulatedHostOptions>()
+  readonly #releases: (() => void)[] = []
+  /** Of the host that was opened last. */
+  #bootMs = 0
+
+  constructor() {
+    const releases = this.#releases
+    const { existsSync, openSync } = fs
+    const { writeFile } = fs.promises
+    const { prototype } = NodeFileSystem
+    for (const name of FILE_CALLS) {
+      const real = prototype[name]
+      const call = (file: string, other: never): unknown => {
+        const disk = this.#hostOf(file)?.fs
+        return disk === undefined ? Reflect.apply(real, prototype, [file, other]) : disk[name](file, other)
+      }
+      releases.push(replace(prototype, name, call as never))
+    }
+    /** The lock must be on a real file. Its process ends with the story. */
+    const openLock = (): number => {
+      const file = path.join(os.tmpdir(), `walrus-lock-${process.pid}`)
+      const descriptor = openSync(file, 'w+')
+      fs.unlinkSync(file)
+      releases.push(() => fs.closeSync(descriptor))
+      return descriptor
+    }
+    class ClosedAtEnd extends threads.BroadcastChannel {
+      constructor(name: string) {
+        super(name)
+        if (/^walrus-(topics|large-batches)-/.test(name)) releases.push(() => this.close())
+      }
+    }
+    releases.push(
+      replace(fs, 'existsSync', (file) => this.#hostOf(file)?.fs.exists(String(file)) ?? existsSync(file)),
+      replace(fs, 'openSync', (file, ...rest) => (this.#hostOf(file) ? openLock() : openSync(file, ...rest))),
+      // The published statistics.
+      replace(fs.promises, 'writeFile', (file, ...rest) =>
+        this.#hostOf(file) ? new Promise<void>(() => {}) : writeFile(file, ...rest),
+      ),
+      replace(os, 'uptime', () => (Date.now() - this.#bootMs) / 1000),
+      replace(threads, 'BroadcastChannel', ClosedAtEnd),
+      replace(simulation, 'onKill', (release) => void releases.push(release)),
+      replace(TaskPool.prototype, 'run', runTask),
+      replace(simulatedStore, 'module', { openStore: (request) => this.#openStore(request) } as StoreModule),
+    )
+    syncBuiltinESMExports()
+  }
+
+  /** Call it in the host's simulated thread. The log is never closed: ending that thread kills it. */
+  async open(given: SimulatedHostOptions): Promise<Walrus> {
+    const { root, onEvent } = given
+    this.#hosts.set(path.dirname(root), given)
+    this.#bootMs = given.bootMs
+    const options = checkOpenOptions({
+      onEvent,
+      store: 's3://simulated/log',
+      writerThreadsMax: 1,
+      laneBytesMax: 1024 * ARENA_CHUNK_BYTES,
+      actors: { polling: false, memoryBytes: 1024 * ARENA_CHUNK_BYTES },
+    })
+    const memory = SharedMemory.allocate(options.laneBytesMax)
+    const location = { root, options, scratch: undefined }
+    const host = await Host.open(location, memory, (start) => this.#startWriter(start, given.fs))
+    const client = new LogClient(memory, claimClient(memory), host, undefined)
+    host.begin(client)
+    openClient(memory, client.client)
+    answerAttachedThreads(client, host)
+    const { store } = host
+    const system = hostActors(options, host, store)
+    this.#releases.push(() => host.groups.close())
+    return OpenWalrus.hosted({ client, host, system, store, fs: given.fs, fileSystem: undefined }) as unknown as Walrus
+  }
+
+  release(): void {
+    for (const release of this.#releases.reverse()) release()
+    syncBuiltinESMExports()
+  }
+
+  #hostOf(file: unknown): SimulatedHostOptions | undefined {
+    if (typeof file !== 'string' || !file.startsWith(DISKS + path.sep)) return undefined
+    return this.#hosts.get(path.join(DISKS, file.slice(DISKS.length + 1).split(path.sep)[0]))
+  }
+
+  #channel(): [MessagePort, MessagePort] {
+    const { port1, port2 } = new threads.MessageChannel()
+    this.#releases.push(() => port1.close())
+    return [port1, port2]
+  }
+
+  #openStore(request: StoreRequest): Promise<OpenStore> {
+    const place = request.newLink!()
+    this.#releases.push(() => place.port.close())
+    return this.#hostOf(request.directory)!.openStore(request, openLink(place))
+  }
+
+  /** The loops read real ports, which needs no turn of the real event loop. */
+  #startWriter({ memory, writer, filesMax }: WriterStart, disk: FileSystem): WriterThreads {
+    const [toWriter, control] = this.#channel()
+    const [toSync, fromWriter] = this.#channel()
+    const [near, far] = simulatedChannel(setImmediate, setImmediate)
+    near.postMessage = (message) => toWriter.postMessage(message)
+    const largeBatches = new LargeBatches(memory, writer)
+    const loop = new WriterLoop({ memory, writer, fs: disk, filesMax, control, syncs: [toSync], largeBatches })
+    const sync = new SyncLoop(memory, writer, 0, disk, fromWriter)
+    /** When the writer blocks, the sync loop runs. */
+    const wait = (words: Int32Array, at: number, value: number): string => {
+      while (words[at] === value) if (!sync.turn() && words[at] === value) throw new Error('the writer waits in vain')
+      return 'ok'
+    }
+    runWhenRung(memory, writerAt(writer) + WRITER_DOORBELL_AT, 1, () => {
+      const restore = replace(Atomics, 'wait', wait as never)
+      try {
+        while (loop.turn());
+      } finally {
+        restore()
+      }
+      for (let got = receiveMessageOnPort(toWriter); got; got = receiveMessageOnPort(toWriter))
+        far.postMessage(got.message)
+    })
+    runWhenRung(memory, syncThreadAt(writer, 0) + SYNC_DOORBELL_AT, SYNC_MS_MAX, () => {
+      while (sync.turn());
+    })
+    return { control: near, ended: new Promise(() => {}), addSyncThread: () => false }
+  }
+}
+
+function runWhenRung({ words }: SharedMemory, at: number, delayMsMax: number, run: () => void): void {
+  let isDue = false
+  const poll = (): boolean => {
+    if (isDue) return true
+    isDue = true
+    setTimeout(() => {
+      isDue = false
+      run()
+    }, Math.random() * delayMsMax)
+    return true
+  }
+  new EventedDoorbell(words, at).listen({ poll })
+  setInterval(poll, TURN_MS)
+}
+
+/** The tasks keep no file open, because their module outlives the host. */
+async function runTask<Reply>(task: unknown, { name }: { name: string }): Promise<Reply> {
+  await new Promise((resolve) => setTimeout(resolve, 3 * Math.random()))
+  return { ahead, fill, store }[name as 'fill']({ ...(task as FillRequest), closesFile: true }) as Promise<Reply>
+}
