@@ -3,7 +3,7 @@ import type { StoreSettings } from '../settings.js'
 /** Amazon's certificates cover one label before `.s3`, so a bucket with a dot in its name needs the path style. */
 const HOST_LABEL = /^[a-z0-9][a-z0-9-]{1,61}[a-z0-9]$/
 
-type Address = Pick<StoreSettings, 'bucket' | 'endpoint' | 'region' | 'addressing'>
+type Address = Pick<StoreSettings, 'bucket' | 'endpoint' | 'region'> & Partial<Pick<StoreSettings, 'addressing'>>
 
 /** The bucket's URL, without a final slash. By default it is a virtual host at Amazon, and a path at any other endpoint. */
 export function bucketUrl({ bucket, endpoint, region, addressing }: Address): string {
