@@ -1,9 +1,11 @@
 import {
+  CURSOR_TOPIC,
   firstHistory,
   type History,
   isNodeFileName,
   newTopicConfig,
   nextEpochId,
+  SCHEDULE_TOPIC,
   type TopicConfig,
   type TopicRequest,
   withEpoch,
@@ -55,6 +57,8 @@ export interface PrunedEntry {
   count: number
   /** More than deleted topics was pruned, so an earlier release cannot read the metadata. */
   isFinal: boolean
+  /** Stands for every `deleted/` register that was pruned: the highest count and time among them. */
+  forgotten?: DeletedEntry | undefined
 }
 
 /** The cluster's object store. Written once, when all members have it. */
@@ -208,7 +212,14 @@ export class Catalog {
    * nothing that was meant for a deleted topic reaches its successor.
    */
   idOf(topic: string): string {
-    return topicId(topic, this.deleted.get(topic)?.count ?? 0)
+    return topicId(topic, this.deletionsOf(topic)?.count ?? 0)
+  }
+
+  /** Any name that is not in use may be one that was pruned. The cluster's own topics are never deleted, and have fixed keys. */
+  deletionsOf(topic: string): DeletedEntry | undefined {
+    const isInUse =
+      this.topics.has(topic) || this.unusable.has(topic) || topic === CURSOR_TOPIC || topic === SCHEDULE_TOPIC
+    return this.deleted.get(topic) ?? (isInUse ? undefined : this.pruned.forgotten)
   }
 
   /** By which nodes and clients name a partition of the topic that has the name now. */
@@ -218,7 +229,7 @@ export class Catalog {
 
   isDeleted(partition: string): boolean {
     const { topic, deletions } = partitionOf(partition)
-    return deletions < (this.deleted.get(topic)?.count ?? 0)
+    return deletions < (this.deletionsOf(topic)?.count ?? 0)
   }
 
   configOf(topic: string): TopicConfig | undefined {

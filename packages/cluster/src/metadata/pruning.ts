@@ -1,16 +1,17 @@
 // Decides which registers the cluster no longer needs. Pure.
 
-import { type Catalog, type Lease, leaseKey } from './catalog.js'
+import { type Catalog, deletedKey, type Lease, leaseKey, partitionOf, topicKey } from './catalog.js'
 import type { Registers } from './registers.js'
 
 /** The balancer, clients and delayed messages refer to the last few leases. */
 export const LEASES_KEPT = 8
 
 const OF_PARTITIONS = /^(lease|trimmed|stored|history)\//
+const OF_NAMES = /^(topic|name|deleted)\//
 const OF_TOKENS = /^(token|used-hash)\//
 
 /** A pruned register has version 0 again, so a change that expects such a key must not outlast a pruning: see `Metadata.change`. */
-export const isPrunable = (key: string): boolean => OF_PARTITIONS.test(key) || OF_TOKENS.test(key)
+export const isPrunable = (key: string): boolean => OF_PARTITIONS.test(key) || OF_NAMES.test(key) || OF_TOKENS.test(key)
 
 /** The registers of deleted topics' partitions. Their keys are never used again, so a node that keeps them decides alike. */
 export function deletedRegisters(registers: Registers, catalog: Pick<Catalog, 'isDeleted'>): string[] {
@@ -29,6 +30,30 @@ export function tokenTraces(registers: Registers, versionMax: number): string[] 
   return [...registers.everSet()].filter(
     (key) => OF_TOKENS.test(key) && registers.get(key) === undefined && registers.versionOf(key) <= versionMax,
   )
+}
+
+/** What deleted topics have left of their names up to that version, unless the object store still has records under the name. */
+export function nameTraces(
+  registers: Registers,
+  catalog: Pick<Catalog, 'topics' | 'unusable'>,
+  versionMax: number,
+): string[] {
+  const used = new Set([...catalog.topics.keys(), ...catalog.unusable.keys()])
+  for (const key of registers.keys())
+    if (key.startsWith('stored/')) used.add(partitionOf(key.slice('stored/'.length)).topic)
+  const traces = [...registers.everSet()].filter((key) => {
+    if (!OF_NAMES.test(key)) return false
+    const topic = key.startsWith('name/') ? (registers.get(key)?.value as string) : key.slice(key.indexOf('/') + 1)
+    return !used.has(topic) && registers.versionOf(deletedKey(topic)) <= versionMax
+  })
+  // A `deleted/` register goes first, because its `topic/` guards it.
+  return traces.sort()
+}
+
+/** The registers that must be unchanged when a key is dropped, because its name can come back into use. */
+export function guardsOf(key: string): string[] {
+  if (key.startsWith('deleted/')) return [key, topicKey(key.slice('deleted/'.length))]
+  return OF_PARTITIONS.test(key) ? [] : [key]
 }
 
 export interface ChainPruning {

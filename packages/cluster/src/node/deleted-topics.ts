@@ -56,7 +56,7 @@ export class DeletedTopics {
   async #remove(topic: string): Promise<void> {
     const { machine, catalog, directory, watermarks, chores } = this.#options
     const { fs } = machine
-    const { count, untilMs } = catalog.deleted.get(topic)!
+    const { count, untilMs } = catalog.deletionsOf(topic)!
     const config = this.#configOf(topic)
     const isThere = config !== undefined && config.createdMs <= untilMs
     const isInterrupted = fs.list(directory).some((name) => name.startsWith(`.deleted-${topic}.`))

@@ -245,9 +245,11 @@ export class Traffic implements ReplicaOutlet {
   }
 
   /** Registers of the metadata have changed. */
-  changed(keys: readonly string[]): void {
+  changed(all: readonly string[]): void {
     const { catalog, copies, door, groups, links, neighbours, peerGroup } = this.#parts
-    const leased = catalog.update(keys)
+    const leased = catalog.update(all)
+    // A deletion that was pruned is no news.
+    const keys = all.filter((key) => !key.startsWith('deleted/') || catalog.deleted.has(key.slice('deleted/'.length)))
     this.#parts.securing.changed(keys)
     if (keys.includes(STORE_KEY)) this.#storeActivated()
     this.#parts.tier?.changed(keys, leased)

@@ -2,8 +2,15 @@
 
 import type { Metadata } from '../controller/metadata.js'
 import type { Machine } from '../machine.js'
-import { type Catalog, leaseKey, nodeKey, PRUNED_KEY, type PrunedEntry } from '../metadata/catalog.js'
-import { deletedRegisters, pruneChain, tokenTraces } from '../metadata/pruning.js'
+import {
+  type Catalog,
+  type DeletedEntry,
+  leaseKey,
+  nodeKey,
+  PRUNED_KEY,
+  type PrunedEntry,
+} from '../metadata/catalog.js'
+import { deletedRegisters, guardsOf, nameTraces, pruneChain, tokenTraces } from '../metadata/pruning.js'
 import type { FailureDetector } from './failure-detector.js'
 
 export interface PrunerOptions {
@@ -15,13 +22,15 @@ export interface PrunerOptions {
 
 /** About a minute. */
 const LOOK_BEATS = 80
-/** About an hour, which no call that creates a token outlasts. */
+/** About an hour, which no call that creates a token outlasts, and in which a node removes a deleted topic's files. */
 const TOKEN_LOOKS = 60
 /** Pruning anything but deleted topics rules out a rollback. So it waits until it frees some megabytes, and the upgrade is a week old. */
 const PRUNABLE_MIN = 10_000
 const ROLLBACK_MS = 7 * 86_400_000
 /** Keeps one Raft entry below 1 MiB. */
-const KEYS_MAX = 2000
+const KEYS_MAX = 1000
+/** Once names have been pruned, every new topic's id has a number, as in `trips~1`. A few names are not worth that. */
+const NAME_TRACES_MIN = 3000
 
 export class Pruner {
   readonly #options: PrunerOptions
@@ -50,7 +59,12 @@ export class Pruner {
 
     const upgradedMs = Math.max(...[...catalog.nodes.values()].map(({ canPruneSinceMs = 0 }) => canPruneSinceMs))
     if (!catalog.isPruned && upgradedMs > 0 && machine.dateMs() < upgradedMs + ROLLBACK_MS) return
-    const keys = tokenTraces(metadata.registers, this.#versions.settled)
+    const { registers } = metadata
+    const { settled } = this.#versions
+    // Each member writes its register once a minute, which shows that it has seen the earlier deletions.
+    const seen = Math.min(settled, ...[...catalog.nodes.keys()].map((id) => registers.versionOf(nodeKey(id))))
+    const names = nameTraces(registers, catalog, seen)
+    const keys = [...(names.length >= NAME_TRACES_MIN ? names : []), ...tokenTraces(registers, settled)]
     const marks = new Map<string, [string, unknown]>()
     for (const [partition, chain] of catalog.chains) {
       const { drop, base } = pruneChain(partition, chain, catalog.trimmed(partition))
@@ -79,17 +93,25 @@ export class Pruner {
   async #drop(keys: string[], marks: Map<string, [string, unknown]>, isFinal: boolean): Promise<boolean> {
     const { metadata, catalog } = this.#options
     const { registers } = metadata
+    const guards = keys.map((key) =>
+      guardsOf(key).map((guard): [string, number] => [guard, registers.versionOf(guard)]),
+    )
     for (let at = 0, count = catalog.pruned.count; at < keys.length; at += KEYS_MAX) {
       // Another node's pruning may have changed what can go.
       if (!this.#isPossible || catalog.pruned.count !== count) return false
       const drop = keys.slice(at, at + KEYS_MAX)
-      const entry: PrunedEntry = { count: ++count, isFinal: isFinal || catalog.isPruned }
+      const entry: PrunedEntry = { ...catalog.pruned, count: ++count, isFinal: isFinal || catalog.isPruned }
+      for (const key of drop.filter((key) => key.startsWith('deleted/'))) {
+        const [one, all = one] = [registers.get(key)!.value as DeletedEntry, entry.forgotten]
+        entry.forgotten = { count: Math.max(one.count, all.count), untilMs: Math.max(one.untilMs, all.untilMs) }
+      }
       const set: [string, unknown][] = [
         [PRUNED_KEY, entry],
         ...drop.flatMap((key) => (marks.has(key) ? [marks.get(key)!] : [])),
       ]
       const read = [...set.map(([key]) => key), ...[...catalog.nodes.keys()].map(nodeKey)]
       const expected = read.map((key): [string, number] => [key, registers.versionOf(key)])
+      expected.push(...guards.slice(at, at + KEYS_MAX).flat())
       if (!(await metadata.change({ expected, set, drop }))) return false
     }
     return true

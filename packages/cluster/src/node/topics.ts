@@ -182,7 +182,7 @@ export class Topics {
   }
 
   #createdMs(topic: string): number {
-    return Math.max(this.#machine.dateMs(), (this.#catalog.deleted.get(topic)?.untilMs ?? -1) + 1)
+    return Math.max(this.#machine.dateMs(), (this.#catalog.deletionsOf(topic)?.untilMs ?? -1) + 1)
   }
 
   /** Deletes the topic that was made then, unless that is done. */
@@ -238,6 +238,9 @@ export class Topics {
       // The cluster needs its own topics, whatever names an earlier version has let others take.
       if (!isOwnTopic(topic)) checkNewTopicName(topic, this.#catalog.topics.keys())
       set.push([nameKey(topic), topic])
+      // The topic keeps its id when more names are pruned.
+      const deletions = this.#catalog.deletionsOf(topic)
+      if (deletions !== undefined && !this.#catalog.deleted.has(topic)) set.push([deletedKey(topic), deletions])
     }
     if (entry.partitions > before) {
       const leases = this.#firstLeases(topic, entry.partitions - before, entry.copies)

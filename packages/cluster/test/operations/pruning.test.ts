@@ -6,6 +6,7 @@ import { LEASES_KEPT } from '#cluster/metadata/pruning.js'
 import type { Change } from '#cluster/metadata/registers.js'
 import { refusalOf } from '#cluster/node/node-admission.js'
 import { replayWals } from '#cluster/replication/replica-storage.js'
+import { NO_RIGHTS } from '#cluster/security/rights.js'
 import { isWell } from '../world/checks.js'
 import { Client } from '../world/clients.js'
 import { World, type WorldNode } from '../world/world.js'
@@ -45,7 +46,7 @@ async function scene(entriesMax: number) {
     return change({ expected: [[nodeKey(id), version]], set: [[nodeKey(id), { ...(value as NodeEntry), ...fields }]] })
   }
   await ask('REGISTER trips')
-  return { world, lines, done, metadata, ask, write, keysWith, trim, deleteTopic, rewrite }
+  return { world, lines, done, metadata, ask, write, keysWith, trim, deleteTopic, change, rewrite }
 }
 
 const contentOf = (disk: WorldNode['disk'], file: string): string =>
@@ -98,6 +99,54 @@ test('trimmed leases go, but not within a week of an upgrade, and then an earlie
   const earlier = { version: 5, node: 4, generation: 1, disk: 'a', cluster: '' }
   const catalog = { isPruned: true, isRemoved: () => false } as never
   expect(refusalOf(earlier, JSON.parse(identityOf(first)), catalog)?.reason).toMatch(/upgrade it/)
+})
+
+test("deleted topics' names go, and nothing that was meant for such a topic reaches its successor", async () => {
+  const { world, done, ask, write, keysWith, deleteTopic, change } = await scene(3)
+  await ask('REGISTER kept')
+  await ask('PUT kept one')
+  await write(1)
+  await deleteTopic()
+  const set = Array.from({ length: 1000 }, (_, index): [string, unknown][] => [
+    [`topic/old-${index}`, null],
+    [`name/old-${index}`, `old-${index}`],
+    [`deleted/old-${index}`, { count: 1, untilMs: 0 }],
+  ]).flat()
+  await change({ expected: set.map(([key]) => [key, 0]), set })
+  await world.until('the names are pruned', () => keysWith('/old-').length === 0, 120_000)
+  await world.pass(1000)
+  expect(keysWith('trips')).toEqual([])
+  const stale = () => done(world.at(world.nodes[0]).ends('trips/0', null))
+  await expect(stale()).rejects.toMatchObject({ code: 'UNKNOWN_TOPIC' })
+  expect([await ask('REGISTER trips'), await ask('PUT trips new'), await ask('GET trips')]).toEqual([
+    'OK',
+    'OK',
+    'OK new',
+  ])
+  expect(keysWith('lease/trips')[0]).toBe('lease/trips~1/0/1')
+  await expect(stale()).rejects.toMatchObject({ code: 'UNKNOWN_TOPIC' })
+  expect(await ask('GET kept')).toBe('OK one')
+})
+
+test('a token that is created again while its trace is being pruned stays', async () => {
+  const { world, metadata, change } = await scene(3)
+  const keys = ['token/app', 'used-hash/a', 'used-hash/b']
+  const entry = { rights: NO_RIGHTS, createdMs: 0, tokens: [] }
+  const original = Metadata.prototype.change
+  let created: Promise<boolean> | undefined
+  const changing = vi.spyOn(Metadata.prototype, 'change').mockImplementation(async function (this: Metadata, ...given) {
+    if (given[0].drop?.includes(keys[0])) {
+      const expected: [string, number][] = [[keys[0], this.registers.versionOf(keys[0])]]
+      created ??= original.call(this, { expected, set: [[keys[0], entry]] })
+      await created
+    }
+    return original.apply(this, given)
+  })
+  onTestFinished(() => changing.mockRestore())
+  await change({ expected: keys.map((key) => [key, 0]), set: keys.map((key) => [key, null]) })
+  await world.until('a node prunes', () => created !== undefined)
+  await world.pass(5000)
+  expect(metadata.registers.get(keys[0])?.value).toEqual(entry)
 })
 
 test('the restarts of an idle cluster leave a bounded number of leases', async () => {
