@@ -36,7 +36,7 @@ async function soundDirectory(): Promise<string> {
 
 function filesBelow(directory: string): string[] {
   const names = fs.readdirSync(directory, { recursive: true, encoding: 'utf8' }).sort()
-  return names.filter((name) => fs.statSync(path.join(directory, name)).size > 0 && /\.\w+$/.test(name))
+  return names.filter((name) => fs.statSync(path.join(directory, name)).size > 0 && /\w\.\w+$/.test(name))
 }
 
 /** Damages one to three files in place. Returns what it did. */
