@@ -19,6 +19,8 @@ export interface Setting {
   /** Whether a disaster may shorten the log. If not, a consumer that is past the end fails the story. */
   mayShorten?: boolean
   count(what: string): void
+  /** A member that has lost its partition may then be out of range. It asks again, so an owner that is would never finish. */
+  hasTrims?: boolean
 }
 
 export interface Leader {
@@ -89,6 +91,7 @@ export class Brokers {
     this.say(`is told ${name} for ${api}`)
     this.setting.count(`${api}: ${name}`)
     if (name === 'NO_ANSWER' || harmless.includes(name)) return name
+    if (name === 'OFFSET_OUT_OF_RANGE' && api === 'Fetch' && this.setting.hasTrims) return name
     throw new Error(`client ${this.program.host} gets the fatal error ${name} for ${api}`)
   }
 

@@ -18,6 +18,17 @@ test("Kafka's clients keep what was acknowledged, and their groups handle all of
     expect(counts.faults.get(what), what).toBeGreaterThan(0)
 })
 
+test('groups skip nothing while the records that they have committed are trimmed', { timeout: 0 }, async () => {
+  const { failed, counts } = await runSeeds(
+    { from: 1, seeds: 10, only: 'kafka/simulation' },
+    async (seed, counts, trace) => {
+      await runStory((say) => new KafkaStory(seed, say, { hasTrims: true }), counts, trace)
+    },
+  )
+  expect(failed).toEqual([])
+  if (counts.seeds >= 10) expect(counts.faults.get('(trims)')).toBeGreaterThan(0)
+})
+
 test('a seed tells the same story each time', async () => {
   const linesOf = async (): Promise<string[]> => {
     const lines: string[] = []

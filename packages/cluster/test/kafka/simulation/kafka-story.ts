@@ -30,10 +30,12 @@ const NOWHERE = ['NO_QUORUM', 'NOT_CONNECTED']
 /** A whole cluster whose nodes have Kafka ports, with the clients below. */
 export class KafkaStory {
   readonly #story: WorldStory
+  readonly #hasTrims: boolean
   readonly world: World
   readonly counts: Map<string, number>
 
-  constructor(seed: number, trace?: (line: string) => void) {
+  constructor(seed: number, trace?: (line: string) => void, { hasTrims = false } = {}) {
+    this.#hasTrims = hasTrims
     this.#story = maybeSecured(seed, new WorldStory(seed, trace))
     this.world = this.#story.world
     this.counts = this.#story.counts
@@ -42,7 +44,7 @@ export class KafkaStory {
 
   run(): Promise<void> {
     const count = (what: string): void => void this.counts.set(what, (this.counts.get(what) ?? 0) + 1)
-    return this.#story.run((world) => new KafkaClients(world, count))
+    return this.#story.run((world) => new KafkaClients(world, count, this.#hasTrims))
   }
 }
 
@@ -69,6 +71,10 @@ class KafkaClients implements Load {
   readonly #nativeSetting: ReturnType<typeof settingOf>
   readonly #admin: Brokers
   readonly #clients: Brokers[] = []
+  /** Also those that have left their group, and may still be running. */
+  readonly #consumers: KafkaConsumer[] = []
+  /** By partition: the highest offset before which a trim was asked for. */
+  readonly #trims: number[] = []
   readonly #mends: (() => void)[] = []
   /** What has to end before the topic is read. */
   readonly #work: Promise<unknown>[] = []
@@ -78,9 +84,9 @@ class KafkaClients implements Load {
   #partitions = PARTITIONS
   #isProducing = true
 
-  constructor(world: World, count: Setting['count']) {
+  constructor(world: World, count: Setting['count'], hasTrims: boolean) {
     const requestMs = oneOf(world.random, [2000, 8000, 30_000])
-    this.#setting = { world, requestMs, count }
+    this.#setting = { world, requestMs, count, hasTrims }
     this.#nativeSetting = settingOf(world, requestMs)
     this.#admin = this.#newClient()
     this.#spawn(this.#begin())
@@ -112,7 +118,7 @@ class KafkaClients implements Load {
     this.#startProducer(true)
     this.#startProducer(random() < 0.5)
     for (const group of this.#groups) for (let count = below(random, 2); count >= 0; count--) this.#join(group)
-    await Promise.all([this.#watchEnds(), this.#runNative()])
+    await Promise.all([this.#watchEnds(), this.#runNative(), this.#setting.hasTrims && this.#runTrims()])
   }
 
   async #createToken(secret: string): Promise<void> {
@@ -189,6 +195,41 @@ class KafkaClients implements Load {
     }
   }
 
+  async #runTrims(): Promise<void> {
+    const admin = this.#newClient()
+    for (await admin.awaitTopic(); this.#isProducing; await this.#rest(admin, 1000)) {
+      const partitionIndex = below(this.#world.random, PARTITIONS)
+      const offset = this.#trimmable(partitionIndex)
+      if (offset <= (this.#trims[partitionIndex] ?? 0)) continue
+      this.#trims[partitionIndex] = offset
+      const topics = [{ name: TOPIC, partitions: [{ partitionIndex, offset }] }]
+      const response = await admin.call(admin.leaders[partitionIndex].id, 'DeleteRecords', { topics })
+      const harmless = [...LEADER_ERRORS, 'LEADER_NOT_AVAILABLE', 'REQUEST_TIMED_OUT'] as const
+      const told = admin.told('DeleteRecords', response?.topics[0].partitions[0].errorCode, harmless)
+      if (told === 'NONE') this.#setting.count('(trims)')
+      else await admin.refresh()
+    }
+  }
+
+  /** The records that every group is done with, and the offsets without a record after them. */
+  #trimmable(partition: number): number {
+    const isStarting = ({ brokers, owned }: KafkaConsumer): boolean =>
+      !brokers.program.isOver && owned.has(partition) && (owned.get(partition)!.position ?? -1) < 0
+    if (this.#consumers.some(isStarting)) return 0
+    const handled = this.#nativeGroup.handledOf(partition)
+    let offset = Math.min(handled.length, ...this.#groups.map(({ ledger }) => ledger.floorOf(partition)))
+    while (offset > 0 && offset < handled.length && handled[offset] === undefined) offset++
+    return offset
+  }
+
+  /** With the trimmed records, as the native consumer got them. */
+  async #readAll(reader: ConnectedProgram, topic: Topic, partition: number): Promise<Values> {
+    const values = await reader.read(topic, partition, ...(this.#setting.hasTrims ? ['OFFSET_OUT_OF_RANGE'] : []))
+    const trimmed = this.#nativeGroup.handledOf(partition).slice(0, this.#trims[partition] ?? 0)
+    for (const [offset, value] of trimmed.entries()) if (value !== undefined) values[offset] ??= value
+    return values
+  }
+
   #startProducer(isIdempotent: boolean): void {
     const { random } = this.#world
     const brokers = this.#newClient()
@@ -210,6 +251,7 @@ class KafkaClients implements Load {
     const brokers = this.#newClient()
     const consumer = new group.kind(brokers, group.ledger)
     group.members.add(consumer)
+    this.#consumers.push(consumer)
     brokers.start(consumer.run().then(() => brokers.kill()))
     if (this.#partitions > PARTITIONS) brokers.start(this.#learnPartitions(brokers))
   }
@@ -324,10 +366,10 @@ class KafkaClients implements Load {
     const topic = await reader.open(TOPIC)
     // A request whose client has gone may still be stored, so the last round is one in which nothing was added.
     for (let partition = 0, isLast = false; partition < this.#partitions; partition += isLast ? 1 : 0) {
-      const values = await reader.read(topic, partition)
+      const values = await this.#readAll(reader, topic, partition)
       this.#records.requireKept(partition, values)
       while (!this.#isConsumed(partition, values)) await reader.pause(200)
-      isLast = (await reader.read(topic, partition)).length === values.length
+      isLast = (await this.#readAll(reader, topic, partition)).length === values.length
       for (const ledger of isLast ? [this.#nativeGroup, ...this.#groups.map(({ ledger }) => ledger)] : [])
         ledger.requireAllHandled(partition, values)
     }

@@ -131,6 +131,15 @@ export class GroupLedger {
     }
   }
 
+  /** The group's committed offset is at least this. */
+  floorOf(partition: number): number {
+    return this.#of(partition).floor
+  }
+
+  handledOf(partition: number): Values {
+    return this.#of(partition).handled
+  }
+
   hasHandled(partition: number, values: Values): boolean {
     return this.#of(partition).handled.length >= values.length
   }
