@@ -25,6 +25,8 @@ const READ_BYTES_MIN = 16 * 1024
 const CATCHING_UP_BYTES = 64 * 1024
 const TOPIC_ID_VERSION_MIN = 13
 const READ_COMMITTED = 1
+/** Producers retry after these, but Java's consumer throws. */
+const UNEXPECTED_CODES: readonly ErrorCode[] = [ErrorCode.LEADER_NOT_AVAILABLE, ErrorCode.REQUEST_TIMED_OUT]
 
 /** One partition of a request, and what has been read for it. */
 class Progress {
@@ -147,6 +149,7 @@ class Fetch {
       progress.visibleEnd = await visibleEnd(topic, index, partition, this.#pace)
     } catch (error) {
       progress.errorCode = codeOf(error)
+      if (UNEXPECTED_CODES.includes(progress.errorCode)) progress.errorCode = ErrorCode.NOT_LEADER_OR_FOLLOWER
       this.#isFinal = true
       this.#pace.count(0)
       await this.#pace.turn()

@@ -33,18 +33,17 @@ type Found = { offset?: number; timestamp?: number; leaderEpoch?: number }
 export function listOffsetsHandler(backend: Backend): Handler<'ListOffsets'> {
   return async (request, context) => {
     const pace = new ReadPace(backend.clock)
+    const requireOnce = repeatsIn(
+      request.topics.flatMap(({ name, partitions }) => partitions.map(({ partitionIndex }) => [name, partitionIndex])),
+    )
     const mapAll = mapperOf(backend)
     const topics = await mapAll(request.topics, async ({ name, partitions }) => {
-      const seen = new Set<number>()
-      const repeated = new Set(
-        partitions.map((asked) => asked.partitionIndex).filter((index) => seen.size === seen.add(index).size),
-      )
       return {
         name,
         partitions: await mapAll(partitions, async ({ partitionIndex, currentLeaderEpoch, timestamp }) => {
           try {
             const topic = findTopic(backend, context, 'describe', name)
-            if (repeated.has(partitionIndex)) throw new Refusal('INVALID_REQUEST', 'the partition is named twice')
+            requireOnce(name, partitionIndex)
             if (timestamp < 0 && context.version < (VERSION_MIN[timestamp] ?? Infinity)) {
               throw new Refusal('UNSUPPORTED_VERSION', 'this version has no such query')
             }
@@ -81,12 +80,16 @@ async function findOffset(
 
 export function offsetForLeaderEpochHandler(backend: Backend): Handler<'OffsetForLeaderEpoch'> {
   return async (request, context) => {
+    const requireOnce = repeatsIn(
+      request.topics.flatMap(({ topic, partitions }) => partitions.map(({ partition }) => [topic, partition])),
+    )
     const mapAll = mapperOf(backend)
     const topics = await mapAll(request.topics, async ({ topic: name, partitions }) => ({
       topic: name,
       partitions: await mapAll(partitions, async ({ partition: index, currentLeaderEpoch, leaderEpoch }) => {
         try {
           const topic = findTopic(backend, context, 'describe', name)
+          requireOnce(name, index)
           const partition = await findPartition(backend, topic, index, currentLeaderEpoch)
           // A client takes an end below its position for lost records, so the end must not be stale.
           await partition.confirmedOffsets()
@@ -103,12 +106,16 @@ export function offsetForLeaderEpochHandler(backend: Backend): Handler<'OffsetFo
 
 export function deleteRecordsHandler(backend: Backend): Handler<'DeleteRecords'> {
   return async (request, context) => {
+    const requireOnce = repeatsIn(
+      request.topics.flatMap(({ name, partitions }) => partitions.map(({ partitionIndex }) => [name, partitionIndex])),
+    )
     const mapAll = mapperOf(backend)
     const topics = await mapAll(request.topics, async ({ name, partitions }) => ({
       name,
       partitions: await mapAll(partitions, async ({ partitionIndex, offset }) => {
         try {
           const topic = findTopic(backend, context, 'delete', name)
+          requireOnce(name, partitionIndex)
           const partition = await findPartition(backend, topic, partitionIndex, -1)
           return { partitionIndex, lowWatermark: await deleteRecords(topic, partitionIndex, partition, offset) }
         } catch (error) {
@@ -140,6 +147,16 @@ async function deleteRecords(
   const before = offset === ALL_RECORDS ? await visibleEnd(topic, index, partition) : offset
   if (before < 0 || offset > end) throw new Refusal('OFFSET_OUT_OF_RANGE', 'no such offset')
   return partition.trim(before)
+}
+
+/** Returns a function that refuses the partitions that a request names more than once. Each time would cost a search, or a sync. */
+function repeatsIn(named: readonly [topic: string, index: number][]): (topic: string, index: number) => void {
+  const seen = new Set<string>()
+  const keys = named.map(([topic, index]) => `${topic}/${index}`)
+  const repeated = new Set(keys.filter((key) => seen.size === seen.add(key).size))
+  return (topic, index) => {
+    if (repeated.has(`${topic}/${index}`)) throw new Refusal('INVALID_REQUEST', 'the partition is named twice')
+  }
 }
 
 /** So many partitions share a round of confirmations. A request may name far more than should be read at once. */

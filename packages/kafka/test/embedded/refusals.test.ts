@@ -55,3 +55,14 @@ test('a fetch reads a partition once, however often it is named', async () => {
   const { responses } = await client.send('Fetch', { topics }, 12)
   expect(responses[0].partitions.map(({ errorCode }) => errorName(errorCode))).toEqual(['NONE', 'INVALID_REQUEST'])
 })
+
+test.each(['ListOffsets', 'OffsetForLeaderEpoch', 'DeleteRecords'] as const)(
+  '%s refuses a partition that two of its topics name',
+  async (api) => {
+    const { walrus, client } = await serve()
+    await walrus.topic('orders')
+    const topic = { name: 'orders', topic: 'orders', partitions: [{}] }
+    const { topics } = await client.send(api, { topics: [topic, topic] })
+    expect(topics.map(({ partitions }) => errorName(partitions[0].errorCode))).toEqual(Array(2).fill('INVALID_REQUEST'))
+  },
+)

@@ -3,6 +3,7 @@ import { gzipSync } from 'node:zlib'
 import { pack } from '@walrus-log/actors/internal/log/values/msgpack.js'
 import { ATTRIBUTE_THINNED, BATCH_HEADER_BYTES, closeBatch, isKafkaProducerId, Region } from '@walrus-log/core'
 import { describe, expect, test } from 'vitest'
+import { BackendError } from '#kafka/backend.js'
 import { type ClientRequest, ZERO_UUID } from '#kafka/wire/index.js'
 import { below, randomOf, SEED } from '../../../core/test/support/random.js'
 import { decodeBatches, encodeBatch } from '../support/batches.js'
@@ -364,3 +365,18 @@ test('a client without the right gets nothing and changes nothing', async () => 
   expect([await deleteRecords(log, 1), await epochEnd(log, 3)]).toEqual(Array(2).fill([refused.error, -1]))
   expect([log.partition.first, log.partition.end]).toEqual([0, 1])
 })
+
+test.each(['unavailable', 'unknown-outcome'] as const)(
+  "a read that fails as %s gets a code that Java's consumer retries",
+  async (failure) => {
+    const log = new MemoryLog()
+    log.partition.end = 1
+    log.partition.read = () => Promise.reject(new BackendError(failure, 'the thread has ended'))
+    const { responses } = await log.send(
+      'Fetch',
+      { topics: [{ topic: 't', partitions: [{ partitionMaxBytes: 1000 }] }] },
+      12,
+    )
+    expect(errorName(responses[0].partitions[0].errorCode)).toBe('NOT_LEADER_OR_FOLLOWER')
+  },
+)
