@@ -37,18 +37,16 @@ export async function setBalancing(world: World, isEnabled: boolean): Promise<vo
 }
 
 /** The cluster comes to rest, with each partition in as many zones as there can be, and without zones with even numbers of replicas. */
-export async function requireBalanced(
-  world: World,
-  withinMs?: number,
-  mayBePinned = world.flags.kafkaPort !== undefined,
-): Promise<void> {
-  const balance = await untilBalanced(world, withinMs)
+export async function requireBalanced(world: World, withinMs?: number): Promise<void> {
+  // A leader stays in place for a while after the writes of a Kafka producer without idempotence. The balancer then has to try again.
+  const limitMs = withinMs !== undefined && world.flags.kafkaPort !== undefined ? withinMs + 2 * PIN_MS : withinMs
+  const balance = await untilBalanced(world, limitMs)
   const status = await world.settled('the status', world.at(world.serving[0]).status())
   if (status.nodes.some(({ state }) => state === 'draining' || state === 'gone')) return
   // A node calls itself up, but counts as down for some seconds after its disk has failed. Stories shorten the wait for such a node.
   if (hasNodeDown(balance)) {
-    await untilBalanced(world, withinMs, true)
-    return requireBalanced(world, withinMs, mayBePinned)
+    await untilBalanced(world, limitMs, true)
+    return requireBalanced(world, withinMs)
   }
   const { nodes } = balance
   const zonesOf = (ids: readonly number[]): number =>
@@ -61,8 +59,5 @@ export async function requireBalanced(
   }
   const replicas = nodes.map((node) => node.replicas)
   if (zones !== nodes.length || Math.max(...replicas) - Math.min(...replicas) <= 1) return
-  if (!mayBePinned) throw new Error(`the cluster is called balanced, and its nodes have ${replicas} replicas`)
-  // A leader stays in place for a while after the writes of a Kafka producer without idempotence. The balancer then has to try again.
-  await world.pass(2 * PIN_MS)
-  return requireBalanced(world, withinMs, false)
+  throw new Error(`the cluster is called balanced, and its nodes have ${replicas} replicas`)
 }
