@@ -161,6 +161,14 @@ export interface Backend {
   partition(topic: string, index: number): BackendPartition | Promise<BackendPartition>
   /** Where this broker keeps a partition that it leads, if in files. Only for what a trim has left of the offsets below the first. */
   filesOf?(topic: string, index: number): PartitionFiles
+  /** As `BackendPartition.read`, whichever broker leads the partition. `offset` is below its end. */
+  readOf<T>(
+    topic: string,
+    index: number,
+    offset: number,
+    bytesMax: number,
+    use: (batches: StoredBatches) => T,
+  ): Promise<T>
   /** The offsets of a partition, whichever broker leads it; `recordsEnd` is its `visibleEnd`. Undefined if its leader does not answer soon. */
   offsetsOf(topic: string, index: number): Promise<(PartitionOffsets & { recordsEnd: number }) | undefined>
 }

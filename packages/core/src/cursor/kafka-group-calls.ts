@@ -75,6 +75,8 @@ export interface KafkaGroupCalls {
   expire(group: string): Promise<boolean>
   /** Resolves when the cursors are durable, with null or a refusal for each. An offset of -1 deletes the cursor. */
   commit(group: string, cursors: readonly KafkaCursor[]): Promise<(GroupRefusal | null)[]>
+  /** The group's cursors in these topics that native consumers left, if any dead letters were ever redriven. Letters may wait after them. */
+  beforeRedriven(group: string, topics: readonly string[]): Promise<KafkaCursor[]>
   /** The cursors that exist in these partitions, or in all. They include every commit that was acknowledged before the call. */
   fetch(group: string, partitions: readonly PartitionKey[] | null): Promise<KafkaCursor[]>
 }

@@ -28,6 +28,9 @@ import { type NewEntry, SharedWrites } from './shared-writes.js'
 /** A cluster's group for the text protocol's `GET`. One host reserves it too, because a cluster may adopt its log. */
 const GET_GROUP = '__get'
 
+/** Its cursors say which dead letters were redriven. */
+const REDRIVE_GROUP = 'walrus-redrive'
+
 type GroupName = Pick<CursorKey, 'group' | 'topic'>
 
 export interface KafkaGroupsOptions {
@@ -225,6 +228,13 @@ export class KafkaGroups implements KafkaGroupCalls {
           metadata,
         }))
     })
+  }
+
+  async beforeRedriven(group: string, topics: readonly string[]): Promise<KafkaCursor[]> {
+    await this.#caughtUp()
+    if (this.#cursors(REDRIVE_GROUP).length === 0) return []
+    const native = new Set(topics.filter((topic) => !this.#usage.topicsOf(group)?.has(topic)))
+    return native.size === 0 ? [] : (await this.fetch(group, null)).filter(({ topic }) => native.has(topic))
   }
 
   list(group: string | null): Promise<GroupListing[]> {

@@ -10,6 +10,7 @@ import {
   type Clock,
   type Leadership,
   type PartitionFiles,
+  type StoredBatches,
 } from '../backend.js'
 import { asBackendError, undeletable } from '../failures.js'
 import { visibleEnd } from '../records/index.js'
@@ -153,6 +154,16 @@ export class EmbeddedBackend implements Backend {
     const raw = this.#require(name).partitions?.[index]
     if (raw === undefined) throw new BackendError('unknown-topic', `topic ${name} has no partition ${index}`)
     return { fs: this.#log.fs, directory: raw.place.directory }
+  }
+
+  async readOf<T>(
+    name: string,
+    index: number,
+    offset: number,
+    bytesMax: number,
+    use: (batches: StoredBatches) => T,
+  ): Promise<T> {
+    return (await this.partition(name, index)).read(offset, bytesMax, use)
   }
 
   async offsetsOf(name: string, index: number): ReturnType<Backend['offsetsOf']> {

@@ -25,7 +25,7 @@ const MESSAGES: Readonly<Record<number, string>> = {
   [ErrorCode.GROUP_ID_NOT_FOUND]:
     'The group has members of the classic protocol. Stop them all before you switch to group.protocol=consumer.',
   [ErrorCode.INCONSISTENT_GROUP_PROTOCOL]:
-    "Walrus's own consumers read this topic in this group. Stop them first, or use another group.",
+    "Walrus's own consumers read this topic in this group, or have redriven dead letters left. Let them finish and stop them, or use another group.",
   [ErrorCode.INVALID_GROUP_ID]: 'The group id is too long, or entities use this group. Use another group.',
   [ErrorCode.GROUP_MAX_SIZE_REACHED]: 'The coordinator cannot hold more groups, members or subscriptions.',
 }

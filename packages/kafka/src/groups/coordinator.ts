@@ -6,7 +6,7 @@ import type { GroupListing, GroupStore, GroupTerm } from '../group-store.js'
 import { ErrorCode } from '../wire/index.js'
 import { ConsumerGroup } from './consumer-group.js'
 import { CONSUMER_PROTOCOL_TYPE } from './consumer-metadata.js'
-import { DurableGroup, type Outcome, type Step, type Tenure } from './durable-group.js'
+import { DurableGroup, type FindRedriven, type Outcome, type Step, type Tenure } from './durable-group.js'
 import { type Sender, textBytes } from './group.js'
 import { COORDINATOR_BYTES_MAX, GROUPS_MAX } from './limits.js'
 
@@ -31,12 +31,19 @@ export class GroupCoordinator {
   readonly store: GroupStore
   readonly backend: GroupBackend
   readonly #onError: (error: unknown) => void
+  readonly #findRedriven: FindRedriven | undefined
   #present: { tenure: Tenure; isReady: Promise<boolean> } | undefined
   #reload: { cancel(): void } | undefined
   #isClosed = false
 
   /** `onError` is told of failures in work that no request waits for. */
-  constructor(store: GroupStore, backend: GroupBackend, onError: (error: unknown) => void = () => {}) {
+  constructor(
+    store: GroupStore,
+    backend: GroupBackend,
+    onError: (error: unknown) => void = () => {},
+    findRedriven?: FindRedriven,
+  ) {
+    this.#findRedriven = findRedriven
     this.#onError = onError
     this.store = store
     this.backend = backend
@@ -156,6 +163,7 @@ export class GroupCoordinator {
       failed: new Set(),
       onFailure: () => this.#reloadSoon(tenure),
       onError: this.#onError,
+      findRedriven: this.#findRedriven,
     }
     const note = (ids: string[]): boolean => {
       for (const id of ids) tenure.recorded.add(id)

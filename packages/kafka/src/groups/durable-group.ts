@@ -4,8 +4,8 @@
 // After any failure the group is dropped from memory, and the next request loads what was stored.
 
 import { GROUP_RECORD_BYTES_MAX, shown } from '@walrus-log/core'
-import type { Clock } from '../backend.js'
-import type { GroupRefusal, GroupTerm } from '../group-store.js'
+import { BackendError, type Clock } from '../backend.js'
+import type { GroupRefusal, GroupTerm, KafkaCursor } from '../group-store.js'
 import { ErrorCode } from '../wire/index.js'
 import { ClassicGroup } from './classic-group.js'
 import type { Group } from './group.js'
@@ -15,6 +15,9 @@ export type Outcome<T> = { error: number } | { value: T }
 
 /** Works on `durable.group`, and calls `reply` once: now, or from a later step. */
 export type Step<T> = (durable: DurableGroup, reply: (value: T) => void) => void | Promise<void>
+
+/** The offset of the first redriven dead letter that waits for the group after the cursor. */
+export type FindRedriven = (group: string, cursor: KafkaCursor) => Promise<number | undefined>
 
 /** What the groups of one term share. */
 export interface Tenure {
@@ -32,6 +35,7 @@ export interface Tenure {
   readonly failed: Set<string>
   /** Called after a group was added to `failed`. */
   onFailure(): void
+  readonly findRedriven: FindRedriven | undefined
   /** Reports a failure that no request has met. */
   onError(error: unknown): void
 }
@@ -129,10 +133,35 @@ export class DurableGroup {
 
   /** Closes the topics of a future member to the group's native consumers. Returns an error code, or 0. */
   async claim(topics: readonly string[], sessionMs: number): Promise<number> {
-    if (topics.every((topic) => this.#claimed.has(topic))) return ErrorCode.NONE
-    const refusal = await this.#claim(topics, sessionMs)
+    const added = topics.filter((topic) => !this.#claimed.has(topic))
+    if (added.length === 0) return ErrorCode.NONE
+    let refusal = await this.#claim(topics, sessionMs)
     this.#isClaimOutdated ||= refusal === null
-    return refusal === null ? ErrorCode.NONE : CLAIM_ERRORS[refusal]
+    // After the claim, which refuses further redrives.
+    refusal ??= await this.#checkRedriven(added)
+    if (refusal === null) return ErrorCode.NONE
+    for (const topic of added) this.#claimed.delete(topic)
+    return CLAIM_ERRORS[refusal]
+  }
+
+  /** Kafka's clients would pass over the letters that were redriven for the group's native consumers. */
+  async #checkRedriven(topics: readonly string[]): Promise<GroupRefusal | null> {
+    const { findRedriven, onError } = this.#tenure
+    if (findRedriven === undefined) return null
+    for (const cursor of await this.call(this.term.beforeRedriven(this.#id, topics))) {
+      const offset = await findRedriven(this.#id, cursor).catch((error) => {
+        if (error instanceof BackendError) return 'busy' as const
+        throw error
+      })
+      if (this.#isDropped) throw new Dropped(ErrorCode.NOT_COORDINATOR)
+      if (offset === 'busy') return offset
+      if (offset === undefined) continue
+      const place = `offset ${offset} of ${cursor.topic}/${cursor.partition}`
+      const message = `Kafka's clients cannot join group ${shown(this.#id)}, because they would miss its redriven dead letter at ${place}; let a Walrus consumer finish the group's letters, or reset the group past them`
+      onError(new Error(message))
+      return 'active'
+    }
+    return null
   }
 
   /** Deletes a group without members, with its cursors. */

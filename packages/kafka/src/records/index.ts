@@ -4,6 +4,7 @@ import { fetchHandler } from './fetch.js'
 import { deleteRecordsHandler, listOffsetsHandler, offsetForLeaderEpochHandler } from './partition-offsets.js'
 import { initProducerIdHandler, produceHandler } from './produce.js'
 
+export { findRedriven } from './redriven-letters.js'
 export { NO_TRANSACTIONS } from './refusal.js'
 export { visibleEnd } from './visible-end.js'
 

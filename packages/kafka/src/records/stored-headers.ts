@@ -53,6 +53,17 @@ export function isHidden(region: Region, record: RecordParts, topic: string): bo
   return convertHeaders(region, record, topic) === undefined
 }
 
+/** The group for which the record is a redriven dead letter, if it is one. */
+export function redrivenGroup(region: Region, record: RecordParts, topic: string): unknown {
+  // Only headers that can be decoded hide a record.
+  if (!isHidden(region, record, topic)) return undefined
+  const headers = unpackValue(region.view(record.headersAt, record.headersLength)) as Record<
+    string,
+    { group?: unknown }
+  >
+  return headers[REDRIVEN_HEADER]?.group
+}
+
 function encodeHeaders(headers: [string, unknown][]): Uint8Array {
   const fields = headers.flatMap(([name, value]) => [Buffer.from(name), bytesOf(value)])
   const lengths = fields.map((field) => field?.length ?? 0)

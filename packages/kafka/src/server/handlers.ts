@@ -3,7 +3,7 @@ import type { Backend } from '../backend.js'
 import type { GroupStore } from '../group-store.js'
 import { GroupCoordinator, groupHandlers, startExpiry } from '../groups/index.js'
 import { offsetHandlers } from '../offsets/index.js'
-import { recordHandlers } from '../records/index.js'
+import { findRedriven, recordHandlers } from '../records/index.js'
 import type { Handlers } from '../wire/index.js'
 
 export interface StartedHandlers {
@@ -25,7 +25,9 @@ export function startHandlers(
   store: GroupStore,
   { offsetsRetentionMs, onError = () => {} }: HandlerOptions = {},
 ): StartedHandlers {
-  const coordinator = new GroupCoordinator(store, backend, onError)
+  const coordinator = new GroupCoordinator(store, backend, onError, (group, cursor) =>
+    findRedriven(backend, group, cursor),
+  )
   const stopExpiry =
     offsetsRetentionMs === undefined ? undefined : startExpiry(coordinator, offsetsRetentionMs, onError)
   return {

@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest'
+import type { KafkaEvent, KafkaOptions } from '#kafka/index.js'
 import { openLog, temporaryDirectory } from '../../../actors/test/log/fixture.js'
 import { groupRequests, type Member } from '../offsets/requests.js'
 import { listening, PartitionClient } from './fixture.js'
@@ -6,9 +7,9 @@ import { listening, PartitionClient } from './fixture.js'
 const fail = (): Promise<never> => Promise.reject(new Error('the ledger is down'))
 
 /** Three records, which have become dead letters of the group `billing`. */
-async function withLetters() {
+async function withLetters(options?: KafkaOptions) {
   const walrus = await openLog(temporaryDirectory())
-  const partition = new PartitionClient(await listening(walrus), 'orders')
+  const partition = new PartitionClient(await listening(walrus, options), 'orders')
   const orders = await walrus.topic('orders', { codec: 'utf8' })
   await orders.producer().appendBatch(['one', 'two', 'three'])
   await orders.consumer('billing', { follow: false }).each(fail, { retryMs: [], deadLetters: 'orders.dead' })
@@ -27,6 +28,21 @@ test("a redrive is refused while Kafka's clients have the group, and the letters
   expect(orders.offsets()[0].next).toBe(3)
   await orders.consumer('billing', { follow: false }).each(() => {})
   expect(await letters.redrive()).toEqual({ redriven: 3, skipped: 0 })
+})
+
+test("Kafka's clients cannot join a group until it has handled its redriven letters", async () => {
+  const events: KafkaEvent[] = []
+  const { orders, letters, partition, billing } = await withLetters({ onEvent: (event) => events.push(event) })
+  await orders.resetGroup('billing', { to: 'start' })
+  await orders.consumer('audit', { follow: false }).each(() => {})
+  await letters.redrive()
+  expect(await billing.join()).toBe('INCONSISTENT_GROUP_PROTOCOL')
+  await expect
+    .poll(() => events)
+    .toMatchObject([{ error: { message: expect.stringContaining('offset 3 of orders/0') } }])
+  expect(await groupRequests(partition.client, 'audit', 'orders').join()).toHaveProperty('memberId')
+  await orders.consumer('billing', { follow: false }).each(() => {})
+  expect(await billing.join()).toHaveProperty('memberId')
 })
 
 test('a redrive is refused after the commit of a Kafka client that is no member', async () => {

@@ -30,6 +30,7 @@ export async function connectKafkaGroups(client: LogClient): Promise<KafkaGroupC
       remove: call('remove'),
       idle: call('idle'),
       expire: call('expire'),
+      beforeRedriven: call('beforeRedriven'),
       commit: call('commit'),
       fetch: call('fetch'),
     },

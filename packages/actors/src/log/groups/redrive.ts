@@ -103,18 +103,19 @@ class Origins {
   /** Resolves to the number of dead letters among the records, when all are on the disk. Refuses them before any is sent. */
   async putBack(records: readonly LogRecord<unknown>[]): Promise<number> {
     const appends: (() => Promise<unknown>)[] = []
-    const checked = new Set<string>()
+    const byGroup = new Map<string, DeadLetter>()
     for (const record of records) {
       const { [DEAD_LETTER_HEADER]: letter, ...own } = record.headers ?? {}
       if (!isDeadLetter(letter)) continue
       const producer = await this.#producerFor(letter)
-      const name = `${letter.topic}/${letter.group}`
-      if (!checked.has(name)) await this.#requireNativeGroup(letter)
-      checked.add(name)
+      byGroup.set(`${letter.topic}/${letter.group}`, letter)
       const headers = { ...own, [REDRIVEN_HEADER]: letter }
       appends.push(() => appendDurably(this.#client, producer, record.bytes, { key: record.key, headers }))
     }
+    for (const letter of byGroup.values()) await this.#requireNativeGroup(letter)
     await Promise.all(appends.map((append) => append()))
+    // Kafka's members look for letters after they have claimed a group. One that has come meanwhile may have missed these.
+    for (const letter of byGroup.values()) await this.#requireNativeGroup(letter)
     return appends.length
   }
 

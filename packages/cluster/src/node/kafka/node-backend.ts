@@ -5,6 +5,7 @@ import {
   isKafkaProducer,
   loadProducers,
   newTopicConfig,
+  Region,
   type StoredProducer,
   systemErrorCode,
   type TopicConfig,
@@ -21,6 +22,7 @@ import {
   type Leadership,
   type PartitionFiles,
   type PartitionOffsets,
+  type StoredBatches,
 } from '@walrus-log/kafka/internal/backend.js'
 import { undeletable } from '@walrus-log/kafka/internal/failures.js'
 import { visibleEnd } from '@walrus-log/kafka/internal/records/index.js'
@@ -36,6 +38,7 @@ import { LedPartition } from './led-partition.js'
 type Offsets = PartitionOffsets & { recordsEnd: number }
 
 const OFFSETS_MS = 1000
+const READ_MS = 10_000
 const NO_LEADERSHIP: Leadership = { leader: -1, leaderEpoch: -1, replicas: [], inSyncReplicas: [] }
 
 export class NodeBackend implements Backend {
@@ -192,6 +195,24 @@ export class NodeBackend implements Backend {
     const { fs } = this.#node.machine
     const directory = new TopicStore(fs, this.#node.directory).partitionDirectory(topic, index)
     return { fs, directory, emptyOffsets: (base) => marksOf(loadProducers(fs, directory, base) ?? []) }
+  }
+
+  async readOf<T>(
+    topic: string,
+    index: number,
+    offset: number,
+    bytesMax: number,
+    use: (batches: StoredBatches) => T,
+  ): Promise<T> {
+    const { catalog, links, door } = this.#node.parts
+    const key = catalog.keyOf(topic, index)
+    const holder = catalog.chains.get(key)?.at(-1)?.holder ?? this.brokerId
+    const leader = holder === this.brokerId ? door.methods : links.to(holder, READ_MS)
+    const batches = await leader.read(key, offset, bytesMax).catch(() => null)
+    if (batches === null || batches.next <= offset) throw new BackendError('unavailable', `${key} cannot be read now`)
+    const region = Region.allocate(batches.bytes.length)
+    region.u8.set(batches.bytes)
+    return use({ region, from: 0, to: batches.bytes.length, next: batches.next })
   }
 
   async offsetsOf(topic: string, index: number): Promise<Offsets | undefined> {
