@@ -177,7 +177,7 @@ test('rights are checked for the group and for each topic', async () => {
   expect([errorName(errorCode), committedOffset]).toEqual(['TOPIC_AUTHORIZATION_FAILED', -1])
 })
 
-test('cursors and members survive a shorter cursor log, and are in a backup', async () => {
+test('cursors and members survive a shorter cursor log, and the cursors are in a backup', async () => {
   const { directory, walrus, group } = await scene()
   const name = 'any/"text" ✓'
   const member = (await group(name).join()) as Member
@@ -192,7 +192,11 @@ test('cursors and members survive a shorter cursor log, and are in a backup', as
   await using restored = await Walrus.open(target)
   const again = (await listen(restored)).group(name)
   expect(await again.fetch()).toEqual({ offset: -2, metadata: 'kept' })
-  expect(await again.commit({ offset: 1 }, member)).toBe('NONE')
+  // A restored log may be shorter than the member knows it, so the member has to join again.
+  expect(await again.commit({ offset: 1 }, member)).toBe('UNKNOWN_MEMBER_ID')
+  await walrus.close()
+  await using reopened = await Walrus.open(directory)
+  expect(await (await listen(reopened)).group(name).commit({ offset: 1 }, member)).toBe('NONE')
 })
 
 test("a commit in a 'store' topic is in the bucket when it is acknowledged", async () => {
