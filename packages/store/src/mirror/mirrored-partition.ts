@@ -70,6 +70,8 @@ export class MirroredPartition {
   /** The bucket may have files that the folder no longer has. */
   #needsSweep = true
   #endAtRest: Point | undefined
+  /** A power failure has left files whose range only recovery can decide. */
+  #awaitsRecovery = false
   #lagCache = { from: -1, to: -1, bytes: 0 }
 
   constructor(
@@ -149,6 +151,9 @@ export class MirroredPartition {
       if (segment.baseOffset !== end.offset) break
       end = { ...this.#uploadOf(segment).findEnd(segment), baseOffset: segment.baseOffset }
     }
+    const { offsetFirst } = this.#begin
+    const hasLostStart = sealedCount === 0 && segments[0]?.baseOffset > Math.max(offsetFirst, this.#stored()?.next ?? 0)
+    this.#awaitsRecovery = hasLostStart || (segments.length > sealedCount && end.offset < offsetFirst)
     return end.offset < this.#begin.offsetFirst ? emptyAt(this.#begin.offsetFirst) : end
   }
 
@@ -160,6 +165,11 @@ export class MirroredPartition {
     const stored = this.#stored()
     // Only recovery may shorten a partition. Until it has run, the bucket may be all that is left of the end.
     if (!isOpen && stored !== undefined && end.offset < stored.next) return this.#needsLook
+    if (!isOpen && this.#awaitsRecovery) {
+      const empty = { offsetFirst: 0, producersSince: 0, offset: 0, baseOffset: 0, position: SEGMENT_HEADER_BYTES }
+      if (stored === undefined) changes.partitions.push(partitionOffsets(this.path, empty))
+      return stored === undefined || this.#needsLook
+    }
     const count = (): number => changes.partitions.length + changes.files.length + changes.removeFiles.length
     const countBefore = count()
     this.#forgetPast(end)

@@ -394,6 +394,27 @@ describe('recovery', () => {
     expect([...host.writer.manifest.partitions.get('events/0')!.files.keys()]).toContain('00000000000000000000.gaps')
   })
 
+  test.each(['its first segment', 'the records up to its first offset'])(
+    'decides the range of a partition that has lost %s',
+    async (loss) => {
+      const { world, host } = await started()
+      const [events] = host.log.topic('events', { segmentEntries: 3, durability: 'os' })
+      await host.stored()
+      host.mirror.abort()
+      events.append('0')
+      const { position } = events.point
+      for (const value of numbers(1, 5)) events.append(value)
+      const first = path.join(events.directory, segmentFileName(0))
+      if (loss === 'its first segment') host.disk.remove(first)
+      else {
+        events.trim(2)
+        host.disk.open(first, 'write').truncate(position)
+      }
+      await (await reopened(world, host)).stored()
+      expect(valuesOf(await world.restore(), 'events')).toEqual([])
+    },
+  )
+
   test('after a crash uploads nothing again', async () => {
     const { world, host } = await started()
     appendEach(host.log.topic('events', { segmentEntries: 2 })[0], numbers(0, 9))

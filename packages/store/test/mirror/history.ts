@@ -69,7 +69,11 @@ export class History {
           partition.offsetNext >= offsetMin,
           `${name}/${place} ends at ${partition.offsetNext}, before ${offsetMin}`,
         )
-        assert.equal(partition.offsetFirst, Math.max(...trims.keys()), `${name}/${place} has lost a trim`)
+        assert.equal(
+          partition.offsetFirst,
+          Math.min(Math.max(...trims.keys()), partition.offsetNext),
+          `${name}/${place} has lost a trim`,
+        )
         checkRecords(topic, place, partition)
         lost += records.length - partition.offsetNext
       }

@@ -70,6 +70,7 @@ export class SimulatedPartition {
       recovery: host.recovery,
       now: host.now,
       tidy,
+      mayBeUnsynced: config.durability === 'os',
       onRolled: (rolled) => this.#rolled.push(rolled),
       producersSince: loadRegistry(host.fs, path.dirname(this.directory))?.since[partition] ?? undefined,
     })
@@ -91,6 +92,8 @@ export class SimulatedPartition {
       this.log.sync()
       this.log.acknowledgedOffset = this.log.offsetNext
     }
+    // Only data is lost. Strict recovery refuses a partition that has lost the name of its first segment, and kept a later one.
+    else this.#host.fs.syncDirectory(this.directory)
     this.point = this.#written()
   }
 

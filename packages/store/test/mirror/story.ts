@@ -163,6 +163,9 @@ class Story {
     // Each partition has kept another part, which is no moment of the history. So a new one begins with the next cut.
     world.bucket.heal()
     await host.stored()
+    await world.restore()
+    for (const { name } of host.log.topics.list()) host.log.topic(name, TOPICS[name])
+    await host.stored()
     world.bucket.faults = faults
     this.#commits.length = 0
     const found = await world.restore()
