@@ -1,5 +1,6 @@
 // Finds the message that ends its shard's thread or process. Messages from the inbox and reminders are delivered again after a crash, so
-// such a message would stop all entities of that thread for good.
+// such a message would stop all entities of that thread for good. So would a state whose `restore` or `apply` does that, which is why loads
+// pass through here as messages too.
 //
 // A crash leaves no trace, so a shard notes in the checkpoint what it is about to risk:
 //
@@ -18,7 +19,7 @@ import type { Alarm } from '../runtime/timer-queue.js'
 import { queueMicrotask } from '../runtime/timers.js'
 import type { EntityPartition } from './entity-log.js'
 import { Firing } from './entity-reminders.js'
-import type { Message } from './messages.js'
+import { Message } from './messages.js'
 import { hasCrashed } from './reminder-set.js'
 import type { CrashMarks } from './states.js'
 
@@ -33,6 +34,10 @@ const HOLD_MS = 5_000
 /** The same in a suspect's first run. A thousand slow messages may have become suspects together. */
 const FIRST_HOLD_MS = 50
 
+/** A key whose load has crashed is not loaded for reminders and checkpoints for this long, or until the next opening. */
+const REFUSED_LOAD_MS = 3_600_000
+const LOAD_METHOD = 'restore or apply'
+
 /** The entity that has taken a message. */
 export interface Guarded {
   start(message: Message): void
@@ -41,11 +46,13 @@ export interface Guarded {
 
 /** What the guard needs of its shard. */
 interface GuardParts {
-  readonly kernel: Pick<KernelParts, 'setAlarm'>
+  readonly kernel: Pick<KernelParts, 'setAlarm' | 'services'>
   readonly log: EntityPartition
   /** Resolves when the marks are durable. If it rejects, the shard has failed. */
   store(marks: CrashMarks | undefined): Promise<void>
   onRefused(message: Message, error: Error): void
+  /** Starts the loads that an opening has left for later. False: there are none. */
+  maybeLoadBacklog(): boolean
 }
 
 interface Held {
@@ -89,6 +96,9 @@ export class CrashGuard {
   #alone: Message | undefined
   /** By token, of the suspects. */
   #crashes = new Map<number, number>()
+  /** The loads that have not started. They must start even if the shard ends, because its checkpoint waits for them. */
+  readonly #loads = new Set<() => void>()
+  readonly #refusedLoads = new Map<string, { error: Error; untilMs: number }>()
   #watch: Alarm | undefined
   /** Bounds the present wait: of the first message in `#queue`, or of all for `#alone`. */
   #deadline: Alarm | undefined
@@ -142,6 +152,27 @@ export class CrashGuard {
     return true
   }
 
+  /** Runs `load`, which restores a key's state for no message. Throws or rejects as that does, or with `HANDLER_CRASHED`. */
+  guardLoad(key: string, load: () => Promise<void> | undefined): Promise<void> | undefined {
+    const { services } = this.#parts.kernel
+    const refused = this.#refusedLoads.size > 0 ? this.#refusedLoads.get(key) : undefined
+    if (refused !== undefined && services.nowMs() < refused.untilMs) throw refused.error
+    if (!this.#isOn || this.#isClosed) return load()
+    const message = new Message(key, LOAD_METHOD, [], LOAD_METHOD, 0, undefined, 0)
+    return new Promise((resolve, reject) => {
+      const start = (): void => {
+        if (this.#loads.delete(start)) resolve((async () => load())().finally(() => this.onEnded(message)))
+      }
+      const refuse = (_: Message, error: Error): void => {
+        this.#loads.delete(start)
+        this.#refusedLoads.set(key, { error, untilMs: services.nowMs() + REFUSED_LOAD_MS })
+        reject(error)
+      }
+      this.#loads.add(start)
+      this.maybeHold({ start, refuse }, message)
+    })
+  }
+
   /** The message's outcome is durable. */
   onEnded(message: Message): void {
     if (this.#running.size === 0 || !this.#running.has(message)) return
@@ -157,10 +188,7 @@ export class CrashGuard {
 
   /** The shard ends, and its thread is alive. So what is running has not crashed. */
   close(): void {
-    this.#isClosed = true
-    this.#watch?.cancel()
-    this.#thread.guards.delete(this)
-    this.#release()
+    this.#stop()
     if (!this.#hasMarks) return
     const { log, store } = this.#parts
     leftAlive.add(log)
@@ -170,8 +198,17 @@ export class CrashGuard {
     )
   }
 
+  #stop(): void {
+    this.#isClosed = true
+    this.#watch?.cancel()
+    this.#thread.guards.delete(this)
+    this.#release()
+    for (const start of this.#loads) start()
+  }
+
   #endWatch(): void {
-    if (this.#alone !== undefined || [...this.#queue].some((held) => this.#crashesOf(held) > 0)) {
+    const hasSuspect = this.#alone !== undefined || [...this.#queue].some((held) => this.#crashesOf(held) > 0)
+    if (hasSuspect || this.#loads.size > 0 || this.#parts.maybeLoadBacklog()) {
       this.#watch = this.#parts.kernel.setAlarm(WATCH_MS, () => this.#endWatch())
       return
     }
@@ -189,7 +226,7 @@ export class CrashGuard {
     if (this.#isBusy) return
     this.#isBusy = true
     // A failed write has ended the shard.
-    queueMicrotask(() => void this.#proceed().catch(() => {}))
+    queueMicrotask(() => void this.#proceed().catch(() => this.#stop()))
   }
 
   async #proceed(): Promise<void> {
@@ -267,8 +304,8 @@ export class CrashGuard {
       this.#starting.push(held)
       return
     }
-    // A retry runs alone, and costs one more crash.
-    this.#crashes.set(token, CRASHES_MAX - 1)
+    // A retry runs alone, and costs one more crash. A load would be retried at once, so it stays refused.
+    if (message.method !== LOAD_METHOD) this.#crashes.set(token, CRASHES_MAX - 1)
     this.#isChanged = true
     const error = crashError(message.method)
     this.#parts.onRefused(message, error)

@@ -94,7 +94,7 @@ export class Deletions {
     deletion.alarm?.cancel()
     // It is loaded only to recognize a repeat. A state that cannot be loaded is one of the reasons for a deletion.
     try {
-      await shard.store.entries.load(entry)
+      await shard.store.entries.loadGuarded(entry)
     } catch (error) {
       if (isDenial(error)) return shard.fail(toError(error))
       if (isOutage(error) && !shard.isClosing) {

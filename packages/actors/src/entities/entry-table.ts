@@ -26,6 +26,8 @@ export interface StoreProgress {
   eventsEnd(): number
   /** Why nothing more is written. */
   failure(): Error | undefined
+  /** See `CrashGuard.guardLoad`. */
+  guardLoad(key: string, load: () => Promise<void> | undefined): Promise<void> | undefined
 }
 
 /** Owned by a `PartitionStore`, whose invariants it keeps. */
@@ -145,6 +147,12 @@ export class EntryTable {
     return this.#loader.load(entry)
   }
 
+  /** The same for a load that no message has asked for, and that the next shard would repeat if it crashed. */
+  loadGuarded(entry: Entry): Promise<void> | undefined {
+    if (entry.memory !== undefined || entry.loading !== undefined) return entry.loading
+    return this.#progress.guardLoad(entry.key, () => this.load(entry))
+  }
+
   /** The caller gives it a holder, or something that is unsaved. */
   entryOf(key: string): Entry {
     let entry = this.#entries.get(key)
@@ -175,18 +183,19 @@ export class EntryTable {
 
   /** A state that cannot be stored stays in memory, and its events in the log. */
   #save(entry: Entry): void {
-    if (this.#progress.failure() !== undefined) return
+    // An opening unloads the entries that it has left behind.
+    if (this.#progress.failure() !== undefined || entry.memory === undefined) return
     const { keyBytes } = entry
     const { keepDeletedMs } = this.#kind.settings
     // An opening recognizes wrong times by the date of their state, which is about to be a right one.
     this.#correctReminders(entry)
-    if (entry.memory!.isDeleted && keepDeletedMs !== undefined)
-      entry.memory!.expiresMs ??= thisClock.dateMs() + keepDeletedMs
+    if (entry.memory.isDeleted && keepDeletedMs !== undefined)
+      entry.memory.expiresMs ??= thisClock.dateMs() + keepDeletedMs
     const at = this.#progress.eventsEnd()
     if (this.#plainHeaders?.at !== at) this.#plainHeaders = { at, ...this.#version }
     let stored: ReturnType<typeof stateRecord>
     try {
-      stored = stateRecord(entry.memory!, this.#kind.options, keyBytes.length, this.#plainHeaders)
+      stored = stateRecord(entry.memory, this.#kind.options, keyBytes.length, this.#plainHeaders)
     } catch (error) {
       this.#leaveBehind(entry, error)
       return
@@ -261,7 +270,7 @@ export class EntryTable {
       else if (this.#entries.get(entry.key) === entry) this.#maybeDrop(entry)
     }
     try {
-      return this.load(entry)?.then(save, (error) => this.#leaveBehind(entry, error)) ?? save()
+      return this.loadGuarded(entry)?.then(save, (error) => this.#leaveBehind(entry, error)) ?? save()
     } catch (error) {
       this.#leaveBehind(entry, error)
       return undefined

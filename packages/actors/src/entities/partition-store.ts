@@ -12,7 +12,7 @@ import type { EntityPartition, LogPartition, SoleWriter, StoredRecord } from './
 import type { AnswerHeaders, EventHeaders } from './entity-state.js'
 import { type EntityType, keyText } from './entity-type.js'
 import type { Entry } from './entry.js'
-import { EntryTable } from './entry-table.js'
+import { EntryTable, type StoreProgress } from './entry-table.js'
 import { earliestOf, SKEW_MS_MAX } from './reminder-set.js'
 import { CHECKPOINT_KEY, type Checkpoint, type CrashMarks, encodeCheckpoint, isRedriven, readStates } from './states.js'
 import { Trimmer } from './trimming.js'
@@ -22,6 +22,11 @@ import { TurnWriter } from './turn-writer.js'
 export interface ClockAndChance {
   nowMs(): number
   random(): number
+}
+
+/** What a store needs of its shard's `CrashGuard`. */
+interface Guard extends Pick<StoreProgress, 'guardLoad'> {
+  open(marks: CrashMarks | undefined): void
 }
 
 const NO_HEADERS: EventHeaders = {}
@@ -38,6 +43,7 @@ export class PartitionStore {
   /** How far the shard has read the inbox. */
   inboxEnd = 0
   readonly entries: EntryTable
+  #guard: Guard | undefined
   readonly #kind: EntityType
   readonly #log: EntityPartition
   readonly #services: ClockAndChance
@@ -67,12 +73,13 @@ export class PartitionStore {
       checkpoint: () => this.#checkpoint,
       eventsEnd: () => this.#eventsEnd,
       failure: () => this.#failure,
+      guardLoad: (key, load) => (this.#guard === undefined ? load() : this.#guard.guardLoad(key, load)),
     })
     this.#trimmer = new Trimmer(kind, this.#log)
   }
 
   /** Fences the previous shard, and only then reads what that shard has written. */
-  async open(): Promise<void> {
+  async open(guard?: Guard): Promise<void> {
     const { events, states, answers } = this.#log
     // Answers first: the previous shard is silent from then on, so it shows no state that this one changes.
     const taken: SoleWriter[] = []
@@ -98,6 +105,8 @@ export class PartitionStore {
     this.#checkpoint = found.checkpoint
     this.#eventsEnd = found.checkpoint.events
     this.#answersEnd = found.checkpoint.answers
+    this.#guard = guard
+    guard?.open(found.checkpoint.marks)
     for (const [key, from] of found.checkpoint.behind) {
       Object.assign(this.entries.entryOf(key), { behindFrom: from, unreadTo: found.checkpoint })
       // Only its unread events tell whether it has reminders.
@@ -184,10 +193,6 @@ export class PartitionStore {
     if (this.#checkpoint.hasControl) return
     this.#checkpoint = { ...this.#checkpoint, hasControl: true }
     this.#events.holdUntil(this.#appendCheckpoint())
-  }
-
-  get marks(): CrashMarks | undefined {
-    return this.#checkpoint.marks
   }
 
   /** Resolves when they are durable. */
@@ -311,9 +316,11 @@ export class PartitionStore {
       this.#moveCheckpointSoon()
   }
 
-  /** Stores the states of the keys whose events the opening has found after the checkpoint, so that the states list these keys too. */
-  storeBacklog(): void {
-    if (this.entries.hasEventsInBacklog && this.#failure === undefined) this.#moveCheckpointSoon()
+  /** Stores the states of the keys whose events the opening has found after the checkpoint, so that the states list these keys too. False: there are none. */
+  storeBacklog(): boolean {
+    const hasAny = this.entries.hasEventsInBacklog && this.#failure === undefined
+    if (hasAny) this.#moveCheckpointSoon()
+    return hasAny
   }
 
   #moveCheckpointSoon(): void {

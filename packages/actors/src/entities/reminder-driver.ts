@@ -29,7 +29,7 @@ export class ReminderDriver {
   readonly #shard: Target
   readonly #alarm = new DueAlarm(
     thisClock,
-    () => void this.#run(),
+    () => void this.#run().catch((error) => this.#shard.fail(toError(error))),
     (byMs) => {
       if (byMs > SKEW_MS_MAX) this.#shard.store.entries.due.bringForward(byMs)
     },
@@ -118,7 +118,7 @@ export class ReminderDriver {
     }
     let loading: Promise<void> | undefined
     try {
-      loading = store.entries.load(entry)
+      loading = store.entries.loadGuarded(entry)
     } catch (error) {
       return failed(error)
     }

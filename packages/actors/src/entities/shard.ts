@@ -78,9 +78,10 @@ class Shard implements MessageRouter, Home, Drainable {
       kernel,
       log: kind.log.partitions[partition],
       store: (marks) => this.store.storeMarks(marks),
+      maybeLoadBacklog: () => this.store.storeBacklog(),
       onRefused: (message, error) => {
         const outcome =
-          message instanceof Firing ? `the reminder '${message.name}' is postponed` : 'a message is refused'
+          message instanceof Firing ? `the reminder '${message.name}' is postponed` : `'${message.method}' is refused`
         warn(`entity ${JSON.stringify(message.key)} of ${kind.log.name}: ${outcome}`, error)
       },
     })
@@ -118,8 +119,7 @@ class Shard implements MessageRouter, Home, Drainable {
   async #open(): Promise<void> {
     const { log } = this.kind
     const { partition, onOpen } = this.#args
-    await this.store.open()
-    this.guard.open(this.store.marks)
+    await this.store.open(this.guard)
     if (log.isShared) this.store.inboxEnd = (await log.partitions[partition].inbox.ends()).next
     if (this.isClosing) return
     if (log.isShared) this.#followInbox().catch((error) => this.fail(toError(error)))

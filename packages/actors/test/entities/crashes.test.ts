@@ -17,14 +17,14 @@ const PATIENT = { timeout: Number.POSITIVE_INFINITY }
 const STEP_MS = 50
 
 /** A cluster with one process that sends, and one that runs the entities and is restarted after each crash. */
-function crashingType(seed = 1) {
+function crashingType(seed = 1, idleMs = 60_000) {
   const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
   onTestFinished(() => warn.mockRestore())
   const log = new SimulatedEntityLog(randomOf(seed), 2, true)
   const sending = new TestSystem({ settle, seed })
   const senders = new Senders(new Routes(sending.kernel(0), log.viewOf(new Link())), async () => {})
-  const settings = checkEntitiesOptions({ topic: 'lists' })
-  const seen = { crashes: 0 }
+  const settings = checkEntitiesOptions({ topic: 'lists', idleMs })
+  const seen = { crashes: 0, isCursed: false }
   const start = () => {
     const link = new Link()
     const system = new TestSystem({ settle, seed: seed + seen.crashes })
@@ -36,7 +36,10 @@ function crashingType(seed = 1) {
     }
     const definition: Definition = {
       initial: [],
-      apply: (list, item) => [...list, item],
+      apply(list, item) {
+        if (item === 'cursed' && seen.isCursed) void crash()
+        return [...list, item]
+      },
       commands: (_context, { state, persist }) => ({
         add: (item: unknown) => persist(item),
         addAfter: (ms: number, item: unknown) => sleep(ms).then(() => persist(item)),
@@ -122,6 +125,16 @@ test("a subscription's record is refused after four crashes, and each retry cost
   const attempt = () => outcome(send(['source', 7], 'a', 'explode', 0))
   expect([await attempt(), seen.crashes]).toEqual(['HANDLER_CRASHED', 4])
   expect([await attempt(), seen.crashes]).toEqual(['HANDLER_CRASHED', 5])
+})
+
+test('a key whose events end the process when they are replayed is left out of the checkpoints', async () => {
+  const { ask, pass, kill, outcome, seen, warn } = crashingType(1, 1_000)
+  await outcome(Promise.all([ask('a', 'add', 'cursed'), ask('b', 'add', 'sound')]))
+  seen.isCursed = true
+  kill()
+  await pass(15_000)
+  expect(String(warn.mock.calls)).toContain("'restore or apply' is refused")
+  expect([seen.crashes, await outcome(ask('b', 'all'))]).toEqual([4, ['sound']])
 })
 
 test('a slow message survives three kills in a row', async () => {
