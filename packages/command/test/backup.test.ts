@@ -41,7 +41,7 @@ describe('walrus backup', () => {
     await writing
     const copy = await Walrus.open(target, {
       recovery: 'strict',
-      onEvent: (event) => expect.unreachable(JSON.stringify(event)),
+      onEvent: (event) => expect(event).toMatchObject({ type: 'log-diverged', reason: 'restore' }),
     })
     const copied = await copy.topic<string>('t')
     const { groups } = await copied.stats()
