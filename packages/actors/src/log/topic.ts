@@ -126,7 +126,10 @@ export class Topic<Value = unknown> {
    * or rejects with `LOG_DIVERGED` if the log has since lost records that were read.
    */
   read(
-    options: ReadOptions & { positions: readonly string[] },
+    options: ReadOptions & {
+      /** Values of `batch.position`, at most one for each partition. */
+      positions: readonly string[]
+    },
   ): AsyncGenerator<Positioned<Batch<Value> | Gap>, void, undefined>
   /** Reads batches, in order within each partition. */
   read(options?: ReadOptions): AsyncGenerator<Batch<Value> | Gap, void, undefined>

@@ -10,6 +10,7 @@ import { assert } from '../errors.js'
 
 /** The names of the properties are disk and wire format. */
 export interface Epoch {
+  /** When it began, in milliseconds since 1970. */
   readonly id: number
   /** Of its first record. It ends where the next epoch begins. */
   readonly offset: number
