@@ -274,7 +274,8 @@ export class MirroredPartition {
     const meta = fileMeta(log.head, cut.offset)
     if (bytesNew === 0 && stored?.isSealed === isSealed && stored.meta === meta) return
     const read = (position: number, into: Uint8Array): void => upload.read(segment, cut, stored, position, into)
-    files.push({ partition: this.path, name: log.name, id, bytes, isSealed, meta, source: log, bytesNew, read })
+    const origin = `${segment.segmentId}.${segment.generation ?? 0}`
+    files.push({ partition: this.path, name: log.name, id, origin, bytes, isSealed, meta, source: log, bytesNew, read })
   }
 
   #planCompanion(file: LocalFile, { files }: PartitionChanges): void {

@@ -14,7 +14,7 @@ export interface Uploads {
   newId(): string
 }
 
-/** How much of a stored file's end is compared with the disk. The stamp of any batch in it tells two histories apart. */
+/** How much of a stored file's end is compared with the disk. The producer and the time of any batch in it tell two histories apart. */
 const COMPARED_BYTES_MIN = 1024 * 1024
 
 /**

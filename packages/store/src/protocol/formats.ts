@@ -20,8 +20,9 @@ export interface Splice extends FileName {
   meta?: string | undefined
 }
 
-/** An uploaded range of a file that no commit names yet. A later writer may use it if its own file has that checksum there. */
+/** An uploaded range of a file that no commit names yet. A later writer may use it if its own file has that origin, and that checksum there. */
 export interface Staged extends FileName {
+  origin?: string | undefined
   from: number
   /** In a data object or a pack. */
   location: Location
@@ -126,7 +127,9 @@ const FILE_NAME = { partition: isPartition, name: isName }
 const FILE = { ...FILE_NAME, id: isText, isSealed: isFlag, meta: optional(isText) }
 const isStagedLocation: Check = (value) =>
   isLocations(value) && (value as number[]).length === LOCATION_NUMBERS && (value as number[])[KIND] !== IN_COMMIT
-const isStaged = optional(listOf(objectOf({ ...FILE_NAME, from: isCount, location: isStagedLocation })))
+const isStaged = optional(
+  listOf(objectOf({ ...FILE_NAME, origin: optional(isText), from: isCount, location: isStagedLocation })),
+)
 const EDITS = {
   removePartitions: optional(listOf(isPartition)),
   removeFiles: optional(listOf(objectOf(FILE_NAME))),

@@ -82,6 +82,11 @@ export interface FileWrite extends FileName {
   readonly isSealed: boolean
   /** Left out: unchanged. */
   readonly meta?: string | undefined
+  /**
+   * Opaque, and the same for every writer. Staged extents of another origin are not used. Their checksums cannot tell: a CRC-32 is the
+   * same for any header that ends with its own CRC-32.
+   */
+  readonly origin?: string | undefined
   /** Fills `into` or throws. Called for any range below `bytes`, several at a time, until `commit` has returned. */
   read(position: number, into: Uint8Array): void | Promise<void>
 }

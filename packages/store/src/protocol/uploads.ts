@@ -4,7 +4,7 @@
 // from an extent's start, so no extent is ever split.
 //
 // Two kinds of earlier uploads are used again. The leftovers of this writer's failed commit are known by their file's id. Staged extents
-// may be of an earlier writer, whose ids were others, so they are compared with the file by their checksums.
+// may be of an earlier writer, whose ids were others, so they are compared with the file by their origins and checksums.
 
 import { crc32 } from 'node:zlib'
 import { inParallel } from './bucket.js'
@@ -84,6 +84,7 @@ export class Uploads {
   /** By place: the extents that are in the bucket, and are worth staging. */
   readonly extents = new Map<string, Staged>()
   readonly #earlier: Earlier
+  readonly #origins = new Map<Splice, string | undefined>()
   /** Staged extents that have not been compared with their files yet, by place. */
   readonly #checks = new Map<string, () => Promise<void>>()
   readonly #session: Session
@@ -123,6 +124,7 @@ export class Uploads {
       return
     }
     this.splices.push(splice)
+    this.#origins.set(splice, file.origin)
     let tail = stored === undefined ? 0 : tailStart(stored)
     const isResumed = this.#resume(splice, tail, bytes)
     const end = splice.from + bytesOf(splice.locations)
@@ -200,8 +202,9 @@ export class Uploads {
   }
 
   /** Notes an extent that the bucket has. */
-  #hold({ partition, name }: Splice, from: number, location: Location): void {
-    const extent = { partition, name, from, location }
+  #hold(splice: Splice, from: number, location: Location): void {
+    const { partition, name } = splice
+    const extent = { partition, name, origin: this.#origins.get(splice), from, location }
     const key = keyOf(extent, location)
     this.#session.pending.add(key)
     this.keys.add(key)
@@ -232,8 +235,8 @@ export class Uploads {
   }
 
   #stagedAt({ splice, from }: Piece, kind: number): Location | undefined {
-    const location = this.#earlier.staged.get(placeOf(splice, from))?.location
-    return location?.[KIND] === kind ? location : undefined
+    const { location, origin } = this.#earlier.staged.get(placeOf(splice, from)) ?? {}
+    return location?.[KIND] === kind && origin === this.#origins.get(splice) ? location : undefined
   }
 
   #settle(piece: Piece): void {
