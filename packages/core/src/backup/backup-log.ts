@@ -2,6 +2,7 @@ import path from 'node:path'
 import { CURSOR_TOPIC } from '../cursor/cursor-store.js'
 import { isWalrusError, systemErrorCode } from '../errors.js'
 import { WATERMARKS_FILE } from '../format/watermarks-file.js'
+import { saveHistory, topicHistoryOf } from '../log/history-file.js'
 import { requireKnownPartitions } from '../log/known-partitions.js'
 import { ensureLogId, loadLogId } from '../log/log-id.js'
 import { isNodeFolder } from '../log/node-folder.js'
@@ -205,10 +206,14 @@ function* copyPartition(
 }
 
 /** A partition that the node lacks must not pass for an empty one. */
-function finishNodeCopy({ fs, directory, target }: BackupOptions, { topics }: Cut): void {
+function finishNodeCopy({ fs, directory, target, nowMs }: BackupOptions, { topics }: Cut): void {
   for (const { config, partitions, registry } of topics) {
     const ends = partitions.map(({ readable }) => readable.offset)
-    if (registry === undefined) registerClusterProducers(fs, path.join(target, config.name), ends)
+    const folder = path.join(target, config.name)
+    if (registry === undefined) registerClusterProducers(fs, folder, ends)
+    // The epochs are in the cluster's metadata, so one stands for all that have begun by now.
+    const history = [{ id: config.createdMs, offset: 0, idLast: Math.max(config.createdMs, Math.floor(nowMs)) }]
+    if (config.name !== CURSOR_TOPIC) saveHistory(fs, folder, topicHistoryOf(ends.map(() => history)))
   }
   for (const name of missingPartitions(fs, directory)) {
     const place = path.join(target, name)

@@ -83,9 +83,10 @@ export function withOpening(
   const { createdMs, ends, leaderEpoch, nowMs } = opening
   const before = ends.map((_, partition) => historyOf(known, createdMs, partition))
   const id = before.reduce((ms, history) => nextEpochId(history, ms), nowMs)
+  // A damaged file may have named any epoch up to now. A missing one has named none.
+  const isUnknown = known.epochId === 0 && known.loss === 'damage'
   const partitions = before.map((history, partition) =>
-    // The copy of a node's files has the records of many epochs, and no history.
-    withEpoch(known.epochId === 0 ? [{ ...history[0], idLast: id - 1 }] : history, {
+    withEpoch(isUnknown ? [{ ...history[0], idLast: id - 1 }] : history, {
       id,
       offset: ends[partition],
       ...(known.loss !== undefined && { leaderEpoch }),
