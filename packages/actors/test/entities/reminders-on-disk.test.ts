@@ -64,7 +64,9 @@ test('a deletion holds if the log has lost its record and kept its tombstone, an
   expect(await run((diaries) => diaries.get('a').ask.with(PATIENT).write('new'))).toBe(1)
   expect(await run((diaries) => diaries.get('a').ask.with(PATIENT).notes())).toEqual(['new'])
   // The events have the deletion again.
-  fs.rmSync(path.join(directory, 'default', 'diaries.states'), { recursive: true })
+  const walrus = await openLog(directory)
+  await walrus.deleteTopic('diaries.states')
+  await walrus.close()
   expect(await run((diaries) => diaries.get('a').ask.with(PATIENT).notes())).toEqual(['new'])
 })
 
