@@ -147,7 +147,7 @@ export class Traffic implements ReplicaOutlet {
     const { nodeId } = this.#options
     if (
       before?.holder !== nodeId ||
-      before.generation !== catalog.nodes.get(nodeId)?.generation ||
+      before.generation !== this.#standing.identity.generation ||
       lease.copies.length === 1
     ) {
       if (!this.#proposedMs.has(key)) this.#proposedMs.set(key, this.#machine.dateMs())

@@ -1,0 +1,39 @@
+import { expect, test } from 'vitest'
+import { Catalog, type LeaseEntry, leaseKey, nodeKey } from '#cluster/metadata/catalog.js'
+import { type Change, Registers } from '#cluster/metadata/registers.js'
+import { Traffic } from '#cluster/node/dispatch.js'
+
+/** Node 1 has led since its first start, which is also the last one that it has registered. It proposes the next lease. */
+async function epochOffsetsAfterLease(generation: number): Promise<number[]> {
+  const registers = new Registers()
+  const catalog = new Catalog(registers)
+  const change = async (wanted: Change): Promise<void> => {
+    expect(registers.apply(wanted)).toBe(true)
+    catalog.update(wanted.set.map(([key]) => key))
+  }
+  const lease: LeaseEntry = { holder: 1, generation: 1, first: 0, copies: [1, 2, 3] }
+  await change({
+    set: [
+      [nodeKey(1), { generation: 1 }],
+      [leaseKey('trips/0', 1), lease],
+    ],
+  })
+  const traffic = new Traffic(
+    { dateMs: () => 1000 } as never,
+    { nodeId: 1 } as never,
+    { identity: { generation } } as never,
+    undefined as never,
+    { catalog, metadata: { registers, change } } as never,
+  )
+  await traffic.propose('trips/0', { ...lease, number: 2, generation, first: 50 })
+  expect(catalog.chains.get('trips/0')).toHaveLength(2)
+  return catalog.historyOf('trips/0').map(({ offset }) => offset)
+}
+
+test('a leader that continues its own log begins no epoch', async () => {
+  expect(await epochOffsetsAfterLease(1)).toEqual([0])
+})
+
+test('a restarted leader begins an epoch, even if its failover is faster than its registration', async () => {
+  expect(await epochOffsetsAfterLease(2)).toEqual([0, 50])
+})
