@@ -16,6 +16,8 @@ import { type Computer, MirroredProcess, type Surroundings } from './mirrored-pr
 const DISASTERS = ['lost host', 'fenced writer', 'restored backup', 'power failure', 'kill'] as const
 /** About as many calls to the disk as a process makes until it serves. */
 const OPENING_CALLS = 600
+/** After an opening has taken so long, the store stops failing. */
+const FAULTY_OPENING_MS = 20_000
 type HostDisaster = (typeof DISASTERS)[number]
 
 /**
@@ -157,7 +159,10 @@ export class HostStory {
 
   async #start(computer: Computer): Promise<void> {
     const process = new MirroredProcess(this.#around, computer)
-    await this.world.settled('the log opens', process.start(), 120_000)
+    // A request that fails makes an opening wait for the lease again, and this store has no client that retries it.
+    const healing = this.world.agenda.after(FAULTY_OPENING_MS, NOBODY, () => this.#around.bucket.heal())
+    await this.world.settled('the log opens', process.start(), 2 * FAULTY_OPENING_MS)
+    healing.action = undefined
     this.#process = process
     await this.world.settled('the topic opens', this.#clients.attach(process))
     this.world.say(`${computer.folder} serves, after ${computer.disk.calls} calls to its disk`)
