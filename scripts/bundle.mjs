@@ -21,6 +21,7 @@ const SHARING = [
   'log/read/scan-task.js',
   'entities/runner.actor.js',
   'log/schedule/scheduler.js',
+  'log/host/unheard-events.js',
   'log/record-parts.js',
   'log/raw/raw-log.js',
   'log/groups/kafka-group-client.js',
