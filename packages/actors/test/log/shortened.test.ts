@@ -165,6 +165,22 @@ test('a restore is reported once, when the topic is first opened', async () => {
   expect((await open(copy)).divergences()).toEqual([])
 })
 
+test('a restored topic takes no records while its groups cannot be rewound', async () => {
+  const first = await open(temporaryDirectory())
+  await first.append('kept', 10)
+  await first.orders.consumer('billing').lag()
+  const copy = temporaryDirectory()
+  await first.walrus.backup(copy)
+  const settings = path.join(copy, 'default', '__cursors', 'topic.json')
+  const sound = fs.readFileSync(settings)
+  fs.writeFileSync(settings, sound.with(40, 0))
+  const walrus = await openLog(copy, { onEvent() {} })
+  await expectRefusal(walrus.topic('orders'), 'SEGMENT_CORRUPT')
+  await walrus.close()
+  fs.writeFileSync(settings, sound)
+  expect((await open(copy)).divergences()).toMatchObject([{ reason: 'restore' }])
+})
+
 test("records that an 'os' topic has lost are reported, and their successors get a higher lease epoch", async () => {
   const directory = temporaryDirectory()
   let log = await open(directory, { durability: 'os' })

@@ -249,9 +249,10 @@ export class GroupService implements GroupCalls, GroupAdminCalls {
 
   /** Before any producer can append to a topic that may have lost records, so that no group skips the ones that replace them. */
   async rewind(place: TopicPlace): Promise<void> {
-    const moved = await this.#pastEnd(place)
-    const log = this.#log
+    // If the cursor log cannot be read, the topic stays closed until it is repaired.
+    const log = await this.#load(false)
     if (log === undefined) return
+    const moved = await this.#pastEnd(place)
     const cursors = moved.map((entry) => rewound(entry, this.#next(place, entry.partition)))
     await log.write([...cursors, ...forgetKafkaMembers(log.table)])
     await log.catchUp()
