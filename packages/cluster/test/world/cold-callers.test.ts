@@ -86,6 +86,7 @@ test.each(['the backup', 'the folder without its note'])(
     const config = await world.settled('it is open', world.at(node).openTopic(TOPIC, TIERED))
     expect(config.durability).toBe('disk')
     await world.until('the disk has the tail', () => firstOnDisk(node) >= 24)
-    expect(await fetchAll(world, new Client(world, node), 1)).toEqual(values(40))
+    // Without watermarks it counts as restored, so its first lease is above the epoch of its records.
+    expect(await fetchAll(world, new Client(world, node), 2)).toEqual(values(40))
   },
 )

@@ -128,7 +128,7 @@ class TieredNode implements BackupSource {
     for (const name of new Set([...local.keys(), ...catalog.topics.keys()])) {
       const [here, known] = [local.get(name), catalog.configOf(name)]
       // The node may have stopped before it removed the files of a deleted topic.
-      const isHere = here !== undefined && here.createdMs > (catalog.deleted.get(name)?.untilMs ?? -1)
+      const isHere = here !== undefined && here.createdMs > (catalog.deletionsOf(name)?.untilMs ?? -1)
       const config = known ?? (isHere ? here : undefined)
       if (config === undefined) continue
       const views = isHere ? viewTopic(this.#fs, directory, name).partitions : []
