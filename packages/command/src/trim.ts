@@ -74,7 +74,7 @@ function trimLog(name: string, options: TrimOptions, stderr: Output): Promise<Tr
   )
 }
 
-/** A mirrored directory does not open while its store is down, which is when its disk fills up. Other errors are thrown again. */
+/** A mirrored directory does not open while its store is down, or its disk has no room for the store's note. Other errors are thrown again. */
 async function trimInOutage(
   error: unknown,
   directory: string | undefined,
@@ -82,7 +82,8 @@ async function trimInOutage(
   options: TrimOptions,
   stderr: Output,
 ): Promise<TrimmedPartition[]> {
-  if (systemErrorCode(error) !== 'STORE_UNAVAILABLE' || directory === undefined || !hasStore(options)) throw error
+  const cannotOpen = ['STORE_UNAVAILABLE', 'DISK_FULL'].includes(systemErrorCode(error))
+  if (!cannotOpen || directory === undefined || !hasStore(options)) throw error
   await requireWholeLog(directory)
   const partitions = await withFiles(directory, (fs) => trimNode(directory, topic, options, fs))
   stderr.line(
