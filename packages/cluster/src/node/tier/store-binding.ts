@@ -83,7 +83,9 @@ export class StoreBinding {
     if (store?.isActive && id !== store.id) throw refused(storeNeeded(this.#options.nodeId, store.url))
     const isJoining = cluster === '' && this.#options.join.length > 0
     if (id !== undefined && !isJoining && !isStoreOf(id, cluster))
-      throw refused(`${url} belongs to another cluster; give this one an empty prefix, or join that one with --join`)
+      throw refused(
+        `${url} belongs to another cluster; give this one an empty prefix, or join that one with --join. If this node is a member of it, mount its disk`,
+      )
     this.#standing.remember({
       store: id === undefined ? undefined : { id, url, endpoint, isActive: store?.isActive === true },
     })
