@@ -1,0 +1,58 @@
+// Reads the operating manual, so that the tests run its commands as they are written.
+
+import fs from 'node:fs'
+
+const CODE_BLOCK = /^ *```sh\n(.*?)^ *```/gms
+
+/** A section of a page, or a row of the runbook's table. */
+export class Passage {
+  constructor(
+    readonly title: string,
+    readonly text: string,
+  ) {}
+
+  /** The lines of its code blocks, without their comments. */
+  get blockCommands(): string[] {
+    const lines = [...this.text.matchAll(CODE_BLOCK)].flatMap(([, block]) => block.split('\n'))
+    return lines.map((line) => line.replace(/ #.*/, '').trim()).filter((line) => line !== '')
+  }
+
+  /** Its command, in a code block or inline, that equals `start`, or else the only one that begins with it. */
+  command(start: string): string {
+    const inline = [...this.text.replace(CODE_BLOCK, '').matchAll(/`([^`]+)`/g)].map(([, code]) => code)
+    const found = new Set([...this.blockCommands, ...inline].filter((line) => line.startsWith(start)))
+    if (found.has(start)) return start
+    if (found.size !== 1) throw new Error(`"${this.title}" has ${found.size} commands that begin with "${start}"`)
+    return [...found][0]
+  }
+}
+
+const textOf = (page: string): string =>
+  fs.readFileSync(new URL(`../../../../docs/operating/${page}`, import.meta.url), 'utf8')
+
+/** Each section ends at the next heading of any level. */
+export function sectionsOf(page: string): Passage[] {
+  const parts = textOf(page).split(/^##+ /m).slice(1)
+  return parts.map((part) => new Passage(part.slice(0, part.indexOf('\n')), part))
+}
+
+/** The rows of the table at the top of the runbook, with their symptoms as titles. */
+export function rows(): Passage[] {
+  const [top] = textOf('runbook.md').split(/^## /m)
+  return [...top.matchAll(/^\| (.+?) \| (.+) \|$/gm)]
+    .slice(2)
+    .map(([, symptom, action]) => new Passage(symptom, action))
+}
+
+export function section(page: string, heading: string): Passage {
+  const found = sectionsOf(page).find(({ title }) => title === heading)
+  if (found === undefined) throw new Error(`${page} has no section "${heading}"`)
+  return found
+}
+
+/** The row whose symptom begins with `start`. */
+export function row(start: string): Passage {
+  const found = rows().filter(({ title }) => title.startsWith(start))
+  if (found.length !== 1) throw new Error(`the runbook has ${found.length} rows that begin with "${start}"`)
+  return found[0]
+}

@@ -1,0 +1,117 @@
+import { expect } from 'vitest'
+import { until } from '../nodes/node-processes.js'
+import { Nodes, onClusters, serveLine } from './cluster.js'
+import { row, section } from './pages.js'
+import { adopt, backUp } from './restoring.js'
+
+const rescue = section('runbook.md', 'A partition has lost two of three replicas')
+const twoLost = section('runbook.md', 'Two of three nodes are lost')
+const replace = section('cluster.md', 'Replace a node')
+
+const PREVIEW = rescue.command('walrus cluster rescue')
+
+/** Steps 2 and 4. Returns what the preview has said, and the command that it has printed. */
+async function rescuePartition(nodes: Nodes, topic: string, partition: number): Promise<[string, string]> {
+  const preview = PREVIEW.replace('trips', topic).replace(/--partition \d+/, `--partition ${partition}`)
+  const { stdout } = await nodes.run(preview, 2)
+  const [printed] = /walrus cluster rescue .*/.exec(stdout)!
+  await nodes.run(printed)
+  return [stdout, printed]
+}
+
+onClusters((procedure) => {
+  procedure(
+    [row('`status` shows `no answer`'), rescue, replace],
+    'a rescue loses exactly what the remaining replica lacks',
+    async (nodes) => {
+      const { site } = nodes
+      site.isSpent = true
+      // All replicas stay on the first three nodes, so that every partition needs a rescue.
+      await nodes.run('walrus cluster rebalance --off')
+      await nodes.start(4, 5)
+      await nodes.work()
+      await nodes.expectIntact()
+      let application = await nodes.application()
+      const end = site.tripsEnd
+      await application.call('consume', 'trips', 'reports', end - site.ledger.cursors.reports[0])
+      await nodes.stopApplication()
+      await nodes.wait()
+      const remaining = structuredClone(site.ledger)
+
+      // Node 1 misses the last trips, which a group has handled.
+      await nodes.kill(1)
+      application = await nodes.application()
+      await application.call('appendTrips', 30)
+      await application.call('consume', 'trips', 'reports', 30)
+      await application.call('follow')
+      await nodes.kill(2, 3)
+      await nodes.start(1)
+      const stuck = await until('status shows the lost nodes', async () => {
+        const { nodes: members, topics, hasMajority } = await nodes.status()
+        const isKnown = hasMajority && members.filter(({ state }) => state === 'gone').length === 2
+        return isKnown && topics
+      })
+      expect((await nodes.run('walrus cluster status', 1)).stdout).toContain('no answer')
+
+      expect((await nodes.run(PREVIEW, 2)).stderr).toMatch(/__cursors.*rescue that first/)
+      await rescuePartition(nodes, '__cursors', 0)
+      const tooHigh = await nodes.run(`${PREVIEW} --lose-from ${end + 30}`, 2)
+      expect(tooHigh.stderr).toContain(`now ends at ${end}`)
+      const [preview, printed] = await rescuePartition(nodes, 'trips', 0)
+      expect(preview).toContain(`ends at offset ${end}`)
+      expect((await nodes.run(printed, 2)).stderr).toContain('needs no rescue')
+      for (const { name, partitions } of stuck.filter(({ name }) => !['__cursors', 'trips'].includes(name)))
+        for (const { partition } of partitions) await rescuePartition(nodes, name, partition)
+
+      site.revertTo(remaining)
+      // Step 6 comes late.
+      await application.expectIntact()
+      await nodes.stopApplication()
+
+      // One lost node returns with the discarded records. The other one is replaced.
+      await nodes.start(2)
+      await nodes.serve(6, serveLine(6))
+      await nodes.run(replace.command('walrus cluster remove 3'))
+      await nodes.expectIntact()
+    },
+  )
+
+  procedure(
+    [row('Two of three nodes are lost'), twoLost],
+    "after two of three nodes are lost, the survivor's files or the latest backup start a new cluster",
+    async (nodes) => {
+      const { site, variant } = nodes
+      site.isSpent = true
+      const backedUp = await nodes.work()
+      await backUp(nodes, 'latest')
+      await nodes.work()
+      await nodes.expectIntact()
+      await nodes.stopApplication()
+      await nodes.wait()
+      await nodes.kill(1, 3)
+      site.shell('rm -r disk1 disk3')
+
+      const copySurvivor = twoLost.command('walrus backup copy --dir disk2')
+      const env = variant.hasSecret ? { WALRUS_SECRET_FILE: 'secret' } : {}
+      // Step 1 is forgotten.
+      expect((await site.run(copySurvivor, 2, env)).stderr).toContain('no consistent cut')
+      await nodes.stop(2)
+      await site.expectUnchanged(['disk2'], async () => {
+        await site.run(copySurvivor, null, { WALRUS_TEST_KILL_AT: 'copy/.*/0+20000\\.log' })
+        await site.run(copySurvivor)
+      })
+      const lastAcknowledged = structuredClone(site.ledger)
+      const fromSurvivor = new Nodes(site, variant, 's3://bucket/from-survivor')
+      await adopt(fromSurvivor, { flags: '--namespace node-2' })
+      await fromSurvivor.expectIntact()
+      await fromSurvivor.destroy()
+
+      site.ledger = lastAcknowledged
+      site.revertTo(backedUp)
+      site.shell('rm -r copy; mv latest copy')
+      const fromBackup = new Nodes(site, variant, 's3://bucket/from-backup')
+      await adopt(fromBackup, { count: 1 })
+      await fromBackup.expectIntact()
+    },
+  )
+})

@@ -1,0 +1,164 @@
+import { expect } from 'vitest'
+import { until } from '../nodes/node-processes.js'
+import { onClusters, TIERED } from './cluster.js'
+import { onHosts } from './host.js'
+import { row } from './pages.js'
+import type { Application, Site } from './site.js'
+
+const unavailable = row('`STORE_UNAVAILABLE`')
+const damagedObject = row('`SEGMENT_CORRUPT` names an object')
+
+const checkOf = (url: string): string => unavailable.command('walrus store check').replace('URL', url)
+/** So that the next host need not wait for 30 s. */
+const SHORT_LEASE = { leaseMs: 1000 }
+const STANDBY = { lockWaitMs: 600_000 }
+
+/** Damages the trip at offset 2,300 in every object that has it. Returns the function that restores their earlier versions. */
+function damageObjects({ bucket }: Site): () => void {
+  const value = 'trip 2300'
+  const earlier = [...bucket.objects].filter(([, bytes]) => bytes.includes(value))
+  expect(earlier).not.toEqual([])
+  for (const [key, bytes] of earlier) {
+    const position = bytes.indexOf(value)
+    bucket.objects.set(key, Buffer.from(bytes).fill('#', position, position + value.length))
+  }
+  return () => {
+    for (const [key, bytes] of earlier) bucket.objects.set(key, bytes)
+  }
+}
+
+const expectCorrupt = (application: Application): Promise<void> =>
+  expect(application.call('read', 'trips')).rejects.toMatchObject({ code: 'SEGMENT_CORRUPT' })
+
+onHosts(
+  (procedure) => {
+    procedure([unavailable], 'the directory keeps what the bucket lacks during an outage', async (host) => {
+      const { site } = host
+      await site.run(checkOf(host.url))
+      await host.application.expectLedger()
+      site.bucket.isDown = true
+      await host.application.call('appendTrips', 1500)
+      await host.application.kill()
+      const [check] = await Promise.all([
+        site.run(checkOf(host.url), 1),
+        expect(host.start({}, { timeoutMs: 1000 })).rejects.toMatchObject({ code: 'STORE_UNAVAILABLE' }),
+      ])
+      expect(check.stdout + check.stderr).toContain('503')
+      site.bucket.isDown = false
+      await (await host.start()).expectIntact()
+    })
+
+    procedure([row('A host with an')], 'an empty directory continues the log of a lost host', async (host) => {
+      const { site } = host
+      await host.application.stop()
+      await (await host.start({}, SHORT_LEASE)).work()
+      await host.application.call('stored')
+      await host.application.kill()
+      site.shell('rm -r data')
+      // The first restore is interrupted.
+      const interrupted = site.application(
+        { dir: './data', options: { store: host.url } },
+        { WALRUS_TEST_KILL_AT: 'trips/0/0*10000' },
+      )
+      await expect(interrupted).rejects.toThrow('the application has ended')
+      await (await host.start()).expectIntact()
+    })
+
+    procedure([row('A host with an')], 'a copy of the directory is refused beside its original', async (host) => {
+      const { site } = host
+      await host.application.stop()
+      site.shell('cp -a data twin')
+      await host.start()
+      let isAnswered = false
+      const refusal = host.open('./twin').catch((error) => error)
+      void refusal.then(() => (isAnswered = true))
+      while (!isAnswered) {
+        await host.application.call('appendTrips', 1)
+        await host.application.call('stored')
+      }
+      expect(await refusal).toMatchObject({ code: 'LOCKED' })
+      await host.application.expectIntact()
+    })
+
+    procedure(
+      [row('`STORE_FENCED`')],
+      'a fenced host becomes a standby, and later takes the log back',
+      async (host) => {
+        const { site } = host
+        await host.application.stop()
+        const frozen = await host.start({}, SHORT_LEASE)
+        await frozen.work()
+        await frozen.call('stored')
+        frozen.child.kill('SIGSTOP')
+        const other = await host.open('./second', STANDBY)
+        await other.expectIntact()
+        frozen.child.kill('SIGCONT')
+        await until('the first host notices', async () => frozen.output.includes('store-fenced'))
+        await expect(frozen.call('appendTrips', 1)).rejects.toMatchObject({ code: 'STORE_FENCED' })
+        await frozen.kill()
+
+        const standby = host.start(STANDBY)
+        await other.work()
+        await other.stop()
+        await (await standby).expectIntact()
+        expect(site.files('data').filter((file) => file.includes('/.aside-'))).not.toEqual([])
+      },
+    )
+
+    procedure([damagedObject], 'a damaged object is restored, or trimmed away', async (host) => {
+      const { site } = host
+      site.isSpent = true
+      await host.application.work()
+      await host.application.stop()
+      const restore = damageObjects(site)
+      await expectCorrupt(await host.start())
+      restore()
+      await host.application.expectIntact()
+
+      await host.application.stop()
+      damageObjects(site)
+      await site.run('walrus verify --dir ./data', 1)
+      await site.run('walrus trim trips --before 3000 --dir ./data')
+      await site.run('walrus verify --dir ./data')
+      site.forgetTrips(0, 3000)
+      await (await host.start()).expectIntact()
+    })
+  },
+  [true],
+)
+
+onClusters(
+  (procedure) => {
+    procedure([damagedObject], 'a damaged object of the tier is restored, or trimmed away', async (nodes) => {
+      const { site } = nodes
+      const restore = damageObjects(site)
+      await expectCorrupt(await nodes.application())
+      restore()
+      await nodes.expectIntact()
+
+      // Nodes keep what they have read.
+      await nodes.stopApplication()
+      await nodes.stop(1, 2, 3)
+      damageObjects(site)
+      await nodes.start(1, 2, 3)
+      await expectCorrupt(await nodes.application())
+      await nodes.run('walrus trim trips --before 3000')
+      site.forgetTrips(0, 3000)
+      await nodes.expectIntact()
+    })
+
+    procedure([unavailable], 'the nodes keep what the bucket lacks during an outage', async (nodes) => {
+      const { site } = nodes
+      await nodes.work()
+      const end = site.tripsEnd
+      site.bucket.isDown = true
+      await (await nodes.application()).call('appendTrips', 15_000)
+      await site.run(checkOf(nodes.store), 1)
+      expect(Math.max(...[1, 2, 3].map((id) => nodes.firstTripOn(id)))).toBeLessThanOrEqual(end)
+      site.bucket.isDown = false
+      await nodes.untilUploaded(end)
+      await nodes.expectIntact()
+    })
+  },
+  [TIERED],
+)
