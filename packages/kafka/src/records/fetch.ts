@@ -3,7 +3,7 @@
 
 import type { Backend, BackendPartition, BackendTopic } from '../backend.js'
 import { type Context, ErrorCode, type Handler, type Item, type Request, type Response } from '../wire/index.js'
-import { findPartition, findTopic, Redirects, requireRejoin } from './lookup.js'
+import { findPartition, findTopic, Redirects, requireRejoin, requireSameTopic } from './lookup.js'
 import { ReadPace } from './pacing.js'
 import { ReadAhead } from './read-ahead.js'
 import { codeOf, Refusal } from './refusal.js'
@@ -131,7 +131,10 @@ class Fetch {
       this.#asked.set(key, progress)
       const partition = await findPartition(this.#backend, topic, index, currentLeaderEpoch)
       progress.partition = partition
-      if (currentLeaderEpoch < 0) requireRejoin(this.#backend, this.#context, partition, fetchOffset)
+      if (currentLeaderEpoch < 0) {
+        requireSameTopic(this.#context, key, topic, fetchOffset)
+        requireRejoin(this.#backend, this.#context, partition, fetchOffset)
+      }
       let { first, end } = partition.offsets()
       if (progress.next < first || progress.next > end) ({ first, end } = await partition.confirmedOffsets())
       if (progress.next < first && progress.next >= 0) {

@@ -48,6 +48,23 @@ export function requireRejoin({ clock }: Backend, context: Context, partition: B
     throw new Refusal('NOT_LEADER_OR_FOLLOWER', `the records from offset ${divergence.offset} on were replaced`)
 }
 
+/** By connection: the topic's id at the last fetch of each partition. */
+const fetchedTopics = new WeakMap<object, Map<string, Buffer>>()
+/** Beyond this many, a connection forgets the oldest. */
+const FETCHED_PARTITIONS_MAX = 10_000
+
+/** As `requireRejoin`, for a topic that was deleted and created again since the connection last fetched the partition `key`. */
+export function requireSameTopic({ connection }: Context, key: string, { id }: BackendTopic, offset: number): void {
+  if (connection === undefined) return
+  const ids = fetchedTopics.get(connection) ?? new Map<string, Buffer>()
+  const known = ids.get(key)
+  if (known?.equals(id)) return
+  fetchedTopics.set(connection, ids.set(key, id))
+  if (ids.size > FETCHED_PARTITIONS_MAX) ids.delete(ids.keys().next().value!)
+  if (known !== undefined && offset > 0)
+    throw new Refusal('NOT_LEADER_OR_FOLLOWER', 'the topic was deleted and created again')
+}
+
 /** The leaders that one response names (KIP-951). They save the client a Metadata request and its backoff. */
 export class Redirects {
   readonly #backend: Backend
