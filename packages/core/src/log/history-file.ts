@@ -17,6 +17,8 @@ export type LossReason = 'takeover' | 'restore' | 'reboot' | 'damage'
 export interface TopicHistory {
   /** The epoch of the last opening. Partitions that were added since have no other. 0: no opening was recorded. */
   epochId: number
+  /** The clock at the last opening, if `epochId` is ahead of it. */
+  openedMs?: number
   /** That of the last divergence; 0 if there was none. */
   leaderEpoch: number
   /** Records may be lost, and the groups have not been rewound since. */
@@ -92,5 +94,5 @@ export function withOpening(
       ...(known.loss !== undefined && { leaderEpoch }),
     }),
   )
-  return { epochId: id, leaderEpoch, loss: known.loss, partitions }
+  return { epochId: id, ...(id > nowMs && { openedMs: nowMs }), leaderEpoch, loss: known.loss, partitions }
 }

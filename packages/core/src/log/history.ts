@@ -31,6 +31,8 @@ const ORDINARY_EPOCHS_MAX = 16
 const EPOCHS_MAX = 100
 /** Leader epochs count seconds from here, so they fit Kafka's 31 bits until 2094. */
 const LEADER_EPOCH_ORIGIN_MS = Date.UTC(2026, 0, 1)
+/** A later date is ignored: a leader epoch never falls, so one wrong clock would use up the 31 bits for good. */
+const LEADER_EPOCH_CLOCK_MS_MAX = Date.UTC(2093, 0, 1)
 
 /** Of a partition that has had one epoch. */
 export const firstHistory = (id: number): History => [{ id, offset: 0 }]
@@ -39,7 +41,7 @@ export const isDivergence = (epoch: Epoch): epoch is Divergence => epoch.leaderE
 
 /** Higher than `last`, and than any that a lost continuation of the log has used. Kafka's clients ignore a leader whose epoch has fallen. */
 export const leaderEpochAfterLoss = (last: number, nowMs: number): number =>
-  Math.max(last + 1, Math.floor((nowMs - LEADER_EPOCH_ORIGIN_MS) / 1000))
+  Math.max(last + 1, nowMs > LEADER_EPOCH_CLOCK_MS_MAX ? 0 : Math.floor((nowMs - LEADER_EPOCH_ORIGIN_MS) / 1000))
 
 export function nextEpochId(history: History, nowMs: number): number {
   const { id, idLast = id } = history.at(-1)!

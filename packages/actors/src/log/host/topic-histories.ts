@@ -121,7 +121,12 @@ export class TopicHistories {
   }
 }
 
-/** Nothing on the disk tells reliably whether unsynced records were lost, so any reboot counts. */
-function mayHaveLostPower({ durability, createdMs }: TopicConfig, { epochId }: TopicHistory): boolean {
-  return durability !== 'disk' && durability !== 'store' && (epochId || createdMs) < Date.now() - uptime() * 1000
+/** A clock that has gone back by less hides no reboot. */
+const CLOCK_SLACK_MS = 1000
+
+/** Nothing on the disk tells reliably whether unsynced records were lost, so any reboot counts, as does a clock that could hide one. */
+function mayHaveLostPower({ durability, createdMs }: TopicConfig, { epochId, openedMs }: TopicHistory): boolean {
+  if (durability === 'disk' || durability === 'store') return false
+  const ageMs = Date.now() - (openedMs ?? (epochId || createdMs))
+  return ageMs > uptime() * 1000 || ageMs < -CLOCK_SLACK_MS
 }
