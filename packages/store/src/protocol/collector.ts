@@ -56,18 +56,29 @@ export class Collector {
       .map(([key, sinceMs]) => [key, Math.floor(nowMs - sinceMs)])
   }
 
-  async sweepIfDue(): Promise<void> {
+  /**
+   * Resolves to the named objects that the listing lacks, or to undefined if no sweep was due. To save memory it looks only for each file's
+   * first object, which is also the first to expire.
+   */
+  async sweepIfDue(): Promise<string[] | undefined> {
     const { store, clock, signal } = this.#session
-    if (clock.nowMs() < this.#sweepAtMs) return
+    if (clock.nowMs() < this.#sweepAtMs) return undefined
+    const unseen = new Set<string>()
+    for (const file of this.#manifest.files())
+      if (file.locations.length > 0) unseen.add(keyOf(file, file.locations.slice(0, LOCATION_NUMBERS) as Location))
     const isGarbage = this.#garbage()
     let from: string | undefined
     do {
       const { objects, next } = await this.#session.persist(() => store.list('', { from, signal }))
       for (const { key } of objects) if (!this.#candidates.has(key) && isGarbage(key)) this.release(key)
+      for (const { key } of objects) unseen.delete(key)
       from = next
     } while (from !== undefined)
+    const missing = unseen.size === 0 ? [] : [...unseen].filter(this.#names())
+    if (missing.length > 0) this.#sweepGraces = 1
     this.#sweepAtMs = clock.nowMs() + this.#sweepGraces * this.#graceMs
     this.#sweepGraces = Math.min(2 * this.#sweepGraces, SWEEP_GRACES_MAX)
+    return missing
   }
 
   async deleteDue(): Promise<void> {

@@ -13,7 +13,7 @@ const RETRY_MS_MAX = 5000
 const SENDINGS_MAX = 3
 
 /** What can fail, and recover, by itself. `request`: all that is repeated until the store answers. */
-export type Work = 'request' | 'staging' | 'deletion' | 'move' | 'checkpoint' | 'collection' | 'lease'
+export type Work = 'request' | 'staging' | 'deletion' | 'move' | 'checkpoint' | 'collection' | 'lease' | 'objects'
 
 export interface SessionListener {
   /** A request or a background task has failed, and will be repeated. */

@@ -384,8 +384,20 @@ export class Writer {
     if (this.#closing !== undefined) return
     // Until this writer has a checkpoint, a late one of its predecessor could become the newest, and name pages that look like garbage.
     if (this.#checkpoints.commit < this.epoch) await this.#maintenance(() => this.#checkpoints.write())
-    await this.#collector.sweepIfDue()
+    const missing = await this.#collector.sweepIfDue()
+    if (missing !== undefined) await this.#reportMissing(missing)
     await this.#collector.deleteDue()
+  }
+
+  async #reportMissing(keys: readonly string[]): Promise<void> {
+    if (keys.length === 0) return this.#session.succeeded('objects')
+    await this.#commits(async () => {
+      if (this.#manifest.isClosed) return
+      // A successor may have deleted them, and then this commit is fenced.
+      await this.#put({})
+      const message = `the store has lost at least ${keys.length} of the log's objects, such as ${keys[0]}, so the log cannot be restored from it. Take a backup now, and check that no lifecycle rule expires objects`
+      this.#session.failed('objects', new WalrusError('SEGMENT_CORRUPT', message))
+    })
   }
 
   #repeat(work: Work, task: () => Promise<void>): void {
