@@ -1,4 +1,4 @@
-import { FailureWarnings, WalrusError } from '@walrus-log/core'
+import { FailureWarnings, systemErrorCode, WalrusError } from '@walrus-log/core'
 import type { ActorEvent } from '../kernel/events.js'
 import { Kernel } from '../kernel/kernel.js'
 import { isActorRef } from '../kernel/ref.js'
@@ -142,6 +142,8 @@ export function kernelMaker(hooks: {
       onEvent: hooks.onEvent,
       onUnnoticed(what, path, error) {
         const words = what === 'failed' ? 'has failed' : 'has stopped after a failure'
+        // An entity that is active when its log closes fails with it.
+        if (path.startsWith('/entities:') && systemErrorCode(error) === 'CLOSED') return
         if (path !== '' && !(error && reportedErrors.has(error))) warnings.warn(what, `actor ${path} ${words}`, error)
       },
     })
