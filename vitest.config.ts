@@ -28,6 +28,7 @@ const QUICK = [
   'packages/store/test/{protocol,simulation}/!(opening-crashes).test.ts',
   'packages/store/test/s3/{settings,check-store}.test.ts',
   'packages/kafka/test/{groups/*,wire/codec,server/connections,server/authentication}.test.ts',
+  'packages/cluster/test/runbook/pages.test.ts',
   'scripts/test/{docs,world-rules}.test.ts',
 ]
 
