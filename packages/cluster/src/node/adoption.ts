@@ -79,7 +79,9 @@ export function adopt(machine: Pick<NodeMachine, 'fs' | 'lock' | 'dateMs'>, opti
   const [source, target] = [path.join(dataDir, namespace), path.join(dataDir, `node-${node}`)]
   if (!isAdopted(fs, target) || isLog(fs, source)) {
     if (fs.exists(target))
-      throw refused(`${target} already exists; start that node, or choose another id with --node-id`)
+      throw refused(
+        `${target} already exists; start that node, or choose another id with --node-id. If it was started before the adoption by mistake, it lacks the log: stop it, and move its folder away`,
+      )
     if (!isLog(fs, source)) throw refused(`there is no log in ${source}; select one with --dir and --namespace`)
     if (fs.exists(path.join(source, 'raft', 'partition.state')) || hasStarted(fs, source))
       throw refused(

@@ -1,3 +1,5 @@
+import { existsSync } from 'node:fs'
+import path from 'node:path'
 import { type ActorRef, ActorSystem, defineActor } from '@walrus-log/actors'
 import { WalrusError } from '@walrus-log/core'
 import { thisMachine } from '../machine.js'
@@ -60,7 +62,7 @@ export async function runNode(
   }
   const security = new NodeSecurity(thisMachine, options)
   security.addThreads({ secure: async ({ allowPlain }) => onPlainAllowed(allowPlain) })
-  for (const warning of startWarnings(settings)) log(warning, 'warn')
+  for (const warning of [...startWarnings(settings), ...unadoptedWarnings(settings)]) log(warning, 'warn')
   let http: Awaited<ReturnType<typeof openHttp>> | undefined
   try {
     if (httpPort !== undefined) {
@@ -80,6 +82,16 @@ export async function runNode(
     await http?.close()
     throw error
   }
+}
+
+/** A new node beside a log or a backup may be meant to serve it. It is not refused, because the two can share a directory. */
+function unadoptedWarnings({ dataDir, nodeId }: Pick<NodeSettings, 'dataDir' | 'nodeId'>): string[] {
+  const [log, own] = [path.join(dataDir, 'default'), path.join(dataDir, `node-${nodeId}`)]
+  // Adoption leaves a file in the folder's place.
+  if (existsSync(own) || !existsSync(`${log}${path.sep}`)) return []
+  return [
+    `this node starts empty, and does not serve the log in ${log}; to serve that log, stop the node, move ${own} away, and run 'walrus cluster adopt'`,
+  ]
 }
 
 /** Answers from the beginning on, also while the node still looks for its cluster. */
