@@ -229,7 +229,7 @@ function startOf(
   throw new WalrusError(
     'OFFSET_OUT_OF_RANGE',
     `partition ${place.partition} of ${topic} has offsets ${first} to ${next - 1}, but ${from} was asked for; read from ${from < first ? first : next}`,
-    { first, next, offset: from },
+    { topic, partition: place.partition, first, next, offset: from },
   )
 }
 
