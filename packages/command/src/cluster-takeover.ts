@@ -43,13 +43,13 @@ function explain(cause: unknown): never {
 }
 
 function linesOf({ url, isDone, lost }: Takeover, flags: string): string[] {
-  const outcome = isDone ? 'are trimmed' : 'are no longer in the store'
+  const outcome = isDone ? 'are trimmed' : 'would be trimmed, because the store lacks some or all of them'
   return [
     ...lost.map(
       ({ topic, partition, first, next }) => `${topic}/${partition}: offsets ${first} to ${next - 1} ${outcome}`,
     ),
     isDone
       ? `this cluster owns ${url}; no other copy of it writes there`
-      : `Nothing was done. Restore those objects from the bucket's versions, or give their records up: walrus cluster takeover --accept-loss${flags}`,
+      : `Nothing was done. Restore the missing objects from the bucket's versions, or give up all these offsets: walrus cluster takeover --accept-loss${flags}`,
   ]
 }

@@ -116,7 +116,7 @@ function parseUrl(url: unknown): Pick<StoreSettings, 'url' | 'bucket' | 'prefix'
   if (folders.at(-1) === '') folders.pop()
   if (!/^[a-z0-9][\w.-]{1,253}[a-z0-9]$/i.test(bucket)) {
     throw invalid(
-      "the store's URL must begin with a bucket's name, without credentials or a port; give those as credentials and endpoint",
+      "the store's URL must begin with a bucket's name of 3 to 255 letters, digits, '.', '-' and '_', without credentials or a port; give those as credentials and endpoint",
     )
   }
   const prefix = folders.map((folder) => `${folder}/`).join('')
