@@ -840,6 +840,7 @@ describe('the cursor log', () => {
     const shorter = await again.topic<string>('t')
     expect(events).toEqual([
       { type: 'cursor-moved', reason: 'data-loss', topic: 't', partition: 0, group: 'g', from: 9, to: 4 },
+      { type: 'log-diverged', reason: 'damage', topic: 't', offsets: [4] },
     ])
     await append(shorter, 100, 20)
     expect(valuesOf(await shorter.consumer('g').read())).toEqual(range(100, 120))
