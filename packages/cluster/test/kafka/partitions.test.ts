@@ -153,9 +153,12 @@ test.each([1, 2])(
     const leaders = async (): Promise<number[]> => (await statusOf()).map(({ holder }) => holder).sort()
     await world.grow(2)
     await world.pass(40_000)
-    await untilBalanced(world)
+    const status = await done(world.at(world.serving[0]).balance(false))
+    expect(status.isBalanced).toBe(false)
+    expect(JSON.stringify(status)).toContain('Kafka producers without idempotence')
     expect(await leaders()).toEqual([1, 1])
     await world.until('one leader has moved', async () => String(await leaders()) === '1,2', 3 * PIN_MS)
+    await untilBalanced(world)
   },
 )
 
