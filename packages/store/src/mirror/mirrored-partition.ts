@@ -72,6 +72,8 @@ export class MirroredPartition {
   #endAtRest: Point | undefined
   /** A power failure has left files whose range only recovery can decide. */
   #awaitsRecovery = false
+  /** As of the last look, also those whose headers a power failure has lost. */
+  #hasSegmentFiles = false
   #lagCache = { from: -1, to: -1, bytes: 0 }
 
   constructor(
@@ -125,6 +127,7 @@ export class MirroredPartition {
     const offsetKept = Math.min(bases[0] ?? 0, this.#stored()?.first ?? Infinity)
     this.#begin = { offsetFirst: Math.max(offsetFirst, offsetKept), producersSince }
     this.#baseLast = segments[0]?.baseOffset
+    this.#hasSegmentFiles = bases.length > 0
     this.#segments = new Map(segments.reverse().map((segment) => [segment.baseOffset, segment]))
     for (const base of this.#pending.keys()) if (!this.#segments.has(base)) this.#pending.delete(base)
     this.#rewritten = new Set()
@@ -153,7 +156,7 @@ export class MirroredPartition {
     }
     const { offsetFirst } = this.#begin
     const hasLostStart = sealedCount === 0 && segments[0]?.baseOffset > Math.max(offsetFirst, this.#stored()?.next ?? 0)
-    this.#awaitsRecovery = hasLostStart || (segments.length > sealedCount && end.offset < offsetFirst)
+    this.#awaitsRecovery = hasLostStart || (this.#hasSegmentFiles && end.offset < offsetFirst)
     return end.offset < this.#begin.offsetFirst ? emptyAt(this.#begin.offsetFirst) : end
   }
 

@@ -8,3 +8,12 @@ test('every commit restores to a consistent cut with all that was promised', { t
   expect(counts.recoveries).toBeGreaterThan(counts.seeds * 3)
   expect(counts.faults.get('records lost with the power')).toBeGreaterThan(0)
 })
+
+test.each([1180, 1189])(
+  'a partition that a power failure has cut below its first offset waits for recovery: seed %i',
+  async (seed) => {
+    const counts = { seeds: 1, actions: 0, recoveries: 0, faults: new Map<string, number>() }
+    await runStory(seed, counts)
+    expect(counts.faults.get('power failure')).toBeGreaterThan(0)
+  },
+)
