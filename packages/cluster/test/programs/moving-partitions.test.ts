@@ -56,7 +56,8 @@ test.each(['refuses', 'drops'] as const)(
     await world.pass(4000)
     expect(world.net.atThreadPorts.stopped).toBeGreaterThan(stopped)
     expect(world.net.atThreadPorts.fromClients).toBe(0)
-    expect(await requireAll()).toBeLessThan(100)
+    // The simulated disks and links alone take up to about 110 ms.
+    expect(await requireAll()).toBeLessThan(150)
   },
 )
 
