@@ -30,7 +30,7 @@ export const IMPORT_RULES = {
     'runtime/kernel': 'runtime runtime/tracing',
     'runtime/remote': 'runtime runtime/kernel',
     'runtime/transport': 'runtime runtime/{memory,lanes,messages,kernel}',
-    'runtime/threads': 'runtime runtime/{memory,lanes,kernel,transport}',
+    'runtime/threads': 'runtime runtime/{tracing,memory,lanes,kernel,transport}',
     'runtime/system': 'runtime runtime/{memory,kernel,transport,threads}',
     'log/shared': 'runtime/**',
     'log/values': 'runtime/**',

@@ -1,10 +1,8 @@
 // Finds out whether a store can hold a log. Each check writes keys of its own below `checks/`, and removes what it wrote.
 
 import { isWalrusError } from '@walrus-log/core'
-import type { ObjectStore } from './object-store.js'
-import { EXTENT_BYTES_MAX } from './protocol/formats.js'
-import { RAISE_BODY_LIMIT } from './s3/diagnosis.js'
-import { faultOf, storeError } from './store-faults.js'
+import { EXTENT_BYTES_MAX, type ObjectStore } from './object-store.js'
+import { faultOf, RAISE_BODY_LIMIT, storeError } from './store-faults.js'
 
 export const CHECKS_PREFIX = 'checks/'
 

@@ -1,5 +1,7 @@
 // All that Walrus asks of an object store. Keys are relative to the log's prefix.
 
+export const EXTENT_BYTES_MAX = 16 * 2 ** 20
+
 export interface RequestOptions {
   signal?: AbortSignal | undefined
 }

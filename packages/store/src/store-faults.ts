@@ -25,3 +25,6 @@ export function faultOf(error: unknown): StoreFault | undefined {
   if (!isWalrusError(error) || error.code !== 'STORE_UNAVAILABLE') return undefined
   return (error as { fault?: StoreFault }).fault ?? 'transient'
 }
+
+export const RAISE_BODY_LIMIT =
+  "a log writes objects of up to 16 MiB, so raise the limit on request bodies in the server or its proxy, such as nginx's client_max_body_size"

@@ -27,7 +27,7 @@ export class BackgroundTasks {
     )
   }
 
-  /** Reports a rejection, once for each cause in a row. Whoever started the work repeats it. */
+  /** Reports a rejection, once for each cause in a row. The caller repeats the work. */
   watch(task: string, work: Promise<unknown>): void {
     work.then(
       () => this.#failures.delete(task),

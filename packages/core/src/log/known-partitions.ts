@@ -71,7 +71,7 @@ export function findMissingPartitions(fs: FileSystem, namespace: string): Missin
   return missing
 }
 
-/** A folder that may not be read is reported by whoever needs it. */
+/** A folder that may not be read is reported by the code that needs it. */
 function isThere(fs: FileSystem, directory: string): boolean {
   try {
     return fs.exists(path.join(directory, STATE_FILE)) || namesIn(fs, directory).length > 0

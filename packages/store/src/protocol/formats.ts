@@ -1,12 +1,14 @@
 // The headers of commits, checkpoints and pages. Their property names are the bucket's format.
 
+import { EXTENT_BYTES_MAX } from '../object-store.js'
 import { damaged, decodeFrame } from './frame.js'
 import { checkpointKey, commitKey, IN_COMMIT, isPath, KIND, LENGTH, LOCATION_NUMBERS, type Location } from './keys.js'
 import type { FileName, PartitionOffsets, StoredFile, Tenure } from './types.js'
 
 /** A shorter commit is padded with zeros, so that one ranged GET reads most headers without knowing the object's size. */
 export const COMMIT_BYTES_MIN = 4096
-export const EXTENT_BYTES_MAX = 16 * 2 ** 20
+export { EXTENT_BYTES_MAX }
+
 const TEXT_LENGTH_MAX = 4096
 
 /** Replaces the bytes from `from` on with `locations`, as far as those reach. With another `id` it begins a new file. */

@@ -3,7 +3,7 @@
 import type { IncomingHttpHeaders } from 'node:http'
 import { systemErrorCode } from '@walrus-log/core'
 import type { StoreMethod } from '../request-counts.js'
-import type { StoreFault } from '../store-faults.js'
+import { RAISE_BODY_LIMIT, type StoreFault } from '../store-faults.js'
 import { textOf } from './xml.js'
 
 /** Why an attempt failed. The store adds the request to the message. */
@@ -40,9 +40,6 @@ const REMEDIES: Readonly<Record<StoreFault, string>> = {
   damaged: 'restore the object from an earlier version or a backup',
   unsupported: "check that the endpoint is an S3 API, and run 'walrus store check'",
 }
-
-export const RAISE_BODY_LIMIT =
-  "a log writes objects of up to 16 MiB, so raise the limit on request bodies in the server or its proxy, such as nginx's client_max_body_size"
 
 /** Without `s3:ListBucket`, Amazon answers 403 for a missing key. */
 const PERMISSIONS: Readonly<Record<StoreMethod, string>> = {

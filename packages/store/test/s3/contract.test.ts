@@ -126,7 +126,7 @@ describe.each(Object.keys(STORES))('%s', (name) => {
     const store = await open()
     const { ok, steps } = await checkStore(store, { url: name })
     expect(steps.filter((step) => !step.ok)).toEqual([])
-    expect([ok, steps.length]).toEqual([true, 8])
+    expect([ok, steps.length]).toEqual([true, 9])
     expect(await listAll(store, '')).toEqual([])
   })
 })
