@@ -1,7 +1,7 @@
 import fs from 'node:fs'
 import path from 'node:path'
-import { loadHistory, NodeFileSystem, saveHistory } from '@walrus-log/core'
-import { describe, expect, test } from 'vitest'
+import { loadHistory, NodeFileSystem, saveHistory, writeState } from '@walrus-log/core'
+import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import type { OpenOptions, Topic, WalrusEvent } from '#actors/index.js'
 import { errorOf, expectRefusal, openLog, temporaryDirectory } from './fixture.js'
 
@@ -14,7 +14,7 @@ async function open(directory: string, options: OpenOptions = {}) {
   const orders = await walrus.topic('orders', { codec: 'utf8' })
   const append = (kind: string, count: number, partition = 0) =>
     orders.producer({ partition }).appendBatch(named(kind, count))
-  return { walrus, orders, append, divergences: () => events.filter(({ type }) => type === 'log-diverged') }
+  return { walrus, orders, append, events, divergences: () => events.filter(({ type }) => type === 'log-diverged') }
 }
 
 async function readFrom(topic: Topic<string>, from: string[]) {
@@ -117,6 +117,22 @@ test('an id of an earlier release works below the first divergence only', async 
   log = await open(copy)
   expect(await bare('new')).toBe(lost)
   expect(await Promise.all([lost, kept].map((id) => log.orders.unschedule(id)))).toEqual([false, true])
+})
+
+test('scheduled records that a rescue has trimmed away are reported, and block no others', async () => {
+  const directory = temporaryDirectory()
+  let log = await open(directory)
+  const [lost, kept] = await Promise.all(['lost', 'kept'].map((value) => log.orders.schedule(value, HOUR)))
+  await log.walrus.close()
+  writeState(new NodeFileSystem(), path.join(directory, 'default', '__walrus_scheduled', '0'), { offsetFirst: 1 })
+  const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
+  onTestFinished(() => warn.mockRestore())
+  log = await open(directory)
+  expect((await log.orders.stats()).scheduled).toBe(1)
+  expect(`${warn.mock.calls.flat()} ${log.events.map((event) => 'error' in event && event.error)}`).toContain(
+    '1 pending',
+  )
+  expect(await Promise.all([lost, kept].map(({ id }) => log.orders.unschedule(id)))).toEqual([false, true])
 })
 
 test('a position continues exactly through restarts, and no divergence is reported', async () => {

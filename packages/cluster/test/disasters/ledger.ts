@@ -28,6 +28,7 @@ export class SurvivingRecords extends RecordLedger {
   readonly scheduled: Scheduled[] = []
   readonly #all: Sent[] = []
   readonly #doubtful = new Set<Sent>()
+  #pendingLost = 0
 
   override send(value: string, order: string, partition: number): Sent {
     const sent = super.send(value, order, partition)
@@ -65,6 +66,11 @@ export class SurvivingRecords extends RecordLedger {
     }
   }
 
+  /** The scheduler has reported that a rescue has taken this many older pending records. Its successors may report them again. */
+  losePending(count: number): void {
+    this.#pendingLost = Math.max(this.#pendingLost, count)
+  }
+
   /** How many acknowledged records these partitions lack. */
   countLost(partitions: readonly Values[]): number {
     const stored = partitions.flat().filter(Boolean).length
@@ -72,6 +78,10 @@ export class SurvivingRecords extends RecordLedger {
   }
 
   override requireKept(partition: number, values: Values): void {
+    for (const { value, sent } of this.scheduled) {
+      const isMissing = sent.partition === partition && sent.outcome === 'acknowledged' && !values.includes(value)
+      if (isMissing && !this.#doubtful.has(sent) && this.#pendingLost-- > 0) this.#doubtful.add(sent)
+    }
     for (const sent of this.#doubtful) if (sent.partition === partition) Object.assign(sent, UNKNOWN)
     super.requireKept(partition, values)
   }

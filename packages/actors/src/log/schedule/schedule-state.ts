@@ -132,6 +132,17 @@ export class ScheduleState {
     this.logBytes -= bytes
   }
 
+  /** The log begins at `first`. Forgets the items that were stored before it, and returns their number. */
+  dropBelow(first: number): number {
+    let count = 0
+    for (const [key, pending] of this.targets) {
+      for (const id of pending.due.items().ids) if (pending.offsetOf(id)! < first && pending.remove(id)) count++
+      if (pending.due.size === 0) this.targets.delete(key)
+    }
+    this.cleanedTo = first
+    return count
+  }
+
   #pending(target: ScheduleTarget): Pending {
     const key = keyOf(target)
     if (!this.targets.has(key)) this.targets.set(key, new Pending(target))

@@ -106,7 +106,8 @@ export class ScheduleStore {
 
   async #replay(): Promise<void> {
     const { state } = this
-    const checkpoint = await this.#findCheckpoint()
+    const found = await this.#findCheckpoint()
+    const checkpoint = found !== null && found >= this.#log.first ? found : null
     this.#checkpoint = checkpoint
     let isRestoring = checkpoint !== null
     await this.#scan(checkpoint ?? this.#log.first, this.#next, (value, offset) => {
@@ -121,6 +122,21 @@ export class ScheduleStore {
       }
       state.logBytes += storedBytes(value)
     })
+    if (state.cleanedTo < this.#log.first) await this.#dropTrimmed()
+  }
+
+  /** A rescue can keep a trim, and lose the copies of the pending items that were made for it. Those items would block all others. */
+  async #dropTrimmed(): Promise<void> {
+    const { state } = this
+    const { first } = this.#log
+    const count = state.dropBelow(first)
+    state.logBytes = 0
+    await this.#scan(first, this.#next, (value) => {
+      state.logBytes += storedBytes(value)
+    })
+    if (count === 0) return
+    const message = `${SCHEDULE_TOPIC} has lost its last records, and with them ${count} pending ones that were scheduled earlier; schedule those again`
+    this.#port.onFailed('reading the scheduled records', new WalrusError('SEGMENT_CORRUPT', message, { offset: first }))
   }
 
   /** The last entry knows. It is the last record, unless a write was cut short. */
