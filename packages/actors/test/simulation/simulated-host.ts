@@ -65,6 +65,7 @@ export interface SimulatedHostOptions {
   /** Does the work of the store thread. */
   openStore(request: StoreRequest, link: LogLink): Promise<OpenStore>
   onEvent: NonNullable<OpenOptions['onEvent']>
+  recovery?: OpenOptions['recovery']
 }
 
 /** Replaces the disk and the threads for logs below `DISKS`, until `release`. It needs `installVirtualTime`. */
@@ -119,11 +120,12 @@ export class SimulatedHosts {
 
   /** Call it in the host's simulated thread. The log is never closed: ending that thread kills it. */
   async open(given: SimulatedHostOptions): Promise<Walrus> {
-    const { root, onEvent } = given
+    const { root, onEvent, recovery } = given
     this.#hosts.set(path.dirname(root), given)
     this.#bootMs = given.bootMs
     const options = checkOpenOptions({
       onEvent,
+      recovery,
       store: 's3://simulated/log',
       writerThreadsMax: 1,
       laneBytesMax: 1024 * ARENA_CHUNK_BYTES,

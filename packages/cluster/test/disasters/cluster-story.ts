@@ -1,5 +1,5 @@
 import path from 'node:path'
-import { CURSOR_TOPIC, SCHEDULE_TOPIC } from '@walrus-log/core'
+import { CURSOR_TOPIC, SCHEDULE_TOPIC, verifyLog } from '@walrus-log/core'
 import { backupCluster } from '#cluster/backup/cluster-backup.js'
 import { ClusterDestination } from '#cluster/client/cluster-destination.js'
 import { adopt } from '#cluster/node/adoption.js'
@@ -48,7 +48,11 @@ export class ClusterStory {
   #process: SimulatedProcess | undefined
 
   constructor(seed: number, trace?: (line: string) => void) {
-    const world = new World(seed, trace)
+    const world = new World(seed, (line) => {
+      const lost = /and with them (\d+) pending ones/.exec(line)
+      if (lost !== null) this.#clients.records.losePending(Number(lost[1]))
+      trace?.(line)
+    })
     const { random, ways } = world
     this.world = world
     world.agenda.startDateMs = START_DATE_MS
@@ -172,7 +176,12 @@ export class ClusterStory {
     const { late, checkpoint } = await this.#leaveBehind()
     const { disk } = late
     this.#destroy(this.world.nodes)
-    await this.#store.backUp(late)
+    await this.#store.backUp(late).catch((error) => {
+      if (!/only in the write-ahead log/.test(error.message)) throw error
+      // As the error and the runbook advise.
+      Array.from(verifyLog({ fs: disk, directory: `/data/node-${late.id}`, repair: 'skip', nowMs: 0 }))
+      return this.#store.backUp(late)
+    })
     disk.removeTree('/data')
     disk.rename(path.dirname(BACKUP), '/data')
     disk.syncDirectory('/')
@@ -267,7 +276,10 @@ export class ClusterStory {
   async #rescueStuck(): Promise<boolean> {
     const { world } = this
     await world.pass(1000)
-    const stuck = (await this.#partitions()).filter(({ next }) => next === null)
+    const isLost = (id: number): boolean => world.nodes[id - 1].node === undefined
+    const stuck = (await this.#partitions()).filter(
+      ({ next, copies }) => next === null || 2 * copies.filter(isLost).length > copies.length,
+    )
     for (const { topic, index } of stuck) {
       const cluster = world.at(world.serving[0])
       const rescued = cluster

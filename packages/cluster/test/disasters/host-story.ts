@@ -157,14 +157,24 @@ export class HostStory {
     await this.#start(computer)
   }
 
-  async #start(computer: Computer): Promise<void> {
+  async #start(computer: Computer, recovery?: 'tail'): Promise<void> {
     const process = new MirroredProcess(this.#around, computer)
     // A request that fails makes an opening wait for the lease again, and this store has no client that retries it.
     const healing = this.world.agenda.after(FAULTY_OPENING_MS, NOBODY, () => this.#around.bucket.heal())
-    await this.world.settled('the log opens', process.start(), 2 * FAULTY_OPENING_MS)
+    await this.world.settled('the log opens', process.start(recovery), 2 * FAULTY_OPENING_MS)
     healing.action = undefined
     this.#process = process
-    await this.world.settled('the topic opens', this.#clients.attach(process))
+    try {
+      await this.world.settled('the topic opens', this.#clients.attach(process))
+    } catch (error) {
+      // Mode 'strict' cannot always tell lost pages from damage. The guide says what to do then.
+      const mayHaveLostPages = this.#durability === 'os' && this.#disasters.includes('power failure')
+      if (!mayHaveLostPages || recovery !== undefined || (error as { code?: string }).code !== 'SEGMENT_CORRUPT')
+        throw error
+      this.#count("(openings repeated with 'tail')")
+      process.kill(false)
+      return this.#start(computer, 'tail')
+    }
     this.world.say(`${computer.folder} serves, after ${computer.disk.calls} calls to its disk`)
   }
 

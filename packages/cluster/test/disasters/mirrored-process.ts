@@ -73,7 +73,7 @@ export class MirroredProcess implements Application {
   }
 
   /** Resolves once the log is open and its Kafka port serves. */
-  start(): Promise<void> {
+  start(recovery?: 'tail'): Promise<void> {
     return this.run(async () => {
       this.#walrus = await this.#around.hosts.open({
         root: path.join(this.computer.folder, 'data'),
@@ -81,6 +81,7 @@ export class MirroredProcess implements Application {
         bootMs: this.computer.bootMs,
         openStore: (request, link) => this.#openStore(request, link),
         onEvent: this.#onEvent,
+        recovery,
       })
       await this.#listenKafka()
     })
