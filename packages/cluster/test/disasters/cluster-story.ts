@@ -1,5 +1,5 @@
 import path from 'node:path'
-import { CURSOR_TOPIC, SCHEDULE_TOPIC, verifyLog } from '@walrus-log/core'
+import { CURSOR_TOPIC, SCHEDULE_TOPIC, systemErrorCode, verifyLog } from '@walrus-log/core'
 import { backupCluster } from '#cluster/backup/cluster-backup.js'
 import { ClusterDestination } from '#cluster/client/cluster-destination.js'
 import { adopt } from '#cluster/node/adoption.js'
@@ -219,7 +219,8 @@ export class ClusterStory {
       await backupCluster({ machine, cluster, target: BACKUP_FOLDER, verify: false })
       return true
     } catch (error) {
-      if (!isOutage(error)) throw error
+      // A request that was sent during the store's faults may time out after them.
+      if (!isOutage(error) && systemErrorCode(error) !== 'STORE_UNAVAILABLE') throw error
       world.say(`the backup has failed: ${error}`)
       return false
     } finally {
