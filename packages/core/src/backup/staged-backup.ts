@@ -15,7 +15,14 @@ import { isName } from '../log/names.js'
 import { CONFIG_FILE } from '../log/topic-file.js'
 import { copyFile } from '../storage/copy-file.js'
 import type { FileSystem, OpenFile } from '../storage/file-system.js'
-import { fileBytes, publishFile, readWholeFile, removeIfThere, TEMPORARY_SUFFIX } from '../storage/publish-file.js'
+import {
+  fileBytes,
+  listIfDirectory,
+  publishFile,
+  readWholeFile,
+  removeIfThere,
+  TEMPORARY_SUFFIX,
+} from '../storage/publish-file.js'
 import { INCOMPLETE_FILE, isIncomplete, markIncomplete, READY_FILE, STAGE_FOLDER } from './whole-backup.js'
 
 const GONE_PREFIX = '.gone-'
@@ -245,15 +252,6 @@ function replaceByCopy(fs: FileSystem, from: string, to: string): void {
   removeIfThere(fs, to + TEMPORARY_SUFFIX)
   copyFile(fs, from, to + TEMPORARY_SUFFIX)
   fs.rename(to + TEMPORARY_SUFFIX, to)
-}
-
-function listIfDirectory(fs: FileSystem, file: string): string[] | undefined {
-  try {
-    return fs.list(file)
-  } catch (error) {
-    if (['ENOTDIR', 'ENOENT'].includes(systemErrorCode(error))) return undefined
-    throw error
-  }
 }
 
 /** Changes when the backup is opened for writing, or another release backs up into it. */

@@ -8,7 +8,7 @@ import path from 'node:path'
 import { isDiskFull, systemErrorCode, WalrusError } from '../errors.js'
 import { decodeWatermarksHeader } from '../format/watermarks-file.js'
 import type { FileSystem } from '../storage/file-system.js'
-import { readWholeFile, removeIfThere } from '../storage/publish-file.js'
+import { listIfDirectory, readWholeFile, removeIfThere } from '../storage/publish-file.js'
 import { isName } from './names.js'
 import { STATE_FILE } from './state-file.js'
 import { CONFIG_FILE, SETTINGS_BYTES_MAX } from './topic-file.js'
@@ -22,12 +22,7 @@ const openingFile = (opening: number): string => `.opening-${opening}`
 
 /** Names in a directory, but for what an empty file system has. None if it is not there, or is a link that leads nowhere. */
 function namesIn(fs: FileSystem, directory: string): string[] {
-  try {
-    return fs.list(directory).filter((name) => name !== 'lost+found')
-  } catch (error) {
-    if (['ENOENT', 'ENOTDIR'].includes(systemErrorCode(error))) return []
-    throw error
-  }
+  return (listIfDirectory(fs, directory) ?? []).filter((name) => name !== 'lost+found')
 }
 
 function lastOpeningFile(fs: FileSystem, namespace: string): string | undefined {

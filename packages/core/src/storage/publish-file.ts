@@ -100,3 +100,13 @@ export function fileBytes(fs: FileSystem, file: string): number {
     handle.close()
   }
 }
+
+/** Undefined if the path is missing or is not a directory. */
+export function listIfDirectory(fs: FileSystem, file: string): string[] | undefined {
+  try {
+    return fs.list(file)
+  } catch (error) {
+    if (['ENOTDIR', 'ENOENT'].includes(systemErrorCode(error))) return undefined
+    throw error
+  }
+}
