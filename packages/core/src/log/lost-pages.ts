@@ -15,14 +15,20 @@ const SECTOR_BYTES = 512
 /**
  * Whether `error`, with which mode `strict` has refused a segment without an index, is what a power failure leaves: the log was not
  * closed, nothing shows that the place was synced, and the damage is zeros up to the end of a sector, or the file's end.
+ * After recovery `hasDropped` later segments, the last one is full, which only looks like a closed log.
  */
-export function isLostPage(segment: SegmentInHand, error: unknown, sealed: ReadonlySet<number>): boolean {
+export function isLostPage(
+  segment: SegmentInHand,
+  error: unknown,
+  sealed: ReadonlySet<number>,
+  hasDropped: boolean,
+): boolean {
   const { options, result, place, name, file } = segment
   if (!options.mayBeUnsynced || segment.mode !== 'strict') return false
   if (!isWalrusError(error) || error.code !== 'SEGMENT_CORRUPT') return false
   const { offset = -1, position = 0 } = error
   if (offset < (options.acknowledged ?? 0)) return false
-  if (result.bases.slice(place).some((base) => sealed.has(base)) || wasClosed(segment)) return false
+  if (result.bases.slice(place).some((base) => sealed.has(base)) || (!hasDropped && wasClosed(segment))) return false
   // The segment is whole, but ends before the next one begins.
   if (error.file !== name) return true
   const segmentId = soundHeader(segment)?.segmentId

@@ -126,6 +126,7 @@ export class PartitionLog {
         bases: [...recovered.forgotten, ...recovered.bases],
         openBase: recovered.open?.header.baseOffset,
         offsetNext: recovered.offsetNext,
+        unsyncedFirst: options.mayBeUnsynced ? recovered.offsetFirst : undefined,
         offsetRemembered: options.knownGood?.offset ?? recovered.offsetNext,
         since,
       })

@@ -64,8 +64,8 @@ export function recoverPartition(options: RecoveryOptions): RecoveredPartition {
   settleTicket(options.fs, options.directory, options.mode)
   let [cutBytes, epochLast] = [0, 0]
   let kept: string[] = []
-  for (;;) {
-    const result = recoverOnce(options)
+  for (let hasDropped = false; ; hasDropped = true) {
+    const result = recoverOnce(options, hasDropped)
     cutBytes = result.cutBytes += cutBytes
     epochLast = result.epochLast = Math.max(result.epochLast, epochLast)
     kept = result.kept = [...kept, ...result.kept]
@@ -88,8 +88,8 @@ function requireEnd(options: RecoveryOptions, { bases, offsetNext, open }: Recov
   throw corrupt(name, 0, offsetNext, endsEarly(offsetNext, acknowledged, acknowledgedFile))
 }
 
-/** Recovers what the directory holds, by the segments that are there at first. */
-function recoverOnce(options: RecoveryOptions): RecoveredPartition {
+/** Recovers what the directory holds, by the segments that are there at first. `hasDropped`: an earlier pass has removed later ones. */
+function recoverOnce(options: RecoveryOptions, hasDropped: boolean): RecoveredPartition {
   const { fs, directory } = options
   fs.makeDirectory(directory)
   const names = fs.list(directory)
@@ -162,7 +162,7 @@ function recoverOnce(options: RecoveryOptions): RecoveredPartition {
     try {
       if (!sealed.has(base) || !takeSealed(segment)) recoverSegment(segment)
     } catch (error) {
-      if (!isLostPage(segment, error, sealed)) throw error
+      if (!isLostPage(segment, error, sealed, hasDropped)) throw error
       segment.mode = 'tail'
       recoverSegment(segment)
     } finally {

@@ -15,7 +15,7 @@ import type { Region } from '../format/region.js'
 import { identifySegment, loadSegmentId } from '../segment/gaps.js'
 import type { RecoveryMode } from '../segment/recovery.js'
 import { openSegmentFile } from '../segment/segment-file.js'
-import { producersFileName, segmentFileName } from '../segment/segment-name.js'
+import { indexFileName, producersFileName, segmentFileName } from '../segment/segment-name.js'
 import { walkHeaders } from '../segment/walk.js'
 import type { FileSystem, OpenFile } from '../storage/file-system.js'
 import { publishFile } from '../storage/publish-file.js'
@@ -30,6 +30,8 @@ export interface ProducerRecoveryOptions {
   bases: readonly number[]
   openBase: number | undefined
   offsetNext: number
+  /** Set if records are acknowledged before they are synced: the partition's first offset. */
+  unsyncedFirst?: number | undefined
   /** Batches from here on may have to be named to who sent them: all of them are remembered. */
   offsetRemembered: number
   /** No idempotent producer has written below this offset; undefined: none has ever been opened. */
@@ -70,10 +72,18 @@ export function recoverProducers(options: ProducerRecoveryOptions): RecoveredPro
   if (isIncomplete && bases.length > 0) refuseIncomplete(options)
   for (; place < bases.length; place++) {
     const segment = { base: bases[place], offsetEnd: beginOf(place + 1) }
-    addBatches(options, segment, table)
+    addBatches(mayHaveLostPages(options, segment) ? { ...options, mode: 'tail' } : options, segment, table)
     if (place < sealedCount) keep(options, segment, table)
   }
   return { table, isIncomplete }
+}
+
+/** A segment that was trimmed before it was sealed has never been synced, so a power failure may have taken any part of it. */
+function mayHaveLostPages(
+  { fs, directory, unsyncedFirst = -1 }: ProducerRecoveryOptions,
+  segment: SegmentSpan,
+): boolean {
+  return segment.offsetEnd <= unsyncedFirst && !fs.exists(path.join(directory, indexFileName(segment.base)))
 }
 
 /** Notes a batch that is staged or found; batches without an idempotent producer are nothing to it. */

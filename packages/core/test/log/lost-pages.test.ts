@@ -1,9 +1,10 @@
 import path from 'node:path'
 import { expect, test } from 'vitest'
 import { Region } from '#core/format/region.js'
+import { writeState } from '#core/log/state-file.js'
 import { WalSegmentReader } from '#core/log/wal-reader.js'
 import { segmentFileName } from '#core/segment/segment-name.js'
-import { append, openPartition, readValues } from '../support/partition.js'
+import { append, appendSynced, openPartition, readValues } from '../support/partition.js'
 import { randomOf } from '../support/random.js'
 import { SimulatedDisk } from '../support/simulated-disk.js'
 import { WalFixture } from '../support/wal-fixture.js'
@@ -41,6 +42,21 @@ test.each([1000, 5])('strict opens an unsynced topic after any power failure, wi
     expect(readValues(DIRECTORY, log, fs), `seed ${seed}`).toEqual(VALUES.slice(0, log.offsetNext))
   }
   expect(refusedOtherwise).toBeGreaterThan(0)
+})
+
+test('strict opens an unsynced topic with idempotent producers whose power failed between a trim and a seal', () => {
+  for (let seed = 0; seed < 200; seed++) {
+    const { fs } = unsyncedLog(5)
+    fs.syncDirectory(DIRECTORY)
+    writeState(fs, DIRECTORY, { offsetFirst: 6 })
+    fs.losePower(randomOf(seed))
+    const open = () => openPartition(DIRECTORY, { fs, mayBeUnsynced: true, producersSince: 0 })
+    const log = open()
+    expect(log.offsetFirst, `seed ${seed}`).toBe(Math.min(6, log.offsetNext))
+    const offset = appendSynced(log, 'after')
+    log.close()
+    expect(open().offsetNext, `seed ${seed}`).toBe(offset + 1)
+  }
 })
 
 test.each([
