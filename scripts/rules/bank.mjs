@@ -14,6 +14,6 @@ export const BANK_RULES = [
   ofOracle(
     'a scheduled record is not early',
     ['log/schedule/delivery', '«nextMs > this.#port.clock.dateMs()»', 'nextMs > this.#port.clock.dateMs() + 100'],
-    ['log/schedule/delivery', 'firstDue(«this.#port.clock.dateMs()»', '1e15'],
+    ['log/schedule/delivery', 'firstDue(«nowMs»', '1e15'],
   ),
 ]

@@ -3,9 +3,12 @@
 import { foundIn } from './world-rule.mjs'
 
 const story = foundIn('@actors/schedule/scheduler', 'scheduling: ')
+const loss = foundIn('@actors/schedule/lost-tail', 'scheduling: ')
 const alarm = foundIn('@actors/due-index', 'scheduling: ')
 const cluster = foundIn('applications/scheduling', 'scheduling: ')
 const SEEDS = 'appends each record once'
+const LOSSES = 'through losses of the end'
+const RECONCILE = 'log/schedule/reconcile'
 const DELIVERY = 'log/schedule/delivery'
 const STORE = 'log/schedule/schedule-store'
 
@@ -17,7 +20,7 @@ export const SCHEDULING_RULES = [
     '«this.#clock.recheckMs ?? RECHECK_MS»',
     'Infinity',
   ]),
-  story(SEEDS, 'only what is due is appended', [DELIVERY, 'firstDue(«this.#port.clock.dateMs()»', '1e15']),
+  story(SEEDS, 'only what is due is appended', [DELIVERY, 'firstDue(«nowMs»', '1e15']),
   story(SEEDS, 'an open intent is settled by its sequences', [
     DELIVERY,
     '«writers[index].sequenceNext - sequence»',
@@ -71,7 +74,19 @@ export const SCHEDULING_RULES = [
   ]),
   story('frees a deleted', "a deleted topic's items are dropped", [
     DELIVERY,
-    'if («this.#pending !== undefined»)',
+    'if («(this.#pending ?? this.#progress) !== undefined»)',
+    'false',
+  ]),
+  loss(LOSSES, 'a sequence that a lost step has reused settles nothing', [
+    DELIVERY,
+    '«intent === this.#inherited»',
+    'false',
+  ]),
+  loss(LOSSES, 'a checkpoint has the sequences', ['log/schedule/schedule-state', '«new Map(sequences)»', 'new Map()']),
+  loss('counts equal records', 'a record stands for one item', [RECONCILE, 'item.isTaken = «true»', 'false']),
+  loss('history does not show', 'a producer that is ahead reveals a loss', [
+    DELIVERY,
+    'if («this.#isBehind»)',
     'false',
   ]),
   cluster('a backup has', 'a backup has the pending records', [

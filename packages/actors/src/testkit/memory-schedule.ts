@@ -18,6 +18,11 @@ export function memorySchedulerPort(log: MemoryLog): SchedulerPort {
         async append(records, sequenceFirst) {
           log.partition(place).appendRecords(records, { producerId: id, producerEpoch: epoch, sequenceFirst })
         },
+        ends: async () => log.partition(place).ends,
+        async read(from) {
+          const found = log.partition(place)
+          return { batches: found.read(from, Number.POSITIVE_INFINITY) ?? new Uint8Array(), next: found.ends.next }
+        },
         close() {},
       }
     },

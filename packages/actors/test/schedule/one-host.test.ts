@@ -1,5 +1,5 @@
 import { once } from 'node:events'
-import { readdirSync } from 'node:fs'
+import { cpSync, readdirSync, rmSync } from 'node:fs'
 import path from 'node:path'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { type OpenOptions, type Topic, Walrus } from '#actors/index.js'
@@ -30,6 +30,28 @@ describe('scheduled records on one host', () => {
     const { mails } = await open(directory)
     await untilPending(mails, 0)
     expect(await readValues(mails)).toEqual(Array.from({ length: count }, (_, number) => number))
+  })
+
+  test('are not appended again after the schedule alone was set back', async () => {
+    const [directory, earlier, later] = [temporaryDirectory(), temporaryDirectory(), temporaryDirectory()]
+    const { walrus, mails } = await open(directory)
+    const at = Date.now() + YEAR_MS
+    const options = [{}, {}, { key: '' }, { key: 'ada', headers: { n: 1 } }, { headers: {} }]
+    for (const each of options) await mails.schedule('due', { at, ...each })
+    await mails.schedule('pending', { at: at + YEAR_MS })
+    await walrus.backup(earlier)
+    const { now } = Date
+    const clock = vi.spyOn(Date, 'now').mockImplementation(() => now() + YEAR_MS)
+    onTestFinished(() => clock.mockRestore())
+    await untilPending(mails, 1)
+    await walrus.backup(later)
+    await walrus.close()
+    const scheduleIn = (backup: string): string => path.join(backup, 'default', '__walrus_scheduled')
+    rmSync(scheduleIn(later), { recursive: true })
+    cpSync(scheduleIn(earlier), scheduleIn(later), { recursive: true })
+    const restored = await open(later)
+    await untilPending(restored.mails, 1)
+    expect(await readValues(restored.mails)).toEqual(options.map(() => 'due'))
   })
 
   test('keep no process alive, and a read-only log refuses them', async () => {

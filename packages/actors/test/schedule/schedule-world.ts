@@ -1,7 +1,15 @@
 // The surroundings of a `Scheduler`, in memory and on virtual time. Each call takes a while, and may fail before, during or after its effect.
 
 import { setImmediate } from 'node:timers/promises'
-import { encodeBatch, stampBatch, type TopicConfig, WalrusError } from '@walrus-log/core'
+import {
+  encodeBatch,
+  type History,
+  producerIdOf,
+  stampBatch,
+  type TopicConfig,
+  WalrusError,
+  withEpoch,
+} from '@walrus-log/core'
 import { Scheduler } from '#actors/log/schedule/scheduler.js'
 import type { ScheduledRecord, ScheduleLog, SchedulerPort, TargetWriter } from '#actors/log/shared/schedule.js'
 import { TimerQueue } from '#actors/runtime/timer-queue.js'
@@ -9,6 +17,8 @@ import { seededRandom } from '#actors/testkit/random.js'
 
 export interface TargetPartition {
   records: { text: string; dateMs: number; dateMaxMs: number }[]
+  /** The scheduler's records, each batch followed by a copy that another producer has appended. */
+  batches: StoredBatch[]
   epoch: number
   isRefusing?: boolean
 }
@@ -17,6 +27,19 @@ interface StoredBatch {
   first: number
   next: number
   bytes: Uint8Array
+}
+
+function storedBatch(first: number, ...[records, origin]: Parameters<typeof encodeBatch>): StoredBatch {
+  const { region, length } = encodeBatch(records, origin)
+  stampBatch(region, 0, { baseOffset: first, acknowledgedOffset: 0, leaseEpoch: 0, segmentId: 0 })
+  return { first, next: first + records.length, bytes: region.u8.slice(0, length) }
+}
+
+/** What a replica has that stopped at some time. */
+export interface LogCopy {
+  first: number
+  next: number
+  batches: StoredBatch[]
 }
 
 export const SLACK_BYTES = 4096
@@ -44,6 +67,8 @@ export class ScheduleWorld {
   /** The latest date that the clock has shown. */
   dateMaxMs = 0
   readBytes = 0
+  targetReads = 0
+  #history: History = [{ id: 0, offset: 0 }]
   #skewMs = 1e6
   #lease = 0
   #first = 0
@@ -74,7 +99,7 @@ export class ScheduleWorld {
   }
 
   addPartitions(topic: string, count: number): void {
-    const added = Array.from({ length: count }, () => ({ records: [], epoch: 0 }))
+    const added = Array.from({ length: count }, () => ({ records: [], batches: [], epoch: 0 }))
     this.topics.set(topic, [...(this.topics.get(topic) ?? []), ...added])
   }
 
@@ -87,6 +112,20 @@ export class ScheduleWorld {
     const { scheduler: previous } = this
     this.timers.set(this.nowMs + zombieMs, () => void previous?.close())
     this.scheduler = new Scheduler(this.#port(++this.#lease))
+  }
+
+  copyLog(): LogCopy {
+    return { first: this.#first, next: this.#next, batches: [...this.batches] }
+  }
+
+  /** The log continues from the copy, and the topics keep their records. A rescue is a known loss, and an only replica's repair is not. */
+  loseTail({ first, next, batches }: LogCopy, isKnown = true): void {
+    this.#first = first
+    this.#next = next
+    this.batches = [...batches]
+    const id = this.#history.at(-1)!.id + 1
+    this.#history = withEpoch(this.#history, { id, offset: next, ...(isKnown && { leaderEpoch: id }) })
+    this.takeOver()
   }
 
   async pass(ms: number): Promise<void> {
@@ -143,7 +182,7 @@ export class ScheduleWorld {
           return partitions === undefined ? undefined : ({ name: topic, partitions, owner } as TopicConfig)
         }),
       openLog: () => this.#call(() => this.#openLog(lease)),
-      openWriter: ({ topic }, partition) => this.#call(() => this.#openWriter(topic, partition)),
+      openWriter: ({ topic }, partition, name) => this.#call(() => this.#openWriter(topic, partition, name)),
     }
   }
 
@@ -152,8 +191,12 @@ export class ScheduleWorld {
       if (lease !== this.#lease) throw new Error('the lease is over')
     }
     requireLease()
+    const history = this.#history
+    const requireHistory = (): void => {
+      if (history !== this.#history) throw new Error('the replica is lost')
+    }
     return {
-      history: [{ id: 0, offset: 0 }],
+      history,
       first: this.#first,
       next: this.#next,
       append: (batches) =>
@@ -167,6 +210,7 @@ export class ScheduleWorld {
         }),
       read: (from, bytesMax) =>
         this.#call(() => {
+          requireHistory()
           if (from < this.#first) throw new Error(`offset ${from} is trimmed`)
           const found = this.batches.filter(({ next }) => next > from).slice(0, 1 + this.below(bytesMax / 8192))
           const damage = found.findIndex(({ first, next }) => [...this.damaged].some((at) => at >= first && at < next))
@@ -178,6 +222,7 @@ export class ScheduleWorld {
         }),
       trim: (before) =>
         this.#call(() => {
+          requireHistory()
           this.#first = Math.max(this.#first, before)
           this.batches = this.batches.filter(({ next }) => next > before)
         }),
@@ -188,32 +233,41 @@ export class ScheduleWorld {
   #store(values: Uint8Array[]): void {
     const origin = { producerId: 1, producerEpoch: 0, sequenceFirst: 0, timestampMs: 0 }
     const records = values.map((value) => ({ value }))
-    const { region, length } = encodeBatch(records, origin)
-    stampBatch(region, 0, { baseOffset: this.#next, acknowledgedOffset: 0, leaseEpoch: 0, segmentId: 0 })
-    this.batches.push({ first: this.#next, next: this.#next + values.length, bytes: region.u8.slice(0, length) })
+    this.batches.push(storedBatch(this.#next, records, origin))
     this.#next += values.length
   }
 
-  #openWriter(topic: string, index: number): TargetWriter {
+  #openWriter(topic: string, index: number, name: string): TargetWriter {
     const partition = this.topics.get(topic)![index]
     const epoch = ++partition.epoch
     this.writers.openMax = Math.max(this.writers.openMax, ++this.writers.open)
-    const store = (records: readonly ScheduledRecord[], sequence: number): boolean => {
+    const end = (): number => partition.batches.at(-1)?.next ?? 0
+    const store = (records: readonly ScheduledRecord[], sequence: number, timestampMs: number): boolean => {
       if (epoch !== partition.epoch || sequence !== partition.records.length || this.refusing.has(topic)) return false
       if (partition.isRefusing) return false
       const dateMs = this.dateMs()
       for (const { value } of records)
         partition.records.push({ text: Buffer.from(value!).toString().trim(), dateMs, dateMaxMs: this.dateMaxMs })
+      const origin = { producerEpoch: epoch, sequenceFirst: sequence, timestampMs }
+      for (const producerId of records.length > 0 ? [producerIdOf(name), 1] : [])
+        partition.batches.push(storedBatch(end(), records, { ...origin, producerId }))
       return true
     }
     return {
       sequenceFirst: partition.records.length,
-      append: (records, sequence) =>
+      ends: () => this.#call(() => ({ first: partition.batches[0]?.first ?? 0, next: end() })),
+      read: (from) =>
         this.#call(() => {
-          if (!this.#isFaulty() && store(records, sequence)) return
+          this.targetReads++
+          const found = partition.batches.filter(({ next }) => next > from).slice(0, 1 + this.below(32))
+          return { batches: Buffer.concat(found.map(({ bytes }) => bytes)), next: found.at(-1)!.next }
+        }),
+      append: (records, sequence, timestampMs) =>
+        this.#call(() => {
+          if (!this.#isFaulty() && store(records, sequence, timestampMs)) return
           // The first few may arrive long after the call has failed.
           const some = records.slice(0, this.below(records.length + 1))
-          this.timers.set(this.nowMs + this.below(2) * this.below(100), () => void store(some, sequence))
+          this.timers.set(this.nowMs + this.below(2) * this.below(100), () => void store(some, sequence, timestampMs))
           throw new Error('a simulated fault')
         }),
       close: () => void this.writers.open--,

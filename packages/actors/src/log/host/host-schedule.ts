@@ -2,6 +2,7 @@ import { existsSync } from 'node:fs'
 import path from 'node:path'
 import {
   type History,
+  READ_CHUNK_BYTES,
   type ReadPosition,
   SCHEDULE_TOPIC,
   SCHEDULE_TOPIC_REQUEST,
@@ -191,12 +192,23 @@ export class HostSchedule {
     })
     // The scheduler forgets what is acknowledged. A scratch directory has no disk to rely on.
     const durability = client.memory.isScratch ? undefined : 'disk'
+    const { slot, directory } = place.partitions[partition]
+    const shared = new SharedPartition(client.memory, slot)
+    let last: ReadPosition | undefined
     return {
       sequenceFirst: producer.lastSequence + 1,
-      async append(records) {
+      ends: async () => ({ first: shared.firstOffset, next: shared.localOffset }),
+      async read(from) {
+        const near = last?.offset === from ? last : undefined
+        const request = { directory, from, bytesMax: READ_CHUNK_BYTES, into: undefined, end: shared.local, near }
+        const { batches, positions } = await pool.store.readBatches(request)
+        last = positions.at(-1)!
+        return { batches, next: last.offset }
+      },
+      async append(records, _sequence, timestamp) {
         try {
           for (const { key, headers, value } of records) {
-            const options = { key, headers: headers && EncodedHeaders.of(headers), durability } as const
+            const options = { key, headers: headers && EncodedHeaders.of(headers), timestamp, durability } as const
             while (!producer.send(value, options)) await producer.ready()
           }
           await producer.flush()

@@ -1,9 +1,10 @@
-import { backoffMs, epochAt, inOrder, SCHEDULE_TOPIC, WalrusError } from '@walrus-log/core'
+import { backoffMs, epochAt, inOrder, isDivergence, SCHEDULE_TOPIC, WalrusError } from '@walrus-log/core'
 import { DueAlarm } from '../../runtime/due-alarm.js'
 import { partitionOfKey } from '../append/partitioner.js'
 import { type ScheduledRecord, type SchedulerPort, type ScheduleTarget, scheduleId } from '../shared/schedule.js'
+import { appendedFrom, Candidates, countConfirmed } from './reconcile.js'
 import { type IntentPart, itemBytes } from './schedule-format.js'
-import { keyOf, type Pending } from './schedule-state.js'
+import { keyOf, type Pending, type Progress } from './schedule-state.js'
 import { isDamage, type ScheduleStore } from './schedule-store.js'
 import type { OpenWriter, WriterPool } from './writer-pool.js'
 
@@ -33,6 +34,9 @@ interface DueItem {
  * sequences tell which items they have. The others stay pending. A scheduler that was replaced may open a producer too, but
  * cannot store an intent, and so appends nothing with it.
  *
+ * If the schedule's log has lost its end, the topic has records that no entry accounts for. They are matched with the pending items
+ * before anything else is appended: see `reconcile.ts`.
+ *
  * Steps and cancellations run one after the other. Each topic has its own `Delivery`, so a topic that refuses holds up no other.
  */
 export class Delivery {
@@ -51,6 +55,10 @@ export class Delivery {
   /** Entities or a journal have taken the topic over, so its items are held back. */
   #isOwned = false
   #isStopped = false
+  /** The intent that an earlier scheduler has left open. The log may have lost what followed it. */
+  readonly #inherited: IntentPart[] | undefined
+  /** A producer has turned out to be ahead of the log. Not every loss is in the log's history. */
+  #isBehind = false
 
   constructor(
     port: SchedulerPort,
@@ -64,11 +72,27 @@ export class Delivery {
     this.#writers = writers
     this.#target = target
     this.#onDropped = onDropped
+    this.#inherited = this.#pending?.intent
     this.#alarm = new DueAlarm(port.clock, () => this.wake())
   }
 
   get #pending(): Pending | undefined {
     return this.#store.state.targets.get(keyOf(this.#target))
+  }
+
+  get #progress(): Progress | undefined {
+    return this.#store.state.progress.get(keyOf(this.#target))
+  }
+
+  /** Whether the topic may have pending items already. */
+  get #isInDoubt(): boolean {
+    if (this.#pending === undefined) return false
+    const lossAt = this.#store.history.findLast(isDivergence)?.offset ?? -1
+    return this.#isBehind || lossAt > (this.#progress?.reconciledAt ?? -1)
+  }
+
+  #isAhead({ partition, sequenceNext }: OpenWriter): boolean {
+    return sequenceNext > (this.#progress?.sequences.get(partition) ?? 0)
   }
 
   /** Finds out whether the topic was deleted, and drops its items if so. */
@@ -107,28 +131,34 @@ export class Delivery {
     this.#isCheckDue = false
     const config = await this.#port.configOf(target)
     if (config === undefined) {
-      if (this.#pending !== undefined) await this.#store.write({ type: 'dropped', target })
+      if ((this.#pending ?? this.#progress) !== undefined) await this.#store.write({ type: 'dropped', target })
       this.#writers.forget(target)
       return this.#onDropped()
     }
     await this.#settle()
     this.#isOwned = config.owner != null
     if (this.#isOwned) return this.#reportOwned()
-    const shares = byPartition(await this.#readDue(config.partitions), this.#writers)
+    if (this.#isInDoubt) await this.#reconcile(config.partitions)
+    const nowMs = this.#port.clock.dateMs()
+    const shares = byPartition(await this.#readDue(config.partitions, nowMs), this.#writers)
     if (shares.length === 0) return
     await this.#withWriters(shares, async (writers) => {
+      this.#isBehind = writers.some((writer) => this.#isAhead(writer))
+      if (this.#isBehind) return
       const parts = shares.map(({ partition, ids, records }, index): IntentPart => {
         return { partition, sequence: writers[index].sequenceNext, ids, bytes: records.map(itemBytes) }
       })
       await this.#store.write({ type: 'intent', target, parts })
-      await all(shares.map(({ records }, index) => writers[index].writer.append(records, parts[index].sequence)))
+      // No record is dated before its due time, even if the clock has just gone back.
+      const dateMs = Math.max(nowMs, this.#port.clock.dateMs())
+      await all(shares.map(({ records }, at) => writers[at].writer.append(records, parts[at].sequence, dateMs)))
       for (const [index, { ids }] of parts.entries()) writers[index].sequenceNext += ids.length
       await this.#store.write({ type: 'appended', target, counts: parts.map(({ ids }) => ids.length) })
     })
   }
 
   /** The first items that are due, in order. Damaged ones are reported and postponed. */
-  async #readDue(partitions: number): Promise<DueItem[]> {
+  async #readDue(partitions: number, nowMs: number): Promise<DueItem[]> {
     const items: DueItem[] = []
     const pending = this.#pending
     if (pending === undefined) return items
@@ -136,7 +166,7 @@ export class Delivery {
     const damaged: number[] = []
     let cause: unknown
     let bytes = 0
-    for (const id of pending.firstDue(this.#port.clock.dateMs(), STEP_ITEMS_MAX)) {
+    for (const id of pending.firstDue(nowMs, STEP_ITEMS_MAX)) {
       let record: ScheduledRecord | undefined
       try {
         record = await read(id)
@@ -148,10 +178,7 @@ export class Delivery {
         damaged.push(id)
         continue
       }
-      const { key } = record
-      const chosen = record.partition ?? pending.retries.get(id)
-      const partition = chosen ?? (key === null ? spread(id, partitions) : partitionOfKey(key, partitions))
-      items.push({ id, partition, record })
+      items.push({ id, partition: partitionOf(pending, id, record, partitions), record })
       bytes += itemBytes(record)
       if (bytes >= STEP_BYTES) break
     }
@@ -165,14 +192,66 @@ export class Delivery {
 
   /** Finds out what became of an intent that is still open. Its writers were discarded, so they are opened again. */
   async #settle(): Promise<void> {
-    const intent = this.#pending?.intent ?? []
-    if (intent.length === 0) return
-    await this.#withWriters(intent, (writers) => {
+    const pending = this.#pending
+    if (pending === undefined || pending.intent.length === 0) return
+    const { intent } = pending
+    await this.#withWriters(intent, async (writers) => {
       const counts = intent.map(({ sequence, ids }, index) =>
         Math.min(Math.max(writers[index].sequenceNext - sequence, 0), ids.length),
       )
-      return this.#store.write({ type: 'appended', target: this.#target, counts })
+      if (intent === this.#inherited) {
+        const read = this.#store.reader(pending)
+        for (const [at, part] of intent.entries())
+          counts[at] = await countConfirmed(writers[at], part, counts[at], read)
+      }
+      await this.#store.write({ type: 'appended', target: this.#target, counts })
+      this.#isBehind ||= writers.some((writer) => this.#isAhead(writer))
     })
+  }
+
+  /** Removes the pending items that the topic has already, and stores the sequences of all its partitions. No intent may be open. */
+  async #reconcile(partitions: number): Promise<void> {
+    const pending = this.#pending!
+    const { history, state } = this.#store
+    const candidates = new Candidates(pending, history.at(-1)!.offset, this.#store.reader(pending), (id, record) =>
+      (record.partition ?? record.key) === null && partitions > 1
+        ? undefined
+        : partitionOf(pending, id, record, partitions),
+    )
+    const ends: IntentPart[] = []
+    for (let partition = 0; partition < partitions; partition++) {
+      await this.#withWriters([{ partition }], async ([writer]) => {
+        ends.push({ partition, sequence: writer.sequenceNext, ids: [], bytes: [] })
+        if (candidates.isEmpty) return
+        const known = this.#progress?.sequences.get(partition)
+        const sinceMs = known === undefined ? state.progressSinceMs : undefined
+        let unread = writer.sequenceNext - (known ?? writer.sequenceNext)
+        for await (const records of appendedFrom(writer, known ?? 0, sinceMs)) {
+          unread -= records.length
+          const part: IntentPart = { partition, sequence: 0, ids: [], bytes: [] }
+          for (const record of records) {
+            const item = await candidates.take(partition, record)
+            if (item === undefined) continue
+            part.ids.push(item.id)
+            part.bytes.push(item.bytes)
+            // The part ends after this record, so no later attempt counts it again.
+            part.sequence = record.sequence + 1 - part.ids.length
+          }
+          if (part.ids.length > 0) await this.#storeFound([part], 'some')
+        }
+        if (unread > 0) this.#reportUnread(partition, unread)
+      })
+    }
+    await this.#storeFound(ends, 'all')
+    this.#isBehind = false
+  }
+
+  async #storeFound(parts: IntentPart[], found: 'some' | 'all'): Promise<void> {
+    const target = this.#target
+    await all([
+      this.#store.write({ type: 'intent', target, parts, found }),
+      this.#store.write({ type: 'appended', target, counts: parts.map(({ ids }) => ids.length) }),
+    ])
   }
 
   /** After a failure all the writers are closed, so a delivery that waits for its retry holds none. */
@@ -202,6 +281,11 @@ export class Delivery {
     this.#report(new WalrusError('TOPIC_MISMATCH', message))
   }
 
+  #reportUnread(partition: number, count: number): void {
+    const message = `${SCHEDULE_TOPIC} has lost track of ${count} records that partition ${partition} no longer has because of trimming, compaction or damage; they may be appended again`
+    this.#report(new WalrusError('OFFSET_OUT_OF_RANGE', message))
+  }
+
   #report(error: Error): void {
     this.#port.onFailed(`appending scheduled records to topic ${this.#target.topic}`, error)
   }
@@ -211,6 +295,11 @@ export class Delivery {
     return this.#inOrder(async () => {
       const distinct = new Set(ids)
       if (this.#pending?.intent.some((part) => part.ids.some((id) => distinct.has(id)))) await this.#settle()
+      const config = this.#isInDoubt ? await this.#port.configOf(this.#target) : undefined
+      if (config !== undefined && config.owner == null) {
+        await this.#settle()
+        if (this.#isInDoubt) await this.#reconcile(config.partitions)
+      }
       const pending = this.#pending
       let bytes = 0
       if (pending !== undefined) {
@@ -251,6 +340,11 @@ function byPartition(items: readonly DueItem[], { room }: WriterPool): Share[] {
     shares.get(partition)!.records.push(record)
   }
   return [...shares.values()]
+}
+
+function partitionOf(pending: Pending, id: number, { key, partition }: ScheduledRecord, partitions: number): number {
+  const chosen = partition ?? pending.retries.get(id)
+  return chosen ?? (key === null ? spread(id, partitions) : partitionOfKey(key, partitions))
 }
 
 /** Ids often rise in equal steps, so a remainder alone would leave out partitions. */

@@ -54,7 +54,16 @@ export type Change =
       /** Those of the new items, less those of the cancelled ones. */
       bytes: number
     }
-  | { type: 'intent'; target: ScheduleTarget; parts: IntentPart[] }
+  | {
+      type: 'intent'
+      target: ScheduleTarget
+      parts: IntentPart[]
+      /**
+       * The items were found in the target, so the intent ends at once. `all`: no partition has further ones. Earlier releases ignore
+       * this, and get the same result from the `appended` that follows.
+       */
+      found?: 'some' | 'all'
+    }
   /** Ends the intent. `counts`: how many items of each part were appended. */
   | { type: 'appended'; target: ScheduleTarget; counts: number[] }
   | { type: 'dropped'; target: ScheduleTarget }
@@ -63,7 +72,15 @@ export type Change =
 
 /** A checkpoint is the whole state, from a `begin` to an `end`. */
 export type CheckpointPart =
-  | { type: 'begin'; logBytes: number; cleanedTo: number; receipts: [client: string, receipt: Receipt][] }
+  | {
+      type: 'begin'
+      logBytes: number
+      cleanedTo: number
+      receipts: [client: string, receipt: Receipt][]
+      /** See `ScheduleState.progress` and `progressSinceMs`. Earlier releases have neither. */
+      progress?: [target: ScheduleTarget, reconciledAt: number, sequences: [partition: number, next: number][]][]
+      progressSinceMs?: number
+    }
   | {
       type: 'target'
       target: ScheduleTarget

@@ -57,10 +57,23 @@ export class Pending {
   }
 }
 
+/** How far the log knows the scheduler's producers in one topic to have come. It outlasts the topic's items. */
+export interface Progress {
+  readonly target: ScheduleTarget
+  /** By partition: the next sequence, or the first one of the open intent. */
+  readonly sequences: Map<number, number>
+  /** The offset of the entry that ended the last comparison with the topic; -1 if there was none. */
+  reconciledAt: number
+}
+
 /** What the entries of the schedule's log add up to. Pure: the same entries give the same state, live and in a replay. */
 export class ScheduleState {
   /** By `keyOf`. Only those that have items. */
   readonly targets = new Map<string, Pending>()
+  /** By `keyOf`, until the target is deleted. */
+  readonly progress = new Map<string, Progress>()
+  /** A partition without a sequence in `progress` has had no append since then. Checkpoints of earlier releases omit the sequences. */
+  progressSinceMs = Number.NEGATIVE_INFINITY
   /** By `clientKeyOf`, the oldest first. */
   receipts = new Map<string, Receipt>()
   /** No pending item is stored below it. */
@@ -78,6 +91,7 @@ export class ScheduleState {
     let bytes = NAMED_BYTES * this.receipts.size
     for (const { due, offsets } of this.targets.values())
       bytes += NAMED_BYTES + INDEXED_BYTES * (due.size + offsets.size)
+    for (const { sequences } of this.progress.values()) bytes += NAMED_BYTES + INDEXED_BYTES * sequences.size
     return bytes
   }
 
@@ -86,15 +100,35 @@ export class ScheduleState {
     if (change.type === 'moved') return this.#move(change, offset)
     const pending = this.#pending(change.target)
     if (change.type === 'request') this.#request(pending, change, offset)
-    else if (change.type === 'intent') pending.intent = change.parts
-    else if (change.type === 'appended') {
-      for (const [part, { partition, ids, bytes }] of pending.intent.entries()) {
-        for (let at = 0; at < change.counts[part]; at++) if (pending.remove(ids[at])) pending.bytes -= bytes[at]
-        for (const id of ids.slice(change.counts[part])) pending.retries.set(id, partition)
-      }
-      pending.intent = []
-    }
+    else if (change.type === 'intent') this.#beginIntent(pending, change, offset)
+    else if (change.type === 'appended') this.#endIntent(pending, change.counts)
+    else this.progress.delete(keyOf(change.target))
     if (change.type === 'dropped' || pending.due.size === 0) this.targets.delete(keyOf(change.target))
+  }
+
+  #beginIntent(pending: Pending, { parts, found }: Extract<Change, { type: 'intent' }>, offset: number): void {
+    const progress = this.#progress(pending.target)
+    pending.intent = parts
+    for (const { partition, sequence } of parts) progress.sequences.set(partition, sequence)
+    if (found === undefined) return
+    const counts = parts.map(({ ids }) => ids.length)
+    this.#endIntent(pending, counts)
+    if (found === 'all') progress.reconciledAt = offset
+  }
+
+  #endIntent(pending: Pending, counts: readonly number[]): void {
+    for (const [part, { partition, sequence, ids, bytes }] of pending.intent.entries()) {
+      for (let at = 0; at < counts[part]; at++) if (pending.remove(ids[at])) pending.bytes -= bytes[at]
+      for (const id of ids.slice(counts[part])) pending.retries.set(id, partition)
+      this.#progress(pending.target).sequences.set(partition, sequence + counts[part])
+    }
+    pending.intent = []
+  }
+
+  #progress(target: ScheduleTarget): Progress {
+    const key = keyOf(target)
+    if (!this.progress.has(key)) this.progress.set(key, { target, sequences: new Map(), reconciledAt: -1 })
+    return this.progress.get(key)!
   }
 
   #request(pending: Pending, change: Extract<Change, { type: 'request' }>, offset: number): void {
@@ -102,6 +136,7 @@ export class ScheduleState {
     for (const [index, dueMs] of change.dueMs.entries()) pending.due.set(firstId + index, dueMs)
     const cancelled = change.cancels.map((id) => pending.remove(id))
     pending.bytes += change.bytes
+    if (this.progressSinceMs === Number.POSITIVE_INFINITY) this.progressSinceMs = change.dateMs ?? this.progressSinceMs
     const client = clientKeyOf(change.target, change.client)
     this.receipts.delete(client)
     this.receipts.set(client, { request: change.request, firstId, cancelled, dateMs: change.dateMs })
@@ -151,7 +186,14 @@ export class ScheduleState {
 
   /** All but the `end`. Nothing may be applied before the last part is taken. */
   *checkpoint(): Generator<CheckpointPart> {
-    yield { type: 'begin', logBytes: this.logBytes, cleanedTo: this.cleanedTo, receipts: [...this.receipts] }
+    yield {
+      type: 'begin',
+      logBytes: this.logBytes,
+      cleanedTo: this.cleanedTo,
+      receipts: [...this.receipts],
+      progress: Array.from(this.progress.values(), (each) => [each.target, each.reconciledAt, [...each.sequences]]),
+      progressSinceMs: this.progressSinceMs,
+    }
     for (const pending of this.targets.values()) {
       const { target, bytes, intent } = pending
       const retries = [...pending.retries]
@@ -170,6 +212,9 @@ export class ScheduleState {
       this.logBytes = part.logBytes
       this.cleanedTo = part.cleanedTo
       this.receipts = new Map(part.receipts)
+      for (const [target, reconciledAt, sequences] of part.progress ?? [])
+        this.progress.set(keyOf(target), { target, reconciledAt, sequences: new Map(sequences) })
+      this.progressSinceMs = part.progressSinceMs ?? Number.POSITIVE_INFINITY
       return
     }
     const pending = this.#pending(part.target)

@@ -116,7 +116,9 @@ export class Scheduler {
     opening.then(
       (store) => {
         if (this.#isClosed) return
-        for (const { target } of store.state.targets.values()) this.#deliveryOf(store, target).check()
+        const { targets, progress } = store.state
+        for (const { target } of new Map<string, { target: ScheduleTarget }>([...progress, ...targets]).values())
+          this.#deliveryOf(store, target).check()
         store.maintain()
       },
       (error) => this.#failed(error),

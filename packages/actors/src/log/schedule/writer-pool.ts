@@ -5,6 +5,8 @@ import { keyOf } from './schedule-state.js'
 /** Where the port limits the writers, one that has not been used for this long is closed. */
 const IDLE_MS = 10_000
 
+export const producerNameOf = (partition: number): string => `${SCHEDULE_TOPIC}/${partition}`
+
 export interface OpenWriter {
   /** Its target's `keyOf`. */
   readonly target: string
@@ -50,7 +52,7 @@ export class WriterPool {
     }
     this.#evict()
     try {
-      const writer = await this.#port.openWriter(target, partition, `${SCHEDULE_TOPIC}/${partition}`)
+      const writer = await this.#port.openWriter(target, partition, producerNameOf(partition))
       return { target: keyOf(target), partition, writer, sequenceNext: writer.sequenceFirst }
     } catch (error) {
       this.#taken--

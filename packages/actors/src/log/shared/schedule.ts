@@ -90,7 +90,11 @@ export interface TargetWriter {
   /** The sequence after the last one that the partition had when this producer fenced its predecessors. */
   readonly sequenceFirst: number
   /** Resolves when the records are synced, whatever the topic's durability. If it rejects, the first few may be stored. */
-  append(records: readonly ScheduledRecord[], sequence: number): Promise<void>
+  append(records: readonly ScheduledRecord[], sequence: number, timestampMs: number): Promise<void>
+  /** Where the partition begins and ends. It has all that the producer's predecessors have appended. */
+  ends(): Promise<{ first: number; next: number }>
+  /** Whole batches of the partition, which may begin before `from`, and the offset to go on from. */
+  read(from: number): Promise<{ batches: Uint8Array; next: number }>
   close(): void
 }
 

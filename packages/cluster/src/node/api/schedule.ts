@@ -30,6 +30,8 @@ import type { Quorum } from '../quorum.js'
 import type { Replicas } from '../replicas.js'
 import { type Topics, topicDeleted } from '../topics.js'
 import { refusal } from './appends.js'
+import type { ProduceApi } from './produce.js'
+import type { TextApi } from './text.js'
 
 type LeaderCalls = Pick<Remote<NodeCalls>, 'scheduleHere' | 'openProducer' | 'append'>
 
@@ -38,7 +40,15 @@ export interface ScheduleApiOptions {
   node: number
   majority: Quorum
   /** Looked up with each call, because some of them start later. */
-  parts: { catalog: Catalog; topics: Topics; copies: Replicas; links: Links; backup: { writes: LeaderCalls } }
+  parts: {
+    catalog: Catalog
+    topics: Topics
+    copies: Replicas
+    links: Links
+    backup: { writes: LeaderCalls }
+    programs: ProduceApi
+    door: TextApi
+  }
   onFailed: (partition: string, message: string) => void
 }
 
@@ -101,9 +111,14 @@ export class ScheduleApi {
 
   #leaderOf(partition: string): LeaderCalls {
     const { node, parts } = this.#options
-    const lease = parts.catalog.chains.get(partition)?.at(-1)
+    const holder = this.#holderOf(partition)
+    return holder === node ? parts.backup.writes : parts.links.to(holder, CALL_MS, true)
+  }
+
+  #holderOf(partition: string): number {
+    const lease = this.#options.parts.catalog.chains.get(partition)?.at(-1)
     if (lease === undefined) throw refusal(partition, 'not-holder')
-    return lease.holder === node ? parts.backup.writes : parts.links.to(lease.holder, CALL_MS, true)
+    return lease.holder
   }
 
   #here(): Scheduler {
@@ -199,7 +214,7 @@ export class ScheduleApi {
   }
 
   async #openWriter(target: ScheduleTarget, index: number, name: string): Promise<TargetWriter> {
-    const { machine, parts } = this.#options
+    const { node, parts } = this.#options
     // The key names this topic only as long as no later one has the name.
     if (parts.catalog.topics.get(target.topic)?.createdMs !== target.createdMs)
       throw topicDeleted(partitionKey(target.topic, index))
@@ -208,8 +223,17 @@ export class ScheduleApi {
     const { epoch, lastSequence } = await this.#leaderOf(partition).openProducer(partition, producerId, 1)
     return {
       sequenceFirst: lastSequence + 1,
-      append: async (records, sequenceFirst) => {
-        const origin = { producerId, producerEpoch: epoch, sequenceFirst, timestampMs: machine.dateMs() }
+      ends: async () => {
+        const holder = this.#holderOf(partition)
+        return (holder === node ? parts.programs.methods : parts.links.to(holder, CALL_MS)).ends(partition, null)
+      },
+      read: async (from) => {
+        const batches = await parts.door.at(this.#holderOf(partition)).read(partition, from)
+        if (batches === null) throw refusal(partition, 'not-holder')
+        return { batches: batches.bytes, next: batches.next }
+      },
+      append: async (records, sequenceFirst, timestampMs) => {
+        const origin = { producerId, producerEpoch: epoch, sequenceFirst, timestampMs }
         await this.#leaderOf(partition).append(partition, { batch: batchOf(records, origin) })
       },
       close() {},

@@ -1,0 +1,199 @@
+// Finds out which pending items a target already has, after the schedule's log has lost the entries that said so.
+//
+// The state knows the sequence that each of the scheduler's producers should have reached. Records with later sequences were appended
+// by steps that the log has lost. They carry no id, so they are matched with pending items by content and time, one record for one item.
+
+import { createHash } from 'node:crypto'
+import {
+  batchBaseOffset,
+  batchLength,
+  batchProducerId,
+  batchRecordOffset,
+  batchSequenceFirst,
+  decodeRecords,
+  producerIdOf,
+  Region,
+} from '@walrus-log/core'
+import type { ScheduledRecord } from '../shared/schedule.js'
+import { type IntentPart, itemBytes } from './schedule-format.js'
+import type { Pending } from './schedule-state.js'
+import { type ItemReader, isDamage } from './schedule-store.js'
+import { type OpenWriter, producerNameOf } from './writer-pool.js'
+
+/** The search for a sequence begins this many offsets before the partition's end, and doubles the distance. */
+const SPAN_MIN = 16
+
+/** A record of the scheduler's producer in a target. */
+export interface AppendedRecord {
+  sequence: number
+  timestampMs: number
+  digest: string
+}
+
+function digestOf({ key, headers, value }: Omit<ScheduledRecord, 'partition'>): string {
+  const hash = createHash('sha256')
+  for (const part of [key, headers, value]) hash.update(`${part?.length}:`).update(part ?? '')
+  return hash.digest('base64')
+}
+
+/** The producer's records from offset `from` to about `end`, one read at a time. Leaves out what is trimmed or damaged. */
+async function* scan({ writer, partition }: OpenWriter, from: number, end: number): AsyncGenerator<AppendedRecord[]> {
+  const producerId = producerIdOf(producerNameOf(partition))
+  for (let offset = from, skip = 1; offset < end; ) {
+    const read = await writer.read(offset).catch((error) => {
+      if (!isDamage(error)) throw error
+    })
+    if (read === undefined) {
+      offset += skip
+      skip *= 2
+      continue
+    }
+    const region = Region.allocate(read.batches.length)
+    region.u8.set(read.batches)
+    const records: AppendedRecord[] = []
+    for (let at = 0; at < read.batches.length; at += batchLength(region, at)) {
+      if (batchProducerId(region, at) !== producerId) continue
+      const shift = batchSequenceFirst(region, at) - batchBaseOffset(region, at)
+      for (const [index, record] of decodeRecords(region, at).entries()) {
+        const place = batchRecordOffset(region, at, index)
+        if (place >= offset)
+          records.push({ sequence: place + shift, timestampMs: record.timestamp, digest: digestOf(record) })
+      }
+    }
+    if (records.length > 0) yield records
+    offset = Math.max(read.next, offset + 1)
+    skip = 1
+  }
+}
+
+/**
+ * The producer's records from that sequence on, without those older than `sinceMs`. If the partition still has the first of them, the
+ * reads stay within twice its distance from the end.
+ */
+export async function* appendedFrom(
+  open: OpenWriter,
+  sequence: number,
+  sinceMs = Number.NEGATIVE_INFINITY,
+): AsyncGenerator<AppendedRecord[]> {
+  if (sequence >= open.sequenceNext || sinceMs === Number.POSITIVE_INFINITY) return
+  const { first, next } = await open.writer.ends()
+  let from = next
+  for (let span = SPAN_MIN; from > first; span *= 2) {
+    const end = from
+    from = Math.max(next - span, first)
+    const { done, value } = await scan(open, from, end).next()
+    if (!done && (value[0].sequence <= sequence || value[0].timestampMs < sinceMs)) break
+  }
+  for await (const records of scan(open, from, next)) {
+    yield records.filter((record) => record.sequence >= sequence && record.timestampMs >= sinceMs)
+    if (records.at(-1)!.sequence + 1 >= open.sequenceNext) return
+  }
+}
+
+/**
+ * How many of the first `count` items of an intent really have its sequences. A lost step may have given those to other items. The
+ * sequence decides alone where the record or the item cannot be read any more.
+ */
+export async function countConfirmed(
+  open: OpenWriter,
+  { sequence, ids }: IntentPart,
+  count: number,
+  read: ItemReader,
+): Promise<number> {
+  for await (const records of appendedFrom(open, sequence)) {
+    for (const record of records) {
+      const index = record.sequence - sequence
+      if (index >= count) return count
+      const item = await unlessDamaged(read(ids[index]))
+      if (item !== undefined && digestOf(item) !== record.digest) return index
+    }
+  }
+  return count
+}
+
+const unlessDamaged = <Item>(reading: Promise<Item>): Promise<Item | undefined> =>
+  reading.catch((error) => (isDamage(error) ? undefined : Promise.reject(error)))
+
+export interface Candidate {
+  id: number
+  dueMs: number
+  /** See `itemBytes`. */
+  bytes: number
+  isTaken: boolean
+}
+
+/** Undefined: the item may have gone to any partition. */
+type PartitionOf = (id: number, record: ScheduledRecord) => number | undefined
+
+/** The pending items that a lost step may have appended. An item is read only once a record is at least as late as its due time. */
+export class Candidates {
+  /** The last to fall due first. */
+  readonly #unread: Candidate[]
+  /** By partition and digest, in the order of delivery. Those before `at` are taken. */
+  readonly #queues = new Map<string, { items: Candidate[]; at: number }>()
+  /** By digest, in the same order: those that name no partition. The topic may have grown since they were appended. */
+  readonly #movable = new Map<string, Candidate[]>()
+  readonly #read: ItemReader
+  readonly #partitionOf: PartitionOf
+  readonly isEmpty: boolean
+
+  /** Items from `idEnd` on were scheduled after the loss. */
+  constructor(pending: Pending, idEnd: number, read: ItemReader, partitionOf: PartitionOf) {
+    const { ids, dueMs } = pending.due.items()
+    this.#unread = Array.from(ids, (id, at) => ({ id, dueMs: dueMs[at], bytes: 0, isTaken: false }))
+      .filter(({ id }) => id < idEnd)
+      .sort((one, other) => other.dueMs - one.dueMs || other.id - one.id)
+    this.isEmpty = this.#unread.length === 0
+    this.#read = read
+    this.#partitionOf = partitionOf
+  }
+
+  /** The item that the record stands for, if any. */
+  async take(partition: number, { digest, timestampMs }: AppendedRecord): Promise<Candidate | undefined> {
+    while (this.#unread.length > 0 && this.#unread.at(-1)!.dueMs <= timestampMs) await this.#index(this.#unread.pop()!)
+    const item = this.#firstIn(`${partition} ${digest}`, timestampMs) ?? this.#lastMovable(digest, timestampMs)
+    if (item !== undefined) item.isTaken = true
+    return item
+  }
+
+  /** A partition gets its items in order. */
+  #firstIn(key: string, timestampMs: number): Candidate | undefined {
+    const queue = this.#queues.get(key)
+    if (queue === undefined) return undefined
+    while (queue.items[queue.at]?.isTaken) queue.at++
+    const item = queue.items.at(queue.at)
+    return item !== undefined && item.dueMs <= timestampMs ? item : undefined
+  }
+
+  /** The last one that was due, because another partition may have an earlier record that needs the first. */
+  #lastMovable(digest: string, timestampMs: number): Candidate | undefined {
+    const items = this.#movable.get(digest) ?? []
+    let end = 0
+    for (let high = items.length; end < high; ) {
+      const middle = (end + high) >>> 1
+      if (items[middle].dueMs <= timestampMs) end = middle + 1
+      else high = middle
+    }
+    while (end > 0) {
+      const [item] = items.splice(--end, 1)
+      if (!item.isTaken) return item
+    }
+    return undefined
+  }
+
+  async #index(item: Candidate): Promise<void> {
+    const record = await unlessDamaged(this.#read(item.id))
+    if (record === undefined) return
+    item.bytes = itemBytes(record)
+    const digest = digestOf(record)
+    if (record.partition === null) {
+      if (!this.#movable.has(digest)) this.#movable.set(digest, [])
+      this.#movable.get(digest)!.push(item)
+    }
+    const partition = this.#partitionOf(item.id, record)
+    if (partition === undefined) return
+    const key = `${partition} ${digest}`
+    if (!this.#queues.has(key)) this.#queues.set(key, { items: [], at: 0 })
+    this.#queues.get(key)!.items.push(item)
+  }
+}
