@@ -237,7 +237,10 @@ export class CursorTable {
     return Array.from(this.#keysByGroup.get(group) ?? [], (key) => this.#entries.get(key)!)
   }
 
-  /** Forgets the cursors for which `isDead` holds; who copies the table leaves them behind. A group's data belongs to no topic, and stays. */
+  /**
+   * Forgets the cursors for which `isDead` holds, so that a copy of the table omits them. A group's data belongs to no topic, and stays.
+   * Also drops the tombstones that are at least `TOMBSTONE_RECORDS` versions older than the newest entry.
+   */
   forget(isDead: (key: CursorKey) => boolean): void {
     for (const [text, entry] of this.#entries)
       if (entry.topic !== DROPPED.topic && !isGroupData(entry) && isDead(entry)) this.#delete(text, entry.group)

@@ -58,6 +58,7 @@ export class ProducerLanes {
     this.#fixed = partition
     this.#topic = topic
     this.#isOfOnePartition = partition !== undefined || topic.partitions.length === 1
+    let shared: SharedPartition | undefined
     this.records = new RecordWriter({
       topic: topic.config.name,
       partitions: topic.partitions.length,
@@ -66,7 +67,8 @@ export class ProducerLanes {
       durabilityMax: () => {
         const { memory } = client
         if (!memory.hasStore) return 'disk'
-        if (new SharedPartition(memory, topic.partitions[partition ?? 0].slot).awaitsStore) return 'store'
+        shared ??= new SharedPartition(memory, topic.partitions[partition ?? 0].slot)
+        if (shared.awaitsStore) return 'store'
         return memory.isScratch ? 'none' : 'disk'
       },
       fixed: partition,
