@@ -104,6 +104,18 @@ export async function withoutBefore(
   return withoutBefore([...(await children(entries[0])), ...entries.slice(1)], offset, children)
 }
 
+/** Drops the object or page that begins at `offset`, and all that follow it. Unfolds the pages that reach across it. */
+export async function withoutFrom(
+  root: readonly IndexEntry[],
+  offset: number,
+  children: Children,
+): Promise<IndexEntry[]> {
+  const entries = root.filter(({ first }) => first < offset)
+  const last = entries.at(-1)
+  if (last === undefined || last.next <= offset) return entries
+  return withoutFrom([...entries.slice(0, -1), ...(await children(last))], offset, children)
+}
+
 /** The objects that match, in order. `matches` must hold for a page if it holds for an object below it. */
 export async function* objectsOf(
   entries: readonly IndexEntry[],

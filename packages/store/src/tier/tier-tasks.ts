@@ -29,6 +29,7 @@ import {
   survivorsOf,
   withObject,
   withoutBefore,
+  withoutFrom,
 } from './index-tree.js'
 import { readSlice, surveyTail } from './local-tail.js'
 import { CLAIM_KEY, keyOf, nameOf, type ObjectName, OWNERS_PREFIX, ownerKey, parseKey, TOPICS_PREFIX } from './names.js'
@@ -67,6 +68,8 @@ const LIMITS: TierLimits = { objectBytes: 16 * 1024 * 1024, blockBytes: 1024 * 1
 const CLAIM = /^walrus cluster (\w+\.\w+)\n$/
 const CLAIM_BYTES_MAX = 1024
 const DELETES_AT_ONCE = 8
+/** Objects that one call of `check` looks for, so that a long backlog leaves the disks in steps. */
+const CHECKED_MAX = 64
 /** Ample for the head of an object, which lists at most a few dozen blocks. */
 const HEAD_BYTES_MAX = 64 * 1024
 /** Partitions whose producers are carried from one upload to the next. */
@@ -194,6 +197,42 @@ export class TierTasks {
   /** The root without the objects that end by `offset`. */
   prune({ partition, root }: StoredPartition, offset: number): Promise<IndexEntry[]> {
     return withoutBefore(root, offset, this.#childrenIn(partition))
+  }
+
+  /** The root without the entry that begins at `offset`, and without all later ones. */
+  truncate({ partition, root }: StoredPartition, offset: number): Promise<IndexEntry[]> {
+    return withoutFrom(root, offset, this.#childrenIn(partition))
+  }
+
+  /**
+   * Looks for the objects and pages that a read of `[from, to)` needs, with one request each. The bucket has those up to `next`, which
+   * may be short of `to` even if none is `missing`.
+   */
+  async check(
+    { partition, root }: StoredPartition,
+    from: number,
+    to: number,
+  ): Promise<{ next: number; missing?: IndexEntry & { key: string } }> {
+    const isNeeded = ({ first, next }: IndexEntry): boolean => next > from && first < to
+    const entries = root.filter(isNeeded)
+    for (let count = 0, entry = entries.shift(); entry !== undefined; entry = entries.shift()) {
+      const next = Math.max(entry.first, from)
+      if (count === CHECKED_MAX) return { next }
+      if (!(await this.#exists(partition, entry)))
+        return { next, missing: { ...entry, key: keyOf(partition, entry.name) } }
+      if (entry.level === 0) count++
+      else entries.unshift(...(await this.#cache.children(partition, entry)).filter(isNeeded))
+    }
+    return { next: to }
+  }
+
+  /** An object that ends before its records do counts as missing. */
+  async #exists(partition: string, { name, level, headBytes, storedBytes }: IndexEntry): Promise<boolean> {
+    const range = { position: headBytes + (level === 0 ? storedBytes : 0) - 1, length: 1 }
+    const last = await this.#options.store.get(keyOf(partition, name), { range, bytesMax: 1 }).catch((error) => {
+      if (faultOf(error) !== 'damaged') throw error
+    })
+    return last !== undefined
   }
 
   planExpiry({ partition, root }: StoredPartition, request: RetentionRequest): ReturnType<typeof planExpiry> {

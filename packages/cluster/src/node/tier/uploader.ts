@@ -131,10 +131,10 @@ export class Uploader {
     // A copy also keeps its local records, because the owner may have deleted their objects.
     if (!this.#ownership.mayWrite) return AGAIN_MS_MAX
     const local = Math.min(entry.next, Math.max(survey?.localFirst ?? 0, step.firstHere))
-    if (local > catalog.localFirst(partition) && this.#canAllRead()) {
-      await this.#commit(step, { ...entry, local })
-      return 0
-    }
+    const isReleaseDue = local > catalog.localFirst(partition) && this.#canAllRead()
+    if (isReleaseDue && (await this.#release(step, local))) return 0
+    // A missing object may be put back.
+    if (isReleaseDue) led.dueMs = Math.min(led.dueMs, machine.nowMs() + AGAIN_MS_MAX)
     if (entry.root.length > 0 && entry.root[0].next <= trimmed) {
       const root = await binding.use('deletions', (tasks) => tasks.prune(stored, trimmed))
       await this.#commit(step, { ...entry, root })
@@ -150,6 +150,35 @@ export class Uploader {
     }
     if (survey.isCommitting) return AGAIN_MS_MIN
     return Math.max(Math.min(survey.dueMs ?? NEVER, expiry.dueMs ?? NEVER) - machine.dateMs(), AGAIN_MS_MIN)
+  }
+
+  /**
+   * Lets the replicas drop the records before `local`, as far as the bucket still has them. The index is cut at an object that has
+   * vanished, so that its records are uploaded again. False: this replica lacks some of those, so nothing can be done.
+   */
+  async #release(step: Step, local: number): Promise<boolean> {
+    const { binding, catalog, metadata, onFailed } = this.#parts
+    const { stored, entry, firstHere } = step
+    const { partition } = stored
+    const [trimmed, from] = [catalog.trimmed(partition), catalog.localFirst(partition)]
+    const { next, missing } = await binding.use('reads', (tasks) => tasks.check(stored, from, local))
+    if (missing === undefined || next > from) {
+      await this.#commit(step, { ...entry, local: next })
+      return true
+    }
+    // It is rightly missing if the entry has changed since.
+    await metadata.refresh()
+    if (!this.#isCurrent(step)) return true
+    const lost = `the object ${missing.key} is missing from the cluster's store`
+    if (Math.max(missing.first, trimmed) < Math.max(from, firstHere)) {
+      const message = `${lost}, and the leader no longer has all its records, so the replicas drop no more; put it back, or give up its records and all earlier ones with 'walrus trim --before ${missing.next} --cluster'`
+      onFailed(partition, message)
+      return false
+    }
+    const root = await binding.use('reads', (tasks) => tasks.truncate(stored, missing.first))
+    if (await this.#commit(step, { ...entry, root, next: from }))
+      onFailed(partition, `${lost}, so its records are uploaded again; check that no lifecycle rule expires objects`)
+    return true
   }
 
   /** Undefined: the replica does not lead now. */
