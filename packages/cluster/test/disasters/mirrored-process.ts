@@ -148,7 +148,7 @@ export class MirroredProcess implements Application {
       start: async () => mirror.start(writer),
       stored: (topic) => mirror.stored(topic),
       health: () => health,
-      settled: async (topic, partition, baseOffsets) => mirror.settled(topic, partition, baseOffsets),
+      settled: async (topic, partition, baseOffsets) => mirror.offloadable(topic, partition, baseOffsets),
       refresh: async () => {},
       stats: () => ({ ...lag, requests: bucket.counts }),
       close: (limitMs) => mirror.close(limitMs),

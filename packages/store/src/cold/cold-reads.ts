@@ -16,6 +16,8 @@ export interface ColdReadsOptions {
   /** A read fails with `STORE_UNAVAILABLE` once the store has sent nothing for this long. */
   timeoutMs?: number | undefined
   cacheBytes?: number | undefined
+  /** The name of a broadcast channel, which gets the keys of missing objects. */
+  missingChannel?: string | undefined
 }
 
 const TIMEOUT_MS = 30_000
@@ -77,10 +79,16 @@ export class ColdReads {
   }
 
   #startThread(): Fetching {
-    const { store, timeoutMs = TIMEOUT_MS, cacheBytes } = this.#options
+    const { store, timeoutMs = TIMEOUT_MS, cacheBytes, missingChannel } = this.#options
     const cache = SharedCache.allocate(cacheBytes)
     const worker = new Worker(new URL('./fetching-thread.js', import.meta.url), {
-      workerData: { channel: this.#channel, store, cache: cache.memory, timeoutMs } satisfies FetchingStart,
+      workerData: {
+        channel: this.#channel,
+        store,
+        cache: cache.memory,
+        timeoutMs,
+        missingChannel,
+      } satisfies FetchingStart,
       execArgv: [],
       resourceLimits: { maxYoungGenerationSizeMb: YOUNG_GENERATION_MB },
     })

@@ -38,6 +38,8 @@ export interface FetchingStart {
   store: StoreSettings
   cache: CacheMemory
   timeoutMs: number
+  /** Gets the key of each object that a reader has missed, before that reader is answered. */
+  missingChannel: string | undefined
 }
 
 export const fetchingChannel = (channel: string): string => `${channel}/fetch`

@@ -29,8 +29,11 @@ export interface Cut {
   bytes: number
   /** Why topics are left out, by the damaged topic. */
   damage: ReadonlyMap<string, unknown>
-  /** Call it once the bucket has the cut. Returns the ends that have moved since the last such call. */
-  confirm(): { slot: number; point: Point }[]
+  /**
+   * Call it once the bucket has the cut. Returns the ends that have moved since the last such call, except those with new records
+   * in a topic that `isHeld`. The first end of an opened partition is never held, or its topic could not be opened for a trim.
+   */
+  confirm(isHeld: (topic: string) => boolean): { slot: number; point: Point }[]
 }
 
 interface OpenPartition extends OpenSlot {
@@ -322,10 +325,13 @@ export class Cutter {
       changes: isEmpty ? undefined : changes,
       bytes: changes.files.reduce((sum, { bytesNew }) => sum + bytesNew, 0),
       damage,
-      confirm: () => {
-        for (const [place, open] of moved.entries()) open.confirmed = points[place].point
-        return points
-      },
+      confirm: (isHeld) =>
+        points.filter(({ point }, place) => {
+          const { confirmed = point, topic } = moved[place]
+          if (confirmed.offset !== point.offset && isHeld(topic.name)) return false
+          moved[place].confirmed = point
+          return true
+        }),
     }
   }
 

@@ -46,6 +46,9 @@ export const settingsRevisionOf = (manifest: Pick<Manifest, 'state'>): number =>
 /** The entry of `state` that lists the damaged topics, separated by spaces. The commit has them as of an earlier cut. */
 export const DAMAGED_KEY = 'damaged'
 
+/** The entry of `state` that lists lost objects which could not be replaced, separated by spaces, so that the next writer knows of them. */
+export const LOST_KEY = 'lost'
+
 export const partitionPath = (topic: string, partition: number): string => `${topic}/${partition}`
 
 export function parsePartitionPath(path: string): { topic: string; partition: number } {

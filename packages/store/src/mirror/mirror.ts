@@ -6,15 +6,17 @@ import {
   isDiskFull,
   isWalrusError,
   type SettledSegment,
+  segmentFileName,
   WalrusError,
   withCode,
 } from '@walrus-log/core'
 import type { Changes, Clock, Manifest, StoredFile, Update, Work, Writer } from '../protocol/index.js'
 import { faultOf } from '../store-faults.js'
-import { isOutdated } from './cut-files.js'
+import { isOutdated, outdated } from './cut-files.js'
 import { type Cut, Cutter } from './cutter.js'
 import { holdsBack } from './damaged-topics.js'
 import { partitionPath, REVISION_KEY, SETTINGS_KEY, settingsRevisionOf } from './layout.js'
+import { Repairs } from './repairs.js'
 import { readLocal, settledSegments } from './stored-files.js'
 
 export interface Lag {
@@ -56,7 +58,7 @@ export interface MirrorOptions {
 }
 
 /** What can fail, and recover, by itself. */
-type Failing = Work | 'disk' | `topic ${string}`
+type Failing = Work | 'disk' | 'check' | `topic ${string}`
 
 interface Waiter {
   /** Undefined: it waits for all topics. */
@@ -88,6 +90,7 @@ export class Mirror {
   readonly #options: MirrorOptions
   readonly #cutter: Cutter
   #writer: Writer | undefined
+  #repairs: Repairs | undefined
   #timer: { cancel(): void } | undefined
   /** Callers of `stored`, oldest first. */
   readonly #waiting: Waiter[] = []
@@ -119,6 +122,7 @@ export class Mirror {
     readLocal: (file: StoredFile, position: number, into: Uint8Array): boolean =>
       this.#writer !== undefined && readLocal(this.#options, file, position, into),
     onCommit: (update: Update): void => this.#onCommit(update),
+    onLost: (): void => this.#want(),
     onFailure: (error: unknown, work: Work): void => {
       // The writer retries for as long as it takes. Meanwhile retention and compaction must be able to free the disk.
       this.#cutter.release()
@@ -134,6 +138,11 @@ export class Mirror {
   start(writer: Writer): void {
     assert(this.#writer === undefined, 'a mirror starts once')
     if (this.#end !== undefined) throw this.#end
+    this.#repairs = new Repairs(writer, this.#options.clock, {
+      onSettled: () => this.#options.onSettled(),
+      onChecked: () => this.#recover('check'),
+      onCheckFailed: (error) => this.#fail('check', error),
+    })
     this.#writer = writer
     this.#options.link.onWaiting(() => this.hurry())
     this.#tick()
@@ -145,19 +154,36 @@ export class Mirror {
     if (!this.#failures.has('disk')) this.#want()
   }
 
-  /** Resolves when the bucket has all that was acknowledged before the call. Waits through outages. With `topic`, ignores damage in others. */
+  /**
+   * Resolves when the bucket has all that was acknowledged before the call. Waits through outages. With `topic`, ignores damage in
+   * others, and a lost object unless that holds back new records: the topic must open, so that it can be trimmed.
+   */
   stored(topic?: string): Promise<void> {
     if (this.#end !== undefined) return Promise.reject(this.#end)
     return new Promise((resolve, reject) => {
       this.#waiting.push({ topic, resolve, reject })
+      if (this.#repairs?.errorOf(topic) !== undefined) this.#repairs.retry()
       this.#want()
     })
   }
 
-  /** Those of a partition's segments that a stub may replace. Makes no request. */
+  /** Those of a partition's segments that the manifest has settled. Makes no request. */
   settled(topic: string, partition: number, baseOffsets: readonly number[]): SettledSegment[] {
     const stored = this.#writer?.manifest.partitions.get(partitionPath(topic, partition))
     return stored === undefined || this.#end !== undefined ? [] : settledSegments(this.#options, stored, baseOffsets)
+  }
+
+  /** Those of `settled` that a stub may replace, because their objects have just been seen. The others are looked for, and `onSettled` follows. */
+  offloadable(topic: string, partition: number, baseOffsets: readonly number[]): SettledSegment[] {
+    const files = this.#writer?.manifest.partitions.get(partitionPath(topic, partition))?.files
+    return this.settled(topic, partition, baseOffsets).filter(({ baseOffset }) =>
+      this.#repairs!.isPresent(files!.get(segmentFileName(baseOffset))!),
+    )
+  }
+
+  /** A reader has not found this object. */
+  noteMissing(key: string): void {
+    this.#writer?.noteLost([key])
   }
 
   /**
@@ -215,6 +241,7 @@ export class Mirror {
     const { clock, everyMs } = this.#options
     this.#timer = clock.after(everyMs, () => this.#tick())
     this.#cutter.retryDamaged()
+    this.#repairs?.maybeRetry()
     if (this.#isRunning) {
       // Or they would pile up during an outage.
       this.#cutter.takeNotices()
@@ -236,12 +263,12 @@ export class Mirror {
       this.#isWanted = false
       const count = this.#waiting.length
       try {
-        const damage = [...(await this.#round(writer))]
+        const failureOf = await this.#round(writer)
         this.#countOutdated(0)
         for (const { topic, resolve, reject } of this.#waiting.splice(0, count)) {
-          const found = damage.find(([damaged]) => topic === undefined || holdsBack(damaged, topic))
-          if (found === undefined) resolve()
-          else reject(this.#explained(found[1]))
+          const failure = failureOf(topic)
+          if (failure === undefined) resolve()
+          else reject(this.#explained(failure))
         }
       } catch (error) {
         if (writer.isFenced) this.#fence(error)
@@ -263,8 +290,8 @@ export class Mirror {
     this.#options.pauseRewrites?.(this.#end === undefined && this.#outdatedCount >= OUTDATED_CUTS_TO_PAUSE)
   }
 
-  /** Returns the damage for which the commit has left topics out. */
-  async #round(writer: Writer): Promise<Cut['damage']> {
+  /** Resolves to a function that tells why a caller of `stored` fails, if it does. */
+  async #round(writer: Writer): Promise<(topic: string | undefined) => unknown> {
     const { clock, link, onEvent } = this.#options
     const cutMs = clock.nowMs()
     const wasLagging = this.#lagSinceMs !== undefined
@@ -274,9 +301,9 @@ export class Mirror {
       await new Promise<void>((resolve) => clock.after(0, resolve))
       if (this.#end !== undefined) throw this.#end
     }
-    const { damage } = cut
-    this.#options.onCut?.(damage.size > 0)
-    for (const [topic, error] of damage) this.#fail(`topic ${topic}`, error)
+    const repairs = this.#repairs!
+    this.#options.onCut?.(cut.damage.size > 0 || repairs.errors.size > 0)
+    for (const [topic, error] of cut.damage) this.#fail(`topic ${topic}`, error)
     this.#upload = { bytes: 0, bytesTotal: cut.bytes, toldMs: cutMs, isTold: false }
     try {
       const revised = this.#maybeRevise(cut.changes, writer.manifest)
@@ -287,20 +314,38 @@ export class Mirror {
     } finally {
       this.#cutter.release()
     }
+    if (repairs.isDue) await this.#repair(writer, repairs)
     if (this.#end !== undefined) throw this.#end
     this.#progressMs = clock.nowMs()
-    const points = cut.confirm()
+    const damage = repairs.errors.size > 0 ? new Map([...repairs.errors, ...cut.damage]) : cut.damage
+    for (const [topic, error] of repairs.errors) this.#fail(`topic ${topic}`, error)
+    const withheld = new Set<string>()
+    const points = cut.confirm((topic) => repairs.errorOf(topic) !== undefined && Boolean(withheld.add(topic)))
+    const failureOf = (topic: string | undefined): unknown =>
+      [...cut.damage].find(([damaged]) => topic === undefined || holdsBack(damaged, topic))?.[1] ??
+      (topic === undefined || withheld.has(topic) ? repairs.errorOf(topic) : undefined)
     if (points.length > 0) link.committed(points)
     if (this.#upload.isTold) onEvent({ type: 'store-uploading', bytes: cut.bytes, bytesTotal: cut.bytes })
     this.#recover('disk')
     for (const failing of this.#failures.keys())
       if (failing.startsWith('topic ') && !damage.has(failing.slice('topic '.length))) this.#recover(failing)
     if (damage.size === 0) this.#lagSinceMs = undefined
-    if (cut.changes === undefined && !wasLagging && this.#isLagTold) return damage
+    if (cut.changes === undefined && !wasLagging && this.#isLagTold) return failureOf
     const bytes = this.#cutter.lagBytes()
     if (bytes > 0) this.#lagSinceMs ??= cutMs
     this.#tellLag(bytes)
-    return damage
+    return failureOf
+  }
+
+  /** Ends with no known loss that `repairs` has not looked at. */
+  async #repair(writer: Writer, repairs: Repairs): Promise<void> {
+    const lacking = repairs.errors
+    do await repairs.run()
+    while (writer.isRepairDue)
+    // The log may have trimmed or rewritten a file since the cut. A loss counts only if it outlasts a later cut.
+    if ([...repairs.errors.keys()].every((topic) => lacking.has(topic))) return
+    repairs.retry()
+    throw outdated(this.#options.directory)
   }
 
   /** The entry of a new revision, if one is due. The directory gets it first, so that a crash never makes it look like an earlier copy. */

@@ -12,6 +12,8 @@ export interface StoreThreadData {
   directory: string
   fileSystem: string | undefined
   lockWaitMs: number
+  /** The broadcast channel on which cold reads report missing objects. */
+  missingChannel: string
   /** Undefined: the log is read-only. */
   link: LinkPlace | undefined
   /** The log is open, and this thread replaces one that has ended. */

@@ -1,5 +1,6 @@
 // What the host of a log calls, in its own thread.
 
+import { randomUUID } from 'node:crypto'
 import type { OpenStore, StoreRequest } from '@walrus-log/actors'
 import { assert } from '@walrus-log/core'
 import { ColdReads } from '../cold/index.js'
@@ -20,7 +21,8 @@ export async function openStore(request: StoreRequest): Promise<OpenStore | unde
   const given = storeSettings(store)
   const settings = inNamespace(given, namespace)
   const place = placeOf(given, namespace)
-  const thread = new StoreThread({ settings, place, directory, fileSystem, lockWaitMs }, request)
+  const missingChannel = `walrus-missing-${randomUUID()}`
+  const thread = new StoreThread({ settings, place, directory, fileSystem, lockWaitMs, missingChannel }, request)
   const stopServing = serveCredentials(settings, store)
   try {
     await thread.ask('open')
@@ -29,7 +31,7 @@ export async function openStore(request: StoreRequest): Promise<OpenStore | unde
     await thread.stop()
     throw error
   }
-  return storeOf(settings, request, thread, stopServing)
+  return storeOf(settings, request, thread, stopServing, missingChannel)
 }
 
 /** A directory that is only read, or is opened without its store, needs no store thread. */
@@ -55,9 +57,10 @@ function storeOf(
   { fileSystem, newLink }: StoreRequest,
   thread: StoreThread | undefined,
   stopServing: () => void,
+  missingChannel?: string,
 ): OpenStore {
   const { url, timeoutMs, requests } = settings
-  const cold = new ColdReads({ store: settings, fileSystem, timeoutMs })
+  const cold = new ColdReads({ store: settings, fileSystem, timeoutMs, missingChannel })
   const isWriting = newLink !== undefined
   const running = (): StoreThread => {
     assert(thread !== undefined, 'a log that writes has a store thread')

@@ -3,10 +3,11 @@
 import { createHash } from 'node:crypto'
 import { existsSync, readFileSync, statSync } from 'node:fs'
 import os from 'node:os'
-import { parentPort, workerData } from 'node:worker_threads'
+import { type MessagePort, parentPort, receiveMessageOnPort, workerData } from 'node:worker_threads'
 import type { LinkPlace, OpenLink, StoreEvent } from '@walrus-log/actors'
 import { answerCall, type CallMessage, encodeError, type FileSystem, systemErrorCode, withCode } from '@walrus-log/core'
 import { innerFileSystem } from '../cold/inner-file-system.js'
+import { listen } from '../cold/messages.js'
 import { Mirror } from '../mirror/index.js'
 import type { Clock } from '../protocol/index.js'
 import { openStore } from '../s3/s3-store.js'
@@ -28,6 +29,7 @@ const {
   directory,
   fileSystem,
   lockWaitMs,
+  missingChannel,
   link: linkPlace,
   isRestart,
   signals,
@@ -96,14 +98,23 @@ async function write(fs: FileSystem, linkPlace: LinkPlace): Promise<Partial<Stor
     if (systemErrorCode(error) === 'STORE_FENCED') mirror.writerHooks.onFenced(error)
     throw error
   })
+  const missing = listen<string>(missingChannel, (key) => mirror.noteMissing(key))
+  /** A report may be overtaken by a call that follows the failed read. */
+  const takeMissing = (): void => {
+    const receive = () => receiveMessageOnPort(missing as unknown as MessagePort)
+    for (let report = receive(); report !== undefined; report = receive()) mirror.noteMissing(report.message)
+  }
   let isStarted = false
   return {
     start() {
       mirror.start(writer)
       isStarted = true
     },
-    stored: (topic) => mirror.stored(topic),
-    settled: (topic, partition, baseOffsets) => mirror.settled(topic, partition, baseOffsets),
+    stored(topic) {
+      takeMissing()
+      return mirror.stored(topic)
+    },
+    settled: (topic, partition, baseOffsets) => mirror.offloadable(topic, partition, baseOffsets),
     close: (limitMs) => (isStarted ? mirror.close(limitMs) : giveUp(writer, clock)),
   }
 }

@@ -54,6 +54,11 @@ export class Checkpoints {
     return keys
   }
 
+  /** The next checkpoint shares none of these pages. */
+  forgetPages(lost: ReadonlySet<string>): void {
+    this.#pages = this.#pages.filter(({ serial }) => !lost.has(pageKey(this.#session.epoch, serial)))
+  }
+
   /** Stores the manifest as it is at the call. One call at a time. */
   async write(garbage: Checkpoint['garbage'] = []): Promise<void> {
     if (this.#manifest.commit === this.commit) return

@@ -19,6 +19,10 @@ const DELETES_MAX = 8
 /** Keys that a closing checkpoint passes on. The next sweep finds the others. */
 const REMAINING_MAX = 10_000
 
+/** Saves memory: the epoch and the serial identify a data object. */
+const shortKey = (key: string): string =>
+  key.startsWith('data/') ? key.slice(key.lastIndexOf('.', key.lastIndexOf('.') - 1)) : key
+
 export class Collector {
   readonly #session: Session
   readonly #manifest: ManifestState
@@ -56,25 +60,26 @@ export class Collector {
       .map(([key, sinceMs]) => [key, Math.floor(nowMs - sinceMs)])
   }
 
-  /**
-   * Resolves to the named objects that the listing lacks, or to undefined if no sweep was due. To save memory it looks only for each file's
-   * first object, which is also the first to expire.
-   */
+  /** Resolves to the objects that a restore needs and the listing lacks, or to undefined if no sweep was due. */
   async sweepIfDue(): Promise<string[] | undefined> {
     const { store, clock, signal } = this.#session
     if (clock.nowMs() < this.#sweepAtMs) return undefined
-    const unseen = new Set<string>()
-    for (const file of this.#manifest.files())
-      if (file.locations.length > 0) unseen.add(keyOf(file, file.locations.slice(0, LOCATION_NUMBERS) as Location))
+    const files = [...this.#manifest.files()]
+    const index = this.#checkpoints.superseded()
+    const unseen = new Set(index.map(shortKey))
+    for (const file of files) for (const { key } of extentsOf(file)) unseen.add(shortKey(key))
     const isGarbage = this.#garbage()
     let from: string | undefined
     do {
       const { objects, next } = await this.#session.persist(() => store.list('', { from, signal }))
       for (const { key } of objects) if (!this.#candidates.has(key) && isGarbage(key)) this.release(key)
-      for (const { key } of objects) unseen.delete(key)
+      for (const { key } of objects) unseen.delete(shortKey(key))
       from = next
     } while (from !== undefined)
-    const missing = unseen.size === 0 ? [] : [...unseen].filter(this.#names())
+    const isUnseen = (key: string): boolean => unseen.has(shortKey(key))
+    const missing = index.filter(isUnseen)
+    if (unseen.size > 0)
+      for (const file of files) for (const { key } of extentsOf(file)) if (isUnseen(key)) missing.push(key)
     if (missing.length > 0) this.#sweepGraces = 1
     this.#sweepAtMs = clock.nowMs() + this.#sweepGraces * this.#graceMs
     this.#sweepGraces = Math.min(2 * this.#sweepGraces, SWEEP_GRACES_MAX)

@@ -30,7 +30,7 @@ export interface StoredFile extends FileName {
   readonly bytes: number
   /** The file no longer grows. */
   readonly isSealed: boolean
-  /** The file is sealed, and its extents are in `data/` or `packs/` and never move again. */
+  /** The file is sealed, and its extents are in `data/` or `packs/` and never move again, unless their pack is lost. */
   readonly isSettled: boolean
   /** Opaque, such as what a stub needs. At most 4,096 characters. */
   readonly meta: string

@@ -140,10 +140,10 @@ export class Uploads {
     }
   }
 
-  /** Settles a sealed file, or moves the tail of an open one out of the commits. */
-  move(file: StoredFile, read: Read): void {
+  /** Settles a sealed file, or moves the tail of an open one out of the commits. With `isWhole`, no part of the tail stays. */
+  move(file: StoredFile, read: Read, isWhole = false): void {
     const { partition, name, id, bytes, isSealed } = file
-    const from = isSealed ? tailStart(file) : mergeStart(file)
+    const from = isSealed || isWhole ? tailStart(file) : mergeStart(file)
     const splice: Splice = { partition, name, id, from, locations: [], isSealed, isSettled: false }
     if (isSealed) this.#settle({ splice, from, to: bytes, read })
     else if (from < bytes) this.#packs.open.push({ splice, from, to: bytes, read })

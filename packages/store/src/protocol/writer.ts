@@ -2,10 +2,11 @@
 //
 // Three queues keep one kind of work from delaying another:
 //   #calls        the caller's commits, with their uploads
-//   #maintenance  moves to packs, with their uploads, and checkpoints
+//   #maintenance  moves to packs, with their uploads, checkpoints and repairs
 //   #commits      the conditional PUTs of both, staging and idle commits. One is in flight, and is repeated until its outcome is known
 
-import { inOrder, WalrusError } from '@walrus-log/core'
+import { inOrder, systemErrorCode, WalrusError } from '@walrus-log/core'
+import { inParallel } from './bucket.js'
 import { Checkpoints } from './checkpoints.js'
 import { Collector, PASSES_PER_GRACE } from './collector.js'
 import { download } from './download.js'
@@ -14,6 +15,7 @@ import type { Follower, Handover } from './follower.js'
 import { bytesOf, type Commit, type Edits, isChanges, isTenure, placeOf, type Splice } from './formats.js'
 import { encodeFrame } from './frame.js'
 import { commitKey, IN_DATA, KIND, keyOf, LOCATION_NUMBERS, splitLocations } from './keys.js'
+import { type Gap, LostObjects, type ReadLocal } from './lost-objects.js'
 import { boundaryAt, type ManifestState, newUpdate, offsetsOf, pathOf } from './manifest.js'
 import { Session, type SessionListener, type Work } from './session.js'
 import { GRACE_MS, type Tuning, tuningOf } from './tuning.js'
@@ -27,8 +29,10 @@ export interface WriterOptions extends SessionListener {
   graceMs?: number | undefined
   /** Whether to fence on top of this manifest. Left out: once the lease is free. */
   mayFence?: ((manifest: Manifest) => boolean) | undefined
-  /** Fills `into` from the local file, which saves a download when a tail moves. False if that file is gone or has another `id`. */
-  readLocal?: ((file: StoredFile, position: number, into: Uint8Array) => boolean | Promise<boolean>) | undefined
+  /** Saves a download when a tail moves, and is the source of repairs. */
+  readLocal?: ReadLocal | undefined
+  /** Objects were found missing: call `repair`. */
+  onLost?: (() => void) | undefined
   /** After each commit, including the writer's own. */
   onCommit?: ((update: Update) => void) | undefined
   onFenced?: ((error: WalrusError) => void) | undefined
@@ -40,8 +44,15 @@ export interface WriterOptions extends SessionListener {
 /** Keeps a checkpoint below its size limit. That many data objects are 800 GB. */
 const STAGED_MAX = 100_000
 
+/** Files that are repaired at once. Each holds up to 16 MiB in memory. */
+const REPAIRS_MAX = 4
+
 const invalid = (problem: string): WalrusError =>
   new WalrusError('INVALID_ARGUMENT', `nothing was committed to the store: ${problem}`)
+
+/** The log has trimmed or rewritten the file since the repair began. */
+const outdatedRepair = (file: StoredFile): Error =>
+  Object.assign(new Error(`${pathOf(file)} has left the disk during its repair`), { code: 'ENOENT' })
 
 export class Writer {
   readonly #options: WriterOptions
@@ -50,6 +61,7 @@ export class Writer {
   readonly #session: Session
   readonly #checkpoints: Checkpoints
   readonly #collector: Collector
+  readonly #lost: LostObjects
   readonly #calls = inOrder()
   readonly #maintenance = inOrder()
   readonly #commits = inOrder()
@@ -63,6 +75,7 @@ export class Writer {
   #isStagingDue = false
   /** When the current uploads began, or were last staged. */
   #stagedMs = 0
+  #isRepairDue = false
   #isFenced = false
   #closing: Promise<void> | undefined
 
@@ -92,6 +105,7 @@ export class Writer {
     this.#session = new Session(store, clock, manifest.epoch, options)
     this.#checkpoints = new Checkpoints(this.#session, manifest, tuning, base, (key) => this.#collector.release(key))
     this.#collector = new Collector(this.#session, manifest, this.#checkpoints, graceMs)
+    this.#lost = new LostObjects(this.#session, manifest, options.readLocal)
     this.#checkpointAt = base.commit + tuning.checkpointCommits
     this.#committedMs = clock.nowMs()
     this.#sentMs = this.#committedMs
@@ -135,6 +149,63 @@ export class Writer {
   async settle(): Promise<void> {
     this.#requireOpen()
     await this.#maintenance(() => this.#move((file) => file.isSealed))
+  }
+
+  /** Objects have been found missing since the last `repair` began. */
+  get isRepairDue(): boolean {
+    return this.#isRepairDue
+  }
+
+  /** These objects were not found. Those that the log does not need do no harm. */
+  noteLost(keys: readonly string[]): void {
+    const known = this.#lost.keys
+    const count = known.size
+    for (const key of keys) known.add(key)
+    if (known.size === count) return
+    this.#isRepairDue = true
+    this.#options.onLost?.()
+  }
+
+  /** Whether the file is known to lack an object. */
+  lacks(file: StoredFile): boolean {
+    return this.#lost.of(file).length > 0
+  }
+
+  /** Asks the bucket for the objects of a file, and notes those that it lacks. Waits through outages. */
+  async check(file: StoredFile): Promise<void> {
+    this.noteLost(await this.#lost.find(file))
+  }
+
+  /** Replaces the lost objects from the disk and the manifest. Resolves to the files that still lack one. */
+  async repair(): Promise<Gap[]> {
+    this.#requireOpen()
+    const lost = this.#lost
+    const gaps = (): Gap[] => lost.gaps(this.#checkpoints.superseded())
+    return this.#maintenance(async () => {
+      const isNew = this.#isRepairDue
+      this.#isRepairDue = false
+      try {
+        await lost.recheck(gaps())
+        const files = gaps().map(({ file }) => file)
+        if (isNew && lost.keys.size > 0) await this.#reportLost()
+        const tails: StoredFile[] = []
+        await inParallel(files, REPAIRS_MAX, async (file) => {
+          if (await lost.putBack(file)) tails.push(file)
+        })
+        await this.#moveFiles(tails, true)
+        if (this.#checkpoints.superseded().some((key) => lost.keys.has(key))) {
+          this.#checkpoints.forgetPages(lost.keys)
+          if (this.#manifest.commit === this.#checkpoints.commit) await this.#commits(() => this.#put({}))
+          await this.#checkpoints.write()
+        }
+        const left = gaps()
+        if (left.length === 0) this.#session.succeeded('objects')
+        return left
+      } catch (error) {
+        this.#isRepairDue = true
+        throw error
+      }
+    })
   }
 
   /** Frees the lease after the commits that were called for, and writes a checkpoint. Waits for the store until `abort`. */
@@ -310,17 +381,34 @@ export class Writer {
       this.#collector.release(keyOf(old, location))
   }
 
-  /** Moves tails to packs. The caller's commits go on meanwhile, so a move that they have overtaken is dropped. */
+  /** Tails with a lost object are left to `repair`. */
   async #move(isWanted: (file: StoredFile) => boolean): Promise<void> {
+    const isMoved = (file: StoredFile): boolean => !file.isSettled && isWanted(file) && !this.lacks(file)
+    const files = [...this.#manifest.files()].filter(isMoved)
+    try {
+      await this.#moveFiles(files, false)
+    } catch (error) {
+      if (!files.some((file) => this.lacks(file))) throw error
+      await this.#move(isWanted)
+    }
+  }
+
+  /** Moves tails to packs. The caller's commits go on meanwhile, so a move that they have overtaken is dropped. */
+  async #moveFiles(files: readonly StoredFile[], isRepair: boolean): Promise<void> {
     const uploads = new Uploads(this.#session, this.#tuning)
-    for (const file of this.#manifest.files())
-      if (!file.isSettled && isWanted(file))
-        uploads.move(file, (position, into) => this.#readStored(file, position, into))
+    for (const file of files) {
+      const read = async (position: number, into: Uint8Array): Promise<void> => {
+        if (await this.#options.readLocal?.(file, position, into)) return
+        if (isRepair) throw outdatedRepair(file)
+        await this.#download(file, position, into)
+      }
+      uploads.move(file, read, isRepair)
+    }
     if (uploads.splices.length === 0) return
     try {
       await uploads.run()
       await this.#commits(async () => {
-        const splices = uploads.splices.flatMap((splice) => this.#stillFitting(splice) ?? [])
+        const splices = uploads.splices.flatMap((splice) => this.#stillFitting(splice, isRepair) ?? [])
         if (splices.length > 0) await this.#put({ splices })
       })
     } finally {
@@ -328,9 +416,9 @@ export class Writer {
     }
   }
 
-  #stillFitting(move: Splice): Splice | undefined {
+  #stillFitting(move: Splice, isRepair: boolean): Splice | undefined {
     const file = this.#manifest.file(move)
-    if (file?.id !== move.id || file.isSettled) return undefined
+    if (file?.id !== move.id || (file.isSettled && !isRepair)) return undefined
     const from = boundaryAt(file.locations, move.from)
     const end = move.from + bytesOf(move.locations)
     if (from === -1 || boundaryAt(file.locations, end) === -1 || file.locations[from + KIND] === IN_DATA)
@@ -339,11 +427,15 @@ export class Writer {
     return { ...move, isSealed: file.isSealed }
   }
 
-  async #readStored(file: StoredFile, from: number, into: Uint8Array): Promise<void> {
+  async #download(file: StoredFile, from: number, into: Uint8Array): Promise<void> {
     const { store, signal } = this.#session
-    if (await this.#options.readLocal?.(file, from, into)) return
     const range = { file, from, to: from + into.length }
-    await this.#session.persist(() => download(store, [range], (_, at, bytes) => into.set(bytes, at - from), signal))
+    try {
+      await this.#session.persist(() => download(store, [range], (_, at, bytes) => into.set(bytes, at - from), signal))
+    } catch (error) {
+      if (systemErrorCode(error) === 'SEGMENT_CORRUPT') await this.check(file)
+      throw error
+    }
   }
 
   #settleSoon(): void {
@@ -385,19 +477,16 @@ export class Writer {
     // Until this writer has a checkpoint, a late one of its predecessor could become the newest, and name pages that look like garbage.
     if (this.#checkpoints.commit < this.epoch) await this.#maintenance(() => this.#checkpoints.write())
     const missing = await this.#collector.sweepIfDue()
-    if (missing !== undefined) await this.#reportMissing(missing)
+    if (missing !== undefined) this.noteLost(missing)
     await this.#collector.deleteDue()
   }
 
-  async #reportMissing(keys: readonly string[]): Promise<void> {
-    if (keys.length === 0) return this.#session.succeeded('objects')
-    await this.#commits(async () => {
-      if (this.#manifest.isClosed) return
-      // A successor may have deleted them, and then this commit is fenced.
-      await this.#put({})
-      const message = `the store has lost at least ${keys.length} of the log's objects, such as ${keys[0]}, so the log cannot be restored from it. Take a backup now, and check that no lifecycle rule expires objects`
-      this.#session.failed('objects', new WalrusError('SEGMENT_CORRUPT', message))
-    })
+  async #reportLost(): Promise<void> {
+    const { keys } = this.#lost
+    const message = `the store has lost at least ${keys.size} of the log's objects, such as ${keys.values().next().value}. What the disk still has is uploaded again; check that no lifecycle rule or other program deletes objects`
+    // A successor may have deleted them, and then this commit is fenced.
+    await this.#commits(() => this.#put({}))
+    this.#session.failed('objects', new WalrusError('SEGMENT_CORRUPT', message))
   }
 
   #repeat(work: Work, task: () => Promise<void>): void {

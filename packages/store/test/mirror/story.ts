@@ -2,15 +2,17 @@
 // power fails and hosts are lost. Every commit that changes the log is restored, and compared with the history.
 
 import assert from 'node:assert/strict'
-import { CURSOR_TOPIC, type TopicRequest } from '@walrus-log/core'
+import path from 'node:path'
+import { CURSOR_TOPIC, readStub, type TopicRequest, type WalrusError } from '@walrus-log/core'
 import { PINNED_FILES_MAX } from '#store/mirror/cut-files.js'
+import { extentsOf } from '#store/protocol/index.js'
 import type { TortureCounts, Trace } from '../../../core/test/simulation/run-seeds.js'
 import type { Keyed } from '../../../core/test/support/keyed.js'
 import { below, type Random, randomOf } from '../../../core/test/support/random.js'
 import { randomFaults } from '../support/simulated-store.js'
 import { History } from './history.js'
 import { MirroredHost, restore, World } from './mirrored-host.js'
-import type { SimulatedPartition } from './simulated-log.js'
+import { DIRECTORY, type SimulatedPartition } from './simulated-log.js'
 
 const TOPICS: Record<string, TopicRequest> = {
   [CURSOR_TOPIC]: { segmentEntries: 3 },
@@ -23,13 +25,20 @@ const NAMES = Object.keys(TOPICS)
 const TURNS = 40
 
 export const runStory = (seed: number, counts: TortureCounts, trace?: Trace): Promise<void> =>
-  new Story(randomOf(seed), counts, trace).run()
+  new Story(randomOf(seed), counts, trace, false).run()
+
+/** Objects vanish too, while the disk still has their records. */
+export const runVanishingStory = (seed: number, counts: TortureCounts, trace?: Trace): Promise<void> =>
+  new Story(randomOf(seed), counts, trace, true).run()
 
 class Story {
   readonly #random: Random
   readonly #counts: TortureCounts
   readonly #trace: Trace | undefined
   readonly #world: World
+  readonly #hasLosses: boolean
+  /** The bucket lacks an object, so its commits need not restore. */
+  #isIncomplete = false
   #history = new History()
   #host!: MirroredHost
   #hostCount = 0
@@ -42,7 +51,8 @@ class Story {
   /** Steps that the log may still take in this turn. */
   #stepsLeft = 0
 
-  constructor(random: Random, counts: TortureCounts, trace: Trace | undefined) {
+  constructor(random: Random, counts: TortureCounts, trace: Trace | undefined, hasLosses: boolean) {
+    this.#hasLosses = hasLosses
     this.#random = random
     this.#counts = counts
     this.#trace = trace
@@ -68,6 +78,7 @@ class Story {
       else if (chance < 0.44) await this.#crash()
       else if (chance < 0.47) await this.#loseHost()
       else if (chance < 0.52) await this.#losePower()
+      else if (chance < 0.62 && this.#hasLosses) await this.#loseObjects()
       await time.pass(below(random, 1500))
       await this.#checkCommits()
     }
@@ -100,6 +111,7 @@ class Story {
   }
 
   #noteCommit(): void {
+    if (this.#isIncomplete) return
     this.#commits.push({ objects: new Map(this.#world.bucket.objects), promised: this.#history.promised })
   }
 
@@ -110,7 +122,9 @@ class Story {
     }
     const { counts, events } = this.#host
     assert(counts.openFilesMax <= PINNED_FILES_MAX + 2, 'the mirror holds too many files open')
-    for (const event of events) if ('error' in event && event.error.code !== 'STORE_UNAVAILABLE') throw event.error
+    const isExpected = ({ code, message }: WalrusError): boolean =>
+      code === 'STORE_UNAVAILABLE' || (this.#hasLosses && message.includes('the store has lost'))
+    for (const event of events) if ('error' in event && !isExpected(event.error)) throw event.error
   }
 
   #promise(): void {
@@ -136,6 +150,34 @@ class Story {
     this.#acknowledge()
     this.#host.mirror.abort()
     assert.equal(this.#host.counts.openFiles, 0, 'an ended mirror has open files')
+  }
+
+  /** The log works on during the repair, and `stored` must not resolve before the bucket restores again. */
+  async #loseObjects(): Promise<void> {
+    const { bucket, time } = this.#world
+    const { mirror, writer, disk } = this.#host
+    const history = this.#history
+    const [local, stubbed] = [new Set<string>(), new Set<string>()]
+    for (const { files } of writer.manifest.partitions.values()) {
+      for (const file of files.values()) {
+        const name = path.join(DIRECTORY, file.partition, file.name)
+        for (const { key } of extentsOf(file)) (disk.exists(name) && readStub(disk, name) ? stubbed : local).add(key)
+      }
+    }
+    const keys = [...local].filter((key) => !stubbed.has(key) && this.#random() < 0.3)
+    this.#isIncomplete = true
+    bucket.outage = undefined
+    for (const key of keys) {
+      this.#count('object lost', key)
+      bucket.objects.delete(key)
+      mirror.noteMissing(key)
+    }
+    const { moment } = history
+    this.#stepsLeft = 12
+    await time.run(mirror.stored(), 600_000)
+    this.#isIncomplete = false
+    history.promised = Math.max(history.promised, moment)
+    this.#noteCommit()
   }
 
   async #crash(): Promise<void> {
@@ -240,7 +282,8 @@ class Story {
       const bases = partition.fullBases()
       if (topic.config.compression !== undefined) for (const base of bases) partition.compress(base)
       if (isCompacted || name === CURSOR_TOPIC) return
-      for (const settled of this.#settled(() => mirror.settled(name, place, bases)))
+      const ask = () => mirror[this.#hasLosses ? 'offloadable' : 'settled'](name, place, bases)
+      for (const settled of this.#settled(ask))
         if (partition.stub(settled)) this.#count('stub', `${name}/${place} at ${settled.baseOffset}`)
     } else this.#write(name, place, partition)
   }

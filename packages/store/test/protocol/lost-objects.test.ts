@@ -2,23 +2,25 @@
 
 import { expect, test } from 'vitest'
 import { extentsOf } from '#store/protocol/keys.js'
-import { Bench, fileOf, GRACE_MS, stored, writing } from './support.js'
+import { Bench, content, fileOf, GRACE_MS, stored, writing } from './support.js'
 
+/** Its disk has no file. */
 async function mirrored(bench: Bench) {
   const reports: unknown[] = []
   const writer = await bench.writer({
     tuning: { idleMs: Infinity },
     onFailure: (error) => reports.push(error),
     onRecovered: () => reports.push('recovered'),
+    onLost: () => void writer.repair().catch(() => {}),
   })
   await writer.commit(writing(fileOf('a.log', 1000, true)), { settle: true })
   const [{ key }] = extentsOf(stored(writer.manifest, 'a.log'))
   return { writer, reports, key }
 }
 
-test('a sweep reports a named object that is gone, and its return', async () => {
+test('a sweep reports a named object that is gone, and a repair its return', async () => {
   const bench = new Bench()
-  const { reports, key } = await mirrored(bench)
+  const { writer, reports, key } = await mirrored(bench)
   await bench.time.pass(GRACE_MS / 2)
   expect(reports).toEqual([])
 
@@ -26,11 +28,37 @@ test('a sweep reports a named object that is gone, and its return', async () => 
   bench.bucket.objects.delete(key)
   await bench.time.pass(GRACE_MS)
   expect(reports).toMatchObject([{ code: 'SEGMENT_CORRUPT', message: expect.stringContaining(key) }])
+  expect(await writer.repair()).toMatchObject([{ key }])
 
   bench.bucket.objects.set(key, object)
-  await bench.time.pass(GRACE_MS)
+  expect(await writer.repair()).toEqual([])
   expect(reports.slice(1)).toEqual(['recovered'])
 })
+
+test.each(['data/', 'packs/', 'pages/', 'checkpoints/', 'commits/', ''])(
+  "a sweep finds that the last object below '%s' is gone, and the repair makes the bucket whole",
+  async (prefix) => {
+    const bench = new Bench()
+    const { bucket, time } = bench
+    const writer = await bench.writer({
+      tuning: { idleMs: Infinity, dataBytes: 1000, packBelowBytes: 500, looseFiles: 1 },
+      readLocal(_file, position, into) {
+        into.set(content(into.length, position))
+        return true
+      },
+    })
+    await writer.commit(writing(fileOf('a.log', 3000, true), fileOf('b.log', 100, true)), { settle: true })
+    await time.pass(GRACE_MS / 2)
+    await writer.commit(writing(fileOf('c.log', 100)))
+    for (const key of bucket.keys(prefix).slice(prefix === '' ? 0 : -1)) bucket.objects.delete(key)
+    await time.pass(GRACE_MS)
+    expect(writer.isRepairDue).toBe(true)
+    expect(await writer.repair()).toEqual([])
+    const manifest = await bench.load()
+    for (const [name, bytes] of Object.entries({ 'a.log': 3000, 'b.log': 100, 'c.log': 100 }))
+      expect(await bench.read(stored(manifest, name))).toEqual(content(bytes))
+  },
+)
 
 test('an object that a successor has collected is not reported as lost', async () => {
   const bench = new Bench()

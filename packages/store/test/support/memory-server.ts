@@ -40,6 +40,7 @@ export async function memoryServer() {
   const endpoint = `http://127.0.0.1:${(server.address() as AddressInfo).port}`
   const credentials = { accessKeyId: 'made-up-id', secretAccessKey: 'made-up-secret' }
   const control = {
+    objects,
     store: { url: 's3://bucket/shop', endpoint, credentials },
     env: { AWS_ACCESS_KEY_ID: credentials.accessKeyId, AWS_SECRET_ACCESS_KEY: credentials.secretAccessKey },
     refuse: (_request: IncomingMessage): Refusal | Promise<Refusal> => undefined,

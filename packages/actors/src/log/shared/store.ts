@@ -49,7 +49,7 @@ export interface StoreRequest {
   fileSystem: string | undefined
   /** Call it for each store thread. Its notices begin with the topics that are open. Undefined: the log is read-only. */
   newLink: (() => LinkPlace) | undefined
-  /** Call it after each commit that has settled a segment. */
+  /** Call it whenever `OpenStore.settled` may have more to tell. */
   onSettled: () => void
   /** Never throws. */
   onEvent: (event: StoreEvent) => void
@@ -74,7 +74,8 @@ export interface OpenStore {
   /** Of a writing log. Cheap, and never waits. */
   health(): StoreHealth
   /**
-   * Those of these segments that are sealed and settled in the committed manifest. Makes no request.
+   * Those of these segments that are sealed and settled in the committed manifest, and whose objects have just been seen in the
+   * bucket. Waits for no request: `onSettled` is called when the others have been looked for.
    *
    * @internal
    */
@@ -96,7 +97,7 @@ export interface StoreHealth {
   readonly progress: number
   /** What keeps the store from working, as far as that is known. */
   readonly failure: Error | undefined
-  /** The last commit has left a damaged topic out. */
+  /** The last commit has left a damaged topic out, or a topic lacks an object. */
   readonly hasDamage: boolean
   /** Compaction and compression keep replacing files before they are uploaded, and have to wait. */
   readonly areRewritesPaused: boolean

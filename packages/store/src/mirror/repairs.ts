@@ -1,0 +1,134 @@
+// What a mirror does about objects that vanish from its bucket.
+
+import { PRODUCERS_SUFFIX, segmentBases, segmentFileName, WalrusError } from '@walrus-log/core'
+import type { Clock, StoredFile, Writer } from '../protocol/index.js'
+import type { Gap } from '../protocol/lost-objects.js'
+import { holdsBack } from './damaged-topics.js'
+import { LOST_KEY, offsetEndOf, parsePartitionPath } from './layout.js'
+
+/** A segment may leave the disk for this long after its objects were seen. */
+const CHECK_VALID_MS = 10_000
+const CHECKS_MAX = 8
+/** The next writer is told of this many lost objects. Its first sweep finds the others. */
+const RECORDED_MAX = 100
+/** A repair that cannot succeed pauses this many times as long as it took, so that it barely delays the commits of other topics. */
+const PAUSE_FACTOR = 10
+const PAUSE_MS_MAX = 30_000
+
+export interface RepairsListener {
+  /** Segments may have become fit to leave the disk. */
+  onSettled(): void
+  /** The store has refused a check for good. The segments stay on the disk, and the next question repeats it. */
+  onCheckFailed(error: unknown): void
+  onChecked(): void
+}
+
+/** Checks a segment's objects before it leaves the disk, has the writer replace lost ones, and knows which topics still lack some. */
+export class Repairs {
+  /** By topic: why the bucket cannot restore it, as of the last repair. */
+  errors: ReadonlyMap<string, WalrusError> = new Map()
+  readonly #writer: Writer
+  readonly #clock: Clock
+  readonly #listener: RepairsListener
+  readonly #checkedMs = new WeakMap<StoredFile, number>()
+  /** Waiting for their check, or in it. */
+  readonly #unchecked = new Set<StoredFile>()
+  #isRetryDue = false
+  #retryAtMs = 0
+
+  constructor(writer: Writer, clock: Clock, listener: RepairsListener) {
+    this.#writer = writer
+    this.#clock = clock
+    this.#listener = listener
+    writer.noteLost(writer.manifest.state.get(LOST_KEY)?.split(' ') ?? [])
+  }
+
+  get isDue(): boolean {
+    return this.#writer.isRepairDue || this.#isRetryDue
+  }
+
+  /** Why the records of that topic cannot be acknowledged; without `topic`, of any. */
+  errorOf(topic?: string): WalrusError | undefined {
+    for (const [lacking, error] of this.errors) if (topic === undefined || holdsBack(lacking, topic)) return error
+    return undefined
+  }
+
+  /** The next round finds out whether the lost objects are back, or no longer needed. */
+  retry(): void {
+    this.#isRetryDue ||= this.errors.size > 0
+  }
+
+  /** The same, unless the last repair was too recent. */
+  maybeRetry(): void {
+    if (this.#clock.nowMs() >= this.#retryAtMs) this.retry()
+  }
+
+  /** Call it after a commit, which has removed or replaced the files that the disk no longer has. */
+  async run(): Promise<void> {
+    const writer = this.#writer
+    this.#isRetryDue = false
+    const startMs = this.#clock.nowMs()
+    const gaps = await writer.repair()
+    const endMs = this.#clock.nowMs()
+    this.#retryAtMs = endMs + Math.min(PAUSE_FACTOR * (endMs - startMs), PAUSE_MS_MAX)
+    const byTopic = new Map<string, Gap[]>()
+    for (const gap of gaps) {
+      const { topic } = parsePartitionPath(gap.file.partition)
+      if (!byTopic.has(topic)) byTopic.set(topic, [])
+      byTopic.get(topic)!.push(gap)
+    }
+    this.errors = new Map([...byTopic].map(([topic, found]) => [topic, this.#explain(found)]))
+    // The last ones, because a trim removes the first.
+    const keys = [...new Set(gaps.map(({ key }) => key))].slice(-RECORDED_MAX).join(' ') || null
+    if (keys !== (writer.manifest.state.get(LOST_KEY) ?? null)) await writer.commit({ state: [[LOST_KEY, keys]] })
+    this.#listener.onSettled()
+  }
+
+  /** Whether the bucket has just been seen to have the settled file. If that is unknown, it is asked, and `onSettled` follows. */
+  isPresent(file: StoredFile): boolean {
+    if (this.#writer.lacks(file)) return false
+    if (this.#clock.nowMs() - (this.#checkedMs.get(file) ?? -Infinity) < CHECK_VALID_MS) return true
+    const isIdle = this.#unchecked.size === 0
+    this.#unchecked.add(file)
+    if (isIdle) void this.#checkAll()
+    return false
+  }
+
+  async #checkAll(): Promise<void> {
+    const check = async (file: StoredFile): Promise<void> => {
+      await this.#writer.check(file)
+      this.#checkedMs.set(file, this.#clock.nowMs())
+      this.#unchecked.delete(file)
+    }
+    // So that the segments of one question share a turn.
+    await undefined
+    try {
+      do {
+        await Promise.all([...this.#unchecked].slice(0, CHECKS_MAX).map(check))
+        this.#listener.onChecked()
+        this.#listener.onSettled()
+      } while (this.#unchecked.size > 0)
+    } catch (error) {
+      this.#unchecked.clear()
+      this.#listener.onCheckFailed(error)
+    }
+  }
+
+  #explain(gaps: readonly Gap[]): WalrusError {
+    const { file, key } = gaps[0]
+    const { files, next } = this.#writer.manifest.partitions.get(file.partition)!
+    const bases = segmentBases([...files.keys()])
+    let baseLast = 0
+    for (const { file: lacking } of gaps) {
+      if (lacking.partition !== file.partition) continue
+      // A `.producers` file outlives its segment, until the next one is removed.
+      const baseMin = Number.parseInt(lacking.name, 10) + Number(lacking.name.endsWith(PRODUCERS_SUFFIX))
+      baseLast = Math.max(baseLast, baseMin)
+    }
+    const last = files.get(segmentFileName(bases.find((base) => base >= baseLast) ?? baseLast))
+    const end = last === undefined ? next : offsetEndOf(last)
+    const others = gaps.length > 1 ? ` ${gaps.length - 1} more files of the topic lack objects too.` : ''
+    const message = `the object ${key} is missing from the store, and the disk no longer has its part of ${file.partition}/${file.name}.${others} Put the missing objects back, or give their records up by trimming ${file.partition} before offset ${end}. Check that no lifecycle rule expires objects`
+    return new WalrusError('SEGMENT_CORRUPT', message, { file: key })
+  }
+}
