@@ -142,6 +142,14 @@ describe('a scheduler whose log has lost its end', () => {
     expect(world.topics.get('a')![0].epoch).toBe(epoch)
   })
 
+  test('knows the sequences from before a trim only through a checkpoint', () => {
+    const [restored, replayed] = [new ScheduleState(), new ScheduleState()]
+    for (const part of new ScheduleState().checkpoint()) restored.restore(part)
+    for (const state of [restored, replayed]) state.dropBelow(10)
+    expect(restored.progressSinceMs).toBe(Number.NEGATIVE_INFINITY)
+    expect(replayed.progressSinceMs).toBe(Number.POSITIVE_INFINITY)
+  })
+
   test("knows no sequences from an earlier release's checkpoint until the next request, and forgets a deleted topic's", () => {
     const state = new ScheduleState()
     state.restore({ type: 'begin', logBytes: 0, cleanedTo: 0, receipts: [] })

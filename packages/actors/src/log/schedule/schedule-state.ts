@@ -80,6 +80,7 @@ export class ScheduleState {
   cleanedTo = 0
   /** The size of the log from there on. */
   logBytes = 0
+  #hasCheckpoint = false
 
   get pendingBytes(): number {
     let bytes = 0
@@ -175,6 +176,8 @@ export class ScheduleState {
       if (pending.due.size === 0) this.targets.delete(key)
     }
     this.cleanedTo = first
+    // Only a checkpoint has the sequences of the intents that are gone.
+    if (!this.#hasCheckpoint) this.progressSinceMs = Number.POSITIVE_INFINITY
     return count
   }
 
@@ -209,6 +212,7 @@ export class ScheduleState {
   restore(part: CheckpointPart): void {
     if (part.type === 'end') return
     if (part.type === 'begin') {
+      this.#hasCheckpoint = true
       this.logBytes = part.logBytes
       this.cleanedTo = part.cleanedTo
       this.receipts = new Map(part.receipts)
