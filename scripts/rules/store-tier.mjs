@@ -34,7 +34,7 @@ export const STORE_TIER_RULES = [
   ]),
   story('a rescue continues', 'a rescue continues where the bucket ends', [
     'node/api/rescue',
-    'catalog.trimmed(partition), «stored.next»)',
+    'trimmed, «stored.next»)',
     '0',
   ]),
   shortened('continues where the bucket ends', 'a shortened replica continues where the bucket ends', [

@@ -1,6 +1,7 @@
 // `walrus cluster rescue`: continues a partition that has lost a majority of its replicas.
 
 import type { Rescue } from '@walrus-log/cluster/internal/net/node-calls.js'
+import { CURSOR_TOPIC } from '@walrus-log/core'
 import { Argument, type Command, Option } from 'commander'
 import type { CommandAction } from './action.js'
 import { ALIVE_S, awaitAnswer, type ClusterOptions, chooseNode, clusterOption, nodeAt, timeoutOption } from './ask.js'
@@ -50,7 +51,7 @@ export function addRescue(cluster: Command, context: CommandContext, action: Com
 function planLines(
   topic: string,
   partition: number,
-  { node, end, acknowledged, silent, damaged }: Rescue,
+  { node, end, acknowledged, silent, damaged, mayLoseOlder, outdated = [] }: Rescue,
   flag: string,
 ): string[] {
   const known =
@@ -61,10 +62,24 @@ function planLines(
   return [
     `The longest copy of ${topic}/${partition} that answers is that of node ${node}, and ends at offset ${end}.`,
     `To go on with it loses ${lost}.`,
+    ...(mayLoseOlder ? olderLossLines(topic, outdated) : []),
     ...(silent.length > 0 ? [`If the disks of ${nodesText(silent)} are still there, start them instead.`] : []),
     ...(damaged.length > 0 ? [`The files of ${nodesText(damaged)} cannot be used, and will be kept beside.`] : []),
     `Nothing was done. To do it: walrus cluster rescue ${topic}${partition === 0 ? '' : ` --partition ${partition}`} --lose-from ${end}${flag}`,
   ]
+}
+
+function olderLossLines(topic: string, outdated: readonly number[]): string[] {
+  const lines = [
+    `It may also lose older state: ${topic} was trimmed, and this replica may lack the records that replaced the trimmed ones.`,
+  ]
+  if (outdated.length > 0) lines.push(`That may be avoidable: upgrade ${nodesText(outdated)}, and check again.`)
+  if (topic === CURSOR_TOPIC)
+    lines.push(
+      "Groups may lose their cursors. For 7 days, a group without one begins at the start of its topic, even with from: 'end'.",
+      "Kafka's consumers follow their own auto.offset.reset: stop them first, and set lost cursors with 'walrus group reset'.",
+    )
+  return lines
 }
 
 const nodesText = (nodes: readonly number[]): string =>

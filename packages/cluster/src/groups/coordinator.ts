@@ -31,6 +31,8 @@ export interface GroupCoordinatorOptions {
   claimed: Promise<void>
   /** As of the call, or later. */
   endsOf: (topic: string, partition: number) => Promise<Ends>
+  /** Whether a group of the topic that was created then may have lost its cursors. */
+  mayHaveLostCursors?: (createdMs: number) => boolean
   /** Kafka's members, who use the same cursors. */
   kafka?: Pick<KafkaGroups, 'enter' | 'assignments' | 'isKafka'>
 }
@@ -177,7 +179,9 @@ export class GroupCoordinator {
 
   async #enter(state: DistantMember, partitions: number, member: Member): Promise<void> {
     const { id, from, ends, shares } = state
-    const start = { from, ends: ends ?? undefined }
+    // Such a group cannot be told from a new one, and would skip records at the end.
+    const mustReplay = from === 'end' && this.#options.mayHaveLostCursors?.(state.createdMs)
+    const start: GroupStart = mustReplay ? { from: 'start' } : { from, ends: ends ?? undefined }
     if (shares !== null) await this.#options.cursors.catchUp()
     if (this.#members.get(id) !== member) return
     const group = this.#groups.get(groupKeyText(state)) ?? this.#makeGroup(state, partitions, this.#options)

@@ -141,6 +141,8 @@ export interface Lease extends LeaseEntry {
 }
 
 export const BALANCING_KEY = 'settings/balancing'
+/** Its register has the time of the last rescue that may have lost whole cursors. */
+export const CURSORS_LOST_KEY = 'settings/cursors-lost'
 export const PRUNED_KEY = 'settings/pruned'
 export const SECURITY_KEY = 'settings/security'
 export const STORE_KEY = 'settings/store'
@@ -150,7 +152,7 @@ export const topicKey = (topic: string): string => `topic/${topic}`
 /** Written when a topic is created, so that two names that differ only in case cannot be created at the same time. */
 export const nameKey = (topic: string): string => `name/${topic.toLowerCase()}`
 export const deletedKey = (topic: string): string => `deleted/${topic}`
-/** Its register has the offset below which the partition's records are forgotten. It never falls. */
+/** Its register has the offset below which the partition's records are forgotten. Only a rescue lowers it: see `isCopiedForward`. */
 export const trimmedKey = (partition: string): string => `trimmed/${partition}`
 /** Its register has the partition's `History`. It changes only together with a new lease. */
 export const historyKey = (partition: string): string => `history/${partition}`
@@ -186,6 +188,11 @@ export class Catalog {
   /** Whether balancing is switched on. */
   get isBalancing(): boolean {
     return (this.#registers.get(BALANCING_KEY)?.value as BalancingEntry | undefined)?.isEnabled ?? true
+  }
+
+  /** See `CURSORS_LOST_KEY`. */
+  get cursorsLostMs(): number | undefined {
+    return this.#registers.get(CURSORS_LOST_KEY)?.value as number | undefined
   }
 
   get security(): SecurityNote {

@@ -283,6 +283,10 @@ export interface Rescue {
   silent: readonly number[]
   /** Nodes whose replicas cannot be used. */
   damaged: readonly number[]
+  /** The log was trimmed after its live state was copied to its end, and the replica may have neither the originals nor the copies. */
+  mayLoseOlder?: true
+  /** Nodes whose earlier version is a reason for that. */
+  outdated?: readonly number[]
 }
 
 export interface Joined {

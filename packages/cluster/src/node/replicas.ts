@@ -151,12 +151,11 @@ export class Replicas {
     const chain = catalog.chains.get(partition)!
     const newest = chain.at(-1)!.number
     const isPruned = chain.length - copy.leases !== newest - copy.newest
-    // A partition leader shows nothing that was trimmed before its lease.
-    if (trimmed > copy.trimmed) inlet.trim(trimmed)
+    if (newest === copy.newest && trimmed > copy.trimmed) inlet.trim(trimmed)
     if (entry !== copy.entry) inlet.configure(topicConfigOf(topic, entry), limitsOf(topic))
     Object.assign(copy, { trimmed, entry })
     if (newest === copy.newest) return
-    inlet.addLeases(chain.slice(isPruned ? 0 : copy.leases))
+    inlet.addLeases(chain.slice(isPruned ? 0 : copy.leases), trimmed)
     Object.assign(copy, { leases: chain.length, newest })
   }
 

@@ -15,7 +15,8 @@ import type { Ends, OpenedHere, OwnBatch } from './waiting-calls.js'
 
 /** What a replica is told without an answer, while it runs. The batches are the replica's from then on. */
 export interface ReplicaInlet {
-  addLeases(leases: Chain): void
+  /** `trimmed`: as for `trim`, and as of the same moment. */
+  addLeases(leases: Chain, trimmed?: number): void
   /** The metadata says that the records before are forgotten, or are read from the object store. */
   trim(before: number): void
   /** The topic has other settings. */
@@ -70,6 +71,10 @@ export interface ReplicaStatus {
   first: number
   /** Where this replica begins, which is later if it was trimmed by hand. An earlier version leaves it out. */
   firstHere?: number
+  /** See `Replica.keptFrom`. An earlier version leaves it out, and cannot take a trim back. */
+  keptFrom?: number | null
+  /** See `ReplicaLog`. If the log is copied forward, the replica may have neither the originals nor their copies. */
+  hasStartedOver?: boolean
   /** Offset behind the last record that is known to be committed. */
   committed: number
   synced: number

@@ -15,6 +15,7 @@ import {
   type OpenPlace,
   type PartitionLog,
   type ProducerTable,
+  producersFileName,
   putAside,
   type Region,
   type RolledSegment,
@@ -73,6 +74,7 @@ export class ReplicaLog {
   readonly #appender: ReplicaAppender
   readonly #syncer: ReplicaSyncer
   #first = 0
+  #startedOverAt: number | undefined
   #purged = 0
   #epochFenced = 0
   #hasSyncFailed = false
@@ -129,6 +131,9 @@ export class ReplicaLog {
     const state = loadState(fs, directory)
     this.#epochFenced = state.epochFenced
     this.#first = Math.max(this.#log.offsetFirst, state.offsetFirst)
+    // See `beginPartition`. A trim leaves a file of that name only after a segment of one record.
+    const hasStartedOver = this.#first > 0 && fs.exists(path.join(directory, producersFileName(this.#first - 1)))
+    this.#startedOverAt = hasStartedOver ? this.#first : undefined
     this.#purged = state.offsetPurged ?? 0
     this.#appender.epochLast = last.offsetEnd === this.next ? last.epoch : epochOfLast(fs, directory, this.#log)
     this.#beginning = undefined
@@ -137,6 +142,11 @@ export class ReplicaLog {
   /** First offset that exists. */
   get first(): number {
     return this.#first
+  }
+
+  /** Whether `first` comes from `beginAt`, and not from `forget`. In doubt, it is true. */
+  get hasStartedOver(): boolean {
+    return this.#first === this.#startedOverAt
   }
 
   /** Base offset of the segment that contains `first`. Replication to an empty replica starts there. */

@@ -66,6 +66,8 @@ export interface ReplicaState {
   readonly committed: number
   /** Records below it are forgotten on all replicas, as the metadata says. */
   readonly trimmed: number
+  /** See `copied-forward.ts`. */
+  readonly isCopiedForward: boolean
   /** Why records that no other replica has cannot be read. */
   unreadable: unknown
   /**

@@ -3,6 +3,7 @@
 import { type ActorContext, defineActor } from '@walrus-log/actors'
 import { freeBytes, SEGMENT_BYTES_MAX, systemErrorCode, TopicStore, WalrusError } from '@walrus-log/core'
 import { partitionOf } from '../metadata/catalog.js'
+import { isCopiedForward } from './copied-forward.js'
 import { PIN_MS } from './handover.js'
 import { ReplicaMaintenance } from './maintenance.js'
 import { Replica } from './replica.js'
@@ -35,7 +36,7 @@ function runReplica(
   onMade: OnReplica | undefined,
   { args, timers, signal, fail, stop }: ActorContext<ReplicaProtocol, ReplicaOptions>,
 ): ReplicaProtocol {
-  const { key, resigned, inherited } = args
+  const { key, resigned, inherited, hasStore = false } = args
   const { machine, directory, node, generation, storage, resting, outlet, user, chores } = args.thread
   const limits = { ...args.limits }
   let { config } = args
@@ -84,12 +85,13 @@ function runReplica(
       send: (to, message) => outlet.send(key, to, message),
       propose: (lease) => void user.tell.propose(key, lease),
       trim: (before) => void user.tell.trim(key, partition.lease!.number, before, true),
-      fetchProducers: args.hasStore ? (offset) => void user.tell.fetchProducers(key, offset) : undefined,
+      fetchProducers: hasStore ? (offset) => void user.tell.fetchProducers(key, offset) : undefined,
       warn: (message) => void user.tell.upkeepFailed(key, message),
       random: machine.random,
       fail: end,
     },
   })
+  partition.isCopiedForward = isCopiedForward(config, hasStore)
   if (inherited?.isPinned) partition.pinnedUntilMs = machine.nowMs() + PIN_MS
   onMade?.(key, partition)
   const calls = new WaitingCalls(partition, machine, () => turnLater())
@@ -204,8 +206,8 @@ function runReplica(
   turnLater()
 
   const inlet: ReplicaInlet = {
-    addLeases(leases) {
-      partition.addLeases(leases)
+    addLeases(leases, trimmed) {
+      partition.addLeases(leases, trimmed)
       turnLater()
     },
     trim(before) {
@@ -215,6 +217,7 @@ function runReplica(
     configure(changed, { copiesWanted }) {
       config = changed
       limits.copiesWanted = copiesWanted
+      partition.isCopiedForward = isCopiedForward(config, hasStore)
       upkeep.configure(config)
       try {
         store.follow(config)
@@ -330,6 +333,8 @@ function runReplica(
         isHolding,
         lease: lease?.number ?? 0,
         ...offsets,
+        keptFrom: partition.keptFrom ?? null,
+        hasStartedOver: log.hasStartedOver,
         behind,
         lags,
         counted,

@@ -1,12 +1,13 @@
 // One replica of a partition: decides when it follows, leads, or starts a failover.
 
 import { isDiskFull, type StoredProducer, systemErrorCode, WalrusError } from '@walrus-log/core'
+import { DelayedTrim } from './copied-forward.js'
 import { Failover } from './failover.js'
 import { FailoverTimer } from './failover-timer.js'
 import { lacksLease, newestEpoch, takesFrom } from './fencing.js'
 import { Follower } from './follower.js'
 import { isToBeCut } from './foreign-tail.js'
-import type { Chain, Lease } from './lease.js'
+import { type Chain, isEndForgotten, type Lease } from './lease.js'
 import type { Diverged, Fed, Feed, ReplicaMessage } from './messages.js'
 import { PartitionLeader } from './partition-leader.js'
 import type { Batches, ReplicaLog } from './replica-log.js'
@@ -54,11 +55,13 @@ export class Replica implements ReplicaState {
   readonly chain: Lease[] = []
   nowMs = 0
   trimmed = 0
+  isCopiedForward = false
   unreadable: unknown
   pinnedUntilMs = Number.NEGATIVE_INFINITY
   #role: Follower | PartitionLeader | Failover
   #session: number
   #committed = 0
+  #delayedTrim = new DelayedTrim()
   /** Where a foreign tail was cut off. Its writer has called it committed in the node's watermarks. */
   #foreignFrom = Number.POSITIVE_INFINITY
   readonly #recoveryTurn = new FailoverTimer(this)
@@ -142,6 +145,12 @@ export class Replica implements ReplicaState {
     return this.#failure === undefined ? Math.min(agreedEnd(this.chain, this.log), this.log.synced) : undefined
   }
 
+  /** Of a log that is copied forward: where its files begin, trimmed or not. Undefined if they have no record that a rescue can use. */
+  get keptFrom(): number | undefined {
+    const { log, chain, end = 0 } = this
+    return this.isCopiedForward && end > log.first && !isEndForgotten(chain, log.epochLast) ? log.first : undefined
+  }
+
   get #isDamaged(): boolean {
     return systemErrorCode(this.#failure) === 'SEGMENT_CORRUPT'
   }
@@ -155,14 +164,23 @@ export class Replica implements ReplicaState {
     return this.#shortage?.error
   }
 
-  /** Takes over what the metadata says of the partition: the leases that follow those that it knows, or the whole chain after a pruning. */
-  addLeases(leases: Chain): void {
+  /**
+   * Takes over what the metadata says of the partition: the leases that follow those that it knows, or the whole chain after a pruning.
+   * `trimmed` is as of the same moment, because a leader shows nothing that was trimmed before its lease.
+   */
+  addLeases(leases: Chain, trimmed = this.trimmed): void {
+    if (!this.isCopiedForward) this.trim(trimmed)
     const newest = this.lease?.number ?? 0
     const isWhole = leases[0]?.number === this.chain[0]?.number && (leases.at(-1)?.number ?? 0) > newest
     if (isWhole) this.chain.length = 0
     for (const lease of leases)
       if (isWhole || newest === 0 || lease.number === this.lease!.number + 1) this.chain.push(lease)
     if ((this.lease?.number ?? 0) === newest) return
+    if (this.isCopiedForward) {
+      // A rescue may have taken a trim back.
+      this.trimmed = trimmed
+      this.#delayedTrim = new DelayedTrim()
+    }
     this.#recoveryTurn.leased()
     // A lease that is handed over later is tried at once.
     if (this.#shortage !== undefined && !(this.#role instanceof Failover)) this.#shortage.refusesUntilMs = 0
@@ -249,9 +267,23 @@ export class Replica implements ReplicaState {
     this.#stored = { offset, producers }
   }
 
-  /** Only as far as its own records are known to be the log's, because it may have to cut the others off. */
+  #takeTrim({ trimmed = 0, committed, epoch, lease }: Feed): void {
+    if (!this.isCopiedForward) return this.trim(trimmed)
+    // An earlier leader may know a trim that was taken back, and a failover does not know what is committed.
+    if (lease !== this.lease?.number || epoch !== lease) return
+    this.#delayedTrim.announce(trimmed, committed)
+    this.trim(trimmed)
+  }
+
   #forget(): void {
-    this.#guard(() => this.log.forget(Math.min(this.trimmed, this.committed)))
+    this.#guard(() => this.log.forget(this.#forgettable()))
+  }
+
+  /** Only as far as its own records are known to be the log's, because it may have to cut the others off. */
+  #forgettable(): number {
+    const { committed } = this
+    const isDelayed = this.isCopiedForward && !this.isHolding
+    return Math.min(isDelayed ? this.#delayedTrim.safeAt(committed) : this.trimmed, committed)
   }
 
   /** Where the partition begins. Only the metadata moves that, which a leader asks for when no replica has the earlier records. */
@@ -293,7 +325,7 @@ export class Replica implements ReplicaState {
 
   /** Keeps nothing of the message's memory. */
   receive(node: number, message: ReplicaMessage): void {
-    if (message.type === 'feed') this.trim(message.trimmed ?? 0)
+    if (message.type === 'feed') this.#takeTrim(message)
     if (this.#isDamaged && message.type === 'feed') this.#maybeReplace(node, message)
     this.#guard(() => {
       if (message.type === 'fed') this.#receiveFed(node, message)
@@ -464,7 +496,7 @@ export class Replica implements ReplicaState {
 
   #mend(): void {
     try {
-      if (isDiskFull(this.#failure)) this.log.makeRoom(Math.min(this.trimmed, this.committed))
+      if (isDiskFull(this.#failure)) this.log.makeRoom(this.#forgettable())
       this.log.repair()
       this.#requireKept()
       this.#failure = undefined

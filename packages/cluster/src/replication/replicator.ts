@@ -50,6 +50,8 @@ interface Place {
   divergedAt: number | undefined
   /** Committed, as the replica knows it. */
   committed: number
+  /** The trim that it was last told of. */
+  trimmed: number
   /** Ends of the pieces that were sent and not answered. */
   underWay: number[]
   /** What was committed a moment ago: a follower that has it has caught up. */
@@ -102,6 +104,7 @@ export class Replicator {
       next: -1,
       divergedAt: undefined,
       committed: 0,
+      trimmed: 0,
       underWay: [],
       goal: this.#state.committed,
       isSpare: false,
@@ -255,14 +258,15 @@ export class Replicator {
 
   /** Says how far the log is committed, and finds out what was lost. Those that know all, and have said so, are left in peace. */
   beat(committed: number): void {
-    const { log, nodes, nowMs, limits } = this.#state
+    const { log, nodes, nowMs, limits, trimmed, isCopiedForward } = this.#state
     for (const [node, known] of this.#places) {
       const isSame = known.generation === (nodes.get(node)?.generation ?? 0)
       const place = isSame ? known : this.#begin(node)
       place.goal = committed
       // Batches say all that a heartbeat does, and are answered too.
       if (place.sent !== undefined && nowMs < place.sentMs + limits.beatMs) continue
-      if (place.synced < log.next || place.committed < committed) this.#feed(node, place, committed)
+      const awaitsTrim = isCopiedForward && place.trimmed < trimmed
+      if (place.synced < log.next || place.committed < committed || awaitsTrim) this.#feed(node, place, committed)
     }
   }
 
@@ -280,6 +284,7 @@ export class Replicator {
       committed,
       from: place.sent ?? 0,
     }
+    place.trimmed = trimmed
     if (load?.producers !== undefined) feed.producers = load.producers
     if (load?.batches !== undefined) feed.batches = load.batches
     services.send(node, feed)

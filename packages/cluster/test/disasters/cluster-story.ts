@@ -48,11 +48,7 @@ export class ClusterStory {
   #process: SimulatedProcess | undefined
 
   constructor(seed: number, trace?: (line: string) => void) {
-    const world = new World(seed, (line) => {
-      const lost = /and with them (\d+) pending ones/.exec(line)
-      if (lost !== null) this.#clients.records.losePending(Number(lost[1]))
-      trace?.(line)
-    })
+    const world = new World(seed, trace)
     const { random, ways } = world
     this.world = world
     world.agenda.startDateMs = START_DATE_MS
@@ -185,7 +181,7 @@ export class ClusterStory {
     disk.removeTree('/data')
     disk.rename(path.dirname(BACKUP), '/data')
     disk.syncDirectory('/')
-    return this.#adopt(disk, checkpoint, { isTorn: true, hasLostSchedule: true })
+    return this.#adopt(disk, checkpoint, { isTorn: true })
   }
 
   async #adopt(disk: SimulatedDisk, checkpoint: Checkpoint, loss: Loss): Promise<() => void> {
@@ -239,8 +235,7 @@ export class ClusterStory {
     world.say(`DISASTER: NODES ${others.map(({ id }) => id)} ${keepsNodes ? `LOSE ${topics}` : 'ARE LOST'}`)
     const thaw = this.#clients.freezeMembers()
     this.#destroy(others)
-    const hasLostSchedule = !keepsNodes || topics.includes(SCHEDULE_TOPIC)
-    this.#clients.records.lose(checkpoint, world.agenda.dateMs, { isTorn: true, hasLostSchedule })
+    this.#clients.records.lose(checkpoint, world.agenda.dateMs, { isTorn: true })
     for (const node of keepsNodes ? others : []) node.disk.calmly(() => loseTopics(node, topics))
     for (const node of keepsNodes ? world.nodes : [late]) start(world, node)
     await world.until('the late node serves', () => late.node !== undefined)
@@ -297,7 +292,7 @@ export class ClusterStory {
 }
 
 /** The operator accepts the loss as the node's error advises, or it would not start. */
-function loseTopics({ id, disk }: WorldNode, topics: readonly string[]): void {
+export function loseTopics({ id, disk }: WorldNode, topics: readonly string[]): void {
   const folder = `/data/node-${id}`
   for (const topic of topics) disk.removeTree(`${folder}/${topic}`)
   for (const name of disk.list(`${folder}/.partitions`))

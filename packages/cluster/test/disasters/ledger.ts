@@ -9,8 +9,6 @@ export type Checkpoint = ReadonlyMap<Sent, Sent['outcome']>
 export interface Loss {
   /** The partitions end at different moments, so the append of a scheduled record may be lost while the schedule remembers it. */
   isTorn?: boolean
-  /** The schedule may have forgotten appends that the topic has. */
-  hasLostSchedule?: boolean
 }
 
 export interface Scheduled {
@@ -28,7 +26,6 @@ export class SurvivingRecords extends RecordLedger {
   readonly scheduled: Scheduled[] = []
   readonly #all: Sent[] = []
   readonly #doubtful = new Set<Sent>()
-  #pendingLost = 0
 
   override send(value: string, order: string, partition: number): Sent {
     const sent = super.send(value, order, partition)
@@ -58,17 +55,9 @@ export class SurvivingRecords extends RecordLedger {
   }
 
   /** The log continues from a history that includes `checkpoint`. Call it once the former history has stopped growing. */
-  lose(checkpoint: Checkpoint, nowMs: number, { isTorn, hasLostSchedule }: Loss = {}): void {
+  lose(checkpoint: Checkpoint, nowMs: number, { isTorn }: Loss = {}): void {
     for (const sent of this.#all) if (checkpoint.get(sent) !== sent.outcome) this.#doubtful.add(sent)
-    for (const { sent } of isTorn ? this.scheduled.filter(({ dueMs }) => dueMs <= nowMs) : []) {
-      this.#doubtful.add(sent)
-      if (hasLostSchedule) sent.mayRepeat = true
-    }
-  }
-
-  /** The scheduler has reported that a rescue has taken this many older pending records. Its successors may report them again. */
-  losePending(count: number): void {
-    this.#pendingLost = Math.max(this.#pendingLost, count)
+    for (const { sent } of isTorn ? this.scheduled.filter(({ dueMs }) => dueMs <= nowMs) : []) this.#doubtful.add(sent)
   }
 
   /** How many acknowledged records these partitions lack. */
@@ -78,10 +67,6 @@ export class SurvivingRecords extends RecordLedger {
   }
 
   override requireKept(partition: number, values: Values): void {
-    for (const { value, sent } of this.scheduled) {
-      const isMissing = sent.partition === partition && sent.outcome === 'acknowledged' && !values.includes(value)
-      if (isMissing && !this.#doubtful.has(sent) && this.#pendingLost-- > 0) this.#doubtful.add(sent)
-    }
     for (const sent of this.#doubtful) if (sent.partition === partition) Object.assign(sent, UNKNOWN)
     super.requireKept(partition, values)
   }

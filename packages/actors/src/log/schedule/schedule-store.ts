@@ -125,7 +125,7 @@ export class ScheduleStore {
     if (state.cleanedTo < this.#log.first) await this.#dropTrimmed()
   }
 
-  /** A rescue can keep a trim, and lose the copies of the pending items that were made for it. Those items would block all others. */
+  /** A rescue from a replica that was starting over may have neither a pending item nor its copy. Those items would block all others. */
   async #dropTrimmed(): Promise<void> {
     const { state } = this
     const { first } = this.#log

@@ -60,6 +60,8 @@ interface Kept {
 
 /** What `GET` reads ahead. */
 const READ_BYTES = 256 * 1024
+/** How long a group that has lost its cursors is expected back. Kafka keeps an absent group's offsets for as long by default. */
+const LOST_CURSORS_MS = 7 * 86_400_000
 
 export class GroupApi {
   readonly #options: GroupApiOptions
@@ -262,7 +264,11 @@ export class GroupApi {
       ownerOf: async (topic) => knownOwner(catalog, topic),
       sinceFailoverMs: () => machine.nowMs() - this.#failoverMs,
     })
-    const keeper = new GroupCoordinator({ machine, cursors, claimed, endsOf, kafka })
+    const mayHaveLostCursors = (createdMs: number): boolean => {
+      const lostMs = catalog.cursorsLostMs
+      return lostMs !== undefined && createdMs <= lostMs && machine.dateMs() < lostMs + LOST_CURSORS_MS
+    }
+    const keeper = new GroupCoordinator({ machine, cursors, claimed, endsOf, mayHaveLostCursors, kafka })
     return { cursors, keeper, kafka, members: new Map() }
   }
 

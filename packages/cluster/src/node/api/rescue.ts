@@ -6,6 +6,7 @@ import type { Metadata } from '../../controller/metadata.js'
 import type { Machine } from '../../machine.js'
 import {
   type Catalog,
+  CURSORS_LOST_KEY,
   historyKey,
   type Lease,
   type LeaseEntry,
@@ -14,6 +15,7 @@ import {
   trimmedKey,
 } from '../../metadata/catalog.js'
 import type { NodeCalls, Rescue } from '../../net/node-calls.js'
+import { isCopiedForward } from '../../replication/copied-forward.js'
 import { isMajoritySilent } from '../../replication/lease.js'
 import type { ReplicaStatus } from '../../replication/replica-calls.js'
 import type { FailureDetector } from '../failure-detector.js'
@@ -32,7 +34,8 @@ export interface RescueOptions {
 
 /**
  * The next lease begins where the chosen replica ends. Nothing is done unless the operator agrees to lose the records from `loseFrom`
- * on. A replica that returns with more records moves them aside.
+ * on. A replica that returns with more records moves them aside. If the log is copied forward, the trims that the replica has
+ * not applied are taken back, so that the log is as it was when the replica fell behind.
  */
 export async function rescue(
   options: RescueOptions,
@@ -52,15 +55,25 @@ export async function rescue(
     const message = `${partition} needs no rescue, because enough of its replicas answer (on nodes ${whole.join(', ')}); choose another partition with --partition, or wait with 'walrus cluster wait'`
     throw refused(message)
   }
+  const isCopied = isCopiedForward(catalog.configOf(topic)!, catalog.store !== undefined)
   const [best] = [...statuses]
-    .flatMap(([node, { end, isHolding }]) => (end === null ? [] : [{ node, end, isHolding }]))
-    .sort((one, other) => other.end - one.end)
+    .flatMap(([node, { end, isHolding, keptFrom = null, hasStartedOver }]) => {
+      const isComplete = !isCopied || isHolding || (keptFrom !== null && !hasStartedOver)
+      return end === null ? [] : [{ node, end, isHolding, keptFrom, isComplete }]
+    })
+    .sort((one, other) => Number(other.isComplete) - Number(one.isComplete) || other.end - one.end)
   if (best === undefined) throw refused(`no reachable node has a usable replica of ${partition}; start more nodes`)
-  const { node, isHolding } = best
+  const { node, isHolding, keptFrom, isComplete } = best
+  // A running replica of an earlier version would apply the trim again.
+  const outdated = [...statuses].filter(([, status]) => status.keptFrom === undefined).map(([id]) => id)
+  const trimmedBefore = catalog.trimmed(partition)
+  const canTakeBack = isCopied && !isHolding && keptFrom !== null && outdated.length === 0
+  const trimmed = canTakeBack ? Math.min(keptFrom, trimmedBefore) : trimmedBefore
+  const mayLoseOlder = isCopied && !isHolding && trimmed > (isComplete ? keptFrom! : 0)
   // What is trimmed or in the object store is not lost, and its offsets are not given again.
   const stored = catalog.stored(partition)
-  const end = Math.max(best.end, catalog.trimmed(partition), stored.next)
-  const unchanged = [trimmedKey(partition), storedKey(partition), historyKey(partition)].map(
+  const end = Math.max(best.end, trimmed, stored.next)
+  const unchanged = [trimmedKey(partition), storedKey(partition), historyKey(partition), CURSORS_LOST_KEY].map(
     (key): [string, number] => [key, metadata.registers.versionOf(key)],
   )
   const plan: Rescue = {
@@ -70,6 +83,7 @@ export async function rescue(
     // Nothing was committed that the partition leader does not have.
     silent: isHolding ? [] : lease.copies.filter((copy) => !statuses.has(copy)),
     damaged: lease.copies.filter((copy) => statuses.get(copy)?.end === null),
+    ...(mayLoseOlder && { mayLoseOlder, outdated }),
   }
   const groups = isOwnTopic(topic) ? undefined : catalog.chains.get(CURSORS_PARTITION)?.at(-1)
   if (groups !== undefined) await requireCursors(groups, options)
@@ -86,6 +100,8 @@ export async function rescue(
     [key, next],
     catalog.epochFor(partition, end, options.machine.dateMs(), lease.number + 1),
   ]
+  if (trimmed < trimmedBefore) set.push([trimmedKey(partition), trimmed])
+  if (mayLoseOlder && topic === CURSOR_TOPIC) set.push([CURSORS_LOST_KEY, options.machine.dateMs()])
   // The replica starts over where the store ends.
   if (stored.next > best.end) set.push([storedKey(partition), { ...stored, local: stored.next }])
   const isNewest = catalog.chains.get(partition)?.at(-1) === lease

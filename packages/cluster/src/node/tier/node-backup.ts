@@ -31,6 +31,7 @@ import { Catalog, storedKey } from '../../metadata/catalog.js'
 import type { NodeCalls } from '../../net/node-calls.js'
 import { Packr } from '../../packr.js'
 import { restore, type Write } from '../../raft/raft.js'
+import { isCopiedForward } from '../../replication/copied-forward.js'
 import { type Batches, PIECE_BYTES, ReplicaReader } from '../../replication/replica-reader.js'
 import { valuesOf } from '../../replication/values.js'
 import type { Ends } from '../../replication/waiting-calls.js'
@@ -137,7 +138,9 @@ class TieredNode implements BackupSource {
         const partition = catalog.keyOf(name, number)
         const stored = { partition, version: versionOf(storedKey(partition)), root: catalog.stored(partition).root }
         const replica = missing.has(`${name}/${number}`) ? undefined : views[number]
-        partitions.push(await this.#sourcesOf(`${name}/${number}`, replica, stored, catalog.trimmed(partition)))
+        // This replica may lack the copies that were made for the trim.
+        const trimmed = isCopiedForward(config, true) ? 0 : catalog.trimmed(partition)
+        partitions.push(await this.#sourcesOf(`${name}/${number}`, replica, stored, trimmed))
       }
       if (!isHere && partitions.every(({ next }) => next === 0)) continue
       if (!isHere) this.#withoutReplica.push(name)

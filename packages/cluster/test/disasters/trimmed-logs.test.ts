@@ -1,0 +1,217 @@
+// Logs that copy their live state forward and then trim their start, rescued from a replica that lacks the copies.
+
+import { defineJournaledActor, type Topic, type Walrus } from '@walrus-log/actors'
+import { CURSOR_TOPIC, SCHEDULE_TOPIC } from '@walrus-log/core'
+import { expect, onTestFailed, test } from 'vitest'
+import { SimulatedProcess, withProcesses } from '../applications/simulated-process.js'
+import { numbers, sorted, valuesOf } from '../face/hosts.js'
+import { settingOf } from '../programs/programs.js'
+import { isWell } from '../world/checks.js'
+import { start } from '../world/events.js'
+import { World, type WorldNode } from '../world/world.js'
+import { loseTopics } from './cluster-story.js'
+
+const DUE_MS = 120_000
+
+const mailsOf = (walrus: Walrus): Promise<Topic<number>> => walrus.topic('mails', { codec: 'json' })
+
+/** Three nodes, of which `late` falls behind in `topic`. */
+async function clusterFor(topic: string) {
+  const lines: string[] = []
+  onTestFailed(() => console.error(lines.slice(-60).join('\n')))
+  const world = new World(1, (line) => lines.push(line))
+  Object.assign(world.ways, { entriesMax: 20, segmentBytes: 4096 })
+  await world.grow(3)
+  const [late, ...others] = world.nodes.toReversed()
+  const statusAt = async ({ node }: WorldNode) =>
+    (await world.settled('the status', node!.door.methods.copyHere(`${topic}/0`)))!
+  const stop = (node: WorldNode): void => {
+    node.isWanted = false
+    world.kill(node, false)
+  }
+  const untilWell = () =>
+    world.until('all replicas have caught up', () => world.settled('the status', isWell(world, { copiesMin: 3 })))
+  const rescue = (end: number | null) => world.settled('the rescue', world.at(late).rescue(topic, 0, end))
+  async function run<Result>(use: (mails: Topic<number>, walrus: Walrus) => Promise<Result>): Promise<Result> {
+    const process = new SimulatedProcess(settingOf(world, 60_000, () => 0.1))
+    const running = process.run(async (walrus) => use(await mailsOf(walrus), walrus))
+    const result = await world.settled('the process is done', running)
+    process.kill()
+    return result
+  }
+  return {
+    world,
+    late,
+    run,
+    stop,
+    statusAt,
+    untilWell,
+    rescue,
+    /** Stops `late`, and repeats `churn` until the log is trimmed well past its end, which is returned. */
+    async leaveBehind(churn: Parameters<typeof run>[0]): Promise<number> {
+      await untilWell()
+      await world.pass(2000)
+      const { next } = await statusAt(late)
+      stop(late)
+      for (let round = 0; (await statusAt(others[0])).first < next + 60; round++) {
+        expect(round, 'the log is trimmed').toBeLessThan(10)
+        await run(churn)
+      }
+      return next
+    },
+    async loseOthers(): Promise<void> {
+      for (const node of others) stop(node)
+      for (const node of others) node.disk.calmly(() => loseTopics(node, [topic]))
+      for (const node of world.nodes) start(world, node)
+      await world.until('all nodes serve', () => world.serving.length === 3)
+      await world.pass(5000)
+    },
+  }
+}
+
+async function append(topic: Topic<number>, values: readonly number[]): Promise<void> {
+  const producer = topic.producer()
+  await Promise.all(values.map((value) => producer.append(value)))
+  await producer.close()
+}
+
+/** Appends `value` after a consumer with `from: 'end'` has joined. Returns the first value that the group gets, and commits that. */
+async function takeOne(topic: Topic<number>, group: string, value: number): Promise<number> {
+  const take = async (): Promise<number | undefined> => {
+    const consumer = topic.consumer(group, { from: 'end', follow: false })
+    const [record] = await consumer.read(1)
+    await consumer.commit()
+    await consumer.close()
+    return record?.value
+  }
+  const earlier = await take()
+  await append(topic, [value])
+  return earlier ?? (await take())!
+}
+
+async function commitOften(mails: Topic<number>): Promise<void> {
+  await append(mails, numbers(100, 140))
+  const consumer = mails.consumer('busy', { checkpoint: 'each' })
+  for await (const { value } of consumer) {
+    await consumer.commit()
+    if (value === 139) break
+  }
+  await consumer.close()
+}
+
+/** The node's replica answers as that of an earlier version does. */
+async function previewAtEarlierVersion(world: World, node: WorldNode) {
+  const { methods } = node.node!.door
+  const { copyHere } = methods
+  methods.copyHere = async (partition) => {
+    const { keptFrom: _, ...status } = (await copyHere(partition))!
+    return status
+  }
+  const plan = await world.settled('the preview', world.at(node).rescue(CURSOR_TOPIC, 0, null))
+  methods.copyHere = copyHere
+  return plan
+}
+
+test('a rescue of the cursors keeps those that the replica had, although a trim has passed its end', () =>
+  withProcesses(async () => {
+    const cluster = await clusterFor(CURSOR_TOPIC)
+    await cluster.run((mails) => takeOne(mails, 'idle', 1))
+    await cluster.run(commitOften)
+    const end = await cluster.leaveBehind(commitOften)
+    await cluster.loseOthers()
+    expect(await previewAtEarlierVersion(cluster.world, cluster.world.nodes[0])).toMatchObject({
+      mayLoseOlder: true,
+      outdated: [1],
+    })
+    const plan = await cluster.rescue(null)
+    expect(plan).toMatchObject({ node: cluster.late.id, end })
+    expect(plan.mayLoseOlder).toBeUndefined()
+    await cluster.rescue(end)
+    await cluster.untilWell()
+    // The new replicas have the older records too.
+    cluster.stop(cluster.late)
+    expect(await cluster.run((mails) => takeOne(mails, 'idle', 2))).toBe(100)
+    expect(await cluster.run((mails) => takeOne(mails, 'new', 3))).toBe(3)
+  }))
+
+test('a rescue from a replica that was starting over warns, and a group without a cursor skips nothing', () =>
+  withProcesses(async () => {
+    const cluster = await clusterFor(CURSOR_TOPIC)
+    const { world, late } = cluster
+    await cluster.run((mails) => takeOne(mails, 'idle', 1))
+    await cluster.leaveBehind(commitOften)
+    const hasStartedOver = (): boolean => {
+      const names = late.disk.list(`/data/node-${late.id}/${CURSOR_TOPIC}/0`)
+      return names.some((name) => name.endsWith('.producers')) && !names.some((name) => /^0+\.log$/.test(name))
+    }
+    start(world, late)
+    await world.pass(60_000, hasStartedOver)
+    cluster.stop(late)
+    await cluster.loseOthers()
+    const plan = await cluster.rescue(null)
+    expect(plan).toMatchObject({ node: late.id, mayLoseOlder: true, outdated: [] })
+    await cluster.rescue(plan.end)
+    expect(await cluster.run((mails) => takeOne(mails, 'idle', 2))).toBe(1)
+    const ofNewTopic = await cluster.run(async (_mails, walrus) => {
+      const topic = await walrus.topic<number>('newer', { codec: 'json' })
+      await append(topic, [1])
+      return takeOne(topic, 'idle', 2)
+    })
+    expect(ofNewTopic).toBe(2)
+  }))
+
+test('followers apply a trim of the cursors once they have the copies, also if nothing more is written', () =>
+  withProcesses(async () => {
+    const cluster = await clusterFor(CURSOR_TOPIC)
+    await cluster.run(commitOften)
+    await cluster.leaveBehind(commitOften)
+    start(cluster.world, cluster.late)
+    await cluster.run(commitOften)
+    await cluster.untilWell()
+    await cluster.world.pass(2000)
+    for (const node of cluster.world.nodes) {
+      const { first, keptFrom } = await cluster.statusAt(node)
+      expect(keptFrom).toBe(first)
+    }
+  }))
+
+test('a rescue of the schedule keeps the pending records that the replica had', () =>
+  withProcesses(async () => {
+    const cluster = await clusterFor(SCHEDULE_TOPIC)
+    const churn = async (mails: Topic<number>): Promise<void> => {
+      for (const _ of numbers(0, 20)) await mails.unschedule((await mails.schedule(-1, { afterMs: DUE_MS })).id)
+    }
+    await cluster.run((mails) => Promise.all(numbers(0, 5).map((value) => mails.schedule(value, { afterMs: DUE_MS }))))
+    await cluster.run(churn)
+    const end = await cluster.leaveBehind(churn)
+    await cluster.loseOthers()
+    await cluster.rescue(end)
+    await cluster.run(churn)
+    expect(await cluster.run(async (mails) => (await mails.stats()).scheduled)).toBe(5)
+    await cluster.world.pass(DUE_MS)
+    expect(sorted(await cluster.run((mails) => valuesOf(mails)))).toEqual(numbers(0, 5))
+  }))
+
+const counter = defineJournaledActor<{ add(): number; count(): number }, number, number>({
+  initial: 0,
+  apply: (count: number, step: number) => count + step,
+  commands: (_context, { state, persist }) => ({ add: () => persist(1, (count) => count), count: () => state() }),
+  snapshotEvery: 5,
+  keepEvents: false,
+})
+
+test('a rescue of a journal keeps the state that the replica had', () =>
+  withProcesses(async () => {
+    const cluster = await clusterFor('journal.counter')
+    const addSome = async (_mails: Topic<number>, walrus: Walrus): Promise<void> => {
+      const actor = await walrus.spawn(counter, { name: 'counter' })
+      for (const _ of numbers(0, 22)) await actor.ask.add()
+      await walrus.stop(actor)
+    }
+    await cluster.run(addSome)
+    const end = await cluster.leaveBehind(addSome)
+    await cluster.loseOthers()
+    await cluster.rescue(end)
+    const count = cluster.run(async (_mails, walrus) => (await walrus.spawn(counter, { name: 'counter' })).ask.count())
+    expect(await count).toBe(22)
+  }))
