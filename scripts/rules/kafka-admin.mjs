@@ -60,8 +60,8 @@ export const KAFKA_ADMIN_RULES = [
   ]),
   seeded('an epoch ends where the next lease begins', [
     'node/kafka/led-partition',
-    '«chain[index].number > leaderEpoch»',
-    'chain[index].number >= leaderEpoch',
+    '«starts.leaderEpochOf(this.#key, number) > leaderEpoch»',
+    'starts.leaderEpochOf(this.#key, number) >= leaderEpoch',
   ]),
   seeded('a group resumes at its commit', [
     '@kafka/offsets/fetch',

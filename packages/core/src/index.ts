@@ -172,6 +172,7 @@ export {
 export { type CompressStep, compressNext } from './log/compress-next.js'
 export { cutPartition } from './log/cut-partition.js'
 export {
+  asDivergences,
   commonEnd,
   type Divergence,
   type Epoch,

@@ -86,7 +86,7 @@ export interface PartitionFiles {
 /** A partition that this broker leads. Look it up again for each request: that costs little. */
 export interface BackendPartition {
   readonly leaderEpoch: number
-  /** The last epoch that follows a loss of records. */
+  /** The last epoch that may follow a loss of records. The same object for as long as it is the last. */
   readonly divergence?: Divergence | undefined
   /** A leader that has been replaced without knowing it has old offsets. */
   offsets(): PartitionOffsets

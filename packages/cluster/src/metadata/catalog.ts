@@ -37,6 +37,8 @@ export interface NodeEntry {
   canSchedule?: boolean
   /** Its version knows Kafka's producers and cursors, whether or not it has a Kafka port. */
   canServeKafka?: boolean
+  /** Its version raises Kafka's leader epochs after a start of the whole cluster. See `cluster-starts.ts`. */
+  canRaiseEpochs?: boolean
   /** Where Kafka's clients reach it. Left out: it has no Kafka port. */
   kafka?: { host: string; port: number }
   /** One for each line of its secret. Left out: it has none. */

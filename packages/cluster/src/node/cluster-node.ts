@@ -13,6 +13,7 @@ import { Metadata } from '../controller/metadata.js'
 import type { RaftUser } from '../controller/raft.actor.js'
 import { type Actors, type NodeMachine, pause, type Timer, thisMachine } from '../machine.js'
 import { Catalog } from '../metadata/catalog.js'
+import { ClusterStarts } from '../metadata/cluster-starts.js'
 import { type AdmissionReport, noConnections, sumOfReports } from '../net/admission.js'
 import { OPENING } from '../net/binary-protocol.js'
 import { ClientConnections } from '../net/client-connections.js'
@@ -218,6 +219,7 @@ export class ClusterNode {
       onChange: (keys) => this.#traffic.changed(keys),
     })
     parts.catalog = new Catalog(parts.metadata.registers)
+    parts.starts = new ClusterStarts(parts.metadata.registers, parts.catalog)
     this.#standing.catalog = parts.catalog
     parts.neighbours = new FailureDetector(
       {

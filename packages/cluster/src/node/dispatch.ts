@@ -126,6 +126,8 @@ export class Traffic implements ReplicaOutlet {
     const { metadata, catalog } = this.#parts
     const key = leaseKey(partition, number)
     if (number <= (catalog.chains.get(partition)?.at(-1)?.number ?? 0) || catalog.isDeleted(partition)) return
+    // The first lease after a start of the whole cluster has to follow the record of that start. A failover proposes again with each beat.
+    if (catalog.nodes.get(this.#options.nodeId)?.generation !== this.#standing.identity.generation) return
     // A removal that is decided first has not seen this lease, whose partition leader may be its only replica.
     if (catalog.isRemoved(lease.holder)) return
     const holder = nodeKey(lease.holder)

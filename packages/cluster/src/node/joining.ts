@@ -2,6 +2,7 @@ import { isWalrusError, systemErrorCode, WalrusError } from '@walrus-log/core'
 import { Metadata } from '../controller/metadata.js'
 import { type Machine, pause } from '../machine.js'
 import { type NodeEntry, nodeKey, SECURITY_KEY, STORE_KEY } from '../metadata/catalog.js'
+import { STARTS_KEY } from '../metadata/cluster-starts.js'
 import { isLoopback, isWildcard, nameOf } from '../net/addresses.js'
 import { type Links, reasonOf } from '../net/links.js'
 import type { Address, Hello } from '../net/messages.js'
@@ -11,6 +12,7 @@ import type { NodeMembership } from './membership.js'
 import { OTHER_CLUSTER, otherDisk, storeMismatch } from './node-admission.js'
 import type { NodeParts } from './node-parts.js'
 import { type FilledNodeOptions, isTlsOnly } from './options.js'
+import { CURSORS_PARTITION } from './topics.js'
 
 /** So long an empty node without `join` listens whether a cluster knows it. */
 const FOUNDING_MS = 1000
@@ -185,7 +187,7 @@ export async function register(
   machine: Machine,
   options: FilledNodeOptions,
   standing: NodeMembership,
-  { metadata, catalog, copies, peerGroup, security, securing, kafka, stamp }: NodeParts,
+  { metadata, catalog, copies, peerGroup, security, securing, kafka, stamp, starts }: NodeParts,
   listener: Address,
 ): Promise<void> {
   const key = nodeKey(options.nodeId)
@@ -202,6 +204,7 @@ export async function register(
   if (store !== undefined) entry.store = store.id
   entry.canDeleteGroups = true
   entry.canServeKafka = true
+  entry.canRaiseEpochs = true
   if (kafka !== undefined) entry.kafka = options.kafkaAdvertise ?? { host: clientHost, port: kafka.address.port }
   await security.refresh()
   if (standing.storeError !== undefined) throw standing.storeError
@@ -219,13 +222,18 @@ export async function register(
     const isDraining = before?.isDraining ?? false
     entry.canPruneSinceMs = before === undefined ? 0 : (before.canPruneSinceMs ?? machine.dateMs())
     const { fields, expected } = securing.registration()
+    const cursorsLease = catalog.chains.get(CURSORS_PARTITION)?.at(-1)?.number
+    // A change whose answer was lost may have registered this incarnation already.
+    const isFirst = !standing.hasMetRegistered && before?.generation !== generation
+    const started = starts.registration(options.nodeId, isFirst, machine.dateMs(), cursorsLease)
     isDone = await metadata.change({
       expected: [
         [key, metadata.registers.versionOf(key)],
         expected,
         [STORE_KEY, metadata.registers.versionOf(STORE_KEY)],
+        [STARTS_KEY, metadata.registers.versionOf(STARTS_KEY)],
       ],
-      set: [[key, { ...entry, ...fields, isDraining }]],
+      set: [[key, { ...entry, ...fields, isDraining }], ...started],
     })
   }
   await securing.registered()

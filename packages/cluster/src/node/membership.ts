@@ -118,6 +118,14 @@ export class NodeMembership {
     return refusal
   }
 
+  /** Whether another node has greeted this one in the incarnation that the metadata has for it. */
+  get hasMetRegistered(): boolean {
+    return [...this.#admitted].some(
+      ([node, { generation }]) =>
+        node !== this.#identity.node && this.catalog?.nodes.get(node)?.generation === generation,
+    )
+  }
+
   /** A copy of a running node's directory has the current stamp. It waits until the original has raised that, or has fallen silent. */
   #besideOriginal({ node, start, at }: Hello): Refusal | undefined {
     const known = this.catalog?.nodes.get(node)

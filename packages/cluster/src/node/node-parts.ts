@@ -2,6 +2,7 @@ import type { ActorRef } from '@walrus-log/actors'
 import type { Metadata } from '../controller/metadata.js'
 import type { RaftPeer } from '../controller/raft.actor.js'
 import type { Catalog } from '../metadata/catalog.js'
+import type { ClusterStarts } from '../metadata/cluster-starts.js'
 import type { ClientConnections } from '../net/client-connections.js'
 import type { Links } from '../net/links.js'
 import type { BackupApi } from './api/backup.js'
@@ -37,6 +38,7 @@ export interface NodeParts {
   connections: ClientConnections
   metadata: Metadata
   catalog: Catalog
+  starts: ClusterStarts
   neighbours: FailureDetector
   stamp: DiskStamp
   pruner: Pruner

@@ -41,6 +41,9 @@ export type KafkaMember = readonly { topic: string; partitions: readonly number[
  */
 export type GroupRefusal = 'active' | 'busy' | 'reserved' | 'invalid'
 
+/** `unchecked`: the commit would take a topic over from native consumers, for whom redriven dead letters may wait. */
+export type CommitRefusal = GroupRefusal | 'unchecked'
+
 export interface GroupListing {
   group: string
   /** Those in which it has cursors. */
@@ -54,6 +57,8 @@ export interface KafkaGroupCalls {
   recorded(): Promise<string[]>
   /** What was last saved for the group; null if nothing. */
   load(group: string): Promise<Uint8Array | null>
+  /** Whether the group's record is from before the log was opened, or the whole cluster started. The log may have been rolled back since. */
+  isFromEarlierRun(group: string): Promise<boolean>
   /** Resolves when the record is durable. null deletes it, and leaves the cursors. Rejects beyond the limits above. */
   save(group: string, record: Uint8Array | null): Promise<void>
   /**
@@ -73,8 +78,11 @@ export interface KafkaGroupCalls {
   idle(dateMs: number, retentionMs: number): Promise<string[]>
   /** Deletes a group that `idle` has named, unless it was used since. Native consumers' cursors stay. Resolves to whether it did. */
   expire(group: string): Promise<boolean>
-  /** Resolves when the cursors are durable, with null or a refusal for each. An offset of -1 deletes the cursor. */
-  commit(group: string, cursors: readonly KafkaCursor[]): Promise<(GroupRefusal | null)[]>
+  /**
+   * Resolves when the cursors are durable, with null or a refusal for each. An offset of -1 deletes the cursor. `isChecked`: the caller
+   * has claimed their topics, and has then found no letters after the cursors of `beforeRedriven`.
+   */
+  commit(group: string, cursors: readonly KafkaCursor[], isChecked?: boolean): Promise<(CommitRefusal | null)[]>
   /** The group's cursors in these topics that native consumers left, if any dead letters were ever redriven. Letters may wait after them. */
   beforeRedriven(group: string, topics: readonly string[]): Promise<KafkaCursor[]>
   /** The cursors that exist in these partitions, or in all. They include every commit that was acknowledged before the call. */

@@ -11,6 +11,7 @@ import { type CursorEntry, type CursorKey, groupDataEntry, groupDataKey, isGroup
 import { isOfEntities, mayBeOfEntities } from './group-change.js'
 import type { Assignment } from './group-cursors.js'
 import {
+  type CommitRefusal,
   CURSOR_METADATA_MAX,
   GROUP_RECORD_BYTES_MAX,
   type GroupListing,
@@ -42,6 +43,8 @@ export interface KafkaGroupsOptions {
   ownerOf(topic: string): Promise<TopicOwner | undefined>
   /** In a cluster: how long ago this coordinator took over. Claims are then stored, because Kafka's members outlive a coordinator. */
   sinceFailoverMs?: () => number
+  /** In a cluster: where the cursor log ended when the whole cluster started. By default, where it ends now. */
+  earlierRunsEnd?: number
 }
 
 interface Claim {
@@ -56,6 +59,7 @@ export class KafkaGroups implements KafkaGroupCalls {
   readonly #options: KafkaGroupsOptions
   readonly #writes: SharedWrites
   readonly #usage: KafkaUsage
+  readonly #earlierRunsEnd: number
   readonly #claims = new Map<string, Claim>()
   /** The native joins and changes that are under way. */
   readonly #entering = new Set<GroupName>()
@@ -65,6 +69,9 @@ export class KafkaGroups implements KafkaGroupCalls {
     this.#options = options
     this.#writes = new SharedWrites(options.log)
     this.#usage = new KafkaUsage(options.log.table)
+    this.#earlierRunsEnd =
+      options.earlierRunsEnd ??
+      [...options.log.table.entries()].reduce((end, { version }) => Math.max(end, version + 1), 0)
     if (options.sinceFailoverMs === undefined) return
     for (const entry of options.log.table.entries()) {
       const claim = isGroupData(entry, 'claim') && entry.data !== undefined ? decodeClaim(entry.data) : undefined
@@ -187,13 +194,18 @@ export class KafkaGroups implements KafkaGroupCalls {
     return new Set(topics.filter((_topic, index) => isOfEntities(group, owners[index])))
   }
 
-  async commit(group: string, cursors: readonly KafkaCursor[]): Promise<(GroupRefusal | null)[]> {
+  async commit(group: string, cursors: readonly KafkaCursor[], isChecked = false): Promise<(CommitRefusal | null)[]> {
     if (!isGroupId(group)) return cursors.map(() => 'invalid')
     return this.#writes.add(async () => {
       const topics = [...new Set(cursors.map(({ topic }) => topic))]
       const reserved = await this.#reserved(group, topics)
       const byTopic = new Map(topics.map((topic) => [topic, this.#refusal({ group, topic }, reserved)]))
-      const refusals = cursors.map((cursor) => (isStorable(cursor) ? byTopic.get(cursor.topic)! : 'invalid'))
+      const unchecked = isChecked ? [] : this.#mayHaveLetters(group, topics)
+      const refusals = cursors.map((cursor): CommitRefusal | null => {
+        if (!isStorable(cursor)) return 'invalid'
+        const isUnchecked = cursor.offset !== NO_CURSOR && unchecked.includes(cursor.topic)
+        return byTopic.get(cursor.topic) ?? (isUnchecked ? 'unchecked' : null)
+      })
       const admitted = cursors.filter((_cursor, index) => refusals[index] === null)
       const used = admitted.filter(({ offset }) => offset !== NO_CURSOR).map(({ topic }) => topic)
       return [[...admitted.map((cursor) => this.#entryOf(group, cursor)), ...this.#usage.add(group, used)], refusals]
@@ -232,9 +244,17 @@ export class KafkaGroups implements KafkaGroupCalls {
 
   async beforeRedriven(group: string, topics: readonly string[]): Promise<KafkaCursor[]> {
     await this.#caughtUp()
-    if (this.#cursors(REDRIVE_GROUP).length === 0) return []
-    const native = new Set(topics.filter((topic) => !this.#usage.topicsOf(group)?.has(topic)))
+    const native = new Set(this.#mayHaveLetters(group, topics))
     return native.size === 0 ? [] : (await this.fetch(group, null)).filter(({ topic }) => native.has(topic))
+  }
+
+  /** Those of the topics in which native consumers left the group's cursors, if any dead letters were ever redriven. */
+  #mayHaveLetters(group: string, topics: readonly string[]): string[] {
+    const used = this.#usage.topicsOf(group)
+    const native = topics.filter((topic) => !used?.has(topic))
+    if (native.length === 0 || this.#cursors(REDRIVE_GROUP).length === 0) return []
+    const known = new Set(this.#cursors(group).map(({ topic }) => topic))
+    return native.filter((topic) => known.has(topic))
   }
 
   list(group: string | null): Promise<GroupListing[]> {
@@ -319,6 +339,12 @@ export class KafkaGroups implements KafkaGroupCalls {
     const read = (): Uint8Array | null => this.#options.log.table.get(groupDataKey(group, 'record'))?.data ?? null
     // One host has no other coordinator to rule out, and would list its topics for every group.
     return this.#options.sinceFailoverMs === undefined ? this.#caughtUp().then(read) : this.#read(read)
+  }
+
+  async isFromEarlierRun(group: string): Promise<boolean> {
+    await this.#caughtUp()
+    const record = this.#options.log.table.get(groupDataKey(group, 'record'))
+    return record !== undefined && record.version < this.#earlierRunsEnd
   }
 
   async save(group: string, record: Uint8Array | null): Promise<void> {

@@ -5,7 +5,14 @@ import { crc32 } from 'node:zlib'
 import { WATERMARKS_FILE } from '../format/watermarks-file.js'
 import type { FileSystem } from '../storage/file-system.js'
 import { publishFile, readWholeFile } from '../storage/publish-file.js'
-import { type History, isDivergence, leaderEpochAfterLoss, nextEpochId, withEpoch } from './history.js'
+import {
+  type History,
+  isDivergence,
+  leaderEpochAfterLoss,
+  leaderEpochOfOpening,
+  nextEpochId,
+  withEpoch,
+} from './history.js'
 import { isName } from './names.js'
 import { CONFIG_FILE } from './topic-store.js'
 
@@ -74,8 +81,8 @@ export function topicHistoryOf(partitions: History[]): TopicHistory {
 }
 
 /** The lowest lease epoch that the topic's next opening may use. */
-export const nextLeaderEpoch = ({ leaderEpoch, loss }: TopicHistory, nowMs: number): number =>
-  loss === undefined ? leaderEpoch : leaderEpochAfterLoss(leaderEpoch, nowMs)
+export const nextLeaderEpoch = ({ epochId, leaderEpoch, loss }: TopicHistory, nowMs: number): number =>
+  loss === undefined ? leaderEpoch : leaderEpochAfterLoss(Math.max(leaderEpoch, leaderEpochOfOpening(epochId)), nowMs)
 
 /** The history after an opening that has found these ends. `loss` stays set. */
 export function withOpening(

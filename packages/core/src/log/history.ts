@@ -39,9 +39,28 @@ export const firstHistory = (id: number): History => [{ id, offset: 0 }]
 
 export const isDivergence = (epoch: Epoch): epoch is Divergence => epoch.leaderEpoch !== undefined
 
+const leaderEpochAt = (dateMs: number): number =>
+  dateMs > LEADER_EPOCH_CLOCK_MS_MAX ? 0 : Math.floor((dateMs - LEADER_EPOCH_ORIGIN_MS) / 1000)
+
+/** Of an opening on one host that has noticed no loss. A loss that is noticed within the same second gets a higher one. */
+export const leaderEpochOfOpening = (id: number): number => leaderEpochAt(id) - 1
+
+/**
+ * One host's history as Kafka's clients are told it. Any opening may follow a return to a snapshot, so each counts as a divergence, with a
+ * leader epoch from the clock. The epoch in which the topic was created is left out.
+ */
+export function asDivergences(history: History, createdMs: number): Divergence[] {
+  let leaderEpoch = 0
+  return history
+    .filter((epoch) => epoch.id !== createdMs || isDivergence(epoch))
+    .map((epoch) => {
+      leaderEpoch = Math.max(leaderEpoch, epoch.leaderEpoch ?? 0, leaderEpochOfOpening(epoch.id))
+      return { ...epoch, leaderEpoch }
+    })
+}
+
 /** Higher than `last`, and than any that a lost continuation of the log has used. Kafka's clients ignore a leader whose epoch has fallen. */
-export const leaderEpochAfterLoss = (last: number, nowMs: number): number =>
-  Math.max(last + 1, nowMs > LEADER_EPOCH_CLOCK_MS_MAX ? 0 : Math.floor((nowMs - LEADER_EPOCH_ORIGIN_MS) / 1000))
+export const leaderEpochAfterLoss = (last: number, nowMs: number): number => Math.max(last + 1, leaderEpochAt(nowMs))
 
 export function nextEpochId(history: History, nowMs: number): number {
   const { id, idLast = id } = history.at(-1)!

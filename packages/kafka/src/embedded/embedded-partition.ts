@@ -9,7 +9,7 @@ import {
   type StoredBatches,
 } from '../backend.js'
 
-/** An embedded partition never has another leader, so its epoch rises only when it has lost records. */
+/** An embedded partition never has another leader, so its epoch rises only when it is opened, and may have lost records. */
 export const leaderEpochOf = (raw: RawPartition | undefined): number => raw?.place.divergences?.at(-1)?.leaderEpoch ?? 0
 
 /** Throws the `BackendError` for an error of the log. */

@@ -64,13 +64,17 @@ export class GroupCoordinator {
     return tenure.groups.get(groupId)!.run(step)
   }
 
-  /** Calls `write` in the same tick in which the sender is found valid, so the write precedes any later generation. */
+  /**
+   * Calls `write` in the same tick in which the sender is found valid, so the write precedes any later generation.
+   * `takenOver`: topics that are claimed and checked for redriven letters first, as for a join.
+   */
   async commit<T>(
     groupId: string,
     sender: Sender & { readonly version: number },
     write: (term: GroupTerm) => Promise<T>,
+    takenOver?: readonly string[],
   ): Promise<Outcome<T>> {
-    const outcome = await this.run<Outcome<T> | Promise<Outcome<T>>>(groupId, ({ group, term }, reply) => {
+    const commit: Step<Outcome<T> | Promise<Outcome<T>>> = ({ group, term }, reply) => {
       const hasEpochs = sender.version >= COMMIT_VERSION_WITH_EPOCH
       // A member's group may have expired, or lost its record with the end of the log. Java joins again only on this code.
       const missing = sender.memberId === '' ? ErrorCode.GROUP_ID_NOT_FOUND : ErrorCode.UNKNOWN_MEMBER_ID
@@ -84,7 +88,14 @@ export class GroupCoordinator {
           () => NOT_COORDINATOR,
         ),
       )
-    })
+    }
+    const takeOver: typeof commit = async (durable, reply) => {
+      const error = await durable.claim(takenOver!, 0)
+      if (error === ErrorCode.NONE) return commit(durable, reply)
+      // As for a commit while native consumers are in the group. Clients do not expect a join's code here.
+      reply({ error: error === ErrorCode.INCONSISTENT_GROUP_PROTOCOL ? ErrorCode.UNKNOWN_MEMBER_ID : error })
+    }
+    const outcome = await this.run(groupId, takenOver === undefined ? commit : takeOver)
     return 'error' in outcome ? outcome : outcome.value
   }
 

@@ -131,7 +131,7 @@ export class DurableGroup {
     this.#storedRevision = -1
   }
 
-  /** Closes the topics of a future member to the group's native consumers. Returns an error code, or 0. */
+  /** Closes the topics of a future member, or of a commit, to the group's native consumers. Returns an error code, or 0. */
   async claim(topics: readonly string[], sessionMs: number): Promise<number> {
     const added = topics.filter((topic) => !this.#claimed.has(topic))
     if (added.length === 0) return ErrorCode.NONE
@@ -157,7 +157,7 @@ export class DurableGroup {
       if (offset === 'busy') return offset
       if (offset === undefined) continue
       const place = `offset ${offset} of ${cursor.topic}/${cursor.partition}`
-      const message = `Kafka's clients cannot join group ${shown(this.#id)}, because they would miss its redriven dead letter at ${place}; let a Walrus consumer finish the group's letters, or reset the group past them`
+      const message = `Kafka's clients cannot take over group ${shown(this.#id)}, because they would miss its redriven dead letter at ${place}; let a Walrus consumer finish the group's letters, or reset the group past them`
       onError(new Error(message))
       return 'active'
     }
@@ -243,10 +243,13 @@ export class DurableGroup {
     this.#group = group
     group.expire(this.#tenure.clock.nowMs())
     if (group.memberCount === 0) return
-    const refusal = await this.#claim([], 0)
-    if (refusal === 'busy') throw new Dropped(CLAIM_ERRORS.busy)
-    if (refusal === null) return
-    // The claim has lapsed and native consumers have taken over, so the stored members own nothing any more.
+    // The members of an earlier run may have positions in records that a rollback has lost. They rejoin, and resume at the cursors.
+    if (!(await this.call(this.term.isFromEarlierRun(this.#id)))) {
+      const refusal = await this.#claim([], 0)
+      if (refusal === 'busy') throw new Dropped(CLAIM_ERRORS.busy)
+      if (refusal === null) return
+      // The claim has lapsed and native consumers have taken over, so the stored members own nothing any more.
+    }
     this.#group = new ClassicGroup(group.generation + 1)
     this.#storedRevision = -1
   }

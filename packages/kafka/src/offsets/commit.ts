@@ -48,10 +48,15 @@ async function commit(
   if (checked.length === 0) return
   const member = { memberId, instanceId: groupInstanceId, generation: generationIdOrMemberEpoch, version }
   // Kafka gives this answer to a commit from outside a group that has members.
-  const result = await members.commit(groupId, member, (term) =>
-    write(term, groupId, checked, ErrorCode.UNKNOWN_MEMBER_ID),
-  )
-  if ('error' in result) fail(checked, result.error)
+  const active = ErrorCode.UNKNOWN_MEMBER_ID
+  const result = await members.commit(groupId, member, (term) => write(term, groupId, checked, active))
+  if ('error' in result) return fail(checked, result.error)
+  // A client that assigns itself partitions has not joined, so its first commit takes the topic over.
+  const left = result.value
+  if (left.length === 0) return
+  const topics = [...new Set(left.map(({ topic }) => topic))]
+  const again = await members.commit(groupId, member, (term) => write(term, groupId, left, active, true), topics)
+  if ('error' in again) fail(left, again.error)
 }
 
 export async function offsetDelete(
@@ -107,17 +112,26 @@ async function check(parts: OffsetParts, context: Context, all: readonly Wanted[
   return permitted.filter(({ cursor }) => cursor !== undefined)
 }
 
-/** `active`: the code for a topic that native consumers of the group read. */
-async function write(term: GroupTerm, groupId: string, checked: readonly Wanted[], active: ErrorCode): Promise<void> {
+/** `active`: the code for a topic that native consumers of the group read. Returns the partitions that were left out as `unchecked`. */
+async function write(
+  term: GroupTerm,
+  groupId: string,
+  checked: readonly Wanted[],
+  active: ErrorCode,
+  hasNoLetters = false,
+): Promise<Wanted[]> {
   const cursors = withoutRepeats(checked.map(({ cursor }) => cursor!))
-  const refusals = await term.commit(groupId, cursors).catch(termFailure)
-  if (typeof refusals === 'number') return fail(checked, refusals)
-  if (refusals.every((refusal) => refusal === null)) return
+  const refusals = await term.commit(groupId, cursors, hasNoLetters).catch(termFailure)
+  if (typeof refusals === 'number') fail(checked, refusals)
+  if (typeof refusals === 'number' || refusals.every((refusal) => refusal === null)) return []
   const byPartition = new Map(cursors.map((cursor, index) => [textOf(cursor), refusals[index]]))
+  const left: Wanted[] = []
   for (const each of checked) {
     const refusal = byPartition.get(textOf(each))
-    if (refusal) each.errorCode = refusal === 'active' ? active : REFUSALS[refusal]
+    if (refusal === 'unchecked') left.push(each)
+    else if (refusal) each.errorCode = refusal === 'active' ? active : REFUSALS[refusal]
   }
+  return left
 }
 
 function fail(partitions: readonly Wanted[], errorCode: number): void {

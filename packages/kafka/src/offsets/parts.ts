@@ -14,6 +14,8 @@ export interface Membership {
     groupId: string,
     member: { memberId: string; instanceId: string | null; generation: number; version: number },
     write: (term: GroupTerm) => Promise<Value>,
+    /** Topics that must have no redriven dead letters left for the group. */
+    takenOver?: readonly string[],
   ): Promise<Checked<Value>>
   /** Resolves to an error code. */
   checkFetch(groupId: string, member: { memberId: string | null; memberEpoch: number }): Promise<number>

@@ -45,7 +45,10 @@ export function requireRejoin({ clock }: Backend, context: Context, partition: B
   if (seen.has(divergence)) return
   seenDivergences.set(connection, seen.add(divergence))
   if (offset > divergence.offset)
-    throw new Refusal('NOT_LEADER_OR_FOLLOWER', `the records from offset ${divergence.offset} on were replaced`)
+    throw new Refusal(
+      'NOT_LEADER_OR_FOLLOWER',
+      `the records from offset ${divergence.offset} on may have been replaced`,
+    )
 }
 
 /** By connection: the topic's id at the last fetch of each partition. */

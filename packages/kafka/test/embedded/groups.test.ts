@@ -51,6 +51,25 @@ test('a redrive is refused after the commit of a Kafka client that is no member'
   await expect(letters.redrive()).rejects.toMatchObject({ code: 'GROUP_ACTIVE' })
 })
 
+test('a Kafka client that is no member cannot commit until the group has handled its redriven letters', async () => {
+  const events: KafkaEvent[] = []
+  const { orders, letters, partition, billing } = await withLetters({ onEvent: (event) => events.push(event) })
+  await orders.consumer('audit', { follow: false }).each(() => {})
+  await letters.redrive()
+  await orders.producer().append('later')
+  // A commit before the letters would take the group over too.
+  const answers = await Promise.all([3, 7, 7].map((offset) => billing.commit({ offset })))
+  expect(answers).toEqual(['UNKNOWN_MEMBER_ID', 'UNKNOWN_MEMBER_ID', 'UNKNOWN_MEMBER_ID'])
+  await expect
+    .poll(() => events[0])
+    .toMatchObject({ error: { message: expect.stringContaining('offset 3 of orders/0') } })
+  expect(await groupRequests(partition.client, 'audit', 'orders').commit({ offset: 7 })).toBe('NONE')
+  const handled: unknown[] = []
+  await orders.consumer('billing', { follow: false }).each(({ value }) => void handled.push(value))
+  expect(handled.sort()).toEqual(['later', 'one', 'three', 'two'])
+  expect([await billing.commit({ offset: 6 }), await billing.fetch()]).toMatchObject(['NONE', { offset: 6 }])
+})
+
 test('a redrive of a topic without dead letters leaves no group there', async () => {
   const { orders } = await withLetters()
   expect(await orders.redrive()).toEqual({ redriven: 0, skipped: 3 })

@@ -1,7 +1,9 @@
+import fs from 'node:fs'
 import { Kafka, logLevel } from 'kafkajs'
-import { expect, onTestFinished, test } from 'vitest'
+import { expect, onTestFinished, test, vi } from 'vitest'
 import { openLog, temporaryDirectory } from '../../../actors/test/log/fixture.js'
 import { reservePort } from '../../../cluster/test/support/ports.js'
+import { groupRequests, type Member } from '../offsets/requests.js'
 import { errorName } from '../support/client.js'
 import { listening, PartitionClient } from './fixture.js'
 
@@ -24,7 +26,7 @@ async function endOfEpoch({ client }: PartitionClient, leaderEpoch: number, curr
   return errorCode === 0 ? endOffset : errorName(errorCode)
 }
 
-test('the leader epoch rises with a restore and with nothing else, and the old one ends at the divergence', async () => {
+test('the leader epoch rises with a restore, and the old one ends at the divergence', async () => {
   const copy = temporaryDirectory()
   const first = await open()
   await first.append('kept', 10)
@@ -43,7 +45,37 @@ test('the leader epoch rises with a restore and with nothing else, and the old o
     await walrus.close()
   }
   expect(epochs[0]).toBeGreaterThan(0)
-  expect(epochs[1]).toBe(epochs[0])
+  expect(epochs[1]).toBeGreaterThanOrEqual(epochs[0])
+})
+
+test('a consumer that stays up through a return to a snapshot is sent back to its cursor', async () => {
+  vi.useFakeTimers({ toFake: ['Date'], shouldAdvanceTime: true })
+  onTestFinished(() => void vi.useRealTimers())
+  const [directory, snapshot] = [temporaryDirectory(), temporaryDirectory()]
+  /** Opens the log a minute later. */
+  const run = async (path: string, kind: string, count: number) => {
+    vi.setSystemTime(Date.now() + 60_000)
+    const { walrus, append } = await open(path)
+    await append(kind, count)
+    const orders = new PartitionClient(await listening(walrus), 'orders')
+    const billing = groupRequests(orders.client, 'billing', 'orders')
+    return { walrus, orders, billing, epoch: await leaderEpochOf(orders) }
+  }
+  const first = await run(directory, 'kept', 10)
+  const member = (await first.billing.join()) as Member
+  await first.billing.commit({ offset: 10 }, member)
+  await first.walrus.close()
+  fs.cpSync(directory, snapshot, { recursive: true })
+  const lost = await run(directory, 'lost', 50)
+  await lost.walrus.close()
+
+  const { orders, billing, epoch } = await run(snapshot, 'new', 80)
+  expect(await billing.commit({ offset: 60 }, member)).toBe('UNKNOWN_MEMBER_ID')
+  expect(await orders.fetch(60)).toBe('NOT_LEADER_OR_FOLLOWER')
+  expect(await billing.fetch()).toMatchObject({ offset: 10 })
+  expect(await billing.commit({ offset: 11 }, (await billing.join()) as Member)).toBe('NONE')
+  expect(epoch).toBeGreaterThan(lost.epoch)
+  for (const earlier of [first.epoch, lost.epoch]) expect(await endOfEpoch(orders, earlier, epoch)).toBe(10)
 })
 
 test('a KafkaJS consumer that stays up through a restore gets every new record, once and in order', async () => {

@@ -167,6 +167,7 @@ export class GroupWorld {
         }),
       idle: () => Promise.reject(new Error('groups do not expire here')),
       expire: () => Promise.reject(new Error('groups do not expire here')),
+      isFromEarlierRun: async () => false,
       beforeRedriven: async () => [],
       commit: () => Promise.reject(new Error('the coordinator reads and writes no cursors')),
       fetch: () => Promise.reject(new Error('the coordinator reads and writes no cursors')),

@@ -177,8 +177,8 @@ test('rights are checked for the group and for each topic', async () => {
   expect([errorName(errorCode), committedOffset]).toEqual(['TOPIC_AUTHORIZATION_FAILED', -1])
 })
 
-test('cursors and members survive a shorter cursor log, and the cursors are in a backup', async () => {
-  const { directory, walrus, group } = await scene()
+test('cursors survive a shorter cursor log, and are in a backup', async () => {
+  const { directory, walrus, kafka, group } = await scene()
   const name = 'any/"text" ✓'
   const member = (await group(name).join()) as Member
   await group(name).commit({ offset: -2, metadata: 'kept' }, member)
@@ -194,9 +194,13 @@ test('cursors and members survive a shorter cursor log, and the cursors are in a
   expect(await again.fetch()).toEqual({ offset: -2, metadata: 'kept' })
   // A restored log may be shorter than the member knows it, so the member has to join again.
   expect(await again.commit({ offset: 1 }, member)).toBe('UNKNOWN_MEMBER_ID')
+  await kafka.close()
+  expect(await (await listen(walrus)).group(name).commit({ offset: 1 }, member)).toBe('NONE')
   await walrus.close()
   await using reopened = await Walrus.open(directory)
-  expect(await (await listen(reopened)).group(name).commit({ offset: 1 }, member)).toBe('NONE')
+  const { client, group: reopenedGroup } = await listen(reopened)
+  expect(await reopenedGroup(name).fetch()).toEqual({ offset: 1, metadata: '' })
+  expect((await client.send('DescribeGroups', { groups: [name] })).groups).toMatchObject([{ groupState: 'Empty' }])
 })
 
 test("a commit in a 'store' topic is in the bucket when it is acknowledged", async () => {

@@ -8,7 +8,7 @@ export interface PartitionPlace {
   directory: string
   /** Readers are shown gaps in place of damage: the log was opened with `recovery: 'skip'`. */
   skip: boolean
-  /** Of a log that this process writes: the epochs that follow a loss, if there are any. */
+  /** Of a log that this process writes: the epochs that may follow a loss, with Kafka's leader epochs. */
   divergences?: readonly Divergence[]
 }
 

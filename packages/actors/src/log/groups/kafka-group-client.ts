@@ -24,6 +24,7 @@ export async function connectKafkaGroups(client: LogClient): Promise<KafkaGroupC
     calls: {
       recorded: call('recorded'),
       load: call('load'),
+      isFromEarlierRun: call('isFromEarlierRun'),
       save: call('save'),
       claim: call('claim'),
       list: call('list'),

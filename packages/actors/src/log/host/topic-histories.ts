@@ -2,10 +2,10 @@
 
 import { uptime } from 'node:os'
 import {
+  asDivergences,
   type History,
   historyOf,
   isDiskFull,
-  isDivergence,
   nextLeaderEpoch,
   systemErrorCode,
   type TopicConfig,
@@ -111,8 +111,9 @@ export class TopicHistories {
 
   /** Gives the topic's partitions their divergences, before other threads learn of them. */
   describe(place: TopicPlace, partitions: readonly PartitionPlace[]): void {
-    if (this.leaderEpochOf(place) === 0) return
-    for (const each of partitions) each.divergences = this.of(place, each.partition).filter(isDivergence)
+    if (!this.#histories.has(place)) return
+    for (const each of partitions)
+      each.divergences = asDivergences(this.of(place, each.partition), place.config.createdMs)
   }
 
   of(place: TopicPlace, partition: number): History {

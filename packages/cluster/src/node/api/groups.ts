@@ -25,6 +25,7 @@ import { GetMember } from '../../groups/get-member.js'
 import { SILENT_MS } from '../../groups/session-timeout.js'
 import { type Machine, pause } from '../../machine.js'
 import { type Catalog, partitionOf } from '../../metadata/catalog.js'
+import type { ClusterStarts } from '../../metadata/cluster-starts.js'
 import type { Taken, TakeRequest } from '../../net/node-calls.js'
 import { type Caller, NODE_CALLER } from '../../security/access.js'
 import { GET_GROUP } from '../../security/rights.js'
@@ -38,6 +39,7 @@ export interface GroupApiOptions {
   machine: Machine
   node: number
   catalog: Catalog
+  starts: ClusterStarts
   topics: Topics
   copies: Replicas
   door: TextApi
@@ -238,7 +240,7 @@ export class GroupApi {
   }
 
   async #open(): Promise<Kept> {
-    const { machine, node, catalog, copies, door } = this.#options
+    const { machine, node, catalog, starts, copies, door } = this.#options
     const lease = catalog.chains.get(CURSORS_PARTITION)?.at(-1)
     const copy = await copies.existing(CURSORS_PARTITION)
     if (lease?.holder !== node || copy === undefined) throw notKept()
@@ -262,6 +264,7 @@ export class GroupApi {
         return isDead
       },
       ownerOf: async (topic) => knownOwner(catalog, topic),
+      earlierRunsEnd: starts.cursorsEnd(catalog.chains.get(CURSORS_PARTITION) ?? []),
       sinceFailoverMs: () => machine.nowMs() - this.#failoverMs,
     })
     const mayHaveLostCursors = (createdMs: number): boolean => {

@@ -3,6 +3,7 @@
 import type { Metadata } from '../../controller/metadata.js'
 import type { NodeMachine } from '../../machine.js'
 import type { Catalog } from '../../metadata/catalog.js'
+import type { ClusterStarts } from '../../metadata/cluster-starts.js'
 import type { Links } from '../../net/links.js'
 import type { BackupApi } from '../api/backup.js'
 import type { GroupApi } from '../api/groups.js'
@@ -31,6 +32,7 @@ export interface KafkaNode {
     security: NodeSecurity
     metadata: Metadata
     catalog: Catalog
+    starts: ClusterStarts
     links: Links
     neighbours: FailureDetector
     topics: Topics

@@ -35,6 +35,14 @@ const RETRY_MS = 20
 const IDLE_MS = 10_000
 const NO_BATCHES = Region.allocate(0)
 
+interface Epochs {
+  /** The catalog's. */
+  version: number
+  lease: number
+  leaderEpoch: number
+  divergence: Divergence | undefined
+}
+
 /** Invariant: within a lease, `#ends.next` never falls, and is at least the lease's first offset. */
 export class LedPartition implements BackendPartition {
   readonly #node: KafkaNode
@@ -42,6 +50,7 @@ export class LedPartition implements BackendPartition {
   readonly #appends: OrderedAppends
   readonly #watches = new Set<{ offset: number; wake: () => void }>()
   #ends: LeaderEnds = { lease: 0, first: 0, next: 0 }
+  #known: Epochs | undefined
   #opening: Promise<this> | undefined
   #isFollowing = false
   #usedMs = 0
@@ -68,11 +77,25 @@ export class LedPartition implements BackendPartition {
   }
 
   get leaderEpoch(): number {
-    return this.#ends.lease
+    return this.#epochs().leaderEpoch
   }
 
   get divergence(): Divergence | undefined {
-    return this.#node.parts.catalog.historyOf(this.#key).findLast(isDivergence)
+    return this.#epochs().divergence
+  }
+
+  /** Every fetch asks for them, so they are computed once for each lease and version of the catalog. */
+  #epochs(): Epochs {
+    const { catalog, starts } = this.#node.parts
+    const { lease } = this.#ends
+    const known = this.#known
+    if (known?.version === catalog.version && known.lease === lease) return known
+    const [loss, start] = [catalog.historyOf(this.#key).findLast(isDivergence), starts.lastOf(this.#key)]
+    const last = (start?.id ?? 0) > (loss?.id ?? 0) ? start : loss
+    const divergence = last?.id === known?.divergence?.id ? known?.divergence : last
+    const leaderEpoch = starts.leaderEpochOf(this.#key, lease)
+    this.#known = { version: catalog.version, lease, leaderEpoch, divergence }
+    return this.#known
   }
 
   /** Fails with `not-leader`. The promise resolves when the replica has said where the partition ends. */
@@ -215,11 +238,13 @@ export class LedPartition implements BackendPartition {
   }
 
   endOfEpoch(leaderEpoch: number): { leaderEpoch: number; end: number } | undefined {
-    if (leaderEpoch < 0 || leaderEpoch > this.#ends.lease) return undefined
+    if (leaderEpoch < 0 || leaderEpoch > this.leaderEpoch) return undefined
     // After a rescue, a lease may begin before older ones. The first lease of an adopted log stands for all of its earlier epochs.
-    const chain = this.#node.parts.catalog.chains.get(this.#key) ?? []
-    let end = endOfLeaderEpoch(this.#node.parts.catalog.historyOf(this.#key), leaderEpoch) ?? this.#ends.next
-    for (let index = chain.length - 1; index > 0 && chain[index].number > leaderEpoch; index--)
+    const { catalog, starts } = this.#node.parts
+    const chain = catalog.chains.get(this.#key) ?? []
+    let end = endOfLeaderEpoch(catalog.historyOf(this.#key), leaderEpoch) ?? this.#ends.next
+    const isLater = ({ number }: Lease): boolean => starts.leaderEpochOf(this.#key, number) > leaderEpoch
+    for (let index = chain.length - 1; index > 0 && isLater(chain[index]); index--)
       end = Math.min(end, chain[index].first)
     return { leaderEpoch, end }
   }

@@ -111,10 +111,11 @@ export class NodeBackend implements Backend {
 
   /** Only a leader knows which replicas lag, so every replica that is up counts as in sync. */
   #leadership(key: string): Leadership {
-    const { catalog, neighbours } = this.#node.parts
+    const { catalog, neighbours, starts } = this.#node.parts
     const lease = catalog.chains.get(key)?.at(-1)
     if (lease === undefined) return NO_LEADERSHIP
-    const { holder, number: leaderEpoch, copies } = lease
+    const { holder, number, copies } = lease
+    const leaderEpoch = starts.leaderEpochOf(key, number)
     const entry = catalog.nodes.get(holder)
     const isLed = entry?.kafka !== undefined && entry.generation === lease.generation && neighbours.isAlive(holder)
     const inSyncReplicas = copies.filter((id) => neighbours.isAlive(id))

@@ -1,0 +1,104 @@
+import { expect, test } from 'vitest'
+import { Catalog, leaseKey, nodeKey, topicKey } from '#cluster/metadata/catalog.js'
+import { ClusterStarts } from '#cluster/metadata/cluster-starts.js'
+import { Registers } from '#cluster/metadata/registers.js'
+import { groupRequests, type Member } from '../../../kafka/test/offsets/requests.js'
+import { describeTopic, fetch, kafkaScene, produce, TOPIC } from './scene.js'
+
+/** A group with one member, which has committed the topic's ten records. */
+async function scene(size: number) {
+  const kafka = await kafkaScene(size, {}, (world) => {
+    world.agenda.startDateMs = Date.UTC(2027, 0, 1)
+  })
+  const { world, done, connect, leader } = kafka
+  const append = async (count: number) => done(produce(connect(await leader()), Array(count).fill('record')))
+  const billing = async () => {
+    const { nodeId } = await done(connect(world.serving[0]).send('FindCoordinator', { key: 'billing' }, 3))
+    return groupRequests(connect(world.nodes[nodeId - 1]), 'billing', TOPIC)
+  }
+  const epoch = async () => (await done(describeTopic(connect(await leader())))).partition.leaderEpoch
+  const endOfEpoch = async (leaderEpoch: number) => {
+    const partitions = [{ partition: 0, currentLeaderEpoch: await epoch(), leaderEpoch }]
+    const request = { topics: [{ topic: TOPIC, partitions }] }
+    const { topics } = await done(connect(await leader()).send('OffsetForLeaderEpoch', request))
+    return topics[0].partitions[0].endOffset
+  }
+  const restart = async (nodes = world.nodes, whileDown = (): void => {}): Promise<void> => {
+    for (const node of nodes) world.kill(node, false)
+    whileDown()
+    for (const node of nodes) world.start(node)
+    await world.until('all nodes serve', () => world.serving.length === size)
+    await world.pass(4000)
+  }
+  await kafka.create()
+  await append(10)
+  await billing()
+  await world.pass(1000)
+  const member = (await done((await billing()).join())) as Member
+  const commit = async (offset: number, as = member) => done((await billing()).commit({ offset }, as))
+  expect(await commit(10)).toBe('NONE')
+  return { ...kafka, append, billing, epoch, endOfEpoch, restart, commit }
+}
+
+test.each([1, 3])(
+  'a consumer that stays up through a cold restore is sent back to its cursor: %i nodes',
+  async (size) => {
+    const { world, done, connect, leader, append, billing, epoch, endOfEpoch, restart, commit } = await scene(size)
+    const first = await epoch()
+    let copies = world.nodes.map(({ disk }) => disk)
+    await restart(world.nodes, () => {
+      copies = copies.map((disk) => disk.clone())
+    })
+    await append(50)
+    const lost = await epoch()
+    await restart(world.nodes, () => {
+      for (const node of world.nodes) node.disk = copies[node.id - 1]
+      // The rules would take the restore for a loss of acknowledged records.
+      world.rules = undefined
+    })
+    expect(await append(80)).toBe(10)
+
+    expect(await commit(60)).toBe('UNKNOWN_MEMBER_ID')
+    expect(await done(fetch(connect(await leader()), 60))).toMatchObject({ error: 'NOT_LEADER_OR_FOLLOWER' })
+    expect(await done((await billing()).fetch())).toMatchObject({ offset: 10 })
+    const restored = await epoch()
+    expect(restored).toBeGreaterThan(lost)
+    expect([await endOfEpoch(first), await endOfEpoch(lost), await endOfEpoch(restored)]).toEqual([10, 10, 90])
+
+    // A client that slept through a further start is still told of the loss, and no other client of one.
+    await restart()
+    expect([await endOfEpoch(lost), await endOfEpoch(restored)]).toEqual([10, 90])
+  },
+)
+
+test('a member keeps its group while the nodes restart one by one, also after a start of the whole cluster', async () => {
+  const { world, done, billing, epoch, restart, commit } = await scene(3)
+  await restart()
+  const member = (await done((await billing()).join())) as Member
+  const before = await epoch()
+  for (const node of world.nodes) {
+    await restart([node])
+    expect(await commit(node.id, member)).toBe('NONE')
+  }
+  expect(await epoch()).toBeLessThanOrEqual(before + 6)
+})
+
+test('leader epochs are plain lease numbers once a node is rolled back, and stay so when it is upgraded again', () => {
+  const registers = new Registers()
+  const catalog = new Catalog(registers)
+  const starts = new ClusterStarts(registers, catalog)
+  const set = (...set: [string, unknown][]): void => {
+    registers.apply({ set })
+    catalog.update(set.map(([key]) => key))
+  }
+  const register = (isFirst: boolean): void =>
+    set([nodeKey(1), { canRaiseEpochs: true }], ...starts.registration(1, isFirst, Date.UTC(2026, 0, 2), undefined))
+  set([topicKey(TOPIC), { partitions: 1 }])
+  register(true)
+  set([leaseKey('orders/0', 2), { holder: 1 }])
+  expect(starts.leaderEpochOf('orders/0', 2)).toBe(86_402)
+  set([nodeKey(1), {}])
+  expect(starts.leaderEpochOf('orders/0', 2)).toBe(2)
+  register(false)
+  expect(starts.leaderEpochOf('orders/0', 2)).toBe(2)
+})
