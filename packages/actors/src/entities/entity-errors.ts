@@ -1,7 +1,7 @@
 // Why an entity refuses a message.
 
 import { systemErrorCode, WalrusError } from '@walrus-log/core'
-import { encodeValue } from './entity-type.js'
+import { encodeInPool, encodeValue } from './entity-type.js'
 import type { Entry } from './entry.js'
 
 /** The codes by which a read of a cluster gives up. */
@@ -33,10 +33,15 @@ export function mailboxFull(method: string, bytesMax: number): WalrusError {
   )
 }
 
-/** The answer as it is stored, or why it cannot be. */
-export function encodedAnswer(method: string, answer: unknown, { keyBytes }: Entry): Uint8Array | Error {
+/** The answer as it is stored, or why it cannot be. One that `isKept` in memory gets bytes of its own. */
+export function encodedAnswer(
+  method: string,
+  answer: unknown,
+  { keyBytes }: Entry,
+  isKept: boolean,
+): Uint8Array | Error {
   try {
-    return encodeValue(answer, keyBytes.length)
+    return (isKept ? encodeValue : encodeInPool)(answer, keyBytes.length)
   } catch (cause) {
     return new WalrusError('ACTOR_FAILED', `the answer to '${method}' cannot be stored; see the cause`, {
       cause,

@@ -58,29 +58,39 @@ export interface LogPartition {
   ends(): Promise<{ first: number; next: number }>
   /** Becomes the only writer: when this resolves, nothing more is accepted from earlier writers. */
   take(): Promise<SoleWriter>
-  /** One writer among many, whose calls have one record each. */
-  writer(): PartitionWriter
+  writer(): SharedWriter
   /** To the end; with a signal it follows until that aborts. Throws where records are lost. */
   read(from: number, signal?: AbortSignal): AsyncIterable<StoredBatch>
   lookup(): RecordLookup<StoredRecord>
   trim(before: number): Promise<void>
 }
 
-export interface PartitionWriter {
-  /**
-   * Appends after all earlier calls. Resolves, in the order of the calls, when all are durable: to the offset after the last record, or
-   * to undefined if the log does not remember it. If it rejects, the first ones may be kept; and of a `SoleWriter`, no later call is.
-   */
-  append(records: readonly NewRecords[]): Promise<number | undefined>
+/** One writer among many. */
+export interface SharedWriter {
+  /** Appends after all earlier calls. Exactly one of the two functions is called, and never within this call. */
+  append(
+    key: Uint8Array,
+    headers: Record<string, unknown>,
+    value: Uint8Array,
+    onDurable: () => void,
+    onFailed: (error: unknown) => void,
+  ): void
   /** Waits for what is in flight. Does not reject. */
   close(): Promise<void>
 }
 
 /** A writer that has taken its partition. Its records have consecutive sequences. */
-export interface SoleWriter extends PartitionWriter {
+export interface SoleWriter {
   readonly producerId: number
   /** Of the first record that it appends. */
   readonly sequenceFirst: number
+  /**
+   * Appends after all earlier calls. Resolves, in the order of the calls, when all are durable: to the offset after the last record, or
+   * to undefined if the log does not remember it. If it rejects, the first ones may be kept, but no later call is.
+   */
+  append(records: readonly NewRecords[]): Promise<number | undefined>
+  /** Waits for what is in flight. Does not reject. */
+  close(): Promise<void>
 }
 
 /** Records with the same key and headers, of which all are kept or none. */

@@ -7,7 +7,7 @@ import { unpack } from '../log/values/msgpack.js'
 import { encodeInPool, encodeValue } from './entity-type.js'
 import { type IdLimits, RememberedAnswers, type StoredAnswer } from './remembered-answers.js'
 import { ReminderSet } from './reminder-set.js'
-import { isCovered, type SourceMark, type SourcePosition, withRecord } from './source-offsets.js'
+import { isCovered, maybeAdvance, type SourceMark, type SourcePosition, withRecord } from './source-offsets.js'
 
 /** Identifies a message that may be redelivered: by a string that its sender chose, or by its number in the inbox. */
 export type MessageId = string | number
@@ -189,8 +189,8 @@ export class EntityState {
     return isCovered(this.#sources?.get(source) ?? [], position)
   }
 
-  /** Events are durable, and `state` is the one after them. A control record has none. */
-  noteEvents(headers: EventHeaders, events: readonly Uint8Array[], state: unknown, timeMs: number): void {
+  /** Events are durable, and `state` is the one after them. A control record has none. Without `timeMs` they are new. */
+  noteEvents(headers: EventHeaders, events: readonly Uint8Array[], state: unknown, timeMs?: number): void {
     const { id, of, source } = headers
     const before = this.state
     this.state = state
@@ -202,16 +202,19 @@ export class EntityState {
     }
     if (source !== undefined) {
       this.#sources ??= new Map()
-      this.#sources.set(source, withRecord(this.#sources.get(source) ?? [], headers as SourcePosition))
+      const marks = this.#sources.get(source)
+      if (marks === undefined || !maybeAdvance(marks, headers as SourcePosition))
+        this.#sources.set(source, withRecord(marks ?? [], headers as SourcePosition))
     }
     if (id === undefined) return
     // It was forgotten, and has been done a second time since.
     if (typeof id === 'string') this.#answers?.delete(id)
     this.#begun ??= new Map()
     const begun = this.#begun.get(id)
-    if (begun === undefined)
-      this.#begun.set(id, { timeMs, past: of === undefined ? undefined : { before, events: [...events], of } })
-    else if (begun.past !== undefined && begun.past.events.length < begun.past.of) begun.past.events.push(...events)
+    if (begun === undefined) {
+      const past = of === undefined ? undefined : { before, events: events.slice(), of }
+      this.#begun.set(id, { timeMs: timeMs ?? Date.now(), past })
+    } else if (begun.past !== undefined && begun.past.events.length < begun.past.of) begun.past.events.push(...events)
     else begun.past = undefined
   }
 

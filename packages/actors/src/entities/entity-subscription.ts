@@ -20,7 +20,6 @@ import { checkNames } from '../runtime/kernel/checks.js'
 import { toError } from '../runtime/kernel/errors.js'
 import type { Kernel } from '../runtime/kernel/kernel.js'
 import { ASK_TIMEOUT_MS } from '../runtime/kernel/post-office.js'
-import type { AskOptions } from '../runtime/kernel/ref.js'
 import { withinDeadline } from '../runtime/system/deadline.js'
 import type { SubscriptionSnapshot, SubscriptionStats } from '../runtime/system/snapshot.js'
 import {
@@ -35,11 +34,12 @@ import { CutOffRetries, cutOffBy } from './cut-off.js'
 import type { EntitySubscribeOptions } from './entity-ref.js'
 import { keyText } from './entity-type.js'
 import type { Mark } from './messages.js'
+import type { SendOptions } from './route.js'
 
 /** What a subscription needs of the entities. */
 export interface Fed {
   readonly routes: { readonly kernel: Kernel }
-  get(key: string): { send(method: string, args: unknown[], mark: Mark, options: AskOptions, asker: Asker): void }
+  get(key: string): { send(method: string, args: unknown[], mark: Mark, options: SendOptions, asker: Asker): void }
 }
 
 const OPTIONS = [
@@ -55,6 +55,8 @@ const OPTIONS = [
   'ratePerSecond',
 ]
 const IN_FLIGHT = 1_000
+/** About what the other fields of a record take in a message. */
+const RECORD_BYTES_BESIDE = 32
 /** Between the tries of a record where nothing is said; it doubles with each. */
 const PAUSE_MS = 20
 const PAUSE_MS_MAX = 30_000
@@ -74,6 +76,7 @@ export class EntitySubscription<Value> implements Subscription<Value> {
   readonly #latestMs: number[] = []
   readonly #retries: CutOffRetries
   readonly #hasTimeout: boolean
+  readonly #areValuesViews: boolean
   #delivered = 0
   #redelivered = 0
 
@@ -92,6 +95,7 @@ export class EntitySubscription<Value> implements Subscription<Value> {
     this.#entities = entities
     this.#method = method
     this.#hasTimeout = timeoutMs !== undefined
+    this.#areValuesViews = topic.config.codec === 'bytes'
     this.#retries = new CutOffRetries(entities.routes.kernel)
     this.#consumer = topic.consumer(group, { checkpoint: { every: commitEvery }, from, signal: this.#stopping.signal })
     // In a cluster the record waits in the entity's inbox, and its shard counts the crashes.
@@ -143,11 +147,12 @@ export class EntitySubscription<Value> implements Subscription<Value> {
 
   readonly #deliver = (record: LogRecord<Value>, context: DeliveryContext): Promise<unknown> => {
     const { attempt } = context
-    const { partition, offset, timestamp, key, headers, value } = record
+    const { partition, offset, timestamp, key } = record
     if (key === null || !isUtf8(key)) throw noKey(this.#topic.name, record)
-    const records: SubscribedRecord<Value>[] = [{ partition, offset, timestamp, key, headers, value }]
     const signal = this.#hasTimeout ? context.signal : partitionSignalOf(context)
-    const patient = { timeout: Number.POSITIVE_INFINITY, signal }
+    // Each sending decodes the record again, so the entity may keep it.
+    const ownBytes = this.#areValuesViews ? undefined : record.storedBytes + RECORD_BYTES_BESIDE
+    const patient = { timeout: Number.POSITIVE_INFINITY, signal, ownBytes }
     // Filled as records come, because the topic may get more partitions.
     this.#sources[partition] ??= `${this.group} ${this.#topic.name}/${partition} ${this.#topic.config.createdMs}`
     this.#latestMs[partition] ??= 0
@@ -157,6 +162,8 @@ export class EntitySubscription<Value> implements Subscription<Value> {
     if (this.#latestMs[partition] > timestamp) mark.push(this.#latestMs[partition])
     const entity = this.#entities.get(keyText(key))
     return this.#retries.run((asker, isAgain) => {
+      const { headers, value } = record
+      const records: SubscribedRecord<Value>[] = [{ partition, offset, timestamp, key: key.slice(), headers, value }]
       this.#delivered++
       if (isAgain || attempt > 1) this.#redelivered++
       entity.send(this.#method, [records], mark, patient, asker)

@@ -13,13 +13,14 @@ import { checkReadOptions, type TopicOptions } from '../log/shared/options.js'
 import type { Topic } from '../log/topic.js'
 import { CODECS, EncodedHeaders } from '../log/values/codec.js'
 import type { ContextParts } from '../runtime/kernel/context-types.js'
+import { queueMicrotask } from '../runtime/timers.js'
 import type { Settings } from './entities-options.js'
 import type {
   EntityLog,
   LogPartition,
   Member,
   NewRecords,
-  PartitionWriter,
+  SharedWriter,
   SoleWriter,
   StoredBatch,
 } from './entity-log.js'
@@ -117,17 +118,20 @@ export class TopicPartition implements LogPartition {
     const producer = this.#producer(`${NAME}.${this.#partition}`)
     try {
       await producer.ready()
-      const sequenceFirst = producer.lastSequence + 1
-      const writer = new ProducerWriter(producer, sequenceFirst, this.#batchBytes)
-      return Object.assign(writer, { producerId: producer.id, sequenceFirst })
+      return new ProducerWriter(producer, this.#batchBytes)
     } catch (error) {
       await producer.close().catch(ignore)
       throw error
     }
   }
 
-  writer(): PartitionWriter {
-    return new ProducerWriter(this.#producer(undefined), undefined, this.#batchBytes)
+  writer(): SharedWriter {
+    const producer = this.#producer(undefined)
+    return {
+      append: (key, headers, value, onDurable, onFailed) =>
+        producer.appendThen(value, { key, headers }, onDurable, (error) => queueMicrotask(() => onFailed(error))),
+      close: () => producer.close().catch(ignore),
+    }
   }
 
   async *read(from: number, signal?: AbortSignal): AsyncGenerator<StoredBatch, void, undefined> {
@@ -159,16 +163,21 @@ export class TopicPartition implements LogPartition {
 type Headers = Record<string, unknown>
 
 /** An idempotent producer is given each record's sequence, so that none is accepted if one before it is missing. */
-class ProducerWriter implements PartitionWriter {
+class ProducerWriter implements SoleWriter {
+  readonly producerId: number
+  readonly sequenceFirst: number
   readonly #producer: OwnProducer<Uint8Array>
   readonly #batchBytesMax: number
-  #sequenceNext: number | undefined
+  #sequenceNext: number
   #batchBytes = 0
-  #headers: { given: Headers; encoded: EncodedHeaders } | undefined
+  #lastHeaders: Headers | undefined
+  #lastEncoded: EncodedHeaders | undefined
 
-  constructor(producer: OwnProducer<Uint8Array>, sequenceNext: number | undefined, batchBytesMax: number) {
+  constructor(producer: OwnProducer<Uint8Array>, batchBytesMax: number) {
+    this.producerId = producer.id
+    this.sequenceFirst = producer.lastSequence + 1
     this.#producer = producer
-    this.#sequenceNext = sequenceNext
+    this.#sequenceNext = this.sequenceFirst
     this.#batchBytesMax = batchBytesMax
   }
 
@@ -180,18 +189,18 @@ class ProducerWriter implements PartitionWriter {
         const { key, headers, values } = records[index]
         const options = { key, headers: headers && this.#encoded(headers), sequence: this.#sequenceNext }
         const isLast = index === records.length - 1
-        if (this.#sequenceNext !== undefined) this.#sequenceNext += values.length
+        this.#sequenceNext += values.length
         // The last one's acknowledgement stands for all, because sequences tie them together.
         if (values.length > 1) last = producer.appendBatch(values, options)
-        else if (isLast || !producer.send(values[0], options)) last = producer.append(values[0], options)
+        else if (isLast || !producer.sendWithoutYielding(values[0], options)) last = producer.append(values[0], options)
+        else last = undefined
         if (!isLast) last?.catch(ignore)
         this.#maybeEndBatch((values[0]?.length ?? 0) + (key?.length ?? 0))
       }
     } catch (error) {
       return Promise.reject(error)
     }
-    // A writer among many is called for each record, and leaves it to the producer to gather them.
-    if (this.#sequenceNext !== undefined) this.#endBatch()
+    this.#endBatch()
     return last!.then((receipts) => {
       const offset = offsetOf(Array.isArray(receipts) ? receipts.at(-1)! : receipts)
       return offset === undefined ? undefined : offset + 1
@@ -203,8 +212,9 @@ class ProducerWriter implements PartitionWriter {
   }
 
   #encoded(given: Headers): Headers {
-    if (this.#headers?.given !== given) this.#headers = { given, encoded: new EncodedHeaders(given) }
-    return this.#headers.encoded as unknown as Headers
+    if (this.#lastHeaders !== given) this.#lastEncoded = new EncodedHeaders(given)
+    this.#lastHeaders = given
+    return this.#lastEncoded as unknown as Headers
   }
 
   #maybeEndBatch(bytes: number): void {

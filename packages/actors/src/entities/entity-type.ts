@@ -56,16 +56,9 @@ export function encodeValue(value: unknown, bytesBeside = 0): Uint8Array {
 
 /** The same for bytes that are not kept for long: they share the packer's buffer with others, which saves a copy. */
 export function encodeInPool(value: unknown, bytesBeside: number): Uint8Array {
-  const packed = CODECS.msgpack.prepare(isFlat(value) ? value : withStoredMaps(value)) as Uint8Array
+  const packed = CODECS.msgpack.prepare(withStoredMaps(value)) as Uint8Array
   requireRoom(packed.length + bytesBeside)
   return packed
-}
-
-/** As most events are: a plain object without another object in it. */
-function isFlat(value: unknown): boolean {
-  if (typeof value !== 'object' || value === null || Object.getPrototypeOf(value) !== Object.prototype) return false
-  for (const name in value) if (typeof (value as Record<string, unknown>)[name] === 'object') return false
-  return true
 }
 
 export function keyText(bytes: Uint8Array): string {

@@ -82,9 +82,9 @@ export class Entity implements JournalStore, Guarded {
   /** Of these, those that came while the shard was draining. */
   #openLate = 0
   #openBytes = 0
-  /** Messages that are done once, until their answers are durable: by their ids, and by the numbers of their asks. */
-  #byId: Map<MessageId, Handling> | undefined
-  #byAsk: Map<number, Handling> | undefined
+  /** Messages that are done once, until their answers are durable. Usually there is at most one, which needs no map. */
+  #once: Handling | undefined
+  #moreOnce: Map<MessageId, Handling> | undefined
   /** Why this incarnation's events are not appended any more. */
   #refusal: Error | undefined
   #failure: { error: Error; untilMs: number; retries: number } | undefined
@@ -268,17 +268,15 @@ export class Entity implements JournalStore, Guarded {
       this.#deadlocks.onPosted(handling.ask, message.waiter)
     }
     if (id === undefined) return
-    this.#byId ??= new Map()
-    this.#byAsk ??= new Map()
-    this.#byId.set(id, handling)
-    this.#byAsk.set(handling.ask, handling)
+    if (this.#once === undefined) this.#once = handling
+    else this.#moreOnce = (this.#moreOnce ?? new Map()).set(id, handling)
   }
 
   /** Answers a message that was done, or has it wait for the first one's answer. False: its handler is to run. */
   #isRepeat(handling: Handling, id: MessageId): boolean {
     const { message } = handling
     const memory = this.entry.memory!
-    const first = this.#byId?.get(id)
+    const first = this.#once?.id === id ? this.#once : this.#moreOnce?.get(id)
     if (first !== undefined) {
       first.repeats ??= []
       first.repeats.push(message)
@@ -316,7 +314,6 @@ export class Entity implements JournalStore, Guarded {
 
   #onHandledOnce(handling: Handling, answer: unknown, error: Error | undefined): void {
     const { message } = handling
-    this.#byAsk!.delete(handling.ask)
     // The answer to a record is ignored.
     if (message.source !== undefined)
       return this.#finish(
@@ -329,7 +326,7 @@ export class Entity implements JournalStore, Guarded {
     if (message.id === undefined) return this.#finish(handling, answer, undefined)
     // A sender that has seen this answer gets the same one again, also after a crash.
     const { store } = this.#home
-    const bytes = encodedAnswer(message.method, answer, this.entry)
+    const bytes = encodedAnswer(message.method, answer, this.entry, true)
     if (bytes instanceof Error) return this.#finish(handling, undefined, bytes)
     store.appendAnswer(this.entry, bytes, { epoch: store.epoch, id: message.id, call: message.call }, (lost) =>
       this.#finish(handling, answer, lost && failedError(message.method, lost), true),
@@ -350,11 +347,13 @@ export class Entity implements JournalStore, Guarded {
     this.#finishNow(handling, answer, error, isStored)
   }
 
-  #finishNow({ message, repeats, id }: Handling, answer: unknown, error: Error | undefined, isStored: boolean): void {
-    this.#byId!.delete(id!)
+  #finishNow(handling: Handling, answer: unknown, error: Error | undefined, isStored: boolean): void {
+    const { message, repeats, id } = handling
+    if (this.#once === handling) this.#once = undefined
+    else if (this.#moreOnce!.delete(id!) && this.#moreOnce!.size === 0) this.#moreOnce = undefined
     if (error !== undefined && this.#home.failure === undefined)
       this.entry.memory!.noteFailure(id!, this.#home.kind.settings)
-    for (const repeat of repeats ?? []) this.#reply(repeat, answer, error)
+    if (repeats !== undefined) for (const repeat of repeats) this.#reply(repeat, answer, error)
     if (isStored && message.envelope === undefined) this.#close(message)
     else this.#reply(message, answer, error)
   }
@@ -372,7 +371,7 @@ export class Entity implements JournalStore, Guarded {
     const { store } = this.#home
     // Its sender sends it to the next shard, which knows whether it was done.
     if (this.#home.failure !== undefined) return this.#close(message)
-    const bytes = failure ?? encodedAnswer(method, answer, this.entry)
+    const bytes = failure ?? encodedAnswer(method, answer, this.entry, false)
     const headers: AnswerHeaders = { epoch: store.epoch, call }
     if (bytes instanceof Error) headers.isRefusal = true
     const value = bytes instanceof Error ? encodeValue(encodeError(bytes)) : bytes
@@ -412,10 +411,11 @@ export class Entity implements JournalStore, Guarded {
   }
 
   inHand(): Cause | undefined {
-    const ask = this.#cell?.current?.ask ?? 0
-    if (this.reminders === undefined) return this.#byAsk?.get(ask)
-    const asker = this.#home.kernel.asks.askerOf(ask)
-    return asker instanceof Handling && asker.store === this ? asker : undefined
+    const hasReminders = this.reminders !== undefined
+    if (!hasReminders && this.#once === undefined && this.#moreOnce === undefined) return undefined
+    const asker = this.#home.kernel.asks.askerOf(this.#cell?.current?.ask ?? 0)
+    const isOwn = asker instanceof Handling && asker.store === this
+    return isOwn && (hasReminders || asker.id !== undefined) ? asker : undefined
   }
 
   useReminders(): EntityReminders {

@@ -6,9 +6,9 @@ import type { Kernel } from '../runtime/kernel/kernel.js'
 import { isActorRef } from '../runtime/kernel/ref.js'
 import type { Alarm } from '../runtime/timer-queue.js'
 import { isOutage } from './entity-errors.js'
-import type { EntityPartition, PartitionWriter, StoredRecord } from './entity-log.js'
+import type { EntityPartition, SharedWriter, StoredRecord } from './entity-log.js'
 import type { AnswerHeaders } from './entity-state.js'
-import { encodeValue, warn } from './entity-type.js'
+import { encodeInPool, warn } from './entity-type.js'
 import type { InboxHeaders, InboxValue, Mark } from './messages.js'
 import { Call, Route } from './route.js'
 
@@ -37,7 +37,7 @@ export class InboxRoute extends Route {
   readonly #log: EntityPartition
   /** By their numbers, in their order. */
   readonly #calls = new Map<number, InboxCall>()
-  #writer: PartitionWriter | undefined
+  #writer: SharedWriter | undefined
   #epoch = -1
   #following: AbortController | undefined
   /** It is known from where on the answers are read. */
@@ -82,7 +82,7 @@ export class InboxRoute extends Route {
     const call = new InboxCall(this, asker)
     call.keyBytes = Buffer.from(key)
     call.isNested = isInEntity()
-    call.value = encodeValue([method, args, mark] satisfies InboxValue, call.keyBytes.length)
+    call.value = encodeInPool([method, args, mark] satisfies InboxValue, call.keyBytes.length)
     return call
   }
 
@@ -107,7 +107,7 @@ export class InboxRoute extends Route {
     this.#appending++
     call.appends++
     call.sentIn = epoch
-    this.#writer!.append([{ key: call.keyBytes, headers, values: [call.value] }]).then(this.#onSettled, (error) => {
+    this.#writer!.append(call.keyBytes, headers, call.value, this.#onSettled, (error) => {
       this.#isBroken = true
       this.#onNotAppended(call, epoch, error)
       this.#onSettled()

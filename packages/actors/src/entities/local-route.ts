@@ -7,6 +7,7 @@ import { bytesOfCopied, bytesUnlessCopied } from '../runtime/kernel/envelope.js'
 import type { Kernel } from '../runtime/kernel/kernel.js'
 import { isActorRef, type Ref } from '../runtime/kernel/ref.js'
 import { queueMicrotask } from '../runtime/timers.js'
+import { areAllPlain } from '../runtime/transport/sendable.js'
 import { cutOffError } from './cut-off.js'
 import { addToBatch, BATCH_METHOD, type Mark, type Outcomes, type Sendable } from './messages.js'
 import { Call, Route } from './route.js'
@@ -94,9 +95,18 @@ export class LocalRoute extends Route {
       this.kernel.asks.reject(ask, error)
   }
 
-  protected makeCall(key: string, method: string, given: unknown[], mark: Mark, asker: Asker): Call {
+  protected makeCall(
+    key: string,
+    method: string,
+    given: unknown[],
+    mark: Mark,
+    asker: Asker,
+    ownBytes: number | undefined,
+  ): Call {
     const call = new LocalCall(this, asker)
-    const bytes = bytesUnlessCopied(given, isActorRef)
+    // An argument that cannot be sent must fail here, and not with its whole batch.
+    const isOwn = ownBytes !== undefined && areAllPlain(given)
+    const bytes = isOwn ? bytesOfCopied(ownBytes) : bytesUnlessCopied(given, isActorRef)
     const copied = bytes < 0 ? this.kernel.outbox.copy(given) : undefined
     call.method = method
     call.args = copied?.args ?? given

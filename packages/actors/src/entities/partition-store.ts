@@ -154,7 +154,7 @@ export class PartitionStore {
         if (isWanted) backlog[what].add(key, record)
       }
       // Only where the states were lost is there more than memory should hold.
-      if (this.#recordsToReplay <= 2 * this.#kind.settings.replayMax) continue
+      if (this.#recordsToReplay() <= 2 * this.#kind.settings.replayMax) continue
       await this.#moveCheckpoint()
       // These were left behind, and further records of theirs may follow.
       this.entries.unloadAll()
@@ -216,7 +216,7 @@ export class PartitionStore {
     this.#events.append({ key: entry.keyBytes, headers: stored, values }, (outcome) => {
       entry.appends--
       if (typeof outcome === 'number') {
-        entry.memory!.noteEvents(headers ?? NO_HEADERS, values, decision.state, Date.now())
+        entry.memory!.noteEvents(headers ?? NO_HEADERS, values, decision.state)
         entry.isChanged = true
         this.#eventsEnd = this.#events.offsetOf(outcome) + 1
         this.#maybeMoveCheckpoint()
@@ -300,19 +300,19 @@ export class PartitionStore {
     // In this order, because the last answers may start a checkpoint.
     if (this.#answers !== undefined) await this.settled()
     await this.#moving
-    if (this.#failure === undefined && this.#recordsToReplay > 0 && this.entries.isQuickToSave)
+    if (this.#failure === undefined && this.#recordsToReplay() > 0 && this.entries.isQuickToSave)
       await this.#moveCheckpoint().catch(ignore)
     await Promise.all(this.#writers.map((writer) => writer.close()))
     this.entries.rest()
   }
 
-  get #recordsToReplay(): number {
+  #recordsToReplay(): number {
     return this.#eventsEnd - this.#checkpoint.events + this.#answersEnd - this.#checkpoint.answers
   }
 
   /** At half of what may be replayed, because more comes while the states are written; or earlier, so that large records are trimmed. */
   #maybeMoveCheckpoint(): void {
-    if (2 * this.#recordsToReplay >= this.#kind.settings.replayMax || this.#trimmer.wantsCheckpoint)
+    if (2 * this.#recordsToReplay() >= this.#kind.settings.replayMax || this.#trimmer.wantsCheckpoint)
       this.#moveCheckpointSoon()
   }
 

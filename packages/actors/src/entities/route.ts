@@ -1,8 +1,15 @@
 import type { Address } from '../runtime/kernel/address.js'
 import type { Asker } from '../runtime/kernel/asks.js'
 import type { Kernel } from '../runtime/kernel/kernel.js'
+import { ASK_TIMEOUT_MS } from '../runtime/kernel/post-office.js'
+import type { AskOptions } from '../runtime/kernel/ref.js'
 import { activeTrace } from '../runtime/tracing/active-context.js'
 import type { Mark, Origin } from './messages.js'
+
+export interface SendOptions extends AskOptions {
+  /** Set if nothing else refers to the arguments, so that they need no copy: about how many bytes they take. */
+  ownBytes?: number | undefined
+}
 
 /** A message that its sender waits for. */
 export class Call implements Asker {
@@ -16,21 +23,21 @@ export class Call implements Asker {
   /** It has no deadline, like a tell or a subscription's record. */
   isPatient = false
   origin: Origin | undefined
-  readonly #route: Route
+  readonly route: Route
   readonly #asker: Asker
 
   constructor(route: Route, asker: Asker) {
-    this.#route = route
+    this.route = route
     this.#asker = asker
   }
 
   resolve(value: unknown): void {
-    this.#route.onOver(this)
+    this.route.onOver(this)
     this.#asker.resolve(value)
   }
 
   reject(error: unknown): void {
-    this.#route.onOver(this)
+    this.route.onOver(this)
     this.#asker.reject(error)
   }
 }
@@ -49,7 +56,8 @@ export abstract class Route {
   protected readonly kernel: Kernel
   readonly #here: Address
   #numberNext: number
-  readonly #openByKey = new Map<string, number>()
+  /** Only kept while many messages are open, because it would take a tenth of an ask's time. */
+  #openByKey: Map<string, number> | undefined
   /** Who waits for room, by key. */
   readonly #waiters = new Map<string, (() => void)[]>()
   readonly #idleWaiters: (() => void)[] = []
@@ -69,18 +77,17 @@ export abstract class Route {
     args: unknown[],
     mark: Mark,
     asker: Asker,
-    timeoutMs: number,
-    signal?: AbortSignal,
+    { timeout: timeoutMs = ASK_TIMEOUT_MS, signal, ownBytes }: SendOptions,
     waiter?: string,
   ): void {
     const { kernel } = this
-    const call = this.makeCall(key, method, args, mark, asker)
-    const nowMs = kernel.services.nowMs()
+    const call = this.makeCall(key, method, args, mark, asker, ownBytes)
     call.number = this.#numberNext++
     call.key = key
     call.origin = waiter === undefined ? activeTrace() : { ...activeTrace(), waiter }
     call.isPatient = timeoutMs === Number.POSITIVE_INFINITY
-    this.#openByKey.set(key, (this.#openByKey.get(key) ?? 0) + 1)
+    const nowMs = call.isPatient ? 0 : kernel.services.nowMs()
+    this.#openByKey?.set(key, (this.#openByKey.get(key) ?? 0) + 1)
     call.ask = kernel.asks.add(this.#here, method, call, nowMs, timeoutMs, signal)
     kernel.wantRunAt(nowMs + timeoutMs)
     this.open++
@@ -89,8 +96,16 @@ export abstract class Route {
 
   hasRoom(key: string): boolean {
     if (this.open < KEY_OPEN_MAX) return true
+    this.#openByKey ??= this.#countByKey()
     const own = this.#openByKey.get(key)
     return own === undefined ? this.open < IDLE_OPEN_MAX : own < KEY_OPEN_MAX && this.open < OPEN_MAX
+  }
+
+  #countByKey(): Map<string, number> {
+    const counts = new Map<string, number>()
+    for (const call of this.kernel.asks.askers)
+      if (call instanceof Call && call.route === this) counts.set(call.key, (counts.get(call.key) ?? 0) + 1)
+    return counts
   }
 
   whenRoom(key: string): Promise<void> {
@@ -109,9 +124,12 @@ export abstract class Route {
     const { key } = call
     call.isOver = true
     this.open--
-    const left = this.#openByKey.get(key)! - 1
-    if (left === 0) this.#openByKey.delete(key)
-    else this.#openByKey.set(key, left)
+    if (2 * this.open < KEY_OPEN_MAX) this.#openByKey = undefined
+    else if (this.#openByKey !== undefined) {
+      const left = this.#openByKey.get(key)! - 1
+      if (left === 0) this.#openByKey.delete(key)
+      else this.#openByKey.set(key, left)
+    }
     if (this.#waiters.size > 0) {
       if (this.open !== OPEN_MAX - 1 && this.open !== IDLE_OPEN_MAX - 1) this.#maybeWake(key)
       else for (const waiting of this.#waiters.keys()) this.#maybeWake(waiting)
@@ -130,7 +148,14 @@ export abstract class Route {
   abstract close(error: Error): Promise<void>
 
   /** With a copy of the arguments, because the message may have to wait, or to be sent again. */
-  protected abstract makeCall(key: string, method: string, args: unknown[], mark: Mark, asker: Asker): Call
+  protected abstract makeCall(
+    key: string,
+    method: string,
+    args: unknown[],
+    mark: Mark,
+    asker: Asker,
+    ownBytes: number | undefined,
+  ): Call
 
   protected abstract post(call: Call): void
 }

@@ -12,7 +12,7 @@ import { defineFace } from '../runtime/kernel/ref-methods.js'
 import { isTracing } from '../runtime/tracing/active-context.js'
 import { entityAttributes, traceAsk } from '../runtime/tracing/messages.js'
 import type { Subscription } from '../subscription/subscription.js'
-import { senderOf } from './deadlocks.js'
+import { type Command, senderOf } from './deadlocks.js'
 import { DELETE_METHOD } from './deleted.js'
 import type { EntityLog } from './entity-log.js'
 import type { Entities, EntityAskOptions, EntityRef, EntitySubscribeOptions } from './entity-ref.js'
@@ -21,7 +21,7 @@ import { keeperName } from './entity-type.js'
 import { InboxRoute } from './inbox-route.js'
 import { LocalRoute } from './local-route.js'
 import type { Mark } from './messages.js'
-import type { Route } from './route.js'
+import type { Route, SendOptions } from './route.js'
 
 /** A close keeps waiting for a backlog that is being worked off, but not for a few slow handlers. */
 const DRAIN_PROGRESS = 1_000
@@ -195,14 +195,17 @@ class KeyRef implements EntityRef<object> {
   }
 
   /** Throws if the message is refused at once. Otherwise `asker` gets its outcome. */
-  send(method: string, args: unknown[], mark: Mark, options: EntityAskOptions, asker: Asker): void {
-    const { timeout = ASK_TIMEOUT_MS, signal } = options
-    signal?.throwIfAborted()
+  send(method: string, args: unknown[], mark: Mark, options: SendOptions, asker: Asker): void {
+    options.signal?.throwIfAborted()
     if (!this.#senders.takesMessages) throw entitiesClosed()
     const command = senderOf(method)
-    if (command === undefined) return this.#route.send(this.key, method, args, mark, asker, timeout, signal)
+    if (command === undefined) this.#route.send(this.key, method, args, mark, asker, options)
+    else this.#sendFrom(command, method, args, mark, options, asker)
+  }
+
+  #sendFrom(command: Command, method: string, args: unknown[], mark: Mark, options: SendOptions, asker: Asker): void {
     command.ask(this, asker, (tracked) =>
-      this.#route.send(this.key, method, args, mark, tracked, timeout, signal, command.token),
+      this.#route.send(this.key, method, args, mark, tracked, options, command.token),
     )
   }
 
@@ -220,12 +223,13 @@ class KeyRef implements EntityRef<object> {
         if (code !== 'CLOSED') routes.kernel.reportUnnoticed('failed', `/entities:${topic}/${this.key}`, toError(error))
       },
     }
-    this.#route.send(this.key, method, args, undefined, nobody, Number.POSITIVE_INFINITY)
+    this.#route.send(this.key, method, args, undefined, nobody, NO_DEADLINE)
     return true
   }
 }
 
 const NO_OPTIONS: EntityAskOptions = Object.freeze({})
+const NO_DEADLINE: SendOptions = Object.freeze({ timeout: Number.POSITIVE_INFINITY })
 const ASK_OPTIONS = ['id', 'timeout', 'signal']
 /** Most refs are got for one message. */
 const FOR_ONE_CALL = { keepsMethods: false }

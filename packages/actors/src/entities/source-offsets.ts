@@ -30,6 +30,15 @@ export function isCovered(
   return false
 }
 
+/** Does what `withRecord` does, in place, if the record simply follows the only mark. Returns whether it has. */
+export function maybeAdvance(marks: readonly SourceMark[], { offset, epoch, timeMs }: SourcePosition): boolean {
+  const mark = marks[0]
+  if (marks.length !== 1 || offset <= mark[0] || epoch !== mark[1]) return false
+  mark[0] = offset
+  mark[2] = higher(mark[2], timeMs ?? null)
+  return true
+}
+
 /** The marks with one more record. The newest mark is the last. */
 export function withRecord(marks: readonly SourceMark[], { offset, epoch, timeMs }: SourcePosition): SourceMark[] {
   const own: SourceMark = [offset, epoch ?? null, timeMs ?? null]

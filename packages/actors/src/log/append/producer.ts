@@ -113,6 +113,15 @@ export class Producer<Value = unknown> implements Waiter, OpenProducer {
     return this.#records.sendEncoded(bytes, propagation.isOn ? this.#traced(options) : options)
   }
 
+  /**
+   * Like `send`, for a caller that cannot yield to the event loop, and would otherwise need a promise for each record.
+   *
+   * @internal
+   */
+  sendWithoutYielding(value: Value | null, options: RecordOptions): boolean {
+    return this.#maySendNow() && this.#records.send(value, options)
+  }
+
   #traced(options: RecordOptions): RecordOptions {
     return this.#tracedTopic === undefined ? options : withActiveTrace(options)
   }
@@ -159,16 +168,45 @@ export class Producer<Value = unknown> implements Waiter, OpenProducer {
     let signal: AbortSignal | undefined
     const appended = new Promise<Ack>((resolve, reject) => {
       signal = signalOf(options)
-      const send = (): boolean => {
-        signal?.throwIfAborted()
-        this.#requireOpen()
-        if (!this.#records.send(value, options)) return false
-        this.#awaitAck(this.#records.lastLane, 1, resolve, reject)
-        return true
-      }
-      this.#sendOrWait(send, reject)
+      this.appendThen(value, options, resolve, reject, signal)
     })
     return unlessAborted(signal, appended)
+  }
+
+  /**
+   * Like `append`, without a promise or a span. `reject` may be called within this call.
+   *
+   * @internal
+   */
+  appendThen(
+    value: Value | null,
+    options: RecordOptions,
+    resolve: (ack: Ack) => void,
+    reject: (error: unknown) => void,
+    signal?: AbortSignal,
+  ): void {
+    try {
+      if (this.#maySendNow() && this.#tryAppend(value, options, resolve, reject, signal)) return
+    } catch (error) {
+      reject(error)
+      return
+    }
+    // A closure would make every call allocate its variables.
+    this.#backpressure.enqueue(this.#tryAppend.bind(this, value, options, resolve, reject, signal), reject)
+  }
+
+  #tryAppend(
+    value: Value | null,
+    options: RecordOptions,
+    resolve: (ack: Ack) => void,
+    reject: (error: unknown) => void,
+    signal: AbortSignal | undefined,
+  ): boolean {
+    signal?.throwIfAborted()
+    this.#requireOpen()
+    if (!this.#records.send(value, options)) return false
+    this.#awaitAck(this.#records.lastLane, 1, resolve, reject)
+    return true
   }
 
   /**
@@ -228,7 +266,7 @@ export class Producer<Value = unknown> implements Waiter, OpenProducer {
         this.#awaitAck(lane, records.length, (ack) => resolve(records.map((_, index) => ackBehind(ack, index))), reject)
         return true
       }
-      this.#sendOrWait(send, reject)
+      if (!(this.#maySendNow() && send())) this.#backpressure.enqueue(send, reject)
     })
     return unlessAborted(signal, appended)
   }
@@ -372,15 +410,10 @@ export class Producer<Value = unknown> implements Waiter, OpenProducer {
     this.#client.doorbell.add(this)
   }
 
-  #sendOrWait(send: () => boolean, reject: (error: unknown) => void): void {
-    try {
-      this.#requireTaking()
-      if (!this.#records.hasQueuedAppends && !this.#isBlocked && send()) return
-    } catch (error) {
-      reject(error)
-      return
-    }
-    this.#backpressure.enqueue(send, reject)
+  /** False if a record has to wait for others, or for the opening. Throws if it could never be sent. */
+  #maySendNow(): boolean {
+    this.#requireTaking()
+    return !this.#records.hasQueuedAppends && !this.#isBlocked
   }
 
   #awaitAck(

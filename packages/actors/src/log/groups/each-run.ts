@@ -226,7 +226,8 @@ export class EachRun implements Contender {
       this.#deadlines?.start(call, this.#nowMs)
       try {
         if (delivery.isInterrupted) throw crashError()
-        await deliver(delivery.item!, Call.contextOf(call))
+        const result = deliver(delivery.item!, Call.contextOf(call))
+        if (result !== undefined) await result
       } catch (error) {
         failure = { error }
       }

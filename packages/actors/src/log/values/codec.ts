@@ -228,15 +228,14 @@ export class EncodedHeaders {
   }
 }
 
-/** A record's headers as a msgpack map. */
+/** A record's headers as a msgpack map, in a view of the packer's buffer. */
 export function encodeHeaders(headers: unknown): Uint8Array | undefined {
   if (headers === undefined || headers === null) return undefined
   const encoded = typeof headers === 'object' ? EncodedHeaders.bytesOf(headers) : undefined
   if (encoded !== undefined) return encoded
   const bytes = typeof headers === 'object' ? packValue(headers, 'headers') : undefined
   // Whatever else an object may be to the packer (a date, a set, an array), it is read back as no headers.
-  // The copy comes from Buffer's pool: an array of its own is slow to allocate above 64 bytes.
-  if (bytes !== undefined && isMap(bytes[0])) return Buffer.from(bytes)
+  if (bytes !== undefined && isMap(bytes[0])) return bytes
   throw new WalrusError(
     'INVALID_ARGUMENT',
     `headers are an object of names and values, ${shown(headers)} was given; pass { name: value }`,

@@ -17,13 +17,33 @@ export class StoredMap {
 
 /** What lies deeper stays as it is. */
 const DEPTH_MAX = 500
+const SIMPLE_DEPTH_MAX = 8
 
 /**
  * The value with every `Map` in it as it is stored; the same one where there is none. Throws `INVALID_ARGUMENT` for one with
  * something in it that would come back as nothing of it, or that contains itself: if by two ways, a look at all of it would
- * never end. `above`: what it lies in.
+ * never end.
  */
-export function withStoredMaps(value: unknown, above: object[] = []): unknown {
+export function withStoredMaps(value: unknown): unknown {
+  return isSimple(value, SIMPLE_DEPTH_MAX) ? value : storedValue(value, [])
+}
+
+/** As most values are: only plain objects, arrays and bytes, and not deeply nested. Allocates nothing. */
+function isSimple(value: unknown, depthLeft: number): boolean {
+  if (typeof value !== 'object' || value === null) return true
+  if (depthLeft === 0) return false
+  const prototype = Object.getPrototypeOf(value)
+  if (prototype === Object.prototype) {
+    for (const name in value) if (!isSimple((value as Record<string, unknown>)[name], depthLeft - 1)) return false
+    return true
+  }
+  if (!Array.isArray(value)) return prototype === Uint8Array.prototype
+  for (let index = 0; index < value.length; index++) if (!isSimple(value[index], depthLeft - 1)) return false
+  return true
+}
+
+/** `above`: the objects that contain it. */
+function storedValue(value: unknown, above: object[]): unknown {
   if (typeof value !== 'object' || value === null || above.length > DEPTH_MAX) return value
   if (above.includes(value)) throw containsItself()
   above.push(value)
@@ -35,7 +55,7 @@ export function withStoredMaps(value: unknown, above: object[] = []): unknown {
 function storedObject(value: object, above: object[]): unknown {
   if (types.isMap(value)) {
     const entries: unknown[] = []
-    for (const [key, member] of value) entries.push(withStoredMaps(key, above), withStoredMaps(member, above))
+    for (const [key, member] of value) entries.push(storedValue(key, above), storedValue(member, above))
     return new StoredMap(entries)
   }
   if (Array.isArray(value)) return storedMembers(value, above) ?? value
@@ -58,7 +78,7 @@ function storedObject(value: object, above: object[]): unknown {
 function storedMembers(members: readonly unknown[], above: object[]): unknown[] | undefined {
   let stored: unknown[] | undefined
   for (const [index, member] of members.entries()) {
-    const one = withStoredMaps(member, above)
+    const one = storedValue(member, above)
     if (one === member) continue
     stored ??= [...members]
     stored[index] = one

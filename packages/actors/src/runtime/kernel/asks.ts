@@ -95,6 +95,10 @@ export class Asks {
     return this.#pending.count
   }
 
+  get askers(): Asker[] {
+    return this.#pending.all().map(({ asker }) => asker)
+  }
+
   /** When the first one is due to time out; infinite where none is. */
   get nextMs(): number {
     let nextMs = Number.POSITIVE_INFINITY
@@ -111,10 +115,13 @@ export class Asks {
     queue?.add(ask)
     this.#pending.put(ask)
     if (this.#pending.count === 1) this.#onPending(true)
-    if (signal !== undefined) {
-      ask.onSettled = whenAborted(signal, () => this.reject(ask.number, signal.reason))
-    }
+    if (signal !== undefined) this.#rejectOnAbort(ask, signal)
     return ask.number
+  }
+
+  /** Apart from `add`, because its closure would make every ask allocate. */
+  #rejectOnAbort(ask: PendingAsk, signal: AbortSignal): void {
+    ask.onSettled = whenAborted(signal, () => this.reject(ask.number, signal.reason))
   }
 
   askerOf(number: number): Asker | undefined {

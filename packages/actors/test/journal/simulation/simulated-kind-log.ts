@@ -6,7 +6,7 @@ import type {
   LogPartition,
   Member,
   NewRecords,
-  PartitionWriter,
+  SoleWriter,
   StoredBatch,
   StoredRecord,
 } from '#actors/entities/entity-log.js'
@@ -170,7 +170,14 @@ export class SimulatedEntityLog {
             sequenceFirst: stored.sequenceNext,
           }
         }),
-      writer: () => this.#writer(link, stored, undefined),
+      writer: () => {
+        const { append, close } = this.#writer(link, stored, undefined)
+        return {
+          append: (key, headers, value, onDurable, onFailed) =>
+            void append([{ key, headers, values: [value] }]).then(onDurable, onFailed),
+          close,
+        }
+      },
       read: (from, signal) => this.#read(link, stored, from, signal),
       lookup: () => {
         const find = (offset: number) => {
@@ -192,7 +199,7 @@ export class SimulatedEntityLog {
     }
   }
 
-  #writer(link: Link, stored: StoredPartition, owner: object | undefined): PartitionWriter {
+  #writer(link: Link, stored: StoredPartition, owner: object | undefined): Pick<SoleWriter, 'append' | 'close'> {
     const channel: Channel = { link, requests: [], replies: [] }
     let failure: Error | undefined
     const store = (all: readonly NewRecords[]): number | undefined => {
