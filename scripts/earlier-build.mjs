@@ -6,8 +6,16 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { root } from './prepare.mjs'
 
+/** The oldest comes first. */
+export const RELEASES = [
+  '6f5e68b495075388931c369e837e0880b8344578',
+  '260a7582185b840def4a762010452ad14cca9f79',
+  'a2c354036e465832b421188b456eef537ba163e2',
+  'cdc0ea13a4a3cc6250ba03f937fbf43a3ce7edab',
+]
+
 /** The last release. */
-export const EARLIER_COMMIT = 'cdc0ea13a4a3cc6250ba03f937fbf43a3ce7edab'
+export const EARLIER_COMMIT = RELEASES[RELEASES.length - 1]
 
 /** False in a shallow clone, and outside of a repository. @param {string} commit */
 export const hasCommit = (commit) => spawnSync('git', ['cat-file', '-e', commit], { cwd: root }).status === 0

@@ -11,8 +11,10 @@ import { pathToFileURL } from 'node:url'
 import { readJson } from './prepare.mjs'
 
 const [build, place] = process.argv.slice(2)
+// The first release was a workspace without a package of its own, and without nodes.
+const { main = 'packages/actors/dist/index.js', bin } = readJson(join(build, 'package.json'))
 /** @type {typeof import('../dist/index.js')} */
-const { Cluster, Walrus, defineJournaledActor } = await import(pathToFileURL(join(build, 'dist/index.js')).href)
+const { Cluster, Walrus, defineJournaledActor } = await import(pathToFileURL(join(build, main)).href)
 
 const RUN_MS = 1000
 const VALUE = new Uint8Array(727)
@@ -32,7 +34,7 @@ process.on('exit', () => {
 
 /** Resolves to the client ports of three nodes. */
 async function startNodes() {
-  const command = join(build, readJson(join(build, 'package.json')).bin.walrus)
+  const command = join(build, bin.walrus)
   /** @type {string[][]} */
   const ports = []
   for (const id of ['1', '2', '3']) {
@@ -46,11 +48,6 @@ async function startNodes() {
   await once(spawn(process.execPath, [command, 'cluster', 'wait', '--cluster', `127.0.0.1:${ports[0][0]}`]), 'exit')
   return ports.map(([client]) => Number(client))
 }
-
-const ports = place === 'host' ? [] : await startNodes()
-const walrus = await (place === 'host'
-  ? Walrus.open(directory)
-  : Cluster.connect(ports.map((port) => `127.0.0.1:${port}`)))
 
 /** @param {() => Promise<number>} run resolves to how much it has done */
 async function rateOf(run) {
@@ -69,8 +66,13 @@ const awaited = (clients, call) => async () => {
   return calls
 }
 
-/** @param {string} name @param {number} records @param {number} partitions */
-async function filledTopic(name, records, partitions) {
+/** @typedef {Pick<import('../dist/index.js').Walrus, 'topic' | 'entities' | 'subscribe'>} Log */
+/** @type {Record<string, () => Promise<number>>} */
+const workloads = {}
+let names = 0
+
+/** @param {Log} walrus @param {string} name @param {number} records @param {number} partitions */
+async function filledTopic(walrus, name, records, partitions) {
   const topic = await walrus.topic(name, { codec: 'json', partitions })
   const producer = topic.producer()
   for (let n = 0; n < records; n++) while (!producer.send(n, { key: `k${n % KEYS}` })) await producer.ready()
@@ -78,46 +80,50 @@ async function filledTopic(name, records, partitions) {
   return topic
 }
 
-const sink = await walrus.topic('sink', { retention: { bytes: 2e8 }, segmentBytes: 64 << 20 })
-const producers = Array.from({ length: 100 }, () => sink.producer())
-const [source, payments] = [await filledTopic('source', RECORDS, 2), await filledTopic('payments', SUBSCRIBED, 1)]
-/** @type {import('../dist/index.js').JournaledOptions<{ add(): Promise<number>, onRecords(): Promise<void> }, number, number, undefined>} */
-const counter = {
-  initial: 0,
-  apply: (count, added) => count + added,
-  commands: (_context, { persist }) => ({ add: () => persist(1, (count) => count), onRecords: () => persist(1) }),
-}
-let names = 0
-const openCounters = () =>
-  walrus.entities(defineJournaledActor(counter), { topic: `counters-${names++}`, partitions: 1 })
-const counters = await openCounters()
-const append = (/** @type {number} */ client) => producers[client].append(VALUE)
-
-/** @type {Record<string, () => Promise<number>>} */
-const workloads = {
-  'append-1': () => rateOf(awaited(1, append)),
-  'append-16': () => rateOf(awaited(16, append)),
-  'append-100': () => rateOf(awaited(100, append)),
-  send: () =>
+/** @param {Log} walrus */
+async function addLogWorkloads(walrus) {
+  const sink = await walrus.topic('sink', { retention: { bytes: 2e8 }, segmentBytes: 64 << 20 })
+  const producers = Array.from({ length: 100 }, () => sink.producer())
+  const source = await filledTopic(walrus, 'source', RECORDS, 2)
+  const append = (/** @type {number} */ client) => producers[client].append(VALUE)
+  for (const clients of [1, 16, 100]) workloads[`append-${clients}`] = () => rateOf(awaited(clients, append))
+  workloads['send'] = () =>
     rateOf(async () => {
       for (let n = 0; n < RECORDS; n++) while (!producers[0].send(VALUE)) await producers[0].ready()
       await producers[0].flush()
       return RECORDS
-    }),
-  read: () =>
+    })
+  workloads['read'] = () =>
     rateOf(async () => {
       let records = 0
       for (let pass = 0; pass < 4; pass++)
         for await (const batch of source.read()) for (const { value } of batch) if (value >= 0) records++
       return records
-    }),
-  each: () =>
+    })
+  // One release brought both `each` and entities.
+  if (!('entities' in walrus)) return
+  workloads['each'] = () =>
     rateOf(async () => {
       const consumer = source.consumer(`group-${names++}`, { follow: false, checkpoint: { every: 10_000 } })
       await consumer.each(() => {}, { parallel: 32 })
       return RECORDS
-    }),
-  ask: () =>
+    })
+  await addEntityWorkloads(walrus)
+}
+
+/** @param {Log} walrus */
+async function addEntityWorkloads(walrus) {
+  const payments = await filledTopic(walrus, 'payments', SUBSCRIBED, 1)
+  /** @type {import('../dist/index.js').JournaledOptions<{ add(): Promise<number>, onRecords(): Promise<void> }, number, number, undefined>} */
+  const counter = {
+    initial: 0,
+    apply: (count, added) => count + added,
+    commands: (_context, { persist }) => ({ add: () => persist(1, (count) => count), onRecords: () => persist(1) }),
+  }
+  const openCounters = () =>
+    walrus.entities(defineJournaledActor(counter), { topic: `counters-${names++}`, partitions: 1 })
+  const counters = await openCounters()
+  workloads['ask'] = () =>
     rateOf(
       awaited(1000, (_, calls) =>
         counters
@@ -125,8 +131,8 @@ const workloads = {
           .ask.with({ timeout: 60_000 })
           .add(),
       ),
-    ),
-  async subscription() {
+    )
+  workloads['subscription'] = async () => {
     const subscribers = await openCounters()
     const subscription = await walrus.subscribe(payments, subscribers, { group: `group-${names++}` })
     const rate = await rateOf(async () => {
@@ -136,10 +142,11 @@ const workloads = {
     await subscription.stop()
     await subscribers.close()
     return rate
-  },
+  }
 }
 
-if (place === 'cluster') {
+/** @param {number[]} ports */
+async function addTextWorkload(ports) {
   const sockets = Array.from({ length: 16 }, (_, n) =>
     connect({ host: '127.0.0.1', port: ports[n % 3], noDelay: true }),
   )
@@ -154,6 +161,13 @@ if (place === 'cluster') {
   await request(0, 'REGISTER text')
   const put = `PUT text ${'x'.repeat(VALUE.length)}`
   workloads['put-16'] = () => rateOf(awaited(16, (client) => request(client, put)))
+}
+
+if (place === 'host') await addLogWorkloads(await Walrus.open(directory))
+else if (bin !== undefined) {
+  const ports = await startNodes()
+  if (Cluster !== undefined) await addLogWorkloads(await Cluster.connect(ports.map((port) => `127.0.0.1:${port}`)))
+  await addTextWorkload(ports)
 }
 
 process.on('message', async (name) => process.send?.(await workloads[String(name)]()))

@@ -1,0 +1,34 @@
+// The arithmetic of bench-release.mjs.
+
+/** Below this share of a release's rate, a workload is too slow. */
+export const RATIO_MIN = 0.9
+
+/** One workload's rates in this build divided by those in each earlier one, round by round. */
+export class Ratios {
+  /** @type {number[][]} */
+  #sorted = []
+
+  /** @param {number[][]} rates of each round: first this build's, then each earlier one's, which has none if it lacks the workload */
+  add([own, ...earlier]) {
+    this.#sorted = earlier.map((rates, build) =>
+      [...(this.#sorted[build] ?? []), ...rates.map((rate, round) => own[round] / rate)].sort((a, b) => a - b),
+    )
+    return this
+  }
+
+  get isSlow() {
+    return this.#sorted.some((ratios) => medianOf(ratios) < RATIO_MIN)
+  }
+
+  /** For each earlier build, the median and the range. */
+  get cells() {
+    return this.#sorted.map((ratios) => {
+      if (ratios.length === 0) return '-'
+      const [median, least, most] = [medianOf(ratios), ratios[0], ratios[ratios.length - 1]].map((n) => n.toFixed(2))
+      return `${median} (${least}..${most})`
+    })
+  }
+}
+
+/** @param {number[]} sorted */
+const medianOf = (sorted) => sorted[sorted.length >> 1]
