@@ -1,0 +1,22 @@
+// Prints what one operation of each hot path costs beside its budget, and exits with 1 if it is over: `npm run budgets`.
+
+import { buildEarlier } from './earlier-build.mjs'
+import { BUDGETS, costsOf, overBudget } from './hot-path-budgets.mjs'
+import { readOptions } from './options.mjs'
+import { prepare, root } from './prepare.mjs'
+
+const { values, positionals } = readOptions(
+  'Counts the function calls, allocated bytes, promises, messages and file system calls of one operation, and compares them with the budgets.',
+  { earlier: { type: 'string', help: 'a commit to count instead of this build' } },
+  `the names of workloads (${Object.keys(BUDGETS).join(', ')}); all if left out`,
+)
+if (values.earlier === undefined) await prepare()
+const build = values.earlier === undefined ? root : buildEarlier(values.earlier)
+
+for (const name of positionals.length > 0 ? positionals : Object.keys(BUDGETS)) {
+  const costs = await costsOf(build, name)
+  const over = overBudget(name, costs)
+  const cells = Object.entries(costs).map(([quantity, cost]) => `${quantity} ${+cost.toPrecision(3)}`.padEnd(19))
+  process.stdout.write(`${name.padEnd(14)}${cells.join('').trimEnd()}\n${over.map((line) => `  ${line}\n`).join('')}`)
+  if (over.length > 0) process.exitCode = 1
+}
