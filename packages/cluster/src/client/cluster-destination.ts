@@ -7,6 +7,7 @@ import type {
   OpenedTopic,
   ProducedBatch,
 } from '@walrus-log/actors'
+import type { FollowedEnds } from '@walrus-log/actors/internal/log/shared/destination.js'
 import {
   REPEAT_MS_MAX,
   type ScheduleReply,
@@ -35,7 +36,7 @@ import { nameOf } from '../net/addresses.js'
 import { ClusterIdentity } from '../net/cluster-identity.js'
 import type { LinksOptions } from '../net/links.js'
 import type { Address } from '../net/messages.js'
-import type { NodeCalls } from '../net/node-calls.js'
+import type { Followed, NodeCalls } from '../net/node-calls.js'
 import { RunningLimit } from '../net/running-limit.js'
 import { checkBatches } from '../replication/checked-batches.js'
 import type { Batches } from '../replication/replica-log.js'
@@ -47,10 +48,13 @@ import { FollowerReads } from './follower-reads.js'
 import { Heartbeats } from './heartbeats.js'
 import { LeaderCache, type Place } from './leader-cache.js'
 import { isPassing, NodeConnections } from './node-connections.js'
+import { OpenReads } from './open-reads.js'
 
 /** Before a call is made again: at once at first, because most often another node just has the lease. */
 const AGAIN_MS_MIN = 5
 const AGAIN_MS_MAX = 160
+/** After a node of an earlier release has refused `follow`, the client uses `ends` for this long. */
+const WITHOUT_FOLLOW_MS = 60_000
 
 /** Its partition leader keeps the groups. */
 const CURSORS = { topic: CURSOR_TOPIC, partition: 0 }
@@ -78,6 +82,8 @@ interface Patience {
   /** What the caller should do once the nodes are back. Default: call again. */
   remedy?: string
   timeoutMs?: number
+  /** It changes nothing, so an attempt is abandoned as soon as the partition has a new leader. */
+  isRead?: boolean
 }
 
 /** A cluster as the thread sees it that forwards a client's records. Each call is made again until it is answered or denied, or its time is over. */
@@ -92,6 +98,8 @@ export class ClusterDestination implements Destination {
   readonly #memberships = new Heartbeats((wanted) => this.#attend(wanted))
   readonly #appends: AppendBatcher
   readonly #spread: FollowerReads
+  readonly #reads: OpenReads
+  #withoutFollowUntilMs = Number.NEGATIVE_INFINITY
   #isClosed = false
 
   constructor(
@@ -111,6 +119,7 @@ export class ClusterDestination implements Destination {
     this.#places = new LeaderCache(machine, this.#connections)
     this.#appends = new AppendBatcher(machine, this.#connections, this.#places)
     this.#spread = new FollowerReads(machine)
+    this.#reads = new OpenReads(machine, this.#places)
   }
 
   missing(): readonly number[] {
@@ -258,7 +267,7 @@ export class ClusterDestination implements Destination {
       if (areSound(batches)) return batches.bytes
       throw new WalrusError('ASK_TIMEOUT', 'the records were corrupted in transit; retry')
     }
-    return this.#persist(place, ofHolder, { what: `a read of ${place.topic}` }, true)
+    return this.#persist(place, ofHolder, { what: `a read of ${place.topic}`, isRead: true }, true)
   }
 
   /** Undefined: there is none, or it cannot do it. */
@@ -272,7 +281,22 @@ export class ClusterDestination implements Destination {
   }
 
   ends(partition: DistantPartition, beyond?: number): Promise<Ends> {
-    return this.#persist(partition, (holder, key) => holder.ends(key, beyond ?? null))
+    const patience = { what: `a call about topic ${partition.topic}`, isRead: true }
+    return this.#persist(partition, (holder, key) => holder.ends(key, beyond ?? null), patience)
+  }
+
+  async follow(partition: DistantPartition, offset: number, bytesMax: number): Promise<FollowedEnds> {
+    if (this.#machine.nowMs() < this.#withoutFollowUntilMs) return this.ends(partition, offset)
+    try {
+      const patience = { what: `a read of ${partition.topic}`, isRead: true }
+      const follow: Call<Followed> = (leader, key) => leader.follow(key, offset, bytesMax)
+      const { batches, ...ends } = await this.#persist(partition, follow, patience, true)
+      return { ...ends, batches: batches && checkBatches(batches.bytes, batches.first) }
+    } catch (error) {
+      if (systemErrorCode(error) !== 'UNKNOWN_MESSAGE') throw error
+      this.#withoutFollowUntilMs = this.#machine.nowMs() + WITHOUT_FOLLOW_MS
+      return this.ends(partition, offset)
+    }
   }
 
   attend(member: DistantMember): Promise<Attendance | undefined> {
@@ -375,7 +399,11 @@ export class ClusterDestination implements Destination {
     return this.#insist(patience, async (onProgress) => {
       const { key, holder } = known ?? (await this.#places.look(place))
       known = undefined
-      return this.#connections.ask(holder, (leader) => call(leader, key), isLoad, onProgress)
+      const answer = this.#connections.ask(holder, (leader) => call(leader, key), isLoad, onProgress)
+      if (patience.isRead !== true) return answer
+      return this.#reads.watch(place, holder, answer, (leader) => {
+        known = leader
+      })
     })
   }
 
@@ -434,6 +462,7 @@ export class ClusterDestination implements Destination {
 
   async close(): Promise<void> {
     this.#isClosed = true
+    this.#reads.close()
     await this.#connections.close()
   }
 }

@@ -23,6 +23,7 @@ import { GatheredWrites } from './gathered-writes.js'
 import { Inflow } from './inflow.js'
 import { otherVersion, WRONG_KEY } from './links.js'
 import type { Hello, NodeMessage, Receipt, RefusalMessage } from './messages.js'
+import type { Followed } from './node-calls.js'
 import { isSameKey, RouteAnnouncer, type RouteOf } from './routes.js'
 import { SHORT_VERSION, shortHeadOfRead } from './short-messages.js'
 import { TOO_LARGE_TO_UNPACK, UNPACKED_BYTES_MAX } from './unpacked-size.js'
@@ -255,6 +256,9 @@ class BinaryConnection {
       const batches = name === 'read' && answer[0] === 'answer' ? (answer[2] as Batches | null) : null
       this.#appends?.delete(id)
       if (batches !== null) requireFitting(batches)
+      // A waiting `follow` reserves no room for its batches, so a full connection gets only the ends.
+      if (name === 'follow' && answer[0] === 'answer' && this.bytes >= this.#options.bytesMax)
+        delete (answer[2] as Followed).batches
       this.#send({ to: 'asker', answer: this.#forClient(answer) }, frameBytes + waitingBytes, isAppend, batches)
       freeBytes(batches?.bytes)
     })

@@ -124,6 +124,8 @@ export interface NodeCalls {
   resumeProducer(partition: string, producer: number, epoch: number): OpenedProducer
   /** With `beyond`: once there is a record at that offset, or after a while. */
   ends(partition: string, beyond: number | null): Ends
+  /** `ends` and `read` in one call, for a reader at the end of the partition. */
+  follow(partition: string, from: number, bytesMax: number): Followed
 
   // Of a backup.
   /** To any node: delays appends, `GET`s and trims for so long; 0 ends the hold with that id. See `WriteHold`. */
@@ -155,6 +157,11 @@ export interface NodeCalls {
   take(partition: string, request: TakeRequest): Taken
   /** Of a rescue: groups get the partition's records from `to` on, if they have had any behind it. */
   rewindGroups(topic: string, partition: number, to: number): null
+}
+
+export interface Followed extends Ends {
+  /** All batches from the requested offset up to `next`. Left out if they exceed `bytesMax` or 64 KiB, or if the node is busy. */
+  batches?: Batches
 }
 
 export type Trimmer = 'owner' | 'user'
@@ -420,6 +427,7 @@ const FORMS: { [Name in keyof NodeMethods]: z.ZodType } = {
   openProducer: z.tuple([z.string(), count, count]),
   resumeProducer: z.tuple([z.string(), count, count]),
   ends: z.tuple([z.string(), z.union([count, z.null()])]),
+  follow: z.tuple([z.string(), count, count]),
   holdWrites: z.tuple([count, count.max(60_000)]),
   producersAt: z.tuple([z.string(), count]),
   purged: z.tuple([z.string()]),

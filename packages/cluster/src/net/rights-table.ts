@@ -77,6 +77,7 @@ export const RIGHTS_TABLE: Table = {
   PUT: { needs: 'produce', topic },
 
   read: { needs: 'consume', topic: partition, onCursors: 'backup' },
+  follow: { needs: 'consume', topic: partition, onCursors: 'backup' },
   offsetOfTime: { needs: 'consume', topic: partition },
   FETCH: { needs: 'consume', topic },
   GET: { needs: 'consume', topic, group: () => GET_GROUP },

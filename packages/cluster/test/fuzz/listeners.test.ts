@@ -211,6 +211,7 @@ class FuzzedNode {
       whereIs: [topic, createdMs],
       leaders: [[partition, 'trips/0']],
       read: [partition, 0, 1000],
+      follow: [partition, 0, 1000],
       append: ['__cursors/0', { batch: commit, isFirst: true }],
       appendAll: [partition, [true], batch],
       appendMany: [

@@ -88,6 +88,7 @@ const CASES: Cases = {
   schedule: () => [scheduling()],
   PUT: 'PUT trips x',
   read: (key) => [key, 0],
+  follow: (key) => [key, 0, 1000],
   offsetOfTime: (key) => [key, 0],
   FETCH: 'FETCH trips 1 0',
   GET: 'GET trips',

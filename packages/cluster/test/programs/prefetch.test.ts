@@ -25,11 +25,11 @@ test("the next record is fetched without the reader's thread, and once", async (
   const { world, client, reads, next, appendElsewhere, done } = await followingScene()
   const opener = { id: 0, program: client.program } as WorldNode
   world.pause(opener)
-  await appendElsewhere(3)
+  await appendElsewhere(70_000)
   await world.pass(500)
   expect(reads).toHaveBeenCalledTimes(1)
   world.goOn(opener)
-  expect(await done(next)).toEqual(['xxx'])
+  expect((await done(next))[0]).toHaveLength(70_000)
   expect(reads).toHaveBeenCalledTimes(1)
 })
 

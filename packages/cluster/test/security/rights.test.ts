@@ -37,7 +37,7 @@ describe('the table', () => {
       any: 'probe nodes METRICS topicConfigs groups leaders appendMany leave',
       describe: 'whereIs ends sizeOf scheduledCount histories STATE openTopic openExistingTopic REGISTER',
       produce: 'append appendAll openProducer resumeProducer schedule PUT',
-      consume: 'read offsetOfTime FETCH GET attend changeGroup',
+      consume: 'read follow offsetOfTime FETCH GET attend changeGroup',
       group: 'shortenCursors',
       admin: 'trim trimAs alterTopic deleteTopic',
       monitor: 'status threads balance /metrics',

@@ -29,7 +29,7 @@ import type { LargeBatches } from '../lanes/large-batches.js'
 import { encodeRefusal } from '../lanes/outcome.js'
 import { finishMove, WriterLane } from '../lanes/writer-lane.js'
 import type { FillReply } from '../pool/tasks.js'
-import type { Destination, PartitionEnds } from '../shared/destination.js'
+import type { Attendance, Destination, DistantMember, FollowedEnds, PartitionEnds } from '../shared/destination.js'
 import { deletedTopicError } from '../shared/errors.js'
 import type { TaskFailed } from '../shared/events.js'
 import type { Machine } from '../shared/machine.js'
@@ -37,6 +37,7 @@ import { SharedDenials } from '../shared/shared-denials.js'
 import { endReading, SharedPartition } from '../shared/shared-partition.js'
 import type { WriterCalls } from '../write/messages.js'
 import { ReadyBits } from '../write/ready-bits.js'
+import { ANSWERS_MAX, FollowedBatches } from './followed-batches.js'
 import { ForwardedLane } from './forwarded-lane.js'
 import { GrowthWatch, type WatchedTopic } from './growth-watch.js'
 import { KeptBatches } from './kept-batches.js'
@@ -59,10 +60,22 @@ interface OpenPartition {
   isFollowed: boolean
   /** Wakes the fetches that wait for its end to move. */
   waiting: Set<() => void>
+  /** How many more answers may bring batches. A reader that reaches the end renews it, so none are fetched for readers that lag or pause. */
+  credit: number
+  /** The offset from which the request in flight asks for batches; infinite if none does. */
+  askedFrom: number
+  /** Wakes the fetches that wait for its answer. */
+  awaitingAnswer: Set<() => void>
+  /** Counts the calls of `#dropFollowed`. */
+  drops: number
 }
 
 /** Delay before retrying a failed request for a partition's end. */
 const AGAIN_MS = 200
+/** New batches up to this size come with the partition's end. For more, a second round trip hardly matters. */
+const FOLLOW_BYTES = 64 * 1024
+/** How long a fetch waits for batches that are on their way, before it reads them itself. */
+const ANSWER_MS = 50
 
 /**
  * In place of a segment writer, where the log is kept elsewhere: takes the producers' batches from the same lanes, and hands them to the
@@ -76,6 +89,7 @@ export class ForwardingLoop {
   readonly #ready: ReadyBits
   readonly #attention: SlotBits
   readonly #kept: KeptBatches
+  readonly #followed: FollowedBatches
   readonly #growth: GrowthWatch
   readonly #denials: SharedDenials
   readonly #partitions = new Map<number, OpenPartition>()
@@ -94,6 +108,7 @@ export class ForwardingLoop {
     const at = writerAt(writer)
     this.#options = options
     this.#kept = new KeptBatches(machine)
+    this.#followed = new FollowedBatches(machine)
     this.#growth = new GrowthWatch(machine)
     this.#denials = new SharedDenials(memory)
     this.#ready = new ReadyBits(memory, writer)
@@ -127,7 +142,7 @@ export class ForwardingLoop {
     awaitGrowth: () => this.#growth.next(),
     resumeProducer: (...args) => this.#options.destination.resumeProducer(...args),
     openProducer: (name, partitions) => this.#options.destination.openProducer(name, partitions),
-    attend: (member) => this.#options.destination.attend(member),
+    attend: (member) => this.#attend(member),
     leave: (id) => this.#options.destination.leave(id),
     groups: (topic) => this.#options.destination.groups(topic),
     schedule: (request) => this.#options.destination.schedule(request),
@@ -164,11 +179,23 @@ export class ForwardingLoop {
   #open(place: ForwardedPartition): void {
     const shared = new SharedPartition(this.#options.memory, place.slot)
     const topic = this.#growth.opened(place)
-    this.#partitions.set(place.slot, { place, shared, topic, isFollowed: false, waiting: new Set() })
+    this.#partitions.set(place.slot, {
+      place,
+      shared,
+      topic,
+      isFollowed: false,
+      waiting: new Set(),
+      credit: ANSWERS_MAX,
+      askedFrom: Number.POSITIVE_INFINITY,
+      awaitingAnswer: new Set(),
+      drops: 0,
+    })
     this.#attention.include(place.slot)
   }
 
   #close(slot: number): void {
+    const partition = this.#partitions.get(slot)
+    if (partition !== undefined) this.#dropFollowed(partition)
     this.#partitions.delete(slot)
     for (const lane of this.#lanes.values())
       if (lane.lane.slot === slot && lane.lane.isAlive) lane.refuseAll(encodeRefusal('deleted'))
@@ -215,9 +242,12 @@ export class ForwardingLoop {
   }
 
   /** Tells the topic's readers if it has been deleted. */
-  async #ends({ place, topic }: OpenPartition, beyond?: number): Promise<PartitionEnds> {
+  async #ends({ place, topic }: OpenPartition, beyond?: number, wantsBatches = false): Promise<FollowedEnds> {
+    const { destination } = this.#options
     try {
-      const ends = await this.#options.destination.ends(place, beyond)
+      const ends = await (wantsBatches
+        ? destination.follow!(place, beyond!, FOLLOW_BYTES)
+        : destination.ends(place, beyond))
       this.#growth.heard(topic, ends.partitions)
       return ends
     } catch (error) {
@@ -242,8 +272,7 @@ export class ForwardingLoop {
   #acknowledged({ shared, waiting }: OpenPartition, offset: number): void {
     if (offset <= shared.durableOffset) return
     shared.moveDurable({ baseOffset: 0, position: 0, offset })
-    for (const wake of waiting) wake()
-    waiting.clear()
+    wakeAll(waiting)
     shared.signal()
   }
 
@@ -257,8 +286,23 @@ export class ForwardingLoop {
     const partition = this.#partitions.get(slot)
     if (partition === undefined) return { first: 0, next: 0 }
     const ends = await this.#ends(partition)
+    this.#dropFollowed(partition)
     this.#moveEnds(partition, ends)
     return ends
+  }
+
+  async #attend(member: DistantMember): Promise<Attendance | undefined> {
+    const attendance = await this.#options.destination.attend(member)
+    if (attendance === undefined) return undefined
+    for (const partition of this.#partitions.values())
+      if (partition.place.topic === member.topic) this.#dropFollowed(partition)
+    return attendance
+  }
+
+  /** A reader or an assignment that starts after a rescue must not get batches that were requested before it. */
+  #dropFollowed(partition: OpenPartition): void {
+    partition.drops++
+    this.#followed.drop(partition.place.slot)
   }
 
   /** Has the partition's end move here as it does there, as long as a reader waits for that. */
@@ -272,6 +316,7 @@ export class ForwardingLoop {
   async #followOn(partition: OpenPartition): Promise<void> {
     const { place, shared } = partition
     let hasFailed = false
+    let from = shared.durableOffset
     while (
       shared.hasWaiters &&
       !shared.isDeleted &&
@@ -279,7 +324,13 @@ export class ForwardingLoop {
       this.#partitions.get(place.slot) === partition
     ) {
       try {
-        this.#moveEnds(partition, await this.#ends(partition, shared.durableOffset))
+        const wantsBatches = partition.credit > 0 && this.#options.destination.follow !== undefined
+        // This process's own appends move the high watermark too, and their batches are still to come.
+        const ends = await (wantsBatches
+          ? this.#followFrom(partition, from)
+          : this.#ends(partition, shared.durableOffset))
+        from = Math.max(from, ends.next)
+        this.#moveEnds(partition, ends)
         hasFailed = false
       } catch (error) {
         if (isDenial(error)) {
@@ -298,21 +349,40 @@ export class ForwardingLoop {
     partition.isFollowed = false
   }
 
-  /** Resolves to the high watermark once it is above `offset`, or after `ms`. The reader's own wait has `#follow` move it. */
-  async #awaitRecord({ shared, waiting }: OpenPartition, offset: number, ms: number): Promise<number> {
-    if (shared.durableOffset <= offset) {
-      await new Promise<void>((wake) => {
-        waiting.add(wake)
-        this.#options.machine.after(ms, () => waiting.delete(wake) && wake())
-      })
+  /** Waits for a record at `from`, and keeps the batches that come with the answer. */
+  async #followFrom(partition: OpenPartition, from: number): Promise<PartitionEnds> {
+    const { place, drops } = partition
+    partition.askedFrom = from
+    try {
+      const ends = await this.#ends(partition, from, true)
+      if (ends.next > from) partition.credit = ends.batches === undefined ? 0 : partition.credit - 1
+      if (ends.batches !== undefined && partition.drops === drops)
+        this.#followed.add(place.slot, ends.batches, ends.next)
+      return ends
+    } finally {
+      partition.askedFrom = Number.POSITIVE_INFINITY
+      wakeAll(partition.awaitingAnswer)
     }
-    // No replica answers a read of trimmed records. The reader finds out about them by itself.
-    return offset < shared.firstOffset ? offset : shared.durableOffset
+  }
+
+  /** Resolves when the waiters are woken, or after `ms`. */
+  #waitAmong(waiters: Set<() => void>, ms: number): Promise<void> {
+    return new Promise((wake) => {
+      waiters.add(wake)
+      this.#options.machine.after(ms, () => waiters.delete(wake) && wake())
+    })
   }
 
   async #fetch({ slot, offset: from, timestampMs, highWatermark, waitMs, into }: FetchRequest): Promise<FillReply> {
     const partition = this.#require(slot)
-    if (waitMs !== undefined) highWatermark = await this.#awaitRecord(partition, from, waitMs)
+    const { shared } = partition
+    // The reader's own wait has `#follow` move the high watermark.
+    if (waitMs !== undefined && shared.durableOffset <= from) await this.#waitAmong(partition.waiting, waitMs)
+    // The acknowledgement of an own append arrives just before the answer that brings its batch.
+    if (partition.askedFrom <= from && from < shared.durableOffset)
+      await this.#waitAmong(partition.awaitingAnswer, ANSWER_MS)
+    // No replica answers a read of trimmed records. The reader finds out about them by itself.
+    if (waitMs !== undefined) highWatermark = from < shared.firstOffset ? from : shared.durableOffset
     const { destination, memory } = this.#options
     const found = timestampMs === undefined ? from : await destination.offsetOfTime(partition.place, timestampMs)
     const offset = Math.max(from, Math.min(found, highWatermark))
@@ -320,6 +390,7 @@ export class ForwardingLoop {
     const batches =
       offset < highWatermark
         ? (this.#kept.take(slot, offset) ??
+          this.#followed.from(slot, offset) ??
           (await destination.read(partition.place, offset, into.bytes, highWatermark)))
         : undefined
     if (batches === undefined) return { ok: true, bytes: 0, start, next: start }
@@ -340,6 +411,7 @@ export class ForwardingLoop {
       bytes = end
       at = into.at + end
     }
+    partition.credit = next >= highWatermark && bytes <= FOLLOW_BYTES ? ANSWERS_MAX : 0
     freeBytes(batches)
     return { ok: true, bytes, start, next: { ...start, offset: next } }
   }
@@ -357,4 +429,9 @@ export class ForwardingLoop {
     // Behind the answer to this call.
     this.#options.machine.after(0, this.#resolveStopped)
   }
+}
+
+function wakeAll(waiters: Set<() => void>): void {
+  for (const wake of waiters) wake()
+  waiters.clear()
 }

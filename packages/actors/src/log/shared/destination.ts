@@ -5,6 +5,7 @@ import type {
   History,
   Holding,
   PartitionSize,
+  Region,
   Share,
   TopicConfig,
   TopicRequest,
@@ -30,6 +31,12 @@ export interface PartitionEnds {
   next: number
   /** How many partitions the topic has, if any were added to it. */
   partitions?: number
+}
+
+/** The answer to a wait at the end of a partition. */
+export interface FollowedEnds extends PartitionEnds {
+  /** Checked batches, from the one that has the awaited offset up to `next`. They fill the region. */
+  batches?: Region | undefined
 }
 
 /** Who an idempotent producer is from now on, and the last sequence that was accepted of the name, in each partition that was asked for. */
@@ -135,6 +142,8 @@ export interface Destination {
   read(partition: DistantPartition, offset: number, bytesMax: number, end: number): Promise<Uint8Array | undefined>
   /** As of now; with `beyond`, once there is a record at that offset, or after a while. */
   ends(partition: DistantPartition, beyond?: number): Promise<PartitionEnds>
+  /** Waits as `ends` does for a record at `offset`. The answer may include the new batches, if they fit into `bytesMax`. */
+  follow?(partition: DistantPartition, offset: number, bytesMax: number): Promise<FollowedEnds>
   /**
    * Keeps the member in its group from now on, until `leave`. Resolves when it has other shares than those that it names; to undefined when
    * the member sends its next heartbeat, or leaves.

@@ -5,6 +5,7 @@ import type { ActorRef } from '@walrus-log/actors'
 import {
   checkName,
   dependsOnOwner,
+  freeBytes,
   knownSettings,
   NAMED_PRODUCER_ID_MIN,
   type TopicConfig,
@@ -13,7 +14,7 @@ import {
 } from '@walrus-log/core'
 import type { Machine } from '../../machine.js'
 import { type Catalog, partitionOf, topicConfigOf } from '../../metadata/catalog.js'
-import type { ClientBatch, KnownNode, OpenedProducer, Whereabouts } from '../../net/node-calls.js'
+import type { ClientBatch, Followed, KnownNode, OpenedProducer, Whereabouts } from '../../net/node-calls.js'
 import { majorityOf } from '../../replication/lease.js'
 import type { LeaderEnds, ReplicaProtocol } from '../../replication/replica-calls.js'
 import type { Ends } from '../../replication/waiting-calls.js'
@@ -43,6 +44,10 @@ export interface ProduceApiOptions {
 
 /** A client that has no answer by then asks again. */
 const WAIT_MS = 10_000
+/** The most that an answer to `follow` carries. More is left to `read`, which data threads and followers answer too. */
+const FOLLOW_BYTES_MAX = 64 * 1024
+/** One commit can wake any number of `follow` calls. Only this many read at once, which bounds their memory. */
+const FOLLOW_READS_MAX = 256
 
 export class ProduceApi {
   readonly #options: ProduceApiOptions
@@ -50,6 +55,7 @@ export class ProduceApi {
   readonly appends: ClientAppends
   /** How long the batches of clients and of all nodes' clients wait here until they are committed. */
   readonly waits = new AckLatency()
+  #followReads = 0
 
   constructor(options: ProduceApiOptions) {
     this.#options = options
@@ -91,6 +97,8 @@ export class ProduceApi {
     resumeProducer: (partition: string, producer: number, epoch: number) =>
       this.#openProducer(partition, producer, epoch, true),
     ends: (partition: string, beyond: number | null) => this.#ends(partition, beyond),
+    follow: (partition: string, from: number, bytesMax: number) =>
+      this.#follow(partition, from, Math.min(bytesMax, FOLLOW_BYTES_MAX)),
   }
 
   /** Unlike `ends`, it does not make sure that the lease is still the newest. */
@@ -210,5 +218,18 @@ export class ProduceApi {
     // This is how running clients learn of added partitions.
     const entry = catalog.topics.get(partitionOf(partition).topic)
     return entry?.settings?.initialPartitions === undefined ? whole : { ...whole, partitions: entry.partitions }
+  }
+
+  async #follow(partition: string, from: number, bytesMax: number): Promise<Followed> {
+    const ends = await this.#ends(partition, from)
+    if (from < ends.first || from >= ends.next || this.#followReads === FOLLOW_READS_MAX) return ends
+    this.#followReads++
+    // Without batches the client calls `read`, which reports the failure.
+    const batches = await this.#data.methods.read(partition, from, bytesMax).catch(() => null)
+    this.#followReads--
+    if (batches !== null && batches.next >= ends.next && batches.bytes.length <= bytesMax)
+      return { ...ends, next: batches.next, batches }
+    freeBytes(batches?.bytes)
+    return ends
   }
 }

@@ -1,0 +1,64 @@
+import type { Machine, Timer } from '../machine.js'
+import { notAnswered } from '../net/open-calls.js'
+import type { LeaderCache, PartitionLeader, Place } from './leader-cache.js'
+
+/** After this long without an answer, and then at this interval, the client asks whether the partition has a new leader. */
+const OVERDUE_MS = 1000
+
+interface OpenRead {
+  place: Place
+  node: number
+  askedMs: number
+  abandon: (leader: PartitionLeader) => void
+}
+
+/** Abandons the reads that wait at a former leader, which may hang and never say so. One timer and one lookup serve all of them. */
+export class OpenReads {
+  readonly #machine: Pick<Machine, 'nowMs' | 'after'>
+  readonly #leaders: LeaderCache
+  readonly #open = new Set<OpenRead>()
+  #timer: Timer | undefined
+
+  constructor(machine: Pick<Machine, 'nowMs' | 'after'>, leaders: LeaderCache) {
+    this.#machine = machine
+    this.#leaders = leaders
+  }
+
+  /** Settles as `answer` does, unless another node than `node` takes the lease first. Then it calls `onMoved`, and rejects with `ASK_TIMEOUT`. */
+  watch<Result>(
+    place: Place,
+    node: number,
+    answer: Promise<Result>,
+    onMoved: (leader: PartitionLeader) => void,
+  ): Promise<Result> {
+    return new Promise((resolve, reject) => {
+      const abandon = (leader: PartitionLeader): void => {
+        onMoved(leader)
+        reject(notAnswered('the partition has a new leader'))
+      }
+      const read = { place, node, askedMs: this.#machine.nowMs(), abandon }
+      this.#open.add(read)
+      this.#timer ??= this.#machine.after(OVERDUE_MS, this.#check)
+      const forget = (): boolean => this.#open.delete(read)
+      answer.then(resolve, reject)
+      answer.then(forget, forget)
+    })
+  }
+
+  readonly #check = (): void => {
+    const sinceMs = this.#machine.nowMs() - OVERDUE_MS
+    // A failed lookup is repeated at the next check.
+    for (const read of this.#open) if (read.askedMs <= sinceMs) this.#abandonIfMoved(read).catch(() => {})
+    this.#timer = this.#open.size > 0 ? this.#machine.after(OVERDUE_MS, this.#check) : undefined
+  }
+
+  async #abandonIfMoved(read: OpenRead): Promise<void> {
+    const leader = await this.#leaders.look(read.place)
+    // Without a lease's number, the answer may be older than what the client knew.
+    if (leader.lease !== undefined && leader.holder !== read.node && this.#open.delete(read)) read.abandon(leader)
+  }
+
+  close(): void {
+    this.#timer?.cancel()
+  }
+}

@@ -1,0 +1,159 @@
+import { expect, onTestFinished, test } from 'vitest'
+import type { WorldNode } from '../world/world.js'
+import { append, ConnectedProgram, type Topic } from './connected-program.js'
+import { networkScene } from './network-scene.js'
+import { settingOf } from './programs.js'
+import { watchCalls } from './stub-node.js'
+
+// The call `follow`, which waits at the end of a partition and returns the new batches.
+
+async function scene(size = 1, threads = 1, rename?: (name: string) => string) {
+  const base = await networkScene(size, 30_000, threads)
+  const { world, done, leader } = base
+  const other = new ConnectedProgram(settingOf(world, 30_000))
+  onTestFinished(() => other.log.kill())
+  const elsewhere = (await done(other.open('jobs'))).producer()
+  const node = world.at(leader)
+  const key = `${(await done(node.whereIs('jobs'))).id}/0`
+  return { ...base, elsewhere, node, key, calls: watchCalls(rename) }
+}
+
+/** Starts a following reader, and returns the list to which it adds its values. */
+function follow(topic: Topic): string[] {
+  const values: string[] = []
+  const read = async (): Promise<void> => {
+    for await (const batch of topic.read({ follow: true })) for (const { value } of batch) values.push(value)
+  }
+  read().catch((error) => values.push(String(error)))
+  return values
+}
+
+const numbered = (count: number): string[] => Array.from({ length: count }, (_, index) => `value ${index}`)
+
+test.each([
+  ['another process', 0],
+  ['the same process', 0],
+  ['the same process', 1],
+])('readers and consumers at the end need no read for the records of %s: thread %i', async (who, thread) => {
+  const { world, topic, elsewhere, key, calls, done } = await scene(3, 2)
+  await world.moveAll(key, thread)
+  const producer = who === 'the same process' ? topic.producer() : elsewhere
+  const consumer = topic.consumer('g', { checkpoint: 'manual' })
+  const readers = [follow(topic), follow(topic)]
+  const pass = async (value: string): Promise<void> => {
+    const consumed = consumer.read({ wait: true })
+    await world.pass(20)
+    await done(append(producer, value))
+    expect((await done(consumed)).map((record) => record.value)).toEqual([value])
+    await world.until('all have read it', () => readers.every((values) => values.at(-1) === value))
+  }
+  await pass('first')
+  await pass('second')
+  const before = calls('read').length
+  for (const value of numbered(20)) await pass(value)
+  expect(readers).toEqual(Array(2).fill(['first', 'second', ...numbered(20)]))
+  // The kept batches expire once a second, which may cost each of the three a read.
+  expect(calls('read').length - before).toBeLessThanOrEqual(3)
+})
+
+test('batches are not fetched for a reader that has stopped pulling, and again once it has caught up', async () => {
+  const { world, client, topic, elsewhere, calls, done } = await scene()
+  const values = follow(topic)
+  await world.pass(500)
+  const opener = { id: 0, program: client.program } as WorldNode
+  world.pause(opener)
+  for (const value of numbered(30)) await done(append(elsewhere, value))
+  const paused = calls('follow').length
+  expect(paused).toBeLessThanOrEqual(10)
+  world.goOn(opener)
+  await world.until('it has caught up', () => values.length === 30)
+  await done(append(elsewhere, 'last'))
+  await world.pass(100)
+  expect(values).toEqual([...numbered(30), 'last'])
+  expect(calls('follow').length).toBeGreaterThan(paused)
+})
+
+test('a client uses ends and read at a node of an earlier release, and tries follow again later', async () => {
+  let isOld = true
+  const rename = (name: string): string => (isOld && name === 'follow' ? 'unknown' : name)
+  const { world, topic, elsewhere, calls, done } = await scene(1, 1, rename)
+  const values = follow(topic)
+  for (const value of numbered(5)) {
+    await world.pass(100)
+    await done(append(elsewhere, value))
+  }
+  await world.pass(100)
+  expect(values).toEqual(numbered(5))
+  expect(calls('follow')).toHaveLength(1)
+  isOld = false
+  await world.pass(70_000)
+  const reads = calls('read').length
+  await done(append(elsewhere, 'new'))
+  await world.pass(100)
+  expect([values.at(-1), calls('read').length]).toEqual(['new', reads])
+})
+
+test('an answer has all new batches or none, and never more than 64 KiB', async () => {
+  const { topic, node, key, done } = await scene()
+  const producer = topic.producer()
+  for (const value of ['a', 'b']) await done(append(producer, value))
+  const { batches } = await done(node.follow(key, 0, 1000))
+  const read = (await done(node.read(key, 0)))!
+  expect(batches).toEqual({ first: 0, next: 2, bytes: Buffer.from(read.bytes) })
+  expect(await done(node.follow(key, 0, batches!.bytes.length - 1))).toEqual({ first: 0, next: 2 })
+  await done(append(producer, 'x'.repeat(70_000)))
+  expect(await done(node.follow(key, 2, 2 ** 30))).toEqual({ first: 0, next: 3 })
+})
+
+test('an answer has no trimmed records', async () => {
+  const { topic, node, key, done } = await scene()
+  const producer = topic.producer()
+  for (const value of ['a', 'b']) await done(append(producer, value))
+  await done(node.trim(key, 1))
+  expect(await done(node.follow(key, 0, 1000))).toEqual({ first: 1, next: 2 })
+})
+
+test('a record that only the leader has is not returned', async () => {
+  const { world, topic, leader, elsewhere, done } = await scene(3)
+  const values = follow(topic)
+  await world.pass(500)
+  const followers = world.nodes.filter((node) => node !== leader)
+  for (const node of followers) world.pause(node)
+  const appended = append(elsewhere, 'a')
+  await world.pass(500)
+  expect(values).toEqual([])
+  for (const node of followers) world.goOn(node)
+  await done(appended)
+  await world.until('it is read', () => values.length > 0)
+  expect(values).toEqual(['a'])
+})
+
+test('a thousand waiting calls all get the new end, and only as many get batches as a connection has room for', async () => {
+  const { world, client, topic, elsewhere, done } = await scene()
+  const place = { topic: 'jobs', createdMs: topic.config.createdMs, partition: 0 }
+  const followed = Promise.all(Array.from({ length: 1000 }, () => client.destination.follow(place, 0, 65_536)))
+  await world.pass(200)
+  await done(append(elsewhere, 'x'.repeat(65_000)))
+  const answers = await done(followed)
+  expect(new Set(answers.map(({ next }) => next))).toEqual(new Set([1]))
+  const bytes = answers.reduce((sum, { batches }) => sum + (batches?.byteLength ?? 0), 0)
+  expect(bytes).toBeGreaterThan(0)
+  expect(bytes).toBeLessThanOrEqual(17 * 1024 * 1024)
+})
+
+test('a read that a leader never answers moves to the next leader with the lease', async () => {
+  const { world, client, topic, leader, elsewhere, key, done } = await scene(3, 2)
+  await done(append(elsewhere, 'a'))
+  await world.moveAll(key, 1)
+  const holderNow = async () => (await done(world.at(leader).leaders([key])))[0]!.holder
+  const old = world.nodes[(await holderNow()) - 1]
+  const place = { topic: 'jobs', createdMs: topic.config.createdMs, partition: 0 }
+  await done(client.destination.ends(place))
+  world.hangThread(old.program!.threads[0])
+  let answers = 0
+  for (const call of [client.destination.read(place, 0, 1000, 1), client.destination.follow(place, 0, 1000)])
+    void call.then(() => answers++)
+  await world.until('the lease has moved', async () => (await holderNow()) !== old.id)
+  await world.pass(1500)
+  expect(answers).toBe(2)
+})
