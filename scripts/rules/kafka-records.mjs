@@ -37,6 +37,11 @@ export const KAFKA_RECORDS_RULES = [
     '«Math.abs(timestamp - part.timestampFirst) >= 2 ** 31»',
     'false',
   ]),
+  inTranscoding('too far from the first', 'a run of records ends where a time needs another batch', [
+    'records/to-kafka',
+    '«Math.abs(timestampSum) >= 2 ** 31»',
+    'false',
+  ]),
   inTranscoding('before its own content', 'an LZ4 match stays within its frame', [
     'records/lz4-frame',
     '«distance > to - first»',

@@ -2,6 +2,7 @@
 // one header and one checksum. Hidden records are left out, as if they had been compacted away.
 
 import {
+  align8,
   BATCH_HEADER_BYTES,
   batchBaseOffset,
   batchEpoch,
@@ -13,6 +14,11 @@ import {
   batchTimestampFirst,
   emptyRecordParts,
   isBatchThinned,
+  RECORD_HEADER_BYTES,
+  RECORD_HEADERS_LENGTH_AT,
+  RECORD_KEY_LENGTH_AT,
+  RECORD_TIMESTAMP_DELTA_AT,
+  RECORD_VALUE_LENGTH_AT,
   type Region,
   readRecord,
 } from '@walrus-log/core'
@@ -125,8 +131,57 @@ class BatchWriter {
       const offset = isThinned ? batchRecordOffset(region, batchAt, index) : baseOffset + index
       if (offset < first) continue
       if (offset >= end || !this.#addRecord(offset, timestampFirst + record.timestampDeltaMs)) return offset
+      if (isThinned || record.headersLength > 0) continue
+      index += this.#addRun(Math.min(count - index, end - offset) - 1, recordsEnd, timestampFirst)
     }
     return undefined
+  }
+
+  /**
+   * The fast path: adds up to `countMax` records that follow the one just added, at consecutive offsets. It stops at a record that has
+   * headers, is malformed, or needs another window, batch or buffer, and leaves that to `#addRecord`. Returns how many it has added.
+   */
+  #addRun(countMax: number, recordsEnd: number, timestampFirst: number): number {
+    const { i32 } = this.#region
+    const { bytes, capacity } = workspace
+    const windowFrom = this.#windowFrom
+    const inputEnd = Math.min(recordsEnd, this.#windowTo)
+    const outputEnd = Math.min(OUTPUT_AT + this.#selection.bytesMax, capacity)
+    const timestampShift = timestampFirst - this.#baseTimestamp
+    const offsetDeltaMax = Math.min(this.#lastOffsetDelta + countMax, 2 ** 31 - 1)
+    let offsetDelta = this.#lastOffsetDelta
+    let at = this.#record.next
+    let to = this.#to
+    while (offsetDelta < offsetDeltaMax && at + RECORD_HEADER_BYTES <= inputEnd) {
+      const keyLength = i32[(at + RECORD_KEY_LENGTH_AT) >> 2]
+      const valueLength = i32[(at + RECORD_VALUE_LENGTH_AT) >> 2]
+      if (i32[(at + RECORD_HEADERS_LENGTH_AT) >> 2] !== -1 || keyLength < -1 || valueLength < -1) break
+      const keyAt = at + RECORD_HEADER_BYTES
+      const valueAt = keyAt + Math.max(keyLength, 0)
+      const valueEnd = valueAt + Math.max(valueLength, 0)
+      const timestampSum = timestampShift + i32[(at + RECORD_TIMESTAMP_DELTA_AT) >> 2]
+      if (valueEnd > inputEnd || Math.abs(timestampSum) >= 2 ** 31) break
+      const timestampDelta = timestampSum | 0
+      const length = recordLength(timestampDelta, offsetDelta + 1, keyLength, valueLength, 1)
+      if (to + varintBytes(length) + length > outputEnd) break
+
+      to = putVarint(bytes, to, length)
+      bytes[to++] = 0
+      to = putVarint(bytes, putVarint(bytes, to, timestampDelta), ++offsetDelta)
+      to = putVarint(bytes, to, keyLength)
+      if (keyLength > 0) to = workspace.copy(keyAt - windowFrom, to, keyLength)
+      to = putVarint(bytes, to, valueLength)
+      if (valueLength > 0) to = workspace.copy(valueAt - windowFrom, to, valueLength)
+      bytes[to++] = 0
+      if (timestampDelta > this.#timestampDeltaMax) this.#timestampDeltaMax = timestampDelta
+      at += align8(valueEnd - at)
+    }
+    const count = offsetDelta - this.#lastOffsetDelta
+    this.#record.next = at
+    this.#to = to
+    this.#count += count
+    this.#lastOffsetDelta = offsetDelta
+    return count
   }
 
   /** False if the record does not fit. */
@@ -145,13 +200,7 @@ class BatchWriter {
     const isFirst = this.#batchAt === NO_BATCH
     const offsetDelta = isFirst ? 0 : (offset - this.#baseOffset) | 0
     const timestampDelta = isFirst ? 0 : (timestamp - this.#baseTimestamp) | 0
-    const length =
-      1 +
-      varintBytes(timestampDelta) +
-      varintBytes(offsetDelta) +
-      fieldBytes(keyLength) +
-      fieldBytes(valueLength) +
-      headersBytes
+    const length = recordLength(timestampDelta, offsetDelta, keyLength, valueLength, headersBytes)
     const end = this.#to + (isFirst ? kafka.HEADER_BYTES : 0) + varintBytes(length) + length
     const { bytesMax, takesOne } = this.#selection
     if (end - OUTPUT_AT > bytesMax && !(takesOne && this.#to === OUTPUT_AT)) return false
@@ -229,6 +278,24 @@ class BatchWriter {
     view.setInt32(at + kafka.RECORD_COUNT_AT, this.#count)
     view.setUint32(at + kafka.CRC_AT, crc32c(bytes.subarray(at + kafka.ATTRIBUTES_AT, this.#to)))
   }
+}
+
+/** What a record states as its length. The 1 is for its attributes. */
+function recordLength(
+  timestampDelta: number,
+  offsetDelta: number,
+  keyLength: number,
+  valueLength: number,
+  headersBytes: number,
+): number {
+  return (
+    1 +
+    varintBytes(timestampDelta) +
+    varintBytes(offsetDelta) +
+    fieldBytes(keyLength) +
+    fieldBytes(valueLength) +
+    headersBytes
+  )
 }
 
 const fieldBytes = (length: number): number => (length < 0 ? 1 : varintBytes(length) + length)

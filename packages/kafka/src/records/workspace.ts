@@ -2,8 +2,8 @@ import { viewOf } from './kafka-batch.js'
 
 /** Enough for the input and output of a batch of the default maximum size. */
 const KEPT_BYTES = 4 * 1024 * 1024
-/** Up to here a loop is faster than a call of `copyWithin`. */
-const LOOP_BYTES_MAX = 128
+/** Up to here a loop is faster than a call of `copyWithin`, which takes about 15 ns. */
+const LOOP_BYTES_MAX = 48
 /** A copy by the loop reads and writes up to this many bytes too many. */
 const OVERRUN_BYTES = 8
 
@@ -15,9 +15,14 @@ class Workspace {
   bytes = new Uint8Array(0)
   view = viewOf(this.bytes)
 
+  /** The size up to which `reserve` does nothing. */
+  get capacity(): number {
+    return this.bytes.length - OVERRUN_BYTES
+  }
+
   /** Grows to at least `size`, and keeps the first `usedBytes`. Replaces `bytes` and `view` if it grows. */
   reserve(size: number, usedBytes: number): void {
-    if (size + OVERRUN_BYTES <= this.bytes.length) return
+    if (size <= this.capacity) return
     const bytes = new Uint8Array(Math.max(Math.ceil(size * 1.5), KEPT_BYTES))
     bytes.set(this.bytes.subarray(0, usedBytes))
     this.bytes = bytes

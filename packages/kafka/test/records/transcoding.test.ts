@@ -2,7 +2,17 @@ import { isUtf8 as isUtf8ByNode } from 'node:buffer'
 import fs from 'node:fs'
 import { gzipSync } from 'node:zlib'
 import { pack, unpack } from '@walrus-log/actors/internal/log/values/msgpack.js'
-import { areRecordsWellFormed, CODEC_NUMBERS, type Codec, codecOf, decodeRecords } from '@walrus-log/core'
+import {
+  areRecordsWellFormed,
+  BATCH_HEADER_BYTES,
+  CODEC_NUMBERS,
+  type Codec,
+  codecOf,
+  decodeRecords,
+  RECORD_HEADER_BYTES,
+  RECORD_KEY_LENGTH_AT,
+  RECORD_VALUE_LENGTH_AT,
+} from '@walrus-log/core'
 import { snappyCompress } from 'hysnappy'
 import { describe, expect, test } from 'vitest'
 import { DECOMPRESSED_BYTES_MAX } from '#kafka/records/decompress.js'
@@ -42,8 +52,8 @@ function reasonOf(batch: Uint8Array | null, rules: Partial<typeof RULES> = {}): 
   }
 }
 
-function fetchFrom(partition: MemoryPartition, offset = 0, bytesMax = 2 ** 30) {
-  const selection = { topic: 't', offset, end: partition.end, bytesMax, takesOne: true, leaderEpoch: 3 }
+function fetchFrom(partition: MemoryPartition, offset = 0, bytesMax = 2 ** 30, end = partition.end) {
+  const selection = { topic: 't', offset, end, bytesMax, takesOne: true, leaderEpoch: 3 }
   return partition.read(offset, 2 ** 30, (stored) => toKafka(stored, selection))
 }
 
@@ -159,6 +169,50 @@ describe('a round trip', () => {
       (await fetchAll(store(encodeBatch(times.map((timestamp) => ({ timestamp })))))).map(({ timestamp }) => timestamp)
     expect(await timesOf(0, 2 ** 31 - 1, 2 ** 31, 0, -1)).toEqual([0, 2 ** 31 - 1, 2 ** 31, 0, NOW_MS])
     expect(await timesOf(8.64e15)).toEqual([8.64e15])
+  })
+})
+
+describe('a run of records without headers', () => {
+  const alike = (count: number, value: NewRecord['value']): NewRecord[] => Array(count).fill({ value })
+
+  test('is kept across windows, and beyond the size of the workspace', async () => {
+    const random = randomOf(SEED)
+    const records = Array.from({ length: 6000 }, (_, index) => ({
+      key: index % 3 === 0 ? null : `key ${index}`,
+      value: Buffer.alloc(below(random, 2500), `${index} `),
+      timestamp: TIMESTAMP_DEFAULT + index,
+    }))
+    const { bytes } = await fetchFrom(store(encodeBatch(records)))
+    expect(bytes.length).toBeGreaterThan(7_000_000)
+    // The test's encoder writes the same bytes, except for the leader epoch.
+    expect(bytes.subarray(16).equals(encodeBatch(records).subarray(16))).toBe(true)
+  })
+
+  test('stops exactly at the limit of bytes, and at the end', async () => {
+    const partition = store(encodeBatch(alike(9, 'value')))
+    const { length } = encodeBatch(alike(5, 'value'))
+    expect(await fetchFrom(partition, 0, length)).toMatchObject({ next: 5, takenEnd: 5, isFull: true })
+    expect(await fetchFrom(partition, 0, length - 1)).toMatchObject({ next: 4, takenEnd: 4, isFull: true })
+    expect(await fetchFrom(partition, 2, 2 ** 20, 6)).toMatchObject({ next: 6, takenEnd: 6, isFull: false })
+  })
+
+  test('continues in a new batch where a time is too far from the first', async () => {
+    const times = [0, 20, 21, 40, 41].map((days) => TIMESTAMP_DEFAULT + days * DAY_MS)
+    const partition = new MemoryPartition()
+    for (const some of [times.slice(0, 1), times.slice(1)])
+      partition.add(store(encodeBatch(some.map((timestamp) => ({ value: 'v', timestamp })))).batches[0])
+    expect((await fetchAll(partition)).map(({ timestamp }) => timestamp)).toEqual(times)
+  })
+
+  test.each([
+    ['key', RECORD_KEY_LENGTH_AT, -2],
+    ['value', RECORD_VALUE_LENGTH_AT, -2],
+    ['value', RECORD_VALUE_LENGTH_AT, 9],
+  ])('fails at a stored %s that reaches beyond its batch (%d, %d)', async (_name, lengthAt, length) => {
+    const partition = store(encodeBatch(alike(2, '8 bytes.')))
+    partition.addRecords({ value: Buffer.alloc(100) })
+    partition.batches[0].bytes.writeInt32LE(length, BATCH_HEADER_BYTES + RECORD_HEADER_BYTES + 8 + lengthAt)
+    await expect(fetchFrom(partition)).rejects.toThrow(/malformed/)
   })
 })
 
