@@ -117,8 +117,10 @@ async function measureRates(settings: Settings, tools: PerformanceTools, brokers
     ]
   }
   return [
-    ...WORKLOADS.flatMap((workload) => figuresOf(workload, 'produce', atLeast(1))),
-    ...WORKLOADS.flatMap((workload) => (workload.isSynced ? [] : figuresOf(workload, 'consume', atLeast(0.7)))),
+    ...WORKLOADS.flatMap((workload) => figuresOf(workload, 'produce', atLeast(workload.isSynced ? 1 : 1.1))),
+    ...WORKLOADS.flatMap((workload) =>
+      workload.isSynced ? [] : figuresOf(workload, 'consume', atLeast(workload.bytes === 100 ? 0.85 : 0.7)),
+    ),
   ]
 }
 
