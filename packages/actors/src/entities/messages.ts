@@ -143,7 +143,7 @@ export function messagesOf(envelope: Envelope): Message[] | undefined {
     if (typeof key !== 'string' || typeof method !== 'string' || !Number.isInteger(signed)) return undefined
     const hasOrigin = (signed as number) < 0
     const count = hasOrigin ? -1 - (signed as number) : (signed as number)
-    const args = count === 1 ? [batch[at + HEAD]] : batch.slice(at + HEAD, at + HEAD + count)
+    const args = count === 0 ? [] : count === 1 ? [batch[at + HEAD]] : batch.slice(at + HEAD, at + HEAD + count)
     const mark = (batch[at + 2] ?? undefined) as Mark
     const message = new Message(key, method, args, mark, batch[at + 3] as number, envelope, messages.length)
     at += HEAD + count

@@ -8,7 +8,7 @@ import { CONTROL_HEADER } from '../log/read/control-records.js'
 import { toError } from '../runtime/kernel/errors.js'
 import { isForgotten } from './deleted.js'
 import { initialState, noteAnswer } from './entity-loader.js'
-import type { EntityPartition, LogPartition, SoleWriter, StoredRecord } from './entity-log.js'
+import type { EntityPartition, LogPartition, NewRecords, SoleWriter, StoredRecord } from './entity-log.js'
 import type { AnswerHeaders, EventHeaders } from './entity-state.js'
 import { type EntityType, keyText } from './entity-type.js'
 import type { Entry } from './entry.js'
@@ -27,6 +27,13 @@ export interface ClockAndChance {
 /** What a store needs of its shard's `CrashGuard`. */
 interface Guard extends Pick<StoreProgress, 'guardLoad'> {
   open(marks: CrashMarks | undefined): void
+}
+
+interface NewEvents extends NewRecords {
+  readonly headers: EventHeaders | undefined
+  readonly values: Uint8Array[]
+  readonly entry: Entry
+  readonly decision: Pick<Decision, 'state' | 'settle'>
 }
 
 const NO_HEADERS: EventHeaders = {}
@@ -207,22 +214,24 @@ export class PartitionStore {
     entry: Entry,
     values: Uint8Array[],
     headers: EventHeaders | undefined,
-    decision: Pick<Decision, 'state' | 'settle'>,
+    decision: NewEvents['decision'],
   ): void {
     if (headers?.reminders !== undefined) this.#claimControl()
     entry.appends++
     const version = this.#version
     const stored = headers && version ? { ...headers, ...version } : (headers ?? version)
-    this.#events.append({ key: entry.keyBytes, headers: stored, values }, (outcome) => {
-      entry.appends--
-      if (typeof outcome === 'number') {
-        entry.memory!.noteEvents(headers ?? NO_HEADERS, values, decision.state)
-        entry.isChanged = true
-        this.#eventsEnd = this.#events.offsetOf(outcome) + 1
-        this.#maybeMoveCheckpoint()
-      }
-      decision.settle(errorOf(outcome))
-    })
+    this.#events.append({ key: entry.keyBytes, headers: stored, values, entry, decision }, this.#onEventsAppended)
+  }
+
+  readonly #onEventsAppended = (outcome: number | Error, { headers, values, entry, decision }: NewEvents): void => {
+    entry.appends--
+    if (typeof outcome === 'number') {
+      entry.memory!.noteEvents(headers ?? NO_HEADERS, values, decision.state)
+      entry.isChanged = true
+      this.#eventsEnd = this.#events.offsetOf(outcome) + 1
+      this.#maybeMoveCheckpoint()
+    }
+    decision.settle(errorOf(outcome))
   }
 
   /** The same for a control record. Only a deletion may be for an entry that could not be loaded. */

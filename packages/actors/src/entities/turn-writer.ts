@@ -4,7 +4,7 @@ import type { LogPartition, NewRecords, SoleWriter } from './entity-log.js'
 import { OwnOffsets } from './own-offsets.js'
 
 /** Told the sequence of the last record once all are durable, or why they may not be. */
-export type Appended = (outcome: number | Error) => void
+export type Appended<Records = NewRecords> = (outcome: number | Error, records: Records) => void
 
 /** This many are sent before the turn ends, so that the disk works meanwhile. */
 const GATHERED_MAX = 256
@@ -40,10 +40,10 @@ export class TurnWriter {
     return this.#offsets.offsetOf(sequence)
   }
 
-  append(records: NewRecords, done: Appended): void {
+  append<Records extends NewRecords>(records: Records, done: Appended<Records>): void {
     if (this.#records.length === 0) queueMicrotask(this.#send)
     this.#records.push(records)
-    this.#told.push(done)
+    this.#told.push(done as Appended)
     if (this.#records.length >= GATHERED_MAX) this.#send()
   }
 
@@ -93,7 +93,7 @@ export class TurnWriter {
     const tell = (): void => {
       for (let index = 0; index < told.length; index++) {
         sequence += records[index].values.length
-        told[index](this.#failure ?? sequence)
+        told[index](this.#failure ?? sequence, records[index])
       }
     }
     // After the append before it, whose offsets may have to be read first.

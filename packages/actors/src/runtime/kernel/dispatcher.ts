@@ -109,6 +109,7 @@ export class Dispatcher {
 
   #work(cell: Cell, messagesMax: number, untilMs: number): number {
     const { lifecycle, services } = this.#kernel
+    const handledBefore = cell.handled
     let handled = 0
     // The clock is looked at behind the first message, the second, the fourth …: seldom where they are quick, soon where they are slow.
     let looksAt = 1
@@ -129,7 +130,8 @@ export class Dispatcher {
       }
       if (cell.head === null) break
       if (handled >= looksAt) {
-        if (handled >= messagesMax || services.nowMs() >= untilMs) {
+        // A router counts each message of a batch. Its children then handle those while they are still in the processor's cache.
+        if (Math.max(handled, cell.handled - handledBefore) >= messagesMax || services.nowMs() >= untilMs) {
           this.#isMore = true
           break
         }
