@@ -167,6 +167,8 @@ class Story {
     const keys = [...local].filter((key) => !stubbed.has(key) && this.#random() < 0.3)
     this.#isIncomplete = true
     bucket.outage = undefined
+    // The first loss starts a cut. A step during that could stub a file whose object is deleted next.
+    this.#stepsLeft = 0
     for (const key of keys) {
       this.#count('object lost', key)
       bucket.objects.delete(key)
