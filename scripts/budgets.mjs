@@ -6,7 +6,7 @@ import { readOptions } from './options.mjs'
 import { prepare, root } from './prepare.mjs'
 
 const { values, positionals } = readOptions(
-  'Counts the function calls, allocated bytes, promises, messages and file system calls of one operation, and compares them with the budgets.',
+  'Counts what one operation costs, such as function calls, allocated bytes and promises, and compares that with the budgets.',
   { earlier: { type: 'string', help: 'a commit to count instead of this build' } },
   `the names of workloads (${Object.keys(BUDGETS).join(', ')}); all if left out`,
 )
@@ -16,7 +16,9 @@ const build = values.earlier === undefined ? root : buildEarlier(values.earlier)
 for (const name of positionals.length > 0 ? positionals : Object.keys(BUDGETS)) {
   const costs = await costsOf(build, name)
   const over = overBudget(name, costs)
-  const cells = Object.entries(costs).map(([quantity, cost]) => `${quantity} ${+cost.toPrecision(3)}`.padEnd(19))
+  const cells = Object.entries(costs).map(([quantity, cost]) =>
+    `${quantity} ${+cost.toPrecision(3)}`.padEnd(quantity.length + 10),
+  )
   process.stdout.write(`${name.padEnd(14)}${cells.join('').trimEnd()}\n${over.map((line) => `  ${line}\n`).join('')}`)
   if (over.length > 0) process.exitCode = 1
 }

@@ -6,20 +6,28 @@ import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 
 /**
- * `calls`: of the package's functions. `bytes`: allocated on the heap by unoptimized code. `messages`: to other threads, and wake-ups.
- * `fileCalls`: reads, writes, syncs and other calls of the file system.
+ * `calls`: of the package's functions. `bytes`: allocated on the heap by unoptimized code. `lookups`: calls of maps and sets.
+ * `messages`: to other threads, and wake-ups. `fileCalls`: reads, writes, syncs and other calls of the file system.
  *
- * @typedef {Record<'calls' | 'bytes' | 'promises' | 'messages' | 'fileCalls', number>} Costs
+ * @typedef {Record<'calls' | 'bytes' | 'promises' | 'lookups' | 'clockReads' | 'messages' | 'fileCalls', number>} Costs
  */
 
-/** Calls have 3 % of slack. Bytes have 5 % above the version of Node that needs most. @type {Record<string, Costs>} */
+/** Calls have 3 % of slack, and bytes 5 %. A small count has a fraction of one. @type {Record<string, Costs>} */
 export const BUDGETS = {
-  send: { calls: 11.7, bytes: 8, promises: 0.01, messages: 0.01, fileCalls: 0.01 },
-  append: { calls: 56.5, bytes: 1420, promises: 2.1, messages: 0.01, fileCalls: 0.02 },
-  read: { calls: 16.5, bytes: 230, promises: 0.01, messages: 0.01, fileCalls: 0.01 },
-  each: { calls: 111, bytes: 1000, promises: 2.1, messages: 0.01, fileCalls: 0.01 },
-  ask: { calls: 252, bytes: 4250, promises: 3.2, messages: 0.01, fileCalls: 0.02 },
-  subscription: { calls: 455, bytes: 9000, promises: 4.2, messages: 0.01, fileCalls: 0.02 },
+  send: { calls: 11.7, bytes: 8, promises: 0.01, lookups: 0.01, clockReads: 0.03, messages: 0.01, fileCalls: 0.01 },
+  append: { calls: 56.5, bytes: 1420, promises: 2.2, lookups: 1.2, clockReads: 0.03, messages: 0.01, fileCalls: 0.02 },
+  read: { calls: 16.5, bytes: 230, promises: 0.01, lookups: 0.01, clockReads: 0.01, messages: 0.01, fileCalls: 0.01 },
+  each: { calls: 111.5, bytes: 1000, promises: 2.2, lookups: 2.3, clockReads: 0.1, messages: 0.01, fileCalls: 0.01 },
+  ask: { calls: 252, bytes: 4170, promises: 3.3, lookups: 2.3, clockReads: 2.3, messages: 0.01, fileCalls: 0.02 },
+  subscription: {
+    calls: 453,
+    bytes: 9000,
+    promises: 4.3,
+    lookups: 8.5,
+    clockReads: 1.4,
+    messages: 0.01,
+    fileCalls: 0.02,
+  },
 }
 
 /** @param {string} build the root of a built tree @param {string} name @returns {Promise<Costs>} */

@@ -16,7 +16,7 @@ const OPERATIONS = 20_000
 const KEYS = 1_000
 const CALLERS = 500
 const VALUE = new Uint8Array(100)
-const CLOCK_STEP_MS = 0.001
+const CLOCK_STEP_MS = 0.005
 
 const [build, name] = process.argv.slice(2)
 const buildUrl = pathToFileURL(fs.realpathSync(build)).href
@@ -24,9 +24,13 @@ const directory = fs.mkdtempSync(join(tmpdir(), 'walrus-costs-'))
 process.on('exit', () => fs.rmSync(directory, { recursive: true, force: true }))
 
 let clockMs = performance.now()
-performance.now = () => (clockMs += CLOCK_STEP_MS)
+performance.now = () => {
+  counts.clockReads++
+  clockMs += CLOCK_STEP_MS
+  return clockMs
+}
 
-const counts = { promises: 0, messages: 0, fileCalls: 0 }
+const counts = { promises: 0, lookups: 0, clockReads: 0, messages: 0, fileCalls: 0 }
 
 /** @param {any} owner @param {string} method @param {keyof typeof counts} count */
 function countCalls(owner, method, count) {
@@ -151,7 +155,11 @@ await run()
 await takeCalls()
 const bytes = await allocatedBytes(run)
 const calls = await takeCalls()
-Object.assign(counts, { messages: 0, fileCalls: 0 })
+// Only now, because counting allocates.
+for (const method of ['get', 'has', 'set', 'delete']) countCalls(Map.prototype, method, 'lookups')
+for (const method of ['has', 'add', 'delete']) countCalls(Set.prototype, method, 'lookups')
+countCalls(Date, 'now', 'clockReads')
+Object.assign(counts, { clockReads: 0, messages: 0, fileCalls: 0 })
 const stopCounting = promiseHooks.onInit(() => counts.promises++)
 await run()
 stopCounting()
