@@ -36,6 +36,7 @@ import {
 } from '../log/shared/options.js'
 import type { OpenStore } from '../log/shared/store.js'
 import { needsStore, notOnCluster } from '../log/shared/store-options.js'
+import type { EarlyThreads } from '../log/shared/thread-entries.js'
 import { Topic } from '../log/topic.js'
 import type { ActorModule, ArgsOf, ProtocolOf, SpawnArguments } from '../runtime/kernel/context-types.js'
 import type { ActorDefinition, End, WatchOptions } from '../runtime/kernel/definition.js'
@@ -131,7 +132,8 @@ export class OpenWalrus extends Walrus {
     simulation.onKill(() => forget(this))
   }
 
-  static override async open(directory?: string, options: OpenOptions = {}): Promise<OpenWalrus> {
+  /** `Walrus.open`, once this code is loaded. */
+  static async openWith(directory: string | undefined, options: OpenOptions, early: EarlyThreads): Promise<OpenWalrus> {
     const filled = checkOpenOptions(options)
     const root = directory ?? (process.env['WALRUS_DATA_DIR'] || DATA_DIRECTORY_DEFAULT)
     checkDirectory(root)
@@ -140,7 +142,7 @@ export class OpenWalrus extends Walrus {
       loadPart(() => import('../log/host/hosting.js')),
       loadWholeLog(() => loadPart(importWholeLog)),
     ])
-    const { client, host, store, release } = await hostLog(root, filled)
+    const { client, host, store, release } = await hostLog(root, filled, early)
     const fileSystem = store?.fileSystem ?? filled.fileSystem
     const fs = await loadFileSystem(fileSystem)
     return OpenWalrus.hosted({ client, host, fs, fileSystem, store, release, system: hostActors(filled, host, store) })

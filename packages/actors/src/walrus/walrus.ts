@@ -8,6 +8,7 @@ import type { WalrusHandle } from '../log/host/walrus-handle.js'
 import type { BackupOptions } from '../log/maintenance/backup.js'
 import type { ScanOptions } from '../log/read/scan.js'
 import type { CallOptions, OpenOptions, TopicOptions } from '../log/shared/options.js'
+import { EarlyThreads } from '../log/shared/thread-entries.js'
 import type { Topic } from '../log/topic.js'
 import type { CodecValues } from '../log/values/codec.js'
 import type { ActorModule, ArgsOf, ProtocolOf, SpawnArguments } from '../runtime/kernel/context-types.js'
@@ -20,8 +21,13 @@ import type { CloseOptions } from '../runtime/system/system-options.js'
 import type { Subscription } from '../subscription/subscription.js'
 import type { SubscribeOptions } from '../subscription/subscription-options.js'
 
-// biome-ignore lint/suspicious/noImportCycles: it is loaded when this module has long been
-const loadOpenWalrus = () => loadPart(() => import('./open-walrus.js'))
+/** `before` runs once it is known that the package's files are there. */
+const loadOpenWalrus = (before?: () => void) =>
+  loadPart(() => {
+    before?.()
+    // biome-ignore lint/suspicious/noImportCycles: it is loaded when this module has long been
+    return import('./open-walrus.js')
+  })
 
 interface NamedCodec<Name> {
   /** The codec of the topic's values. */
@@ -55,7 +61,13 @@ export abstract class Walrus {
    * `INVALID_ARGUMENT` (see `error.field`).
    */
   static async open(directory?: string, options: OpenOptions = {}): Promise<Walrus> {
-    return (await loadOpenWalrus()).OpenWalrus.open(directory, options)
+    const early = new EarlyThreads()
+    try {
+      const { OpenWalrus } = await loadOpenWalrus(() => early.maybeStart(options))
+      return await OpenWalrus.openWith(directory, options, early)
+    } finally {
+      early.discard()
+    }
   }
 
   /** Attaches this thread to a log that another thread of this process has opened. */

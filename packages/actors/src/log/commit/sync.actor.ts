@@ -1,16 +1,16 @@
-import { parentPort, workerData } from 'node:worker_threads'
+import { parentPort } from 'node:worker_threads'
 import { BoundedFileSystem, type FileSystem } from '@walrus-log/core'
 import { SharedMemory } from '../../runtime/memory/shared-memory.js'
 import { THREAD_STOPPED } from '../../runtime/threads/start-thread.js'
 import { withFileSystem } from '../shared/file-system.js'
+import { withThreadData } from '../shared/thread-entries.js'
 import type { SyncThreadData } from './messages.js'
 import { SyncLoop } from './sync-loop.js'
 
 // The entry of a segment writer's sync thread. It blocks in its doorbell and in `fdatasync`.
-const data = workerData as SyncThreadData
-withFileSystem(data.fileSystem, run)
+withThreadData((data: SyncThreadData) => withFileSystem(data.fileSystem, (fs) => run(data, fs)))
 
-function run(fileSystem: FileSystem): void {
+function run(data: SyncThreadData, fileSystem: FileSystem): void {
   const fs = new BoundedFileSystem(fileSystem, data.filesMax)
   const loop = new SyncLoop(new SharedMemory(data.buffers), data.writer, data.thread, fs, data.sync)
   loop.run()

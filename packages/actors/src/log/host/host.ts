@@ -36,23 +36,25 @@ import { type GroupHost, GroupService } from '../groups/group-service.js'
 import { Maintenance } from '../maintenance/maintenance.js'
 import { keptRange, trimTopic } from '../maintenance/trimmable.js'
 import { ReaderPool } from '../pool/reader-pool.js'
-import type { OpenedFiles, TopicFiles } from '../pool/store-calls.js'
 import type { AheadRequest, FillReply, FillRequest } from '../pool/tasks.js'
 import { closedError, deletedTopicError, storeFencedError } from '../shared/errors.js'
 import type { CursorEvent } from '../shared/events.js'
+import type { OpenedFiles, TopicFiles } from '../shared/opening-calls.js'
 import type { FilledOpenOptions } from '../shared/options.js'
 import type { ScheduleReply, ScheduleRequest } from '../shared/schedule.js'
 import { endReading, SharedPartition } from '../shared/shared-partition.js'
 import type { OpenStore } from '../shared/store.js'
 import { requireNoStoreSettings } from '../shared/store-options.js'
+import type { SupervisedWriter } from '../write/supervised-writer.js'
 import type { StartWriter } from '../write/writer-threads.js'
 import { Changes } from './changes.js'
+import { firstWriterAsStandIn } from './first-writer.js'
 import { HostSchedule } from './host-schedule.js'
 import { HostStore, STORE_SEGMENT_BYTES } from './host-store.js'
 import { directoryError, waitForLock } from './log-directory.js'
 import type { LogHost } from './log-host.js'
 import { inspectLog } from './log-tree.js'
-import { OpenPartitions } from './open-partitions.js'
+import { OpenPartitions, startSupervisedWriter } from './open-partitions.js'
 import { openProducers, type ProducerHost } from './open-producers.js'
 import { ProducerOpenings } from './producer-openings.js'
 import { publishedWriters, StatsPublisher } from './published-stats.js'
@@ -105,16 +107,15 @@ export class Host implements LogHost, GroupHost {
     watermarks: WatermarkPlaces,
     startWriter: StartWriter,
     store: HostStore | undefined,
+    firstWriter: SupervisedWriter | undefined,
   ) {
-    const { onEvent } = options
     this.directory = directory
     this.memory = memory
-    // Told amidst work that what the user's function throws must not end.
-    this.#options = { ...options, onEvent: onEvent && ((event) => tellUser(onEvent, event)) }
+    this.#options = options
     this.#lock = lock
     this.#pool = pool
     this.#watermarks = watermarks
-    this.#partitions = new OpenPartitions(directory, memory, this.#options, watermarks, startWriter, store)
+    this.#partitions = new OpenPartitions(directory, memory, this.#options, watermarks, startWriter, store, firstWriter)
     this.maintenance = new Maintenance(
       memory,
       pool,
@@ -156,13 +157,21 @@ export class Host implements LogHost, GroupHost {
 
   /**
    * Takes the namespace's directory. Throws `LOCKED` if another opener has it, and does not close it within `lockWaitMs`, and
-   * `INVALID_ARGUMENT` if it is a cluster node's.
+   * `INVALID_ARGUMENT` if it is a cluster node's. With `startsWriter`, the first writer starts at once and does the file operations.
    */
-  static async open(location: LogLocation, memory: SharedMemory, startWriter: StartWriter): Promise<Host> {
-    let { options } = location
+  static async open(
+    location: LogLocation,
+    memory: SharedMemory,
+    startWriter: StartWriter,
+    startsWriter = false,
+  ): Promise<Host> {
+    const { onEvent } = location.options
+    // An error in the user's listener must not interrupt the work that raised the event.
+    let options: FilledOpenOptions = { ...location.options, onEvent: onEvent && ((event) => tellUser(onEvent, event)) }
     const directory = directoryOf(location)
     const untilMs = performance.now() + options.lockWaitMs
-    let pool = new ReaderPool(directory, options.fileSystem)
+    const writer = startsWriter ? startSupervisedWriter(0, memory, options, startWriter) : undefined
+    let pool = new ReaderPool(directory, options.fileSystem, writer && firstWriterAsStandIn(writer, memory, directory))
     let lock: DirectoryLock | undefined
     let store: HostStore | undefined
     try {
@@ -191,9 +200,10 @@ export class Host implements LogHost, GroupHost {
       const watermarks = await pool.store.prepare(opened)
       const places = new WatermarkPlaces(directory, opened.opening, watermarks)
       await store?.store.start()
-      return new Host(directory, memory, options, lock, pool, places, startWriter, store)
+      return new Host(directory, memory, options, lock, pool, places, startWriter, store, writer)
     } catch (error) {
       await store?.close().catch(() => {})
+      await writer?.stop().catch(() => {})
       lock?.release()
       await pool.close()
       throw error

@@ -8,6 +8,7 @@ import { thisMachine } from '../shared/machine.js'
 import type { FilledOpenOptions } from '../shared/options.js'
 import type { OpenStore } from '../shared/store.js'
 import { notOnCluster } from '../shared/store-options.js'
+import type { EarlyThreads } from '../shared/thread-entries.js'
 import { WriterGroup } from '../write/writer-group.js'
 import type { StartWriter } from '../write/writer-threads.js'
 import { answerAttachedThreads } from './answer-threads.js'
@@ -30,7 +31,7 @@ export interface HostedLog {
 }
 
 /** Opens the log at a path or URL, and answers attached threads from then on. */
-export async function hostLog(root: string, given: FilledOpenOptions): Promise<HostedLog> {
+export async function hostLog(root: string, given: FilledOpenOptions, early: EarlyThreads): Promise<HostedLog> {
   const options = { ...given, onEvent: given.onEvent ?? warnOfFailures(given.destination?.name ?? root) }
   const isLocal = options.destination === undefined
   if (!isLocal && options.store !== undefined) throw notOnCluster('option store', 'store')
@@ -46,7 +47,7 @@ export async function hostLog(root: string, given: FilledOpenOptions): Promise<H
   }
   try {
     if (isLocal && options.readOnly && hasStore(location)) followed = await openStore(location)
-    const { client, host } = await startHost(location, followed)
+    const { client, host } = await startHost(location, followed, early)
     return { client, host, store: host instanceof Host ? host.store : followed, release }
   } catch (error) {
     await release().catch(() => {})
@@ -57,12 +58,14 @@ export async function hostLog(root: string, given: FilledOpenOptions): Promise<H
 async function startHost(
   location: LogLocation,
   followed: OpenStore | undefined,
+  early: EarlyThreads,
 ): Promise<Pick<HostedLog, 'client' | 'host'>> {
   const { root, options: given } = location
   const turns = given.writers === 'inline' && !given.readOnly ? new InlineTurns() : undefined
   // This thread is one, however many there might be.
   const options = turns === undefined ? given : { ...given, writerThreadsMax: 1 }
-  const startWriter = turns === undefined ? startThreads : await startInline(turns)
+  const startWriter: StartWriter =
+    turns === undefined ? (start) => new WriterGroup(start, early) : await startInline(turns)
   const memory = SharedMemory.allocate(options.laneBytesMax)
   const { destination, onEvent } = options
   const openLocal = (): Promise<Host | ReadOnlyHost> =>
@@ -73,7 +76,7 @@ async function startHost(
           { ...options, fileSystem: followed?.fileSystem ?? options.fileSystem },
           followed,
         )
-      : Host.open({ ...location, options }, memory, startWriter)
+      : Host.open({ ...location, options }, memory, startWriter, early.areWaiting && !hasStore(location))
   const host =
     destination === undefined
       ? await openLocal()
@@ -90,8 +93,6 @@ async function startHost(
   answerAttachedThreads(client, host)
   return { client, host }
 }
-
-const startThreads: StartWriter = (start) => new WriterGroup(start)
 
 /** Only there the opener's thread needs what writes. */
 async function startInline(turns: InlineTurns): Promise<StartWriter> {

@@ -26,7 +26,7 @@ export class OpenPartitions {
   readonly #watermarks: WatermarkPlaces
   readonly #startWriter: StartWriter
   readonly #store: HostStore | undefined
-  readonly #writers: SupervisedWriter[] = []
+  readonly #writers: SupervisedWriter[]
   readonly #slots: PartitionSlots
 
   /** `directory` is the namespace's. */
@@ -37,7 +37,9 @@ export class OpenPartitions {
     watermarks: WatermarkPlaces,
     startWriter: StartWriter,
     store: HostStore | undefined,
+    firstWriter: SupervisedWriter | undefined,
   ) {
+    this.#writers = firstWriter === undefined ? [] : [firstWriter]
     this.#store = store
     this.#directory = directory
     this.#memory = memory
@@ -169,14 +171,7 @@ export class OpenPartitions {
     const idle = alive.find(({ load }) => load === 0)
     if (idle !== undefined) return idle
     if (this.#writers.length < this.#options.writerThreadsMax) {
-      const writer = new SupervisedWriter({
-        memory: this.#memory,
-        writer: this.#writers.length,
-        fileSystem: this.#options.fileSystem,
-        filesMax: Math.floor(this.#options.openFilesMax / ((1 + SYNC_THREADS_MAX) * this.#options.writerThreadsMax)),
-        start: this.#startWriter,
-        onEvent: this.#options.onEvent ?? (() => {}),
-      })
+      const writer = startSupervisedWriter(this.#writers.length, this.#memory, this.#options, this.#startWriter)
       this.#writers.push(writer)
       return writer
     }
@@ -184,6 +179,22 @@ export class OpenPartitions {
       writer.load < least.load ? writer : least,
     )
   }
+}
+
+export function startSupervisedWriter(
+  writer: number,
+  memory: SharedMemory,
+  options: FilledOpenOptions,
+  start: StartWriter,
+): SupervisedWriter {
+  return new SupervisedWriter({
+    memory,
+    writer,
+    fileSystem: options.fileSystem,
+    filesMax: Math.floor(options.openFilesMax / ((1 + SYNC_THREADS_MAX) * options.writerThreadsMax)),
+    start,
+    onEvent: options.onEvent ?? (() => {}),
+  })
 }
 
 /** What a partition's writer is to know of them; undefined where none was ever opened there. */

@@ -4,6 +4,7 @@ import {
   type BackupReport,
   COLD_READ,
   decodeError,
+  isWalrusError,
   ownWords,
   remoteOf,
   systemErrorCode,
@@ -19,6 +20,13 @@ import type { AheadRequest, FillReply, FillRequest } from './tasks.js'
 
 /** Plain and distributive: a request without what the pool adds to each. */
 type WithoutPlace<Request> = Request extends unknown ? Omit<Request, 'fileSystem' | 'directory'> : never
+
+/** A thread that is running anyway, and can save the pool from starting one. */
+export interface StandIn {
+  takes(name: string): boolean
+  /** Rejects with `WRITER_FAILED` if the thread has failed for good. */
+  run(name: string, args: unknown[]): Promise<unknown>
+}
 
 /** The calls that rename what a reader may have open. Each can be repeated after a failure. */
 const RENAMING_CALLS: readonly string[] = ['deleteTopic', 'compress', 'compact', 'offload']
@@ -40,6 +48,7 @@ export class ReaderPool {
   #coldEnded: Promise<void> | undefined
   readonly #directory: string
   readonly #fileSystem: string | undefined
+  readonly #standIn: StandIn | undefined
   #closesFiles = process.platform === 'win32'
   /** Calls that reject with the task's own error. */
   readonly store = remoteOf<StoreCalls>(async (name, args) => {
@@ -52,13 +61,21 @@ export class ReaderPool {
     }
   })
 
-  constructor(directory: string, fileSystem: string | undefined) {
+  constructor(directory: string, fileSystem: string | undefined, standIn?: StandIn) {
+    this.#standIn = standIn
     this.#directory = directory
     this.#fileSystem = fileSystem
     this.#pool = taskPool(Math.max(2, availableParallelism()))
   }
 
   async #callStore(name: string, args: unknown[], isCold = false): Promise<unknown> {
+    if (!this.#pool.wasUsed && this.#standIn?.takes(name)) {
+      try {
+        return await this.#standIn.run(name, args)
+      } catch (error) {
+        if (!isWalrusError(error) || error.code !== 'WRITER_FAILED') throw error
+      }
+    }
     const task = { fileSystem: this.#fileSystem, directory: this.#directory, call: ['call', 0, name, args], isCold }
     const [kind, , outcome] = ownWords(await this.#run<AnswerMessage>(task, { name: 'store' }, isCold))
     if (kind !== 'failure') return outcome

@@ -1,57 +1,39 @@
-import { randomBytes } from 'node:crypto'
 import path from 'node:path'
 import {
-  admitTopic,
   alterTopic,
   type CompactionPass,
   type CompressStep,
   type CursorEntry,
   CursorTable,
   cursorCopies,
-  type Durability,
-  dropStage,
   type EncodedError,
   encodeError,
-  ensureLogId,
   ensureReserve,
   type FileSystem,
   findOwner,
-  finishStagedBackup,
   type KnownTimes,
   type LocalRetention,
-  loadHistory,
   loadRegistry,
   loadState,
-  maybeNoteRestore,
   type OffloadPlan,
   type OffsetRange,
   type OpenPlace,
-  openKnownPartitions,
-  openWatermarks,
   type PartitionSize,
-  type ProducerOpening,
-  type ProducerRegistry,
   partitionSize,
   planOffload,
   readCursorLog,
-  registerProducers,
-  replayWal,
-  requireKnownPartitions,
   requireSafeTrim,
   type SettledSegment,
-  saveHistory,
   stubSegment,
   type TopicConfig,
-  type TopicHistory,
   type TopicOwner,
   type TopicRequest,
   TopicStore,
   type TopicView,
   trimCursorLog,
   viewTopic,
-  type WatermarkEntry,
-  type WatermarksHeader,
 } from '@walrus-log/core'
+import { type OpeningCalls, openingCalls, type TopicFiles } from '../shared/opening-calls.js'
 import { type ForgetReply, type ForgetRequest, forget } from './forget-task.js'
 import { type BatchesReply, type BatchesRequest, readBatches } from './read-batches.js'
 import {
@@ -68,38 +50,14 @@ export interface CompressReply extends Omit<CompressStep, 'error'> {
   error?: EncodedError
 }
 
-/** What a topic's partitions are opened with. */
-export interface TopicFiles {
-  config: TopicConfig
-  registry: ProducerRegistry | undefined
-}
-
-export interface OpenedFiles extends TopicFiles {
-  /** Whether the call has created the topic. */
-  isNew: boolean
-}
-
 /** What the reader pool does with a namespace's directory and its topics' settings, so that the host's thread waits for no disk. */
-export interface StoreCalls {
-  makeDirectory(): void
-  /** The first step under the lock. Finishes an interrupted backup, and refuses a log whose folders are not all there. */
-  requireWhole(hasStore: boolean): void
-  /** Finishes what a crash has left, before anything is opened. */
-  prepare(opened: WatermarksHeader): Map<string, WatermarkEntry>
-  openTopic(name: string, request: TopicRequest, defaults: { durability: Durability }): OpenedFiles
-  loadHistory(topic: string): TopicHistory
-  saveHistory(topic: string, history: TopicHistory): void
+export interface StoreCalls extends OpeningCalls {
   alterTopic(name: string, request: TopicRequest): TopicFiles
   requireSafeTrim(config: TopicConfig, range: OffsetRange | undefined): void
   ownerOf(config: TopicConfig): TopicOwner | undefined
-  topic(name: string): TopicConfig
   topics(): TopicConfig[]
   viewTopic(name: string, skip: boolean): TopicView
   deleteTopic(name: string): void
-  openProducers(
-    name: string,
-    openings: ProducerOpening[],
-  ): { producers: ({ id: number; epoch: number } | EncodedError)[]; registry: ProducerRegistry }
   /** Of partitions, by their state files. */
   firstOffsets(directories: string[]): number[]
   partitionSize(directory: string, openBaseOffset: number, openBytes: number): PartitionSize
@@ -128,46 +86,16 @@ export interface StoreCalls {
 export function storeCalls(fs: FileSystem, directory: string): StoreCalls {
   const topics = new TopicStore(fs, directory)
   return {
-    makeDirectory: () => fs.makeDirectory(directory),
-    requireWhole(hasStore) {
-      finishStagedBackup(fs, directory)
-      requireKnownPartitions(fs, directory, hasStore)
-    },
-    prepare(opened) {
-      dropStage(fs, directory)
-      topics.finishDeletions()
-      // A partition that cannot be replayed keeps its ticket, and tries again or refuses when it is opened.
-      replayWal(fs, directory, Date.now())
-      ensureLogId(fs, directory, randomBytes(16).toString('hex'))
-      maybeNoteRestore(fs, directory)
-      openKnownPartitions(fs, directory, opened.opening)
-      return openWatermarks(fs, directory, opened)
-    },
-    openTopic(name, request, defaults) {
-      admitTopic(fs, directory, name, request)
-      return {
-        isNew: !topics.has(name),
-        config: topics.open(name, request, defaults, Date.now()),
-        registry: loadRegistry(fs, path.join(directory, name)),
-      }
-    },
-    loadHistory: (topic) => loadHistory(fs, path.join(directory, topic)),
-    saveHistory: (topic, history) => saveHistory(fs, path.join(directory, topic), history),
+    ...openingCalls(fs, directory),
     alterTopic: (name, request) => ({
       config: alterTopic(fs, directory, name, request),
       registry: loadRegistry(fs, path.join(directory, name)),
     }),
     requireSafeTrim: (config, range) => requireSafeTrim(fs, directory, config, range),
     ownerOf: (config) => findOwner(fs, directory, config),
-    topic: (name) => topics.get(name),
     topics: () => topics.list(),
     viewTopic: (name, skip) => viewTopic(fs, directory, name, skip),
     deleteTopic: (name) => waitBeyond(topics.delete(name, Date.now())),
-    openProducers(name, openings) {
-      topics.get(name)
-      const { opened, registry } = registerProducers(fs, path.join(directory, name), openings)
-      return { producers: opened.map((one) => (one instanceof Error ? encodeError(one) : one)), registry }
-    },
     firstOffsets: (directories) => directories.map((partition) => loadState(fs, partition).offsetFirst),
     partitionSize: (partition, openBaseOffset, openBytes) => partitionSize(fs, partition, openBaseOffset, openBytes),
     readBatches: (request) => readBatches(fs, request),

@@ -2,6 +2,7 @@ import type { MessagePort } from 'node:worker_threads'
 import type { Durability, RecoveryMode, WatermarkPlace } from '@walrus-log/core'
 import type { SyncThreadData } from '../commit/messages.js'
 import type { LargeBatch } from '../lanes/large-batches.js'
+import type { OpeningCalls } from '../shared/opening-calls.js'
 
 /**
  * What the host and a writer's threads say to each other over ports. Records never travel here.
@@ -60,6 +61,8 @@ export interface StateCalls {
   raiseFirstOffset(slot: number, offset: number): void
   /** Answered when the high watermark has reached what the store has confirmed. */
   acknowledgeStored(slot: number): void
+  /** Runs one of `OpeningCalls` on a namespace's directory. */
+  runOpeningCall(directory: string, name: keyof OpeningCalls, args: unknown[]): unknown
 }
 
 /** One more sync thread than before: said before the first partition is opened that it is for. */

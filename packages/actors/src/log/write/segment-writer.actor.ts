@@ -1,17 +1,17 @@
-import { parentPort, workerData } from 'node:worker_threads'
+import { parentPort } from 'node:worker_threads'
 import type { FileSystem } from '@walrus-log/core'
 import { SharedMemory } from '../../runtime/memory/shared-memory.js'
 import { THREAD_STOPPED } from '../../runtime/threads/start-thread.js'
 import { LargeBatches } from '../lanes/large-batches.js'
 import { withFileSystem } from '../shared/file-system.js'
+import { withThreadData } from '../shared/thread-entries.js'
 import type { WriterThreadData } from './messages.js'
 import { WriterLoop } from './writer-loop.js'
 
 // The entry of a segment writer's thread. It blocks in its doorbell: nothing here may rely on the event loop.
-const data = workerData as WriterThreadData
-withFileSystem(data.fileSystem, run)
+withThreadData((data: WriterThreadData) => withFileSystem(data.fileSystem, (fs) => run(data, fs)))
 
-function run(fileSystem: FileSystem): void {
+function run(data: WriterThreadData, fileSystem: FileSystem): void {
   const memory = new SharedMemory(data.buffers)
   const largeBatches = new LargeBatches(memory, data.writer, data.largeBatches)
   const loop = new WriterLoop({

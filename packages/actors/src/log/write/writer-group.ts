@@ -1,10 +1,8 @@
 import { MessageChannel, type MessagePort } from 'node:worker_threads'
-import { bundleOf } from '../../runtime/threads/bundle.js'
-import { type StartedThread, startThread, type ThreadEnd } from '../../runtime/threads/start-thread.js'
+import type { StartedThread, ThreadEnd } from '../../runtime/threads/start-thread.js'
+import { type EarlyThreads, startWriterThread } from '../shared/thread-entries.js'
 import type { WriterThreadData } from './messages.js'
 import { startSyncThread, type WriterStart, type WriterThreads } from './writer-threads.js'
-
-const WRITER_ENTRY = bundleOf(new URL('./segment-writer.actor.js', import.meta.url))
 
 /**
  * The threads of one segment writer, ended together: none is of use without the others, and memory that one of them may
@@ -19,7 +17,7 @@ export class WriterGroup implements WriterThreads {
   #end: ThreadEnd | undefined
   #resolveEnded: (end: ThreadEnd) => void = () => {}
 
-  constructor(start: WriterStart) {
+  constructor(start: WriterStart, early: EarlyThreads) {
     const control = new MessageChannel()
     const syncs = Array.from({ length: start.syncThreads }, () => new MessageChannel())
     this.control = control.port1
@@ -33,10 +31,8 @@ export class WriterGroup implements WriterThreads {
     const workerData: WriterThreadData = { writer, buffers, fileSystem, filesMax, resume, largeBatches, ...ports }
     const transferList = [ports.control, ...ports.syncs]
     try {
-      this.#watch(
-        startThread(WRITER_ENTRY, { name: `walrus-writer-${writer}`, workerData, transferList, execArgv: [] }),
-      )
-      for (const [thread, { port2 }] of syncs.entries()) this.#watch(startSyncThread(start, thread, port2))
+      this.#watch(startWriterThread('writer', { name: `walrus-writer-${writer}`, workerData, transferList }, early))
+      for (const [thread, { port2 }] of syncs.entries()) this.#watch(startSyncThread(start, thread, port2, early))
     } catch (error) {
       // Where the system gives no more threads: as if it had ended at once.
       this.#onEnd({ reason: 'failed', error: error as Error })

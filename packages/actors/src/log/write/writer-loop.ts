@@ -39,6 +39,7 @@ import type { LargeBatches } from '../lanes/large-batches.js'
 import { encodeRefusal } from '../lanes/outcome.js'
 import { finishMove, WriterLane } from '../lanes/writer-lane.js'
 import type { WriterNotice } from '../shared/events.js'
+import { openingCalls } from '../shared/opening-calls.js'
 import type { Patience } from '../shared/shared-partition.js'
 import { Acknowledgements } from './acknowledgements.js'
 import type { NewSyncThread, PartitionAssignment, StateCalls, WriterCalls } from './messages.js'
@@ -97,6 +98,8 @@ export class WriterLoop {
     setDurability: (slot, durability) => this.#setDurability(slot, durability),
     raiseFirstOffset: (slot, offset) => this.#raiseFirstOffset(slot, offset),
     acknowledgeStored: (slot) => this.#acknowledgeStored(slot),
+    runOpeningCall: (directory, name, args) =>
+      Reflect.apply(openingCalls(this.#options.fs, directory)[name], undefined, args),
   }
   /** The call of `stop`. */
   #stopId: number | undefined

@@ -1,12 +1,10 @@
 import type { MessagePort } from 'node:worker_threads'
 import type { SharedMemory } from '../../runtime/memory/shared-memory.js'
-import { bundleOf } from '../../runtime/threads/bundle.js'
-import { type StartedThread, startThread, type ThreadEnd } from '../../runtime/threads/start-thread.js'
+import type { StartedThread, ThreadEnd } from '../../runtime/threads/start-thread.js'
 import type { SyncThreadData } from '../commit/messages.js'
 import type { LargeBatch } from '../lanes/large-batches.js'
+import { type EarlyThreads, startWriterThread } from '../shared/thread-entries.js'
 import type { AssignedPartition, PartitionAssignment } from './messages.js'
-
-const SYNC_ENTRY = bundleOf(new URL('../commit/sync.actor.js', import.meta.url))
 
 /** One life of a segment writer and of its sync threads, wherever the writer runs. */
 export interface WriterThreads {
@@ -36,9 +34,14 @@ export type StartWriter<Assignment extends AssignedPartition = PartitionAssignme
   start: WriterStart<Assignment>,
 ) => WriterThreads
 
-export function startSyncThread(start: WriterStart, thread: number, sync: MessagePort): StartedThread {
+export function startSyncThread(
+  start: WriterStart,
+  thread: number,
+  sync: MessagePort,
+  early?: EarlyThreads,
+): StartedThread {
   const { writer, memory, fileSystem, filesMax } = start
   const workerData: SyncThreadData = { writer, thread, buffers: memory.buffers, fileSystem, filesMax, sync }
   const name = thread === 0 ? `walrus-sync-${writer}` : `walrus-sync-${writer}-${thread}`
-  return startThread(SYNC_ENTRY, { name, workerData, transferList: [sync], execArgv: [] })
+  return startWriterThread('sync', { name, workerData, transferList: [sync] }, early)
 }

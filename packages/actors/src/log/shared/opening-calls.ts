@@ -1,0 +1,97 @@
+import { randomBytes } from 'node:crypto'
+import path from 'node:path'
+import {
+  admitTopic,
+  type Durability,
+  dropStage,
+  type EncodedError,
+  encodeError,
+  ensureLogId,
+  type FileSystem,
+  finishStagedBackup,
+  loadHistory,
+  loadRegistry,
+  maybeNoteRestore,
+  openKnownPartitions,
+  openWatermarks,
+  type ProducerOpening,
+  type ProducerRegistry,
+  registerProducers,
+  replayWal,
+  requireKnownPartitions,
+  saveHistory,
+  type TopicConfig,
+  type TopicHistory,
+  type TopicRequest,
+  TopicStore,
+  type WatermarkEntry,
+  type WatermarksHeader,
+} from '@walrus-log/core'
+
+/** What a topic's partitions are opened with. */
+export interface TopicFiles {
+  config: TopicConfig
+  registry: ProducerRegistry | undefined
+}
+
+export interface OpenedFiles extends TopicFiles {
+  /** Whether the call has created the topic. */
+  isNew: boolean
+}
+
+/**
+ * The file operations that open a log, a topic or a named producer. The reader pool runs them, or at first a segment writer: see
+ * `host/first-writer.ts`. Each can be repeated after its thread has died.
+ */
+export interface OpeningCalls {
+  makeDirectory(): void
+  /** The first step under the lock. Finishes an interrupted backup, and refuses a log whose folders are not all there. */
+  requireWhole(hasStore: boolean): void
+  /** Finishes what a crash has left, before anything is opened. */
+  prepare(opened: WatermarksHeader): Map<string, WatermarkEntry>
+  openTopic(name: string, request: TopicRequest, defaults: { durability: Durability }): OpenedFiles
+  loadHistory(topic: string): TopicHistory
+  saveHistory(topic: string, history: TopicHistory): void
+  topic(name: string): TopicConfig
+  openProducers(
+    name: string,
+    openings: ProducerOpening[],
+  ): { producers: ({ id: number; epoch: number } | EncodedError)[]; registry: ProducerRegistry }
+}
+
+export function openingCalls(fs: FileSystem, directory: string): OpeningCalls {
+  const topics = new TopicStore(fs, directory)
+  return {
+    makeDirectory: () => fs.makeDirectory(directory),
+    requireWhole(hasStore) {
+      finishStagedBackup(fs, directory)
+      requireKnownPartitions(fs, directory, hasStore)
+    },
+    prepare(opened) {
+      dropStage(fs, directory)
+      topics.finishDeletions()
+      // A partition that cannot be replayed keeps its ticket, and tries again or refuses when it is opened.
+      replayWal(fs, directory, Date.now())
+      ensureLogId(fs, directory, randomBytes(16).toString('hex'))
+      maybeNoteRestore(fs, directory)
+      openKnownPartitions(fs, directory, opened.opening)
+      return openWatermarks(fs, directory, opened)
+    },
+    openTopic(name, request, defaults) {
+      admitTopic(fs, directory, name, request)
+      return {
+        isNew: !topics.has(name),
+        config: topics.open(name, request, defaults, Date.now()),
+        registry: loadRegistry(fs, path.join(directory, name)),
+      }
+    },
+    loadHistory: (topic) => loadHistory(fs, path.join(directory, topic)),
+    saveHistory: (topic, history) => saveHistory(fs, path.join(directory, topic), history),
+    topic: (name) => topics.get(name),
+    openProducers(name, openings) {
+      topics.get(name)
+      const { opened, registry } = registerProducers(fs, path.join(directory, name), openings)
+      return { producers: opened.map((one) => (one instanceof Error ? encodeError(one) : one)), registry }
+    },
+  }
+}

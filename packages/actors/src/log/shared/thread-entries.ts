@@ -1,0 +1,72 @@
+// Starts the threads of segment writers. Importing the package loads this file, so it imports nothing of the log.
+
+import { type MessagePort, parentPort, workerData } from 'node:worker_threads'
+import { bundleOf } from '../../runtime/threads/bundle.js'
+import { type StartedThread, startThread } from '../../runtime/threads/start-thread.js'
+import type { OpenOptions } from './options.js'
+
+type ThreadKind = 'writer' | 'sync'
+
+const entryOf = (kind: ThreadKind): URL =>
+  bundleOf(
+    kind === 'writer'
+      ? new URL('../write/segment-writer.actor.js', import.meta.url)
+      : new URL('../commit/sync.actor.js', import.meta.url),
+  )
+
+/**
+ * The threads of a log's first segment writer, started before the opener has loaded the log's code, so that all three load at once. Each waits
+ * for its data. Whoever creates this calls `discard` once the log has opened or failed to.
+ */
+export class EarlyThreads {
+  readonly #waiting = new Map<ThreadKind, StartedThread>()
+
+  /** Starts them if the options, which are not checked yet, ask for writer threads on a local directory. */
+  maybeStart(options: OpenOptions): void {
+    try {
+      const { readOnly, writers, destination, store, fileSystem } = options
+      if (readOnly || writers === 'inline' || destination || store || fileSystem) return
+      for (const kind of ['writer', 'sync'] as const)
+        this.#waiting.set(kind, startThread(entryOf(kind), { name: `walrus-${kind}-0`, execArgv: [] }))
+    } catch {
+      // The opening itself reports bad options, and a thread that cannot be started.
+      this.discard()
+    }
+  }
+
+  get areWaiting(): boolean {
+    return this.#waiting.size > 0
+  }
+
+  take(kind: ThreadKind): StartedThread | undefined {
+    const thread = this.#waiting.get(kind)
+    this.#waiting.delete(kind)
+    return thread
+  }
+
+  /** Ends the threads that were not taken. */
+  discard(): void {
+    for (const thread of this.#waiting.values()) void thread.terminate()
+    this.#waiting.clear()
+  }
+}
+
+export interface ThreadStart {
+  name: string
+  workerData: object
+  transferList: MessagePort[]
+}
+
+/** Gives the data to an early thread if one is waiting, or else to a new one. */
+export function startWriterThread(kind: ThreadKind, start: ThreadStart, early?: EarlyThreads): StartedThread {
+  const thread = early?.take(kind)
+  if (thread === undefined) return startThread(entryOf(kind), { ...start, execArgv: [] })
+  thread.postMessage(start.workerData, start.transferList)
+  return thread
+}
+
+/** In such a thread: calls `run` with its data, which an early thread has to wait for. */
+export function withThreadData<Data>(run: (data: Data) => void): void {
+  if (workerData) run(workerData)
+  else parentPort!.once('message', run)
+}
