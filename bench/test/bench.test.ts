@@ -47,6 +47,17 @@ describe('npm run bench', () => {
     expect(await readdir(directory)).toEqual([])
   })
 
+  it('measures the start of a process against an empty one', async () => {
+    const { stdout } = await bench('--json', '--rounds', '1', '--scale', '0.001', '--only', 'start')
+    const { figures } = JSON.parse(stdout)
+    expect(figures).toMatchObject([
+      { name: 'start/time', target: 3.5, bound: '<=' },
+      { name: 'start/memory', target: 2.4, bound: '<=' },
+    ])
+    expect(figures[0].ratio).toBeGreaterThan(0)
+    expect(figures[1].ratio).toBeGreaterThan(1)
+  })
+
   it('measures actors against each way that can do the same work', async () => {
     const { stdout } = await bench(
       '--json',

@@ -23,6 +23,7 @@ import { scheduling } from './scheduling.js'
 import { security } from './security.js'
 import { segmentFiles } from './segment-files.js'
 import { small } from './small.js'
+import { start } from './start.js'
 import { store } from './store.js'
 import { topics } from './topics.js'
 import { waitingCluster, waitingHost } from './waiting.js'
@@ -41,6 +42,7 @@ export const CASES: readonly Case[] = [
   randomRead,
   scan,
   open,
+  start,
   eventLoop,
   diskBytes,
   heap,

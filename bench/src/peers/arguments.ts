@@ -26,6 +26,7 @@ export interface Arguments {
 
 export const HELP = `Usage: npm run bench:peers -- [options]
        npm run bench:peers -- clusters [options]   clusters of three processes; see its --help
+       npm run bench:peers -- start [options]      from the start of a process to its first durable write; see its --help
 
 Measures the log and its peers on the same work, in interleaved rounds, one at a time. What a peer needs is set up first,
 by public package clients, and kept in the user's cache directory. Each result is read back and compared.

@@ -1,3 +1,4 @@
+import type { Starts } from '../process-start.js'
 import type { Measurement } from './run/measure.js'
 import type { Workload } from './workload.js'
 
@@ -20,6 +21,14 @@ export interface Results {
     workloads: Workload[]
   }
   peers: PeerResults[]
+  /** Measured by a run of its own. */
+  start?: StartResults | undefined
+}
+
+export interface StartResults {
+  machine: Machine
+  /** By title, the empty process first. */
+  programs: Record<string, Starts>
 }
 
 export interface Machine {

@@ -1,6 +1,7 @@
 /** The page, out of the results and nothing else: the aims, the plots that decide about them, and the method. Pure. */
 import { median } from '../../figure.js'
-import type { Results } from '../results.js'
+import { EMPTY } from '../../process-start.js'
+import type { Results, StartResults } from '../results.js'
 import type { Measurement } from '../run/measure.js'
 import { formatRatio, formatWhole } from '../table.js'
 import type { Workload } from '../workload.js'
@@ -21,6 +22,7 @@ export function pageOf(results: Results, charts: readonly Chart[], plots: string
     ...measuredOf(results)
       .filter(({ name }) => hasAim(name))
       .map((workload) => plotSection(results, workload, charts, plots)),
+    results.start === undefined ? '' : startSection(results.start),
     peerSection(results),
     METHOD,
   ])
@@ -98,6 +100,26 @@ function plotSection(results: Results, workload: Workload, charts: readonly Char
     ...aroundRounds(results, workload),
     ...winnersOf(results, workload),
   ].join('\n\n')
+}
+
+export function startSection({ machine, programs }: StartResults): string {
+  const empty = programs[EMPTY]
+  const overEmpty = (values: number[], baselines: number[]): string =>
+    formatRatio(median(values.map((value, round) => value / baselines[round])))
+  const rows = Object.entries(programs).map(([title, { ms, peakBytes }]) => [
+    title,
+    formatWhole(median(ms)),
+    overEmpty(ms, empty.ms),
+    formatWhole(median(peakBytes) / MEBIBYTE),
+    overEmpty(peakBytes, empty.peakBytes),
+  ])
+  return joined([
+    '## From the start of a process to its first durable write',
+    `Each process loads its package, creates a log or a database, and waits until one record is on the disk. The empty process is timed to its
+exit. The log starts two threads, so that the application never waits for the disk; better-sqlite3 writes on the calling thread.`,
+    table(['process', 'ms', 'over an empty process', 'peak memory, MiB', 'over an empty process'], rows),
+    `Medians over ${empty.ms.length} rounds of \`npm run bench:peers -- start --out docs/internals\`.\n${machineWords(machine)}`,
+  ])
 }
 
 function peerSection({ peers }: Results): string {

@@ -21,13 +21,21 @@ export async function openPage(directory: string, tools: SetUpTools): Promise<(r
   mkdirSync(directory, { recursive: true })
   const render = await openRenderer(tools)
   return async (results) => {
-    writeResults(join(directory, 'benchmarks.json'), results)
+    const file = join(directory, 'benchmarks.json')
+    const start =
+      results.start ?? (existsSync(file) ? (JSON.parse(readFileSync(file, 'utf8')) as Results).start : undefined)
+    writeText(directory, { ...results, start })
     for (const theme of THEMES) await writeCharts(chartsOf(results, theme), theme, join(directory, PLOTS), render)
     const charts = chartsOf(results, 'light')
-    writeFileSync(join(directory, 'benchmarks.md'), pageOf(results, charts, PLOTS))
     writeFileSync(join(directory, PLOTS, TABLES_FILE), tablesOf(results, charts))
     writeReadme(resolve(directory), results, charts)
   }
+}
+
+/** Writes `benchmarks.json` and `benchmarks.md`, which need nothing that draws. */
+export function writeText(directory: string, results: Results): void {
+  writeResults(join(directory, 'benchmarks.json'), results)
+  writeFileSync(join(directory, 'benchmarks.md'), pageOf(results, chartsOf(results, 'light'), PLOTS))
 }
 
 function writeReadme(directory: string, results: Results, charts: readonly Chart[]): void {

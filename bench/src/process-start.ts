@@ -1,0 +1,83 @@
+// Times new Node processes from their start to their first durable write, beside an empty process.
+
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { mkdirSync, rmSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+
+/** One number a round. */
+export interface Starts {
+  ms: number[]
+  peakBytes: number[]
+}
+
+/** The name of the empty process in the results. Its time is its whole run. */
+export const EMPTY = 'an empty process'
+
+/** The package as it is installed, with its defaults. Like every program here, it writes below `process.argv[2]`. */
+export const WALRUS_PROGRAM = `
+import { Walrus } from '${new URL('../../dist/index.js', import.meta.url).href.replaceAll("'", '%27')}'
+const walrus = await Walrus.open(process.argv[2])
+const topic = await walrus.topic('records', { codec: 'json' })
+await topic.producer().append({ id: 1 })`
+
+/** Prints the peak memory in KiB. On Linux, `maxRSS` would include that of the parent. */
+const REPORT = `
+const fs = process.getBuiltinModule('node:fs')
+const status = process.platform === 'linux' ? fs.readFileSync('/proc/self/status', 'latin1') : ''
+fs.writeSync(1, /VmHWM:\\s*(\\d+)/.exec(status)?.[1] ?? String(process.resourceUsage().maxRSS))
+`
+
+/** Runs the programs, which are ES modules by name, in interleaved rounds after one that warms the page cache. Each run has a new directory. */
+export async function measureStarts(
+  programs: Record<string, string>,
+  directory: string,
+  rounds: number,
+): Promise<Record<string, Starts>> {
+  const file = join(directory, 'start.mjs')
+  const data = join(directory, 'start')
+  const run = async (source: string): Promise<Run> => {
+    writeFileSync(file, source)
+    mkdirSync(data)
+    try {
+      return await runProgram(file, data)
+    } finally {
+      rmSync(data, { recursive: true })
+    }
+  }
+  const starts: Record<string, Starts> = {}
+  for (let round = -1; round < rounds; round++) {
+    for (const [name, source] of Object.entries({ [EMPTY]: '', ...programs })) {
+      const { reportMs, peakBytes } = await run(source + REPORT)
+      const ms = name === EMPTY ? (await run('')).exitMs : reportMs
+      if (round < 0) continue
+      starts[name] ??= { ms: [], peakBytes: [] }
+      starts[name].ms.push(ms)
+      starts[name].peakBytes.push(peakBytes)
+    }
+  }
+  return starts
+}
+
+interface Run {
+  reportMs: number
+  exitMs: number
+  peakBytes: number
+}
+
+async function runProgram(file: string, data: string): Promise<Run> {
+  // Extra certificates and preloaded modules slow every process down, which would improve the ratios. The others change the log's defaults.
+  const env = Object.fromEntries(
+    Object.entries(process.env).filter(([name]) => !/^(NODE_EXTRA_CA_CERTS$|NODE_OPTIONS$|WALRUS_)/.test(name)),
+  )
+  const run: Run = { reportMs: Number.NaN, exitMs: Number.NaN, peakBytes: Number.NaN }
+  const startMs = performance.now()
+  const child = spawn(process.execPath, [file, data], { env, stdio: ['ignore', 'pipe', 'inherit'] })
+  child.stdout.once('data', (text: Buffer) => {
+    run.reportMs = performance.now() - startMs
+    run.peakBytes = Number(text) * 1024
+  })
+  const [code, signal] = await once(child, 'close')
+  if (code !== 0) throw new Error(`a process whose start was timed ended with ${signal ?? code}`)
+  return { ...run, exitMs: performance.now() - startMs }
+}
