@@ -57,6 +57,8 @@ describe('a log with actors', () => {
     const walrus = await openLog(undefined, { writerThreadsMax: 2, durability: 'disk' })
     const topic = await walrus.topic<string>('t', { codec: 'utf8', partitions: 2 })
     for (const partition of [0, 0, 1, 1]) await topic.producer({ partition }).append('record')
+    // The reader pool's first task.
+    await walrus.topics()
     const named = await walrus.spawn(
       defineActor(() => ({})),
       { name: 'log' },
