@@ -169,7 +169,8 @@ test('after a rescue, a group gets the records that replace the lost ones, and r
   await done(append(producer, 'lost'))
   const following = { partition: 0, follow: true }
   const [plain, positioned] = [topics[0].read(following), topics[0].read({ ...following, positions: [] })]
-  for (const reader of [plain, plain, positioned, positioned]) await done(reader.next())
+  for (const reader of [plain, plain, positioned]) await done(reader.next())
+  const { position } = (await done(positioned.next())).value as { position: string }
   const fromEnd = topics[0].read({ ...following, from: 'end' })
   const outcomes = Promise.allSettled([plain, positioned, fromEnd].map((reader) => reader.next()))
   const lagging = topics[0].read(following)
@@ -183,7 +184,11 @@ test('after a rescue, a group gets the records that replace the lost ones, and r
   if (others.every(({ id }) => copies.includes(id))) await rescue('__cursors')
   const cursorOf = async () => (await done(programs[1].destination.groups('jobs')))[0].cursors[0].offset
   expect(await cursorOf()).toBe(2)
+  // It reads the history before the rescue, and the partition's end after it.
+  const straddling = Promise.allSettled([topics[1].read({ ...following, positions: [position] }).next()])
+  await world.pass(500)
   await rescue('jobs')
+  expect(await done(straddling)).toMatchObject([{ reason: { code: 'LOG_DIVERGED', offset: 1 } }])
   expect(await cursorOf()).toBe(1)
 
   const valuesOf = async (batches: AsyncIterable<Iterable<{ value: unknown }>>, count = Infinity) => {

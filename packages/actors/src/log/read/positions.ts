@@ -3,7 +3,7 @@
 // A position is `PARTITION:OFFSET:CREATED:EPOCH-FIRST...`: the next offset to read, the topic's `createdMs`, and the last epochs of the
 // records before it, each with its first offset. The last two are in base 36.
 
-import { commonEnd, type Epoch, type History, shown, WalrusError } from '@walrus-log/core'
+import { commonEnd, type Epoch, type History, shown, systemErrorCode, WalrusError } from '@walrus-log/core'
 import type { LogClient } from '../client/log-client.js'
 import { outlast, unlessGivenUp } from '../client/outages.js'
 import type { TopicPlace } from '../client/place.js'
@@ -84,6 +84,11 @@ async function* readOn<Value>(
       outlast(client, () => options.follow, attempt),
     )
   let histories = await load()
+  const isUnchanged = async (): Promise<boolean> => {
+    const before = histories
+    histories = await load()
+    return isSameHistory(before, histories)
+  }
   const positionAt = (partition: number, offset: number): Position => {
     const epochs = (histories[partition] ?? []).filter((epoch) => epoch.offset < offset).slice(-EPOCHS_KEPT)
     return { partition, offset, createdMs, epochs }
@@ -98,19 +103,23 @@ async function* readOn<Value>(
     }
     const leaseEpochs: number[] = []
     isCurrent = true
-    for await (const batch of readTopic<Value>(client, topic, access, options, starts)) {
-      const { partition } = batch
-      const leaseEpoch = batch.gap === undefined ? batch.leaseEpoch : -1
-      if (client.hasOtherWriters ? leaseEpochs[partition] !== leaseEpoch : partition >= histories.length) {
-        const before = histories
-        histories = await load()
-        isCurrent = isSameHistory(before, histories)
-        if (!isCurrent) break
-        leaseEpochs[partition] = leaseEpoch
+    try {
+      for await (const batch of readTopic<Value>(client, topic, access, options, starts)) {
+        const { partition } = batch
+        const leaseEpoch = batch.gap === undefined ? batch.leaseEpoch : -1
+        if (client.hasOtherWriters ? leaseEpochs[partition] !== leaseEpoch : partition >= histories.length) {
+          isCurrent = await isUnchanged()
+          if (!isCurrent) break
+          leaseEpochs[partition] = leaseEpoch
+        }
+        const position = positionAt(partition, batch.gap === undefined ? batch.offsetEnd : batch.to)
+        positions.set(partition, position)
+        yield Object.assign(batch, { position: encodePosition(position) })
       }
-      const position = positionAt(partition, batch.gap === undefined ? batch.offsetEnd : batch.to)
-      positions.set(partition, position)
-      yield Object.assign(batch, { position: encodePosition(position) })
+    } catch (error) {
+      // A rescue may have shortened the partition after its history was read.
+      if (systemErrorCode(error) !== 'OFFSET_OUT_OF_RANGE' || (await isUnchanged())) throw error
+      isCurrent = false
     }
   }
 }
