@@ -7,7 +7,7 @@ export const REQUEST_BYTES_MAX = 65_536
 
 const EMPTY = Buffer.alloc(0)
 /** A body that is put together ends at a multiple of this, so that batches which stand last in it are used where they are. */
-const END_ALIGNMENT = 8
+export const END_ALIGNMENT = 8
 
 export function frameOf(text: string, payload: Uint8Array = EMPTY): Buffer {
   const textBytes = Buffer.byteLength(text)
@@ -16,6 +16,12 @@ export function frameOf(text: string, payload: Uint8Array = EMPTY): Buffer {
   frame.write(text, LENGTH_BYTES)
   frame.set(payload, LENGTH_BYTES + textBytes)
   return frame
+}
+
+/** Memory of its own for a body, which ends aligned. */
+export function allocateBody(length: number): Buffer {
+  const gap = -length & (END_ALIGNMENT - 1)
+  return Buffer.allocUnsafeSlow(gap + length).subarray(gap)
 }
 
 /**
@@ -81,8 +87,7 @@ export class FrameReader {
       this.#beginFrame()
       return chunk.subarray(start, start + length)
     }
-    const gap = -length & (END_ALIGNMENT - 1)
-    this.#body ??= Buffer.allocUnsafeSlow(gap + length).subarray(gap)
+    this.#body ??= allocateBody(length)
     const body = this.#body
     const copied = chunk.copy(body, this.#bodyBytes, start)
     this.#position += copied
