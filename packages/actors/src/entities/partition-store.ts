@@ -287,7 +287,7 @@ export class PartitionStore {
   }
 
   /** The shard has read this record of the inbox. Its answer, or the greeting in its place, starts a checkpoint if one is due. */
-  noteMessage({ offset, key, bytes }: StoredRecord): void {
+  noteMessage(offset: number, key: Uint8Array | null, bytes: Uint8Array | null): void {
     this.inboxEnd = offset + 1
     this.#trimmer.inbox.add(key, bytes, this.inboxEnd)
   }

@@ -198,12 +198,14 @@ class Shard implements MessageRouter, Home, Drainable {
   #takeRecord(record: StoredRecord): void {
     const headers = (record.headers ?? {}) as InboxHeaders
     const { epoch, call, isNested } = headers
-    this.store.noteMessage(record)
+    const { key, bytes } = record
+    this.store.noteMessage(record.offset, key, bytes)
     if (epoch !== this.store.epoch) return this.#greet()
     if (!this.#order.admits(headers) || (this.#isDraining && !isNested)) return
     const [method, args, mark] = record.value as InboxValue
-    const bytes = bytesOfCopied(record.bytes!.length)
-    const message = new Message(keyText(record.key!), method, args, mark, bytes, undefined, call).from(headers)
+    const message = new Message(keyText(key!), method, args, mark, bytesOfCopied(bytes!.length), undefined, call).from(
+      headers,
+    )
     if (isNested) this.guard.noteNested(message)
     this.take(message)
   }

@@ -103,3 +103,13 @@ test('an application that uses msgpackr has all types of extensions for itself',
   const values = [new Map([[1, 2]]), new Float32Array(2), new Error('x'), { text: 'own' }]
   expect(backOf(withStoredMaps([...values.slice(0, 3), new Own()]))).toStrictEqual(values)
 })
+
+test('a value that is cut short is refused, whatever follows it in the window', () => {
+  const value = { text: 'x'.repeat(40), bytes: Uint8Array.of(1, 2, 3), numbers: [1.5, 2 ** 40] }
+  const bytes = CODECS.msgpack.encode(value)
+  const region = Region.allocate(bytes.length + 64)
+  region.put(8, bytes)
+  expect(CODECS.msgpack.decode(region, 8, bytes.length)).toEqual(value)
+  for (let length = 0; length < bytes.length; length++)
+    expect(() => CODECS.msgpack.decode(region, 8, length), `${length} bytes`).toThrow()
+})

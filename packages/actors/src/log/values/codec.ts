@@ -1,7 +1,7 @@
 import { types } from 'node:util'
 import { type Codec, type Region, shown, WalrusError } from '@walrus-log/core'
 import { tellLoss } from './json-losses.js'
-import { pack, unpack } from './msgpack.js'
+import { pack, unpackIn } from './msgpack.js'
 
 /** A value as `put` takes it: text that is encoded in place, or bytes that are copied. */
 export type PreparedValue = string | Uint8Array
@@ -48,7 +48,7 @@ const msgpackCodec: ValueCodec = {
   name: 'msgpack',
   prepare: (value) => packValue(value, 'value'),
   encode: (value) => Uint8Array.prototype.slice.call(packValue(value, 'value')),
-  decode: (region, at, length) => unpack(region.view(at, length)),
+  decode: unpackIn,
 }
 
 /** The default value type of each codec. As with `JSON.parse`, values are not validated. */
@@ -249,5 +249,5 @@ function isMap(first: number): boolean {
 }
 
 export function decodeHeaders(region: Region, at: number, length: number): Record<string, unknown> {
-  return unpack(region.view(at, length)) as Record<string, unknown>
+  return unpackIn(region, at, length) as Record<string, unknown>
 }

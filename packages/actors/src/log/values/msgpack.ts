@@ -1,4 +1,4 @@
-import { errorsOf, fieldsOf, isError } from '@walrus-log/core'
+import { errorsOf, fieldsOf, isError, type Region } from '@walrus-log/core'
 import { bodyOf } from '../../runtime/messages/body-classes.js'
 import { builtInClass } from '../../runtime/messages/kinds.js'
 import { unpackNatively } from '../../runtime/messages/native-unpacking.js'
@@ -182,6 +182,24 @@ export function unpack(bytes: Uint8Array): unknown {
     return packr.unpack(bytes)
   } catch {
     return unpackMaps(bytes)
+  }
+}
+
+/** msgpackr makes a `DataView` for each source that it has not seen, which takes longer than unpacking a small value. */
+const sources = new WeakMap<Region, Uint8Array>()
+
+/** The same for some bytes of a region. */
+export function unpackIn(region: Region, at: number, length: number): unknown {
+  unpackNatively()
+  let source = sources.get(region)
+  if (source === undefined) {
+    source = region.view(0, region.byteLength)
+    sources.set(region, source)
+  }
+  try {
+    return packr.unpack(source, { start: at, end: at + length })
+  } catch {
+    return unpackMaps(region.view(at, length))
   }
 }
 
