@@ -5,6 +5,7 @@ import { foundIn } from './world-rule.mjs'
 const ofClients = foundIn('programs/routes')
 const ofNodes = foundIn('programs/node-routes')
 const ofCalls = foundIn('programs/append-many')
+const ofFollow = foundIn('programs/follow', 'follow: ')
 
 /** @type {import('./world-rule.mjs').WorldRule[]} */
 export const ROUTE_RULES = [
@@ -114,5 +115,25 @@ export const ROUTE_RULES = [
     'net/client-connections',
     '«this.#appends?.set(id, waiting)»',
     'undefined',
+  ]),
+  ofFollow('same process', 'a fetch waits for the answer in flight', [
+    'log/forward/forwarding-loop',
+    '«partition.askedFrom <= from»',
+    'false',
+  ]),
+  ofFollow('stopped pulling', 'batches need a reader', [
+    'log/forward/forwarding-loop',
+    '«partition.credit > 0»',
+    'true',
+  ]),
+  ofFollow('reader has started', 'a new reader drops the batches in flight', [
+    'log/forward/forwarding-loop',
+    '«partition.drops === drops»',
+    'true',
+  ]),
+  ofFollow('never answers', 'a read moves with the lease', [
+    'client/open-reads',
+    '«leader.holder !== read.node»',
+    'false',
   ]),
 ]

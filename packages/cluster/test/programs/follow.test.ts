@@ -73,6 +73,21 @@ test('batches are not fetched for a reader that has stopped pulling, and again o
   expect(calls('follow').length).toBeGreaterThan(paused)
 })
 
+test('batches that were requested before a reader has started are not used, because a rescue may lie between', async () => {
+  const { world, client, topic, elsewhere, calls, done } = await scene()
+  const values = follow(topic)
+  await world.pass(500)
+  await done(client.read(topic, 0))
+  await done(append(elsewhere, 'in flight'))
+  await world.pass(50)
+  expect(calls('read')).toHaveLength(1)
+  await done(append(elsewhere, 'kept'))
+  await world.pass(50)
+  expect([values, calls('read').length]).toEqual([['in flight', 'kept'], 1])
+  await done(topic.read({ from: 1 }).next())
+  expect(calls('read')).toHaveLength(2)
+})
+
 test('a client uses ends and read at a node of an earlier release, and tries follow again later', async () => {
   let isOld = true
   const rename = (name: string): string => (isOld && name === 'follow' ? 'unknown' : name)

@@ -326,11 +326,11 @@ export class ForwardingLoop {
       try {
         const wantsBatches = partition.credit > 0 && this.#options.destination.follow !== undefined
         // This process's own appends move the high watermark too, and their batches are still to come.
-        const ends = await (wantsBatches
+        const answer = await (wantsBatches
           ? this.#followFrom(partition, from)
           : this.#ends(partition, shared.durableOffset))
-        from = Math.max(from, ends.next)
-        this.#moveEnds(partition, ends)
+        from = Math.max(from, answer.next)
+        this.#moveEnds(partition, answer)
         hasFailed = false
       } catch (error) {
         if (isDenial(error)) {
