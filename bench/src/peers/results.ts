@@ -27,6 +27,8 @@ export interface Results {
 
 export interface StartResults {
   machine: Machine
+  /** The system's load average over the minute before the run. */
+  load: number
   /** By title, the empty process first. */
   programs: Record<string, Starts>
 }

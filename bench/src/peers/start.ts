@@ -1,3 +1,4 @@
+import { loadavg } from 'node:os'
 import { join } from 'node:path'
 import { UsageError } from '../arguments.js'
 import { makeRunDirectory, removeTree } from '../disk.js'
@@ -52,6 +53,7 @@ export async function compareStarts(words: readonly string[], progress: (line: s
   for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, () => process.exit(1))
   const start: StartResults = {
     machine: describeMachine(directory),
+    load: loadavg()[0],
     programs: await measureStarts(programs, directory, rounds),
   }
   if (others !== undefined) writeText(out!, { ...others, start })

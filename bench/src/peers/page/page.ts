@@ -102,7 +102,7 @@ function plotSection(results: Results, workload: Workload, charts: readonly Char
   ].join('\n\n')
 }
 
-export function startSection({ machine, programs }: StartResults): string {
+export function startSection({ machine, load, programs }: StartResults): string {
   const empty = programs[EMPTY]
   const overEmpty = (values: number[], baselines: number[]): string =>
     formatRatio(median(values.map((value, round) => value / baselines[round])))
@@ -119,6 +119,7 @@ export function startSection({ machine, programs }: StartResults): string {
 exit. The log starts two threads, so that the application never waits for the disk; better-sqlite3 writes on the calling thread.`,
     table(['process', 'ms', 'over an empty process', 'peak memory, MiB', 'over an empty process'], rows),
     `Medians over ${empty.ms.length} rounds of \`npm run bench:peers -- start --out docs/internals\`.\n${machineWords(machine)}`,
+    `The load average before the run was ${load.toFixed(1)}. The log's threads start in parallel only if cores are free.`,
   ])
 }
 
