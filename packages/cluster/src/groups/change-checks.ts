@@ -10,7 +10,8 @@ import {
   WalrusError,
 } from '@walrus-log/core'
 import type { Catalog } from '../metadata/catalog.js'
-import { GET_GROUP, isOwnTopic } from '../security/rights.js'
+import { isOwnTopic } from '../metadata/own-topics.js'
+import { GET_GROUP } from '../security/rights.js'
 
 /** Throws `INVALID_ARGUMENT` for a name that no client may use for a group. */
 export function checkGroupName(group: string): void {

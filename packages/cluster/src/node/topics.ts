@@ -32,7 +32,7 @@ import {
   topicKey,
   trimmedKey,
 } from '../metadata/catalog.js'
-import { FORMER_CURSORS_TOPIC, isOwnTopic } from '../security/rights.js'
+import { FORMER_CURSORS_TOPIC, isOwnTopic } from '../metadata/own-topics.js'
 
 export const CURSORS_PARTITION = partitionKey(CURSOR_TOPIC, 0)
 export { FORMER_CURSORS_TOPIC, isOwnTopic }

@@ -2,7 +2,7 @@
 // without the copies would lose state that it had, and a rescue may need that.
 
 import type { TopicConfig } from '@walrus-log/core'
-import { isOwnTopic } from '../security/rights.js'
+import { isOwnTopic } from '../metadata/own-topics.js'
 
 /** A journal's copy is its snapshot. With an object store, its replicas also drop what only the store keeps, which cannot be taken back. */
 export const isCopiedForward = ({ name, owner }: TopicConfig, hasStore: boolean): boolean =>

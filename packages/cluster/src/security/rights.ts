@@ -1,15 +1,8 @@
 // What a token's rights permit, and the refusal that names a missing one. Pure.
 
-import {
-  CURSOR_TOPIC,
-  checkName,
-  isWalrusError,
-  SCHEDULE_TOPIC,
-  shown,
-  type TopicOwner,
-  WalrusError,
-} from '@walrus-log/core'
+import { checkName, isWalrusError, shown, type TopicOwner, WalrusError } from '@walrus-log/core'
 import { partitionOf } from '../metadata/catalog.js'
+import { isOwnTopic } from '../metadata/own-topics.js'
 import { ANONYMOUS, type Caller, type Rights, type TokenCaller } from './access.js'
 
 export const NO_RIGHTS: Rights = { produce: [], consume: [], admin: [], group: [], monitor: false, operate: false }
@@ -28,13 +21,6 @@ export const GET_GROUP = '__get'
 /** The group that assigns the partitions of a kind of entities. */
 const ENTITIES_GROUP = 'entities'
 const ENTITY_SUFFIXES = { events: '', states: '.states', answers: '.answers', inbox: '.inbox' } as const
-
-/** Where earlier versions kept the cursors of `GET`. */
-export const FORMER_CURSORS_TOPIC = '__shared_cursors'
-
-/** Whether the cluster itself keeps something in it, and clients have no business there. */
-export const isOwnTopic = (topic: string): boolean =>
-  topic === FORMER_CURSORS_TOPIC || topic === CURSOR_TOPIC || topic === SCHEDULE_TOPIC
 
 /** A partition `trips~1/0` counts as `trips`. */
 export const topicOfPartition = (key: string): string => partitionOf(key).topic
