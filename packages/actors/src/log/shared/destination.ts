@@ -142,7 +142,7 @@ export interface Destination {
   read(partition: DistantPartition, offset: number, bytesMax: number, end: number): Promise<Uint8Array | undefined>
   /** As of now; with `beyond`, once there is a record at that offset, or after a while. */
   ends(partition: DistantPartition, beyond?: number): Promise<PartitionEnds>
-  /** Waits as `ends` does for a record at `offset`. The answer may include the new batches, if they fit into `bytesMax`. */
+  /** @internal Waits as `ends` does for a record at `offset`. The answer may include the new batches, if they fit into `bytesMax`. */
   follow?(partition: DistantPartition, offset: number, bytesMax: number): Promise<FollowedEnds>
   /**
    * Keeps the member in its group from now on, until `leave`. Resolves when it has other shares than those that it names; to undefined when
