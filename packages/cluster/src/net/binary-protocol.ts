@@ -159,7 +159,8 @@ export function decodedBytes(body: Buffer | 'refused'): number {
  * Cuts a socket's chunks into frames, and leaves no large buffer to the garbage collector. A body of `OWN_BYTES_MIN` or more shares its
  * memory with no other, and ends aligned, so its last user can give its batches to `freeBytes`. A smaller body may be a view of its chunk.
  *
- * Invariant: a chunk is freed only if no body is a view of it.
+ * Invariants: a chunk is freed only if no body is a view of it. A chunk that is used up is not looked at again, because freeing its last
+ * body may empty it.
  */
 export class LongFrames extends FrameReader {
   /** The chunk that is being cut, while no body is a view of it. */
@@ -182,11 +183,10 @@ export class LongFrames extends FrameReader {
       if (body.length >= OWN_BYTES_MIN) body = unshared(body)
       if (body.buffer === this.#unviewed?.buffer) this.#unviewed = undefined
     }
-    const chunk = this.#unviewed
-    if (chunk !== undefined && this.isChunkUsed) {
-      this.#unviewed = undefined
+    if (this.isChunkUsed) {
       super.add(NO_CHUNK)
-      freeOwnBytes(chunk)
+      if (this.#unviewed !== undefined) freeOwnBytes(this.#unviewed)
+      this.#unviewed = undefined
     }
     return body
   }

@@ -2,7 +2,7 @@ import { randomBytes } from 'node:crypto'
 import { PassThrough, Writable } from 'node:stream'
 import { freeBytes } from '@walrus-log/core'
 import { expect, test } from 'vitest'
-import { encodeMessage, MessageReader, writeMessage, writeShortly } from '#cluster/net/binary-protocol.js'
+import { encodeMessage, LongFrames, MessageReader, writeMessage, writeShortly } from '#cluster/net/binary-protocol.js'
 import type { Fed, Feed, ReplicaMessage } from '#cluster/replication/messages.js'
 
 const CHUNK_BYTES = 64 * 1024
@@ -91,6 +91,18 @@ test('batches that fill the end of a chunk are freed without the small message b
   freeBytes(large)
   expect(large).toHaveLength(0)
   expect(loads[0].equals(small)).toBe(true)
+})
+
+test('a body that has its chunk to itself may be freed before the next one is asked for', () => {
+  const frames = new LongFrames()
+  for (let round = 0; round < 3; round++) {
+    frames.add(chunksOf(shortly({ ...FEED, batches: Buffer.alloc(20_000, round) }))[0])
+    const body = frames.next() as Buffer
+    expect(body?.at(-1)).toBe(round)
+    freeBytes(body)
+    expect(body).toHaveLength(0)
+    expect(frames.next()).toBeUndefined()
+  }
 })
 
 test.each([100, 300_000])('a flipped bit is noticed, except in batches that are fed: %i bytes', (bytes) => {
