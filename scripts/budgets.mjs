@@ -5,15 +5,21 @@ import { BUDGETS, costsOf, overBudget } from './hot-path-budgets.mjs'
 import { readOptions } from './options.mjs'
 import { prepare, root } from './prepare.mjs'
 
+const names = Object.keys(BUDGETS)
 const { values, positionals } = readOptions(
   'Counts what one operation costs, such as function calls, allocated bytes and promises, and compares that with the budgets.',
   { earlier: { type: 'string', help: 'a commit to count instead of this build' } },
-  `the names of workloads (${Object.keys(BUDGETS).join(', ')}); all if left out`,
+  `the names of workloads (${names.join(', ')}); all if left out`,
 )
+const unknown = positionals.find((name) => !names.includes(name))
+if (unknown !== undefined) {
+  process.stderr.write(`No workload is named ${unknown}; choose from ${names.join(', ')}\n`)
+  process.exit(2)
+}
 if (values.earlier === undefined) await prepare()
 const build = values.earlier === undefined ? root : buildEarlier(values.earlier)
 
-for (const name of positionals.length > 0 ? positionals : Object.keys(BUDGETS)) {
+for (const name of positionals.length > 0 ? positionals : names) {
   const costs = await costsOf(build, name)
   const over = overBudget(name, costs)
   const cells = Object.entries(costs).map(([quantity, cost]) =>
