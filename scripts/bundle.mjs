@@ -116,6 +116,14 @@ const withoutAddedNames = (code) =>
   )
 
 /**
+ * msgpackr reads strings of more than 64 bytes with a `TextDecoder`, which by default drops a leading byte order mark.
+ *
+ * @param {string} code
+ */
+const keepingByteOrderMarks = (code) =>
+  code.replaceAll('new TextDecoder()', 'new TextDecoder("utf-8", { ignoreBOM: true })')
+
+/**
  * @param {string} folder
  * @param {import('rolldown').RolldownOutput['output']} output
  */
@@ -143,7 +151,7 @@ async function bundleLibrary(rolldown, packages, { source, file, library }) {
   const made = await rolldown({ input: join(packages, source), platform: 'node', resolve, logLevel: 'warn' })
   const license = readFileSync(join(packages, 'actors/node_modules', library, 'LICENSE'), 'utf8')
   const { output } = await made.generate({ ...FORMAT, codeSplitting: false, banner: `/*! ${library}\n${license}*/` })
-  publish(join(packages, file), escaped(withoutAddedNames(output[0].code)))
+  publish(join(packages, file), escaped(keepingByteOrderMarks(withoutAddedNames(output[0].code))))
   await made.close()
 }
 

@@ -113,3 +113,10 @@ test('a value that is cut short is refused, whatever follows it in the window', 
   for (let length = 0; length < bytes.length; length++)
     expect(() => CODECS.msgpack.decode(region, 8, length), `${length} bytes`).toThrow()
 })
+
+test('a string keeps its leading byte order mark, whatever its length', () => {
+  for (const length of [0, 20, 61, 62, 1000, 70_000]) {
+    const text = `\ufeff${'x'.repeat(length)}`
+    expect(backOf({ [text]: text }), `${length} characters`).toEqual({ [text]: text })
+  }
+})
