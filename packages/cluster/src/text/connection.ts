@@ -380,7 +380,7 @@ export class TextServerConnection {
 }
 
 function asUtf8(payload: Uint8Array): Uint8Array {
-  return isUtf8(payload) ? payload : Buffer.from(new TextDecoder().decode(payload))
+  return isUtf8(payload) ? payload : Buffer.from(Buffer.from(payload).toString())
 }
 
 /** Clients were promised this order. */

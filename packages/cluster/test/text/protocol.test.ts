@@ -1,4 +1,4 @@
-import { describe, expect, it } from 'vitest'
+import { describe, expect, it, vi } from 'vitest'
 import { frame, serve } from '../support/text-connection.js'
 
 describe('the text protocol', () => {
@@ -80,6 +80,13 @@ describe('the text protocol', () => {
   ])('%s', async (_, request, payload) => {
     const { connect } = await serve()
     expect(await connect().ask('REGISTER t', request, 'GET t')).toEqual(['OK', 'OK', `OK ${payload}`])
+  })
+
+  it('replaces only the invalid bytes of a record that is not UTF-8', async () => {
+    const { connect, door } = await serve()
+    const payload = Buffer.from('efbbbf61ff62', 'hex')
+    vi.spyOn(door, 'get').mockResolvedValue(payload)
+    expect(await connect().ask('GET t')).toEqual(['OK \ufeffa\ufffdb'])
   })
 
   it('takes a request of 65,536 bytes, and passes over the body of a longer one', async () => {
