@@ -188,19 +188,32 @@ export function unpack(bytes: Uint8Array): unknown {
 /** msgpackr makes a `DataView` for each source that it has not seen, which takes longer than unpacking a small value. */
 const sources = new WeakMap<Region, Uint8Array>()
 
+/** msgpackr uses its cache of keys, and its fast way to read short strings, only for a value that ends this early in its source. */
+const small = new Uint8Array(180)
+
 /** The same for some bytes of a region. */
 export function unpackIn(region: Region, at: number, length: number): unknown {
   unpackNatively()
+  const { u8 } = region
+  try {
+    if (length >= small.length || !isMapOrShortArray(u8[at]))
+      return packr.unpack(sourceOf(region), { start: at, end: at + length })
+    for (let index = 0; index < length; index++) small[index] = u8[at + index]
+    return packr.unpack(small, length)
+  } catch {
+    return unpackMaps(region.view(at, length))
+  }
+}
+
+const isMapOrShortArray = (first: number): boolean => first === 0xde || (first >= 0x80 && first < 0xa0)
+
+function sourceOf(region: Region): Uint8Array {
   let source = sources.get(region)
   if (source === undefined) {
     source = region.view(0, region.byteLength)
     sources.set(region, source)
   }
-  try {
-    return packr.unpack(source, { start: at, end: at + length })
-  } catch {
-    return unpackMaps(region.view(at, length))
-  }
+  return source
 }
 
 /** Of a producer that took each `Map`: with an object for every map but those that have keys which no object can have. */

@@ -1,0 +1,27 @@
+import { Region } from '@walrus-log/core'
+import { expect, test } from 'vitest'
+import { CODECS } from '#actors/log/values/codec.js'
+
+const { encode, decode } = CODECS.msgpack
+
+test('values of any size share no memory with their window or with each other', () => {
+  const region = Region.allocate(2048)
+  const values = Array.from({ length: 250 }, (_, size) => ({ bytes: new Uint8Array(size).fill(size), name: 'é' }))
+  const decoded = values.map((value) => {
+    const bytes = encode(value)
+    region.put(1001, bytes)
+    return decode(region, 1001, bytes.length)
+  })
+  expect(decoded).toEqual(values)
+})
+
+test.each([10, 300])('a value that is cut short is refused after the whole one was read: %i characters', (size) => {
+  const value = { text: 'x'.repeat(size), number: 1.5 }
+  const bytes = encode(value)
+  const region = Region.allocate(bytes.length + 8)
+  region.put(8, bytes)
+  for (let length = 0; length < bytes.length; length++) {
+    expect(decode(region, 8, bytes.length)).toEqual(value)
+    expect(() => decode(region, 8, length), `${length} bytes`).toThrow()
+  }
+})
