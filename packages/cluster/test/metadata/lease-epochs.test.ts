@@ -25,7 +25,13 @@ async function epochOffsetsAfterLease(generation: number): Promise<number[]> {
     undefined as never,
     { catalog, metadata: { registers, change } } as never,
   )
-  await traffic.propose('trips/0', { ...lease, number: 2, generation, first: 50 })
+  const next = { ...lease, number: 2, generation, first: 50 }
+  if (generation !== lease.generation) {
+    await traffic.propose('trips/0', next)
+    expect(catalog.chains.get('trips/0')).toHaveLength(1)
+    await change({ set: [[nodeKey(1), { generation }]] })
+  }
+  await traffic.propose('trips/0', next)
   expect(catalog.chains.get('trips/0')).toHaveLength(2)
   return catalog.historyOf('trips/0').map(({ offset }) => offset)
 }
@@ -34,6 +40,6 @@ test('a leader that continues its own log begins no epoch', async () => {
   expect(await epochOffsetsAfterLease(1)).toEqual([0])
 })
 
-test('a restarted leader begins an epoch, even if its failover is faster than its registration', async () => {
+test('a restarted leader takes no lease before it has registered, and then begins an epoch', async () => {
   expect(await epochOffsetsAfterLease(2)).toEqual([0, 50])
 })
