@@ -1,10 +1,14 @@
-// Prints `N passed, N failed` for the last runs of both tiers. The first argument is the number of checks that failed beside the
-// tests, the second the tiers' exit code: a red run never prints `0 failed`.
+// Names the tests that failed in the last runs of both tiers, and prints `N passed, N failed`. The first argument is the number of checks
+// that failed beside the tests, the second the tiers' exit code: a red run never prints `0 failed`.
 
 import { existsSync } from 'node:fs'
 import { readJson, resultsFileOf } from './prepare.mjs'
 
 const [checksFailed = '0', testStatus = '0'] = process.argv.slice(2)
+
+function report(name, message = '') {
+  process.stdout.write(`FAIL ${name}\n${message.split('\n').slice(0, 6).join('\n')}\n`)
+}
 
 let passed = 0
 let failed = 0
@@ -14,7 +18,13 @@ for (const resultsFile of ['quick', 'full'].map(resultsFileOf).filter(existsSync
   failed += results.numFailedTests
   // A file that could not be loaded has no tests to count, and is a failure all the same.
   for (const file of results.testResults) {
-    if (file.status === 'failed' && file.assertionResults.length === 0) failed++
+    if (file.status === 'failed' && file.assertionResults.length === 0) {
+      failed++
+      report(file.name, file.message)
+    }
+    for (const { status, fullName, failureMessages } of file.assertionResults) {
+      if (status === 'failed') report(`${file.name} > ${fullName}`, failureMessages[0])
+    }
   }
 }
 if (testStatus !== '0' && failed === 0) failed = 1
