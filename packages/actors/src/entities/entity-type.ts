@@ -5,6 +5,7 @@ import { journaledOptionsOf } from '../journal/define-journaled-actor.js'
 import type { AnyOptions } from '../journal/journaled-options.js'
 import { recordTooLargeError } from '../log/shared/errors.js'
 import { CODECS } from '../log/values/codec.js'
+import { shortText } from '../log/values/short-text.js'
 import { withStoredMaps } from '../log/values/stored-map.js'
 import type { ChildrenStrategy } from '../runtime/kernel/definition.js'
 import { emitWarning } from '../runtime/threads/thread-warnings.js'
@@ -64,7 +65,7 @@ export function encodeInPool(value: unknown, bytesBeside: number): Uint8Array {
 /** Twice as fast as making a `Buffer` for each key. A leading byte order mark is part of the key. */
 const decoder = new TextDecoder('utf-8', { ignoreBOM: true })
 
-export const keyText = (bytes: Uint8Array): string => decoder.decode(bytes)
+export const keyText = (bytes: Uint8Array): string => shortText(bytes, 0, bytes.length) ?? decoder.decode(bytes)
 
 export const WARNING_CODE = 'WALRUS_ENTITIES'
 

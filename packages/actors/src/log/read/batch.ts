@@ -26,6 +26,7 @@ import {
 } from '@walrus-log/core'
 import { KEPT_CONTENT, type WindowContent } from '../pool/window-content.js'
 import { decodeHeaders, type ValueCodec } from '../values/codec.js'
+import { shortText } from '../values/short-text.js'
 
 // What is done for each record is written to be short. A reader's first hundred thousand records come before V8 has compiled
 // its loop, and once it has, it puts into the loop what fits there, and makes no object for a record that is not kept. So
@@ -150,9 +151,11 @@ export class LogRecord<Value = unknown> {
    * @internal
    */
   get keyId(): string | undefined {
-    const { i32, bytes } = this.#batch.region
+    const { i32, u8, bytes } = this.#batch.region
     const length = i32[(this.#at >>> 2) + 1]
-    return length === -1 ? undefined : bytes.toString('latin1', this.#at + 16, this.#at + 16 + length)
+    if (length === -1) return undefined
+    const at = this.#at + 16
+    return shortText(u8, at, length) ?? bytes.toString('latin1', at, at + length)
   }
 
   /**

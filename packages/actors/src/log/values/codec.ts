@@ -2,6 +2,7 @@ import { types } from 'node:util'
 import { type Codec, type Region, shown, WalrusError } from '@walrus-log/core'
 import { tellLoss } from './json-losses.js'
 import { pack, unpackIn } from './msgpack.js'
+import { shortText } from './short-text.js'
 
 /** A value as `put` takes it: text that is encoded in place, or bytes that are copied. */
 export type PreparedValue = string | Uint8Array
@@ -30,18 +31,21 @@ const bytesCodec: ValueCodec = {
   decode: (region, at, length) => region.view(at, length),
 }
 
+const textIn = (region: Region, at: number, length: number): string =>
+  shortText(region.u8, at, length) ?? region.bytes.toString('utf8', at, at + length)
+
 const utf8Codec: ValueCodec = {
   name: 'utf8',
   prepare: requireString,
   encode: (value, topic) => Buffer.from(requireString(value, topic), 'utf8'),
-  decode: (region, at, length) => region.bytes.toString('utf8', at, at + length),
+  decode: textIn,
 }
 
 const jsonCodec: ValueCodec = {
   name: 'json',
   prepare: stringify,
   encode: (value, topic) => Buffer.from(stringify(value, topic), 'utf8'),
-  decode: (region, at, length) => JSON.parse(region.bytes.toString('utf8', at, at + length)),
+  decode: (region, at, length) => JSON.parse(textIn(region, at, length)),
 }
 
 const msgpackCodec: ValueCodec = {
