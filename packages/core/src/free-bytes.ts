@@ -1,20 +1,13 @@
-/** What a socket reads at once. Anything shorter may share its memory with other values, unless it is marked as unshared. */
+/** What a socket reads at once. Anything shorter may share its memory with other values. */
 const BYTES_MIN = 64 * 1024
 /** Where memory is known not to be shared. Fewer bytes cost the garbage collector less than this does. */
-export const OWN_BYTES_MIN = 8 * 1024
+const OWN_BYTES_MIN = 8 * 1024
 /** The head of a message may stand before the bytes. */
 const HEAD_BYTES_MAX = 4096
 
 let nowhere: InstanceType<typeof MessageChannel>['port1'] | undefined
 /** Memory that the system still reads. */
 const held = new WeakMap<ArrayBufferLike, { holds: number; isFreed: boolean }>()
-/** Memory that has one message and nothing else. */
-const unshared = new WeakSet<ArrayBufferLike>()
-
-/** Lets `freeBytes` free this memory from `OWN_BYTES_MIN` on. The caller knows that it has one message and nothing else. */
-export function markUnshared({ buffer }: Uint8Array): void {
-  unshared.add(buffer)
-}
 
 /**
  * Until the returned function is called, `freeBytes` leaves this memory alone; it is made up for then. For bytes that a
@@ -37,9 +30,8 @@ export function holdBytes({ buffer }: Uint8Array): () => void {
  * thread with a small heap a full collection, and be new pages.
  */
 export function freeBytes(bytes: unknown): void {
-  if (!(bytes instanceof Uint8Array) || bytes.length < OWN_BYTES_MIN) return
+  if (!(bytes instanceof Uint8Array) || bytes.length < BYTES_MIN) return
   const { buffer, byteOffset, length } = bytes
-  if (length < BYTES_MIN && !unshared.has(buffer)) return
   if (!(buffer instanceof ArrayBuffer) || byteOffset > HEAD_BYTES_MAX || byteOffset + length < buffer.byteLength) return
   free(buffer)
 }

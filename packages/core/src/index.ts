@@ -154,7 +154,7 @@ export {
   watermarkKeyAt,
   watermarkPlaces,
 } from './format/watermarks-file.js'
-export { freeBytes, freeOwnBytes, holdBytes, markUnshared, OWN_BYTES_MIN } from './free-bytes.js'
+export { freeBytes, freeOwnBytes, holdBytes } from './free-bytes.js'
 export { inOrder } from './in-order.js'
 export { errorsOf, fieldsOf, isError, tagOf } from './is-error.js'
 export { keyText, toBase64, toJson, toUtf8 } from './json-text.js'

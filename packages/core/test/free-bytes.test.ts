@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { freeBytes, freeOwnBytes, holdBytes, markUnshared } from '#core/free-bytes.js'
+import { freeBytes, freeOwnBytes, holdBytes } from '#core/free-bytes.js'
 
 const many = (): Uint8Array => new Uint8Array(100_000)
 
@@ -28,14 +28,4 @@ test('fewer bytes are freed where they are all of their memory, and nobody else 
   expect(bytes).toHaveLength(10_000)
   freeOwnBytes(bytes)
   expect(bytes).toHaveLength(0)
-})
-
-test('memory that is marked as unshared is freed by the bytes that fill it to its end', () => {
-  const message = new Uint8Array(10_000)
-  markUnshared(message)
-  freeBytes(message.subarray(0, 9000))
-  freeBytes(message.subarray(9000))
-  expect(message).toHaveLength(10_000)
-  freeBytes(message.subarray(100))
-  expect(message).toHaveLength(0)
 })

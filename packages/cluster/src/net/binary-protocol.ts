@@ -3,9 +3,9 @@
 
 import type { Writable } from 'node:stream'
 import { crc32 } from 'node:zlib'
-import { assert, CLUSTER_BATCH_BYTES_MAX, freeOwnBytes, holdBytes, markUnshared, OWN_BYTES_MIN } from '@walrus-log/core'
+import { assert, CLUSTER_BATCH_BYTES_MAX, freeOwnBytes, holdBytes } from '@walrus-log/core'
 import { Packr } from '../packr.js'
-import { allocateBody, END_ALIGNMENT, FrameReader } from './frame-reader.js'
+import { FrameReader } from './frame-reader.js'
 import type { NodeMessage } from './messages.js'
 import { fromShort, SHORT, shortHeadEnd, shortHeadOf } from './short-messages.js'
 import { notAMessage, TOO_LARGE_TO_UNPACK, UNPACKED_BYTES_MAX, unpackedBytes } from './unpacked-size.js'
@@ -155,16 +155,9 @@ export function decodedBytes(body: Buffer | 'refused'): number {
   return body[4] === SHORT ? 0 : unpackedBytes(body, 4)
 }
 
-/**
- * Cuts a socket's chunks into frames, and leaves no large buffer to the garbage collector. A body of `OWN_BYTES_MIN` or more shares its
- * memory with no other, and ends aligned, so its last user can give its batches to `freeBytes`. A smaller body may be a view of its chunk.
- *
- * Invariants: a chunk is freed only if no body is a view of it. A chunk that is used up is not looked at again, because freeing its last
- * body may empty it.
- */
+/** Cuts a socket's chunks into frames, and frees each chunk that has nothing but a part of a long frame. */
 export class LongFrames extends FrameReader {
-  /** The chunk that is being cut, while no body is a view of it. */
-  #unviewed: Buffer | undefined
+  #whole: Buffer | undefined
 
   /** The first frame is a greeting, and may have a lower limit. */
   constructor(firstBytesMax = FRAME_BYTES_MAX) {
@@ -173,33 +166,20 @@ export class LongFrames extends FrameReader {
 
   override add(chunk: Buffer): void {
     super.add(chunk)
-    this.#unviewed = chunk
+    this.#whole = chunk
   }
 
   override next(): Buffer | 'refused' | undefined {
-    let body = super.next()
-    if (body !== undefined && body !== 'refused') {
-      this.bytesMax = FRAME_BYTES_MAX
-      if (body.length >= OWN_BYTES_MIN) body = unshared(body)
-      if (body.buffer === this.#unviewed?.buffer) this.#unviewed = undefined
-    }
-    if (this.isChunkUsed) {
-      super.add(NO_CHUNK)
-      if (this.#unviewed !== undefined) freeOwnBytes(this.#unviewed)
-      this.#unviewed = undefined
-    }
+    const body = super.next()
+    if (body instanceof Buffer) this.bytesMax = FRAME_BYTES_MAX
+    const whole = this.#whole
+    this.#whole = undefined
+    if (whole === undefined || !this.isChunkUsed || (body instanceof Buffer && body.buffer === whole.buffer))
+      return body
+    super.add(NO_CHUNK)
+    freeOwnBytes(whole)
     return body
   }
-}
-
-/** The body itself if its memory has no room for another frame and ends aligned, and otherwise a copy. */
-function unshared(body: Buffer): Buffer {
-  const { byteLength } = body.buffer
-  const isAlone = body.byteOffset < HEADER_BYTES && body.byteOffset + body.length === byteLength
-  const own = isAlone && byteLength % END_ALIGNMENT === 0 ? body : allocateBody(body.length)
-  if (own !== body) own.set(body)
-  markUnshared(own)
-  return own
 }
 
 const NO_CHUNK = Buffer.alloc(0)

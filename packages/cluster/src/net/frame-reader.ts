@@ -7,7 +7,7 @@ export const REQUEST_BYTES_MAX = 65_536
 
 const EMPTY = Buffer.alloc(0)
 /** A body that is put together ends at a multiple of this, so that batches which stand last in it are used where they are. */
-export const END_ALIGNMENT = 8
+const END_ALIGNMENT = 8
 
 export function frameOf(text: string, payload: Uint8Array = EMPTY): Buffer {
   const textBytes = Buffer.byteLength(text)
@@ -16,12 +16,6 @@ export function frameOf(text: string, payload: Uint8Array = EMPTY): Buffer {
   frame.write(text, LENGTH_BYTES)
   frame.set(payload, LENGTH_BYTES + textBytes)
   return frame
-}
-
-/** Memory of its own for a body, which ends aligned. */
-export function allocateBody(length: number): Buffer {
-  const gap = -length & (END_ALIGNMENT - 1)
-  return Buffer.allocUnsafeSlow(gap + length).subarray(gap)
 }
 
 /**
@@ -87,7 +81,8 @@ export class FrameReader {
       this.#beginFrame()
       return chunk.subarray(start, start + length)
     }
-    this.#body ??= allocateBody(length)
+    const gap = -length & (END_ALIGNMENT - 1)
+    this.#body ??= Buffer.allocUnsafeSlow(gap + length).subarray(gap)
     const body = this.#body
     const copied = chunk.copy(body, this.#bodyBytes, start)
     this.#position += copied

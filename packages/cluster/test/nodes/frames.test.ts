@@ -2,7 +2,7 @@ import { randomBytes } from 'node:crypto'
 import { PassThrough, Writable } from 'node:stream'
 import { freeBytes } from '@walrus-log/core'
 import { expect, test } from 'vitest'
-import { encodeMessage, LongFrames, MessageReader, writeMessage, writeShortly } from '#cluster/net/binary-protocol.js'
+import { encodeMessage, MessageReader, writeMessage, writeShortly } from '#cluster/net/binary-protocol.js'
 import type { Fed, Feed, ReplicaMessage } from '#cluster/replication/messages.js'
 
 const CHUNK_BYTES = 64 * 1024
@@ -19,16 +19,12 @@ function written(message: unknown): Buffer {
 }
 
 /** In chunks of their own memory, as a socket gives them. */
-function chunksOf(bytes: Buffer, chunkBytes = CHUNK_BYTES): Buffer[] {
-  const chunks: Buffer[] = []
-  for (let at = 0; at < bytes.length; at += chunkBytes)
-    chunks.push(Buffer.from(new Uint8Array(bytes.subarray(at, at + chunkBytes)).buffer))
-  return chunks
-}
-
-function received(bytes: Buffer, chunkBytes?: number): unknown[] {
+function received(bytes: Buffer): unknown[] {
   const reader = new MessageReader()
-  return chunksOf(bytes, chunkBytes).flatMap((chunk) => reader.add(chunk))
+  const messages: unknown[] = []
+  for (let at = 0; at < bytes.length; at += CHUNK_BYTES)
+    messages.push(...reader.add(Buffer.from(new Uint8Array(bytes.subarray(at, at + CHUNK_BYTES)).buffer)))
+  return messages
 }
 
 test('messages with few and with many bytes arrive as they were written, one behind the other', () => {
@@ -41,7 +37,7 @@ test('messages with few and with many bytes arrive as they were written, one beh
 })
 
 test('a chunk is freed when it has only a part of a long frame, and stays when a message lies in it', () => {
-  const calls = [100_000, 5000].map((bytes) => callOf(randomBytes(bytes)))
+  const calls = [100_000, 20_000].map((bytes) => callOf(randomBytes(bytes)))
   const [long, short] = calls.map(written)
   const [begin, end] = [long.subarray(0, CHUNK_BYTES), long.subarray(CHUNK_BYTES)]
   const chunks = [begin, end, short, begin, Buffer.concat([end, short])].map((bytes) =>
@@ -52,57 +48,6 @@ test('a chunk is freed when it has only a part of a long frame, and stays when a
   expect(chunks.map(({ length }) => length === 0)).toEqual([true, true, false, true, false])
   const textOf = (message: unknown): string => encodeMessage(message).toString('base64')
   expect(arrived.map(textOf)).toEqual([...calls, ...calls].map(textOf))
-})
-
-const batchesOf = (arrived: unknown): Uint8Array => (arrived as { message: Feed }).message.batches!
-
-test.each([8192, 20_000, 60_000, 300_000])('%i bytes of batches leave nothing to the garbage collector', (bytes) => {
-  const load = randomBytes(bytes)
-  // In msgpack, they are not aligned in their frame.
-  for (const frame of [shortly({ ...FEED, batches: load }), written(feedOf(load))]) {
-    const chunks = chunksOf(frame)
-    const reader = new MessageReader()
-    const batches = batchesOf(chunks.flatMap((chunk) => reader.add(chunk))[0])
-    expect(batches.byteOffset % 8).toBe(0)
-    expect(load.equals(batches)).toBe(true)
-    freeBytes(batches)
-    expect([batches, ...chunks].map(({ length }) => length).filter(Boolean)).toEqual([])
-  }
-})
-
-test.each([1000, 9000, 16_384, 40_001, CHUNK_BYTES])(
-  'freeing the batches of one message leaves all others whole, in chunks of %i bytes',
-  (chunkBytes) => {
-    const sizes = [8, 4000, 8192, 20_000, 64_000, 70_000]
-    const loads = sizes.flatMap((first) => sizes.flatMap((second) => [randomBytes(first), randomBytes(second)]))
-    const frames = Buffer.concat(loads.map((batches) => shortly({ ...FEED, batches })))
-    for (const freedParity of [0, 1]) {
-      const all = received(frames, chunkBytes).map(batchesOf)
-      for (let index = freedParity; index < all.length; index += 2) freeBytes(all[index])
-      const isWhole = loads.map((load, index) => load.equals(all[index]))
-      expect(isWhole).toEqual(loads.map(({ length }, index) => index % 2 !== freedParity || length < 8192))
-    }
-  },
-)
-
-test('batches that fill the end of a chunk are freed without the small message before them', () => {
-  const loads = [randomBytes(8), randomBytes(20_000)]
-  const [small, large] = received(Buffer.concat(loads.map((batches) => shortly({ ...FEED, batches })))).map(batchesOf)
-  freeBytes(large)
-  expect(large).toHaveLength(0)
-  expect(loads[0].equals(small)).toBe(true)
-})
-
-test('a body that has its chunk to itself may be freed before the next one is asked for', () => {
-  const frames = new LongFrames()
-  for (let round = 0; round < 3; round++) {
-    frames.add(chunksOf(shortly({ ...FEED, batches: Buffer.alloc(20_000, round) }))[0])
-    const body = frames.next() as Buffer
-    expect(body?.at(-1)).toBe(round)
-    freeBytes(body)
-    expect(body).toHaveLength(0)
-    expect(frames.next()).toBeUndefined()
-  }
 })
 
 test.each([100, 300_000])('a flipped bit is noticed, except in batches that are fed: %i bytes', (bytes) => {
