@@ -7,6 +7,7 @@ import { readOptions } from './options.mjs'
 import { prepare, root } from './prepare.mjs'
 import { RATIO_MIN, Ratios } from './release-ratios.mjs'
 
+const PLACES = ['host', 'cluster']
 const WARM_UP_ROUNDS = 2
 /** Two processes of one build can differ by a third for their whole lives. So a slow workload is measured in this many sets of processes. */
 const SETS_IF_SLOW = 3
@@ -16,10 +17,20 @@ const { values, positionals } = readOptions(
   {
     rounds: { type: 'number', default: '9', help: 'how often each build runs each workload' },
     earlier: { type: 'string', help: 'commits to compare with instead of the releases, separated by commas' },
-    place: { type: 'string', default: 'host,cluster', help: 'where the workloads run' },
+    place: { type: 'string', default: PLACES.join(), help: 'where the workloads run' },
   },
   'the names of workloads; all if left out',
 )
+/** @param {string} message */
+function refuse(message) {
+  process.stderr.write(`${message}\n`)
+  process.exit(2)
+}
+
+const places = values.place.split(',')
+if (places.some((place) => !PLACES.includes(place)))
+  refuse(`--place takes ${PLACES.join(', ')} or both, not '${values.place}'`)
+if (Number(values.rounds) === 0) refuse('--rounds must be at least 1')
 await prepare()
 const commits = values.earlier?.split(',') ?? RELEASES
 const prebuilt = process.env['WALRUS_EARLIER_BUILD']
@@ -66,13 +77,13 @@ function print(place, name, cells) {
 
 const headings = commits.map((commit) => commit.slice(0, 7))
 print('', '', headings)
-let measured = 0
-for (const place of values.place.split(',')) {
+const unmeasured = new Set(positionals)
+for (const place of places) {
   /** @type {Map<string, Ratios>} */
   const slow = new Map()
   for await (const [name, rates] of measure(place, positionals)) {
     const ratios = new Ratios().add(rates)
-    measured++
+    unmeasured.delete(name)
     print(place, name, ratios.cells)
     if (ratios.isSlow) slow.set(name, ratios)
   }
@@ -85,7 +96,5 @@ for (const place of values.place.split(',')) {
     if (ratios.isSlow) process.exitCode = 1
   }
 }
-if (measured === 0) {
-  process.stderr.write(`No workload is named ${positionals.join(' or ')}; scripts/release-workloads.mjs lists them\n`)
-  process.exitCode = 2
-}
+if (unmeasured.size > 0)
+  refuse(`No workload is named ${[...unmeasured].join(' or ')}; scripts/release-workloads.mjs lists them`)
