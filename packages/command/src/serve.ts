@@ -193,6 +193,17 @@ function openLogFile(name: string): number {
   }
 }
 
+/**
+ * A node's heaps are small and most of its memory is buffers, so V8 would run a full collection several times a second, for a tenth of the
+ * node's CPU time. This lets a heap triple between collections, which is within the range that V8 chooses from by itself. V8 reads the flag
+ * after each collection. It is set once the node is ready, because threads that start later cannot use Node's code cache.
+ */
+async function spaceOutFullCollections(): Promise<void> {
+  if (process.execArgv.some((flag) => /^--heap[-_]growing[-_]percent/.test(flag))) return
+  const { setFlagsFromString } = await import('node:v8')
+  setFlagsFromString('--heap-growing-percent=200')
+}
+
 async function run(
   options: ServeOptions,
   context: CommandContext,
@@ -227,6 +238,7 @@ async function run(
   context.stdout.line(options.logFormat === 'json' ? lineOf('info', ready, 'ready') : ready)
   const stopped = new Promise((resolve) => signal.addEventListener('abort', resolve, { once: true }))
   try {
+    await spaceOutFullCollections()
     if (!signal.aborted) await Promise.race([stopped, node.excluded])
     log('stopping: handing over leases, answering what was accepted')
   } finally {
