@@ -272,7 +272,9 @@ function valueAt(i32: Int32Array, at: number): number {
 
 function behindKey(i32: Int32Array, at: number): number {
   const word = at >>> 2
-  return at + 16 + lengthOf(i32[word + 1]) + lengthOf(i32[word + 2])
+  const keyEnd = at + 16 + lengthOf(i32[word + 1])
+  // Most records with a key have no headers.
+  return i32[word + 2] === -1 ? keyEnd : keyEnd + lengthOf(i32[word + 2])
 }
 
 /** A producer may have written any number. */
