@@ -84,6 +84,22 @@ test.each([0, 1])(
   },
 )
 
+test('a batch that is refused at once does not delay the next append on its connection', async () => {
+  const { world, programs, done } = await withPrograms()
+  // One of these names gives the frame a length at which its batch is used in the socket's chunk.
+  for (let length = 1; length <= 8; length++) {
+    const topic = await done(programs[0].open('t'.repeat(length)))
+    const fenced = topic.producer({ producerId: 'name' })
+    await done(append(fenced, 'first'))
+    const successor = topic.producer({ producerId: 'name' })
+    await world.pass(500)
+    expect(await done(append(fenced, 'y'.repeat(14_000)))).toMatchObject({ code: 'PRODUCER_FENCED' })
+    const sinceMs = world.agenda.nowMs
+    expect(await done(append(successor, 'next'))).toBeTypeOf('number')
+    expect(world.agenda.nowMs - sinceMs).toBeLessThan(500)
+  }
+})
+
 test('a program waits less than a second when the holder is killed, also if that leads the metadata', async () => {
   const { world, producer, done, holderOf, statusAt, requireWell } = await withPrograms()
   let leaders = 0
