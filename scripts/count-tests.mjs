@@ -6,6 +6,7 @@ import { readJson, resultsFileOf } from './prepare.mjs'
 
 const [checksFailed = '0', testStatus = '0'] = process.argv.slice(2)
 
+/** @param {string} name */
 function report(name, message = '') {
   process.stdout.write(`FAIL ${name}\n${message.split('\n').slice(0, 6).join('\n')}\n`)
 }
