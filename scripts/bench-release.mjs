@@ -3,7 +3,7 @@
 import { fork } from 'node:child_process'
 import { once } from 'node:events'
 import { buildEarlier, EARLIER_COMMIT, RELEASES } from './earlier-build.mjs'
-import { readOptions } from './options.mjs'
+import { readOptions, refuse } from './options.mjs'
 import { prepare, root } from './prepare.mjs'
 import { RATIO_MIN, Ratios } from './release-ratios.mjs'
 
@@ -21,12 +21,6 @@ const { values, positionals } = readOptions(
   },
   'the names of workloads; all if left out',
 )
-/** @param {string} message */
-function refuse(message) {
-  process.stderr.write(`${message}\n`)
-  process.exit(2)
-}
-
 const places = values.place.split(',')
 if (places.some((place) => !PLACES.includes(place)))
   refuse(`--place takes ${PLACES.join(', ')} or both, not '${values.place}'`)

@@ -2,7 +2,7 @@
 
 import { buildEarlier } from './earlier-build.mjs'
 import { BUDGETS, costsOf, overBudget } from './hot-path-budgets.mjs'
-import { readOptions } from './options.mjs'
+import { readOptions, refuse } from './options.mjs'
 import { prepare, root } from './prepare.mjs'
 
 const names = Object.keys(BUDGETS)
@@ -12,10 +12,7 @@ const { values, positionals } = readOptions(
   `the names of workloads (${names.join(', ')}); all if left out`,
 )
 const unknown = positionals.find((name) => !names.includes(name))
-if (unknown !== undefined) {
-  process.stderr.write(`No workload is named ${unknown}; choose from ${names.join(', ')}\n`)
-  process.exit(2)
-}
+if (unknown !== undefined) refuse(`No workload is named ${unknown}; choose from ${names.join(', ')}`)
 if (values.earlier === undefined) await prepare()
 const build = values.earlier === undefined ? root : buildEarlier(values.earlier)
 

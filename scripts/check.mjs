@@ -4,6 +4,7 @@ import { spawnSync } from 'node:child_process'
 import { readdirSync } from 'node:fs'
 import { join, relative } from 'node:path'
 import { IMPORT_RULES } from './import-rules.mjs'
+import { refuse } from './options.mjs'
 import { build, commandFile, install, packageFolders, readJson, root, runNode } from './prepare.mjs'
 
 /** @param {string[]} commandArguments */
@@ -60,9 +61,6 @@ const checks = {
 
 const [name = '', ...commandArguments] = process.argv.slice(2)
 const check = checks[name]
-if (!check) {
-  process.stderr.write(`Unknown check '${name}'; one of: ${Object.keys(checks).join(', ')}\n`)
-  process.exit(2)
-}
+if (!check) refuse(`Unknown check '${name}'; one of: ${Object.keys(checks).join(', ')}`)
 await install()
 process.exit(await check(commandArguments))

@@ -9,7 +9,7 @@ import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { configureTests, copyTree } from './copy-tree.mjs'
 import { builtFile, findMutants, nameOf, withSwitches } from './find-mutants.mjs'
-import { readOptions } from './options.mjs'
+import { readOptions, refuse } from './options.mjs'
 import { prepare, root } from './prepare.mjs'
 import { reasonOf } from './unnoticed.mjs'
 
@@ -142,10 +142,8 @@ function readResults(job) {
 /** @param {string} name */
 const shortName = (name) => name.slice(name.indexOf('test/'))
 
-if ((await run({ job: 0, number: 0, files: tests, stdio: ['ignore', 2, 2] })) !== 'passed') {
-  process.stderr.write('The tests fail without any mutant; mend that first\n')
-  process.exit(2)
-}
+if ((await run({ job: 0, number: 0, files: tests, stdio: ['ignore', 2, 2] })) !== 'passed')
+  refuse('The tests fail without any mutant; mend that first')
 for (const { name, ms } of readResults(0)) known.set(name, { ms, mattered: new Set(), noticed: 0 })
 for (const line of readFileSync(matteredFile, 'utf8').trim().split('\n')) {
   const { name, mattered } = JSON.parse(line)

@@ -9,6 +9,17 @@ import { parseArgs } from 'node:util'
  */
 
 /**
+ * Ends the script with this line and code 2.
+ *
+ * @param {string} message
+ * @returns {never}
+ */
+export function refuse(message) {
+  process.stderr.write(`${message}\n`)
+  process.exit(2)
+}
+
+/**
  * What the script was asked for. `--help` ends it with code 0, what it does not know with code 2.
  *
  * @template {Record<string, Option>} T
@@ -46,8 +57,7 @@ export function readOptions(about, options, rest) {
   } catch (error) {
     // Node's words go on with advice, in lines of their own.
     const [reason] = (error instanceof Error ? error.message : String(error)).split(/\.\s/)
-    process.stderr.write(`${reason}; --help lists the options\n`)
-    process.exit(2)
+    refuse(`${reason}; --help lists the options`)
   }
 }
 

@@ -4,7 +4,7 @@
 import { spawnSync } from 'node:child_process'
 import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { delimiter, dirname, join } from 'node:path'
-import { readOptions } from './options.mjs'
+import { readOptions, refuse } from './options.mjs'
 import { cacheDirectory, commandFile, prepare, readJson, root } from './prepare.mjs'
 
 const majorsSupported = ['20', '22', '24', '26']
@@ -21,8 +21,7 @@ const { values, positionals } = readOptions(
 const majors = values.only.split(',').map((major) => major.trim())
 for (const major of majors) {
   if (majorsSupported.includes(major)) continue
-  process.stderr.write(`Node ${major} is not one of ${majorsSupported.join(', ')}\n`)
-  process.exit(2)
+  refuse(`Node ${major} is not one of ${majorsSupported.join(', ')}`)
 }
 
 // The `node` package finds these names in an install script; asking for the platform's package needs no script.

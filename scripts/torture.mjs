@@ -7,7 +7,7 @@
 
 import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { readOptions } from './options.mjs'
+import { readOptions, refuse } from './options.mjs'
 import { commandFile, prepare, root, runNode } from './prepare.mjs'
 
 const { values } = readOptions(
@@ -68,10 +68,7 @@ const files = values.exhaustive
         .filter((name) => name.endsWith('.test.ts'))
         .map((name) => `packages/store/test/simulation/${name}`),
     ].filter((file) => file.includes(values.only))
-if (files.length === 0) {
-  process.stderr.write(`No simulation has '${values.only}' in its path\n`)
-  process.exit(2)
-}
+if (files.length === 0) refuse(`No simulation has '${values.only}' in its path`)
 process.exit(
   await runNode(commandFile('vitest'), ['run', ...files, '--reporter=default', '--disableConsoleIntercept'], {
     env: {
