@@ -1,5 +1,5 @@
 import { WalrusError } from '@walrus-log/core'
-import type { Asker } from '../runtime/kernel/asks.js'
+import { type Asker, PromiseAsker } from '../runtime/kernel/asks.js'
 import type { KernelParts } from '../runtime/kernel/parts.js'
 
 /** What has failed under a message, through no known fault of that message. It is the `field` of the error. */
@@ -52,7 +52,7 @@ export class CutOffRetries {
         if (by === 'thread') this.#threadEnds++
         resolve(this.#sendUntilDone(send, by === 'thread' ? 1 : 0, true))
       }
-      send({ resolve, reject: onFailure }, false)
+      send(new PromiseAsker(resolve, onFailure), false)
     })
   }
 

@@ -29,11 +29,21 @@ interface Guard extends Pick<StoreProgress, 'guardLoad'> {
   open(marks: CrashMarks | undefined): void
 }
 
-interface NewEvents extends NewRecords {
+/** A class for the reason that `PromiseAsker` gives. */
+class NewEvents implements NewRecords {
+  readonly key: Uint8Array
   readonly headers: EventHeaders | undefined
   readonly values: Uint8Array[]
   readonly entry: Entry
   readonly decision: Pick<Decision, 'state' | 'settle'>
+
+  constructor(entry: Entry, values: Uint8Array[], headers: EventHeaders | undefined, decision: NewEvents['decision']) {
+    this.key = entry.keyBytes
+    this.headers = headers
+    this.values = values
+    this.entry = entry
+    this.decision = decision
+  }
 }
 
 const NO_HEADERS: EventHeaders = {}
@@ -220,7 +230,7 @@ export class PartitionStore {
     entry.appends++
     const version = this.#version
     const stored = headers && version ? { ...headers, ...version } : (headers ?? version)
-    this.#events.append({ key: entry.keyBytes, headers: stored, values, entry, decision }, this.#onEventsAppended)
+    this.#events.append(new NewEvents(entry, values, stored, decision), this.#onEventsAppended)
   }
 
   readonly #onEventsAppended = (outcome: number | Error, { headers, values, entry, decision }: NewEvents): void => {

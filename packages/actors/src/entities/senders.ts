@@ -2,7 +2,7 @@ import { WalrusError } from '@walrus-log/core'
 import { isInEntity } from '../journal/tracing.js'
 import { partitionOfKey } from '../log/append/partitioner.js'
 import type { Topic } from '../log/topic.js'
-import type { Asker } from '../runtime/kernel/asks.js'
+import { type Asker, PromiseAsker } from '../runtime/kernel/asks.js'
 import { checkDelay, checkNames, checkShortText, checkSignal, invalid } from '../runtime/kernel/checks.js'
 import { toError } from '../runtime/kernel/errors.js'
 import type { Kernel } from '../runtime/kernel/kernel.js'
@@ -191,7 +191,7 @@ class KeyRef implements EntityRef<object> {
   }
 
   #request(method: string, args: unknown[], mark: Mark, options: EntityAskOptions): Promise<unknown> {
-    return new Promise((resolve, reject) => this.send(method, args, mark, options, { resolve, reject }))
+    return new Promise((resolve, reject) => this.send(method, args, mark, options, new PromiseAsker(resolve, reject)))
   }
 
   /** Throws if the message is refused at once. Otherwise `asker` gets its outcome. */

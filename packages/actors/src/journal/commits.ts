@@ -5,10 +5,16 @@ export interface Waiter<State> {
   fail(error: Error): void
 }
 
-interface Waiting<State> {
+/** A class for the reason that `PromiseAsker` gives. */
+class Waiting<State> {
   readonly waiter: Waiter<State>
   readonly state: State
   next: Waiting<State> | undefined
+
+  constructor(waiter: Waiter<State>, state: State) {
+    this.waiter = waiter
+    this.state = state
+  }
 }
 
 /** Gives the state after an event. `ahead`: how many events of the same command are before it. */
@@ -27,7 +33,7 @@ export class Commit<State, Event> {
   #last: Waiting<State> | undefined
 
   add(waiter: Waiter<State>, state: State): void {
-    const waiting = { waiter, state, next: undefined }
+    const waiting = new Waiting(waiter, state)
     if (this.#last === undefined) this.first = waiting
     else this.#last.next = waiting
     this.#last = waiting

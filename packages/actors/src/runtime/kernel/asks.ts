@@ -12,6 +12,23 @@ export interface Asker {
   reject(error: unknown): void
 }
 
+/**
+ * An asker that settles a promise.
+ *
+ * What lives as long as an ask is an instance of a class, and not a literal. If a collection finds most objects of a literal
+ * alive, as it does in a burst of asks, V8 allocates that literal in the old generation from then on. There each dead one keeps
+ * all that it refers to until the next full collection, and asks stay a third slower for the life of the process.
+ */
+export class PromiseAsker implements Asker {
+  readonly resolve: (value: unknown) => void
+  readonly reject: (error: unknown) => void
+
+  constructor(resolve: (value: unknown) => void, reject: (error: unknown) => void) {
+    this.resolve = resolve
+    this.reject = reject
+  }
+}
+
 class PendingAsk {
   earlier: PendingAsk | null = null
   later: PendingAsk | null = null

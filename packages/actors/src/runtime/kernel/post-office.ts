@@ -5,7 +5,7 @@ import { isMarkedAsTraced, markAsTraced, traceAsk, withoutMark } from '../tracin
 import type { TraceHeaders } from '../tracing/trace-headers.js'
 import { absentError } from './absence.js'
 import { type Address, addressKey } from './address.js'
-import type { Asker, Asks } from './asks.js'
+import { type Asker, type Asks, PromiseAsker } from './asks.js'
 import { type Cell, SUSPENDED } from './cell.js'
 import type { Outbox } from './contract.js'
 import { ACTOR_GONE, control, REFUSAL } from './control.js'
@@ -77,7 +77,7 @@ export class PostOffice implements Post {
         return
       }
       const nowMs = this.#kernel.services.nowMs()
-      const ask = this.#asks.add(to.address, method, { resolve, reject }, nowMs, timeout, signal)
+      const ask = this.#asks.add(to.address, method, new PromiseAsker(resolve, reject), nowMs, timeout, signal)
       try {
         if (to.waiting !== undefined || !this.#sendAsk(to, method, args, ask, trace))
           this.#asks.reject(ask, mailboxFull(method, 'await ready() of its ref, and ask again'))
