@@ -4,7 +4,10 @@
 import type { TopicConfig } from '@walrus-log/core'
 import { isOwnTopic } from '../metadata/own-topics.js'
 
-/** A journal's copy is its snapshot. With an object store, its replicas also drop what only the store keeps, which cannot be taken back. */
+/**
+ * A journal's copy is its snapshot. With an object store, its replicas also drop what only the store keeps, which cannot be taken back.
+ * There the leader refuses a trim until all replicas have the snapshot (`TopicAdminApi`).
+ */
 export const isCopiedForward = ({ name, owner }: TopicConfig, hasStore: boolean): boolean =>
   isOwnTopic(name) || (owner === 'journal' && !hasStore)
 

@@ -9,6 +9,7 @@ import { settingOf } from '../programs/programs.js'
 import { isWell } from '../world/checks.js'
 import { start } from '../world/events.js'
 import { World, type WorldNode } from '../world/world.js'
+import { WorldStore } from '../world/world-store.js'
 import { loseTopics } from './cluster-story.js'
 
 const DUE_MS = 120_000
@@ -16,11 +17,12 @@ const DUE_MS = 120_000
 const mailsOf = (walrus: Walrus): Promise<Topic<number>> => walrus.topic('mails', { codec: 'json' })
 
 /** Three nodes, of which `late` falls behind in `topic`. */
-async function clusterFor(topic: string) {
+async function clusterFor(topic: string, { hasStore = false } = {}) {
   const lines: string[] = []
   onTestFailed(() => console.error(lines.slice(-60).join('\n')))
   const world = new World(1, (line) => lines.push(line))
   Object.assign(world.ways, { entriesMax: 20, segmentBytes: 4096 })
+  if (hasStore) new WorldStore(world)
   await world.grow(3)
   const [late, ...others] = world.nodes.toReversed()
   const statusAt = async ({ node }: WorldNode) =>
@@ -200,18 +202,62 @@ const counter = defineJournaledActor<{ add(): number; count(): number }, number,
   keepEvents: false,
 })
 
+async function addSome(_mails: Topic<number>, walrus: Walrus): Promise<void> {
+  const actor = await walrus.spawn(counter, { name: 'counter' })
+  for (const _ of numbers(0, 22)) await actor.ask.add()
+  await walrus.stop(actor)
+}
+
+const countOf = async (_mails: Topic<number>, walrus: Walrus): Promise<number> =>
+  (await walrus.spawn(counter, { name: 'counter' })).ask.count()
+
 test('a rescue of a journal keeps the state that the replica had', () =>
   withProcesses(async () => {
     const cluster = await clusterFor('journal.counter')
-    const addSome = async (_mails: Topic<number>, walrus: Walrus): Promise<void> => {
-      const actor = await walrus.spawn(counter, { name: 'counter' })
-      for (const _ of numbers(0, 22)) await actor.ask.add()
-      await walrus.stop(actor)
-    }
     await cluster.run(addSome)
     const end = await cluster.leaveBehind(addSome)
     await cluster.loseOthers()
     await cluster.rescue(end)
-    const count = cluster.run(async (_mails, walrus) => (await walrus.spawn(counter, { name: 'counter' })).ask.count())
-    expect(await count).toBe(22)
+    expect(await cluster.run(countOf)).toBe(22)
+  }))
+
+/** A journal in a cluster with a store, which was trimmed before `late` stopped, and has grown since. */
+async function journalWithStore() {
+  const cluster = await clusterFor('journal.counter', { hasStore: true })
+  const firstNow = async () => (await cluster.statusAt(cluster.world.nodes[0])).first
+  await cluster.untilWell()
+  await cluster.run(addSome)
+  await cluster.untilWell()
+  await cluster.world.pass(2000)
+  const first = await firstNow()
+  expect(first).toBeGreaterThan(0)
+  cluster.stop(cluster.late)
+  for (const _ of numbers(0, 3)) await cluster.run(addSome)
+  return { ...cluster, first, firstNow }
+}
+
+test('with a store, a rescue of a journal keeps at least the state that the replica had', () =>
+  withProcesses(async () => {
+    const cluster = await journalWithStore()
+    await cluster.loseOthers()
+    const { end, mayLoseOlder } = await cluster.rescue(null)
+    expect(mayLoseOlder).toBeUndefined()
+    await cluster.rescue(end)
+    // The store may have later events than the replica.
+    const count = await cluster.run(countOf)
+    expect(count).toBeGreaterThanOrEqual(22)
+    await cluster.run(addSome)
+    expect(await cluster.run(countOf)).toBe(count + 22)
+  }))
+
+test('with a store, a journal is trimmed again once its replica is back', () =>
+  withProcesses(async () => {
+    const cluster = await journalWithStore()
+    expect(await cluster.firstNow()).toBe(cluster.first)
+    start(cluster.world, cluster.late)
+    await cluster.untilWell()
+    await cluster.run(addSome)
+    await cluster.world.pass(2000)
+    expect(await cluster.firstNow()).toBeGreaterThan(cluster.first + 80)
+    expect(await cluster.run(countOf)).toBe(110)
   }))

@@ -55,7 +55,8 @@ export async function rescue(
     const message = `${partition} needs no rescue, because enough of its replicas answer (on nodes ${whole.join(', ')}); choose another partition with --partition, or wait with 'walrus cluster wait'`
     throw refused(message)
   }
-  const isCopied = isCopiedForward(catalog.configOf(topic)!, catalog.store !== undefined)
+  const config = catalog.configOf(topic)!
+  const isCopied = isCopiedForward(config, catalog.store !== undefined)
   const [best] = [...statuses]
     .flatMap(([node, { end, isHolding, keptFrom = null, hasStartedOver }]) => {
       const isComplete = !isCopied || isHolding || (keptFrom !== null && !hasStartedOver)
@@ -69,7 +70,10 @@ export async function rescue(
   const trimmedBefore = catalog.trimmed(partition)
   const canTakeBack = isCopied && !isHolding && keptFrom !== null && outdated.length === 0
   const trimmed = canTakeBack ? Math.min(keptFrom, trimmedBefore) : trimmedBefore
-  const mayLoseOlder = isCopied && !isHolding && trimmed > (isComplete ? keptFrom! : 0)
+  // A journal with a store is trimmed only when all replicas have its snapshot, but this one may have lost its files since.
+  const mayLackSnapshot = config.owner === 'journal' && (best.end <= trimmed || statuses.get(node)!.hasStartedOver)
+  const mayLoseOlder =
+    !isHolding && (isCopied ? trimmed > (isComplete ? keptFrom! : 0) : trimmed > 0 && mayLackSnapshot)
   // What is trimmed or in the object store is not lost, and its offsets are not given again.
   const stored = catalog.stored(partition)
   const end = Math.max(best.end, trimmed, stored.next)

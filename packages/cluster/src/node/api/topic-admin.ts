@@ -14,9 +14,10 @@ import {
   TopicStore,
   WalrusError,
 } from '@walrus-log/core'
-import type { Machine } from '../../machine.js'
+import { type Machine, pause } from '../../machine.js'
 import { type Catalog, partitionOf } from '../../metadata/catalog.js'
 import type { Trimmer } from '../../net/node-calls.js'
+import { isCopiedForward } from '../../replication/copied-forward.js'
 import type { Ends } from '../../replication/waiting-calls.js'
 import type { Quorum } from '../quorum.js'
 import type { Replicas } from '../replicas.js'
@@ -24,6 +25,10 @@ import type { Tier } from '../tier/tier.js'
 import type { TopicOwners } from '../topic-owners.js'
 import { isOwnTopic, type Topics, topicDeleted } from '../topics.js'
 import { refusal } from './appends.js'
+
+/** How often, and at what intervals, a trim checks whether all replicas have a journal's snapshot. */
+const SNAPSHOT_CHECKS = 20
+const SNAPSHOT_CHECK_MS = 25
 
 export interface TopicAdminApiOptions {
   machine: Machine
@@ -97,9 +102,32 @@ export class TopicAdminApi {
     if (!status?.isHolding || status.lease !== catalog.chains.get(partition)?.at(-1)?.number)
       throw refusal(partition, 'not-holder')
     const { lease, first, committed } = tier?.status(partition, status) ?? status
+    const config = catalog.configOf(partitionOf(partition).topic)
+    if (config?.owner === 'journal' && !isCopiedForward(config, catalog.store !== undefined) && before > first)
+      await this.#requireOnAllReplicas(partition, lease, status.acknowledged)
     const isDone = await topics.trim(partition, lease, Math.min(before, committed), majority.signal)
     if (!isDone) throw refusal(partition, 'not-holder')
     return { first: Math.min(Math.max(first, catalog.trimmed(partition)), committed), next: committed }
+  }
+
+  /**
+   * With an object store, a rescue cannot take a trim back. A replica that lacked the snapshot would then have no state at all, so the trim
+   * waits until each replica has the records below `end`. The journal trims again after its next snapshot.
+   */
+  async #requireOnAllReplicas(partition: string, lease: number, end: number): Promise<void> {
+    const { copies, catalog, machine } = this.#options
+    for (let check = 0; check < SNAPSHOT_CHECKS; check++) {
+      const status = await (await copies.existing(partition))?.ask.status()
+      const newest = catalog.chains.get(partition)?.at(-1)
+      if (!status?.isHolding || status.lease !== lease || newest?.number !== lease)
+        throw refusal(partition, 'not-holder')
+      const lags = new Map([...status.lags, [newest.holder, status.next - status.synced]])
+      if (newest.copies.every((node) => status.next - (lags.get(node) ?? Number.POSITIVE_INFINITY) >= end)) return
+      await pause(machine, SNAPSHOT_CHECK_MS)
+    }
+    throw refused(
+      `${partition} cannot be trimmed while one of its replicas may lack the newest snapshot; wait with 'walrus cluster wait', and try again`,
+    )
   }
 
   /** `by` is undefined for a client of an earlier version, which does not say who trims. */
