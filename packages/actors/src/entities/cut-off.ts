@@ -64,7 +64,7 @@ export class CutOffRetries {
       while (endTurn === undefined && this.#line !== undefined) await this.#line
       const endsBefore = this.#threadEnds
       try {
-        return await new Promise((resolve, reject) => send({ resolve, reject }, isAgain))
+        return await new Promise((resolve, reject) => send(new PromiseAsker(resolve, reject), isAgain))
       } catch (error) {
         const by = cutOffBy(error)
         if (by === undefined) throw error

@@ -17,7 +17,7 @@ import {
 import { type Machine, pause } from '../../machine.js'
 import { type Catalog, partitionOf } from '../../metadata/catalog.js'
 import type { Trimmer } from '../../net/node-calls.js'
-import { isCopiedForward } from '../../replication/copied-forward.js'
+import type { ReplicaStatus } from '../../replication/replica-calls.js'
 import type { Ends } from '../../replication/waiting-calls.js'
 import type { Quorum } from '../quorum.js'
 import type { Replicas } from '../replicas.js'
@@ -95,19 +95,26 @@ export class TopicAdminApi {
   }
 
   async #trim(partition: string, before: number, by: Trimmer | undefined): Promise<Ends> {
-    const { topics, copies, catalog, majority, tier } = this.#options
+    const { topics, catalog, majority, tier } = this.#options
+    const { topic } = partitionOf(partition)
     await topics.refresh(majority.signal)
-    if (!catalog.isDeleted(partition)) await this.#requireSafeTrim(partitionOf(partition).topic, before, by)
-    const status = await (await copies.existing(partition))?.ask.status()
-    if (!status?.isHolding || status.lease !== catalog.chains.get(partition)?.at(-1)?.number)
-      throw refusal(partition, 'not-holder')
+    if (!catalog.isDeleted(partition)) await this.#requireSafeTrim(topic, before, by)
+    const status = await this.#leaderStatus(partition)
     const { lease, first, committed } = tier?.status(partition, status) ?? status
-    const config = catalog.configOf(partitionOf(partition).topic)
-    if (config?.owner === 'journal' && !isCopiedForward(config, catalog.store !== undefined) && before > first)
+    if (catalog.store !== undefined && catalog.configOf(topic)?.owner === 'journal' && before > first)
       await this.#requireOnAllReplicas(partition, lease, status.acknowledged)
     const isDone = await topics.trim(partition, lease, Math.min(before, committed), majority.signal)
     if (!isDone) throw refusal(partition, 'not-holder')
     return { first: Math.min(Math.max(first, catalog.trimmed(partition)), committed), next: committed }
+  }
+
+  /** Rejects unless this node's replica leads the partition under its newest lease. */
+  async #leaderStatus(partition: string): Promise<ReplicaStatus> {
+    const { copies, catalog } = this.#options
+    const status = await (await copies.existing(partition))?.ask.status()
+    if (!status?.isHolding || status.lease !== catalog.chains.get(partition)?.at(-1)?.number)
+      throw refusal(partition, 'not-holder')
+    return status
   }
 
   /**
@@ -115,12 +122,11 @@ export class TopicAdminApi {
    * waits until each replica has the records below `end`. The journal trims again after its next snapshot.
    */
   async #requireOnAllReplicas(partition: string, lease: number, end: number): Promise<void> {
-    const { copies, catalog, machine } = this.#options
+    const { catalog, machine } = this.#options
     for (let check = 0; check < SNAPSHOT_CHECKS; check++) {
-      const status = await (await copies.existing(partition))?.ask.status()
+      const status = await this.#leaderStatus(partition)
       const newest = catalog.chains.get(partition)?.at(-1)
-      if (!status?.isHolding || status.lease !== lease || newest?.number !== lease)
-        throw refusal(partition, 'not-holder')
+      if (status.lease !== lease || newest?.number !== lease) throw refusal(partition, 'not-holder')
       const lags = new Map([...status.lags, [newest.holder, status.next - status.synced]])
       if (newest.copies.every((node) => status.next - (lags.get(node) ?? Number.POSITIVE_INFINITY) >= end)) return
       await pause(machine, SNAPSHOT_CHECK_MS)
