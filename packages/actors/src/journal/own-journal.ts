@@ -13,6 +13,9 @@ const SNAPSHOT_EVERY = 1_000
 /** Records beside the events of one interval in which the newest snapshot is looked for first. */
 const WINDOW_RECORDS = 256
 
+/** So many trims in a row must fail before that is reported. A failover alone can fail one. */
+const FAILED_TRIMS_WARNING = 3
+
 /** The journal of an actor that has a topic of its own, with snapshots among the events. For one incarnation. */
 export class OwnJournal implements JournalStore {
   readonly isEntity = false
@@ -21,7 +24,9 @@ export class OwnJournal implements JournalStore {
   #opening: Promise<JournalLog> | undefined
   #log: JournalLog | undefined
   #apply: ((state: unknown, event: unknown, offset: number) => unknown) | undefined
+  #isClosed = false
   #sinceSnapshot = 0
+  #failedTrims = 0
   #hasWarnedOfTrim = false
 
   constructor(options: AnyOptions, context: AnyContext) {
@@ -75,6 +80,7 @@ export class OwnJournal implements JournalStore {
   }
 
   async close(): Promise<void> {
+    this.#isClosed = true
     const log = this.#log ?? (await this.#opening?.catch(() => undefined))
     await log?.close()
   }
@@ -100,19 +106,26 @@ export class OwnJournal implements JournalStore {
         // Earlier snapshots lie among them.
         const kept = events + Math.floor(events / snapshotEvery)
         // What could not be forgotten now is with the next snapshot.
-        if (offset - kept > 0) log.trim(offset - kept).catch((error) => this.#onTrimFailed(error))
+        if (offset - kept > 0) void this.#trim(log, offset - kept)
       },
       // The actor continues without it; where nothing can be written, its next event says so.
       ignore,
     )
   }
 
-  #onTrimFailed(error: unknown): void {
-    if (!isDenial(error) || this.#hasWarnedOfTrim) return
-    this.#hasWarnedOfTrim = true
-    process.emitWarning(`journal ${this.#log!.name} keeps growing, because it cannot be trimmed: ${error.message}`, {
-      code: 'WALRUS_SNAPSHOT',
-    })
+  async #trim(log: JournalLog, before: number): Promise<void> {
+    try {
+      await log.trim(before)
+      this.#failedTrims = 0
+      this.#hasWarnedOfTrim = false
+    } catch (error) {
+      this.#failedTrims++
+      if (this.#hasWarnedOfTrim || this.#isClosed) return
+      if (!isDenial(error) && this.#failedTrims < FAILED_TRIMS_WARNING) return
+      this.#hasWarnedOfTrim = true
+      const message = `journal ${log.name} keeps growing, because it cannot be trimmed: ${toError(error).message}`
+      process.emitWarning(message, { code: 'WALRUS_SNAPSHOT' })
+    }
   }
 
   #open(): Promise<JournalLog> {

@@ -6,7 +6,7 @@ import { isOwnTopic } from '../metadata/own-topics.js'
 
 /**
  * A journal's copy is its snapshot. With an object store, its replicas also drop what only the store keeps, which cannot be taken back.
- * There the leader refuses a trim until all replicas have the snapshot (`TopicAdminApi`).
+ * There the leader delays a trim until all replicas have the snapshot (`TopicAdminApi`).
  */
 export const isCopiedForward = ({ name, owner }: TopicConfig, hasStore: boolean): boolean =>
   isOwnTopic(name) || (owner === 'journal' && !hasStore)

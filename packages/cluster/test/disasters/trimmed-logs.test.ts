@@ -2,7 +2,7 @@
 
 import { defineJournaledActor, type Topic, type Walrus } from '@walrus-log/actors'
 import { CURSOR_TOPIC, SCHEDULE_TOPIC } from '@walrus-log/core'
-import { expect, onTestFailed, test } from 'vitest'
+import { expect, onTestFailed, onTestFinished, test, vi } from 'vitest'
 import { SimulatedProcess, withProcesses } from '../applications/simulated-process.js'
 import { numbers, sorted, valuesOf } from '../face/hosts.js'
 import { settingOf } from '../programs/programs.js'
@@ -250,14 +250,56 @@ test('with a store, a rescue of a journal keeps at least the state that the repl
     expect(await cluster.run(countOf)).toBe(count + 22)
   }))
 
-test('with a store, a journal is trimmed again once its replica is back', () =>
+test('with a store, the preview warns if the replica of a journal was being refilled', () =>
   withProcesses(async () => {
+    const cluster = await clusterFor('journal.counter', { hasStore: true })
+    const { world, late } = cluster
+    await cluster.untilWell()
+    await cluster.run(addSome)
+    await world.pass(2000)
+    cluster.stop(late)
+    late.disk.calmly(() => loseTopics(late, ['journal.counter']))
+    start(world, late)
+    const folder = `/data/node-${late.id}/journal.counter/0`
+    const hasLog = (): boolean =>
+      late.disk.exists(folder) && late.disk.list(folder).some((name) => name.endsWith('.log'))
+    await world.pass(60_000, hasLog)
+    // The power fails before the first records are synced.
+    world.kill(late, true)
+    await cluster.loseOthers()
+    expect(await cluster.rescue(null)).toMatchObject({ mayLoseOlder: true })
+  }))
+
+test('with a store, a journal is trimmed although one replica always lags', () =>
+  withProcesses(async () => {
+    const cluster = await clusterFor('journal.counter', { hasStore: true })
+    await cluster.untilWell()
+    cluster.late.slowMs = 600
+    for (const _ of numbers(0, 20)) {
+      await cluster.run(addSome)
+      await cluster.world.pass(1000)
+    }
+    const { first, next } = await cluster.statusAt(cluster.world.nodes[0])
+    expect(first).toBeGreaterThan(next / 2)
+    expect(await cluster.run(countOf)).toBe(20 * 22)
+  }))
+
+test('with a store, a journal is trimmed again once its replica is back, and warns until then', () =>
+  withProcesses(async () => {
+    const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
+    onTestFinished(() => warn.mockRestore())
     const cluster = await journalWithStore()
+    await cluster.run(async (_mails, walrus) => {
+      const actor = await walrus.spawn(counter, { name: 'counter' })
+      for (const _ of numbers(0, 22)) await actor.ask.add()
+      await new Promise<void>((resolve) => cluster.world.program().machine.after(2000, resolve))
+    })
+    expect(warn.mock.calls).toEqual([[expect.stringContaining('keeps growing'), { code: 'WALRUS_SNAPSHOT' }]])
     expect(await cluster.firstNow()).toBe(cluster.first)
     start(cluster.world, cluster.late)
     await cluster.untilWell()
     await cluster.run(addSome)
     await cluster.world.pass(2000)
     expect(await cluster.firstNow()).toBeGreaterThan(cluster.first + 80)
-    expect(await cluster.run(countOf)).toBe(110)
+    expect(await cluster.run(countOf)).toBe(132)
   }))

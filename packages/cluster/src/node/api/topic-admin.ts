@@ -1,5 +1,6 @@
 // Answers the calls that alter, trim, delete or measure a topic.
 
+import { isDeepStrictEqual } from 'node:util'
 import {
   checkName,
   dependsOnOwner,
@@ -17,6 +18,7 @@ import {
 import { type Machine, pause } from '../../machine.js'
 import { type Catalog, partitionOf } from '../../metadata/catalog.js'
 import type { Trimmer } from '../../net/node-calls.js'
+import { DelayedTrim } from '../../replication/copied-forward.js'
 import type { ReplicaStatus } from '../../replication/replica-calls.js'
 import type { Ends } from '../../replication/waiting-calls.js'
 import type { Quorum } from '../quorum.js'
@@ -44,6 +46,8 @@ export interface TopicAdminApiOptions {
 
 export class TopicAdminApi {
   readonly #options: TopicAdminApiOptions
+  /** By partition: the journals whose last trim here found a replica behind. The offsets hold until the log is shortened. */
+  readonly #delayedTrims = new Map<string, { history: History; trims: DelayedTrim }>()
 
   constructor(options: TopicAdminApiOptions) {
     this.#options = options
@@ -101,9 +105,11 @@ export class TopicAdminApi {
     if (!catalog.isDeleted(partition)) await this.#requireSafeTrim(topic, before, by)
     const status = await this.#leaderStatus(partition)
     const { lease, first, committed } = tier?.status(partition, status) ?? status
-    if (catalog.store !== undefined && catalog.configOf(topic)?.owner === 'journal' && before > first)
-      await this.#requireOnAllReplicas(partition, lease, status.acknowledged)
-    const isDone = await topics.trim(partition, lease, Math.min(before, committed), majority.signal)
+    const mustWait = catalog.store !== undefined && catalog.configOf(topic)?.owner === 'journal' && before > first
+    const safe = mustWait ? await this.#safeTrimOfJournal(partition, lease, before, status.acknowledged) : before
+    // The owner trims again after its next snapshot, so a part is progress. Anyone else gets all or nothing.
+    if (safe < before && (by !== 'owner' || safe <= first)) throw replicaBehind(partition)
+    const isDone = await topics.trim(partition, lease, Math.min(safe, committed), majority.signal)
     if (!isDone) throw refusal(partition, 'not-holder')
     return { first: Math.min(Math.max(first, catalog.trimmed(partition)), committed), next: committed }
   }
@@ -119,21 +125,35 @@ export class TopicAdminApi {
 
   /**
    * With an object store, a rescue cannot take a trim back. A replica that lacked the snapshot would then have no state at all, so the trim
-   * waits until each replica has the records below `end`. The journal trims again after its next snapshot.
+   * waits briefly until each replica has the records below `end`. If one lags longer, the result is the offset of an earlier trim whose
+   * snapshot has reached all replicas since, or 0.
    */
-  async #requireOnAllReplicas(partition: string, lease: number, end: number): Promise<void> {
-    const { catalog, machine } = this.#options
-    for (let check = 0; check < SNAPSHOT_CHECKS; check++) {
-      const status = await this.#leaderStatus(partition)
-      const newest = catalog.chains.get(partition)?.at(-1)
-      if (status.lease !== lease || newest?.number !== lease) throw refusal(partition, 'not-holder')
-      const lags = new Map([...status.lags, [newest.holder, status.next - status.synced]])
-      if (newest.copies.every((node) => status.next - (lags.get(node) ?? Number.POSITIVE_INFINITY) >= end)) return
-      await pause(machine, SNAPSHOT_CHECK_MS)
+  async #safeTrimOfJournal(partition: string, lease: number, before: number, end: number): Promise<number> {
+    let synced = await this.#syncedOnAllReplicas(partition, lease)
+    for (let check = 0; check < SNAPSHOT_CHECKS && synced < end; check++) {
+      await pause(this.#options.machine, SNAPSHOT_CHECK_MS)
+      synced = await this.#syncedOnAllReplicas(partition, lease)
     }
-    throw refused(
-      `${partition} cannot be trimmed while one of its replicas may lack the newest snapshot; wait with 'walrus cluster wait', and try again`,
-    )
+    if (synced >= end) {
+      this.#delayedTrims.delete(partition)
+      return before
+    }
+    const history = this.#options.catalog.historyOf(partition)
+    const delayed = this.#delayedTrims.get(partition)
+    const trims = isDeepStrictEqual(delayed?.history, history) ? delayed!.trims : new DelayedTrim()
+    this.#delayedTrims.set(partition, { history, trims })
+    const safe = trims.safeAt(synced)
+    trims.announce(before, end)
+    return Math.min(safe, before)
+  }
+
+  /** The offset below which every replica has synced the log. It is 0 if the leader has not heard from one of them. */
+  async #syncedOnAllReplicas(partition: string, lease: number): Promise<number> {
+    const status = await this.#leaderStatus(partition)
+    const newest = this.#options.catalog.chains.get(partition)?.at(-1)
+    if (status.lease !== lease || newest?.number !== lease) throw refusal(partition, 'not-holder')
+    const lags = new Map([...status.lags, [newest.holder, status.next - status.synced]])
+    return Math.min(...newest.copies.map((node) => status.next - (lags.get(node) ?? status.next)))
   }
 
   /** `by` is undefined for a client of an earlier version, which does not say who trims. */
@@ -190,5 +210,10 @@ export class TopicAdminApi {
     }
   }
 }
+
+const replicaBehind = (partition: string): WalrusError =>
+  refused(
+    `${partition} cannot be trimmed while one of its replicas may lack the newest snapshot; wait with 'walrus cluster wait', and try again`,
+  )
 
 const refused = (message: string): WalrusError => new WalrusError('INVALID_ARGUMENT', message, { field: 'topic' })
