@@ -354,8 +354,12 @@ export class Entity implements JournalStore, Guarded {
     if (error !== undefined && this.#home.failure === undefined)
       this.entry.memory!.noteFailure(id!, this.#home.kind.settings)
     if (repeats !== undefined) for (const repeat of repeats) this.#reply(repeat, answer, error)
-    if (isStored && message.envelope === undefined) this.#close(message)
-    else this.#reply(message, answer, error)
+    if (isStored && message.envelope === undefined) return this.#close(message)
+    const { local, source, position } = message
+    if (local === undefined || error !== undefined || !this.entry.memory!.hasRecord(source!, position!))
+      return this.#reply(message, answer, error)
+    local.onStored()
+    this.#close(message)
   }
 
   #reply(message: Message, answer: unknown, failure: Error | undefined): void {

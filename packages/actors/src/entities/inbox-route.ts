@@ -9,10 +9,11 @@ import { isOutage } from './entity-errors.js'
 import type { EntityPartition, SharedWriter, StoredRecord } from './entity-log.js'
 import type { AnswerHeaders } from './entity-state.js'
 import { encodeInPool, warn } from './entity-type.js'
+import { LocalInbox, type LocalRecord } from './local-inbox.js'
 import type { InboxHeaders, InboxValue, Mark } from './messages.js'
 import { Call, Route } from './route.js'
 
-class InboxCall extends Call {
+class InboxCall extends Call implements LocalRecord {
   keyBytes!: Uint8Array
   value!: Uint8Array
   isNested = false
@@ -20,6 +21,14 @@ class InboxCall extends Call {
   appends = 0
   /** The epoch of its last append, unless that has certainly failed. */
   sentIn: number | undefined
+  /** It is a subscription's record. */
+  isRecord = false
+  /** The shard in this thread that it was given to last. */
+  handedTo: LocalInbox | undefined
+
+  onStored(): void {
+    if (!this.isOver) this.route.kernel.asks.resolve(this.ask, undefined)
+  }
 }
 
 /** The answers are followed for so long after the last one that was waited for. That keeps the process alive. */
@@ -31,10 +40,11 @@ const AGAIN_MS = 200
  * To a shard in any process, through the log; `messages.ts` has the steps.
  *
  * Invariants: nothing is sent before `#isPlaced`; each open call was sent with `#epoch` in the present round, or waits for
- * the next round; a round sends the open calls in their order, and each names the one before it.
+ * the next round, or was given to a shard in this thread; a round sends the open calls in their order, and each names the one before it.
  */
 export class InboxRoute extends Route {
   readonly #log: EntityPartition
+  readonly #id: string
   /** By their numbers, in their order. */
   readonly #calls = new Map<number, InboxCall>()
   #writer: SharedWriter | undefined
@@ -54,8 +64,10 @@ export class InboxRoute extends Route {
   /** False while the shard is of an earlier release, which would do a message twice that is appended twice. */
   #mayRepeat = true
 
-  constructor(kernel: Kernel, log: EntityPartition) {
+  /** `id`: see `partitionId`. */
+  constructor(kernel: Kernel, log: EntityPartition, id: string) {
     super(kernel)
+    this.#id = id
     this.#log = log
     this.#sender = Math.floor(kernel.services.random() * 2 ** 52)
   }
@@ -81,6 +93,7 @@ export class InboxRoute extends Route {
     if (ref >= 0) throw invalid(method, `args[${ref}]`, args[ref], 'a value that another process can use (not a ref)')
     const call = new InboxCall(this, asker)
     call.keyBytes = Buffer.from(key)
+    call.isRecord = typeof mark === 'object'
     call.isNested = isInEntity()
     call.value = encodeInPool([method, args, mark] satisfies InboxValue, call.keyBytes.length)
     return call
@@ -96,6 +109,7 @@ export class InboxRoute extends Route {
   }
 
   #append(call: InboxCall): void {
+    if (call.isRecord && this.#maybeHandOver(call)) return
     const epoch = this.#epoch
     if (this.#isBroken || (call.sentIn === epoch && !this.#mayRepeat)) return
     const headers: InboxHeaders = { epoch, call: call.number, sender: this.#sender }
@@ -112,6 +126,25 @@ export class InboxRoute extends Route {
       this.#onNotAppended(call, epoch, error)
       this.#onSettled()
     })
+  }
+
+  /** Returns whether a shard in this thread has the record. */
+  #maybeHandOver(call: InboxCall): boolean {
+    const inbox = LocalInbox.find(this.kernel, this.#id)
+    if (inbox === undefined || inbox.epoch < this.#epoch) return false
+    if (call.handedTo === inbox) return true
+    // An earlier shard may have answered it. That is known once this shard's epoch has been read.
+    if (call.appends > 0 && inbox.epoch !== this.#epoch) return false
+    call.handedTo = inbox
+    call.appends++
+    inbox.add(call, this.#onLocalShardClosed)
+    return true
+  }
+
+  /** A greeting would begin a round too, but after a rescue the next shard may have the same epoch. */
+  readonly #onLocalShardClosed = (): void => {
+    if (!this.#isPlaced) return
+    if ([...this.#calls.values()].some(({ handedTo }) => handedTo !== undefined)) this.#appendAll()
   }
 
   /** Unless it is refused here, the call is sent again in the next round. */

@@ -13,6 +13,7 @@
 //   6. If an append fails, the sender appends all its open messages again. Each names its sender and its predecessor, so the shard takes
 //      them once and in order (`inbox-order.ts`).
 //   7. A shard that drains takes only the messages of entities. The others go to the next shard by step 4.
+//   8. A subscription's record for a shard in the same thread skips the inbox, and as a rule the answers too (`local-inbox.ts`).
 
 import type { Envelope } from '../runtime/kernel/envelope.js'
 import { parseTrace, type TraceHeaders } from '../runtime/tracing/trace-headers.js'
@@ -71,6 +72,8 @@ export class Message {
   isLate = false
   trace: TraceHeaders | undefined
   waiter: string | undefined
+  /** Set if it has skipped the inbox. */
+  local: { onStored(): void } | undefined
   /** Whom to answer: the sender of a batch, in which it has that place, or the sender of that number in the inbox. */
   readonly envelope: Envelope | undefined
   readonly place: number

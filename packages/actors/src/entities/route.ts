@@ -53,7 +53,7 @@ const IDLE_OPEN_MAX = 100_000
 export abstract class Route {
   /** Messages that are not over. */
   open = 0
-  protected readonly kernel: Kernel
+  readonly kernel: Kernel
   readonly #here: Address
   #numberNext: number
   /** Only kept while many messages are open, because it would take a tenth of an ask's time. */

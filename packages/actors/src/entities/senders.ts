@@ -19,6 +19,7 @@ import type { Entities, EntityAskOptions, EntityRef, EntitySubscribeOptions } fr
 import { EntitySubscription } from './entity-subscription.js'
 import { keeperName } from './entity-type.js'
 import { InboxRoute } from './inbox-route.js'
+import { partitionId } from './local-inbox.js'
 import { LocalRoute } from './local-route.js'
 import type { Mark } from './messages.js'
 import type { Route, SendOptions } from './route.js'
@@ -38,7 +39,9 @@ export class Routes {
     this.kernel = kernel
     this.log = log
     this.#routes = log.partitions.map((partition, number) =>
-      log.isShared ? new InboxRoute(kernel, partition) : new LocalRoute(kernel, keeperName(log.name, number)),
+      log.isShared
+        ? new InboxRoute(kernel, partition, partitionId(log, number))
+        : new LocalRoute(kernel, keeperName(log.name, number)),
     )
   }
 

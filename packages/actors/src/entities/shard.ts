@@ -3,6 +3,7 @@
 
 import { setUpJournaled } from '../journal/incarnation.js'
 import { tracing } from '../journal/tracing.js'
+import { unpack } from '../log/values/msgpack.js'
 import type { AnyDefinition, Cell, MessageRouter } from '../runtime/kernel/cell.js'
 import { IncarnationContext } from '../runtime/kernel/context.js'
 import { defineActor } from '../runtime/kernel/define-actor.js'
@@ -24,6 +25,7 @@ import { Firing } from './entity-reminders.js'
 import { type EntityType, encodeValue, keeperName, keyText, warn } from './entity-type.js'
 import { InboxOrder } from './inbox-order.js'
 import { LocalAnswers } from './local-answers.js'
+import { LocalInbox, type LocalRecord, partitionId } from './local-inbox.js'
 import { type InboxHeaders, type InboxValue, Message, messagesOf } from './messages.js'
 import { PartitionStore } from './partition-store.js'
 import { Passivation } from './passivation.js'
@@ -122,7 +124,8 @@ class Shard implements MessageRouter, Home, Drainable {
     await this.store.open(this.guard)
     if (log.isShared) this.store.inboxEnd = (await log.partitions[partition].inbox.ends()).next
     if (this.isClosing) return
-    if (log.isShared) this.#followInbox().catch((error) => this.fail(toError(error)))
+    if (log.isShared)
+      Promise.all([this.#serveThread(), this.#followInbox()]).catch((error) => this.fail(toError(error)))
     else await this.kernel.registry.register(keeperName(log.name, partition), this.kernel.addressOf(this.#cell))
     if (this.isClosing) return
     this.#backlogAlarm = this.kernel.setAlarm(this.kind.settings.idleMs, () => this.store.storeBacklog())
@@ -182,6 +185,23 @@ class Shard implements MessageRouter, Home, Drainable {
 
   isDeleting(key: string): boolean {
     return this.#deletions.has(key)
+  }
+
+  #serveThread(): Promise<void> {
+    const id = partitionId(this.kind.log, this.#args.partition)
+    const take = (record: LocalRecord): void => this.#takeLocal(record)
+    return new LocalInbox(this.store.epoch).serve(this.kernel, id, this.#over.signal, take)
+  }
+
+  #takeLocal(record: LocalRecord): void {
+    const { key, value, number, isNested, origin } = record
+    if (this.isClosing || (this.#isDraining && !isNested)) return
+    const [method, args, mark] = unpack(value) as InboxValue
+    const message = new Message(key, method, args, mark, bytesOfCopied(value.length), undefined, number)
+    message.local = record
+    if (origin !== undefined) message.from(origin)
+    if (isNested) this.guard.noteNested(message)
+    this.take(message)
   }
 
   async #followInbox(): Promise<void> {

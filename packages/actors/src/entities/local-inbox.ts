@@ -1,0 +1,71 @@
+// Hands a subscription's records to a shard in the same thread, in place of the inbox of a shared log.
+//
+// The inbox only transports messages: a new shard never reads what was sent to an earlier one. So a record that skips it is as safe, and
+// saves a replicated append. It saves a second one if it leads to an event: the event proves that the shard was not fenced, and every later
+// shard finds it. All other outcomes are appended to the answers as usual, because a fenced shard may have decided on an outdated state.
+//
+// Other messages keep to the inbox. They need their order, and a failed append tells their senders that nothing was done.
+
+import type { Origin } from './messages.js'
+
+/** A subscription's record, as its route has it. */
+export interface LocalRecord {
+  readonly key: string
+  /** An encoded `InboxValue`. */
+  readonly value: Uint8Array
+  readonly number: number
+  readonly isNested: boolean
+  readonly origin: Origin | undefined
+  /** Its events are durable, and no answer follows. */
+  onStored(): void
+}
+
+/** By kernel, and then by the partition's `id`. */
+const inboxes = new WeakMap<object, Map<string, LocalInbox>>()
+
+/** Owned by an open shard. */
+export class LocalInbox {
+  /** The shard's. */
+  readonly epoch: number
+  #records: LocalRecord[] = []
+  readonly #onClosed = new Set<() => void>()
+  #wake: (() => void) | undefined
+
+  constructor(epoch: number) {
+    this.epoch = epoch
+  }
+
+  static find(kernel: object, id: string): LocalInbox | undefined {
+    return inboxes.get(kernel)?.get(id)
+  }
+
+  /** `onClosed` is called once, however often it is passed. */
+  add(record: LocalRecord, onClosed: () => void): void {
+    if (this.#records.push(record) === 1) this.#wake?.()
+    this.#onClosed.add(onClosed)
+  }
+
+  /** Can be found until `signal` aborts. `take` runs in the caller's asynchronous context, not in the sender's. */
+  async serve(kernel: object, id: string, signal: AbortSignal, take: (record: LocalRecord) => void): Promise<void> {
+    const ofKernel = inboxes.get(kernel) ?? new Map<string, LocalInbox>()
+    inboxes.set(kernel, ofKernel.set(id, this))
+    const close = (): void => {
+      if (ofKernel.get(id) === this) ofKernel.delete(id)
+      for (const onClosed of this.#onClosed) onClosed()
+      this.#wake?.()
+    }
+    signal.addEventListener('abort', close, { once: true })
+    while (!signal.aborted) {
+      const records = this.#records
+      this.#records = []
+      for (const record of records) take(record)
+      if (this.#records.length > 0 || signal.aborted) continue
+      await new Promise<void>((resolve) => {
+        this.#wake = resolve
+      })
+    }
+  }
+}
+
+/** Tells a partition from those of other entity types, and of an entity type whose topics were deleted. */
+export const partitionId = (log: { readonly id: string }, partition: number): string => `${log.id} ${partition}`

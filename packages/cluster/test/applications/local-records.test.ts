@@ -1,0 +1,85 @@
+// A subscription whose entities run in its own thread.
+
+import { defineJournaledActor, type SubscribedRecord, type Walrus } from '@walrus-log/actors'
+import { expect, test } from 'vitest'
+import { numbers } from '../face/hosts.js'
+import { settingOf } from '../programs/programs.js'
+import { World } from '../world/world.js'
+import { SimulatedProcess, withProcesses } from './simulated-process.js'
+
+const OPTIONS = { topic: 'lists', partitions: 1 }
+
+/** Keeps the values from 0 up, and ignores the others. */
+const list = defineJournaledActor<
+  { onRecords(records: SubscribedRecord<number>[]): void; values(): number[] },
+  number[],
+  number
+>({
+  initial: () => [],
+  apply: (values, value) => [...values, value],
+  commands: (_context, { state, persist }) => ({
+    onRecords: ([{ value }]) => (value < 0 ? undefined : persist(value)),
+    values: () => state(),
+  }),
+})
+
+async function scene() {
+  const world = new World(1)
+  await world.grow(3)
+  const [here, there] = [1, 2].map(() => new SimulatedProcess(settingOf(world, 8000)))
+  const done = <Result>(process: SimulatedProcess, use: (walrus: Walrus) => Promise<Result>): Promise<Result> =>
+    world.settled('it is done', process.run(use))
+  const running = await done(here, (walrus) => walrus.entities(list, OPTIONS))
+  const lists = await done(here, (walrus) => walrus.entities(list, { ...OPTIONS, threads: 0 }))
+  const source = await done(here, (walrus) => walrus.topic<number>('source', { codec: 'json' }))
+  const subscription = await done(here, (walrus) => walrus.subscribe(source, lists, { group: 'listing' }))
+  return {
+    world,
+    here,
+    there,
+    done,
+    running,
+    append: (values: number[]) =>
+      done(here, async () => {
+        const producer = source.producer()
+        await Promise.all(values.map((value) => producer.append(value, { key: 'a' })))
+        await producer.close()
+      }),
+    untilHandled: (count: number) =>
+      world.until(`${count} records are handled`, () => subscription.stats().handled >= count),
+    values: () => done(here, () => lists.get('a').ask.values()),
+    endOf: (topic: string) =>
+      done(there, async (walrus) => (await (await walrus.topic(topic)).stats()).partitions[0].next),
+  }
+}
+
+test('its records skip the inbox, and only those without an event are answered through the log', () =>
+  withProcesses(async () => {
+    const { append, untilHandled, endOf, values } = await scene()
+    const greetings = await endOf('lists.answers')
+    await append(numbers(0, 10))
+    await untilHandled(10)
+    expect([await endOf('lists.inbox'), await endOf('lists.answers')]).toEqual([0, greetings])
+
+    await append([-1, -1, -1])
+    await untilHandled(13)
+    expect([await endOf('lists.inbox'), await endOf('lists.answers')]).toEqual([0, greetings + 3])
+    expect(await values()).toEqual(numbers(0, 10))
+  }))
+
+test('each record is handled once and in order while the partition moves away and back', () =>
+  withProcesses(async () => {
+    const { here, there, done, running, append, untilHandled, endOf, values } = await scene()
+    await append(numbers(0, 600))
+    await untilHandled(20)
+    const elsewhere = await done(there, (walrus) => walrus.entities(list, OPTIONS))
+    await done(here, () => running.close())
+    await untilHandled(300)
+    await done(here, (walrus) => walrus.entities(list, OPTIONS))
+    await done(there, () => elsewhere.close())
+    await untilHandled(600)
+    const throughInbox = await endOf('lists.inbox')
+    expect(throughInbox).toBeGreaterThan(0)
+    expect(throughInbox).toBeLessThan(400)
+    expect(await values()).toEqual(numbers(0, 600))
+  }))
