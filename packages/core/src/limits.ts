@@ -44,8 +44,8 @@ export const INDEX_BYTES_MAX =
 export const GAPS_MAX = 1 << 20
 
 /**
- * The open segment's file is given its size ahead of its data, so that a sync has no size to journal: by as much as it has, within these
- * bounds. No more, because an opening after a crash reads all of that room, in each partition.
+ * The open segment's file is given its size ahead of its data, so that a sync has no size to journal: by as much as it has, or its full
+ * predecessor had, within these bounds. No more, because an opening after a crash reads all of that room, in each partition.
  */
 export const PREALLOCATE_BYTES_MIN = 256 * 1024
 export const PREALLOCATE_BYTES_MAX = 64 * 1024 * 1024

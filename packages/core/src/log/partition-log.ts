@@ -287,7 +287,8 @@ export class PartitionLog {
     this.#open = undefined
     if (this.#options.onRolled) this.#options.onRolled(rolled)
     else sealIfRoom(this.#options.fs, this.directory, rolled, this.#options.now())
-    this.#openSegment()
+    // A partition that fills its segments would otherwise grow each one in eight steps, which wait for the file's syncs.
+    this.#openSegment(2 * rolled.dataBytes > this.#options.segmentBytes ? this.#options.segmentBytes : 0)
   }
 
   /** Closes the descriptor; what was reserved ahead of the data is given back. Syncs only to leave the write-ahead log. */
@@ -312,7 +313,7 @@ export class PartitionLog {
     open?.abandon()
   }
 
-  #openSegment(): OpenSegment {
+  #openSegment(bytesExpected = 0): OpenSegment {
     if (this.#open !== undefined) return this.#open
     const { fs, partition, segmentBytes, now } = this.#options
     const header = {
@@ -323,7 +324,7 @@ export class PartitionLog {
       acknowledgedOffset: this.acknowledgedOffset,
       partition,
     }
-    this.#open = OpenSegment.create(fs, this.directory, header, segmentBytes)
+    this.#open = OpenSegment.create(fs, this.directory, header, segmentBytes, bytesExpected)
     // The directory is synced with the first sync: until then nothing in the new file is promised.
     this.#isEntryDurable = false
     this.bases.push(header.baseOffset)

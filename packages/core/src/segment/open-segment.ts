@@ -11,6 +11,8 @@ import { IndexBuilder } from './index-builder.js'
 import type { RolledSegment } from './seal.js'
 import { growingIndexFileName, segmentFileName } from './segment-name.js'
 
+const roomFor = (bytes: number): number => Math.min(Math.max(bytes, PREALLOCATE_BYTES_MIN), PREALLOCATE_BYTES_MAX)
+
 /**
  * The segment that takes writes, owned by one thread.
  *
@@ -53,15 +55,23 @@ export class OpenSegment {
     this.#bytesMax = state.bytesMax
   }
 
-  /** Makes the file with its header. Its directory entry is durable after the caller's
-   *  `syncDirectory`. */
-  static create(fs: FileSystem, directory: string, header: SegmentHeader, bytesMax: number): OpenSegment {
+  /**
+   * Makes the file with its header. Its directory entry is durable after the caller's `syncDirectory`. `bytesExpected` are reserved at
+   * once, within the usual bounds.
+   */
+  static create(
+    fs: FileSystem,
+    directory: string,
+    header: SegmentHeader,
+    bytesMax: number,
+    bytesExpected = 0,
+  ): OpenSegment {
     const name = path.join(directory, segmentFileName(header.baseOffset))
     const file = fs.open(name, 'create')
     try {
       const region = Region.allocate(SEGMENT_HEADER_BYTES)
       encodeSegmentHeader(region, 0, header)
-      const sizeBytes = Math.min(PREALLOCATE_BYTES_MIN, bytesMax)
+      const sizeBytes = Math.min(roomFor(bytesExpected), bytesMax)
       file.truncate(sizeBytes)
       file.write(region.u8, 0, SEGMENT_HEADER_BYTES, 0)
       const state = { position: SEGMENT_HEADER_BYTES, offset: header.baseOffset, sizeBytes, bytesMax }
@@ -155,8 +165,7 @@ export class OpenSegment {
   /** Makes the file longer, some way ahead of what is about to be written. */
   #reserve(): void {
     if (this.positionStaged > this.#sizeBytes) {
-      const room = Math.min(Math.max(this.positionStaged, PREALLOCATE_BYTES_MIN), PREALLOCATE_BYTES_MAX)
-      const ahead = Math.min(this.positionStaged + room, this.#bytesMax)
+      const ahead = Math.min(this.positionStaged + roomFor(this.positionStaged), this.#bytesMax)
       this.#sizeBytes = Math.max(this.positionStaged, ahead)
       this.#file.truncate(this.#sizeBytes)
     }

@@ -240,6 +240,18 @@ describe('a partition log', () => {
     again.close()
   })
 
+  it('reserves a whole segment at once only after a full one', () => {
+    const directory = temporaryDirectory()
+    const segmentBytes = 8 * PREALLOCATE_BYTES_MIN
+    const log = openPartition(directory, { segmentBytes })
+    const lastSize = () => fs.statSync(path.join(directory, segmentFileName(log.bases.at(-1)!))).size
+    while (log.bases.length < 2) append(log, 'x'.repeat(50_000))
+    expect(lastSize()).toBe(segmentBytes)
+    log.roll()
+    expect(lastSize()).toBe(PREALLOCATE_BYTES_MIN)
+    log.close()
+  })
+
   it('resumes from a known-good point: what is before it is not read, what is behind it is shown', () => {
     const directory = temporaryDirectory()
     const log = openPartition(directory, { segmentEntries: 5 })
