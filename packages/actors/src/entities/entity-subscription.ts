@@ -98,7 +98,7 @@ export class EntitySubscription<Value> implements Subscription<Value> {
     this.#areValuesViews = topic.config.codec === 'bytes'
     this.#retries = new CutOffRetries(entities.routes.kernel)
     this.#consumer = topic.consumer(group, { checkpoint: { every: commitEvery }, from, signal: this.#stopping.signal })
-    // In a cluster the record waits in the entity's inbox, and its shard counts the crashes.
+    // In a cluster the entity's shard counts the crashes.
     if (topic.parts.client.isForwarded) markAsRelay(this.#deliver)
     const letGo = signal && whenAborted(signal, () => void this.stop())
     this.ended = this.#consumer

@@ -23,8 +23,8 @@ class InboxCall extends Call implements LocalRecord {
   sentIn: number | undefined
   /** It is a subscription's record. */
   isRecord = false
-  /** The shard in this thread that it was given to last. */
-  handedTo: LocalInbox | undefined
+  /** The epoch in which it was given to a shard in this thread. */
+  handedIn: number | undefined
 
   onStored(): void {
     if (!this.isOver) this.route.kernel.asks.resolve(this.ask, undefined)
@@ -47,6 +47,8 @@ export class InboxRoute extends Route {
   readonly #id: string
   /** By their numbers, in their order. */
   readonly #calls = new Map<number, InboxCall>()
+  /** Counts the open calls that are no records. Only kept once a record could skip the inbox, because it slows asks down. */
+  #othersByKey: Map<string, number> | undefined
   #writer: SharedWriter | undefined
   #epoch = -1
   #following: AbortController | undefined
@@ -72,9 +74,9 @@ export class InboxRoute extends Route {
     this.#sender = Math.floor(kernel.services.random() * 2 ** 52)
   }
 
-  override onOver(call: Call): void {
+  override onOver(call: InboxCall): void {
     super.onOver(call)
-    this.#calls.delete(call.number)
+    if (this.#calls.delete(call.number)) this.#count(call, -1)
     if (this.#calls.size > 0 || this.#lingering !== undefined) return
     this.#lingering = this.kernel.setAlarm(LINGER_MS, () => {
       this.#lingering = undefined
@@ -101,6 +103,7 @@ export class InboxRoute extends Route {
 
   protected post(call: InboxCall): void {
     this.#calls.set(call.number, call)
+    this.#count(call, 1)
     if (this.#isPlaced) this.#append(call)
     else if (this.#following === undefined) {
       this.#following = new AbortController()
@@ -128,23 +131,32 @@ export class InboxRoute extends Route {
     })
   }
 
-  /** Returns whether a shard in this thread has the record. */
+  /** Returns whether the shard of the present epoch is in this thread, and has the record. */
   #maybeHandOver(call: InboxCall): boolean {
+    const epoch = this.#epoch
+    if (call.handedIn === epoch) return true
     const inbox = LocalInbox.find(this.kernel, this.#id)
-    if (inbox === undefined || inbox.epoch < this.#epoch) return false
-    if (call.handedTo === inbox) return true
-    // An earlier shard may have answered it. That is known once this shard's epoch has been read.
-    if (call.appends > 0 && inbox.epoch !== this.#epoch) return false
-    call.handedTo = inbox
+    if (inbox?.epoch !== epoch || call.sentIn === epoch || this.#hasOthers(call.key)) return false
+    call.handedIn = epoch
     call.appends++
-    inbox.add(call, this.#onLocalShardClosed)
+    inbox.add(call)
     return true
   }
 
-  /** A greeting would begin a round too, but after a rescue the next shard may have the same epoch. */
-  readonly #onLocalShardClosed = (): void => {
-    if (!this.#isPlaced) return
-    if ([...this.#calls.values()].some(({ handedTo }) => handedTo !== undefined)) this.#appendAll()
+  /** Whether the key has an open message that is no record. A record must not overtake that. */
+  #hasOthers(key: string): boolean {
+    if (this.#othersByKey === undefined) {
+      this.#othersByKey = new Map()
+      for (const call of this.#calls.values()) this.#count(call, 1)
+    }
+    return this.#othersByKey.size > 0 && this.#othersByKey.has(key)
+  }
+
+  #count({ key, isRecord }: InboxCall, step: 1 | -1): void {
+    if (this.#othersByKey === undefined || isRecord) return
+    const count = (this.#othersByKey.get(key) ?? 0) + step
+    if (count === 0) this.#othersByKey.delete(key)
+    else this.#othersByKey.set(key, count)
   }
 
   /** Unless it is refused here, the call is sent again in the next round. */
@@ -244,6 +256,7 @@ export class InboxRoute extends Route {
     this.#following?.abort()
     this.#following = undefined
     this.#isPlaced = false
+    this.#othersByKey = undefined
   }
 }
 

@@ -4,7 +4,7 @@
 // saves a replicated append. It saves a second one if it leads to an event: the event proves that the shard was not fenced, and every later
 // shard finds it. All other outcomes are appended to the answers as usual, because a fenced shard may have decided on an outdated state.
 //
-// Other messages keep to the inbox. They need their order, and a failed append tells their senders that nothing was done.
+// Other messages keep to the inbox. A failed append tells their senders that nothing was done. A record follows them there while its key has one.
 
 import type { Origin } from './messages.js'
 
@@ -23,12 +23,11 @@ export interface LocalRecord {
 /** By kernel, and then by the partition's `id`. */
 const inboxes = new WeakMap<object, Map<string, LocalInbox>>()
 
-/** Owned by an open shard. */
+/** Owned by a shard whose greeting is durable, so that no other shard has its epoch. */
 export class LocalInbox {
   /** The shard's. */
   readonly epoch: number
   #records: LocalRecord[] = []
-  readonly #onClosed = new Set<() => void>()
   #wake: (() => void) | undefined
 
   constructor(epoch: number) {
@@ -39,19 +38,18 @@ export class LocalInbox {
     return inboxes.get(kernel)?.get(id)
   }
 
-  /** `onClosed` is called once, however often it is passed. */
-  add(record: LocalRecord, onClosed: () => void): void {
+  /** If the shard ends first, the route sends the record again when it reads the next epoch, as it does with those in the inbox. */
+  add(record: LocalRecord): void {
     if (this.#records.push(record) === 1) this.#wake?.()
-    this.#onClosed.add(onClosed)
   }
 
   /** Can be found until `signal` aborts. `take` runs in the caller's asynchronous context, not in the sender's. */
   async serve(kernel: object, id: string, signal: AbortSignal, take: (record: LocalRecord) => void): Promise<void> {
+    if (signal.aborted) return
     const ofKernel = inboxes.get(kernel) ?? new Map<string, LocalInbox>()
     inboxes.set(kernel, ofKernel.set(id, this))
     const close = (): void => {
       if (ofKernel.get(id) === this) ofKernel.delete(id)
-      for (const onClosed of this.#onClosed) onClosed()
       this.#wake?.()
     }
     signal.addEventListener('abort', close, { once: true })

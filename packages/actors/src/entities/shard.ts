@@ -65,6 +65,7 @@ class Shard implements MessageRouter, Home, Drainable {
   #isDraining = false
   #opening: Promise<void> | undefined
   #isGreeting = false
+  #localInbox: LocalInbox | undefined
 
   constructor(kernel: KernelParts, cell: Cell, args: ShardArgs) {
     const { kind, partition } = args
@@ -124,8 +125,7 @@ class Shard implements MessageRouter, Home, Drainable {
     await this.store.open(this.guard)
     if (log.isShared) this.store.inboxEnd = (await log.partitions[partition].inbox.ends()).next
     if (this.isClosing) return
-    if (log.isShared)
-      Promise.all([this.#serveThread(), this.#followInbox()]).catch((error) => this.fail(toError(error)))
+    if (log.isShared) this.#followInbox().catch((error) => this.fail(toError(error)))
     else await this.kernel.registry.register(keeperName(log.name, partition), this.kernel.addressOf(this.#cell))
     if (this.isClosing) return
     this.#backlogAlarm = this.kernel.setAlarm(this.kind.settings.idleMs, () => this.store.storeBacklog())
@@ -187,10 +187,12 @@ class Shard implements MessageRouter, Home, Drainable {
     return this.#deletions.has(key)
   }
 
-  #serveThread(): Promise<void> {
+  #serveThread(): void {
+    if (this.#localInbox !== undefined) return
+    this.#localInbox = new LocalInbox(this.store.epoch)
     const id = partitionId(this.kind.log, this.#args.partition)
     const take = (record: LocalRecord): void => this.#takeLocal(record)
-    return new LocalInbox(this.store.epoch).serve(this.kernel, id, this.#over.signal, take)
+    this.#localInbox.serve(this.kernel, id, this.#over.signal, take).catch((error) => this.fail(toError(error)))
   }
 
   #takeLocal(record: LocalRecord): void {
@@ -236,7 +238,9 @@ class Shard implements MessageRouter, Home, Drainable {
     this.#isGreeting = true
     void Promise.resolve().then(() => {
       this.#isGreeting = false
-      this.store.appendAnswer(undefined, encodeValue(null), { epoch: this.store.epoch }, () => {})
+      this.store.appendAnswer(undefined, encodeValue(null), { epoch: this.store.epoch }, (error) => {
+        if (error === undefined) this.#serveThread()
+      })
     })
   }
 

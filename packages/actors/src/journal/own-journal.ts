@@ -1,5 +1,6 @@
 import { checkName, isDenial, WalrusError } from '@walrus-log/core'
 import { toError } from '../runtime/kernel/errors.js'
+import { performance } from '../runtime/timers.js'
 import type { AnyContext } from './command-context.js'
 import { JournalLog } from './journal-log.js'
 import type { Decision, JournalStore, Recovery } from './journal-store.js'
@@ -13,8 +14,8 @@ const SNAPSHOT_EVERY = 1_000
 /** Records beside the events of one interval in which the newest snapshot is looked for first. */
 const WINDOW_RECORDS = 256
 
-/** So many trims in a row must fail before that is reported. A failover alone can fail one. */
-const FAILED_TRIMS_WARNING = 3
+/** Failed trims are reported once none has succeeded for so long. A failover or a lagging replica fails some. */
+const FAILED_TRIMS_MS = 60_000
 
 /** The journal of an actor that has a topic of its own, with snapshots among the events. For one incarnation. */
 export class OwnJournal implements JournalStore {
@@ -26,7 +27,7 @@ export class OwnJournal implements JournalStore {
   #apply: ((state: unknown, event: unknown, offset: number) => unknown) | undefined
   #isClosed = false
   #sinceSnapshot = 0
-  #failedTrims = 0
+  #trimsFailSinceMs: number | undefined
   #hasWarnedOfTrim = false
 
   constructor(options: AnyOptions, context: AnyContext) {
@@ -116,12 +117,12 @@ export class OwnJournal implements JournalStore {
   async #trim(log: JournalLog, before: number): Promise<void> {
     try {
       await log.trim(before)
-      this.#failedTrims = 0
+      this.#trimsFailSinceMs = undefined
       this.#hasWarnedOfTrim = false
     } catch (error) {
-      this.#failedTrims++
+      this.#trimsFailSinceMs ??= performance.now()
       if (this.#hasWarnedOfTrim || this.#isClosed) return
-      if (!isDenial(error) && this.#failedTrims < FAILED_TRIMS_WARNING) return
+      if (!isDenial(error) && performance.now() - this.#trimsFailSinceMs < FAILED_TRIMS_MS) return
       this.#hasWarnedOfTrim = true
       const message = `journal ${log.name} keeps growing, because it cannot be trimmed: ${toError(error).message}`
       process.emitWarning(message, { code: 'WALRUS_SNAPSHOT' })

@@ -11,7 +11,7 @@ const OPTIONS = { topic: 'lists', partitions: 1 }
 
 /** Keeps the values from 0 up, and ignores the others. */
 const list = defineJournaledActor<
-  { onRecords(records: SubscribedRecord<number>[]): void; values(): number[] },
+  { onRecords(records: SubscribedRecord<number>[]): void; add(value: number): void; values(): number[] },
   number[],
   number
 >({
@@ -19,6 +19,7 @@ const list = defineJournaledActor<
   apply: (values, value) => [...values, value],
   commands: (_context, { state, persist }) => ({
     onRecords: ([{ value }]) => (value < 0 ? undefined : persist(value)),
+    add: (value) => persist(value),
     values: () => state(),
   }),
 })
@@ -39,6 +40,7 @@ async function scene() {
     there,
     done,
     running,
+    lists,
     append: (values: number[]) =>
       done(here, async () => {
         const producer = source.producer()
@@ -56,15 +58,28 @@ async function scene() {
 test('its records skip the inbox, and only those without an event are answered through the log', () =>
   withProcesses(async () => {
     const { append, untilHandled, endOf, values } = await scene()
-    const greetings = await endOf('lists.answers')
+    // The first message learns the shard's epoch through the log.
+    await values()
+    const [inbox, answers] = [await endOf('lists.inbox'), await endOf('lists.answers')]
     await append(numbers(0, 10))
     await untilHandled(10)
-    expect([await endOf('lists.inbox'), await endOf('lists.answers')]).toEqual([0, greetings])
+    expect([await endOf('lists.inbox'), await endOf('lists.answers')]).toEqual([inbox, answers])
 
     await append([-1, -1, -1])
     await untilHandled(13)
-    expect([await endOf('lists.inbox'), await endOf('lists.answers')]).toEqual([0, greetings + 3])
+    expect([await endOf('lists.inbox'), await endOf('lists.answers')]).toEqual([inbox, answers + 3])
     expect(await values()).toEqual(numbers(0, 10))
+  }))
+
+test("a record does not overtake its thread's earlier messages to the key", () =>
+  withProcesses(async () => {
+    const { here, lists, append, untilHandled, values } = await scene()
+    for (const round of numbers(0, 20)) {
+      const told = here.run(async () => lists.get('a').tell.add(2 * round))
+      await Promise.all([append([2 * round + 1]), told])
+      await untilHandled(round + 1)
+    }
+    expect(await values()).toEqual(numbers(0, 40))
   }))
 
 test('each record is handled once and in order while the partition moves away and back', () =>

@@ -3,6 +3,7 @@
 import { defineJournaledActor, type Topic, type Walrus } from '@walrus-log/actors'
 import { CURSOR_TOPIC, SCHEDULE_TOPIC } from '@walrus-log/core'
 import { expect, onTestFailed, onTestFinished, test, vi } from 'vitest'
+import { onVirtualTime } from '../../../actors/test/simulation/virtual-time.js'
 import { SimulatedProcess, withProcesses } from '../applications/simulated-process.js'
 import { numbers, sorted, valuesOf } from '../face/hosts.js'
 import { settingOf } from '../programs/programs.js'
@@ -289,11 +290,16 @@ test('with a store, a journal is trimmed again once its replica is back, and war
     const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
     onTestFinished(() => warn.mockRestore())
     const cluster = await journalWithStore()
-    await cluster.run(async (_mails, walrus) => {
-      const actor = await walrus.spawn(counter, { name: 'counter' })
-      for (const _ of numbers(0, 22)) await actor.ask.add()
-      await new Promise<void>((resolve) => cluster.world.program().machine.after(2000, resolve))
-    })
+    const { world } = cluster
+    const application = new SimulatedProcess(settingOf(world, 60_000, () => 0.1))
+    const done = <Result>(use: (walrus: Walrus) => Promise<Result>) => world.settled('it is done', application.run(use))
+    const actor = await done((walrus) => walrus.spawn(onVirtualTime(counter), { name: 'counter' }))
+    for (const _ of numbers(0, 2)) {
+      expect(warn).not.toHaveBeenCalled()
+      for (const _ of numbers(0, 11)) await done(() => actor.ask.add())
+      await world.pass(61_000)
+    }
+    application.kill()
     expect(warn.mock.calls).toEqual([[expect.stringContaining('keeps growing'), { code: 'WALRUS_SNAPSHOT' }]])
     expect(await cluster.firstNow()).toBe(cluster.first)
     start(cluster.world, cluster.late)

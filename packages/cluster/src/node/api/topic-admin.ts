@@ -138,7 +138,9 @@ export class TopicAdminApi {
       this.#delayedTrims.delete(partition)
       return before
     }
-    const history = this.#options.catalog.historyOf(partition)
+    const { catalog } = this.#options
+    for (const other of this.#delayedTrims.keys()) if (catalog.isDeleted(other)) this.#delayedTrims.delete(other)
+    const history = catalog.historyOf(partition)
     const delayed = this.#delayedTrims.get(partition)
     const trims = isDeepStrictEqual(delayed?.history, history) ? delayed!.trims : new DelayedTrim()
     this.#delayedTrims.set(partition, { history, trims })
