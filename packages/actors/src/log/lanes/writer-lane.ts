@@ -37,6 +37,8 @@ import { KIND_REFERENCE, OWN_MEMORY, RECORD_FRAMING, referencedAt, referencedByt
  * wait for each other in turn, and with a quarter the writer wakes the producer too often.
  */
 const PASS_SHARE = 2
+/** A ring with less than this part in use counts as nearly empty. */
+const QUIET_SHARE = 16
 
 /** Where the ring of an open lane lies. */
 export function lanePlace(words: Int32Array, lane: number): LanePlace {
@@ -86,6 +88,7 @@ export class WriterLane {
   readonly #acksAt: number
   readonly #acksMask: number
   readonly #client: number
+  readonly #quietUnits: number
 
   constructor(memory: SharedMemory, lane: number, largeBatches: LargeBatches) {
     const { words } = memory
@@ -96,6 +99,7 @@ export class WriterLane {
     this.writer = words[at + LANE_WRITER_AT]
     this.reader = new LaneReader(memory.arena, new AtomicWords(words), lanePlace(words, lane), RECORD_FRAMING)
     this.passUnits = words[at + LANE_RING_BYTES_AT] / PASS_SHARE / 8
+    this.#quietUnits = words[at + LANE_RING_BYTES_AT] / QUIET_SHARE / 8
     this.#memory = memory
     this.#largeBatches = largeBatches
     this.#at = at
@@ -228,9 +232,12 @@ export class WriterLane {
    * Gives the lane's bytes back to the producer, because the batches are written or refused. Head and count move as
    * one: if a thread dies in between, both new values are already stored, and `finishMove` of its successor completes
    * the move.
+   *
+   * A producer whose lane was nearly empty hardly waits for room. It is not woken until its batches are settled.
    */
   release(): void {
     const { words } = this.#memory
+    const headBefore = Atomics.load(words, this.#at + LANE_HEAD_AT)
     Atomics.store(words, this.#at + LANE_NEXT_HEAD_AT, this.reader.cursor)
     Atomics.store(words, this.#at + LANE_NEXT_WRITTEN_AT, this.#taken)
     Atomics.store(words, this.#at + LANE_MOVING_AT, 1)
@@ -243,7 +250,8 @@ export class WriterLane {
     if (this.references.length > 0) this.references.length = 0
     if (this.#large.length > 0)
       for (const number of this.#large.splice(0)) this.#largeBatches.done(this.lane, this.life, number)
-    ringLaneOwner(this.#memory.words, this.#client, this.lane)
+    const usedUnits = (Atomics.load(words, this.#at + LANE_TAIL_AT) - headBefore) | 0
+    if (usedUnits >= this.#quietUnits) ringLaneOwner(words, this.#client, this.lane)
   }
 
   /** Settles all that was released, where no partition does it. */
