@@ -242,12 +242,14 @@ export class PartitionLeader {
 
   turn(): void {
     const { nowMs, limits } = this.#state
-    this.#feeding.pump(this.#committed)
     if (nowMs >= this.#checkAtMs) {
       this.#checkAtMs = nowMs + limits.leaseCheckMs
       if ((this.#isFull && !this.isRefilling) || this.#nextLease.isWanted) this.close()
     }
     if (this.isOpen && this.#nextLease.turn()) this.close()
+    // Writers wait until the next leader has everything.
+    if (!this.isOpen) this.#feeding.spareNone()
+    this.#feeding.pump(this.#committed)
     if (!this.isOpen) this.#maybePropose()
   }
 

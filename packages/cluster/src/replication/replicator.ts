@@ -20,10 +20,11 @@ const PIECES_MAX = 8
 
 /**
  * A replica without which the last records were committed is sent batches no more often than this, unless enough bytes wait for it. Where many small
- * writes follow each other, that spares it and the leader most of their messages, and its disk most syncs. If another replica fails, a commit
- * is later by this time, once.
+ * writes follow each other, that spares it and the leader most of their messages, and its disk most syncs.
  */
-const SPARE_MS = 10
+const SPARE_MS = 50
+/** It is also sent them when a commit has taken this long. So if another replica fails, a commit is later by this time, once. */
+const SLOW_COMMIT_MS = 10
 const SPARE_BYTES = 256 * 1024
 
 /** Of more producers than this, a replica is told the last batch only, so that the table fits into a message. */
@@ -75,6 +76,8 @@ export class Replicator {
   readonly #writer: Writer
   readonly #places = new Map<number, Place>()
   readonly #recent = new RecentBatches()
+  /** What the last `pump` found, and since when records have waited for the committed offset to move. */
+  readonly #progress = { committed: 0, next: 0, waitingSinceMs: 0 }
   /** When `pump` has something for a replica that it has passed over. */
   dueMs = Number.POSITIVE_INFINITY
   /** Set by `MissingPrefix`: no other replica has the records that this one lacks. */
@@ -179,9 +182,18 @@ export class Replicator {
     for (const place of this.#places.values()) place.isSpare = place.synced < committed
   }
 
+  /** Until the next commit, all replicas are sent what they lack at once. */
+  spareNone(): void {
+    for (const place of this.#places.values()) place.isSpare = false
+  }
+
   /** Sends what replicas lack, as far as they keep up. They have their pieces in turn, so that the same one is made once. */
   pump(committed: number): void {
-    const { log, trimmed } = this.#state
+    const { log, trimmed, nowMs } = this.#state
+    const progress = this.#progress
+    if (committed !== progress.committed || committed >= progress.next) progress.waitingSinceMs = nowMs
+    progress.committed = committed
+    progress.next = log.next
     this.dueMs = Number.POSITIVE_INFINITY
     for (const [node, place] of this.#places) {
       // A replica may skip only records that the metadata has trimmed, or that no replica has.
@@ -199,13 +211,20 @@ export class Replicator {
     return sent !== undefined && sent < log.first && sent < log.base
   }
 
+  #spareDueMs({ fedMs }: Place): number {
+    const { committed, next, waitingSinceMs } = this.#progress
+    const slowMs = committed < next ? Math.max(waitingSinceMs, fedMs) + SLOW_COMMIT_MS : Number.POSITIVE_INFINITY
+    return Math.min(fedMs + SPARE_MS, slowMs)
+  }
+
   #maybeSendPiece(node: number, place: Place, committed: number): boolean {
     const { log, nowMs } = this.#state
     const from = place.sent
     if (from === undefined || from >= log.next || place.underWay.length >= PIECES_MAX) return false
     if (this.#endsBeforeBase(place)) return false
-    if (place.isSpare && nowMs < place.fedMs + SPARE_MS && log.counted.bytes < place.fedBytes + SPARE_BYTES) {
-      this.dueMs = Math.min(this.dueMs, place.fedMs + SPARE_MS)
+    const dueMs = place.isSpare && log.counted.bytes < place.fedBytes + SPARE_BYTES ? this.#spareDueMs(place) : nowMs
+    if (nowMs < dueMs) {
+      this.dueMs = Math.min(this.dueMs, dueMs)
       return false
     }
     const recent = this.#recent.from(from)
