@@ -291,7 +291,8 @@ test('an entry is not acknowledged by the answer to one that its node sent befor
   const { world, ask, holderOf } = await quietClusterOf(3)
   await world.pass(2000)
   const holder = await holderOf('trips')
-  const node = world.nodes[holder.id % 3]
+  // Not the first node, which leads the metadata: an election may outlast the slow sync.
+  const node = world.nodes.findLast((other) => other !== holder)!
   holder.slowMs = 2500
   void new Client(world, node).ask('PUT trips early')
   await world.pass(50)
