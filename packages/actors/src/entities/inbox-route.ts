@@ -149,7 +149,7 @@ export class InboxRoute extends Route {
       this.#othersByKey = new Map()
       for (const call of this.#calls.values()) this.#count(call, 1)
     }
-    return this.#othersByKey.size > 0 && this.#othersByKey.has(key)
+    return this.#othersByKey.has(key)
   }
 
   #count({ key, isRecord }: InboxCall, step: 1 | -1): void {

@@ -6,6 +6,7 @@
 //
 // Other messages keep to the inbox. A failed append tells their senders that nothing was done. A record follows them there while its key has one.
 
+import { whenAborted } from '@walrus-log/core'
 import type { Origin } from './messages.js'
 
 /** A subscription's record, as its route has it. */
@@ -48,11 +49,10 @@ export class LocalInbox {
     if (signal.aborted) return
     const ofKernel = inboxes.get(kernel) ?? new Map<string, LocalInbox>()
     inboxes.set(kernel, ofKernel.set(id, this))
-    const close = (): void => {
+    whenAborted(signal, () => {
       if (ofKernel.get(id) === this) ofKernel.delete(id)
       this.#wake?.()
-    }
-    signal.addEventListener('abort', close, { once: true })
+    })
     while (!signal.aborted) {
       const records = this.#records
       this.#records = []

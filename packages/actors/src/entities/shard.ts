@@ -45,6 +45,11 @@ export const keeper: ActorDefinition<object, ShardArgs> = defineActor<object, Sh
   return { onStart: () => router.open(), onStop: (end: End) => router.close(end) }
 })
 
+function messageOfInbox(key: string, value: unknown, valueBytes: number, call: number): Message {
+  const [method, args, mark] = value as InboxValue
+  return new Message(key, method, args, mark, bytesOfCopied(valueBytes), undefined, call)
+}
+
 /** Invariant: a key has at most one entity, which is the `holder` of its entry. */
 class Shard implements MessageRouter, Home, Drainable {
   readonly kernel: KernelParts
@@ -198,8 +203,7 @@ class Shard implements MessageRouter, Home, Drainable {
   #takeLocal(record: LocalRecord): void {
     const { key, value, number, isNested, origin } = record
     if (this.isClosing || (this.#isDraining && !isNested)) return
-    const [method, args, mark] = unpack(value) as InboxValue
-    const message = new Message(key, method, args, mark, bytesOfCopied(value.length), undefined, number)
+    const message = messageOfInbox(key, unpack(value), value.length, number)
     message.local = record
     if (origin !== undefined) message.from(origin)
     if (isNested) this.guard.noteNested(message)
@@ -224,10 +228,7 @@ class Shard implements MessageRouter, Home, Drainable {
     this.store.noteMessage(record.offset, key, bytes)
     if (epoch !== this.store.epoch) return this.#greet()
     if (!this.#order.admits(headers) || (this.#isDraining && !isNested)) return
-    const [method, args, mark] = record.value as InboxValue
-    const message = new Message(keyText(key!), method, args, mark, bytesOfCopied(bytes!.length), undefined, call).from(
-      headers,
-    )
+    const message = messageOfInbox(keyText(key!), record.value, bytes!.length, call).from(headers)
     if (isNested) this.guard.noteNested(message)
     this.take(message)
   }
