@@ -8,6 +8,8 @@ import { LaneReader } from '#actors/runtime/lanes/lane-reader.js'
 import { LaneWriter } from '#actors/runtime/lanes/lane-writer.js'
 import { type LanePlace, POSITION_SHIFT, type SharedWords } from '#actors/runtime/lanes/layout.js'
 import {
+  CLIENT_DOORBELL_AT,
+  clientAt,
   LANE_ACKS_AT,
   LANE_ACKS_COUNT_AT,
   LANE_HEAD_AT,
@@ -197,5 +199,23 @@ describe('the order in which a record lane tells its other end', () => {
       1,
       0,
     ])
+  })
+
+  it.each([
+    ['no doorbell if the lane was nearly empty', 1, false],
+    ['the doorbell if the lane was filling up', 200, true],
+  ])('is, behind the move, %s', (_, batches, isRung) => {
+    const { memory, lane } = open()
+    const { words } = memory
+    for (let batch = 0; batch < batches; batch++) sendOne(lane)
+    const largeBatches = new LargeBatches(memory, 3)
+    onTestFinished(() => largeBatches.close())
+    const writer = new WriterLane(memory, LANE, largeBatches)
+    writer.reader.look()
+    while (writer.reader.next() >= 0) writer.setOutcome(0)
+    const recorded = recordAtomics(words, { [clientAt(0) + CLIENT_DOORBELL_AT]: 'bell' })
+    restore = recorded.restore
+    writer.release()
+    expect(recorded.accesses.length > 0).toBe(isRung)
   })
 })

@@ -237,7 +237,8 @@ export class WriterLane {
    */
   release(): void {
     const { words } = this.#memory
-    const headBefore = Atomics.load(words, this.#at + LANE_HEAD_AT)
+    // Only this thread moves the head.
+    const headBefore = words[this.#at + LANE_HEAD_AT]
     Atomics.store(words, this.#at + LANE_NEXT_HEAD_AT, this.reader.cursor)
     Atomics.store(words, this.#at + LANE_NEXT_WRITTEN_AT, this.#taken)
     Atomics.store(words, this.#at + LANE_MOVING_AT, 1)
