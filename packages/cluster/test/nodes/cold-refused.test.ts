@@ -20,9 +20,11 @@ test('a consumer pauses between reads that the store refuses, and misses nothing
   const firstOnDisk = (): number => loadState(thisMachine.fs, path.join(dataDir, 'node-1/trips/0')).offsetFirst
   await vi.waitFor(() => expect(firstOnDisk()).toBeGreaterThanOrEqual(50), { timeout: 60_000 })
 
+  // The uploader may still be reading back later objects. Only the consumer reads the first one.
+  const firstObject = `/topics/trips/0/${'0'.repeat(16)}.`
   const refusedMs: number[] = []
   proxy.decide = ({ method, url, headers }) => {
-    if (method !== 'GET' || !url.includes('/topics/') || refusedMs.length === 6) return 'pass'
+    if (method !== 'GET' || !url.includes(firstObject) || refusedMs.length === 6) return 'pass'
     refusedMs.push(performance.now())
     delete headers.authorization
     return 'pass'

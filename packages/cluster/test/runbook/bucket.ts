@@ -11,6 +11,8 @@ const errorOf = (status: number, code: string): Answer => [status, `<Error><Code
 /** An S3 server on loopback with one bucket in memory, so that a test can inspect and damage the objects, and stop the service. */
 export class Bucket {
   readonly objects = new Map<string, Buffer>()
+  /** Each request, with the access key that signed it. */
+  readonly requests: { accessKey: string; method: string; url: string }[] = []
   /** Answers every request with 503. */
   isDown = false
   /** The variables with which a process reaches it. */
@@ -42,6 +44,7 @@ export class Bucket {
   #answer({ method, url, headers }: IncomingMessage, body: Buffer): Answer {
     const { pathname, searchParams } = new URL(url!, 'http://127.0.0.1')
     const key = decodeURIComponent(pathname).split('/').slice(2).join('/')
+    this.requests.push({ accessKey: /Credential=([^/]+)/.exec(headers.authorization!)![1], method: method!, url: url! })
     const object = this.objects.get(key)
     if (method === 'PUT') {
       if (object !== undefined && headers['if-none-match'] === '*') return errorOf(412, 'PreconditionFailed')

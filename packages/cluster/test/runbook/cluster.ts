@@ -62,7 +62,11 @@ export class Nodes {
   }
 
   /** Each node has its own copy of the secret, `secretN`. The operator's is `secret`. */
-  async spawn(id: number, line = this.lines.get(id) ?? serveLine(id)): Promise<RunningCommand> {
+  async spawn(
+    id: number,
+    line = this.lines.get(id) ?? serveLine(id),
+    env?: NodeJS.ProcessEnv,
+  ): Promise<RunningCommand> {
     const { hasStore, hasSecret } = this.variant
     if (hasSecret && !this.lines.has(id)) this.site.shell(`cp -p secret secret${id}`)
     this.lines.set(id, line)
@@ -70,7 +74,7 @@ export class Nodes {
     if (!line.includes('--raft-port')) flags.push(`--raft-port 600${id} --client-port 808${id}`)
     if (hasStore) flags.push(`--store ${this.store}`)
     if (hasSecret) flags.push(`--secret-file secret${id}`)
-    const command = this.site.start(await this.#withPorts(`${line} ${flags.join(' ')}`))
+    const command = this.site.start(await this.#withPorts(`${line} ${flags.join(' ')}`), env)
     this.running.set(id, command)
     void command.ended.then(() => this.running.get(id) === command && this.running.delete(id))
     return command
@@ -88,9 +92,9 @@ export class Nodes {
   }
 
   /** Expects that a node exits without becoming ready. Returns its message. */
-  async expectRefused(id: number, line = this.lines.get(id)!): Promise<string> {
+  async expectRefused(id: number, line = this.lines.get(id)!, env?: NodeJS.ProcessEnv): Promise<string> {
     const before = this.lines.get(id) ?? line
-    const command = await this.spawn(id, line)
+    const command = await this.spawn(id, line, env)
     this.lines.set(id, before)
     await until(`node ${id} exits`, async () => command.child.exitCode !== null || command.output.stdout !== '')
     expect(command.output.stdout, command.output.stderr).toBe('')

@@ -27,9 +27,12 @@ export async function adopt(nodes: Nodes, { flags = '', count = 3 } = {}): Promi
     // The old cluster's prefix.
     const { store } = nodes
     nodes.store = STORE
-    const before = site.bucket.keys('cluster/')
-    expect(await nodes.expectRefused(1, serve)).toContain(STORE)
-    expect(site.bucket.keys('cluster/')).toEqual(expect.arrayContaining(before))
+    // That cluster may be running, and adds and deletes objects meanwhile. A key of its own tells this node's requests apart.
+    const before = site.bucket.requests.length
+    expect(await nodes.expectRefused(1, serve, { AWS_ACCESS_KEY_ID: 'adopted' })).toContain(STORE)
+    const requests = site.bucket.requests.slice(before).filter(({ accessKey }) => accessKey === 'adopted')
+    expect(requests).not.toEqual([])
+    expect(requests.filter(({ method }) => method !== 'GET')).toEqual([])
     nodes.store = store
   }
   await nodes.serve(1, serve)
