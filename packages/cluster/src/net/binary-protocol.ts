@@ -31,7 +31,7 @@ export function encodeMessage(message: unknown): Buffer {
   const body = packr.pack(message)
   const frame = Buffer.allocUnsafe(HEADER_BYTES + body.length)
   frame.writeUInt32LE(4 + body.length, 0)
-  frame.writeUInt32LE(crc32(body.subarray(0, body.length - fedBytesOf(message))), 4)
+  frame.writeUInt32LE(checksumOf(body, message), 4)
   frame.set(body, HEADER_BYTES)
   return frame
 }
@@ -131,8 +131,18 @@ function fedBytesOf(message: unknown): number {
   return to === 'copy' && feed?.batches instanceof Uint8Array ? feed.batches.length : 0
 }
 
+function checksumOf(packed: Buffer, message: unknown): number {
+  const fedBytes = fedBytesOf(message)
+  return crc32(fedBytes === 0 ? packed : packed.subarray(0, packed.length - fedBytes))
+}
+
 /** How a message to a replica begins, behind the tag and size of its map. Others are not unpacked before they are checked. */
 const TO_COPY = { at: 7, bytes: Buffer.concat([packr.pack('to'), packr.pack('copy')]) }
+
+function isToCopy(body: Buffer): boolean {
+  for (let at = 0; at < TO_COPY.bytes.length; at++) if (body[TO_COPY.at + at] !== TO_COPY.bytes[at]) return false
+  return true
+}
 
 /** Throws where the other side does not speak this protocol, or something was damaged on its way. */
 export function decodeMessage(body: Buffer | 'refused'): unknown {
@@ -141,10 +151,9 @@ export function decodeMessage(body: Buffer | 'refused'): unknown {
     if (end <= body.length && crc32(new Uint8Array(body.buffer, body.byteOffset + 4, end - 4)) === body.readUInt32LE(0))
       return fromShort(body, 4, end)
   } else if (body !== 'refused' && body.length > 4) {
-    const isToCopy = TO_COPY.bytes.every((byte, at) => body[TO_COPY.at + at] === byte)
-    const message = isToCopy ? packr.unpack(body.subarray(4)) : undefined
-    if (crc32(body.subarray(4, body.length - fedBytesOf(message))) === body.readUInt32LE(0))
-      return message ?? packr.unpack(body.subarray(4))
+    const packed = body.subarray(4)
+    const message = isToCopy(body) ? packr.unpack(packed) : undefined
+    if (checksumOf(packed, message) === body.readUInt32LE(0)) return message ?? packr.unpack(packed)
   }
   throw notAMessage()
 }

@@ -473,7 +473,7 @@ export function methodOf(
     )
   }
   const known = name as keyof NodeMethods
-  const { error } = FORMS[known].safeParse(args)
+  const error = known === 'appendAll' && isAppendAll(args) ? undefined : FORMS[known].safeParse(args).error
   if (error) {
     const [{ path, message }] = error.issues
     throw new WalrusError(

@@ -222,22 +222,37 @@ export class PartitionLeader {
 
   /** Moves what is committed: a majority of the replicas has it on its disks, this one among them. */
   #commit(): void {
-    const { log, node } = this.#state
     const { copies } = this.#lease
-    const ends = copies.map((copy) => (copy === node ? log.synced : this.#feeding.syncedBy(copy)))
-    ends.sort((one, other) => other - one)
-    const committed = Math.min(ends[majorityOf(copies) - 1], log.synced)
-    if (committed <= this.#committed) return
+    const { synced } = this.#state.log
+    let committed = this.#committed
+    for (let index = 0; index < copies.length; index++) {
+      const end = Math.min(this.#syncedBy(copies[index]), synced)
+      if (end > committed && this.#hasMajority(end)) committed = end
+    }
+    if (committed === this.#committed) return
     this.#committed = committed
     this.#state.commit(committed)
     this.#feeding.commit(committed)
     this.#settle()
   }
 
+  #syncedBy(copy: number): number {
+    return copy === this.#state.node ? this.#state.log.synced : this.#feeding.syncedBy(copy)
+  }
+
+  #hasMajority(end: number): boolean {
+    const { copies } = this.#lease
+    let count = 0
+    for (let index = 0; index < copies.length; index++) if (this.#syncedBy(copies[index]) >= end) count++
+    return count >= majorityOf(copies)
+  }
+
   #settle(): void {
-    const count = this.#waiting.findIndex(({ end }) => end > this.#committed)
-    const settled = this.#waiting.splice(0, count === -1 ? this.#waiting.length : count)
-    for (const { outcomes, done } of settled) done(outcomes)
+    const waiting = this.#waiting
+    while (waiting.length > 0 && waiting[0].end <= this.#committed) {
+      const { outcomes, done } = waiting.shift()!
+      done(outcomes)
+    }
   }
 
   turn(): void {

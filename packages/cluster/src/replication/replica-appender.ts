@@ -105,15 +105,15 @@ export class ReplicaAppender {
     log.writeStaged(views)
     this.#together?.push(...pieces)
     if (this.#points.length === POINTS_MAX) this.#points.pop()
-    this.#points.push(writtenEnd(log))
-    this.#reader.noteEnd(writtenEnd(log))
+    const end = writtenEnd(log)
+    this.#points.push(end)
+    this.#reader.noteEnd(end)
   }
 
   /** See `ReplicaLog.pointBelow`. */
   pointBelow(offset: number): KnownGood | undefined {
     const points = this.#points
-    const after = points.findIndex((point) => point.offset > offset)
-    points.splice(0, (after === -1 ? points.length : after) - 1)
+    while (points.length > 1 && points[1].offset <= offset) points.shift()
     return points[0].offset <= offset ? points[0] : undefined
   }
 }

@@ -23,6 +23,14 @@ const SCORE_TO_ENTER = 4
 /** What `Machine.sooner` is asked to lower. */
 const WAL_PACE = 1000
 
+/** After this many turns in a row with a single write each, waiting for others only delays the writer. */
+const LONE_TURNS_MAX = 16
+/** So many writes then get their turn in a microtask, before the thread tries waiting again. */
+const PROMPT_WRITES = 256
+
+/** Its `then` costs less than `queueMicrotask`, which makes an async resource. */
+const RESOLVED = Promise.resolve()
+
 export interface ReplicaStorageOptions {
   /** The node's folder. */
   directory: string
@@ -48,6 +56,10 @@ export class ReplicaStorage {
   readonly #blocking: (() => void)[] = []
   #directorySyncs: { directories: readonly string[]; done: (error?: unknown) => void }[] = []
   #isTurnDue = false
+  /** Since the last turn. Those with a prompt turn are not counted. */
+  #writes = 0
+  #loneTurns = 0
+  #promptLeft = 0
   /** Whether the WAL is about to have its turn, behind the replicas'. */
   #isWalNext = false
   #walTimer: { atMs: number; timer: Timer } | undefined
@@ -83,6 +95,23 @@ export class ReplicaStorage {
     this.#turnSoon()
   }
 
+  /** A replica has written records, and is about to call `soon`. Where writes come singly, the turn does not wait for other sockets. */
+  noteWrite(): void {
+    if (this.#promptLeft === 0) return void this.#writes++
+    this.#promptLeft--
+    if (!this.#isTurnDue) void RESOLVED.then(this.#turn)
+    this.#isTurnDue = true
+  }
+
+  #countWrites(): void {
+    if (this.#writes === 0) return
+    this.#loneTurns = this.#writes === 1 ? this.#loneTurns + 1 : 0
+    this.#writes = 0
+    if (this.#loneTurns < LONE_TURNS_MAX) return
+    this.#loneTurns = 0
+    this.#promptLeft = PROMPT_WRITES
+  }
+
   #turnSoon(): void {
     if (!this.#isTurnDue) this.#machine.soon(this.#turn)
     this.#isTurnDue = true
@@ -92,6 +121,7 @@ export class ReplicaStorage {
     const turns = this.#turns
     this.#turns = []
     this.#isTurnDue = false
+    this.#countWrites()
     this.#isWalNext = true
     for (const turn of turns) turn()
     this.#isWalNext = false
@@ -158,7 +188,7 @@ export class ReplicaStorage {
   afterWatermarks(answer: () => void): void {
     if (this.#answers.length === 0 && !this.#watermarks.hasChanges) return answer()
     // By then the sync or the socket read that committed these records has committed all others too.
-    if (this.#answers.push(answer) === 1) queueMicrotask(this.#answer)
+    if (this.#answers.push(answer) === 1) void RESOLVED.then(this.#answer)
   }
 
   readonly #answer = (): void => {

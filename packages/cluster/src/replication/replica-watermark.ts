@@ -128,7 +128,8 @@ export class WatermarkFile {
   /** If a write fails, the next flush repeats it. */
   flush(): void {
     if (this.#changed.size === 0) return
-    const changed = [...this.#changed].sort((one, other) => one - other)
+    const changed = Array.from(this.#changed)
+    if (changed.length > 1) changed.sort((one, other) => one - other)
     try {
       this.#open ??= this.#fs.open(this.#path, 'write')
       for (let index = 0; index < changed.length; ) {

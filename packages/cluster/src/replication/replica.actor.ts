@@ -235,7 +235,10 @@ function runReplica(
     receive(from, message) {
       // It is said again.
       if (watermark !== undefined && !(isPaused && message.type === 'feed')) partition.receive(from, message)
-      if (message.type === 'feed') freeBytes(message.batches)
+      if (message.type === 'feed' && message.batches !== undefined) {
+        freeBytes(message.batches)
+        storage.noteWrite()
+      }
       turnLater()
     },
     submit(call, firsts, batches) {
@@ -248,6 +251,7 @@ function runReplica(
         // The replica's own sync may have committed them, and readers wait.
         turnSoon()
       })
+      storage.noteWrite()
       turnLater()
     },
   }
