@@ -4,16 +4,11 @@
 /** Rule, file, place, without it. @type {[string, string, string, string][]} */
 export const LEASE_RULES = [
   // What is committed, and shown.
-  [
-    'a majority has what is committed',
-    'partition-leader',
-    'Math.min(«ends[majorityOf(copies) - 1]», log.synced)',
-    'ends[0]',
-  ],
+  ['a majority has what is committed', 'partition-leader', 'return count >= «majorityOf(copies)»', '1'],
   [
     'the holder has what is committed',
     'partition-leader',
-    'Math.min(ends[majorityOf(copies) - 1], «log.synced»)',
+    'Math.min(this.#syncedBy(copies[index]), «synced»)',
     'Infinity',
   ],
   ['a copy shows what its disk has', 'replica', 'Math.min(this.#committed, «this.log.synced»)', 'Infinity'],
