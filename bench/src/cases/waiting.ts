@@ -65,6 +65,6 @@ export const waitingCluster: Case = {
   about: '200 clients that wait for appends to 8, 48 and 200 topics of three nodes: against one topic',
   run: (settings) =>
     withCluster(join(settings.directory, 'waiting-cluster'), [], (walrus) =>
-      measure(settings, 'waiting-cluster', walrus, { 8: 0.45, 48: 0.25, 200: 0.12 }),
+      measure(settings, 'waiting-cluster', walrus, { 8: 0.45, 48: 0.25, 200: 0.15 }),
     ),
 }

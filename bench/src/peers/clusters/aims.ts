@@ -12,7 +12,7 @@ export interface Aim {
 export const AIMS: readonly Aim[] = [
   { name: 'walrus', figure: '1', against: 'bare', least: 0.45 },
   { name: 'walrus', figure: '16', against: 'bare', least: 0.5 },
-  { name: 'walrus', figure: '100', against: 'bare', least: 0.7 },
+  { name: 'walrus', figure: '100', against: 'bare', least: 0.8 },
   { name: 'walrus', figure: 'pipelined', against: 'bare', least: 0.7 },
   { name: 'walrus', figure: 'pipelined', against: 'kafka', least: 1.5 },
   { name: 'walrus', figure: 'read', least: 400_000 },
