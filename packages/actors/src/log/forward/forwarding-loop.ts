@@ -66,7 +66,7 @@ interface OpenPartition {
   askedFrom: number
   /** Wakes the fetches that wait for its answer. */
   awaitingAnswer: Set<() => void>
-  /** Counts the calls of `#dropFollowed`. */
+  /** Counts the calls of `#dropBatches`. */
   drops: number
 }
 
@@ -195,7 +195,7 @@ export class ForwardingLoop {
 
   #close(slot: number): void {
     const partition = this.#partitions.get(slot)
-    if (partition !== undefined) this.#dropFollowed(partition)
+    if (partition !== undefined) this.#dropBatches(partition)
     this.#partitions.delete(slot)
     for (const lane of this.#lanes.values())
       if (lane.lane.slot === slot && lane.lane.isAlive) lane.refuseAll(encodeRefusal('deleted'))
@@ -286,7 +286,7 @@ export class ForwardingLoop {
     const partition = this.#partitions.get(slot)
     if (partition === undefined) return { first: 0, next: 0 }
     const ends = await this.#ends(partition)
-    this.#dropFollowed(partition)
+    this.#dropBatches(partition)
     this.#moveEnds(partition, ends)
     return ends
   }
@@ -295,14 +295,15 @@ export class ForwardingLoop {
     const attendance = await this.#options.destination.attend(member)
     if (attendance === undefined) return undefined
     for (const partition of this.#partitions.values())
-      if (partition.place.topic === member.topic) this.#dropFollowed(partition)
+      if (partition.place.topic === member.topic) this.#dropBatches(partition)
     return attendance
   }
 
   /** A reader or an assignment that starts after a rescue must not get batches that were requested before it. */
-  #dropFollowed(partition: OpenPartition): void {
+  #dropBatches(partition: OpenPartition): void {
     partition.drops++
     this.#followed.drop(partition.place.slot)
+    this.#kept.drop(partition.place.slot)
   }
 
   /** Has the partition's end move here as it does there, as long as a reader waits for that. */

@@ -32,4 +32,8 @@ export class KeptBatches {
     this.#kept.delete(key)
     return batches
   }
+
+  drop(slot: number): void {
+    for (const key of this.#kept.keys()) if (key.startsWith(`${slot} `)) this.#kept.delete(key)
+  }
 }
