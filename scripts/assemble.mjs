@@ -76,6 +76,8 @@ export function assemble(root) {
     ['cluster/command/main.js', "#!/usr/bin/env node\nimport '../../command/main.js'\n"],
     ['index.cjs', "module.exports = require('./index.js')\n"],
   ])
+  /** By imported module: a module that imports it. @type {Map<string, string>} */
+  const importers = new Map()
   for (const { file, path } of built(join(root, 'packages'))) {
     const kind = PROGRAM.test(file) ? 'program' : TYPES.test(file) ? 'types' : undefined
     if (kind === undefined) continue
@@ -85,11 +87,15 @@ export function assemble(root) {
       target,
       text.replace(NAME, (_, quote, name, module) => {
         const file = kind === 'types' ? `types/${name}/${module ?? 'index.js'}` : `${name}/${programOf(name, module)}`
+        if (kind === 'program') importers.set(file, target)
         const entry = posix.relative(posix.dirname(target), file)
         return quote + (entry.startsWith('.') ? entry : `./${entry}`) + quote
       }),
     )
   }
+  for (const [file, importer] of importers)
+    if (!files.has(file))
+      throw new Error(`${importer} imports ${file}, which the package lacks; see SHARING in scripts/bundle.mjs`)
   mkdirSync(dist, { recursive: true })
   for (const entry of readdirSync(dist, { recursive: true, withFileTypes: true })) {
     const file = join(entry.parentPath, entry.name)
