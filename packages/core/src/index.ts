@@ -183,6 +183,7 @@ export {
   isDivergence,
   isSameRecord,
   leaderEpochAfterLoss,
+  leaderEpochOfOffset,
   nextEpochId,
   withEpoch,
 } from './log/history.js'

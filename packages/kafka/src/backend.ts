@@ -114,6 +114,11 @@ export interface BackendPartition {
   offsetOfTime(timestampMs: number): Promise<number>
   /** Removes the records below `before`, as far as the log can, and resolves to the first offset that remains. */
   trim(before: number): Promise<number>
+  /**
+   * The leader epoch of the batch at `offset`, whose header has `storedEpoch`. It must end after that batch, or a client that validates its
+   * position is sent back. Batches with the same stored epoch have the same leader epoch.
+   */
+  epochOfBatch(storedEpoch: number, offset: number): number
   /** The latest leader epoch up to `leaderEpoch`, and the offset at which it ended (`end` for the present one). Undefined if unknown. */
   endOfEpoch(leaderEpoch: number): { leaderEpoch: number; end: number } | undefined
 }

@@ -134,6 +134,8 @@ export interface LeaseEntry {
   copies: readonly number[]
   /** Earlier leases were pruned because their records are trimmed. It is no longer known exactly where an earlier lease ends. */
   isAfterPruned?: boolean
+  /** With `isAfterPruned`: the version of its register before that mark, which tells when the lease was taken. */
+  takenVersion?: number
 }
 
 /** The right to write a stretch of a partition. It ends where the next one begins. */

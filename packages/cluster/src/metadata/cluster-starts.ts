@@ -4,7 +4,8 @@
 // have outlived it. So the members of their groups rejoin, and a lease's leader epoch is its number plus the date of the start before it.
 
 import { type Divergence, leaderEpochAfterLoss } from '@walrus-log/core'
-import { type Catalog, type Lease, leaseKey, partitionOf } from './catalog.js'
+import { type Catalog, type Lease, partitionOf } from './catalog.js'
+import { takenVersionOf } from './pruning.js'
 import type { Registers } from './registers.js'
 
 /** Its register has a list of `ClusterStart`, the oldest first. */
@@ -80,7 +81,7 @@ export class ClusterStarts {
   #before(partition: string, number: number): ClusterStart | undefined {
     const starts = this.#all
     if (starts.length === 0) return undefined
-    const version = this.#registers.versionOf(leaseKey(partition, number))
+    const version = takenVersionOf(this.#registers, partition, number)
     return starts.findLast((start) => start.version < version)
   }
 }

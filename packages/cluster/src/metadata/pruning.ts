@@ -1,6 +1,6 @@
 // Decides which registers the cluster no longer needs. Pure.
 
-import { type Catalog, deletedKey, type Lease, leaseKey, partitionOf, topicKey } from './catalog.js'
+import { type Catalog, deletedKey, type Lease, type LeaseEntry, leaseKey, partitionOf, topicKey } from './catalog.js'
 import type { Registers } from './registers.js'
 
 /** The balancer, clients and delayed messages refer to the last few leases. */
@@ -86,4 +86,16 @@ export function pruneChain(partition: string, chain: readonly Lease[], trimmed: 
     end = Math.min(end, lease.first)
   }
   return { drop, base: isBaseNeeded ? base : undefined }
+}
+
+/** The register of a `ChainPruning.base`, with its mark. */
+export const markOf = (registers: Registers, partition: string, { number, ...entry }: Lease): [string, LeaseEntry] => [
+  leaseKey(partition, number),
+  { ...entry, isAfterPruned: true, takenVersion: takenVersionOf(registers, partition, number) },
+]
+
+/** The version at which the lease was taken. 0 if it has no register. */
+export function takenVersionOf(registers: Registers, partition: string, number: number): number {
+  const key = leaseKey(partition, number)
+  return (registers.get(key)?.value as LeaseEntry | undefined)?.takenVersion ?? registers.versionOf(key)
 }

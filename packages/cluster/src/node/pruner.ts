@@ -2,15 +2,8 @@
 
 import type { Metadata } from '../controller/metadata.js'
 import type { Machine } from '../machine.js'
-import {
-  type Catalog,
-  type DeletedEntry,
-  leaseKey,
-  nodeKey,
-  PRUNED_KEY,
-  type PrunedEntry,
-} from '../metadata/catalog.js'
-import { deletedRegisters, guardsOf, nameTraces, pruneChain, tokenTraces } from '../metadata/pruning.js'
+import { type Catalog, type DeletedEntry, nodeKey, PRUNED_KEY, type PrunedEntry } from '../metadata/catalog.js'
+import { deletedRegisters, guardsOf, markOf, nameTraces, pruneChain, tokenTraces } from '../metadata/pruning.js'
 import type { FailureDetector } from './failure-detector.js'
 
 export interface PrunerOptions {
@@ -69,9 +62,7 @@ export class Pruner {
     for (const [partition, chain] of catalog.chains) {
       const { drop, base } = pruneChain(partition, chain, catalog.trimmed(partition))
       for (const key of drop) keys.push(key)
-      if (base === undefined) continue
-      const { number, ...entry } = base
-      marks.set(drop[0], [leaseKey(partition, number), { ...entry, isAfterPruned: true }])
+      if (base !== undefined) marks.set(drop[0], markOf(registers, partition, base))
     }
     if (keys.length >= this.#sooner(PRUNABLE_MIN) && !(await this.#drop(keys, marks, true))) this.wake()
   }

@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest'
 import { Catalog, leaseKey, nodeKey, topicKey } from '#cluster/metadata/catalog.js'
 import { ClusterStarts } from '#cluster/metadata/cluster-starts.js'
+import { markOf } from '#cluster/metadata/pruning.js'
 import { Registers } from '#cluster/metadata/registers.js'
 import { groupRequests, type Member } from '../../../kafka/test/offsets/requests.js'
 import { describeTopic, fetch, kafkaScene, produce, TOPIC } from './scene.js'
@@ -71,6 +72,25 @@ test.each([1, 3])(
   },
 )
 
+test('records have the leader epoch under which they were stored, also after a start of the whole cluster', async () => {
+  const { world, done, connect, leader, append, epoch, endOfEpoch, restart } = await scene(3)
+  const first = await epoch()
+  await restart()
+  const timestamp = Date.UTC(2027, 0, 1, 0, 30)
+  await done(produce(connect(await leader()), Array(5).fill({ value: 'record', timestamp })))
+  const second = await epoch()
+  await restart([await leader()])
+  await append(1)
+
+  const client = connect(await leader())
+  const epochs = (await done(fetch(client, 0))).records.map(({ leaderEpoch }) => leaderEpoch)
+  expect(epochs).toEqual([...Array(10).fill(first), ...Array(5).fill(second), await epoch()])
+  // A lower end would send Java's consumer back, to read those records twice.
+  expect([await endOfEpoch(epochs[9]), await endOfEpoch(epochs[14])]).toEqual([10, 15])
+  const { topics } = await done(client.send('ListOffsets', { topics: [{ name: TOPIC, partitions: [{ timestamp }] }] }))
+  expect(topics[0].partitions[0]).toMatchObject({ offset: 10, leaderEpoch: second })
+})
+
 test('a member keeps its group while the nodes restart one by one, also after a start of the whole cluster', async () => {
   const { world, done, billing, epoch, restart, commit } = await scene(3)
   await restart()
@@ -81,6 +101,26 @@ test('a member keeps its group while the nodes restart one by one, also after a 
     expect(await commit(node.id, member)).toBe('NONE')
   }
   expect(await epoch()).toBeLessThanOrEqual(before + 6)
+})
+
+test('a lease keeps its leader epoch when a pruning marks it after a later start', () => {
+  const registers = new Registers()
+  const catalog = new Catalog(registers)
+  const starts = new ClusterStarts(registers, catalog)
+  const set = (...set: [string, unknown][]): void => {
+    registers.apply({ set })
+    catalog.update(set.map(([key]) => key))
+  }
+  const start = (day: number): void =>
+    set([nodeKey(1), { canRaiseEpochs: true }], ...starts.registration(1, true, Date.UTC(2026, 0, day), undefined))
+  set([topicKey(TOPIC), { partitions: 1 }])
+  start(2)
+  set([leaseKey('orders/0', 2), { holder: 1 }])
+  for (const day of [3, 4]) {
+    start(day)
+    set(markOf(registers, 'orders/0', catalog.chains.get('orders/0')![0]))
+    expect(starts.leaderEpochOf('orders/0', 2)).toBe(86_402)
+  }
 })
 
 test('leader epochs are plain lease numbers once a node is rolled back, and stay so when it is upgraded again', () => {

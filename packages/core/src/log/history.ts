@@ -114,3 +114,7 @@ export function commonEnd(history: History, seen: readonly Epoch[], offset: numb
 /** Where the records of that leader epoch end, if a loss came after it. */
 export const endOfLeaderEpoch = (history: History, leaderEpoch: number): number | undefined =>
   history.find((epoch) => isDivergence(epoch) && epoch.leaderEpoch > leaderEpoch)?.offset
+
+/** The leader epoch that began last before the record was stored. `endOfLeaderEpoch` gives a higher offset for it. */
+export const leaderEpochOfOffset = (history: History, offset: number): number =>
+  history.findLast((epoch) => isDivergence(epoch) && epoch.offset <= offset)?.leaderEpoch ?? 0

@@ -1,5 +1,12 @@
 import type { RawLog, RawPartition } from '@walrus-log/actors/internal/log/raw/raw-log.js'
-import { type Divergence, endOfLeaderEpoch, isWalrusError, kafkaEpoch, kafkaSequenceAfter } from '@walrus-log/core'
+import {
+  type Divergence,
+  endOfLeaderEpoch,
+  isWalrusError,
+  kafkaEpoch,
+  kafkaSequenceAfter,
+  leaderEpochOfOffset,
+} from '@walrus-log/core'
 import {
   BackendError,
   type BackendPartition,
@@ -74,6 +81,10 @@ export class EmbeddedPartition implements BackendPartition {
   async trim(before: number): Promise<number> {
     this.#requireUnowned()
     return this.#log.trim(this.#topic, this.#raw, before).catch(this.#rethrow)
+  }
+
+  epochOfBatch(_storedEpoch: number, offset: number): number {
+    return leaderEpochOfOffset(this.#raw.place.divergences ?? [], offset)
   }
 
   endOfEpoch(leaderEpoch: number): { leaderEpoch: number; end: number } | undefined {

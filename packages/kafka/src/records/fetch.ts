@@ -186,7 +186,7 @@ class Fetch {
         (await this.#readAhead.take(topic, progress.asked.partition, selection)) ??
         (await partition.read(offset, Math.max(bytesMax, READ_BYTES_MIN), (stored) => {
           this.#pace.count(stored.to - stored.from)
-          return toKafka(stored, selection)
+          return toKafka(stored, selection, partition)
         }))
       progress.next = next
       if (bytes.length > 0) {

@@ -41,7 +41,7 @@ export class ReadAhead {
     if (this.#entries.has(key)) return
     this.#turn = this.#turn.then(() => new Promise((resolve) => this.#clock.soon(resolve)))
     const batches = this.#turn
-      .then(() => partition.read(offset, bytesMax, (stored) => toKafka(stored, selection)))
+      .then(() => partition.read(offset, bytesMax, (stored) => toKafka(stored, selection, partition)))
       .catch(() => undefined)
     this.#entries.set(key, { bytesMax, batches, timer: this.#clock.after(KEEP_MS, () => this.#remove(key)) })
     this.#bytes += bytesMax

@@ -61,8 +61,8 @@ export class TimeSearch {
         this.#pace.count(stored.to - stored.from)
         visitVisible(stored, this.#topic, (offset, timestamp, epoch) => {
           if (offset < start || timestamp < timestampMs) return true
-          if (offset < this.#end)
-            found = { offset, timestamp, leaderEpoch: Math.min(epoch, this.#partition.leaderEpoch) }
+          const leaderEpoch = Math.min(this.#partition.epochOfBatch(epoch, offset), this.#partition.leaderEpoch)
+          if (offset < this.#end) found = { offset, timestamp, leaderEpoch }
           return false
         })
         return stored.next

@@ -22,7 +22,7 @@ import {
   type Region,
   readRecord,
 } from '@walrus-log/core'
-import type { StoredBatches } from '../backend.js'
+import type { BackendPartition, StoredBatches } from '../backend.js'
 import { crc32c } from './crc32c.js'
 import * as kafka from './kafka-batch.js'
 import { putVarint, varintBytes } from './kafka-batch.js'
@@ -61,9 +61,11 @@ const OUTPUT_AT = WINDOW_BYTES + 8
 const WINDOWED_BYTES_MAX = WINDOW_BYTES / 4
 const NO_BATCH = -1
 
-export function toKafka(stored: StoredBatches, selection: Selection): KafkaBatches {
+type Epochs = Pick<BackendPartition, 'epochOfBatch'>
+
+export function toKafka(stored: StoredBatches, selection: Selection, epochs: Epochs): KafkaBatches {
   try {
-    return new BatchWriter(stored, selection).write()
+    return new BatchWriter(stored, selection, epochs).write()
   } finally {
     workspace.release()
   }
@@ -73,12 +75,15 @@ class BatchWriter {
   readonly #stored: StoredBatches
   readonly #region: Region
   readonly #selection: Selection
+  readonly #epochs: Epochs
   readonly #record = emptyRecordParts()
   /** The range of the region that the window holds. */
   #windowFrom = 0
   #windowTo = 0
   /** Where the output ends in the workspace. */
   #to = OUTPUT_AT
+  /** That of the input's last batch. */
+  #storedEpoch = -1
 
   // The open batch of the output.
   #batchAt = NO_BATCH
@@ -89,7 +94,8 @@ class BatchWriter {
   #baseTimestamp = 0
   #timestampDeltaMax = 0
 
-  constructor(stored: StoredBatches, selection: Selection) {
+  constructor(stored: StoredBatches, selection: Selection, epochs: Epochs) {
+    this.#epochs = epochs
     this.#stored = stored
     this.#region = stored.region
     this.#selection = selection
@@ -119,9 +125,13 @@ class BatchWriter {
     const { offset: first, end, leaderEpoch } = this.#selection
     const baseOffset = batchBaseOffset(region, batchAt)
     if (baseOffset + batchRecordCount(region, batchAt) <= first) return undefined
-    const epoch = Math.min(batchEpoch(region, batchAt), leaderEpoch)
-    if (epoch !== this.#epoch) this.#closeBatch()
-    this.#epoch = epoch
+    const stored = batchEpoch(region, batchAt)
+    if (stored !== this.#storedEpoch) {
+      const epoch = Math.min(this.#epochs.epochOfBatch(stored, baseOffset), leaderEpoch)
+      if (epoch !== this.#epoch) this.#closeBatch()
+      this.#epoch = epoch
+      this.#storedEpoch = stored
+    }
     const count = batchKeptCount(region, batchAt)
     const isThinned = isBatchThinned(region, batchAt)
     const recordsEnd = batchRecordsEnd(region, batchAt)

@@ -4,6 +4,7 @@ import { expect, onTestFinished, test, vi } from 'vitest'
 import { openLog, temporaryDirectory } from '../../../actors/test/log/fixture.js'
 import { reservePort } from '../../../cluster/test/support/ports.js'
 import { groupRequests, type Member } from '../offsets/requests.js'
+import { decodeBatches } from '../support/batches.js'
 import { errorName } from '../support/client.js'
 import { listening, PartitionClient } from './fixture.js'
 
@@ -76,6 +77,27 @@ test('a consumer that stays up through a return to a snapshot is sent back to it
   expect(await billing.commit({ offset: 11 }, (await billing.join()) as Member)).toBe('NONE')
   expect(epoch).toBeGreaterThan(lost.epoch)
   for (const earlier of [first.epoch, lost.epoch]) expect(await endOfEpoch(orders, earlier, epoch)).toBe(10)
+})
+
+test("after ordinary restarts, each record's leader epoch ends after it, so no consumer is sent back", async () => {
+  vi.useFakeTimers({ toFake: ['Date'], shouldAdvanceTime: true })
+  onTestFinished(() => void vi.useRealTimers())
+  const directory = temporaryDirectory()
+  for (const kind of ['first', 'second', 'third']) {
+    const { walrus, append } = await open(directory)
+    await append(kind, 2)
+    await walrus.close()
+    vi.setSystemTime(Date.now() + 60_000)
+  }
+  const orders = new PartitionClient(await listening((await open(directory)).walrus), 'orders')
+  const currentLeaderEpoch = await leaderEpochOf(orders)
+  const partitions = [{ partition: 0, currentLeaderEpoch, fetchOffset: 0, partitionMaxBytes: 10_000 }]
+  const request = { maxBytes: 10_000, topics: [{ topic: 'orders', partitions }] }
+  const { responses } = await orders.client.send('Fetch', request, 12)
+  const ends: unknown[] = []
+  for (const { leaderEpoch } of decodeBatches(responses[0].partitions[0].records))
+    ends.push(await endOfEpoch(orders, leaderEpoch, currentLeaderEpoch))
+  expect(ends).toEqual([2, 2, 4, 4, 6, 6])
 })
 
 test('a KafkaJS consumer that stays up through a restore gets every new record, once and in order', async () => {

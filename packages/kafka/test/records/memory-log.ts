@@ -84,6 +84,7 @@ export class MemoryPartition implements BackendPartition {
   sync: Promise<void> = Promise.resolve()
 
   offsets = () => ({ first: this.first, recordsEnd: this.end, end: this.end })
+  epochOfBatch = (storedEpoch: number) => storedEpoch
   endOfEpoch = (leaderEpoch: number) => (leaderEpoch > this.leaderEpoch ? undefined : { leaderEpoch, end: this.end })
 
   async confirmedOffsets() {

@@ -54,7 +54,7 @@ function reasonOf(batch: Uint8Array | null, rules: Partial<typeof RULES> = {}): 
 
 function fetchFrom(partition: MemoryPartition, offset = 0, bytesMax = 2 ** 30, end = partition.end) {
   const selection = { topic: 't', offset, end, bytesMax, takesOne: true, leaderEpoch: 3 }
-  return partition.read(offset, 2 ** 30, (stored) => toKafka(stored, selection))
+  return partition.read(offset, 2 ** 30, (stored) => toKafka(stored, selection, partition))
 }
 
 const fetchAll = async (partition: MemoryPartition) => decodeBatches((await fetchFrom(partition)).bytes)

@@ -8,6 +8,7 @@ import {
   endOfLeaderEpoch,
   freeBytes,
   isDivergence,
+  leaderEpochOfOffset,
   Region,
   systemErrorCode,
 } from '@walrus-log/core'
@@ -235,6 +236,12 @@ export class LedPartition implements BackendPartition {
       throw failureOf(error, true)
     })
     return first
+  }
+
+  /** A batch's header has the number of its lease. The history covers an adopted log, whose leases are not known here. */
+  epochOfBatch(lease: number, offset: number): number {
+    const { catalog, starts } = this.#node.parts
+    return Math.max(starts.leaderEpochOf(this.#key, lease), leaderEpochOfOffset(catalog.historyOf(this.#key), offset))
   }
 
   endOfEpoch(leaderEpoch: number): { leaderEpoch: number; end: number } | undefined {

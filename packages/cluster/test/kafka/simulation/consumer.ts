@@ -16,6 +16,8 @@ interface Owned extends Ownership {
   /** The leader epoch of the last record, and that of the leader which has confirmed that it has this record. */
   recordEpoch: number
   validatedEpoch: number
+  /** The leader that sent `recordEpoch` has not yet been asked where that ends. Java asks only a later one, which may have lost records. */
+  isEpochNew?: boolean
   isRevoking: boolean
 }
 
@@ -246,6 +248,7 @@ export abstract class KafkaConsumer {
       if (offset < owned.position!) continue
       this.ledger.handle(owned.partition, owned.position!, offset, `${value}`)
       owned.position = offset + 1
+      owned.isEpochNew ||= leaderEpoch !== owned.recordEpoch
       owned.recordEpoch = leaderEpoch
     }
   }
@@ -265,7 +268,7 @@ export abstract class KafkaConsumer {
       if (position === EARLIEST && found!.offset !== 0)
         throw new Error(`partition ${partition} is said to begin at ${found!.offset}`)
       if (owned.position === position) owned.position = found!.offset
-    } else if (recordEpoch >= 0 && owned.validatedEpoch < currentLeaderEpoch) {
+    } else if (recordEpoch >= 0 && (owned.validatedEpoch < currentLeaderEpoch || owned.isEpochNew)) {
       const topics = [{ topic: TOPIC, partitions: [{ partition, currentLeaderEpoch, leaderEpoch: recordEpoch }] }]
       const response = await brokers.call(leader, 'OffsetForLeaderEpoch', { replicaId: -1, topics })
       const found = response?.topics[0].partitions[0]
@@ -273,7 +276,7 @@ export abstract class KafkaConsumer {
       // Java takes that for a truncation, and reads again from there. Without an end, it resets its position.
       if (found!.endOffset < position!) {
         const what = `epoch ${recordEpoch} of partition ${partition} ends at ${found!.endOffset}, before ${position}`
-        if (!brokers.setting.mayShorten) throw new Error(what)
+        if (!brokers.setting.mayShorten || owned.validatedEpoch === currentLeaderEpoch) throw new Error(what)
         brokers.say(`is told that ${what}`)
         brokers.setting.count('(truncations detected)')
         if (owned.position === position)
@@ -281,7 +284,7 @@ export abstract class KafkaConsumer {
         return false
       }
     }
-    owned.validatedEpoch = currentLeaderEpoch
+    Object.assign(owned, { validatedEpoch: currentLeaderEpoch, isEpochNew: false })
     return true
   }
 }
