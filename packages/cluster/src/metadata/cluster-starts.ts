@@ -38,15 +38,28 @@ export class ClusterStarts {
 
   /** What a node sets together with its own register. `isFirst`: it has met no node that runs as registered. */
   registration(node: number, isFirst: boolean, dateMs: number, cursorsLease: number | undefined): [string, unknown][] {
-    let starts = this.#all
-    const before = this.#catalog.nodes.get(node)
-    // While it ran an earlier release, clients were told plain lease numbers. Raising those now would look like a truncation.
-    if (before !== undefined && !before.canRaiseEpochs && starts.length > 0)
-      starts = starts.map((start) => ({ ...start, leaderEpoch: 0 }))
+    let starts = this.#without(node)
     if (isFirst && this.#catalog.topics.size > 0) {
-      const leaderEpoch = leaderEpochAfterLoss(starts.at(-1)?.leaderEpoch ?? 0, dateMs)
+      const isMixed = [...this.#catalog.nodes].some(([id, { canRaiseEpochs }]) => id !== node && !canRaiseEpochs)
+      const leaderEpoch = isMixed ? 0 : leaderEpochAfterLoss(starts.at(-1)?.leaderEpoch ?? 0, dateMs)
       starts = [...starts, { version: this.#registers.version, dateMs, leaderEpoch, cursorsLease }].slice(-STARTS_MAX)
     }
+    return this.#changeTo(starts)
+  }
+
+  /** What must be set before the node is removed. */
+  removal(node: number): [string, unknown][] {
+    return this.#changeTo(this.#without(node))
+  }
+
+  /** While the node ran an earlier release, clients were told plain lease numbers. Raising those afterwards would look like a truncation. */
+  #without(node: number): readonly ClusterStart[] {
+    const entry = this.#catalog.nodes.get(node)
+    if (entry === undefined || entry.canRaiseEpochs) return this.#all
+    return this.#all.map((start) => ({ ...start, leaderEpoch: 0 }))
+  }
+
+  #changeTo(starts: readonly ClusterStart[]): [string, unknown][] {
     return starts === this.#all || starts.length === 0 ? [] : [[STARTS_KEY, starts]]
   }
 

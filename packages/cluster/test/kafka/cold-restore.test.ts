@@ -73,7 +73,7 @@ test.each([1, 3])(
 )
 
 test('records have the leader epoch under which they were stored, also after a start of the whole cluster', async () => {
-  const { world, done, connect, leader, append, epoch, endOfEpoch, restart } = await scene(3)
+  const { done, connect, leader, append, epoch, endOfEpoch, restart } = await scene(3)
   const first = await epoch()
   await restart()
   const timestamp = Date.UTC(2027, 0, 1, 0, 30)
@@ -91,6 +91,31 @@ test('records have the leader epoch under which they were stored, also after a s
   expect(topics[0].partitions[0]).toMatchObject({ offset: 10, leaderEpoch: second })
 })
 
+test('a partition that is added again after a cold restore has none of its lost records', async () => {
+  const { world, done, connect, restart } = await scene(1)
+  const [node] = world.nodes
+  const grow = async () => {
+    await done(connect(node).send('CreatePartitions', { topics: [{ name: TOPIC, count: 2 }] }))
+    await world.pass(1000)
+    await done(produce(connect(node), Array(5).fill('record'), {}, TOPIC, 1))
+    const { topics } = await done(connect(node).send('Metadata', { topics: [{ name: TOPIC }] }))
+    return topics[0].partitions[1].leaderEpoch
+  }
+  let copy = node.disk
+  await restart([node], () => {
+    copy = copy.clone()
+  })
+  const lost = await grow()
+  await restart([node], () => {
+    node.disk = copy
+    world.rules = undefined
+  })
+  const currentLeaderEpoch = await grow()
+  const partitions = [{ partition: 1, currentLeaderEpoch, leaderEpoch: lost }]
+  const { topics } = await done(connect(node).send('OffsetForLeaderEpoch', { topics: [{ topic: TOPIC, partitions }] }))
+  expect(topics[0].partitions[0]).toMatchObject({ errorCode: 0, endOffset: 0 })
+})
+
 test('a member keeps its group while the nodes restart one by one, also after a start of the whole cluster', async () => {
   const { world, done, billing, epoch, restart, commit } = await scene(3)
   await restart()
@@ -103,7 +128,8 @@ test('a member keeps its group while the nodes restart one by one, also after a 
   expect(await epoch()).toBeLessThanOrEqual(before + 6)
 })
 
-test('a lease keeps its leader epoch when a pruning marks it after a later start', () => {
+/** The registers of a cluster with one topic. */
+function metadata() {
   const registers = new Registers()
   const catalog = new Catalog(registers)
   const starts = new ClusterStarts(registers, catalog)
@@ -111,29 +137,25 @@ test('a lease keeps its leader epoch when a pruning marks it after a later start
     registers.apply({ set })
     catalog.update(set.map(([key]) => key))
   }
-  const start = (day: number): void =>
-    set([nodeKey(1), { canRaiseEpochs: true }], ...starts.registration(1, true, Date.UTC(2026, 0, day), undefined))
+  const register = (isFirst: boolean, day = 2): void =>
+    set([nodeKey(1), { canRaiseEpochs: true }], ...starts.registration(1, isFirst, Date.UTC(2026, 0, day), undefined))
   set([topicKey(TOPIC), { partitions: 1 }])
-  start(2)
+  return { registers, catalog, starts, set, register }
+}
+
+test('a lease keeps its leader epoch when a pruning marks it after a later start', () => {
+  const { registers, catalog, starts, set, register } = metadata()
+  register(true)
   set([leaseKey('orders/0', 2), { holder: 1 }])
   for (const day of [3, 4]) {
-    start(day)
+    register(true, day)
     set(markOf(registers, 'orders/0', catalog.chains.get('orders/0')![0]))
     expect(starts.leaderEpochOf('orders/0', 2)).toBe(86_402)
   }
 })
 
 test('leader epochs are plain lease numbers once a node is rolled back, and stay so when it is upgraded again', () => {
-  const registers = new Registers()
-  const catalog = new Catalog(registers)
-  const starts = new ClusterStarts(registers, catalog)
-  const set = (...set: [string, unknown][]): void => {
-    registers.apply({ set })
-    catalog.update(set.map(([key]) => key))
-  }
-  const register = (isFirst: boolean): void =>
-    set([nodeKey(1), { canRaiseEpochs: true }], ...starts.registration(1, isFirst, Date.UTC(2026, 0, 2), undefined))
-  set([topicKey(TOPIC), { partitions: 1 }])
+  const { starts, set, register } = metadata()
   register(true)
   set([leaseKey('orders/0', 2), { holder: 1 }])
   expect(starts.leaderEpochOf('orders/0', 2)).toBe(86_402)
@@ -141,4 +163,15 @@ test('leader epochs are plain lease numbers once a node is rolled back, and stay
   expect(starts.leaderEpochOf('orders/0', 2)).toBe(2)
   register(false)
   expect(starts.leaderEpochOf('orders/0', 2)).toBe(2)
+})
+
+test('leader epochs stay plain lease numbers when the last node of an earlier release is removed', () => {
+  const { starts, set, register } = metadata()
+  register(true)
+  set([leaseKey('orders/0', 2), { holder: 1 }], [nodeKey(2), {}])
+  set(...starts.removal(2))
+  // The whole cluster starts again before the removal has taken effect.
+  register(true, 3)
+  set([leaseKey('orders/0', 3), { holder: 1 }], [nodeKey(2), null])
+  expect([2, 3].map((lease) => starts.leaderEpochOf('orders/0', lease))).toEqual([2, 3])
 })

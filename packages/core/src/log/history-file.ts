@@ -28,6 +28,8 @@ export interface TopicHistory {
   openedMs?: number
   /** That of the last divergence; 0 if there was none. */
   leaderEpoch: number
+  /** In a cluster's backup, and the log that is made of it: the cluster's last epoch. */
+  clusterEpochId?: number | undefined
   /** Records may be lost, and the groups have not been rewound since. */
   loss?: LossReason | undefined
   partitions: History[]
@@ -77,7 +79,7 @@ export function historyOf(
 export function topicHistoryOf(partitions: History[]): TopicHistory {
   const epochId = Math.max(...partitions.map((history) => history.at(-1)!.id))
   const leaderEpoch = Math.max(...partitions.map((history) => history.findLast(isDivergence)?.leaderEpoch ?? 0))
-  return { epochId, leaderEpoch, partitions }
+  return { epochId, leaderEpoch, clusterEpochId: epochId, partitions }
 }
 
 /** The lowest lease epoch that the topic's next opening may use. */
@@ -101,5 +103,6 @@ export function withOpening(
       ...(known.loss !== undefined && { leaderEpoch }),
     }),
   )
-  return { epochId: id, ...(id > nowMs && { openedMs: nowMs }), leaderEpoch, loss: known.loss, partitions }
+  const { clusterEpochId, loss } = known
+  return { epochId: id, ...(id > nowMs && { openedMs: nowMs }), leaderEpoch, clusterEpochId, loss, partitions }
 }

@@ -47,14 +47,16 @@ export const leaderEpochOfOpening = (id: number): number => leaderEpochAt(id) - 
 
 /**
  * One host's history as Kafka's clients are told it. Any opening may follow a return to a snapshot, so each counts as a divergence, with a
- * leader epoch from the clock. The epoch in which the topic was created is left out.
+ * leader epoch from the clock. The epoch in which the topic was created is left out. So are a cluster's failovers, up to `clusterEpochId`,
+ * because its clients know them by other numbers.
  */
-export function asDivergences(history: History, createdMs: number): Divergence[] {
+export function asDivergences(history: History, createdMs: number, clusterEpochId = -1): Divergence[] {
+  const isOpening = ({ id }: Epoch): boolean => id > clusterEpochId
   let leaderEpoch = 0
   return history
-    .filter((epoch) => epoch.id !== createdMs || isDivergence(epoch))
+    .filter((epoch) => (isOpening(epoch) && epoch.id !== createdMs) || isDivergence(epoch))
     .map((epoch) => {
-      leaderEpoch = Math.max(leaderEpoch, epoch.leaderEpoch ?? 0, leaderEpochOfOpening(epoch.id))
+      leaderEpoch = Math.max(leaderEpoch, epoch.leaderEpoch ?? 0, isOpening(epoch) ? leaderEpochOfOpening(epoch.id) : 0)
       return { ...epoch, leaderEpoch }
     })
 }

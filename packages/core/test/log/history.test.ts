@@ -4,6 +4,7 @@ import path from 'node:path'
 import fc from 'fast-check'
 import { expect, onTestFinished, test } from 'vitest'
 import {
+  asDivergences,
   commonEnd,
   endOfLeaderEpoch,
   epochAt,
@@ -16,6 +17,7 @@ import {
   NodeFileSystem,
   nextEpochId,
   saveHistory,
+  topicHistoryOf,
   withEpoch,
   withOpening,
 } from '#core/index.js'
@@ -122,4 +124,18 @@ test('any damage of the file counts as a loss, and leaves earlier records valid'
   }
   const [after] = withOpening(loadHistory(files, directory), { ...opening, ends: [20], nowMs: 90 }).partitions
   expect([15, 20].map((offset) => isSameRecord(after, offset, 50))).toEqual([true, false])
+})
+
+test("a cluster's leader epochs end where its backup does, or at a rescue, when one host opens it", () => {
+  const day = (number: number): number => Date.UTC(2026, 0, number)
+  const [failover, rescue] = [
+    { id: day(3), offset: 10 },
+    { id: day(4), offset: 20, leaderEpoch: 3 },
+  ]
+  let known = topicHistoryOf([[{ id: day(1), offset: 0 }, failover, rescue]])
+  const leaderEpoch = leaderEpochAfterLoss(known.leaderEpoch, day(5))
+  known = withOpening({ ...known, loss: 'restore' }, { createdMs: day(1), ends: [30], leaderEpoch, nowMs: day(5) })
+  const divergences = asDivergences(known.partitions[0], day(1), known.clusterEpochId)
+  // The last one is lease 4 after a start of the whole cluster on the second day.
+  expect([2, 3, 86_404].map((epoch) => endOfLeaderEpoch(divergences, epoch))).toEqual([20, 30, 30])
 })

@@ -124,10 +124,12 @@ class BatchWriter {
     const record = this.#record
     const { offset: first, end, leaderEpoch } = this.#selection
     const baseOffset = batchBaseOffset(region, batchAt)
-    if (baseOffset + batchRecordCount(region, batchAt) <= first) return undefined
+    const lastOffset = baseOffset + batchRecordCount(region, batchAt) - 1
+    if (lastOffset < first) return undefined
     const stored = batchEpoch(region, batchAt)
     if (stored !== this.#storedEpoch) {
-      const epoch = Math.min(this.#epochs.epochOfBatch(stored, baseOffset), leaderEpoch)
+      // A filler of compaction may span several epochs, and has the last one in its header.
+      const epoch = Math.min(this.#epochs.epochOfBatch(stored, lastOffset), leaderEpoch)
       if (epoch !== this.#epoch) this.#closeBatch()
       this.#epoch = epoch
       this.#storedEpoch = stored

@@ -12,6 +12,7 @@ import {
   RECORD_HEADER_BYTES,
   RECORD_KEY_LENGTH_AT,
   RECORD_VALUE_LENGTH_AT,
+  Region,
 } from '@walrus-log/core'
 import { snappyCompress } from 'hysnappy'
 import { describe, expect, test } from 'vitest'
@@ -21,6 +22,7 @@ import { isMsgpack } from '#kafka/records/msgpack.js'
 import { Refusal } from '#kafka/records/refusal.js'
 import { isJson, isUtf8 } from '#kafka/records/text-checks.js'
 import { toKafka } from '#kafka/records/to-kafka.js'
+import { beginFiller, extendFiller } from '../../../core/dist/compaction/thin-batch.js'
 import { fc } from '../../../core/test/support/property.js'
 import { below, type Random, randomBytes, randomOf, SEED } from '../../../core/test/support/random.js'
 import { decodeBatches, encodeBatch, type NewRecord, TIMESTAMP_DEFAULT, withChecksum } from '../support/batches.js'
@@ -394,4 +396,19 @@ describe('the checks of values', () => {
     ]
     expect([nested(1000), nested(1001)].flat()).toEqual([true, true, false, false])
   })
+})
+
+test('a record has its own leader epoch after a filler that began in an earlier one', async () => {
+  const partition = new MemoryPartition()
+  for (const storedEpoch of [1, 2, 2]) {
+    partition.leaderEpoch = storedEpoch
+    partition.add(store(encodeBatch(['record'])).batches[0])
+  }
+  const filler = Region.allocate(BATCH_HEADER_BYTES)
+  beginFiller(partition.batches[0], 0, filler)
+  extendFiller(partition.batches[1], 0, filler)
+  partition.batches.splice(0, 2, filler)
+  // As on one host, where the offset decides.
+  Object.assign(partition, { epochOfBatch: (_: number, offset: number) => (offset === 0 ? 0 : 3) })
+  expect(await fetchAll(partition)).toMatchObject([{ offset: 2, leaderEpoch: 3 }])
 })

@@ -376,7 +376,7 @@ export class ForwardingLoop {
 
   async #fetch({ slot, offset: from, timestampMs, highWatermark, waitMs, into }: FetchRequest): Promise<FillReply> {
     const partition = this.#require(slot)
-    const { shared } = partition
+    const { shared, drops } = partition
     // The reader's own wait has `#follow` move the high watermark.
     if (waitMs !== undefined && shared.durableOffset <= from) await this.#waitAmong(partition.waiting, waitMs)
     // The acknowledgement of an own append arrives just before the answer that brings its batch.
@@ -404,7 +404,7 @@ export class ForwardingLoop {
     for (let at = into.at; bytes + BATCH_HEADER_BYTES <= length && batchBaseOffset(region, at) < highWatermark; ) {
       const end = bytes + batchLength(region, at)
       if (end > length && bytes === 0) {
-        this.#kept.keep(slot, offset, batches)
+        if (partition.drops === drops) this.#kept.keep(slot, offset, batches)
         return { ok: true, bytes: 0, start, next: start, bytesNeeded: end }
       }
       if (end > length) break

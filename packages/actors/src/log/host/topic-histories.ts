@@ -111,9 +111,10 @@ export class TopicHistories {
 
   /** Gives the topic's partitions their divergences, before other threads learn of them. */
   describe(place: TopicPlace, partitions: readonly PartitionPlace[]): void {
-    if (!this.#histories.has(place)) return
+    const history = this.#histories.get(place)
+    if (history === undefined) return
     for (const each of partitions)
-      each.divergences = asDivergences(this.of(place, each.partition), place.config.createdMs)
+      each.divergences = asDivergences(this.of(place, each.partition), place.config.createdMs, history.clusterEpochId)
   }
 
   of(place: TopicPlace, partition: number): History {

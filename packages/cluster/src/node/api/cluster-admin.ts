@@ -4,6 +4,7 @@ import { systemErrorCode, WalrusError } from '@walrus-log/core'
 import type { Metadata } from '../../controller/metadata.js'
 import { type Machine, pause } from '../../machine.js'
 import { type Catalog, type LeaseEntry, type NodeEntry, nodeKey, partitionOf } from '../../metadata/catalog.js'
+import { ClusterStarts } from '../../metadata/cluster-starts.js'
 import { nameOf } from '../../net/addresses.js'
 import type { ClusterStatus, NodeState, PartitionStatus } from '../../net/node-calls.js'
 import type { RaftStatus } from '../../raft/raft.js'
@@ -139,6 +140,7 @@ export class ClusterAdminApi {
     const { catalog, metadata, peerGroup } = this.#options
     await this.#require(node)
     await this.#requireVoters(node)
+    await this.#keepLeaderEpochs(node)
     const looked = await this.#requireCopies(node)
     const { applied } = metadata
     if (looked !== copiesOf(catalog)) throw new WalrusError('ASK_TIMEOUT', 'the replicas are being reassigned; retry')
@@ -148,6 +150,15 @@ export class ClusterAdminApi {
     await peerGroup.remove(node, data, applied)
     // This waits until the entry is applied here; and a former version may have taken the vote alone.
     await this.#change(node, () => null)
+  }
+
+  async #keepLeaderEpochs(node: number): Promise<void> {
+    const { catalog, metadata } = this.#options
+    for (let isDone = false; !isDone; ) {
+      const set = new ClusterStarts(metadata.registers, catalog).removal(node)
+      const expected = set.map(([key]): [string, number] => [key, metadata.registers.versionOf(key)])
+      isDone = set.length === 0 || (await metadata.change({ expected, set }))
+    }
   }
 
   /** Without a majority of voters, nothing could be decided any more, and no node could join. */

@@ -246,12 +246,13 @@ export class LedPartition implements BackendPartition {
 
   endOfEpoch(leaderEpoch: number): { leaderEpoch: number; end: number } | undefined {
     if (leaderEpoch < 0 || leaderEpoch > this.leaderEpoch) return undefined
-    // After a rescue, a lease may begin before older ones. The first lease of an adopted log stands for all of its earlier epochs.
+    // After a rescue, a lease may begin before older ones. The first lease of an adopted log has generation 0, and stands for all of its earlier epochs.
     const { catalog, starts } = this.#node.parts
     const chain = catalog.chains.get(this.#key) ?? []
     let end = endOfLeaderEpoch(catalog.historyOf(this.#key), leaderEpoch) ?? this.#ends.next
-    const isLater = ({ number }: Lease): boolean => starts.leaderEpochOf(this.#key, number) > leaderEpoch
-    for (let index = chain.length - 1; index > 0 && isLater(chain[index]); index--)
+    const isLater = ({ number, generation }: Lease): boolean =>
+      generation > 0 && starts.leaderEpochOf(this.#key, number) > leaderEpoch
+    for (let index = chain.length - 1; index >= 0 && isLater(chain[index]); index--)
       end = Math.min(end, chain[index].first)
     return { leaderEpoch, end }
   }
