@@ -128,7 +128,7 @@ export const ROUTE_RULES = [
   ]),
   ofFollow('reader has started', 'a new reader drops the batches in flight', [
     'log/forward/forwarding-loop',
-    '«partition.drops === drops»',
+    'ends.batches !== undefined && «partition.drops === drops»',
     'true',
   ]),
   ofFollow('never answers', 'a read moves with the lease', [
