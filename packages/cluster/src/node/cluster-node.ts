@@ -285,6 +285,7 @@ export class ClusterNode {
     parts.peerGroup = new RaftVoters({ machine, node, links: parts.links, peer: parts.peer })
     security.follow({ registers: parts.metadata.registers, refresh: () => parts.securing.refresh() })
     parts.operations = new ClusterAdminApi({
+      starts: parts.starts,
       machine,
       catalog: parts.catalog,
       metadata: parts.metadata,

@@ -2,6 +2,7 @@ import { WalrusError } from '@walrus-log/core'
 import { expect, test } from 'vitest'
 import { thisMachine } from '#cluster/machine.js'
 import { Catalog, leaseKey, type NodeEntry, nodeKey, topicKey } from '#cluster/metadata/catalog.js'
+import { ClusterStarts } from '#cluster/metadata/cluster-starts.js'
 import { type Change, Registers } from '#cluster/metadata/registers.js'
 import { clusterAt } from '#cluster/net/ask-cluster.js'
 import { OPENING } from '#cluster/net/binary-protocol.js'
@@ -44,6 +45,7 @@ function begin(
     machine: thisMachine,
     catalog,
     metadata: { registers, refresh: async () => {}, change, entryOf: () => new Uint8Array() },
+    starts: new ClusterStarts(registers, catalog),
     peerGroup: { remove: async () => {} },
     neighbours: { isAlive: (id: number) => !silent.includes(id) },
     status: async () => ({ leader: 1, members: members.map((id) => ({ id, isVoter: true, context: `h:${id}` })) }),

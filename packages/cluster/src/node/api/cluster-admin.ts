@@ -4,7 +4,7 @@ import { systemErrorCode, WalrusError } from '@walrus-log/core'
 import type { Metadata } from '../../controller/metadata.js'
 import { type Machine, pause } from '../../machine.js'
 import { type Catalog, type LeaseEntry, type NodeEntry, nodeKey, partitionOf } from '../../metadata/catalog.js'
-import { ClusterStarts } from '../../metadata/cluster-starts.js'
+import type { ClusterStarts } from '../../metadata/cluster-starts.js'
 import { nameOf } from '../../net/addresses.js'
 import type { ClusterStatus, NodeState, PartitionStatus } from '../../net/node-calls.js'
 import type { RaftStatus } from '../../raft/raft.js'
@@ -22,6 +22,7 @@ export interface ClusterAdminApiOptions extends Pick<RescueOptions, 'groupsAt'> 
   machine: Machine
   catalog: Catalog
   metadata: Metadata
+  starts: ClusterStarts
   peerGroup: RaftVoters
   neighbours: FailureDetector
   door: TextApi
@@ -153,9 +154,9 @@ export class ClusterAdminApi {
   }
 
   async #keepLeaderEpochs(node: number): Promise<void> {
-    const { catalog, metadata } = this.#options
+    const { metadata, starts } = this.#options
     for (let isDone = false; !isDone; ) {
-      const set = new ClusterStarts(metadata.registers, catalog).removal(node)
+      const set = starts.removal(node)
       const expected = set.map(([key]): [string, number] => [key, metadata.registers.versionOf(key)])
       isDone = set.length === 0 || (await metadata.change({ expected, set }))
     }
