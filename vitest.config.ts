@@ -46,6 +46,7 @@ export default defineConfig({
     include: { quick: QUICK, resources: RESOURCES }[tier] ?? ALL,
     exclude: ['**/node_modules/**', '**/dist/**', ...(tier === 'full' ? QUICK : [])],
     globalSetup: 'scripts/vitest-setup.mjs',
+    setupFiles: 'scripts/vitest-globals.mjs',
     // Tests start worker threads and wait for them with a blocked thread, so they run in processes. Files share these, because a process
     // takes as long to start as many files to run: whoever changes a global puts it back.
     pool: 'forks',

@@ -2,7 +2,7 @@
 
 import { defineJournaledActor, type Topic, type Walrus } from '@walrus-log/actors'
 import { CURSOR_TOPIC, SCHEDULE_TOPIC } from '@walrus-log/core'
-import { expect, onTestFailed, onTestFinished, test, vi } from 'vitest'
+import { expect, onTestFailed, test, vi } from 'vitest'
 import { onVirtualTime } from '../../../actors/test/simulation/virtual-time.js'
 import { SimulatedProcess, withProcesses } from '../applications/simulated-process.js'
 import { numbers, sorted, valuesOf } from '../face/hosts.js'
@@ -287,8 +287,9 @@ test('with a store, a journal is trimmed although one replica always lags', () =
 
 test('with a store, a journal is trimmed again once its replica is back, and warns until then', () =>
   withProcesses(async () => {
-    const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
-    onTestFinished(() => warn.mockRestore())
+    // `withProcesses` restores it.
+    const warn = vi.fn()
+    process.emitWarning = warn
     const cluster = await journalWithStore()
     const { world } = cluster
     const application = new SimulatedProcess(settingOf(world, 60_000, () => 0.1))

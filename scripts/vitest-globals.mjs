@@ -1,0 +1,23 @@
+// Test files share processes. A global that one file leaves replaced would fail a later one, and only in some orders. So the file that
+// leaves it fails instead.
+
+import { afterAll } from 'vitest'
+
+/** What tests and simulations replace. @type {Record<string, [owner: object, keys: string[]]>} */
+const REPLACED = {
+  globalThis: [globalThis, ['Date', 'performance', 'setTimeout', 'setInterval', 'setImmediate', 'fetch']],
+  process: [process, ['emitWarning', 'nextTick', 'exit', 'kill']],
+  Atomics: [Atomics, ['waitAsync', 'notify']],
+  Date: [Date, ['now']],
+  Math: [Math, ['random']],
+}
+
+const originals = Object.entries(REPLACED).flatMap(([name, [owner, keys]]) =>
+  keys.map((key) => ({ name: `${name}.${key}`, owner, key, value: Reflect.get(owner, key) })),
+)
+
+afterAll(() => {
+  const replaced = originals.filter(({ owner, key, value }) => Reflect.get(owner, key) !== value)
+  for (const { owner, key, value } of replaced) Reflect.set(owner, key, value)
+  if (replaced.length > 0) throw new Error(`this file did not restore ${replaced.map(({ name }) => name).join(', ')}`)
+})
