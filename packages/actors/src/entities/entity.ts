@@ -67,7 +67,8 @@ export class Entity implements JournalStore, Guarded {
   /** For `Passivation`: its neighbours in the order of their last messages, and when it had one. */
   earlier: Entity | undefined
   later: Entity | undefined
-  usedAt = 0
+  usedAt = -1
+  touchedAt = 0
   readonly isEntity = true
   readonly entry: Entry
   reminders: EntityReminders | undefined

@@ -10,12 +10,14 @@ import type { Entity } from './entity.js'
 const SWEEPS = 4
 /** How many entities one message may try to passivate. */
 const ATTEMPTS_PER_MESSAGE = 4
+/** The `usedAt` of an entity that its next message has to add to the list. */
+const UNLISTED = -1
 
 /**
  * Owned by the shard.
  *
- * Invariants: the list from `#oldest` to `#newest` has the entities that were not passivated since their last message, in the order of
- * these messages, and `#awake` counts them.
+ * Invariants: the list from `#oldest` to `#newest` has the entities that were not passivated since their last message, and `#awake` counts
+ * them. It is sorted by `usedAt`, and if `#isSorted` also by `touchedAt`.
  */
 export class Passivation {
   readonly #kernel: KernelParts
@@ -28,6 +30,10 @@ export class Passivation {
   #entities = 0
   /** The number of sweeps so far: the clock of `usedAt`. */
   #sweeps = 0
+  /** The clock of `touchedAt`. */
+  #touches = 0
+  /** Moving an entity writes to three others, which are rarely in the cache. Only `awakeMax` needs that for every message. */
+  #isSorted = false
   #alarm: Alarm | undefined
 
   constructor(kernel: KernelParts, settings: Settings, onSweep: () => void) {
@@ -36,7 +42,7 @@ export class Passivation {
     this.#onSweep = onSweep
   }
 
-  /** The least recently used entity. `later` leads to the others. */
+  /** The first active entity. `later` leads to the others. */
   get oldest(): Entity | undefined {
     return this.#oldest
   }
@@ -52,8 +58,13 @@ export class Passivation {
 
   /** Marks the entity as the most recently used. */
   touch(entity: Entity): void {
+    entity.touchedAt = ++this.#touches
+    if (entity.usedAt === this.#sweeps && !this.#isSorted) return
     entity.usedAt = this.#sweeps
-    if (entity === this.#newest) return
+    if (entity !== this.#newest) this.#append(entity)
+  }
+
+  #append(entity: Entity): void {
     this.#unlist(entity)
     entity.earlier = this.#newest
     if (this.#newest === undefined) this.#oldest = entity
@@ -64,6 +75,7 @@ export class Passivation {
 
   /** Call it after each message. Passivates entities in excess of `awakeMax`, and keeps the sweeps running. */
   enforceLimits(): void {
+    if (!this.#isSorted && this.#awake > this.#settings.awakeMax) this.#sort()
     for (let left = ATTEMPTS_PER_MESSAGE; this.#awake > this.#settings.awakeMax && left > 0; left--) this.#tryOldest()
     this.#alarm ??= this.#sweepLater()
   }
@@ -72,11 +84,19 @@ export class Passivation {
     this.#alarm?.cancel()
   }
 
+  #sort(): void {
+    const entities: Entity[] = []
+    for (let entity = this.#oldest; entity !== undefined; entity = entity.later) entities.push(entity)
+    for (const entity of entities.sort((left, right) => left.touchedAt - right.touchedAt)) this.#append(entity)
+    this.#isSorted = true
+  }
+
   /** An entity with work in flight is not idle, however long ago its message came. */
   #tryOldest(): void {
     const oldest = this.#oldest!
     if (oldest.isBusy) return this.touch(oldest)
     this.#unlist(oldest)
+    oldest.usedAt = UNLISTED
     oldest.sleep()
   }
 

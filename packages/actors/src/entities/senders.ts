@@ -194,7 +194,15 @@ class KeyRef implements EntityRef<object> {
   }
 
   #request(method: string, args: unknown[], mark: Mark, options: EntityAskOptions): Promise<unknown> {
-    return new Promise((resolve, reject) => this.send(method, args, mark, options, new PromiseAsker(resolve, reject)))
+    const answer = new Promise(keepAsker)
+    const asker = newAsker!
+    newAsker = undefined
+    try {
+      this.send(method, args, mark, options, asker)
+    } catch (error) {
+      asker.reject(error)
+    }
+    return answer
   }
 
   /** Throws if the message is refused at once. Otherwise `asker` gets its outcome. */
@@ -229,6 +237,13 @@ class KeyRef implements EntityRef<object> {
     this.#route.send(this.key, method, args, undefined, nobody, NO_DEADLINE)
     return true
   }
+}
+
+let newAsker: PromiseAsker | undefined
+
+/** One executor for all asks, which saves each of them a closure and its context. */
+function keepAsker(resolve: (value: unknown) => void, reject: (error: unknown) => void): void {
+  newAsker = new PromiseAsker(resolve, reject)
 }
 
 const NO_OPTIONS: EntityAskOptions = Object.freeze({})
