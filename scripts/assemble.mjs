@@ -5,7 +5,7 @@ import { dirname, join, posix } from 'node:path'
 
 /** Of core and actors the bundles do, and what threads load beside them; their other modules are in these. */
 const PROGRAM =
-  /^(core\/index\.bundle|actors\/(bundle\/.+|.+\.bundle|runtime\/threads\/typescript-.+)|(ingest|store|kafka|cluster|command)\/.+)\.js$/
+  /^(core\/index\.bundle|actors\/(bundle\/.+|.+\.bundle|runtime\/threads\/(typescript-.+|start-thread|thread-flags))|(ingest|store|kafka|cluster|command)\/.+)\.js$/
 /** The command has no types, and kafka and the cluster only those of their public API. */
 const TYPES =
   /^((core|actors|ingest)\/.+|kafka\/(index|embedded\/(listen-kafka|options))|cluster\/(index|ingest|schema|client\/cluster(-options)?))\.d\.ts$/
@@ -17,6 +17,9 @@ const SOURCE_MAP = /^\/\/# sourceMappingURL=.*\n?/m
 /** Each thread that uses the package loads its entry, so that is what actors begin with, and the code of these comes when they are called. */
 const CALLED = `
 globalThis[Symbol.for('walrus-log.cluster-backup')] = new URL('./cluster/client/backup-task.js', import.meta.url).href
+
+// Never true. A tracer follows the import.
+if (globalThis[Symbol.for('walrus-log.traced')]) import('./traced.cjs')
 
 export const Cluster = {
   async connect(addresses, options) {
@@ -41,14 +44,49 @@ export async function listenKafka(walrus, options) {
 `
 
 /**
- * The file that an import of a package, or of one of its modules, stands for. A module of actors must be an entry of their bundle.
+ * Jest runs CommonJS in a context of its own, and cannot require an ES module there. So Node loads the package in the main context,
+ * and the test kit is told whose `Date` to replace.
+ */
+const REQUIRED = `const main = require('node:vm').runInThisContext('globalThis')
+if (main === globalThis) module.exports = require('./index.js')
+else {
+  main[Symbol.for('walrus-log.caller-realm')] = new WeakRef(globalThis)
+  module.exports = main.process.getBuiltinModule('node:module').createRequire(__filename)('./index.js')
+}
+`
+
+/**
+ * A module that names what is loaded by computed paths, so that tracers such as `@vercel/nft` ship it. It never runs.
+ *
+ * @param {string[]} files
+ */
+function tracedFiles(files) {
+  const own = files.filter((file) => PROGRAM.test(file) && !file.includes('command/')).map((file) => `./${file}`)
+  const required = ['piscina', 'lz4-wasm-nodejs', '@bokuweb/zstd-wasm', '@node-rs/crc32']
+  // A bundler does not follow `require.resolve`, and so meets no addon.
+  const lines = [...own, ...required].map((name) => `require.resolve('${name}')`)
+  return `${[...lines, ...ADDONS].join('\n')}\n`
+}
+
+/** Tracers do not evaluate `process.platform`. */
+const ADDONS = ['linux', 'darwin', 'win32']
+  .flatMap((platform) => [`${platform}-x64`, `${platform}-arm64`])
+  .flatMap((build) => [
+    `fs-native-extensions/prebuilds/${build}/fs-native-extensions.node`,
+    ...['', '.glibc', '.musl'].map((libc) => `@msgpackr-extract/msgpackr-extract-${build}/node.napi${libc}.node`),
+  ])
+  .map((file) => `try { require.resolve('${file}') } catch {}`)
+
+/**
+ * The file that an import of a package, or of one of its modules, stands for. A module of actors must be an entry of their bundle, or
+ * be shipped by itself.
  *
  * @param {string} name
  * @param {string | undefined} module
  */
 function programOf(name, module) {
   if (module === undefined) return BUNDLES[name] ?? 'index.js'
-  return name === 'actors' ? `bundle/${posix.basename(module)}` : module
+  return name === 'actors' && !PROGRAM.test(`actors/${module}`) ? `bundle/${posix.basename(module)}` : module
 }
 
 /** @param {string} packages */
@@ -74,7 +112,7 @@ export function assemble(root) {
     ['index.js', library.replace(SOURCE_MAP, '').replaceAll('"./', '"./actors/bundle/') + CALLED],
     // Released scripts and service files may name the command by this path.
     ['cluster/command/main.js', "#!/usr/bin/env node\nimport '../../command/main.js'\n"],
-    ['index.cjs', "module.exports = require('./index.js')\n"],
+    ['index.cjs', REQUIRED],
   ])
   /** By imported module: a module that imports it. @type {Map<string, string>} */
   const importers = new Map()
@@ -96,6 +134,7 @@ export function assemble(root) {
   for (const [file, importer] of importers)
     if (!files.has(file))
       throw new Error(`${importer} imports ${file}, which the package lacks; see SHARING in scripts/bundle.mjs`)
+  files.set('traced.cjs', tracedFiles([...files.keys()]))
   mkdirSync(dist, { recursive: true })
   for (const entry of readdirSync(dist, { recursive: true, withFileTypes: true })) {
     const file = join(entry.parentPath, entry.name)

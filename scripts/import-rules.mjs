@@ -75,7 +75,7 @@ export const IMPORT_RULES = {
     s3: '.',
     // A pure state machine.
     protocol: '.',
-    cold: '. s3',
+    cold: '@actors . s3',
     mirror: '@actors . protocol',
     opening: '@actors . s3 protocol cold mirror',
     tier: '.',
@@ -120,6 +120,6 @@ export const IMPORT_RULES = {
     '{ingest,index}.ts': '@actors @ingest client',
   },
   command: {
-    '.': '@actors @ingest @store @cluster',
+    '.': '@actors @ingest @store @kafka @cluster',
   },
 }

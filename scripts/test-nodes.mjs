@@ -1,14 +1,11 @@
-// Runs the tests once on each line of Node that Walrus supports. The binaries come from the package registry and stay in
-// the cache, so only Node and npm need to be on the machine.
+// Runs the tests once on each line of Node that Walrus supports.
 
 import { spawnSync } from 'node:child_process'
-import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { delimiter, dirname, join } from 'node:path'
+import { fetchNode, majorsSupported } from './fetch-node.mjs'
 import { readOptions, refuse } from './options.mjs'
 import { cacheDirectory, commandFile, prepare, readJson, root } from './prepare.mjs'
-
-const majorsSupported = ['20', '22', '24', '26']
-const isWindows = process.platform === 'win32'
 
 const { values, positionals } = readOptions(
   'Runs the tests on each line of Node that Walrus supports.',
@@ -24,37 +21,9 @@ for (const major of majors) {
   refuse(`Node ${major} is not one of ${majorsSupported.join(', ')}`)
 }
 
-// The `node` package finds these names in an install script; asking for the platform's package needs no script.
-function nodePackageName() {
-  const platform = isWindows ? 'win' : process.platform
-  const prefix = process.platform === 'darwin' && process.arch === 'arm64' ? 'node-bin' : 'node'
-  return `${prefix}-${platform}-${process.arch}`
-}
-
-/** @param {string} major */
-function fetchNode(major) {
-  const name = nodePackageName()
-  const folder = join(cacheDirectory, 'nodes', major)
-  const packageFolder = join(folder, 'node_modules', name)
-  if (values.update) rmSync(folder, { recursive: true, force: true })
-  if (!existsSync(join(packageFolder, 'package.json'))) {
-    mkdirSync(folder, { recursive: true })
-    writeFileSync(join(folder, 'package.json'), '{ "private": true }\n')
-    process.stderr.write(`Fetching Node ${major}\n`)
-    const { status } = spawnSync(
-      'npm',
-      ['install', '--loglevel=error', '--no-audit', '--no-fund', '--no-package-lock', `${name}@${major}`],
-      { cwd: folder, stdio: ['ignore', 2, 2], shell: isWindows },
-    )
-    if (status !== 0) throw new Error(`Node ${major} could not be fetched as ${name}@${major}`)
-  }
-  const { bin, version } = readJson(join(packageFolder, 'package.json'))
-  return { file: join(packageFolder, bin.node), version }
-}
-
 /** @param {string} major */
 function testOn(major) {
-  const { file, version } = fetchNode(major)
+  const { file, version } = fetchNode(major, values.update)
   const resultsFile = join(cacheDirectory, `vitest-results-${major}.json`)
   const logFile = join(cacheDirectory, `vitest-${major}.log`)
   rmSync(resultsFile, { force: true })

@@ -192,7 +192,7 @@ export const WORLD_RULES = [
     'shorten().catch(«() => { }»)',
     'undefined',
   ]),
-  rule('a node that forgot --join is told so', ['node/joining', '«!(answer instanceof Error)» ||', 'true']),
+  rule('a node that forgot --join is told so', ['node/joining', '«!isError(answer)» ||', 'true']),
   rule('who hears nobody is not alive', [
     'node/failure-detector',
     '(«this.#hears.get(id)?.includes(this.#options.node)» ?? true)',
@@ -334,7 +334,7 @@ export const WORLD_RULES = [
     'several addresses',
     rule('of a name with several addresses the last error counts', [
       'net/connection',
-      '«error instanceof AggregateError»',
+      '«isError(error)» && errorsOf',
       'false',
     ]),
   ),

@@ -27,3 +27,13 @@ jobs:
           package-manager-cache: false
       - run: sudo apt-get update && sudo apt-get install kcat
       - run: .ci/run
+
+  toolchains:
+    runs-on: ubuntu-latest
+    steps:
+      - uses: actions/checkout@v5
+      - uses: actions/setup-node@v5
+        with:
+          node-version: 20
+          package-manager-cache: false
+      - run: npm run test:toolchains

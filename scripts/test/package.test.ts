@@ -204,7 +204,7 @@ it('a program that has the package in its bundle is told how to keep the package
   await bundle.write({ dir: join(app, 'cjs'), format: 'cjs', entryFileNames: '[name].cjs', codeSplitting: false })
   await bundle.close()
   write('webpack.mjs', "globalThis.__webpack_require__ = () => {}\nawait import('./opens.mjs')\n")
-  const page = readFileSync(join(root, 'docs/reference/errors.md'), 'utf8')
+  const page = readFileSync(join(root, 'docs/operating/frameworks.md'), 'utf8')
   for (const program of ['esm/opens.mjs', 'cjs/opens.cjs', 'webpack.mjs']) {
     const { stderr } = spawnSync(process.execPath, [program], { cwd: app, encoding: 'utf8' })
     const settings = /BUNDLED: .*external: (.+) for esbuild, (.+) for webpack, (.+) for Next\.js$/m.exec(stderr)

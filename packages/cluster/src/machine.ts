@@ -1,7 +1,8 @@
 import { randomBytes } from 'node:crypto'
 import net from 'node:net'
 import { availableParallelism, cpus } from 'node:os'
-import { ActorSystem, type StoreOptions } from '@walrus-log/actors'
+import { ActorSystem, type ActorSystemOptions, type StoreOptions } from '@walrus-log/actors'
+import { threadFlags } from '@walrus-log/actors/internal/runtime/threads/thread-flags.js'
 import {
   type AnswerMessage,
   type CallMessage,
@@ -41,7 +42,7 @@ export interface NodeMachine extends Machine {
   readonly tls: Tls
   /** Only one process may have it. */
   lock(directory: string): DirectoryLock
-  startActors(options: Parameters<typeof ActorSystem.start>[0]): Promise<Actors>
+  startActors(options: ActorSystemOptions): Promise<Actors>
   startChores(): Promise<MaintenanceThreads>
   /** Throws `INVALID_ARGUMENT` for a wrong option. */
   startTier(store: string | StoreOptions): Promise<TierThread>
@@ -93,7 +94,7 @@ async function startTier(store: string | StoreOptions): Promise<TierThread> {
     concurrentTasksPerWorker: Number.MAX_SAFE_INTEGER,
     // Otherwise the thread blocks between calls, and its prefetches and sockets stand still.
     atomics: 'disabled',
-    execArgv: [],
+    ...threadFlags('package'),
   }).on('error', () => {})
   const stopServing = serveCredentials(settings, store)
   return {
@@ -123,7 +124,7 @@ async function startChores(): Promise<MaintenanceThreads> {
     minThreads: 0,
     maxThreads: CHORE_THREADS_MAX,
     idleTimeout: CHORE_IDLE_MS,
-    execArgv: [],
+    ...threadFlags('package'),
   })
   // A task whose thread has failed is told so itself.
   return pool.on('error', () => {})
@@ -154,7 +155,7 @@ export const thisMachine: NodeMachine = {
   net,
   tls: opensslTls,
   lock: lockDirectory,
-  startActors: (options) => ActorSystem.start(options),
+  startActors: (options) => ActorSystem.startInternal(options),
   startChores,
   startTier,
   loadKafka: () => import(new URL('./node/kafka/listener.js', import.meta.url).href),

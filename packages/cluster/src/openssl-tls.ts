@@ -3,6 +3,7 @@
 import { constants, type KeyObject } from 'node:crypto'
 import { isIP, type Socket } from 'node:net'
 import type { ConnectionOptions, SecureContext, SecureContextOptions, Server, TLSSocket } from 'node:tls'
+import { isUint8Array } from '@walrus-log/core'
 import {
   caPublicKeyOf,
   DERIVED_DOMAIN,
@@ -113,7 +114,7 @@ function tieToTcp(socket: TLSSocket, tcp: Socket): void {
 /** Node encrypts all of a write before it sends any. With slices, the peer decrypts one while this side encrypts the next. */
 function writeInSlices(socket: TLSSocket): void {
   const [write, writev] = [socket._write.bind(socket), socket._writev!.bind(socket)]
-  const isLarge = ({ chunk }: Piece): boolean => chunk instanceof Uint8Array && chunk.length > SLICE_BYTES
+  const isLarge = ({ chunk }: Piece): boolean => isUint8Array(chunk) && chunk.length > SLICE_BYTES
   const writePieces = (pieces: Piece[], done: (error?: Error | null) => void): void => {
     const large = pieces.findIndex(isLarge)
     if (large === -1) return writev(pieces, done)

@@ -8,7 +8,6 @@ export {
   discriminatedUnion,
   enum,
   type input,
-  instanceof,
   int,
   literal,
   null,

@@ -1,6 +1,7 @@
 import { decodeError, type EncodedError, encodeError } from './error-codec.js'
 import { withCode } from './errors.js'
 import { OpenRequests } from './open-requests.js'
+import { isPromise } from './realms.js'
 
 /** A numbered request to run a method elsewhere. */
 export type CallMessage = readonly ['call', id: number, name: string, args: readonly unknown[]]
@@ -105,6 +106,6 @@ export function answerCall(
   } catch (error) {
     return fail(error)
   }
-  if (value instanceof Promise) value.then(succeed, fail)
+  if (isPromise(value)) value.then(succeed, fail)
   else succeed(value)
 }

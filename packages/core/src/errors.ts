@@ -1,3 +1,5 @@
+import { isError } from './is-error.js'
+
 /** Stable error codes. Branch on these, not on the message. */
 export type WalrusErrorCode =
   | 'LOCKED'
@@ -147,13 +149,13 @@ const REMEDIES: readonly [RegExp, string][] = [
 
 /** What helps where a thread ended, or did not start. */
 export function remedyFor(cause: unknown): string {
-  const words = `${systemErrorCode(cause)} ${cause instanceof Error ? cause.message : cause}`
+  const words = `${systemErrorCode(cause)} ${isError(cause) ? cause.message : cause}`
   return REMEDIES.find(([pattern]) => pattern.test(words))?.[1] ?? 'see the cause'
 }
 
 /** For a call whose thread could not be started, or had too little memory for it. */
 export function threadNotStarted(cause: unknown): WalrusError {
-  const message = cause instanceof Error ? cause.message : String(cause)
+  const message = isError(cause) ? cause.message : String(cause)
   const remedy = remedyFor(cause)
   return new WalrusError(
     'RESOURCE_EXHAUSTED',

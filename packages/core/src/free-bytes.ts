@@ -1,3 +1,6 @@
+import { types } from 'node:util'
+import { isUint8Array } from './realms.js'
+
 /** What a socket reads at once. Anything shorter may share its memory with other values. */
 const BYTES_MIN = 64 * 1024
 /** Where memory is known not to be shared. Fewer bytes cost the garbage collector less than this does. */
@@ -30,15 +33,15 @@ export function holdBytes({ buffer }: Uint8Array): () => void {
  * thread with a small heap a full collection, and be new pages.
  */
 export function freeBytes(bytes: unknown): void {
-  if (!(bytes instanceof Uint8Array) || bytes.length < BYTES_MIN) return
+  if (!isUint8Array(bytes) || bytes.length < BYTES_MIN) return
   const { buffer, byteOffset, length } = bytes
-  if (!(buffer instanceof ArrayBuffer) || byteOffset > HEAD_BYTES_MAX || byteOffset + length < buffer.byteLength) return
+  if (!types.isArrayBuffer(buffer) || byteOffset > HEAD_BYTES_MAX || byteOffset + length < buffer.byteLength) return
   free(buffer)
 }
 
 /** The same for fewer bytes too, where they are all of their memory, and the caller knows that no other view of it exists. */
 export function freeOwnBytes({ buffer, length }: Uint8Array): void {
-  if (length >= OWN_BYTES_MIN && buffer instanceof ArrayBuffer && length === buffer.byteLength) free(buffer)
+  if (length >= OWN_BYTES_MIN && types.isArrayBuffer(buffer) && length === buffer.byteLength) free(buffer)
 }
 
 function free(buffer: ArrayBuffer): void {

@@ -290,6 +290,17 @@ export { WatermarkSlot, WatermarkWriter, watermarkImageBytes } from './log/water
 export { forgetWatermark, loadWatermarks, openWatermarks, type WatermarkEntry } from './log/watermarks.js'
 export { OpenRequests } from './open-requests.js'
 export { ownWords } from './own-words.js'
+export {
+  isAbortSignal,
+  isDate,
+  isDeepEqual,
+  isErrorOf,
+  isPlainObject,
+  isPromise,
+  isUint8Array,
+  isUrlObject,
+  mainRealm,
+} from './realms.js'
 export { type CompressOutcome, compressSegment } from './segment/compress-segment.js'
 export { loadGaps } from './segment/gaps.js'
 export type { RecoveryMode } from './segment/recovery.js'
@@ -326,6 +337,7 @@ export { isLockHeld } from './storage/lock-holder.js'
 export { NodeFileSystem } from './storage/node-file-system.js'
 export { fileBytes, publishFile, readWholeFile } from './storage/publish-file.js'
 export { TimeLimit } from './time-limit.js'
+export { usableCores } from './usable-cores.js'
 export { type DumpItem, dumpGaps, dumpIndex, dumpSegment } from './verify/dump.js'
 export type { Finding, FindingKind } from './verify/findings.js'
 export type { RepairMode } from './verify/repair-partition.js'

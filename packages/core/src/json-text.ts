@@ -1,5 +1,7 @@
 import { isUtf8 } from 'node:buffer'
+import { types } from 'node:util'
 import { isError } from './is-error.js'
+import { isUint8Array } from './realms.js'
 
 /**
  * JSON also of what it has no word for: bytes become base64, a `Map` an object, a `Set` an array, a large integer its digits, an error an
@@ -9,17 +11,18 @@ export function toJson(value: unknown): string {
   const text = JSON.stringify(value, function (this: Record<string, unknown>, name, part) {
     // A Buffer has been made an object of its numbers by now; what it was is still in its holder.
     const original = this[name]
-    if (original instanceof Uint8Array) return toBase64(original)
-    if (original instanceof Map) return Object.fromEntries(original)
-    if (original instanceof Set) return [...original]
+    if (typeof original !== 'object') return typeof original === 'bigint' ? original.toString() : part
+    if (isUint8Array(original)) return toBase64(original)
+    if (types.isMap(original)) return Object.fromEntries(original)
+    if (types.isSet(original)) return [...original]
     // JSON makes `{}` of these.
     if (isError(original)) return errorMembers(original)
-    if (original instanceof RegExp) return String(original)
-    if (original instanceof ArrayBuffer) return toBase64(new Uint8Array(original))
-    if (original instanceof DataView) {
+    if (types.isRegExp(original)) return String(original)
+    if (types.isArrayBuffer(original)) return toBase64(new Uint8Array(original))
+    if (types.isDataView(original)) {
       return toBase64(new Uint8Array(original.buffer, original.byteOffset, original.byteLength))
     }
-    return typeof original === 'bigint' ? original.toString() : part
+    return part
   })
   return text ?? 'null'
 }

@@ -1,3 +1,5 @@
+import { isPlainObject } from './realms.js'
+
 /**
  * A copy of a message from another thread, in which each string is this thread's own constant of that text. Looks
  * into plain objects; takes anything else as it is.
@@ -9,7 +11,7 @@
 export function ownWords<Value>(value: Value): Value {
   if (typeof value === 'string') return ownWord(value) as Value
   if (Array.isArray(value)) return value.map(ownWords) as Value
-  if (typeof value !== 'object' || value === null || Object.getPrototypeOf(value) !== Object.prototype) return value
+  if (typeof value !== 'object' || value === null || !isPlainObject(value)) return value
   return Object.fromEntries(Object.entries(value).map(([name, member]) => [name, ownWords(member)])) as Value
 }
 

@@ -1,7 +1,6 @@
-import { availableParallelism } from 'node:os'
 import { join } from 'node:path'
 import { type Topic, Walrus } from '@walrus-log/actors'
-import { isWalrusError, WalrusError } from '@walrus-log/core'
+import { isWalrusError, usableCores, WalrusError } from '@walrus-log/core'
 import { contentWithout } from './checksum.js'
 import { detectLayout } from './detect/detect.js'
 import { checkLetters } from './detect/encoding.js'
@@ -220,7 +219,7 @@ async function openTarget(
       { field: 'codec' },
     )
   }
-  const partitionsOfNew = partitions ?? Math.max(2, availableParallelism())
+  const partitionsOfNew = partitions ?? Math.max(2, usableCores())
   // A topic that exists keeps what was not asked for, whatever the host's cores.
   const topic = await walrus.topic(name, {
     partitions: existing ? partitions : partitionsOfNew,

@@ -1,5 +1,4 @@
-import { availableParallelism } from 'node:os'
-import { checkName, PARTITIONS_MAX, WalrusError } from '@walrus-log/core'
+import { checkName, PARTITIONS_MAX, usableCores, WalrusError } from '@walrus-log/core'
 import { abortSignal, checkTopicOptions, type TopicOptions } from '../log/shared/options.js'
 import { check } from '../runtime/check-options.js'
 import type { SupervisionOptions } from '../runtime/kernel/definition.js'
@@ -70,7 +69,7 @@ const entitiesOptions = z.later(() => {
       `a name of up to ${TOPIC_LENGTH_MAX} characters`,
     ),
     partitions: z.optional(z.whole(1, PARTITIONS_MAX)),
-    threads: z._default(z.whole(0, THREADS_MAX), Math.max(availableParallelism() - 1, 1)),
+    threads: z._default(z.whole(0, THREADS_MAX), Math.max(usableCores() - 1, 1)),
     args: z.optional(z.unknown()),
     idleMs: z._default(z.whole(1), 60_000),
     awakeMax: z._default(z.whole(1), 5_000),

@@ -1,4 +1,4 @@
-import { backoffMs, encodeError, isDenial, WalrusError } from '@walrus-log/core'
+import { backoffMs, encodeError, isDenial, isError, WalrusError } from '@walrus-log/core'
 import type { Cause, Decision, JournalStore, Recovery } from '../journal/journal-store.js'
 import { unpack } from '../log/values/msgpack.js'
 import { type Cell, RUNNING } from '../runtime/kernel/cell.js'
@@ -328,7 +328,7 @@ export class Entity implements JournalStore, Guarded {
     // A sender that has seen this answer gets the same one again, also after a crash.
     const { store } = this.#home
     const bytes = encodedAnswer(message.method, answer, this.entry, true)
-    if (bytes instanceof Error) return this.#finish(handling, undefined, bytes)
+    if (isError(bytes)) return this.#finish(handling, undefined, bytes)
     store.appendAnswer(this.entry, bytes, { epoch: store.epoch, id: message.id, call: message.call }, (lost) =>
       this.#finish(handling, answer, lost && failedError(message.method, lost), true),
     )
@@ -378,8 +378,8 @@ export class Entity implements JournalStore, Guarded {
     if (this.#home.failure !== undefined) return this.#close(message)
     const bytes = failure ?? encodedAnswer(method, answer, this.entry, false)
     const headers: AnswerHeaders = { epoch: store.epoch, call }
-    if (bytes instanceof Error) headers.isRefusal = true
-    const value = bytes instanceof Error ? encodeValue(encodeError(bytes)) : bytes
+    if (isError(bytes)) headers.isRefusal = true
+    const value = isError(bytes) ? encodeValue(encodeError(bytes)) : bytes
     store.appendAnswer(this.entry, value, headers, () => this.#close(message))
   }
 

@@ -1,5 +1,6 @@
 // The keys of one partition that are in memory. It loads their states, stores them again, and drops the entries that nothing needs.
 
+import { isPromise } from '@walrus-log/core'
 import { type VersionHeaders, versionHeaders } from '../journal/versions.js'
 import type { FoundRecord, RecordLookup } from '../log/read/record-lookup.js'
 import { thisClock } from '../runtime/due-alarm.js'
@@ -100,7 +101,7 @@ export class EntryTable {
   keyOfState(number: number): string | undefined | Promise<string | undefined> {
     const keyOf = (found: FoundRecord<StoredRecord> | undefined) => found && keyText(found.record.key!)
     const found = this.#lookup.get(this.#index.locationOf(number).offset)
-    return found instanceof Promise ? found.then(keyOf) : keyOf(found)
+    return isPromise(found) ? found.then(keyOf) : keyOf(found)
   }
 
   /** Brings the item of a loaded key up to date. */

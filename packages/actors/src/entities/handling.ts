@@ -1,5 +1,4 @@
-import { isDeepStrictEqual } from 'node:util'
-import { RECORD_BYTES_MAX } from '@walrus-log/core'
+import { isDeepEqual, RECORD_BYTES_MAX } from '@walrus-log/core'
 import type { Cause, Decision, JournalStore, Unanswered } from '../journal/journal-store.js'
 import { unpack } from '../log/values/msgpack.js'
 import type { Asker } from '../runtime/kernel/asks.js'
@@ -80,7 +79,7 @@ function positionHeaders(source: string, { offset, epoch, timeMs, latestMs }: So
 
 /** A migrated event may have its properties in another order than the handler gives them. */
 function isSame(one: Uint8Array, other: Uint8Array): boolean {
-  return Buffer.compare(one, other) === 0 || isDeepStrictEqual(unpack(one), unpack(other))
+  return Buffer.compare(one, other) === 0 || isDeepEqual(unpack(one), unpack(other))
 }
 
 export function unansweredOf({ before, events: stored }: NonNullable<Begun['past']>): Unanswered {

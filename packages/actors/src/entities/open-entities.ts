@@ -1,12 +1,15 @@
-import { unlessAborted, type WalrusError } from '@walrus-log/core'
+import { existsSync, statSync } from 'node:fs'
+import { isError, isUrlObject, unlessAborted, type WalrusError } from '@walrus-log/core'
 import { signalOf } from '../log/shared/giving-up.js'
 import type { ContextParts } from '../runtime/kernel/context-types.js'
 import type { Kernel } from '../runtime/kernel/kernel.js'
 import type { ActorRef } from '../runtime/kernel/ref.js'
-import { loadModule } from '../runtime/threads/module-loader.js'
+import { canLoadHere, loadModule } from '../runtime/threads/module-loader.js'
+import { emitWarning } from '../runtime/threads/thread-warnings.js'
+import { sourceOf } from '../runtime/threads/typescript-tools.js'
 import { checkEntitiesOptions, type EntitiesOptions } from './entities-options.js'
 import { openEntityLog } from './entity-topics.js'
-import { optionsOfKind } from './entity-type.js'
+import { type EntityType, optionsOfKind, WARNING_CODE } from './entity-type.js'
 import { defineRunner, type RunnerProtocol } from './runner.js'
 import { Routes, Senders } from './senders.js'
 
@@ -26,6 +29,8 @@ export class EntityTypes {
   readonly #routes = new Map<string, Routes>()
   /** Runners in this thread, whose entities may send through these routes. */
   readonly #ownRunners = new Set<RunnerRef>()
+  /** By topic: the code that this thread last started its entities with, or warned about. */
+  readonly #versions = new Map<string, Version>()
 
   constructor(walrus: Walrus, kernel: Kernel) {
     this.#walrus = walrus
@@ -37,9 +42,10 @@ export class EntityTypes {
     const walrus = this.#walrus
     const settings = checkEntitiesOptions(given)
     const signal = signalOf(given)
-    const options = typeof what === 'string' || what instanceof URL ? undefined : optionsOfKind(what)
+    const options = typeof what === 'string' || isUrlObject(what) ? undefined : optionsOfKind(what)
     // A module that makes no entities is refused before there are topics.
-    if (options === undefined && settings.threads > 0) optionsOfKind(await loadModule(String(what)))
+    if (options === undefined && settings.threads > 0 && (await canLoadHere(String(what))))
+      optionsOfKind(await loadModule(String(what)))
     const log = await unlessAborted(signal, openEntityLog(walrus, settings))
     const known = this.#routes.get(log.id) ?? new Routes(this.#kernel, log)
     this.#routes.set(log.id, known)
@@ -62,7 +68,7 @@ export class EntityTypes {
         const { code, field, cause } = error as Partial<WalrusError>
         if (field === 'name') return undefined
         // The user has spawned no runner, and knows only the module that it loads.
-        throw code === 'SPAWN_FAILED' && cause instanceof Error ? cause : error
+        throw code === 'SPAWN_FAILED' && isError(cause) ? cause : error
       }
     }
     const threads = Math.min(settings.threads, options === undefined ? log.partitions.length : 1)
@@ -76,7 +82,19 @@ export class EntityTypes {
       await stop().catch(() => {})
       throw error
     }
+    if (threads > 0) this.#noteVersion(log.name, versionOf(what, options), started.length > 0)
     return new Senders(known, stop)
+  }
+
+  /** A development server evaluates an edited module again. Runners that are there keep the old code, and so do threads that have loaded it. */
+  #noteVersion(topic: string, version: Version, hasStarted: boolean): void {
+    const known = this.#versions.get(topic)
+    this.#versions.set(topic, version)
+    if (known === undefined) return
+    const isStale = known.code === version.code ? known.editedMs !== version.editedMs : !hasStarted
+    if (!isStale) return
+    const words = `the entities of '${topic}' keep their earlier definition; to load this one, close the log and open it again`
+    emitWarning({ words, code: WARNING_CODE })
   }
 
   /** Takes no more messages but those of entities. Waits for this thread's answers, and then for its entities' open handlers. */
@@ -94,4 +112,17 @@ export class EntityTypes {
 async function openAll(runners: readonly RunnerRef[]): Promise<void> {
   const errors = await Promise.all(runners.map(({ ask }) => ask.with({ timeout: Number.POSITIVE_INFINITY }).open()))
   for (const error of errors) if (error !== undefined) throw error
+}
+
+/** A definition's commands, or the URL of its module with the time of that file's last edit. */
+interface Version {
+  code: unknown
+  editedMs?: number | undefined
+}
+
+function versionOf(what: unknown, options: EntityType['options'] | undefined): Version {
+  if (options !== undefined) return { code: options.commands }
+  const url = String(what)
+  const file = url.startsWith('file:') ? new URL(sourceOf(url, existsSync) ?? url) : undefined
+  return { code: url, editedMs: file && statSync(file, { throwIfNoEntry: false })?.mtimeMs }
 }

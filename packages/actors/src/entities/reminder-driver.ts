@@ -1,7 +1,7 @@
 // Turns a partition's due reminders into messages to their entities. It loads a key's state first, so that only a reminder that is really
 // due activates an entity.
 
-import { isDenial } from '@walrus-log/core'
+import { isDenial, isPromise } from '@walrus-log/core'
 import { DueAlarm, thisClock } from '../runtime/due-alarm.js'
 import { toError } from '../runtime/kernel/errors.js'
 import type { Home } from './entity.js'
@@ -97,7 +97,7 @@ export class ReminderDriver {
     const failed = (error: unknown): undefined => this.#report('a state with reminders could not be read', error)
     try {
       const key = store.entries.keyOfState(number)
-      return key instanceof Promise ? key.then(look, failed) : look(key)
+      return isPromise(key) ? key.then(look, failed) : look(key)
     } catch (error) {
       return failed(error)
     }

@@ -1,6 +1,7 @@
 // An uncaught error ends its thread, and with it all entities there. In the shared threads that run entities, it fails only the
 // entity that it can be traced to. The application's own threads are left alone.
 
+import { isError } from '@walrus-log/core'
 import { traces, tracing } from '../journal/tracing.js'
 import type { Cell } from '../runtime/kernel/cell.js'
 import { IncarnationContext } from '../runtime/kernel/context.js'
@@ -60,7 +61,7 @@ function onUncaught(error: Error, origin: NodeJS.UncaughtExceptionOrigin): void 
 
 /** After a failed assertion of this project, the thread's state cannot be trusted. */
 function isOwnFault(error: unknown): boolean {
-  return error instanceof Error && error.message.startsWith('invariant broken')
+  return isError(error) && error.message.startsWith('invariant broken')
 }
 
 /** Otherwise the error may be another actor's, which is restarted with its thread. */

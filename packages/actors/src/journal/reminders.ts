@@ -1,7 +1,7 @@
 // `remind` and `cancelReminder`, as commands call them: their types, and the checks of what they are given. The journal of an entity stores
 // the result (`entities/entity-reminders.ts`).
 
-import { WalrusError } from '@walrus-log/core'
+import { isDate, WalrusError } from '@walrus-log/core'
 import { thisClock } from '../runtime/due-alarm.js'
 import { checkNames, checkShortText, invalid } from '../runtime/kernel/checks.js'
 import type { Tells } from '../runtime/kernel/ref.js'
@@ -104,7 +104,7 @@ function timeOf(options: ReminderOptions): ReminderTime {
   const nowMs = thisClock.dateMs()
   const periodMs = everyMs === undefined ? 0 : wholeMs('everyMs', everyMs, 1, DATE_MS_MAX - nowMs)
   if (at !== undefined)
-    return { atMs: wholeMs('at', at instanceof Date ? at.getTime() : at, 0, DATE_MS_MAX), everyMs: periodMs }
+    return { atMs: wholeMs('at', isDate(at) ? at.getTime() : at, 0, DATE_MS_MAX), everyMs: periodMs }
   const delayMs = afterMs === undefined ? periodMs : wholeMs('afterMs', afterMs, 0, DATE_MS_MAX - nowMs)
   return { atMs: nowMs + delayMs, everyMs: periodMs }
 }

@@ -1,6 +1,6 @@
 // The version of a definition. Its events and states carry it in a header, and older ones are migrated as they are read. Pure.
 
-import { WalrusError } from '@walrus-log/core'
+import { isPromise, WalrusError } from '@walrus-log/core'
 
 /**
  * Converts what another version of a definition has stored into the form of the present `version`. Both functions must be pure and
@@ -64,7 +64,7 @@ export function migrated(options: Versioned, what: 'state' | 'event', value: unk
   } catch (cause) {
     throw fails(`threw ${String(cause)}`, cause)
   }
-  if (result instanceof Promise) {
+  if (isPromise(result)) {
     result.catch(() => {})
     throw fails('returned a promise, but must be synchronous')
   }

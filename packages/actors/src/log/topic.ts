@@ -1,4 +1,4 @@
-import { checkName, ownWords, type TopicConfig, unlessAborted } from '@walrus-log/core'
+import { checkName, isDate, ownWords, type TopicConfig, unlessAborted } from '@walrus-log/core'
 import { traceSending } from '../runtime/tracing/records.js'
 import { Producer } from './append/producer.js'
 import { currentPartitions } from './client/added-partitions.js'
@@ -152,7 +152,7 @@ export class Topic<Value = unknown> {
     signal?.throwIfAborted()
     const request = {
       ...this.#slot,
-      before: before instanceof Date ? { timestampMs: before.getTime() } : before,
+      before: isDate(before) ? { timestampMs: before.getTime() } : before,
       partition,
     }
     return unlessAborted(signal, this.#client.control.trim(request))

@@ -6,6 +6,8 @@ import { simulation } from './simulation.js'
  * them under symbols of its own. Without these, the resource stands for no context at all.
  */
 const nowhere = new AsyncResource('WALRUS')
+// It stays usable, and Jest no longer takes it for an open handle.
+nowhere.emitDestroy()
 for (const symbol of Object.getOwnPropertySymbols(nowhere)) {
   if (/store|frame/i.test(symbol.description ?? '')) Reflect.deleteProperty(nowhere, symbol)
 }

@@ -10,7 +10,6 @@ export {
   type core,
   enum,
   type input,
-  instanceof,
   literal,
   minimum,
   minLength,

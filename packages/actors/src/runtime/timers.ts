@@ -1,16 +1,17 @@
 import { performance as clock } from 'node:perf_hooks'
 import * as timers from 'node:timers'
+import { mainRealm } from '@walrus-log/core'
 
 // The thread's timers as they were when the package was imported. Tests replace the global ones by timers that stand
 // still, and the log would then never answer. But dates are the application's: records have the time of `Date.now()`.
 
 export let { clearImmediate, clearInterval, clearTimeout, setImmediate, setInterval, setTimeout } = timers
-export const { queueMicrotask } = globalThis
+export const { queueMicrotask } = mainRealm
 export let performance = {
   /** Milliseconds since this thread started. */
   now: clock.now.bind(clock),
   /** When this thread started, on the system's monotonic clock. */
-  startMs: Number(process.hrtime.bigint()) / 1e6 - clock.now(),
+  startMs: Number(mainRealm.process.hrtime.bigint()) / 1e6 - clock.now(),
 }
 
 const currentTimers = () => ({
@@ -30,4 +31,11 @@ export function replaceTimers(next: Timers): Timers {
   const previous = currentTimers()
   ;({ clearImmediate, clearInterval, clearTimeout, setImmediate, setInterval, setTimeout, performance } = next)
   return previous
+}
+
+// `node:test` and Sinon also replace the members of `node:timers`, and the real ones are then out of reach.
+if ('clock' in setImmediate || setImmediate.name.startsWith('bound #')) {
+  const words =
+    'walrus-log was imported under fake timers, so its calls may never settle; import it before you fake them'
+  process.emitWarning(words, { code: 'WALRUS_FAKE_TIMERS' })
 }

@@ -29,17 +29,36 @@ export async function onVirtualTime<Result>(thread: KitThread, test: () => Promi
 /** For calls that may come from another context, such as that of a second kit. */
 export const inThread = <Result>(thread: KitThread, call: () => Result): Result => context.run(thread, call)
 
-function install(): () => void {
-  const real = { Date, simulation: { ...simulation }, after: thisClock.after }
-  const restoreTimers = installVirtualTime(running)
-  const virtualDate: DateConstructor = new Proxy(real.Date, {
+/** `index.cjs` sets this if a test runner's context has required the package, which then runs in the main context. */
+const CALLER_REALM = Symbol.for('walrus-log.caller-realm')
+
+/** Gives a realm's `Date` and `Math.random` to the running kit. Returns the function that undoes this. */
+function replaceGlobals(realm: typeof globalThis): () => void {
+  const { Date: realDate, Math: math } = realm
+  const { now } = realDate
+  const { random } = math
+  const virtualDate: DateConstructor = new Proxy(realDate, {
     apply: () => new virtualDate().toString(),
     construct(target, args, newTarget) {
       const thread = args.length === 0 ? running() : undefined
       return Reflect.construct(target, thread === undefined ? args : [thread.dateMs()], newTarget)
     },
   })
-  globalThis.Date = virtualDate
+  realm.Date = virtualDate
+  realDate.now = () => running()?.dateMs() ?? now()
+  math.random = () => running()?.random() ?? random()
+  return () => {
+    if (realm.Date === virtualDate) realm.Date = realDate
+    realDate.now = now
+    math.random = random
+  }
+}
+
+function install(): () => void {
+  const real = { simulation: { ...simulation }, after: thisClock.after }
+  const restoreTimers = installVirtualTime(running)
+  const caller = (Reflect.get(globalThis, CALLER_REALM) as WeakRef<typeof globalThis> | undefined)?.deref()
+  const restoreGlobals = [globalThis, ...(caller ? [caller] : [])].map(replaceGlobals)
   simulation.onKill = (release) => running()?.onKill(release)
   simulation.bind = (call) => {
     const thread = running()
@@ -53,7 +72,7 @@ function install(): () => void {
     Reflect.deleteProperty(thisClock, 'recheckMs')
     thisClock.after = real.after
     Object.assign(simulation, real.simulation)
-    if (globalThis.Date === virtualDate) globalThis.Date = real.Date
+    for (const restore of restoreGlobals) restore()
     restoreTimers()
     endTurn()
     // Tracking slows down every promise of the thread.

@@ -1,4 +1,4 @@
-import { NodeFileSystem } from '@walrus-log/core'
+import { isUrlObject, NodeFileSystem } from '@walrus-log/core'
 import type { EntitiesOptions } from '../entities/entities-options.js'
 import { claimClient, LogClient, openClient } from '../log/client/log-client.js'
 import { ForwardingLoop } from '../log/forward/forwarding-loop.js'
@@ -76,7 +76,7 @@ export class KitProcess {
     return { control: near, ended, addSyncThread: () => false }
   }
 
-  /** A killed process stores nothing more, and what is stored may not be acknowledged yet. */
+  /** A killed process stores nothing more and is not woken by its successor's records. What is stored may not be acknowledged yet. */
   #connect(destination: Destination): Destination {
     const { random, after } = this.#thread
     const append: Destination['append'] = async (place, batch) => {
@@ -86,7 +86,9 @@ export class KitProcess {
         await new Promise<void>((resolve) => after(0, resolve))
       return offset
     }
-    return { ...destination, append }
+    const ends: Destination['ends'] = (...args) =>
+      destination.ends(...args).finally(() => (this.#isKilled ? new Promise(() => {}) : undefined))
+    return { ...destination, append, ends }
   }
 
   /** No actor runs and no record is stored from now on. The caller drops the process's events. */
@@ -106,7 +108,7 @@ export class KitProcess {
 function inOneThread(walrus: OpenWalrus): Walrus {
   const open = walrus.entities.bind(walrus)
   const entities = async (what: unknown, options: EntitiesOptions) => {
-    const definition = typeof what === 'string' || what instanceof URL ? await load(String(what)) : what
+    const definition = typeof what === 'string' || isUrlObject(what) ? await load(String(what)) : what
     return open(definition as ActorDefinition<object, unknown>, options)
   }
   return Object.assign(walrus, { entities, scan: () => Promise.reject(notInKit('scan()')) })

@@ -1,4 +1,3 @@
-import { isDeepStrictEqual } from 'node:util'
 import {
   batchBaseOffset,
   ConsumerGroup,
@@ -15,6 +14,7 @@ import {
   type GroupStart,
   groupKeyText,
   groupsOf,
+  isDeepEqual,
   type TopicConfig,
 } from '@walrus-log/core'
 import type { Attendance, DistantMember } from '../log/shared/destination.js'
@@ -85,7 +85,7 @@ export class MemoryGroups {
       const shares = group.shareNow(id)
       const isAssigned = group.hasShare(id)
       const told = shares.map(({ marks: _marks, ...share }) => share)
-      if (isAssigned !== state.isAssigned || !isDeepStrictEqual(told, state.shares))
+      if (isAssigned !== state.isAssigned || !isDeepEqual(told, state.shares))
         return { shares, isAssigned, moves: moves.splice(0) }
       await new Promise<void>((resolve) => {
         member.wake = resolve

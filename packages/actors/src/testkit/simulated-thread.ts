@@ -1,3 +1,4 @@
+import { types } from 'node:util'
 import { WalrusError } from '@walrus-log/core'
 import { type ActorPlace, type Address, addressKey } from '../runtime/kernel/address.js'
 import type { ControlMessage, KernelServices, Outbox } from '../runtime/kernel/contract.js'
@@ -256,7 +257,7 @@ function sizeOf(value: unknown): number {
   if (ArrayBuffer.isView(value)) return 8 + value.byteLength
   if (typeof value !== 'object' || value === null) return 8
   let bytes = 8
-  const members = value instanceof Map || value instanceof Set ? [...value] : Object.values(value)
+  const members = types.isMap(value) || types.isSet(value) ? [...value] : Object.values(value)
   for (const member of members) bytes += sizeOf(member)
   return bytes
 }

@@ -1,4 +1,4 @@
-import { isDeepStrictEqual } from 'node:util'
+import { isDeepEqual } from '@walrus-log/core'
 import type { Cell } from '../runtime/kernel/cell.js'
 import { defineActor } from '../runtime/kernel/define-actor.js'
 import type { Envelope } from '../runtime/kernel/envelope.js'
@@ -69,7 +69,7 @@ export class TestProbe<P extends object> {
     const wanted = method === undefined ? 'a message' : `'${method}'`
     if (message === undefined) throw this.#failure(`${wanted} was expected within ${withinMs} ms, and none arrived`)
     const isOther = method !== undefined && message.method !== method
-    if (isOther || (args !== undefined && !isDeepStrictEqual(message.args, args))) {
+    if (isOther || (args !== undefined && !isDeepEqual(message.args, args))) {
       throw this.#failure(
         `${wanted} ${args ? JSON.stringify(args) : ''} was expected, '${message.method}' ${JSON.stringify(message.args)} came`,
       )

@@ -2,6 +2,7 @@ import {
   type BackupReport,
   checkName,
   type FileSystem,
+  isAbortSignal,
   ownWords,
   shown,
   type TopicConfig,
@@ -327,7 +328,7 @@ export class OpenWalrus extends Walrus {
     await this.actors()
     const open = (given: unknown): Promise<Topic<Value>> => {
       // A signal that has aborted, or is none, is the subscription's to deal with.
-      const signal = given instanceof AbortSignal && !given.aborted ? given : undefined
+      const signal = isAbortSignal(given) && !given.aborted ? given : undefined
       return unlessGivenUp(this.#client, signal, openKnown(this, this.#client.control, topic))
     }
     const subscription = feedsItself<Value>(to)

@@ -1,17 +1,17 @@
-import { workerData } from 'node:worker_threads'
 import { WalrusError } from '@walrus-log/core'
 import type { WalrusHandle } from '../log/host/walrus-handle.js'
 import { makePart } from '../runtime/system/part-wiring.js'
 import type { SystemThreadData } from '../runtime/system/system-handle.js'
 import { type ActorThreadData, runActorThread } from '../runtime/threads/actor-thread.js'
 import { BlockingLoop } from '../runtime/threads/blocking-loop.js'
+import { threadData } from '../runtime/threads/start-thread.js'
 import { relayWarnings } from '../runtime/threads/thread-warnings.js'
 import { LazyWalrus } from './lazy-walrus.js'
 
 relayWarnings()
 
 /** The entry of the threads that the opener of a system starts. */
-const { system, log } = (workerData as ActorThreadData).data as SystemThreadData
+const { system, log } = threadData<ActorThreadData>().data as SystemThreadData
 const walrus =
   log === undefined
     ? undefined

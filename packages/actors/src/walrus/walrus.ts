@@ -1,4 +1,5 @@
 import type { BackupReport, TopicConfig } from '@walrus-log/core'
+import { WalrusError } from '@walrus-log/core'
 import type { EntitiesOptions } from '../entities/entities-options.js'
 import type { Entities, EntitySubscribeOptions } from '../entities/entity-ref.js'
 import type { StoredEntities } from '../entities/stored-entity.js'
@@ -61,6 +62,9 @@ export abstract class Walrus {
    * `INVALID_ARGUMENT` (see `error.field`).
    */
   static async open(directory?: string, options: OpenOptions = {}): Promise<Walrus> {
+    // Its `receiveMessageOnPort` takes no `BroadcastChannel`, and the addon for file locks crashes it.
+    if ('deno' in process.versions)
+      throw new WalrusError('INVALID_ARGUMENT', 'Deno cannot run a log; use Node, or Bun on Linux')
     const early = new EarlyThreads()
     try {
       const { OpenWalrus } = await loadOpenWalrus(() => early.maybeStart(options))

@@ -80,6 +80,7 @@ describe('retention', () => {
     const clock = `const now = Date.now; Date.now = () => ${now}`
     // By the environment, so that the log's threads have that clock too.
     vi.stubEnv('NODE_OPTIONS', `--import data:text/javascript,${encodeURIComponent(clock)}`)
+    vi.stubEnv('WALRUS_PRELOAD_THREADS', '1')
     const filling = runProcess('wrong-clock', { directory })
     vi.unstubAllEnvs()
     expect(await filling).toMatchObject({ code: 0 })

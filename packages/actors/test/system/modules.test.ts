@@ -36,6 +36,20 @@ describe('an actor is a module of the user’s', () => {
     expect(await total(system, url('tally.actor.js'), 'shared')).toBe(42)
   })
 
+  test('that imports its neighbours in each way that TypeScript allows', async () => {
+    const url = program({
+      'tsconfig.json': '{ /* a comment */ "compilerOptions": { "paths": { "~/*": ["./*"] } } }',
+      'tally.actor.ts': TALLY_TS.replace('./zero.ts', './first.js'),
+      'first.ts': "export { zero } from './second'",
+      'second.ts': "export { zero } from '.'",
+      'index.ts': "export { zero } from '~/zero'",
+      'zero.ts':
+        'enum Numbers { Zero }\nexport const zero: number = Numbers.Zero + require("node:path").relative(__dirname, __dirname).length',
+    })
+    const { system } = await startSystem()
+    expect(await total(system, url('tally.actor.ts'))).toBe(42)
+  })
+
   const MAIN_TS = `
     import { ActorSystem } from '@walrus-log/actors'
     const system: ActorSystem = await ActorSystem.start({ sharedThreadsMax: 1 })

@@ -332,6 +332,33 @@ describe('entities and actors', () => {
       expect(ends).toEqual([])
       await expect(old.topics()).rejects.toMatchObject({ code: 'CLOSED' })
     }))
+
+  test.each([1, 2, 3, 4, 5])("the next process's records do not wake a crashed one (seed %i)", (seed) =>
+    withTestKit(
+      async (kit) => {
+        const counter = defineJournaledActor<{ add(): Promise<void> }, number, number>({
+          initial: 0,
+          apply: (count) => count + 1,
+          commands: (_context, { persist }) => ({ add: () => persist(1) }),
+        })
+        const errors: unknown[] = []
+        const note = (error: unknown): void => void errors.push(error)
+        for (let life = 0; life < 4; life++) {
+          const jobs = await kit.walrus.topic('jobs', { codec: 'json', partitions: 4 })
+          jobs
+            .consumer('work')
+            .each(async () => {})
+            .catch(note)
+          const counters = await kit.walrus.entities(counter, { topic: 'counters' })
+          for (let n = 0; n < 20; n++) counters.get('a').ask.add().catch(note)
+          for (let n = 0; n < 2; n++) await jobs.producer().append(n, { key: 'a' })
+          await kit.crash()
+        }
+        expect(errors).toEqual([])
+      },
+      { seed },
+    ),
+  )
 })
 
 describe('the clock', () => {

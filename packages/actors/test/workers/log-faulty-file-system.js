@@ -20,7 +20,7 @@ const SYSCALLS = ['open', 'write', 'fdatasync', 'ftruncate', 'fsync', 'rename', 
 const CODES = ['', 'ENOSPC', 'EIO']
 // A writer's thread is started with what it goes on with, its sync thread without; the pool's threads have neither. The
 // main thread writes where the log is to have no writer's thread, and leaves files alone otherwise.
-const data = /** @type {{ resume?: unknown, sync?: unknown } | null} */ (workerData)
+const data = /** @type {{ resume?: unknown, sync?: unknown } | undefined} */ (workerData?.data)
 const role = isMainThread || data?.resume !== undefined ? 1 : data?.sync !== undefined ? 2 : 4
 
 /** @template Result @param {string} name @param {string} file @param {() => Result} call @returns {Result} */

@@ -7,7 +7,7 @@ import { refs } from './transport-refs.js'
  * A thread that sends numbered messages to another one as fast as they are taken, and notes those that it gets. What has
  * to be known when a thread is gone stands in shared memory: see `dispatch.ts`.
  */
-const { tallies } = workerData.data
+const { tallies } = workerData.data.data
 const TALLY_WORDS = 16
 
 runActorThread((services) => {

@@ -1,8 +1,8 @@
-import { isDeepStrictEqual } from 'node:util'
 import {
   backoffMs,
   CURSOR_TOPIC,
   CURSOR_TOPIC_REQUEST,
+  isDeepEqual,
   isNodeFileName,
   newTopicConfig,
   SCHEDULE_TOPIC,
@@ -117,7 +117,7 @@ function agree(earlier: readonly TopicCut[], later: readonly TopicCut[]): boolea
   const known = new Map(earlier.map((topic) => [idOf(topic.config), topic.ends]))
   return later.every(({ config, ends }) => {
     const before = known.get(idOf(config))
-    return before === undefined ? ends.every(({ next }) => next === 0) : isDeepStrictEqual(before, ends)
+    return before === undefined ? ends.every(({ next }) => next === 0) : isDeepEqual(before, ends)
   })
 }
 

@@ -1,6 +1,12 @@
-import { isDeepStrictEqual } from 'node:util'
 import type { LogRecord, Topic, Walrus } from '@walrus-log/actors'
-import { type FileSystem, findOwner, requireWholeBackup, type TopicConfig, WalrusError } from '@walrus-log/core'
+import {
+  type FileSystem,
+  findOwner,
+  isDeepEqual,
+  requireWholeBackup,
+  type TopicConfig,
+  WalrusError,
+} from '@walrus-log/core'
 import { warningOf } from './backup-folder.js'
 
 // The producers have no name, because a name would take an offset. So each offset in the cluster is one record of the backup, and a
@@ -87,7 +93,7 @@ async function beginOf(
   const offset = own.count - 1
   const isKept = offset >= target.offsets()[partition].first
   const other = isKept ? await lastOf(target.read({ partition, from: offset, signal }), 1) : undefined
-  if (other?.record.offset === offset && isDeepStrictEqual(contentOf(own.record), contentOf(other.record)))
+  if (other?.record.offset === offset && isDeepEqual(contentOf(own.record), contentOf(other.record)))
     return own.record.offset + 1
   const message = `${source.name} already exists in the cluster with records or offsets that differ from this backup, in partition ${partition}; restore it into another cluster, or delete the topic there, which loses its groups and all records that the backup lacks`
   throw new WalrusError('TOPIC_MISMATCH', message)

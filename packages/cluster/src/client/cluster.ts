@@ -44,7 +44,7 @@ export const Cluster = {
     connecting.signal?.throwIfAborted()
     // Refuses wrong options before the node writes anything.
     await (await ActorSystem.start(connecting.actors)).close()
-    const system = (await ActorSystem.start({ polling: false })).ref()
+    const system = (await ActorSystem.startInternal({ polling: false })).ref()
     let closeNode = (): Promise<void> => system.close()
     const plainAllowed = new Int32Array(new SharedArrayBuffer(4))
     const allowsPlain = (isAllowed: boolean): void => void Atomics.store(plainAllowed, 0, Number(isAllowed))

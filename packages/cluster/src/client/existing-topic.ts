@@ -1,5 +1,11 @@
-import { isDeepStrictEqual } from 'node:util'
-import { changedTopicConfig, type Remote, systemErrorCode, type TopicConfig, type TopicRequest } from '@walrus-log/core'
+import {
+  changedTopicConfig,
+  isDeepEqual,
+  type Remote,
+  systemErrorCode,
+  type TopicConfig,
+  type TopicRequest,
+} from '@walrus-log/core'
 import type { NodeCalls } from '../net/node-calls.js'
 
 /** Opens a topic without creating it. An older node can only find the topic: a change of its settings there might create it. */
@@ -13,7 +19,7 @@ export async function openExistingTopic(
   } catch (error) {
     if (systemErrorCode(error) !== 'UNKNOWN_MESSAGE') throw error
     const config = (await node.topicConfigs()).find((topic) => topic.name === name)
-    if (config !== undefined && isDeepStrictEqual(changedTopicConfig(config, request), config)) return config
+    if (config !== undefined && isDeepEqual(changedTopicConfig(config, request), config)) return config
     // Rejects with `UNKNOWN_TOPIC` or a denial, if that is the reason.
     await node.whereIs(name)
     throw error

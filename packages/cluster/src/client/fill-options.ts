@@ -1,5 +1,13 @@
 import type { OpenOptions } from '@walrus-log/actors'
-import { checkOptions, looksSecret, PARTITIONS_MAX, shown, WalrusError } from '@walrus-log/core'
+import {
+  checkOptions,
+  isAbortSignal,
+  isUint8Array,
+  looksSecret,
+  PARTITIONS_MAX,
+  shown,
+  WalrusError,
+} from '@walrus-log/core'
 import { addressOf } from '../net/addresses.js'
 import type { Address } from '../net/messages.js'
 import { NODE_DEFAULTS, NODE_ID_MAX, THREADS_MAX, ZONE } from '../node/options.js'
@@ -33,7 +41,7 @@ const address = quotable.refine((text) => addressOf(text) !== undefined).transfo
 const addresses = z.array(address).default([]).describe("addresses such as ['10.0.0.2:6000']")
 
 const pem = z
-  .union([z.string(), z.instanceof(Uint8Array).transform((bytes) => Buffer.from(bytes).toString())])
+  .union([z.string(), z.custom<Uint8Array>(isUint8Array).transform((bytes) => Buffer.from(bytes).toString())])
   .refine((text) => text.includes('-----BEGIN '))
   .optional()
 const tls = z
@@ -46,7 +54,7 @@ const tls = z
 const CONFIDENTIAL = ['token', 'tokenFile', 'secret', 'secretFile', 'tls', 'tlsKey', 'store']
 
 const connectOptions = z.strictObject({
-  signal: z.instanceof(AbortSignal).optional().describe('an AbortSignal'),
+  signal: z.custom<AbortSignal>(isAbortSignal).optional().describe('an AbortSignal'),
   timeoutMs: whole(1, TIMEOUT_MS_MAX, TIMEOUT_MS),
   // Checked by those who take it.
   actors: z.custom<OpenOptions['actors']>().optional(),

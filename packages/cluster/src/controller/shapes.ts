@@ -1,6 +1,6 @@
 // What other nodes send is looked at before a peer, or the log, gets it: an entry that no node can read would stop them all.
 
-import { WalrusError } from '@walrus-log/core'
+import { isUint8Array, WalrusError } from '@walrus-log/core'
 import { Packr } from '../packr.js'
 import type { MembersChange, Message } from '../raft/raft.js'
 import * as z from '../schema.js'
@@ -8,7 +8,7 @@ import { type Decided, isRepeatable } from './metadata.js'
 
 const count = z.int().nonnegative()
 const node = z.int().positive()
-const bytes = z.instanceof(Uint8Array)
+const bytes = z.custom<Uint8Array>(isUint8Array)
 const member = z.object({ id: node, isVoter: z.boolean(), context: z.string() })
 const letter = { from: node, to: node, term: count }
 const entry = z.object({ index: count, term: count, data: bytes.nullable(), members: z.array(member).nullable() })

@@ -15,6 +15,7 @@ import {
   decodeCursor,
   encodeCursor,
   inOrder,
+  isError,
   isWalrusError,
   NAMED_PRODUCER_ID_MIN,
   WalrusError,
@@ -116,7 +117,7 @@ export class CoordinatorCursors implements Cursors {
     const { first, committed } = await this.#status()
     for (this.#readTo = Math.max(this.#readTo, first); this.#readTo < committed; ) {
       const batches = await this.#copy.ask.read(this.#readTo, PIECE_BYTES).catch(() => undefined)
-      if (batches === undefined || batches instanceof Error) throw notKept()
+      if (batches === undefined || isError(batches)) throw notKept()
       visitRecords(batches, ({ value, key }, offset) => this.#take(value ?? new Uint8Array(), key, offset))
       this.#readTo = batches.next
     }

@@ -1,6 +1,6 @@
 // A node's side of the call `appendMany`: runs one `appendAll` for each partition, and answers each as soon as it is done.
 
-import { type AnswerMessage, answerCall, WalrusError } from '@walrus-log/core'
+import { type AnswerMessage, answerCall, isUint8Array, WalrusError } from '@walrus-log/core'
 import type { Machine } from '../machine.js'
 import type { NodeCalls } from './node-calls.js'
 
@@ -20,7 +20,7 @@ export function checkAppendMany(args: readonly unknown[]): AppendManyArguments {
 
 function isAppendMany(args: readonly unknown[]): boolean {
   const [partitions, firsts, lengths, batches] = args
-  if (args.length !== 4 || !(batches instanceof Uint8Array)) return false
+  if (args.length !== 4 || !isUint8Array(batches)) return false
   if (!Array.isArray(partitions) || !Array.isArray(firsts) || !Array.isArray(lengths)) return false
   const count = partitions.length
   if (count === 0 || count > PARTS_MAX || firsts.length !== count || lengths.length !== count) return false

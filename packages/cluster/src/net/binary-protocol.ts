@@ -3,7 +3,7 @@
 
 import type { Writable } from 'node:stream'
 import { crc32 } from 'node:zlib'
-import { assert, CLUSTER_BATCH_BYTES_MAX, freeOwnBytes, holdBytes } from '@walrus-log/core'
+import { assert, CLUSTER_BATCH_BYTES_MAX, freeOwnBytes, holdBytes, isUint8Array } from '@walrus-log/core'
 import { Packr } from '../packr.js'
 import { FrameReader } from './frame-reader.js'
 import type { NodeMessage } from './messages.js'
@@ -101,8 +101,7 @@ interface Split {
 }
 
 function splitLoad(value: unknown): Split | undefined {
-  if (value instanceof Uint8Array)
-    return value.length >= LOAD_BYTES_MIN ? { rest: NO_BYTES.value, load: value } : undefined
+  if (isUint8Array(value)) return value.length >= LOAD_BYTES_MIN ? { rest: NO_BYTES.value, load: value } : undefined
   if (Array.isArray(value)) {
     const split = splitLoad(value.at(-1))
     return split && { rest: [...value.slice(0, -1), split.rest], load: split.load }
@@ -128,7 +127,7 @@ function headOf({ rest, load }: Split, isFed: boolean): Buffer {
 /** How many of a message's last bytes are the batches of a feed. */
 function fedBytesOf(message: unknown): number {
   const { to, message: feed } = (message ?? {}) as { to?: unknown; message?: { batches?: unknown } }
-  return to === 'copy' && feed?.batches instanceof Uint8Array ? feed.batches.length : 0
+  return to === 'copy' && isUint8Array(feed?.batches) ? feed.batches.length : 0
 }
 
 function checksumOf(packed: Buffer, message: unknown): number {
@@ -180,11 +179,10 @@ export class LongFrames extends FrameReader {
 
   override next(): Buffer | 'refused' | undefined {
     const body = super.next()
-    if (body instanceof Buffer) this.bytesMax = FRAME_BYTES_MAX
+    if (Buffer.isBuffer(body)) this.bytesMax = FRAME_BYTES_MAX
     const whole = this.#whole
     this.#whole = undefined
-    if (whole === undefined || !this.isChunkUsed || (body instanceof Buffer && body.buffer === whole.buffer))
-      return body
+    if (whole === undefined || !this.isChunkUsed || (Buffer.isBuffer(body) && body.buffer === whole.buffer)) return body
     super.add(NO_CHUNK)
     freeOwnBytes(whole)
     return body

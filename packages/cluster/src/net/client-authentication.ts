@@ -1,6 +1,6 @@
 // Authenticates a client's connection, whichever protocol it speaks, and ends it when its credentials stop being valid.
 
-import { CURSOR_TOPIC, WalrusError } from '@walrus-log/core'
+import { CURSOR_TOPIC, isPromise, WalrusError } from '@walrus-log/core'
 import { type Caller, PLAIN_CALLER } from '../security/access.js'
 import type { Authenticator, Presented } from '../security/authenticator.js'
 import { hasTopicRight, topicOfPartition } from '../security/rights.js'
@@ -68,7 +68,7 @@ export function authenticateClient(
     return refuse(error as WalrusError)
   }
   // `onAccepted` reads the rest of the greeting, which may be anything.
-  if (caller instanceof Promise) caller.then(accept, refuse).catch(() => socket.destroy())
+  if (isPromise(caller)) caller.then(accept, refuse).catch(() => socket.destroy())
   else accept(caller)
 }
 
@@ -76,7 +76,7 @@ export function authenticateClient(
 export function acceptsWithoutToken(authenticator: Authenticator | undefined, peer: TlsPeer | undefined): boolean {
   try {
     const caller = authenticator?.authenticate(presentedBy(peer))
-    if (caller instanceof Promise) caller.catch(() => {})
+    if (isPromise(caller)) caller.catch(() => {})
     return true
   } catch {
     return false

@@ -1,7 +1,7 @@
 // What a link runs on: a socket, with what TLS has established about it.
 
 import type { Socket } from 'node:net'
-import { systemErrorCode, type WalrusError } from '@walrus-log/core'
+import { errorsOf, isError, systemErrorCode, type WalrusError } from '@walrus-log/core'
 
 /** After so long without traffic, the system checks whether the other host is still there. */
 export const KEEP_ALIVE_MS = 10_000
@@ -32,7 +32,7 @@ export const plainConnection = (socket: Socket): Connection => ({ socket, isSecu
 
 export function endingOf(error: unknown): Ending {
   // Of a name with several addresses, the last one counts.
-  const last = error instanceof AggregateError ? error.errors.at(-1) : error
+  const last = (isError(error) && errorsOf(error)?.at(-1)) || error
   if (systemErrorCode(last) === 'ECONNREFUSED') return 'nobody'
   return systemErrorCode(last) === 'ENOTFOUND' ? 'nameless' : 'lost'
 }

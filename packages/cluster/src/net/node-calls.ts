@@ -5,6 +5,7 @@ import {
   type GroupChange,
   type GroupCursors,
   type History,
+  isUint8Array,
   PARTITIONS_MAX,
   type PartitionSize,
   type TopicConfig,
@@ -403,7 +404,7 @@ const FORMS: { [Name in keyof NodeMethods]: z.ZodType } = {
   refreshTokens: z.tuple([]),
   places: z.tuple([z.record(z.string(), z.object({ generation: count, ...address }))]),
   join: z.tuple([hello.extend(address)]),
-  propose: z.tuple([z.instanceof(Uint8Array)]),
+  propose: z.tuple([z.custom<Uint8Array>(isUint8Array)]),
   readIndex: z.tuple([]),
   changeMembers: z.tuple([membersChange]),
   copyStatus: z.tuple([z.string()]),
@@ -422,7 +423,10 @@ const FORMS: { [Name in keyof NodeMethods]: z.ZodType } = {
   trimAs: z.tuple([z.string(), count, z.enum(['owner', 'user'])]),
   offsetOfTime: z.tuple([z.string(), z.int()]),
   sizeOf: z.tuple([z.string()]),
-  append: z.tuple([z.string(), z.object({ batch: z.instanceof(Uint8Array), isFirst: z.boolean().optional() })]),
+  append: z.tuple([
+    z.string(),
+    z.object({ batch: z.custom<Uint8Array>(isUint8Array), isFirst: z.boolean().optional() }),
+  ]),
   appendAll: z.custom(isAppendAll, 'a partition, a boolean for each batch, and the batches are expected'),
   openProducer: z.tuple([z.string(), count, count]),
   resumeProducer: z.tuple([z.string(), count, count]),
@@ -450,8 +454,7 @@ const FORMS: { [Name in keyof NodeMethods]: z.ZodType } = {
 
 /** By hand, because it is the most frequent call. */
 function isAppendAll(args: unknown): boolean {
-  if (!Array.isArray(args) || args.length !== 3 || typeof args[0] !== 'string' || !(args[2] instanceof Uint8Array))
-    return false
+  if (!Array.isArray(args) || args.length !== 3 || typeof args[0] !== 'string' || !isUint8Array(args[2])) return false
   return Array.isArray(args[1]) && args[1].every((first) => typeof first === 'boolean')
 }
 

@@ -1,10 +1,10 @@
 // The form of a request to the scheduler, which comes from a socket.
 
-import { SCHEDULE_CANCELS_MAX, SCHEDULE_ITEMS_MAX, SCHEDULED_BYTES_MAX } from '@walrus-log/core'
+import { isUint8Array, SCHEDULE_CANCELS_MAX, SCHEDULE_ITEMS_MAX, SCHEDULED_BYTES_MAX } from '@walrus-log/core'
 import * as z from '../schema.js'
 
 const count = z.int().nonnegative()
-const bytes = z.instanceof(Uint8Array).nullable()
+const bytes = z.custom<Uint8Array>(isUint8Array).nullable()
 
 const item = z.object({
   dueMs: z.number().nonnegative(),

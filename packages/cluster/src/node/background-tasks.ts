@@ -1,6 +1,6 @@
 // Runs a node's work that has no caller, so that a failure is reported and does not end the task for good.
 
-import { systemErrorCode } from '@walrus-log/core'
+import { isError, systemErrorCode } from '@walrus-log/core'
 import type { NodeEvent } from './options.js'
 
 /** Silent nodes and a missing majority have events of their own, and a node that closes ends its tasks. */
@@ -36,7 +36,7 @@ export class BackgroundTasks {
   }
 
   failed(task: string, error: unknown): void {
-    const message = error instanceof Error ? error.message : String(error)
+    const message = isError(error) ? error.message : String(error)
     if (EXPECTED.has(systemErrorCode(error)) || this.#failures.get(task) === message) return
     this.#failures.set(task, message)
     this.#onEvent({ type: 'task-failed', task, message })

@@ -1,7 +1,7 @@
 // Routes everything that reaches a node: other nodes' messages and calls, its own actors' reports, and changes of the metadata. Used only
 // by the node's thread.
 
-import { nameConflict, systemErrorCode, WalrusError, type WatermarkPlaces } from '@walrus-log/core'
+import { isPromise, nameConflict, systemErrorCode, WalrusError, type WatermarkPlaces } from '@walrus-log/core'
 import type { RaftUser } from '../controller/raft.actor.js'
 import type { Machine } from '../machine.js'
 import { historyKey, leaseKey, nodeKey, partitionOf, STORE_KEY, storedKey } from '../metadata/catalog.js'
@@ -185,7 +185,7 @@ export class Traffic implements ReplicaOutlet {
     this.#methods ??= this.#allMethods()
     const answer = runCall(caller, this.#methods, name, args)
     const [partition] = args
-    if (!(answer instanceof Promise) || typeof partition !== 'string' || !partition.includes('/')) return answer
+    if (!isPromise(answer) || typeof partition !== 'string' || !partition.includes('/')) return answer
     // However a call fails when its partition's replica stops under it.
     return answer.catch((error) => {
       if (this.#parts.catalog.isDeleted(partition)) throw topicDeleted(partition)

@@ -1,4 +1,4 @@
-import { isWalrusError, systemErrorCode, WalrusError } from '@walrus-log/core'
+import { isError, isWalrusError, systemErrorCode, WalrusError } from '@walrus-log/core'
 import { Metadata } from '../controller/metadata.js'
 import { type Machine, pause } from '../machine.js'
 import { type NodeEntry, nodeKey, SECURITY_KEY, STORE_KEY } from '../metadata/catalog.js'
@@ -99,7 +99,7 @@ async function requireOwnPeers(peers: readonly Address[], standing: NodeMembersh
 
 /** What ends the node, if the member at that address has answered that it belongs to another cluster. */
 function astrayError(directory: string, address: Address, answer: unknown): WalrusError | undefined {
-  if (!(answer instanceof Error) || !answer.message.includes(OTHER_CLUSTER)) return undefined
+  if (!isError(answer) || !answer.message.includes(OTHER_CLUSTER)) return undefined
   const message = `${directory} belongs to another cluster than ${nameOf(address)}, because the node was started without --join, or joined a different cluster; start it with an empty directory and --join, and keep this one if clients have written to it`
   return new WalrusError('INVALID_ARGUMENT', message, { field: 'join' })
 }

@@ -1,6 +1,5 @@
-import { availableParallelism } from 'node:os'
 import type { StoreOptions } from '@walrus-log/actors'
-import { WalrusError } from '@walrus-log/core'
+import { usableCores, WalrusError } from '@walrus-log/core'
 import type { Address } from '../net/link.js'
 import type { PartitionLimits } from '../replication/replica-state.js'
 import { flagOf } from '../security/option-names.js'
@@ -18,7 +17,7 @@ export const NODE_DEFAULTS = {
   clientPort: 8080,
   leaseEntries: 1_000_000,
   checkMs: 10_000,
-  threads: Math.min(availableParallelism(), THREADS_DEFAULT_MAX),
+  threads: Math.min(usableCores(), THREADS_DEFAULT_MAX),
   raftThreadPort: 0,
   clientThreadPort: 0,
 } as const

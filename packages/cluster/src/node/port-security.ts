@@ -1,6 +1,6 @@
 // What one thread's ports know of the node's security. Thread 0 and each further data thread have one.
 
-import { isDeepStrictEqual } from 'node:util'
+import { isDeepEqual } from '@walrus-log/core'
 import type { Machine } from '../machine.js'
 import type { AdmissionReport } from '../net/admission.js'
 import type { LinkSecurity } from '../net/proofs.js'
@@ -65,7 +65,7 @@ export class PortSecurity {
   /** Ends the client connections that are no longer admitted. The caller rechecks its links. */
   update(state: SecurityState): void {
     // Certificates are made once for each object, and a clone is another object.
-    const isSame = isDeepStrictEqual(state.tls, this.#state.tls)
+    const isSame = isDeepEqual(state.tls, this.#state.tls)
     this.#state = isSame ? { ...state, tls: this.#state.tls } : state
     this.authenticator?.update(state.access)
   }

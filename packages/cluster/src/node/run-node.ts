@@ -98,7 +98,7 @@ function unadoptedWarnings({ dataDir, nodeId }: Pick<NodeSettings, 'dataDir' | '
 async function openHttp(host: string, port: number, security: NodeSecurity) {
   let node: ClusterNode | undefined
   let obstacle = 'this node is starting'
-  const system = await ActorSystem.start({ polling: false })
+  const system = await ActorSystem.startInternal({ polling: false })
   const examined = defineActor<Examined>(
     () => ({
       examine: async () => ({ isWell: node?.isWell ?? true, obstacle: node === undefined ? obstacle : node.obstacle }),

@@ -2,6 +2,7 @@ import {
   areJournalBatches,
   type BatchJudge,
   hasSnapshotFrom,
+  isErrorOf,
   JOURNAL_SEARCH_BYTES,
   mayBeJournal,
   ownerBySettings,
@@ -56,7 +57,7 @@ export class TopicOwners {
   #search(topic: string, from: number, judge: BatchJudge): Promise<boolean> {
     return this.#judgeBatches(this.#catalog.keyOf(topic, 0), from, judge).catch((cause) => {
       // A damaged record is no evidence, and a trim may be the remedy.
-      if (cause instanceof RangeError || systemErrorCode(cause) === 'SEGMENT_CORRUPT') return false
+      if (isErrorOf('RangeError', cause) || systemErrorCode(cause) === 'SEGMENT_CORRUPT') return false
       throw unavailable(topic, cause)
     })
   }

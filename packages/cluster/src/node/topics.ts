@@ -1,4 +1,3 @@
-import { isDeepStrictEqual } from 'node:util'
 import {
   alteredTopicConfig,
   CURSOR_TOPIC,
@@ -6,6 +5,7 @@ import {
   changedTopicConfig,
   checkNewTopicName,
   checkTopicRequest,
+  isDeepEqual,
   newTopicConfig,
   type TopicConfig,
   type TopicOwner,
@@ -151,7 +151,7 @@ export class Topics {
       const config = known
         ? changedTopicConfig(known, request)
         : newTopicConfig(topic, request, { durability: 'disk', createdMs: this.#createdMs(topic) })
-      if (known && isDeepStrictEqual(config, known)) return config
+      if (known && isDeepEqual(config, known)) return config
       permit?.(config, known)
       await this.#set(topic, entryOf(config, entry), signal)
     }
@@ -173,10 +173,10 @@ export class Topics {
       const entry = this.#catalog.topics.get(topic)
       if (entry?.createdMs !== createdMs) throw new WalrusError('UNKNOWN_TOPIC', `unknown topic ${topic}`)
       const known = topicConfigOf(topic, entry)
-      if (isDeepStrictEqual(config, known)) return known
+      if (isDeepEqual(config, known)) return known
       const owner = (known.owner === undefined ? found : known.owner) ?? undefined
       config = alteredTopicConfig(known, rebase?.(known) ?? request, owner)
-      if (isDeepStrictEqual(config, known)) return config
+      if (isDeepEqual(config, known)) return config
       await this.#set(topic, entryOf(config, entry), signal)
     }
   }

@@ -1,6 +1,7 @@
 import {
   findOwner,
   findReadable,
+  isDate,
   loadState,
   offsetInAll,
   offsetOfTime,
@@ -64,7 +65,7 @@ function trimReplicas({ fs }: Pick<NodeMachine, 'fs'>, trim: StoppedTrim): Trimm
   const ends = replicas.map(({ next }) => next)
   // All offsets are found, and so checked, before anything is removed.
   const offsets = replicas.map(({ partition, directory, first, next }) => {
-    if (before instanceof Date) return first === next ? next : offsetOfTime(fs, directory, next, before.getTime())
+    if (isDate(before)) return first === next ? next : offsetOfTime(fs, directory, next, before.getTime())
     const offset = before === 'end' ? next : offsetInAll(before, next, ends)
     if (offset <= next) return offset
     const message = `this node's replica of partition ${partition} of ${topic} ends at offset ${next}, so it cannot be trimmed before ${before}; trim before ${next} to remove all of it`

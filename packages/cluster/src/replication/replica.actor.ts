@@ -1,7 +1,7 @@
 // The actor that runs one replica: connects the rules in replica.ts to real files, timers and the node.
 
 import { type ActorContext, defineActor } from '@walrus-log/actors'
-import { freeBytes, SEGMENT_BYTES_MAX, systemErrorCode, TopicStore, WalrusError } from '@walrus-log/core'
+import { freeBytes, isError, SEGMENT_BYTES_MAX, systemErrorCode, TopicStore, WalrusError } from '@walrus-log/core'
 import { partitionOf } from '../metadata/catalog.js'
 import { isCopiedForward } from './copied-forward.js'
 import { PIN_MS } from './handover.js'
@@ -285,7 +285,7 @@ function runReplica(
   // The thread's next read overwrites these bytes.
   const readOwn = guard<Parameters<typeof read>, ReturnType<typeof read>>((from, bytesMax) => {
     const found = read(from, bytesMax)
-    return found === undefined || found instanceof Error
+    return found === undefined || isError(found)
       ? found
       : { first: found.first, next: found.next, bytes: Buffer.from(found.bytes) }
   })

@@ -10,7 +10,9 @@ afterAll(() => rmSync(folder, { recursive: true, force: true }))
 const fullDisk = new URL('./full-disk.mjs', import.meta.url)
 // Leases that do not end: whoever holds one goes on until the fault.
 const leases = { WALRUS_MAX_SEGMENT_ENTRIES: '1000000' }
-const begin = sharedNodes({ env: { ...leases, NODE_OPTIONS: `--import ${fullDisk}`, WALRUS_TEST_FULL: folder } })
+const begin = sharedNodes({
+  env: { ...leases, WALRUS_PRELOAD_THREADS: '1', NODE_OPTIONS: `--import ${fullDisk}`, WALRUS_TEST_FULL: folder },
+})
 
 async function anotherHolds(nodes: NodeProcesses, topic: string, holder: number): Promise<void> {
   const other = [1, 2, 3].find((id) => id !== holder)!

@@ -114,7 +114,10 @@ test.each([
   const marker = path.join(folder, '1')
   const nodes = new NodeProcesses()
   const disk = new URL('./full-disk.mjs', import.meta.url)
-  await nodes.start(1, { flags: HTTP, env: { NODE_OPTIONS: `--import ${disk}`, WALRUS_TEST_FULL: folder } })
+  await nodes.start(1, {
+    flags: HTTP,
+    env: { WALRUS_PRELOAD_THREADS: '1', NODE_OPTIONS: `--import ${disk}`, WALRUS_TEST_FULL: folder },
+  })
   const client = new TextConnection(nodes.places.get(1)!.clientPort)
   onTestFinished(() => void client.socket.destroy())
   await client.ask('REGISTER trips', 'PUT trips one')

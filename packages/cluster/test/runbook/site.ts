@@ -115,7 +115,11 @@ export class Site {
   readonly #history: (() => string)[] = []
 
   get env(): NodeJS.ProcessEnv {
-    return { ...this.bucket.env, NODE_OPTIONS: `--import ${new URL('./faults.mjs', import.meta.url)}` }
+    return {
+      ...this.bucket.env,
+      WALRUS_PRELOAD_THREADS: '1',
+      NODE_OPTIONS: `--import ${new URL('./faults.mjs', import.meta.url)}`,
+    }
   }
 
   path(...names: string[]): string {

@@ -12,7 +12,11 @@ const here = (name: string): string => fileURLToPath(new URL(name, import.meta.u
 it.runIf(process.platform === 'linux')(
   "compression, compaction, deletion and LOCKED work under Windows' rules",
   async () => {
-    const env = { ...process.env, NODE_OPTIONS: `--require ${JSON.stringify(here('windows-rules.cjs'))}` }
+    const env = {
+      ...process.env,
+      WALRUS_PRELOAD_THREADS: '1',
+      NODE_OPTIONS: `--require ${JSON.stringify(here('windows-rules.cjs'))}`,
+    }
     await promisify(execFile)(process.execPath, [here('program.mjs'), temporaryDirectory()], { env })
   },
 )

@@ -1,5 +1,4 @@
 import path from 'node:path'
-import { isDeepStrictEqual } from 'node:util'
 import { CURSOR_TOPIC } from '../cursor/cursor-store.js'
 import { isWalrusError, systemErrorCode, WalrusError } from '../errors.js'
 import type { Region } from '../format/region.js'
@@ -9,6 +8,7 @@ import { loadState } from '../log/state-file.js'
 import { CONFIG_FILE, type TopicConfig, TopicStore } from '../log/topic-store.js'
 import { type PartitionView, type PublishedWatermarks, publishedWatermarks, viewTopic } from '../log/view-topic.js'
 import { loadWatermarks } from '../log/watermarks.js'
+import { isDeepEqual } from '../realms.js'
 import type { FileSystem } from '../storage/file-system.js'
 import { lockHolder } from '../storage/lock-holder.js'
 import { type FileBudget, PinnedPartition } from './pinned-partition.js'
@@ -107,7 +107,7 @@ function maybeCut(options: CutOptions, pins: PinnedPartition[]): CutTopic[] | un
     const { createdMs, partitions } = store.get(topic.config.name)
     if (createdMs !== topic.config.createdMs || partitions !== topic.config.partitions) return undefined
   }
-  return isDeepStrictEqual(names, topicNames(fs, directory)) ? topics : undefined
+  return isDeepEqual(names, topicNames(fs, directory)) ? topics : undefined
 }
 
 /** The cursors come first, to be sure of a share in the budget: their log is shortened all the time. */
@@ -131,7 +131,7 @@ function maybeEnd(watermarks: PublishedWatermarks, config: TopicConfig, partitio
   const { watermark, isLive } = watermarks.of(config, partition.partition)
   // Without a writer, the end was found in the files before the cut. Not every system shows who holds a lock, but a watermark
   // that has moved since then is a writer's too.
-  if (!isLive && isDeepStrictEqual(watermark, partition.watermark)) return true
+  if (!isLive && isDeepEqual(watermark, partition.watermark)) return true
   if (watermark === undefined) return false
   const { pinned, directory } = partition
   // Not the watermark's first offset: it may be that of a trim which came after the files were pinned.

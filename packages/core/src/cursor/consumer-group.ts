@@ -1,6 +1,7 @@
 import { WalrusError } from '../errors.js'
 import { inOrder } from '../in-order.js'
 import { offsetInAll, requireOffset } from '../log/offset-in-all.js'
+import { isDate } from '../realms.js'
 import { type CursorEntry, type CursorKey, type CursorMove, type CursorTable, placeCursor } from './cursor.js'
 import { changedCursors, type GroupChange, groupHasMembers } from './group-change.js'
 import type { Assignment } from './group-cursors.js'
@@ -290,7 +291,7 @@ export class ConsumerGroup<Member extends GroupStart> {
     // `from` was meant for the partitions that the topic had when the group began, or when the consumer was created.
     const isAdded = hasBegun || (from === 'end' && ends !== undefined && partition >= ends.length)
     if (isAdded) return (await this.#options.endsOf(partition)).first
-    if (from instanceof Date) return this.#options.offsetOfTime!(partition, from.getTime())
+    if (isDate(from)) return this.#options.offsetOfTime!(partition, from.getTime())
     const { first, next } = await this.#options.endsOf(partition)
     if (from === 'start') return first
     // Another partition has the offset, where this one ends before it.

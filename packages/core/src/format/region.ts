@@ -1,4 +1,5 @@
 import { endianness } from 'node:os'
+import { types } from 'node:util'
 import type { WasmMemory } from './wasm.js'
 import { allocateHashed, hashCopied, hashedBytes, type Xxh3, xxh3 } from './xxh3.js'
 
@@ -42,7 +43,7 @@ export class Region {
     this.#code = isHashed ? xxh3(memory) : undefined
     this.#buffer = buffer
     this.#from = from
-    this.#isShared = !(buffer instanceof ArrayBuffer)
+    this.#isShared = !types.isArrayBuffer(buffer)
   }
 
   static allocate(bytes: number): Region {

@@ -1,4 +1,5 @@
 import { WalrusError } from '../errors.js'
+import { isErrorOf } from '../realms.js'
 
 // The part of WebAssembly's interface that is used here: TypeScript declares it for browsers only.
 
@@ -27,7 +28,7 @@ export function requireMemory<Result>(make: () => Result): Result {
       const message = 'the log needs WebAssembly, and this process has none; start Node without --jitless'
       throw new WalrusError('RESOURCE_EXHAUSTED', message, { cause })
     }
-    if (!(cause instanceof RangeError)) throw cause
+    if (!isErrorOf('RangeError', cause)) throw cause
     throw new WalrusError(
       'RESOURCE_EXHAUSTED',
       'the process cannot get the address space that Node reserves for WebAssembly; start it with `node --disable-wasm-trap-handler`, which reserves none, or raise the limit (`ulimit -v`)',

@@ -1,6 +1,7 @@
 // A topic's cleanup settings (retention, compaction, compression and segment age), with their defaults and validation.
 
 import type { Compression } from '../compression/codec.js'
+import { isPlainObject } from '../realms.js'
 import type { Retention } from './retention.js'
 
 /** How old records are removed: by retention (`'delete'`), or also when their key has a newer record (`'compact'`). */
@@ -68,7 +69,7 @@ export function wrongKeepingField({
 
 function isRetention(retention: unknown, names: readonly string[]): boolean {
   // What else has no fields, such as a date, would be something else in the file.
-  if (typeof retention !== 'object' || retention === null || Object.getPrototypeOf(retention) !== Object.prototype) {
+  if (typeof retention !== 'object' || retention === null || !isPlainObject(retention)) {
     return false
   }
   return Object.entries(retention).every(

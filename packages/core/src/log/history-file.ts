@@ -3,6 +3,7 @@
 import path from 'node:path'
 import { crc32 } from 'node:zlib'
 import { WATERMARKS_FILE } from '../format/watermarks-file.js'
+import { isErrorOf } from '../realms.js'
 import type { FileSystem } from '../storage/file-system.js'
 import { publishFile, readWholeFile } from '../storage/publish-file.js'
 import {
@@ -45,7 +46,7 @@ export function loadHistory(fs: FileSystem, directory: string): TopicHistory {
     const { check, ...history } = JSON.parse(Buffer.from(readWholeFile(fs, file)).toString())
     if (check === crc32(JSON.stringify(history))) return history
   } catch (error) {
-    if (!(error instanceof SyntaxError || error instanceof TypeError)) throw error
+    if (!(isErrorOf('SyntaxError', error) || isErrorOf('TypeError', error))) throw error
   }
   return { ...UNRECORDED, loss: 'damage' }
 }

@@ -3,6 +3,7 @@ import { batchKeptCount, batchLength, batchProducerId, batchRecordOffset } from 
 import { decodeRecords } from '../format/record.js'
 import { Region } from '../format/region.js'
 import { READ_CHUNK_BYTES } from '../limits.js'
+import { isErrorOf } from '../realms.js'
 import { SegmentReader } from '../segment/segment-reader.js'
 import type { FileSystem } from '../storage/file-system.js'
 import { isKept } from './cleanup-config.js'
@@ -139,7 +140,7 @@ function unlessRefused<Result>(read: () => Result): Result | undefined {
   try {
     return read()
   } catch (error) {
-    if (isWalrusError(error) || error instanceof RangeError) return undefined
+    if (isWalrusError(error) || isErrorOf('RangeError', error)) return undefined
     throw error
   }
 }

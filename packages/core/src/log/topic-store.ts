@@ -9,6 +9,7 @@ import {
   SEGMENT_BYTES_MIN,
   SEGMENT_ENTRIES_DEFAULT,
 } from '../limits.js'
+import { isPlainObject } from '../realms.js'
 import { shown } from '../shown.js'
 import type { FileSystem } from '../storage/file-system.js'
 import { publishFile, readWholeFile } from '../storage/publish-file.js'
@@ -288,7 +289,7 @@ function isKafkaSettings(value: unknown): boolean {
   return (
     typeof value === 'object' &&
     value !== null &&
-    Object.getPrototypeOf(value) === Object.prototype &&
+    isPlainObject(value) &&
     Object.values(value).every((setting) => typeof setting === 'string') &&
     Buffer.byteLength(JSON.stringify(value)) <= KAFKA_SETTINGS_BYTES_MAX
   )

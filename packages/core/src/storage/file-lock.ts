@@ -1,4 +1,5 @@
 import { createRequire } from 'node:module'
+import { getSystemErrorName } from 'node:util'
 
 /** The part of the library's native half that is used here. */
 interface NativeLocks {
@@ -11,12 +12,40 @@ interface NativeLocks {
  * closed, and so with the process.
  */
 export function tryLockFile(descriptor: number): boolean {
+  // The library calls functions of libuv that Bun lacks, which would end the process.
+  if ('bun' in process.versions) return tryLockInBun(descriptor)
   try {
     loadLocks().tryLock(descriptor, 0, 0, true)
     return true
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code === 'EAGAIN') return false
     throw error
+  }
+}
+
+const F_OFD_SETLK = 37
+const F_WRLCK = 1
+const FLOCK_BYTES = 32
+
+/** Takes the same lock as the library, so that Bun and Node exclude each other. */
+function tryLockInBun(descriptor: number): boolean {
+  if (process.platform !== 'linux') throw new Error('Bun can lock files only on Linux; use Node')
+  const { dlopen, read } = createRequire(import.meta.url)('bun:ffi')
+  const libc = dlopen('libc.so.6', {
+    fcntl: { args: ['i32', 'i32', 'ptr'], returns: 'i32' },
+    __errno_location: { returns: 'ptr' },
+  })
+  try {
+    // A `struct flock`. Its other fields are 0, which means the whole file.
+    const lock = new Int16Array(FLOCK_BYTES / Int16Array.BYTES_PER_ELEMENT).fill(F_WRLCK, 0, 1)
+    const errnoAt = libc.symbols.__errno_location()
+    if (libc.symbols.fcntl(descriptor, F_OFD_SETLK, lock) === 0) return true
+    const errno: number = read.i32(errnoAt)
+    const code = getSystemErrorName(-errno)
+    if (code === 'EAGAIN') return false
+    throw Object.assign(new Error(`${code}: the log cannot be locked`), { code, errno: -errno, syscall: 'fcntl' })
+  } finally {
+    libc.close()
   }
 }
 

@@ -4,7 +4,7 @@ import type { FileSystem } from '../storage/file-system.js'
 
 /** Throws `INVALID_ARGUMENT` unless it is a file system's object. */
 export function checkFileSystem(fs: FileSystem): void {
-  if (readField(fs, 'open') instanceof Function && readField(fs, 'list') instanceof Function) return
+  if (typeof readField(fs, 'open') === 'function' && typeof readField(fs, 'list') === 'function') return
   throw refusal('fs', `a FileSystem is needed, but ${shown(fs)} was given; pass a NodeFileSystem`)
 }
 

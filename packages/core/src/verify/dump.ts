@@ -19,6 +19,7 @@ import { SEGMENT_HEADER_BYTES } from '../format/layout.js'
 import { decodeRecords, type RawRecord } from '../format/record.js'
 import type { Region } from '../format/region.js'
 import type { SegmentHeader } from '../format/segment-header.js'
+import { isErrorOf } from '../realms.js'
 import { identifySegment } from '../segment/gaps.js'
 import { contentEnd, findSegmentId, type ScanOptions, scanSegment } from '../segment/scan.js'
 import { readSegmentHeader } from '../segment/seal.js'
@@ -161,7 +162,7 @@ function batchItems(region: Region, at: number, position: number): DumpItem[] {
       }),
     ]
   } catch (error) {
-    if (!(error instanceof RangeError)) throw error
+    if (!isErrorOf('RangeError', error)) throw error
     const positionTo = position + batch.bytes
     const gap = { positionFrom: position, positionTo, offsetFrom: offset, offsetTo: batch.offsetTo }
     return [batch, damage(gap, `its producer wrote it so: ${error.message}`)]

@@ -1,5 +1,5 @@
-import { availableParallelism } from 'node:os'
 import type { Topic, WalrusHandle } from '@walrus-log/actors'
+import { usableCores } from '@walrus-log/core'
 import { addContent } from '../checksum.js'
 import type { Cut } from '../feed/chunk-cutter.js'
 import { CHUNK_BYTES, type FileCut, type Sink } from '../feed/sink.js'
@@ -37,7 +37,7 @@ const BYTES_OF_NO_THREAD = 1024 * 1024
 
 /** How many threads suit an input of this size (null if unknown); 0 if it needs none. */
 export function threadsFor(bytes: number | null): number {
-  const most = Math.max(2, Math.min(availableParallelism(), THREADS_MAX))
+  const most = Math.max(2, Math.min(usableCores(), THREADS_MAX))
   if (bytes === null) return most
   return bytes <= BYTES_OF_NO_THREAD ? 0 : Math.min(most, Math.ceil(bytes / BYTES_A_THREAD))
 }

@@ -1,12 +1,12 @@
-import { parentPort, workerData } from 'node:worker_threads'
 import { Walrus } from '@walrus-log/actors'
+import { threadData, threadPort } from '@walrus-log/actors/internal/runtime/threads/start-thread.js'
 import { answerCall, type CallMessage, ownWords } from '@walrus-log/core'
 import type { Service, ServiceCalls, ServiceData, Start } from './service.js'
 
 /** The worker's side of `Thread`. */
 export function serve<Request, Reply, Options>(start: Start<Request, Reply, Options>): void {
-  const port = parentPort!
-  const { handle, topic, options } = workerData as ServiceData<Options>
+  const port = threadPort()
+  const { handle, topic, options } = threadData<ServiceData<Options>>()
   let walrus: Walrus | undefined
   let service: Service<Request, Reply> | undefined
   /** Buffers that are transferred with the current answer. */

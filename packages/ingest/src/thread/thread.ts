@@ -1,29 +1,25 @@
-import { Worker } from 'node:worker_threads'
+import { type StartedThread, startThread } from '@walrus-log/actors/internal/runtime/threads/start-thread.js'
 import { type AnswerMessage, Calls, decodeError, ownWords } from '@walrus-log/core'
 import type { Server, ServiceCalls, ServiceData } from './service.js'
 
 /** Has its service in a thread of its own. */
 export class Thread<Request, Reply, Options> implements Server<Request, Reply> {
-  readonly #worker: Worker
+  readonly #thread: StartedThread
   /** Each with the buffers that go along without a copy. */
   readonly #calls: Calls<ServiceCalls<Request, Reply>, ArrayBuffer[]>
-  readonly #exited: Promise<void>
   #failure: Error | undefined
   #isEnding = false
 
   /** `url` names a module that calls `serve`. */
-  constructor(url: URL, workerData: ServiceData<Options>) {
-    const worker = new Worker(url, { workerData })
-    this.#worker = worker
-    this.#calls = new Calls((transfer, call) => worker.postMessage(call, transfer))
-    worker.on('message', (answer: AnswerMessage) => this.#receive(ownWords(answer)))
-    worker.on('messageerror', (error) => this.#fail(error))
-    worker.on('error', (error) => this.#fail(error instanceof Error ? error : new Error(String(error))))
-    this.#exited = new Promise((resolve) => {
-      worker.on('exit', (code) => {
-        if (!this.#isEnding) this.#fail(new Error(`a worker thread of the run ended by itself, with code ${code}`))
-        resolve()
-      })
+  constructor(url: URL, data: ServiceData<Options>) {
+    const thread = startThread(url, { name: 'walrus-ingest', data })
+    thread.ref()
+    this.#thread = thread
+    this.#calls = new Calls((transfer, call) => thread.postMessage(call, transfer))
+    thread.onMessage((answer: AnswerMessage) => this.#receive(ownWords(answer)))
+    void thread.ended.then(({ reason, error }) => {
+      if (reason !== 'exited') this.#fail(error!)
+      else if (!this.#isEnding) this.#fail(new Error(`a worker thread of the run ended by itself: ${error!.message}`))
     })
   }
 
@@ -44,12 +40,12 @@ export class Thread<Request, Reply, Options> implements Server<Request, Reply> {
   async end(): Promise<void> {
     this.#isEnding = true
     this.#calls.ask([], 'end').catch(() => {})
-    await this.#exited
+    await this.#thread.ended
   }
 
   async terminate(): Promise<void> {
     this.#isEnding = true
-    await this.#worker.terminate()
+    await this.#thread.terminate()
   }
 
   /** A service that has failed answers nothing any more. */

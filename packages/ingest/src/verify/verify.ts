@@ -1,5 +1,5 @@
-import { availableParallelism } from 'node:os'
 import type { Topic, WalrusHandle } from '@walrus-log/actors'
+import { usableCores } from '@walrus-log/core'
 import { addContent, type Chain, type ContentCheck, emptyContent, isSameContent } from '../checksum.js'
 import { SameThread } from '../thread/same-thread.js'
 import type { Server } from '../thread/service.js'
@@ -38,7 +38,7 @@ export async function verify(options: VerifyOptions): Promise<string[]> {
   const workerData = { handle, topic: topic.name, options: progress }
   const url = new URL('./verifier.worker.js', import.meta.url)
   const records = tasks.reduce((sum, { from, next }) => sum + next - from, 0)
-  const threadsCount = Math.min(tasks.length, availableParallelism(), Math.ceil(records / RECORDS_A_THREAD))
+  const threadsCount = Math.min(tasks.length, usableCores(), Math.ceil(records / RECORDS_A_THREAD))
   const threads: Server<VerifyRequest, VerifyReply>[] =
     records <= RECORDS_A_THREAD
       ? [new SameThread(() => startReadingBack(topic, progress))]

@@ -3,10 +3,10 @@
 // `config.kafka` keeps what Kafka's clients have set, as they wrote it. The other fields of the config decide what the log does, and
 // native clients change them too. So a stored setting is shown only while it agrees with them, and the field's value is shown otherwise.
 
-import { isDeepStrictEqual } from 'node:util'
 import {
   DELETE_GRACE_MS_DEFAULT,
   effectiveSegmentMs,
+  isDeepEqual,
   SEGMENT_MS_MAX,
   type TopicConfig,
   type TopicRequest,
@@ -164,10 +164,10 @@ export function requestFor(settings: Settings, config: TopicConfig, surroundings
     deleteGraceMs: config.deleteGraceMs ?? DELETE_GRACE_MS_DEFAULT,
   }
   const request: TopicRequest = Object.fromEntries(
-    Object.entries(wanted).filter(([field, value]) => !isDeepStrictEqual(value, present[field as keyof Equivalents])),
+    Object.entries(wanted).filter(([field, value]) => !isDeepEqual(value, present[field as keyof Equivalents])),
   )
   const kafka = Object.fromEntries(settings)
-  if (!isDeepStrictEqual(kafka, config.kafka ?? {})) request.kafka = kafka
+  if (!isDeepEqual(kafka, config.kafka ?? {})) request.kafka = kafka
   for (const [name, value] of settings) {
     const reason = whyBroken(name, value, { ...config, ...request }, surroundings)
     if (reason !== undefined) throw invalidSetting(`${name} cannot be ${value}: ${reason}`)

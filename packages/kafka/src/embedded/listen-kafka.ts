@@ -1,9 +1,17 @@
 // The application's end of an embedded listener: starts its thread, and runs the application's hooks for it.
 
 import { existsSync } from 'node:fs'
-import { Worker } from 'node:worker_threads'
 import type { Walrus } from '@walrus-log/actors'
-import { decodeError, FailureWarnings, isError, shown, threadNotStarted, WalrusError } from '@walrus-log/core'
+import { type StartedThread, startThread } from '@walrus-log/actors/internal/runtime/threads/start-thread.js'
+import {
+  decodeError,
+  FailureWarnings,
+  isError,
+  isPromise,
+  shown,
+  threadNotStarted,
+  WalrusError,
+} from '@walrus-log/core'
 import { DENIED, type FromListener, HOOK_FAILED, type ListenerData, PERMITTED, type ToListener } from './messages.js'
 import { checkKafkaOptions, type Hooks, type KafkaEvent, type KafkaOptions } from './options.js'
 
@@ -29,31 +37,26 @@ export async function listenKafka(walrus: Walrus, options: KafkaOptions = {}): P
     throw new WalrusError('INVALID_ARGUMENT', message, { field: 'walrus' })
   }
   const { settings, hooks } = checkKafkaOptions(options)
-  const worker = startThread({ handle: walrus.handle(), settings })
+  const thread = startListener({ handle: walrus.handle(), settings })
+  thread.ref()
   let listening: { host: string; port: number; bound: number } | undefined
   let failure: unknown
-  let hasClosed = false
-  const ended = new Promise<void>((resolve) => worker.once('exit', () => resolve()))
-  const started = new Promise<void>((resolve) => {
-    worker.on('message', (message: FromListener) => {
+  const started = new Promise<undefined>((resolve) => {
+    thread.onMessage((message: FromListener) => {
       if (message.type === 'listening') {
         listening = message
-        resolve()
+        resolve(undefined)
       } else if (message.type === 'not-started') failure = decodeError(message.error)
-      else if (message.type === 'closed') hasClosed = true
-      else void serve(worker, hooks, message)
+      else void serve(thread, hooks, message)
     })
   })
-  worker.on('error', (error) => {
-    failure ??= listening === undefined ? threadNotStarted(error) : error
-  })
-  await Promise.race([started, ended])
-  if (listening === undefined) throw failure ?? threadNotStarted('it has exited')
-  void ended.then(() => {
-    if (!hasClosed) report(hooks, { type: 'failed', error: asError(failure ?? "the listener's thread has exited") })
+  const end = await Promise.race([started, thread.ended])
+  if (listening === undefined) throw failure ?? threadNotStarted(end?.error)
+  const ended = thread.ended.then(({ error }) => {
+    if (error !== undefined) report(hooks, { type: 'failed', error })
   })
   const close = (): Promise<void> => {
-    worker.postMessage({ type: 'close' } satisfies ToListener)
+    thread.postMessage({ type: 'close' } satisfies ToListener)
     return ended
   }
   const { host, port } = listening
@@ -65,15 +68,14 @@ export async function listenKafka(walrus: Walrus, options: KafkaOptions = {}): P
   }
 }
 
-function startThread(workerData: ListenerData): Worker {
+function startListener(data: ListenerData): StartedThread {
   // The build joins the thread's modules into one file, which loads faster.
   const bundle = new URL('./listener.worker.bundle.js', import.meta.url)
   const entry = existsSync(bundle) ? bundle : new URL('./listener.worker.js', import.meta.url)
   try {
-    return new Worker(entry, {
+    return startThread(entry, {
       name: 'walrus-kafka',
-      workerData,
-      execArgv: [],
+      data,
       // Dead socket buffers are freed when the young generation is collected. A small one lowered the peak from 176 to 152 MiB.
       resourceLimits: { maxYoungGenerationSizeMb: 6 },
     })
@@ -83,14 +85,14 @@ function startThread(workerData: ListenerData): Worker {
 }
 
 /** Passes an event or a question to the application's hook. */
-async function serve(worker: Worker, hooks: Hooks, message: FromListener): Promise<void> {
+async function serve(thread: StartedThread, hooks: Hooks, message: FromListener): Promise<void> {
   if (message.type === 'refused') report(hooks, message)
   else if (message.type === 'error') report(hooks, { type: 'error', error: asError(decodeError(message.error)) })
   else if (message.type === 'authorize') {
     const { cell, principal, operation, resource } = message
     try {
       const verdict: unknown = hooks.authorize!(principal, operation, resource)
-      if (verdict instanceof Promise) {
+      if (isPromise(verdict)) {
         // Its rejection would end the process.
         verdict.catch(() => {})
         throw new WalrusError('INVALID_ARGUMENT', 'authorize must return true or false, not a promise; remove async')
@@ -115,7 +117,7 @@ async function serve(worker: Worker, hooks: Hooks, message: FromListener): Promi
       report(hooks, { type: 'error', error: new Error('authenticate has thrown; catch and log the error inside it') })
       answer.hasFailed = true
     }
-    worker.postMessage(answer)
+    thread.postMessage(answer)
   }
 }
 

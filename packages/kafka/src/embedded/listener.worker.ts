@@ -1,9 +1,9 @@
 // The thread of an embedded listener. It has the sockets and runs the handlers, so a busy application does not delay clients.
 
 import { hostname } from 'node:os'
-import { parentPort, workerData } from 'node:worker_threads'
 import { RawLog } from '@walrus-log/actors/internal/log/raw/raw-log.js'
-import { encodeError, systemErrorCode, WalrusError } from '@walrus-log/core'
+import { THREAD_STOPPED, threadData, threadPort } from '@walrus-log/actors/internal/runtime/threads/start-thread.js'
+import { encodeError, isError, systemErrorCode, WalrusError } from '@walrus-log/core'
 import { startHandlers } from '../server/handlers.js'
 import { KafkaServer, listen } from '../server/index.js'
 import { EmbeddedBackend } from './embedded-backend.js'
@@ -12,7 +12,7 @@ import type { FromListener, ListenerData, ToListener } from './messages.js'
 import type { ListenerSettings } from './options.js'
 import { RemoteHooks } from './remote-hooks.js'
 
-const port = parentPort!
+const port = threadPort()
 const post = (message: FromListener): void => port.postMessage(message)
 const onError = (error: unknown): void => post({ type: 'error', error: encodeError(error) })
 
@@ -57,7 +57,7 @@ async function serve({ handle, settings }: ListenerData, opened: { close(): unkn
 
 function cannotListen({ host, port, tls }: ListenerSettings, cause: unknown): WalrusError {
   const code = systemErrorCode(cause)
-  if (tls !== undefined && !(cause instanceof Error && 'syscall' in cause))
+  if (tls !== undefined && !(isError(cause) && 'syscall' in cause))
     return new WalrusError('INVALID_ARGUMENT', `option tls cannot be used (${code}); check its key and cert`, {
       field: 'tls',
       cause,
@@ -70,12 +70,12 @@ function cannotListen({ host, port, tls }: ListenerSettings, cause: unknown): Wa
 async function run(): Promise<void> {
   const opened: { close(): unknown }[] = []
   try {
-    await serve(workerData, opened)
+    await serve(threadData(), opened)
   } catch (error) {
     post({ type: 'not-started', error: encodeError(error) })
   }
   for (const part of opened.reverse()) await part.close()
-  post({ type: 'closed' })
+  port.postMessage(THREAD_STOPPED)
   // Ends only this thread, whatever a handler still waits for.
   process.exit()
 }

@@ -26,8 +26,6 @@ export type FromListener =
   | KafkaRefusedEvent
   | { type: 'authenticate'; id: number; user: string; password: string }
   | { type: 'authorize'; cell: Int32Array; principal: string; operation: KafkaOperation; resource: KafkaResource }
-  /** The last message of a thread that has closed in order. */
-  | { type: 'closed' }
 
 export type ToListener =
   | { type: 'close' }

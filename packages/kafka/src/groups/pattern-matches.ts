@@ -1,5 +1,6 @@
 // Remembers which topics match the patterns in use, because every heartbeat asks again.
 
+import { isErrorOf } from '@walrus-log/core'
 import { PATTERN_LENGTH_MAX, PATTERN_WORK_MAX } from './limits.js'
 import { TopicPattern } from './topic-pattern.js'
 
@@ -32,7 +33,7 @@ function compile(source: string): Matches | string {
   try {
     return { pattern: new TopicPattern(source), verdicts: new Map() }
   } catch (error) {
-    if (error instanceof SyntaxError) return error.message
+    if (isErrorOf('SyntaxError', error)) return error.message
     throw error
   }
 }

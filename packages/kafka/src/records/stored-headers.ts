@@ -1,7 +1,7 @@
 // A stored record's headers as Kafka's clients see them, and which records they do not see at all.
 
 import { CONTROL_HEADER, REDRIVEN_HEADER, unpackValue } from '@walrus-log/actors/internal/log/record-parts.js'
-import { type RecordParts, type Region, toJson } from '@walrus-log/core'
+import { isUint8Array, type RecordParts, type Region, toJson } from '@walrus-log/core'
 import { putVarint, varintBytes } from './kafka-batch.js'
 import { BINARY, head, MAP, NIL, readHead, STRING } from './msgpack.js'
 
@@ -81,6 +81,6 @@ function encodeHeaders(headers: [string, unknown][]): Uint8Array {
 
 function bytesOf(value: unknown): Uint8Array | null {
   if (value === null || value === undefined) return null
-  if (value instanceof Uint8Array) return value
+  if (isUint8Array(value)) return value
   return Buffer.from(typeof value === 'string' || typeof value === 'bigint' ? String(value) : toJson(value))
 }

@@ -6,7 +6,7 @@
 
 import { Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
-import { freeBytes } from '@walrus-log/core'
+import { freeBytes, isPromise } from '@walrus-log/core'
 import type { Clock } from '../backend.js'
 import { LENGTH_BYTES, lengthOf } from '../wire/index.js'
 import type { Budget, UnreadAnswers } from './budget.js'
@@ -232,7 +232,7 @@ export class Connection implements Line {
     this.#running.push(request)
     try {
       const outcome = work()
-      if (outcome instanceof Promise) outcome.then(finish, fail)
+      if (isPromise(outcome)) outcome.then(finish, fail)
       else finish(outcome)
     } catch (error) {
       fail(error)

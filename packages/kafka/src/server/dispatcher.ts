@@ -4,6 +4,7 @@
 //
 // ApiVersions is answered at any stage. No handler is called without a session.
 
+import { isPromise } from '@walrus-log/core'
 import {
   API_NAMES,
   APIS,
@@ -86,7 +87,7 @@ export class Dispatcher {
     }
     try {
       const verdict = this.#security.anonymous()
-      return verdict instanceof Promise ? verdict.then(settle, () => this.#cannotTell()) : settle(verdict)
+      return isPromise(verdict) ? verdict.then(settle, () => this.#cannotTell()) : settle(verdict)
     } catch {
       return this.#cannotTell()
     }
@@ -144,7 +145,7 @@ export class Dispatcher {
       return { parts: encodeResponse(name, version, correlationId, response), ownsParts: name === 'Fetch' }
     }
     const answer = (this.#options.handlers[name] as Handler<Name>)(body, context)
-    return answer instanceof Promise ? answer.then(finish) : finish(answer)
+    return isPromise(answer) ? answer.then(finish) : finish(answer)
   }
 
   #apiVersions({ version, correlationId }: RequestHeader, frame: Buffer): Outcome {

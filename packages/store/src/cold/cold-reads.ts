@@ -1,6 +1,6 @@
 import { randomUUID } from 'node:crypto'
-import { once } from 'node:events'
-import { type BroadcastChannel, Worker } from 'node:worker_threads'
+import type { BroadcastChannel } from 'node:worker_threads'
+import { type StartedThread, startThread } from '@walrus-log/actors/internal/runtime/threads/start-thread.js'
 import { encodeError, type FileSystem, threadNotStarted } from '@walrus-log/core'
 import type { StoreSettings } from '../settings.js'
 import { CLOSED, ENDED, RUNNING, SharedCache } from './block-cache.js'
@@ -27,7 +27,7 @@ const LINGER_MS = 10_000
 const YOUNG_GENERATION_MB = 4
 
 interface Fetching {
-  worker: Worker
+  thread: StartedThread
   cache: SharedCache
   listening: Promise<unknown>
 }
@@ -81,29 +81,31 @@ export class ColdReads {
   #startThread(): Fetching {
     const { store, timeoutMs = TIMEOUT_MS, cacheBytes, missingChannel } = this.#options
     const cache = SharedCache.allocate(cacheBytes)
-    const worker = new Worker(new URL('./fetching-thread.js', import.meta.url), {
-      workerData: {
+    const thread = startThread(new URL('./fetching-thread.js', import.meta.url), {
+      name: 'walrus-cold-reads',
+      data: {
         channel: this.#channel,
         store,
         cache: cache.memory,
         timeoutMs,
         missingChannel,
       } satisfies FetchingStart,
-      execArgv: [],
       resourceLimits: { maxYoungGenerationSizeMb: YOUNG_GENERATION_MB },
     })
-    const exited = new AbortController()
-    // Readers learn of its end from the cache's state.
-    worker.on('error', () => {})
-    worker.once('exit', () => {
-      if (cache.state === RUNNING) cache.state = ENDED
-      this.#fetching = undefined
-      exited.abort()
+    thread.ref()
+    const listening = new Promise<void>((resolve, reject) => {
+      thread.onMessage(() => {
+        if (!this.#isClosed) thread.unref()
+        resolve()
+      })
+      void thread.ended.then(({ error }) => {
+        // Readers learn of its end from the cache's state.
+        if (cache.state === RUNNING) cache.state = ENDED
+        this.#fetching = undefined
+        reject(error)
+      })
     })
-    const listening = once(worker, 'message', { signal: exited.signal }).then(() => {
-      if (!this.#isClosed) worker.unref()
-    })
-    return { worker, cache, listening }
+    return { thread, cache, listening }
   }
 
   /** Reads that are waiting fail with `CLOSED`. */
@@ -113,6 +115,6 @@ export class ColdReads {
     setTimeout(() => this.#hellos.close(), LINGER_MS).unref()
     if (this.#fetching === undefined) return
     this.#fetching.cache.state = CLOSED
-    await this.#fetching.worker.terminate()
+    await this.#fetching.thread.terminate()
   }
 }

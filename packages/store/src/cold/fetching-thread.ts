@@ -1,6 +1,6 @@
 // The thread that fetches blocks for all readers of a log. It runs until it is terminated.
 
-import { parentPort, workerData } from 'node:worker_threads'
+import { threadData, threadPort } from '@walrus-log/actors/internal/runtime/threads/start-thread.js'
 import { encodeError } from '@walrus-log/core'
 import { openStore } from '../s3/s3-store.js'
 import { SharedCache } from './block-cache.js'
@@ -15,7 +15,7 @@ import {
   post,
 } from './messages.js'
 
-const { channel, store, cache, timeoutMs, missingChannel } = workerData as FetchingStart
+const { channel, store, cache, timeoutMs, missingChannel } = threadData<FetchingStart>()
 const fetcher = new Fetcher(openStore(store, { timeoutMs }), new SharedCache(cache), () => performance.now())
 
 listen<FetchRequest | DropRequest>(fetchingChannel(channel), (request) => {
@@ -30,4 +30,4 @@ listen<FetchRequest | DropRequest>(fetchingChannel(channel), (request) => {
     )
   }
 })
-parentPort!.postMessage('listening')
+threadPort().postMessage('listening')

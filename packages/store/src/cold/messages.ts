@@ -32,7 +32,7 @@ export interface DropRequest {
 
 export type Answer<Value> = { serial: number } & ({ value: Value } | { error: EncodedError })
 
-/** The `workerData` of the fetching thread, which posts one message once it listens. */
+/** The data of the fetching thread, which posts one message once it listens. */
 export interface FetchingStart {
   channel: string
   store: StoreSettings

@@ -3,8 +3,9 @@
 import { createHash } from 'node:crypto'
 import { existsSync, readFileSync, statSync } from 'node:fs'
 import os from 'node:os'
-import { type MessagePort, parentPort, receiveMessageOnPort, workerData } from 'node:worker_threads'
+import { type MessagePort, receiveMessageOnPort } from 'node:worker_threads'
 import type { LinkPlace, OpenLink, StoreEvent } from '@walrus-log/actors'
+import { threadData, threadPort } from '@walrus-log/actors/internal/runtime/threads/start-thread.js'
 import { answerCall, type CallMessage, encodeError, type FileSystem, systemErrorCode, withCode } from '@walrus-log/core'
 import { innerFileSystem } from '../cold/inner-file-system.js'
 import { listen } from '../cold/messages.js'
@@ -33,7 +34,7 @@ const {
   link: linkPlace,
   isRestart,
   signals,
-} = workerData as StoreThreadData
+} = threadData<StoreThreadData>()
 const { everyMs, graceMs, leaseMs, timeoutMs } = settings
 const store = openStore(settings, { timeoutMs, onRetry: (error) => send(['retry', encodeError(error)]) })
 const clock: Clock = {
@@ -45,7 +46,7 @@ const clock: Clock = {
   },
 }
 
-const send = (message: StoreThreadMessage): void => parentPort!.postMessage(message)
+const send = (message: StoreThreadMessage): void => threadPort().postMessage(message)
 const onEvent = (event: StoreEvent): void =>
   send('error' in event ? ['event', { type: event.type }, encodeError(withCode(event.error))] : ['event', event])
 const onFailed = (error: unknown): void => onEvent({ type: 'store-failed', error: error as Error })
@@ -138,4 +139,4 @@ const calls: Partial<StoreCalls> = {
     Object.assign(calls, await (linkPlace === undefined ? follow(fs) : write(fs, linkPlace)))
   },
 }
-parentPort!.on('message', (call: CallMessage) => answerCall(calls, call, send))
+threadPort().on('message', (call: CallMessage) => answerCall(calls, call, send))

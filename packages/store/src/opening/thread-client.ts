@@ -1,11 +1,12 @@
 import { setTimeout as sleep } from 'node:timers/promises'
-import { Worker } from 'node:worker_threads'
 import type { LinkPlace, StoreEvent } from '@walrus-log/actors'
+import { type StartedThread, startThread } from '@walrus-log/actors/internal/runtime/threads/start-thread.js'
 import {
   type AnswerOf,
   backoffMs,
   Calls,
   decodeError,
+  isError,
   remedyFor,
   systemErrorCode,
   threadNotStarted,
@@ -38,7 +39,7 @@ export interface ThreadListener {
 type Start = Omit<StoreThreadData, 'link' | 'isRestart' | 'signals'>
 
 interface Life {
-  worker: Worker
+  thread: StartedThread
   calls: Calls<StoreCalls>
   startedMs: number
   /** Why it has ended. */
@@ -111,7 +112,7 @@ export class StoreThread {
     name: Name,
     ...args: Parameters<StoreCalls[Name]>
   ): Promise<AnswerOf<StoreCalls, Name>> {
-    if (this.#callCount++ === 0) this.#life.worker.ref()
+    if (this.#callCount++ === 0) this.#life.thread.ref()
     let untilMs = name === 'stored' ? Number.POSITIVE_INFINITY : undefined
     try {
       for (;;) {
@@ -130,7 +131,7 @@ export class StoreThread {
         }
       }
     } finally {
-      if (--this.#callCount === 0 && !this.#ending.signal.aborted) this.#life.worker.unref()
+      if (--this.#callCount === 0 && !this.#ending.signal.aborted) this.#life.thread.unref()
     }
   }
 
@@ -156,31 +157,29 @@ export class StoreThread {
 
   #spawn(isRestart: boolean): Life {
     const link = this.#listener.newLink?.()
-    let worker: Worker
+    let thread: StartedThread
     try {
-      worker = new Worker(new URL('./store-thread.js', import.meta.url), {
+      thread = startThread(new URL('./store-thread.js', import.meta.url), {
         name: 'walrus-store',
-        workerData: { ...this.#start, link, isRestart, signals: this.#signals } satisfies StoreThreadData,
+        data: { ...this.#start, link, isRestart, signals: this.#signals } satisfies StoreThreadData,
         transferList: link === undefined ? [] : [link.port],
-        execArgv: [],
         resourceLimits: { maxYoungGenerationSizeMb: YOUNG_GENERATION_MB },
       })
     } catch (error) {
       throw threadNotStarted(error)
     }
-    const life: Life = { worker, calls: new Calls((_, call) => worker.postMessage(call)), startedMs: performance.now() }
-    worker.on('message', (message: StoreThreadMessage) => life.error ?? this.#receive(life, message))
-    worker.on('error', (cause) => this.#onCrash(life, cause))
-    worker.on('exit', (code) => this.#onCrash(life, new Error(`it exited with code ${code}`)))
-    if (isRestart && this.#callCount === 0) worker.unref()
+    const life: Life = { thread, calls: new Calls((_, call) => thread.postMessage(call)), startedMs: performance.now() }
+    thread.onMessage((message: StoreThreadMessage) => life.error ?? this.#receive(life, message))
+    void thread.ended.then(({ error }) => this.#onCrash(life, error))
+    if (!isRestart || this.#callCount > 0) thread.ref()
     return life
   }
 
   async #endLife(life: Life, error: Error): Promise<void> {
     life.error ??= error
     life.calls.rejectAll(error)
-    life.worker.ref()
-    await life.worker.terminate()
+    life.thread.ref()
+    await life.thread.terminate()
     Atomics.store(this.#signals, REWRITES_PAUSED_AT, 0)
   }
 
@@ -205,7 +204,7 @@ export class StoreThread {
 
   #onCrash(life: Life, cause: unknown): void {
     if (life.error !== undefined) return
-    const reason = cause instanceof Error ? cause.message : String(cause)
+    const reason = isError(cause) ? cause.message : String(cause)
     const next = this.#isOpen
       ? `it is restarted. If that recurs, ${remedyFor(cause)}`
       : `${remedyFor(cause)}, then open the log again`

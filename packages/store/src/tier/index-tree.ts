@@ -1,6 +1,6 @@
 // A partition's index: a tree of immutable pages, whose root is in the cluster's metadata. It grows at the end and shrinks at the start.
 
-import { isDeepStrictEqual } from 'node:util'
+import { isDeepEqual } from '@walrus-log/core'
 import type { ObjectName } from './names.js'
 import type { Block } from './object-format.js'
 import type { IndexEntry, RetentionRequest } from './types.js'
@@ -84,7 +84,7 @@ export async function survivorsOf(
       const exists = names.has(entry.name)
       let below = exists ? [entry] : []
       if (entry.level > 0) below = await survivors(await (exists ? children(entry) : childrenOfMissing(entry)))
-      const isIntact = exists && (entry.level === 0 || isDeepStrictEqual(below, await children(entry)))
+      const isIntact = exists && (entry.level === 0 || isDeepEqual(below, await children(entry)))
       kept.unshift(...(isIntact ? [entry] : below))
       if (below[0]?.first !== entry.first) break
     }

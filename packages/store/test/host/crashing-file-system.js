@@ -9,7 +9,7 @@ const crash = /** @type {string} */ (new URL(import.meta.url).searchParams.get('
 class CrashingFileSystem extends NodeFileSystem {
   /** @override @param {string} name */
   exists(name) {
-    if (workerData?.signals !== undefined && existsSync(crash)) {
+    if (workerData?.data?.signals !== undefined && existsSync(crash)) {
       rmSync(crash)
       process.exit(7)
     }

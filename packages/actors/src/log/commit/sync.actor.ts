@@ -1,7 +1,6 @@
-import { parentPort } from 'node:worker_threads'
 import { BoundedFileSystem, type FileSystem } from '@walrus-log/core'
 import { SharedMemory } from '../../runtime/memory/shared-memory.js'
-import { THREAD_STOPPED } from '../../runtime/threads/start-thread.js'
+import { THREAD_STOPPED, threadPort } from '../../runtime/threads/start-thread.js'
 import { withFileSystem } from '../shared/file-system.js'
 import { withThreadData } from '../shared/thread-entries.js'
 import type { SyncThreadData } from './messages.js'
@@ -15,5 +14,5 @@ function run(data: SyncThreadData, fileSystem: FileSystem): void {
   const loop = new SyncLoop(new SharedMemory(data.buffers), data.writer, data.thread, fs, data.sync)
   loop.run()
   data.sync.close()
-  parentPort!.postMessage(THREAD_STOPPED)
+  threadPort().postMessage(THREAD_STOPPED)
 }

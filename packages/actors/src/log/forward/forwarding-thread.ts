@@ -1,6 +1,6 @@
 import { MessageChannel, type MessagePort } from 'node:worker_threads'
 import { bundleOf } from '../../runtime/threads/bundle.js'
-import { startThread, type ThreadEnd } from '../../runtime/threads/start-thread.js'
+import { startThread, type ThreadEnd, type ThreadOptions } from '../../runtime/threads/start-thread.js'
 import type { DestinationPlace } from '../shared/options.js'
 import type { WriterStart, WriterThreads } from '../write/writer-threads.js'
 import type { ForwardedPartition, ForwardingThreadData } from './messages.js'
@@ -17,12 +17,12 @@ export class ForwardingThread implements WriterThreads {
     this.control = port1
     const { writer, memory, resume, largeBatches } = start
     const { buffers } = memory
-    const workerData: ForwardingThreadData = { writer, buffers, destination, control: port2, resume, largeBatches }
-    const options = { name: `walrus-forwarder-${writer}`, workerData, transferList: [port2], execArgv: [] }
+    const data: ForwardingThreadData = { writer, buffers, destination, control: port2, resume, largeBatches }
+    const options = { name: `walrus-forwarder-${writer}`, data, transferList: [port2] }
     this.ended = this.#run(options)
   }
 
-  async #run(options: Parameters<typeof startThread>[1]): Promise<ThreadEnd> {
+  async #run(options: ThreadOptions): Promise<ThreadEnd> {
     try {
       return await startThread(ENTRY, options).ended
     } catch (error) {

@@ -1,6 +1,5 @@
-import { parentPort, workerData } from 'node:worker_threads'
 import { SharedMemory } from '../../runtime/memory/shared-memory.js'
-import { THREAD_STOPPED } from '../../runtime/threads/start-thread.js'
+import { THREAD_STOPPED, threadData, threadPort } from '../../runtime/threads/start-thread.js'
 import { LargeBatches } from '../lanes/large-batches.js'
 import type { MakeDestination } from '../shared/destination.js'
 import { thisMachine } from '../shared/machine.js'
@@ -8,7 +7,7 @@ import { ForwardingLoop } from './forwarding-loop.js'
 import type { ForwardingThreadData } from './messages.js'
 
 // The entry of the thread that forwards a log's records. It runs in its event loop, because what it waits for are sockets.
-const { writer, buffers, destination: place, control, resume, largeBatches: held } = workerData as ForwardingThreadData
+const { writer, buffers, destination: place, control, resume, largeBatches: held } = threadData<ForwardingThreadData>()
 
 async function run(): Promise<void> {
   const { default: makeDestination } = (await import(place.module)) as { default: MakeDestination }
@@ -21,7 +20,7 @@ async function run(): Promise<void> {
   await destination.close()
   largeBatches.close()
   control.close()
-  parentPort!.postMessage(THREAD_STOPPED)
+  threadPort().postMessage(THREAD_STOPPED)
 }
 
 void run()

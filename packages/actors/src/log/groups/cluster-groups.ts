@@ -1,7 +1,7 @@
 // The client side of consumer groups in a cluster: joins this process's consumers to their group coordinator, sends their
 // heartbeats, and caches their assignments.
 
-import { consumerFenced, type GroupChange, type GroupCursors, type Holding, type Share } from '@walrus-log/core'
+import { consumerFenced, type GroupChange, type GroupCursors, type Holding, isDate, type Share } from '@walrus-log/core'
 import type { GroupLag } from '../../runtime/system/snapshot.js'
 import type {
   CursorLogPlace,
@@ -105,7 +105,7 @@ export class ClusterGroups implements GroupCalls, GroupAdminCalls {
 
   /** A timestamp is resolved to an offset here, because this process has the readers. */
   async #startOf(place: TopicPlace, { from, ends }: JoinRequest): Promise<Pick<DistantMember, 'from' | 'ends'>> {
-    if (!(from instanceof Date)) return { from, ends: ends ?? null }
+    if (!isDate(from)) return { from, ends: ends ?? null }
     const { client, refresh } = this.#options
     await refresh(place.config.name)
     const found = place.partitions.map(({ partition }) =>

@@ -1,5 +1,5 @@
 import { inspect } from 'node:util'
-import { type Codec, ownWords, systemErrorCode } from '@walrus-log/core'
+import { type Codec, isError, ownWords, systemErrorCode } from '@walrus-log/core'
 import type { OwnProducer } from '../append/own-producer.js'
 import { Producer } from '../append/producer.js'
 import type { LogClient } from '../client/log-client.js'
@@ -145,9 +145,9 @@ export class DeadLetters {
 /** With the cause, which is all that an error of `fetch` says. */
 function errorText(error: unknown): string {
   const text = (thrown: unknown): string =>
-    thrown instanceof Error || typeof thrown === 'string' ? String(thrown) : inspect(thrown)
+    isError(thrown) || typeof thrown === 'string' ? String(thrown) : inspect(thrown)
   try {
-    const cause = error instanceof Error && error.cause !== undefined ? ` (${text(error.cause)})` : ''
+    const cause = isError(error) && error.cause !== undefined ? ` (${text(error.cause)})` : ''
     return `${text(error)}${cause}`.slice(0, ERROR_LENGTH_MAX).toWellFormed()
   } catch {
     return 'something that cannot be shown'

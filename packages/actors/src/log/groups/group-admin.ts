@@ -5,6 +5,7 @@ import {
   checkName,
   type GroupChange,
   type GroupCursors,
+  isDate,
   isGroupId,
   mayBeOfEntities,
   ownerBySettings,
@@ -139,7 +140,7 @@ function change(
   return unlessAborted(signal, client.control.changeGroup({ group, topic, createdMs, ...what }))
 }
 
-const isPosition = (to: ResetGroupOptions['to']): to is ConsumeFrom => typeof to !== 'object' || to instanceof Date
+const isPosition = (to: ResetGroupOptions['to']): to is ConsumeFrom => typeof to !== 'object' || isDate(to)
 
 function targetsOf(
   place: TopicPlace,
@@ -156,7 +157,7 @@ function targetsOf(
 
 async function offsetOf(topic: AdministeredTopic, partition: number, target: ConsumeFrom): Promise<number> {
   const { client, place, access } = topic
-  if (target instanceof Date)
+  if (isDate(target))
     return offsetOfTime(client, place, { partition, timestampMs: target.getTime(), fileSystem: access.fileSystem })
   const { first, next } = endsOf(topic, partition)
   if (typeof target === 'string') return target === 'start' ? first : next

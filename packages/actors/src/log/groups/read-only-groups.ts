@@ -1,5 +1,13 @@
 import { threadId } from 'node:worker_threads'
-import { cursorWithin, type GroupCursors, groupsOf, isWalrusError, offsetInAll, requireOffset } from '@walrus-log/core'
+import {
+  cursorWithin,
+  type GroupCursors,
+  groupsOf,
+  isDate,
+  isWalrusError,
+  offsetInAll,
+  requireOffset,
+} from '@walrus-log/core'
 import type { GroupStats, HostPlace, JoinRequest, Membership, Share } from '../client/group-messages.js'
 import type { LogClient } from '../client/log-client.js'
 import type { TopicPlace } from '../client/place.js'
@@ -92,7 +100,7 @@ export class ReadOnlyGroups {
   ): Promise<number> {
     if (from === 'start') return first
     if (from === 'end') return next
-    if (from instanceof Date) {
+    if (isDate(from)) {
       const { fileSystem } = this.#host
       return offsetOfTime(this.#client, place, { partition, timestampMs: from.getTime(), fileSystem })
     }

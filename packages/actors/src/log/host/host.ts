@@ -1,10 +1,10 @@
 import { randomInt } from 'node:crypto'
-import { isDeepStrictEqual } from 'node:util'
 import {
   type CursorEntry,
   changedTopicConfig,
   type DirectoryLock,
   type History,
+  isDeepEqual,
   isIncomplete,
   isWalrusError,
   NodeFileSystem,
@@ -307,12 +307,12 @@ export class Host implements LogHost, GroupHost {
 
   /** Makes an open topic follow its files. If added partitions cannot be opened, the next call tries again. */
   async #reconfigure(place: TopicPlace, { config, registry }: TopicFiles): Promise<void> {
-    if (isDeepStrictEqual(config, place.config) && !this.#unconfirmed.has(config.name)) return this.#watch(place)
+    if (isDeepEqual(config, place.config) && !this.#unconfirmed.has(config.name)) return this.#watch(place)
     if (config.durability === 'store') this.#unconfirmed.add(config.name)
     else this.#unconfirmed.delete(config.name)
     this.#store?.notify({ type: 'topic', topic: config.name })
     const { partitions: before, config: known } = place
-    if (!isDeepStrictEqual(config.durability, known.durability))
+    if (!isDeepEqual(config.durability, known.durability))
       await this.#partitions.setDurability(before, config.durability)
     const { partitions: added } = await this.#partitions.open(
       config,
@@ -354,13 +354,12 @@ export class Host implements LogHost, GroupHost {
     if (store === undefined) requireNoStoreSettings(request)
     if (this.memory.isFenced) {
       const known = (await this.#pool.store.topics()).find((config) => config.name === name)
-      if (known === undefined || !isDeepStrictEqual(changedTopicConfig(known, request), known)) throw storeFencedError()
+      if (known === undefined || !isDeepEqual(changedTopicConfig(known, request), known)) throw storeFencedError()
     }
     const defaults = { durability: this.#options.durability, segmentBytes: store && STORE_SEGMENT_BYTES }
     const before = store && (await this.#pool.store.topic(name).catch(() => undefined))
     const { config, ...files } = await this.#pool.store.openTopic(name, request, defaults)
-    if (store?.effective(config).durability === 'store' && !isDeepStrictEqual(config, before))
-      this.#unconfirmed.add(name)
+    if (store?.effective(config).durability === 'store' && !isDeepEqual(config, before)) this.#unconfirmed.add(name)
     if (store === undefined) requireNoStoreSettings({ durability: config.durability })
     return { ...files, config: store?.effective(config) ?? config }
   }

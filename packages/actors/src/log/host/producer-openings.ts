@@ -1,3 +1,4 @@
+import { isError } from '@walrus-log/core'
 import type { OpenedProducer, OpenProducerRequest } from '../client/calls.js'
 
 interface Opening {
@@ -46,7 +47,7 @@ export class ProducerOpenings {
         openings.map(({ request }) => request),
       )
       answers.forEach((answer, index) => {
-        if (answer instanceof Error) openings[index].reject(answer)
+        if (isError(answer)) openings[index].reject(answer)
         else openings[index].resolve(answer)
       })
     } catch (error) {

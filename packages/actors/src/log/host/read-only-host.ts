@@ -1,11 +1,11 @@
 import { promises as files } from 'node:fs'
 import path from 'node:path'
-import { isDeepStrictEqual } from 'node:util'
 import {
   acceptsPartitions,
   type CursorEntry,
   type History,
   historyOf,
+  isDeepEqual,
   isWalrusError,
   type PartitionView,
   SCHEDULE_TOPIC,
@@ -392,7 +392,7 @@ const UNSAID: TopicRequest = { retention: {}, cleanup: 'delete', compression: 'n
 function requireUnchanged(config: TopicConfig, request: TopicRequest): void {
   const settings = { ...UNSAID, ...config }
   for (const [name, value] of Object.entries(request) as [keyof TopicRequest, unknown][]) {
-    if (value === undefined || isDeepStrictEqual(value, settings[name])) continue
+    if (value === undefined || isDeepEqual(value, settings[name])) continue
     if (name === 'partitions' && acceptsPartitions(config, value as number)) continue
     if (name !== 'partitions' && name !== 'codec') throw readOnlyError(`another ${name} for topic ${config.name}`)
     throw new WalrusError(

@@ -1,4 +1,4 @@
-import { isWalrusError, SEGMENT_BYTES_DEFAULT, type TopicConfig, type TopicRequest } from '@walrus-log/core'
+import { isError, isWalrusError, SEGMENT_BYTES_DEFAULT, type TopicConfig, type TopicRequest } from '@walrus-log/core'
 import type { SharedMemory } from '../../runtime/memory/shared-memory.js'
 import type { TopicPlace } from '../client/place.js'
 import {
@@ -105,7 +105,7 @@ export class TopicFeed implements TopicFeedCalls {
     if (this.#host.memory.isFenced) return false
     const request = { topic, slot: partitions[0].slot, name: FOREIGN_PRODUCERS, partition: null }
     return openProducers(this.#host, topic, [request]).then(
-      ([answer]) => !(answer instanceof Error),
+      ([answer]) => !isError(answer),
       () => false,
     )
   }

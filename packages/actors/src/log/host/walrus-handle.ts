@@ -60,7 +60,7 @@ export function takeHandle(handle: WalrusHandle): WalrusHandle {
       (fileSystem === undefined || typeof fileSystem === 'string') &&
       types.isSharedArrayBuffer(control) &&
       control.byteLength >= CONTROL_WORDS * 4 &&
-      types.isSharedArrayBuffer(arena instanceof SharedArrayBuffer ? arena : arena.buffer) &&
+      types.isSharedArrayBuffer(types.isSharedArrayBuffer(arena) ? arena : arena.buffer) &&
       Number.isSafeInteger(thread) &&
       Number.isSafeInteger(log)
     if (isHandle) {

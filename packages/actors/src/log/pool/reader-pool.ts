@@ -1,4 +1,3 @@
-import { availableParallelism } from 'node:os'
 import {
   type AnswerMessage,
   type BackupReport,
@@ -9,6 +8,7 @@ import {
   remoteOf,
   systemErrorCode,
   threadNotStarted,
+  usableCores,
 } from '@walrus-log/core'
 import type { ReaderPoolSnapshot } from '../../runtime/system/snapshot.js'
 import { bundleOf } from '../../runtime/threads/bundle.js'
@@ -65,7 +65,7 @@ export class ReaderPool {
     this.#standIn = standIn
     this.#directory = directory
     this.#fileSystem = fileSystem
-    this.#pool = taskPool(Math.max(2, availableParallelism()))
+    this.#pool = taskPool(Math.max(2, usableCores()))
   }
 
   async #callStore(name: string, args: unknown[], isCold = false): Promise<unknown> {
@@ -144,5 +144,5 @@ export class ReaderPool {
 }
 
 function taskPool(threadsMax: number): TaskPool {
-  return new TaskPool(bundleOf(new URL('./tasks.js', import.meta.url)).href, 'store', threadsMax)
+  return new TaskPool(bundleOf(new URL('./tasks.js', import.meta.url)).href, 'store', threadsMax, 'package')
 }

@@ -2,6 +2,7 @@ import { createRequire } from 'node:module'
 import type { MessagePort } from 'node:worker_threads'
 import { threadNotStarted } from '@walrus-log/core'
 import type { FixedQueue, Piscina, TaskQueue } from 'piscina'
+import { type ThreadCode, type ThreadFlags, threadFlags } from '../../runtime/threads/thread-flags.js'
 import { queueMicrotask } from '../../runtime/timers.js'
 
 /** An idle thread is given back after this long; a worker costs some 25 ms to start. */
@@ -60,7 +61,7 @@ class WaitingTasks implements TaskQueue {
  * the task and waits for another one to come; here it rejects with `RESOURCE_EXHAUSTED`, and the next one tries again.
  */
 export class TaskPool {
-  readonly #options: { filename: string; name: string; maxThreads: number }
+  readonly #options: { filename: string; name: string; maxThreads: number } & ThreadFlags
   /** Both are created by the first task, which also loads piscina. */
   #pool: Piscina | undefined
   #waiting!: WaitingTasks
@@ -68,9 +69,9 @@ export class TaskPool {
   #failure: unknown
 
   /** `name`: any one of the tasks that the module exports. */
-  constructor(filename: string, name: string, threadsMax: number) {
+  constructor(filename: string, name: string, threadsMax: number, code: ThreadCode) {
     // Each thread looks for this task as it starts. If piscina does not find it, it tries `new Function`, which a process may forbid.
-    this.#options = { filename, name, maxThreads: threadsMax }
+    this.#options = { filename, name, maxThreads: threadsMax, ...threadFlags(code) }
   }
 
   get wasUsed(): boolean {
@@ -81,7 +82,7 @@ export class TaskPool {
     const library: typeof Piscina = require(PISCINA)
     const taskQueue = new WaitingTasks(new library.FixedQueue())
     this.#waiting = taskQueue
-    this.#pool = new library({ ...this.#options, minThreads: 0, idleTimeout: IDLE_MS, execArgv: [], taskQueue })
+    this.#pool = new library({ ...this.#options, minThreads: 0, idleTimeout: IDLE_MS, taskQueue })
     // It concerns a task only where no thread is left; of a thread that had one, the task itself is told.
     this.#pool.on('error', (error) => {
       this.#failure = error

@@ -5,6 +5,7 @@ import {
   batchRecordCount,
   batchTimestampMax,
   type FileSystem,
+  isPromise,
   type Region,
   WalrusError,
 } from '@walrus-log/core'
@@ -132,7 +133,7 @@ export class PartitionReader<Value> {
     if (highWatermark === 0) return undefined
     this.#requireKept()
     const window = this.#source.fill(this.#from, highWatermark)
-    if (window instanceof Promise) return window.then((filled) => this.#enter(filled))
+    if (isPromise(window)) return window.then((filled) => this.#enter(filled))
     this.#enter(window)
   }
 

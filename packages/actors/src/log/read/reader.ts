@@ -1,5 +1,5 @@
 import { isMainThread } from 'node:worker_threads'
-import { type FileSystem, offsetInAll, WalrusError, whenAborted } from '@walrus-log/core'
+import { type FileSystem, isDate, offsetInAll, WalrusError, whenAborted } from '@walrus-log/core'
 import { KeepAlive } from '../../runtime/lanes/doorbell.js'
 import type { SharedWaits } from '../../runtime/lanes/shared-waits.js'
 import { currentPartitions } from '../client/added-partitions.js'
@@ -222,7 +222,7 @@ function startOf(
   const first = readFirstOffset(client.memory, place.slot)
   if (from === 'start') return { offset: first }
   if (from === 'end') return { offset: next }
-  if (from instanceof Date) return { timestampMs: from.getTime(), offset: first }
+  if (isDate(from)) return { timestampMs: from.getTime(), offset: first }
   // With gaps shown, what lies before the first offset is one.
   const offset = offsetInAll(from, next, nexts)
   if ((offset >= first || place.skip) && offset <= next) return { offset }

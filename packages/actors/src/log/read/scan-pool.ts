@@ -14,7 +14,7 @@ export class ScanPool {
 
   constructor(module: string) {
     this.module = module
-    this.#pool = new TaskPool(new URL('./scan-task.js', import.meta.url).href, 'scan', SCAN_THREADS_MAX)
+    this.#pool = new TaskPool(new URL('./scan-task.js', import.meta.url).href, 'scan', SCAN_THREADS_MAX, 'scans')
   }
 
   plan(request: ScanPlanRequest): Promise<ScanReply> {

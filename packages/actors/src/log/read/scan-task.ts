@@ -20,6 +20,7 @@ import {
   segmentFileName,
   withCode,
 } from '@walrus-log/core'
+import { importDefault } from '../../runtime/threads/module-loader.js'
 import { loadFileSystem } from '../shared/file-system.js'
 import { codecOf } from '../values/codec.js'
 import { Batch } from './batch.js'
@@ -153,7 +154,7 @@ export async function scan(request: ScanRequest): Promise<ScanReply> {
 }
 
 async function loadMap(module: string): Promise<ScanMap> {
-  const { default: map } = (await import(module)) as { default?: unknown }
+  const map = await importDefault(module)
   if (typeof map === 'function') return map as ScanMap
   throw new TypeError(`${module} has no default export that is a function`)
 }

@@ -1,6 +1,13 @@
-import { availableParallelism } from 'node:os'
 import { pathToFileURL } from 'node:url'
-import { decodeError, isError, isWalrusError, WalrusError, whenAborted } from '@walrus-log/core'
+import {
+  decodeError,
+  isError,
+  isUrlObject,
+  isWalrusError,
+  usableCores,
+  WalrusError,
+  whenAborted,
+} from '@walrus-log/core'
 import { check } from '../../runtime/check-options.js'
 import * as z from '../../runtime/schema.js'
 import type { LogClient } from '../client/log-client.js'
@@ -39,7 +46,7 @@ const scanOptions = z.later(() =>
     initial: z.optional(z.unknown()),
     args: z.optional(z.unknown()),
     partition: z.optional(z.whole(0)),
-    threads: z._default(z.whole(1, SCAN_THREADS_MAX), Math.min(availableParallelism(), SCAN_THREADS_MAX)),
+    threads: z._default(z.whole(1, SCAN_THREADS_MAX), Math.min(usableCores(), SCAN_THREADS_MAX)),
     signal: z.optional(abortSignal()),
   }),
 )
@@ -134,7 +141,7 @@ async function inParallel<Item>(
 }
 
 function moduleUrl(module: URL | string): string {
-  if (module instanceof URL) return module.href
+  if (isUrlObject(module)) return module.href
   if (typeof module === 'string') return URL.canParse(module) ? module : pathToFileURL(module).href
   throw new WalrusError('INVALID_ARGUMENT', 'scan() takes the URL of a module whose default export maps batches', {
     field: 'module',

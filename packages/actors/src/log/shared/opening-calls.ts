@@ -9,6 +9,7 @@ import {
   ensureLogId,
   type FileSystem,
   finishStagedBackup,
+  isError,
   loadHistory,
   loadRegistry,
   maybeNoteRestore,
@@ -91,7 +92,7 @@ export function openingCalls(fs: FileSystem, directory: string): OpeningCalls {
     openProducers(name, openings) {
       topics.get(name)
       const { opened, registry } = registerProducers(fs, path.join(directory, name), openings)
-      return { producers: opened.map((one) => (one instanceof Error ? encodeError(one) : one)), registry }
+      return { producers: opened.map((one) => (isError(one) ? encodeError(one) : one)), registry }
     },
   }
 }

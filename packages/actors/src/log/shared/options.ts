@@ -1,10 +1,10 @@
-import { availableParallelism } from 'node:os'
 import { types } from 'node:util'
 import {
   type Cleanup,
   COPIES_MAX,
   type Codec,
   type Durability,
+  isUrlObject,
   PARTITIONS_MAX,
   type Retention,
   SEGMENT_BYTES_MAX,
@@ -13,6 +13,7 @@ import {
   type TopicConfig,
   type TopicOwner,
   type TopicRequest,
+  usableCores,
   WalrusError,
 } from '@walrus-log/core'
 import { check } from '../../runtime/check-options.js'
@@ -141,14 +142,14 @@ const openOptions = z.later(() =>
     lockWaitMs: z._default(z.whole(0), 0),
     recovery: z._default(z.enum(['strict', 'tail', 'skip']), 'strict'),
     writers: z._default(z.enum(['threads', 'inline']), 'threads'),
-    writerThreadsMax: z._default(z.whole(1, WRITERS_MAX), Math.min(availableParallelism(), WRITERS_MAX)),
+    writerThreadsMax: z._default(z.whole(1, WRITERS_MAX), Math.min(usableCores(), WRITERS_MAX)),
     laneBytesMax: z._default(z.whole(LANE_BYTES_MAX_MIN, ARENA_CHUNKS_MAX * ARENA_CHUNK_BYTES), LANE_BYTES_MAX_DEFAULT),
     openFilesMax: z._default(z.whole(OPEN_FILES_MAX_MIN), OPEN_FILES_MAX_DEFAULT),
     fileSystem: z.optional(
       z.union([
         z.string().check(z.minLength(1)),
         z.pipe(
-          z.instanceof(URL),
+          z.known<URL>(isUrlObject, 'a URL'),
           z.transform((url) => url.href),
         ),
       ]),

@@ -1,8 +1,8 @@
 // Starts the threads of segment writers. Importing the package loads this file, so it imports nothing of the log.
 
-import { type MessagePort, parentPort, workerData } from 'node:worker_threads'
+import type { MessagePort } from 'node:worker_threads'
 import { bundleOf } from '../../runtime/threads/bundle.js'
-import { type StartedThread, startThread } from '../../runtime/threads/start-thread.js'
+import { type StartedThread, startThread, threadData, threadPort } from '../../runtime/threads/start-thread.js'
 import type { OpenOptions } from './options.js'
 
 type ThreadKind = 'writer' | 'sync'
@@ -27,7 +27,7 @@ export class EarlyThreads {
       const { readOnly, writers, destination, store, fileSystem } = options
       if (readOnly || writers === 'inline' || destination || store || fileSystem) return
       for (const kind of ['writer', 'sync'] as const)
-        this.#waiting.set(kind, startThread(entryOf(kind), { name: `walrus-${kind}-0`, execArgv: [] }))
+        this.#waiting.set(kind, startThread(entryOf(kind), { name: `walrus-${kind}-0` }))
     } catch {
       // The opening itself reports bad options, and a thread that cannot be started.
       this.discard()
@@ -53,20 +53,21 @@ export class EarlyThreads {
 
 export interface ThreadStart {
   name: string
-  workerData: object
+  data: object
   transferList: MessagePort[]
 }
 
 /** Gives the data to an early thread if one is waiting, or else to a new one. */
 export function startWriterThread(kind: ThreadKind, start: ThreadStart, early?: EarlyThreads): StartedThread {
   const thread = early?.take(kind)
-  if (thread === undefined) return startThread(entryOf(kind), { ...start, execArgv: [] })
-  thread.postMessage(start.workerData, start.transferList)
+  if (thread === undefined) return startThread(entryOf(kind), start)
+  thread.postMessage(start.data, start.transferList)
   return thread
 }
 
 /** In such a thread: calls `run` with its data, which an early thread has to wait for. */
 export function withThreadData<Data>(run: (data: Data) => void): void {
-  if (workerData) run(workerData)
-  else parentPort!.once('message', run)
+  const data = threadData<Data | undefined>()
+  if (data === undefined) threadPort().once('message', run)
+  else run(data)
 }

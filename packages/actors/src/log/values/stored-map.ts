@@ -1,6 +1,5 @@
 import { types } from 'node:util'
-import { WalrusError } from '@walrus-log/core'
-import { isPlainObject } from '../../runtime/messages/kinds.js'
+import { isPlainObject, WalrusError } from '@walrus-log/core'
 import { isOpaque, opaqueError } from './opaque.js'
 
 /**

@@ -1,7 +1,6 @@
-import { parentPort } from 'node:worker_threads'
 import type { FileSystem } from '@walrus-log/core'
 import { SharedMemory } from '../../runtime/memory/shared-memory.js'
-import { THREAD_STOPPED } from '../../runtime/threads/start-thread.js'
+import { THREAD_STOPPED, threadPort } from '../../runtime/threads/start-thread.js'
 import { LargeBatches } from '../lanes/large-batches.js'
 import { withFileSystem } from '../shared/file-system.js'
 import { withThreadData } from '../shared/thread-entries.js'
@@ -28,5 +27,5 @@ function run(data: WriterThreadData, fileSystem: FileSystem): void {
   data.control.close()
   largeBatches.close()
   for (const sync of data.syncs) sync.close()
-  parentPort!.postMessage(THREAD_STOPPED)
+  threadPort().postMessage(THREAD_STOPPED)
 }

@@ -28,10 +28,10 @@ export class WriterGroup implements WriterThreads {
     const { writer, memory, fileSystem, filesMax, resume, largeBatches } = start
     const ports = { control: control.port2, syncs: syncs.map(({ port1 }) => port1) }
     const { buffers } = memory
-    const workerData: WriterThreadData = { writer, buffers, fileSystem, filesMax, resume, largeBatches, ...ports }
+    const data: WriterThreadData = { writer, buffers, fileSystem, filesMax, resume, largeBatches, ...ports }
     const transferList = [ports.control, ...ports.syncs]
     try {
-      this.#watch(startWriterThread('writer', { name: `walrus-writer-${writer}`, workerData, transferList }, early))
+      this.#watch(startWriterThread('writer', { name: `walrus-writer-${writer}`, data, transferList }, early))
       for (const [thread, { port2 }] of syncs.entries()) this.#watch(startSyncThread(start, thread, port2, early))
     } catch (error) {
       // Where the system gives no more threads: as if it had ended at once.

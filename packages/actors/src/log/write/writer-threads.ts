@@ -41,7 +41,7 @@ export function startSyncThread(
   early?: EarlyThreads,
 ): StartedThread {
   const { writer, memory, fileSystem, filesMax } = start
-  const workerData: SyncThreadData = { writer, thread, buffers: memory.buffers, fileSystem, filesMax, sync }
+  const data: SyncThreadData = { writer, thread, buffers: memory.buffers, fileSystem, filesMax, sync }
   const name = thread === 0 ? `walrus-sync-${writer}` : `walrus-sync-${writer}-${thread}`
-  return startWriterThread('sync', { name, workerData, transferList: [sync] }, early)
+  return startWriterThread('sync', { name, data, transferList: [sync] }, early)
 }

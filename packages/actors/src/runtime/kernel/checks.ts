@@ -1,4 +1,4 @@
-import { shown, WalrusError } from '@walrus-log/core'
+import { isAbortSignal, shown, WalrusError } from '@walrus-log/core'
 
 // What users give, looked at before anything is done with it. All throw `INVALID_ARGUMENT`, whose `field` names what it was;
 // `what` is the call that it was given to.
@@ -51,7 +51,7 @@ export function checkDelay(what: string, field: string, value: unknown, max = Nu
 }
 
 export function checkSignal(what: string, value: unknown): void {
-  if (value !== undefined && !(value instanceof AbortSignal)) throw invalid(what, 'signal', value, 'an AbortSignal')
+  if (value !== undefined && !isAbortSignal(value)) throw invalid(what, 'signal', value, 'an AbortSignal')
 }
 
 export function checkChoice(what: string, field: string, value: unknown, choices: readonly unknown[]): void {

@@ -1,4 +1,4 @@
-import { WalrusError } from '@walrus-log/core'
+import { isUrlObject, WalrusError } from '@walrus-log/core'
 import { type Alarm, TimerQueue } from '../timer-queue.js'
 import { isTracing, outsideTrace } from '../tracing/active-context.js'
 import type { Address } from './address.js'
@@ -400,8 +400,7 @@ export class Kernel implements Inbox, KernelParts {
     what: string | URL | AnyDefinition,
     options: SpawnOptions<unknown> | undefined,
   ): Ref | Promise<Ref> {
-    if (typeof what !== 'string' && !(what instanceof URL))
-      return this.refOf(this.spawner.spawnHere(parent, what, options))
+    if (typeof what !== 'string' && !isUrlObject(what)) return this.refOf(this.spawner.spawnHere(parent, what, options))
     return this.spawner.spawn(parent, String(what), options ?? {})
   }
 

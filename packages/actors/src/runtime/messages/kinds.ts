@@ -1,14 +1,7 @@
 import { types } from 'node:util'
 import { tagOf } from '@walrus-log/core'
 
-// What a value is, whichever realm made it. `node:vm` and test runners have an `Object`, a `Date` and an `Error` of their own, which
-// `instanceof` does not know.
-
-/** An object literal, or an object without a prototype. */
-export function isPlainObject(value: object): boolean {
-  const prototype = Object.getPrototypeOf(value)
-  return prototype === null || prototype === Object.prototype || Object.getPrototypeOf(prototype) === null
-}
+// Classifies the values of messages, whichever realm made them. See `realms.ts` in core.
 
 /**
  * The name of the built-in class that a value is an instance of: of lists, times, patterns and binary data. Undefined for any other, and
@@ -25,10 +18,16 @@ export function builtInClass(value: object): string | undefined {
       if (types.isArrayBuffer(value)) return 'ArrayBuffer'
       return types.isDataView(value) ? 'DataView' : undefined
     case 3:
+      if (types.isDate(value)) return isBareSubclass(value) ? 'Date' : undefined
       return types.isTypedArray(value) ? String(tagOf(value)) : undefined
     default:
       return undefined
   }
+}
+
+/** Whether a subclass adds no method and no field, like the `Date` of fake timers. */
+function isBareSubclass(value: object): boolean {
+  return Object.keys(value).length === 0 && Reflect.ownKeys(Object.getPrototypeOf(value)).length <= 1
 }
 
 /** How many there are, one above the other. The uppermost is `Object.prototype` of some realm. */

@@ -1,3 +1,4 @@
+import { isUrlObject } from '@walrus-log/core'
 import type { ActorModule, ArgsOf, ProtocolOf, SpawnArguments } from '../kernel/context-types.js'
 import type { ActorDefinition, End, WatchOptions } from '../kernel/definition.js'
 import type { ActorRef } from '../kernel/ref.js'
@@ -38,9 +39,16 @@ export class ActorSystem {
 
   /** Starts an actor system without a log. `Walrus.open` starts one with its log. Rejects with `INVALID_ARGUMENT`. */
   static async start(options: ActorSystemOptions = {}): Promise<ActorSystem> {
-    // Threads of actors import this package too, and start no system.
-    const { startSystem } = await loadPart(() => import('./start-system.js'))
-    return new ActorSystem(startSystem(options))
+    return new ActorSystem((await loadStart()).startSystem(options, 'actors'))
+  }
+
+  /**
+   * Starts a system whose threads run only this package's actors, such as a node's.
+   *
+   * @internal
+   */
+  static async startInternal(options: ActorSystemOptions): Promise<ActorSystem> {
+    return new ActorSystem((await loadStart()).startSystem(options, 'package'))
   }
 
   /** Attaches this thread to a system that another thread of this process started. Rejects with `CLOSED` if it is closed. */
@@ -73,7 +81,7 @@ export class ActorSystem {
     what: string | URL | ActorDefinition<object, unknown>,
     ...options: SpawnArguments<unknown>
   ): Promise<ActorRef<object>> | ActorRef<object> {
-    if (typeof what === 'string' || what instanceof URL) {
+    if (typeof what === 'string' || isUrlObject(what)) {
       return this.#held(({ kernel }) => kernel.spawn(what, ...(options as SpawnArguments<never>)))
     }
     this.#requireOpen()
@@ -158,3 +166,6 @@ export class ActorSystem {
     if (this.#role.isClosing || this.#role.part.isClosed) throw systemClosed()
   }
 }
+
+/** Threads of actors import this package too, and start no system. */
+const loadStart = () => loadPart(() => import('./start-system.js'))

@@ -3,6 +3,7 @@ import { FailureWarnings } from '@walrus-log/core'
 import { wireThread } from '../threads/actor-thread.js'
 import { newPortName, type PortOffer, takePorts } from '../threads/offered-ports.js'
 import type { ThreadEvent } from '../threads/thread-events.js'
+import type { ThreadCode } from '../threads/thread-flags.js'
 import { ThreadHost } from '../threads/thread-host.js'
 import { emitWarning } from '../threads/thread-warnings.js'
 import { performance } from '../timers.js'
@@ -51,7 +52,7 @@ export class SystemHost {
   readonly #onEvent: ((event: ActorSystemEvent) => void) | undefined
   #closing: Promise<void> | undefined
 
-  constructor(options: FilledSystemOptions) {
+  constructor(options: FilledSystemOptions, code?: ThreadCode) {
     const { onEvent } = options
     // The kernels' own roots are not the application's actors.
     this.#onEvent =
@@ -88,6 +89,7 @@ export class SystemHost {
           threads(transport) {
             threads = new ThreadHost(memory, transport, {
               entry: THREAD_ENTRY,
+              code,
               get data() {
                 return dataOf()
               },

@@ -1,4 +1,3 @@
-import { workerData } from 'node:worker_threads'
 import { WalrusError } from '@walrus-log/core'
 import type { Inbox, KernelServices } from '../kernel/contract.js'
 import { setTimeout } from '../timers.js'
@@ -17,6 +16,7 @@ import type { RefCodec } from '../transport/sendable.js'
 import { BlockingLoop } from './blocking-loop.js'
 import { EventedLoop } from './evented-loop.js'
 import type { Loop } from './loop.js'
+import { threadData } from './start-thread.js'
 import { takeThreadNumber } from './thread-numbers.js'
 import { ThreadServices, type Threads } from './thread-services.js'
 
@@ -98,7 +98,7 @@ function exitAfterFlush(): void {
 
 /** Runs in each thread that a `ThreadHost` starts: the whole of its entry. */
 export function runActorThread(makeKernel: MakeKernel, walrus?: () => unknown): ThreadRuntime {
-  const { buffers, thread } = workerData as ActorThreadData
+  const { buffers, thread } = threadData<ActorThreadData>()
   const memory = new ActorMemory(buffers)
   const runtime = wireThread(memory, thread, makeKernel, { threads: remoteThreads, walrus })
   const { transport, loop } = runtime

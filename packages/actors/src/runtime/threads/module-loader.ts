@@ -1,24 +1,23 @@
 import { existsSync } from 'node:fs'
-import { register } from 'node:module'
+import module from 'node:module'
 import { fileURLToPath } from 'node:url'
-import { isError, WalrusError } from '@walrus-log/core'
+import { isError, isErrorOf, WalrusError } from '@walrus-log/core'
+import { hasPreloads } from './thread-flags.js'
 import { findTypeScriptTool, isTypeScript, sourceOf } from './typescript-tools.js'
 
 /**
- * The default export of a user's module, in this thread. A TypeScript source goes through what the process runs such with:
- * Node's own type stripping, or tsx, whose hooks do not always reach threads. Rejects with `SPAWN_FAILED`, which names
- * the file.
+ * The default export of a user's module, in this thread. TypeScript is loaded by the process's own hooks if they reach this thread, and
+ * else by `typescript-hooks.ts`. Rejects with `SPAWN_FAILED`, which names the file.
  */
 export async function loadModule(url: string): Promise<unknown> {
   const known = defaults.get(url)
   if (known !== undefined) return known
-  let loaded: { default?: unknown }
+  let exported: unknown
   try {
-    loaded = (await importModule(url)) as { default?: unknown }
+    exported = await importDefault(url)
   } catch (cause) {
     throw spawnFailed(url, reasonOf(cause), cause)
   }
-  const exported = defaultOf(loaded)
   if (exported === undefined) {
     throw spawnFailed(url, 'it has no default export; export the result of defineActor as its default')
   }
@@ -35,40 +34,48 @@ function defaultOf({ default: exported }: { default?: unknown }): unknown {
 /** Default exports by URL: Node would give the same one again, after a look at the disk and some turns of its loader. */
 const defaults = new Map<string, unknown>()
 
-async function importModule(url: string): Promise<unknown> {
+/** Like `loadModule`, but rejects with the module's own error. */
+export async function importDefault(url: string): Promise<unknown> {
   // An application names the file that its build makes; without a build there is the source.
   const file = sourceOf(url, existsSync) ?? url
-  if (!isTypeScript(file) || NODE_RUNS_TYPESCRIPT) return import(file)
-  // Hooks of the process' own may do it.
-  if (!isHooked && MAY_HAVE_HOOKS && (await canImport(file))) return import(file)
-  if (!isHooked) {
-    const tool = findTypeScriptTool(file)
-    if (tool === undefined) return import(file)
-    // From now on all modules of this thread are loaded so.
-    isHooked = true
-    register('./typescript-hooks.js', { parentURL: import.meta.url, data: tool })
-  }
-  return import(refused.has(file) ? `${file}?typescript` : file)
+  await prepareFor(file)
+  return defaultOf(await import(file))
 }
 
-let isHooked = false
-/** Files that were refused before there were hooks. What is refused once is so for ever, under its own name. */
-const refused = new Set<string>()
-
-/** Since Node 22.18 it strips types by itself. */
-const NODE_RUNS_TYPESCRIPT = Boolean((process.features as { typescript?: unknown }).typescript)
-const MAY_HAVE_HOOKS = process.execArgv.some((flag) => /^(--import|--require|-r|--(experimental-)?loader)\b/.test(flag))
-
-/** Throws what is not about its being TypeScript. */
-async function canImport(file: string): Promise<boolean> {
+/** False for TypeScript in a test runner's sandbox, which forbids hooks. Other threads can still load it. */
+export async function canLoadHere(url: string): Promise<boolean> {
   try {
-    await import(file)
+    await prepareFor(sourceOf(url, existsSync) ?? url)
     return true
-  } catch (error) {
-    if ((error as { code?: unknown }).code !== 'ERR_UNKNOWN_FILE_EXTENSION') throw error
-    refused.add(file)
-    return false
+  } catch {
+    return hooked === undefined
   }
+}
+
+function prepareFor(file: string): Promise<void> | undefined {
+  if (!isTypeScript(file) || !IS_NODE) return undefined
+  hooked ??= addHooks(file)
+  return hooked
+}
+
+/** Bun and Deno load TypeScript by themselves. */
+const IS_NODE = !('bun' in process.versions || 'deno' in process.versions)
+/** Since Node 22.18. */
+const STRIPS_TYPES = Boolean((process.features as { typescript?: unknown }).typescript)
+
+let hooked: Promise<void> | undefined
+
+async function addHooks(file: string): Promise<void> {
+  const { VITEST, NODE_ENV } = process.env
+  // If Node strips the application's types, it strips the actors' too. Otherwise an enum would work until the tool is left out in production.
+  const mayUseTool = !STRIPS_TYPES || hasPreloads() || VITEST !== undefined || NODE_ENV === 'development'
+  const tool = mayUseTool ? findTypeScriptTool(file) : undefined
+  const hooks = new URL('./typescript-hooks.js', import.meta.url).href
+  const { registerHooks } = module as { registerHooks?(hooks: object): void }
+  // Hooks in this thread need no further one. But before Node 25 they can break the asynchronous hooks of a preload.
+  if (registerHooks === undefined || (hasPreloads() && Number.parseInt(process.versions.node, 10) < 25))
+    module.register(hooks, { data: tool })
+  else registerHooks(await ((await import(hooks)) as typeof import('./typescript-hooks.js')).hooksInThread(tool))
 }
 
 function reasonOf(cause: unknown): string {
@@ -84,7 +91,7 @@ function reasonOf(cause: unknown): string {
   if (code === 'ERR_INVALID_URL' || code === 'ERR_UNSUPPORTED_ESM_URL_SCHEME') {
     return "this is not a file URL; pass new URL('./actor.js', import.meta.url)"
   }
-  if (cause instanceof SyntaxError) {
+  if (isErrorOf('SyntaxError', cause)) {
     // Node tells only the terminal in which file it was.
     return `it, or something that it imports, cannot be parsed: ${cause.message}; run the file with node to see where`
   }
@@ -95,29 +102,3 @@ export function spawnFailed(url: string, reason: string, cause?: unknown): Walru
   const file = url.startsWith('file:') ? fileURLToPath(url) : url
   return new WalrusError('SPAWN_FAILED', `${file}: ${reason}`, { file, cause })
 }
-
-/** Flags of the process that decide how modules are loaded, which its threads need too. */
-export function threadExecArgv(execArgv: readonly string[]): string[] {
-  const kept: string[] = []
-  for (let index = 0; index < execArgv.length; index++) {
-    const flag = execArgv[index]
-    const name = flag.split('=', 1)[0]
-    if (!LOADING_FLAGS.has(name)) continue
-    kept.push(flag)
-    if (WITH_VALUE.has(name) && !flag.includes('=')) kept.push(execArgv[++index])
-  }
-  return kept
-}
-
-const WITH_VALUE = new Set(['--import', '--require', '-r', '--loader', '--experimental-loader', '--conditions', '-C'])
-const LOADING_FLAGS = new Set([
-  ...WITH_VALUE,
-  '--strip-types',
-  '--no-strip-types',
-  '--experimental-strip-types',
-  '--no-experimental-strip-types',
-  '--experimental-transform-types',
-  '--enable-source-maps',
-  '--preserve-symlinks',
-  '--no-warnings',
-])

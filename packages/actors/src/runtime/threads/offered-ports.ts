@@ -1,6 +1,6 @@
 import { randomInt } from 'node:crypto'
 import { MessageChannel, type MessagePort, postMessageToThread, threadId } from 'node:worker_threads'
-import { ownWords } from '@walrus-log/core'
+import { mainRealm, ownWords } from '@walrus-log/core'
 import { KeepAlive } from '../lanes/doorbell.js'
 import { simulation } from '../simulation.js'
 
@@ -26,7 +26,7 @@ const NAMES_MAX = 2 ** 47
 
 /** A process may have this package more than once: all that are in a thread share what they take, because none knows what is another one's. */
 const PLACE = Symbol.for('walrus-log.offered-ports')
-const shared = globalThis as { [PLACE]?: Takers }
+const shared = mainRealm as { [PLACE]?: Takers }
 
 function takers(): Takers {
   if (shared[PLACE] !== undefined) return shared[PLACE]
@@ -46,7 +46,7 @@ function takers(): Takers {
   }
   shared[PLACE] = made
   // For good: who comes too late is told so, and it keeps no thread alive.
-  process.on('workerMessage', made.receive)
+  mainRealm.process.on('workerMessage', made.receive)
   return made
 }
 

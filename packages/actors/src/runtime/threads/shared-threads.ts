@@ -1,4 +1,4 @@
-import { availableParallelism } from 'node:os'
+import { usableCores } from '@walrus-log/core'
 import type { PlaceOptions } from '../transport/system-messages.js'
 
 /** Shared threads of one kind, whose turns go round. */
@@ -18,7 +18,7 @@ export class SharedThreads {
 
   /** `threadsMax`: one fewer than the cores, at least one, where it is undefined. */
   constructor(threadsMax: number | undefined) {
-    this.#threadsMax = threadsMax ?? Math.max(availableParallelism() - 1, 1)
+    this.#threadsMax = threadsMax ?? Math.max(usableCores() - 1, 1)
   }
 
   /** `start` makes a thread and gives its number, where there are not enough yet. */

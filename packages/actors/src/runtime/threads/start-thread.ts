@@ -1,6 +1,19 @@
-import { Worker, type WorkerOptions } from 'node:worker_threads'
+// Starts the package's threads, except those of piscina's pools. Other packages import this file by itself, so it keeps no state.
+//
+// A thread talks to its starter over a port of its own. `parentPort` also carries the messages of preloads, and of `node --watch`.
+
+import {
+  MessageChannel,
+  type MessagePort,
+  type ResourceLimits,
+  receiveMessageOnPort,
+  type TransferListItem,
+  Worker,
+  workerData,
+} from 'node:worker_threads'
 import { isError } from '@walrus-log/core'
 import type { End } from '../kernel/definition.js'
+import { type ThreadCode, threadFlags } from './thread-flags.js'
 
 /**
  * The last message of a thread that ends because it was told to. The exit code cannot say so, because `process.exit()`
@@ -13,35 +26,103 @@ export interface ThreadEnd extends End {
   reason: Exclude<End['reason'], 'killed'>
 }
 
-/** `ended` resolves when the thread has exited. */
-export type StartedThread = Worker & { readonly ended: Promise<ThreadEnd> }
-
-/** Starts a thread that does not keep the process alive, unless its caller refs it. */
-export function startThread(entry: URL, options: WorkerOptions): StartedThread {
-  const worker = new Worker(entry, options)
-  const thread = Object.assign(worker, { ended: endOf(worker) })
-  // Behind the listeners, which would ref it again.
-  thread.unref()
-  return thread
+export interface ThreadOptions {
+  name: string
+  /** The thread gets it from `threadData`. */
+  data?: unknown
+  transferList?: TransferListItem[]
+  resourceLimits?: ResourceLimits | undefined
+  /** Default: `package`. */
+  code?: ThreadCode | undefined
 }
 
-function endOf(worker: Worker): Promise<ThreadEnd> {
-  return new Promise((resolve) => {
-    let error: Error | undefined
-    let hasStopped = false
-    worker.on('message', (message) => {
-      hasStopped ||= message === THREAD_STOPPED
+export interface StartedThread {
+  /** Resolves when the thread has exited, after all its messages have been delivered. */
+  readonly ended: Promise<ThreadEnd>
+  onMessage<Message>(listener: (message: Message) => void): void
+  postMessage(message: unknown, transferList?: TransferListItem[]): void
+  ref(): void
+  unref(): void
+  /** Returns `ended`. */
+  terminate(): Promise<ThreadEnd>
+}
+
+interface WorkerData {
+  port: MessagePort
+  data: unknown
+}
+
+/** In a thread that `startThread` has started: its port to the starter. */
+export const threadPort = (): MessagePort => (workerData as WorkerData).port
+
+/** In a thread that `startThread` has started: its option `data`. */
+export const threadData = <Data>(): Data => (workerData as WorkerData).data as Data
+
+/** Starts a thread that does not keep the process alive, unless its caller refs it. Throws if the system refuses the thread. */
+export function startThread(entry: URL, options: ThreadOptions): StartedThread {
+  const { name, data, transferList = [], resourceLimits, code = 'package' } = options
+  const { port1: port, port2 } = new MessageChannel()
+  let worker: Worker
+  try {
+    worker = new Worker(entry, {
+      ...threadFlags(code),
+      name,
+      resourceLimits,
+      workerData: { port: port2, data } satisfies WorkerData,
+      transferList: [port2, ...transferList],
     })
-    worker.on('error', (cause) => {
-      // A thread may throw what is no error.
-      error ??= isError(cause) ? cause : new Error(`the thread threw ${String(cause)}`, { cause })
-    })
-    worker.once('exit', (code) => {
-      if (error !== undefined) {
-        const isOutOfMemory = (error as NodeJS.ErrnoException).code === 'ERR_WORKER_OUT_OF_MEMORY'
-        resolve({ reason: isOutOfMemory ? 'out-of-memory' : 'failed', error })
-      } else if (hasStopped) resolve({ reason: 'stopped' })
-      else resolve({ reason: 'exited', error: new Error(`the thread exited with code ${code}`) })
+  } catch (error) {
+    port.close()
+    throw error
+  }
+  const listeners: ((message: never) => void)[] = []
+  let error: Error | undefined
+  let hasStopped = false
+  const deliver = (message: unknown): void => {
+    if (message === THREAD_STOPPED) hasStopped = true
+    else for (const listener of listeners) listener(message as never)
+  }
+  const fail = (cause: unknown): void => {
+    error ??= isError(cause) ? cause : new Error(`the thread threw ${String(cause)}`, { cause })
+  }
+  const ended = new Promise<ThreadEnd>((resolve) => {
+    worker.once('exit', (exitCode) => {
+      try {
+        // Node delivers only the messages of `parentPort` before this event.
+        for (let left = receiveMessageOnPort(port); left !== undefined; left = receiveMessageOnPort(port))
+          deliver(left.message)
+      } finally {
+        port.close()
+        resolve(endOf(error, hasStopped, exitCode))
+      }
     })
   })
+  worker.on('error', fail)
+  port.on('message', deliver).on('messageerror', (cause) => {
+    // Its sender may be waiting for an answer that would never come.
+    fail(cause)
+    void worker.terminate()
+  })
+  port.unref()
+  worker.unref()
+  return {
+    ended,
+    onMessage: (listener) => void listeners.push(listener),
+    postMessage: (message, transferred) => port.postMessage(message, transferred),
+    ref: () => worker.ref(),
+    unref: () => worker.unref(),
+    terminate() {
+      void worker.terminate()
+      return ended
+    },
+  }
+}
+
+function endOf(error: Error | undefined, hasStopped: boolean, exitCode: number): ThreadEnd {
+  if (error !== undefined) {
+    const isOutOfMemory = (error as NodeJS.ErrnoException).code === 'ERR_WORKER_OUT_OF_MEMORY'
+    return { reason: isOutOfMemory ? 'out-of-memory' : 'failed', error }
+  }
+  if (hasStopped) return { reason: 'stopped' }
+  return { reason: 'exited', error: new Error(`the thread exited with code ${exitCode}`) }
 }

@@ -18,10 +18,10 @@ import {
 } from '../transport/layout.js'
 import type { PlaceOptions, SystemMessage } from '../transport/system-messages.js'
 import type { ActorThreadData } from './actor-thread.js'
-import { threadExecArgv } from './module-loader.js'
 import { SharedThreads } from './shared-threads.js'
 import { type StartedThread, startThread } from './start-thread.js'
 import type { ThreadEvent, ThreadPlace } from './thread-events.js'
+import type { ThreadCode } from './thread-flags.js'
 import { enter, freeThreadNumber, takeThreadNumber } from './thread-numbers.js'
 import type { Threads } from './thread-services.js'
 import { takeWarnings } from './thread-warnings.js'
@@ -32,6 +32,8 @@ export interface ThreadHostOptions {
   entry: URL
   /** What every thread of the system gets, beside its own place in it: structured-cloneable. */
   data?: unknown
+  /** Default: `actors`. */
+  code?: ThreadCode | undefined
   /** Bounds of a pinned thread's heap, as Node's workers have them; buffers do not count. */
   resourceLimits?: ResourceLimits
   /** Shared threads of each loop at most, bulkheads apart: one fewer than the cores by default, at least one. */
@@ -218,11 +220,10 @@ export class ThreadHost implements Threads {
     entry.life = this.#memory.lifeOf(thread)
     entry.isKilled = false
     words[at + THREAD_LOOP_AT] = options.loop === 'blocking' ? LOOP_BLOCKING : LOOP_EVENTED
-    const workerData: ActorThreadData = { buffers, thread, data: this.#options.data }
     const worker = startThread(this.#options.entry, {
       name: `walrus-actor-${options.name}`,
-      workerData,
-      execArgv: threadExecArgv(process.execArgv),
+      data: { buffers, thread, data: this.#options.data } satisfies ActorThreadData,
+      code: this.#options.code ?? 'actors',
       resourceLimits: options.placement === 'pinned' ? this.#options.resourceLimits : SHARED_LIMITS,
     })
     entry.worker = worker

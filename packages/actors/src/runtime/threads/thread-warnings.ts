@@ -1,8 +1,8 @@
 // A worker's warnings reach no listener of the main thread, and are lost if the worker ends first. So a thread of the system can leave
 // them to the thread that started it.
 
-import { parentPort, type Worker } from 'node:worker_threads'
 import type { End } from '../kernel/definition.js'
+import { type StartedThread, threadPort } from './start-thread.js'
 
 export interface Warning {
   readonly words: string
@@ -20,7 +20,7 @@ export const reportedErrors = new WeakSet<object>()
 
 /** For a thread that a `ThreadHost` has started. */
 export function relayWarnings(): void {
-  isRelayed = parentPort !== null
+  isRelayed = true
 }
 
 export function emitWarning(warning: Warning): void {
@@ -34,15 +34,15 @@ export function warnAtFailure(warning: Warning | undefined): void {
 }
 
 function post(message: WarningMessage): void {
-  parentPort!.postMessage(message)
+  threadPort().postMessage(message)
 }
 
 /** In the thread that started the worker. The result is to be called with the worker's end. */
-export function takeWarnings(worker: Worker): (end: End) => void {
+export function takeWarnings(thread: StartedThread): (end: End) => void {
   let atFailure: Warning | undefined
-  worker.on('message', (message: WarningMessage | undefined) => {
-    if (message?.kind === 'walrus-warning') emitWarning(message.warning)
-    else if (message?.kind === 'walrus-warning-at-failure') atFailure = message.warning
+  thread.onMessage((message: WarningMessage) => {
+    if (message.kind === 'walrus-warning') emitWarning(message.warning)
+    else atFailure = message.warning
   })
   return ({ error }) => {
     if (atFailure !== undefined && error !== undefined)

@@ -1,70 +1,147 @@
-import { existsSync, readFileSync } from 'node:fs'
-import { fileURLToPath } from 'node:url'
+// Module hooks that load an actor's TypeScript as the application's tools do. They act only where Node and other hooks give up.
+//
+// `module.register` runs the exported hooks in a thread of its own. `module.registerHooks` takes those of `hooksInThread`.
+
+import { existsSync, readFileSync, statSync } from 'node:fs'
+import { dirname } from 'node:path'
+import { fileURLToPath, pathToFileURL } from 'node:url'
+import { createPathsMatcher, getTsconfig } from 'get-tsconfig'
 import { isTypeScript, sourceOf, type TypeScriptTool } from './typescript-tools.js'
 
-// Node's module hooks for a thread that runs TypeScript with what the user's tools bring along: see `module-loader.ts`.
-// They run in a thread of their own.
-
-interface ResolveContext {
+interface Context {
   parentURL?: string
-}
-interface Resolved {
-  url: string
+  conditions?: Iterable<string>
 }
 interface Loaded {
-  format: string
-  source?: string | ArrayBuffer | Uint8Array
+  format?: string
+  source?: unknown
   shortCircuit?: boolean
 }
-type Transform = (file: string, source: string) => string
+type Next<Result> = (target: string, context: Context) => Result
 
-let transform: Promise<Transform> | undefined
+const NOT_FOUND = ['ERR_MODULE_NOT_FOUND', 'ERR_UNSUPPORTED_DIR_IMPORT', 'ERR_PACKAGE_IMPORT_NOT_DEFINED']
+const ENDINGS = ['', '.ts', '.js', '/index.ts', '/index.js']
 
-export function initialize(tool: TypeScriptTool): void {
-  transform = loadTransform(tool)
+interface Transformer {
+  kind: TypeScriptTool['kind']
+  transformSync(first: string, second: unknown, third?: unknown): { code: string; errors?: { message: string }[] }
 }
 
-/** `./helper.js` is `./helper.ts` where there is only that, as TypeScript has it. */
-export async function resolve(
-  specifier: string,
-  context: ResolveContext,
-  next: (specifier: string, context: ResolveContext) => Promise<Resolved>,
-): Promise<Resolved> {
-  const { parentURL } = context
-  const isFile = /^(\.{0,2}\/|file:)/.test(specifier) && (parentURL?.startsWith('file:') ?? true)
-  if (!isFile) return next(specifier, context)
-  const source = sourceOf(new URL(specifier, parentURL).href, existsSync)
-  return next(source ?? specifier, context)
+let tool: Transformer | undefined
+
+export async function initialize(found: TypeScriptTool | undefined): Promise<void> {
+  tool = found && { kind: found.kind, transformSync: (await import(found.entry)).transformSync }
 }
 
-export async function load(
-  url: string,
-  context: object,
-  next: (url: string, context: object) => Promise<Loaded>,
-): Promise<Loaded> {
-  if (transform === undefined || !url.startsWith('file:') || !isTypeScript(url)) return next(url, context)
+export async function resolve(specifier: string, context: Context, next: Next<Promise<object>>): Promise<object> {
+  try {
+    return await next(specifier, context)
+  } catch (error) {
+    return next(sourceInstead(specifier, context, error), context)
+  }
+}
+
+export async function load(url: string, context: Context, next: Next<Promise<Loaded>>): Promise<Loaded> {
+  if (!mayTransform(url, context)) return next(url, context)
+  return unlessDone(url, await next(url, context).catch(ignoreUnknownExtension))
+}
+
+export async function hooksInThread(found: TypeScriptTool | undefined): Promise<object> {
+  await initialize(found)
+  const hooks = {
+    resolve(specifier: string, context: Context, next: Next<object>): object {
+      try {
+        return next(specifier, context)
+      } catch (error) {
+        return next(sourceInstead(specifier, context, error), context)
+      }
+    },
+    load(url: string, context: Context, next: Next<Loaded>): Loaded {
+      if (!mayTransform(url, context)) return next(url, context)
+      let loaded: Loaded | undefined
+      try {
+        loaded = next(url, context)
+      } catch (error) {
+        ignoreUnknownExtension(error)
+      }
+      return unlessDone(url, loaded)
+    },
+  }
+  return tool === undefined ? { resolve: hooks.resolve } : hooks
+}
+
+/** The URL of the file that TypeScript means by an import that Node cannot resolve. Throws `error` if there is none. */
+function sourceInstead(specifier: string, { parentURL }: Context, error: unknown): string {
+  if (!NOT_FOUND.includes(codeOf(error)) || !parentURL?.startsWith('file:') || !isTypeScript(parentURL)) throw error
+  const targets = /^(\.{1,2}(\/|$)|\/|file:)/.test(specifier)
+    ? [new URL(specifier, parentURL).href]
+    : pathsOf(specifier, dirname(fileURLToPath(parentURL)))
+  for (const target of targets) {
+    const candidates = ENDINGS.map((ending) => target.replace(/\/$/, '') + ending)
+    const found = sourceOf(target, existsSync) ?? candidates.find(isFile)
+    if (found !== undefined) return found
+  }
+  throw error
+}
+
+const tsconfigs = new Map<string, unknown>()
+
+/** By `paths` and `baseUrl` of the nearest `tsconfig.json`. */
+function pathsOf(specifier: string, folder: string): string[] {
+  const tsconfig = getTsconfig(folder, 'tsconfig.json', tsconfigs)
+  const files = (tsconfig && createPathsMatcher(tsconfig)?.(specifier)) ?? []
+  return files.map((file) => pathToFileURL(file).href)
+}
+
+function isFile(url: string): boolean {
+  const file = new URL(url)
+  return existsSync(file) && statSync(file).isFile()
+}
+
+function mayTransform(url: string, { conditions = [] }: Context): boolean {
+  return tool !== undefined && url.startsWith('file:') && isTypeScript(url) && ![...conditions].includes('require')
+}
+
+function ignoreUnknownExtension(error: unknown): undefined {
+  if (codeOf(error) !== 'ERR_UNKNOWN_FILE_EXTENSION') throw error
+}
+
+const codeOf = (error: unknown): string => String((error as { code?: unknown } | null)?.code)
+
+/** Transforms the file, unless another hook has. A format such as `module-typescript` means that Node would only strip its types. */
+function unlessDone(url: string, loaded: Loaded | undefined): Loaded {
+  if (loaded !== undefined && !loaded.format?.endsWith('typescript')) return loaded
   const file = fileURLToPath(url)
-  const source = (await transform)(file, readFileSync(file, 'utf8'))
-  return { format: 'module', source, shortCircuit: true }
+  const source = readFileSync(file, 'utf8')
+  // Node runs real CommonJS. A tool also accepts imports in a package of that type.
+  if (loaded?.format === 'commonjs-typescript' && !/^export default /m.test(source) && /\bexports\b/.test(source))
+    return loaded
+  return { format: 'module', source: transform(tool!, file, withRequire(source)), shortCircuit: true }
 }
 
-async function loadTransform({ kind, entry }: TypeScriptTool): Promise<Transform> {
-  const tool = (await import(entry)) as {
-    transformSync(first: string, second: unknown, third?: unknown): { code: string; errors?: { message: string }[] }
-  }
+/** tsx in a CommonJS package, and Vitest everywhere, give a module these names. A module's own declarations of them stay. */
+const define = { __dirname: 'import.meta.dirname', __filename: 'import.meta.filename', require: 'import.meta.require' }
+/** On one line, so that line numbers stay. */
+const REQUIRE = "import.meta.require = process.getBuiltinModule('node:module').createRequire(import.meta.url);"
+
+const withRequire = (source: string): string =>
+  source.includes('require') ? REQUIRE + source.replace(/^#!/, '//') : source
+
+function transform({ kind, transformSync }: Transformer, file: string, source: string): string {
   if (kind === 'esbuild') {
-    return (file, source) =>
-      tool.transformSync(source, {
-        loader: 'ts',
-        format: 'esm',
-        target: 'es2022',
-        sourcefile: file,
-        sourcemap: 'inline',
-      }).code
+    const tsconfigRaw = getTsconfig(dirname(file), 'tsconfig.json', tsconfigs)?.config
+    const options = {
+      loader: 'ts',
+      format: 'esm',
+      target: 'es2022',
+      sourcefile: file,
+      sourcemap: 'inline',
+      tsconfigRaw,
+      define,
+    }
+    return transformSync(source, options).code
   }
-  return (file, source) => {
-    const { code, errors = [] } = tool.transformSync(file, source, { lang: 'ts', target: 'es2022', sourcemap: false })
-    if (errors.length > 0) throw new SyntaxError(errors.map(({ message }) => message).join('\n'))
-    return code
-  }
+  const { code, errors = [] } = transformSync(file, source, { lang: 'ts', target: 'es2022', sourcemap: false, define })
+  if (errors.length > 0) throw new SyntaxError(errors.map(({ message }) => message).join('\n'))
+  return code
 }

@@ -1,5 +1,6 @@
 // Spans, as OpenTelemetry's semantic conventions for messaging name them.
 
+import { isError } from '@walrus-log/core'
 import { inContext } from './active-context.js'
 import { type Attributes, type Context, findSdk, type Link, type Span, withSpan } from './open-telemetry.js'
 
@@ -72,7 +73,7 @@ export class Operation {
   }
 
   fail(thrown: unknown): void {
-    const error = thrown instanceof Error ? (thrown as Error & { code?: unknown }) : undefined
+    const error = isError(thrown) ? (thrown as Error & { code?: unknown }) : undefined
     if (error !== undefined) this.#span?.recordException(error)
     this.#span?.setStatus({ code: ERROR, message: error?.message })
     this.end({ 'error.type': typeof error?.code === 'string' ? error.code : (error?.name ?? '_OTHER') })

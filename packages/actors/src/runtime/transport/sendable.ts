@@ -1,7 +1,7 @@
-import { encodeError, isError, WalrusError } from '@walrus-log/core'
+import { encodeError, isError, isPlainObject, WalrusError } from '@walrus-log/core'
 import type { Address } from '../kernel/address.js'
 import { BODY_ARRAY_BUFFER, bodyKindOf, bodyOf } from '../messages/body-classes.js'
-import { builtInClass, isDetached, isPlainObject } from '../messages/kinds.js'
+import { builtInClass, isDetached } from '../messages/kinds.js'
 import { described, stepTo } from '../messages/naming.js'
 
 /** How refs travel: the kernel knows what they are. */

@@ -1,6 +1,6 @@
 // Answers the calls that carry records: appends and reads. The node's main ports and each data thread's port use this same code.
 
-import { systemErrorCode, WalrusError } from '@walrus-log/core'
+import { isError, isPromise, systemErrorCode, WalrusError } from '@walrus-log/core'
 import type { Machine } from '../../machine.js'
 import type { Batches } from '../../replication/replica-log.js'
 import type { Outcome } from '../../replication/submission.js'
@@ -54,7 +54,7 @@ export class DataApi {
     // The client knows then that the batch is not stored.
     if (obstacle !== undefined) throw obstacle
     const found = replicaOf(partition)
-    const replica = found instanceof Promise ? await found : found
+    const replica = isPromise(found) ? await found : found
     if (replica === undefined) throw refusal(partition, 'not-holder')
     // Where the replica ends meanwhile, the client asks again.
     const outcomes = await this.appends.add(partition, sinceMs, (call) => replica.inlet.submit(call, firsts, batches))
@@ -72,7 +72,7 @@ export async function readReplica(
 ): Promise<Batches | null> {
   if (replica === undefined) return null
   const batches = await replica.read(from, bytesMax)
-  if (batches instanceof Error) throw batches
+  if (isError(batches)) throw batches
   if (batches !== undefined) return batches
   const { first } = await replica.ref.ask.status()
   if (from >= first) return null

@@ -1,11 +1,11 @@
 // Answers the calls of `Cluster.connect` clients that open topics and producers, append and read.
 
-import { isDeepStrictEqual } from 'node:util'
 import type { ActorRef } from '@walrus-log/actors'
 import {
   checkName,
   dependsOnOwner,
   freeBytes,
+  isDeepEqual,
   knownSettings,
   NAMED_PRODUCER_ID_MIN,
   type TopicConfig,
@@ -139,7 +139,7 @@ export class ProduceApi {
       if (known === undefined && !create) throw new WalrusError('UNKNOWN_TOPIC', `unknown topic ${name}`)
       if (known === undefined) return requireEffectRight(caller, name, { does: 'create', owner: wanted.owner })
       // A topic of an earlier version may be marked with the owner that it evidently has. Any other owner would block trims and retention.
-      const isMarkOnly = known.owner === undefined && isDeepStrictEqual(wanted, { ...known, owner: found })
+      const isMarkOnly = known.owner === undefined && isDeepEqual(wanted, { ...known, owner: found })
       if (!isMarkOnly) requireEffectRight(caller, name, { does: 'change' })
     })
   }

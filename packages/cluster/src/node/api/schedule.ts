@@ -10,6 +10,7 @@ import type {
 } from '@walrus-log/actors/internal/log/shared/schedule.js'
 import {
   backoffMs,
+  isError,
   producerIdOf,
   type Remote,
   SCHEDULE_TOPIC,
@@ -205,7 +206,7 @@ export class ScheduleApi {
       },
       async read(from, bytesMax) {
         const batches = await replica.ask.read(from, bytesMax).catch(() => undefined)
-        if (batches === undefined || batches instanceof Error) throw batches ?? lost()
+        if (batches === undefined || isError(batches)) throw batches ?? lost()
         return batches.bytes
       },
       trim: async (before) => void replica.tell.forget(before),

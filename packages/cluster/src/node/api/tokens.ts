@@ -1,7 +1,6 @@
 // Answers the calls that create, list, grant and revoke tokens. Only a caller with the secret gets this far.
 
-import { isDeepStrictEqual } from 'node:util'
-import { WalrusError } from '@walrus-log/core'
+import { isDeepEqual, WalrusError } from '@walrus-log/core'
 import type { Metadata } from '../../controller/metadata.js'
 import type { Machine } from '../../machine.js'
 import type { Catalog } from '../../metadata/catalog.js'
@@ -97,7 +96,7 @@ export class TokenApi {
       await metadata.refresh(majority.signal)
       const entry = registers.get(key)?.value as TokenEntry | undefined
       const next = change(entry)
-      if (isDeepStrictEqual(next, entry)) break
+      if (isDeepEqual(next, entry)) break
       if (entry === undefined && tokenEntries(registers).length >= NAMES_MAX) {
         const message = `the cluster has reached the limit of ${NAMES_MAX} token names; revoke some`
         throw new WalrusError('RESOURCE_EXHAUSTED', message)

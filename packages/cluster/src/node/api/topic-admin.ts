@@ -1,10 +1,10 @@
 // Answers the calls that alter, trim, delete or measure a topic.
 
-import { isDeepStrictEqual } from 'node:util'
 import {
   checkName,
   dependsOnOwner,
   type History,
+  isDeepEqual,
   knownSettings,
   type OpenPlace,
   ownedTopicError,
@@ -142,7 +142,7 @@ export class TopicAdminApi {
     for (const other of this.#delayedTrims.keys()) if (catalog.isDeleted(other)) this.#delayedTrims.delete(other)
     const history = catalog.historyOf(partition)
     const delayed = this.#delayedTrims.get(partition)
-    const trims = isDeepStrictEqual(delayed?.history, history) ? delayed!.trims : new DelayedTrim()
+    const trims = isDeepEqual(delayed?.history, history) ? delayed!.trims : new DelayedTrim()
     this.#delayedTrims.set(partition, { history, trims })
     const safe = trims.safeAt(synced)
     trims.announce(before, end)

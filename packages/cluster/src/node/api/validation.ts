@@ -1,6 +1,5 @@
 // What a node validates before it stores anything, because clients in other languages lack the library's checks.
 
-import { isDeepStrictEqual } from 'node:util'
 import {
   BATCH_HEADER_BYTES,
   batchLength,
@@ -10,6 +9,7 @@ import {
   CURSOR_TOPIC_REQUEST,
   checkBatch,
   hasJournalName,
+  isDeepEqual,
   mayBeJournal,
   ownedTopicError,
   RECORD_BYTES_MAX,
@@ -28,7 +28,7 @@ import { knownOwner } from '../topic-owners.js'
 /** The request with which the cursors' topic is opened. Other settings would let it lose cursors. */
 export function checkOwnTopicRequest(name: string, request: TopicRequest): TopicRequest {
   const fields = Object.keys(request) as (keyof TopicRequest)[]
-  const isSame = (field: keyof TopicRequest): boolean => isDeepStrictEqual(request[field], CURSOR_TOPIC_REQUEST[field])
+  const isSame = (field: keyof TopicRequest): boolean => isDeepEqual(request[field], CURSOR_TOPIC_REQUEST[field])
   if (name === CURSOR_TOPIC && fields.every(isSame)) return CURSOR_TOPIC_REQUEST
   const message = `${name} is the cluster's own topic, and its settings are fixed; choose another name`
   throw new WalrusError('INVALID_ARGUMENT', message, { field: 'topic' })

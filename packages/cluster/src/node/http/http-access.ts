@@ -1,6 +1,7 @@
 // Decides what the sender of one HTTP request may see.
 
 import type { WalrusError } from '@walrus-log/core'
+import { isPromise } from '@walrus-log/core'
 import type { Incoming } from '../../net/admission.js'
 import { authorize } from '../../net/authorizer.js'
 import { nameOfPresented, presentedBy, reasonOfRefusal } from '../../net/client-authentication.js'
@@ -27,7 +28,7 @@ export class HttpAccess {
   async #judge(authenticator: Authenticator | undefined): Promise<WalrusError | undefined> {
     try {
       const answer = authenticator?.authenticate(this.#presented) ?? PLAIN_CALLER
-      const caller: Caller = answer instanceof Promise ? await answer : answer
+      const caller: Caller = isPromise(answer) ? await answer : answer
       authorize(caller, { operation: '/metrics' })
     } catch (error) {
       return error as WalrusError

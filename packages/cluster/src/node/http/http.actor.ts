@@ -1,5 +1,5 @@
-import { isDeepStrictEqual } from 'node:util'
 import { type ActorRef, defineActor } from '@walrus-log/actors'
+import { isDeepEqual } from '@walrus-log/core'
 import { thisMachine } from '../../machine.js'
 import { type AdmissionReport, noConnections } from '../../net/admission.js'
 import type { RefusalNotice } from '../../net/refusals.js'
@@ -43,7 +43,7 @@ export default defineActor<HttpThread, HttpThreadArgs>(({ args: { node, log } })
   return {
     secure({ tls, access }) {
       // Certificates are made once for each object.
-      security = { tls: security !== undefined && isDeepStrictEqual(tls, security.tls) ? security.tls : tls, access }
+      security = { tls: security !== undefined && isDeepEqual(tls, security.tls) ? security.tls : tls, access }
       authenticator ??= new Authenticator({ machine: thisMachine, state: access, refresh })
       authenticator.update(access)
     },

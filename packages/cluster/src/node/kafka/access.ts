@@ -1,6 +1,6 @@
 // Lets Kafka's clients in by the cluster's tokens and client certificates, and judges their requests by the same rights as other clients'.
 
-import { systemErrorCode } from '@walrus-log/core'
+import { isPromise, systemErrorCode } from '@walrus-log/core'
 import type {
   RefusalReason as KafkaRefusal,
   ScramCredential,
@@ -59,7 +59,7 @@ export function securityOf(incoming: Incoming, { authenticator, registers, onBad
   const verdictOf = (authenticate: () => Caller | Promise<Caller>): Verdict | Promise<Verdict> => {
     try {
       const caller = authenticate()
-      return caller instanceof Promise ? caller.then(sessionOf, finalRefusal) : sessionOf(caller)
+      return isPromise(caller) ? caller.then(sessionOf, finalRefusal) : sessionOf(caller)
     } catch (error) {
       return finalRefusal(error)
     }

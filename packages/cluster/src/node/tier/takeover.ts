@@ -1,7 +1,6 @@
 // `walrus cluster takeover`: makes a restored or moved cluster the owner of its store, and brings its index in line with the bucket.
 
-import { isDeepStrictEqual } from 'node:util'
-import { WalrusError } from '@walrus-log/core'
+import { isDeepEqual, WalrusError } from '@walrus-log/core'
 import { partitionOf, type StoredEntry, storedKey, trimmedKey } from '../../metadata/catalog.js'
 import type { Change } from '../../metadata/registers.js'
 import type { Takeover } from '../../net/node-calls.js'
@@ -51,9 +50,7 @@ async function auditAll(parts: TierParts, mayRepair: (loss: Loss | undefined) =>
         // Objects are rightly missing if the entry has changed since.
         await (mayRepair(loss) ? metadata.change(change) : metadata.refresh())
         const isCurrent = change.expected!.every(([key, version]) => metadata.registers.versionOf(key) === version)
-        const isRepaired = change.set.every(([key, value]) =>
-          isDeepStrictEqual(metadata.registers.get(key)?.value, value),
-        )
+        const isRepaired = change.set.every(([key, value]) => isDeepEqual(metadata.registers.get(key)?.value, value))
         isDone = isCurrent || isRepaired
         if (isDone && loss !== undefined) lost.push(loss)
       }
@@ -72,7 +69,7 @@ async function audit(parts: TierParts, partition: string): Promise<{ change: Cha
   const keys = [storedKey(partition), trimmedKey(partition)]
   const expected = keys.map((key): [string, number] => [key, metadata.registers.versionOf(key)])
   const root = await binding.use('reads', (tasks) => tasks.survivors(stored))
-  if (isDeepStrictEqual(root, stored.root)) return undefined
+  if (isDeepEqual(root, stored.root)) return undefined
   const survivorsFirst = root[0]?.first ?? entry.next
   // The replicas still have the records from `local` on, and upload them again.
   const repaired: StoredEntry = survivorsFirst > local ? { root: [], next: local, local } : { ...entry, root }

@@ -1,0 +1,58 @@
+import { resolve } from 'node:path'
+import { fileURLToPath, pathToFileURL } from 'node:url'
+import { expect, test, vi } from 'vitest'
+import { threadFlags } from '#actors/runtime/threads/thread-flags.js'
+import { program, run } from './program.js'
+
+test("the package's threads lose preloads and the flags that a Worker refuses, but keep Yarn's", () => {
+  const yarn = '--require "/my app/.pnp.cjs" --experimental-loader file:///my%20app/.pnp.loader.mjs'
+  const NODE_OPTIONS = `-r "/an agent.js" ${yarn} --title app --import=tsx --dns-result-order ipv4first`
+  expect(threadFlags('package', { execArgv: ['--import', 'tsx'], env: { NODE_OPTIONS, A: 'b' } })).toEqual({
+    execArgv: [],
+    env: { NODE_OPTIONS: `${yarn} --dns-result-order ipv4first`, A: 'b' },
+  })
+  expect(threadFlags('package', { execArgv: [], env: { NODE_OPTIONS: '--title app' } })).toEqual({ execArgv: [] })
+})
+
+test("the application's threads keep the permissions and the flags that load modules", () => {
+  const kept = ['--permission', '--allow-fs-read', '/a', '-C', 'dev']
+  const process = { execArgv: ['--title', 'app', ...kept, '--import', 'tsx', '-e', 'code'], env: {} }
+  expect(threadFlags('actors', process)).toEqual({ execArgv: [...kept, '--import', 'tsx'] })
+  expect(threadFlags('scans', process)).toEqual({ execArgv: kept })
+})
+
+test('a relative preload is found after the process has changed its directory', () => {
+  const process = { execArgv: ['-r', './a.cjs', '--import=../b.js'], env: {} }
+  const execArgv = ['-r', resolve('a.cjs'), '--import', pathToFileURL('../b.js').href]
+  expect(threadFlags('actors', process)).toEqual({ execArgv })
+})
+
+test('an import under the fake timers of node:test warns', () => {
+  const url = program({ 'main.js': "(await import('node:test')).mock.timers.enable()\nawait import('walrus-log')" })
+  expect(run([], url('main.js'))[1]).toContain('WALRUS_FAKE_TIMERS')
+})
+
+test("a preload runs only in the main thread and in actors' threads, and its messages disturb nothing", () => {
+  const url = program({
+    'preload.cjs': `
+      require('node:fs').writeSync(1, 'preload\\n')
+      require('node:worker_threads').parentPort?.postMessage({ kind: 'walrus-warning' })`,
+    'one.actor.js': `import { defineActor } from 'walrus-log'
+      export default defineActor(() => ({ one: () => 1 }))`,
+    'lines.txt': 'a\nb\n',
+    'main.js': `
+      import { Cluster, ingest, listenKafka, Walrus } from 'walrus-log'
+      await ingest({ files: ['lines.txt'], producers: 1, dir: 'ingested' })
+      await (await Cluster.join({ dataDir: 'node', clientPort: 0, raftPort: 0 })).close()
+      const walrus = await Walrus.open('data')
+      await (await walrus.topic('t', { codec: 'json' })).producer().append(1)
+      await walrus.backup('backup')
+      await (await listenKafka(walrus, { port: 0 })).close()
+      await (await walrus.spawn(new URL('./one.actor.js', import.meta.url))).ask.one()
+      await walrus.close()`,
+  })
+  vi.stubEnv('NODE_OPTIONS', `--require ${fileURLToPath(url('preload.cjs'))} --title app`)
+  const output = run([], url('main.js'))
+  vi.unstubAllEnvs()
+  expect(output).toEqual(['preload\npreload', ''])
+})

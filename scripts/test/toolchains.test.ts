@@ -1,0 +1,160 @@
+// Runs an append, a group and an entity under the real tools. The full tier has the quick ones, and `npm run test:toolchains` has all.
+
+import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { afterAll, beforeAll, describe, expect, test } from 'vitest'
+import { Walrus } from '../../dist/index.js'
+import { reservePort } from '../../packages/cluster/test/support/ports.js'
+import { temporaryDirectory } from '../../packages/cluster/test/support/temporary.js'
+import { majorsSupported } from '../fetch-node.mjs'
+import { root } from '../prepare.mjs'
+import { Project, pack } from './toolchain-project.js'
+
+const DONE = 'handled 7, counted 7'
+const EDITED = 'handled 7, edited 7'
+const APP = ['exercise.cjs', 'counter.mjs', 'main.mjs']
+const TESTS = ['exercise.cjs', 'counter.mjs', 'suite.cjs']
+const TYPESCRIPT = ['exercise.cjs', 'main.mts', 'src', 'tsconfig.json']
+const RELOADED = ['exercise.cjs', 'counter.mjs', 'log.mjs', 'offline.cjs']
+
+const packed = mkdtempSync(join(tmpdir(), 'walrus-packed-'))
+let tarball: string
+beforeAll(async () => {
+  tarball = await pack(packed)
+})
+afterAll(() => rmSync(packed, { recursive: true }))
+
+const install = (name: string, ...shared: string[][]) => Project.install(name, tarball, shared.flat())
+const offline = ({ directory }: Project) => ({ NODE_OPTIONS: `--require ${join(directory, 'offline.cjs')}` })
+const get = async (port: number): Promise<string> => (await fetch(`http://127.0.0.1:${port}/jobs`)).text()
+
+test('the page shows only lines of these projects', () => {
+  const files = readdirSync(join(root, 'toolchains'), { recursive: true, withFileTypes: true })
+  const sources = files
+    .filter((file) => file.isFile())
+    .map((file) => readFileSync(join(file.parentPath, file.name), 'utf8'))
+  const page = readFileSync(join(root, 'docs/operating/frameworks.md'), 'utf8')
+  const blocks = [...page.matchAll(/^```\w+\n(?:\/\/ \S+\n)?(.*?)\n```$/gms)].map(([, code]) => code)
+  expect(blocks).not.toEqual([])
+  expect(blocks.filter((code) => !sources.some((source) => source.includes(code)))).toEqual([])
+})
+
+async function plainNode(project: Project, node?: string): Promise<void> {
+  await project.run('test', { node })
+  const watcher = project.start('dev', { node })
+  await expect.poll(watcher.output).toContain(DONE)
+  project.edit('counter.mjs', 'counted', 'edited')
+  await expect.poll(watcher.output).toContain(EDITED)
+  expect(watcher.output()).not.toMatch(/Error|Warning/)
+  await watcher.kill()
+  project.edit('counter.mjs', 'edited', 'counted')
+}
+
+test('node --test and node --watch', async () => plainNode(await install('node', TESTS)))
+
+test('Jest, with CommonJS and with ESM', async () => {
+  const project = await install('jest', TESTS)
+  for (const script of ['cjs', 'esm']) {
+    const output = await project.run(`${script} --detectOpenHandles`)
+    expect(output).toContain('6 passed')
+    expect(output).not.toContain('open handle')
+  }
+})
+
+async function hotReload(project: Project, env?: object): Promise<void> {
+  const port = await reservePort()
+  const server = project.start('dev', { env: { PORT: String(port), ...env } })
+  await expect.poll(() => get(port)).toBe(DONE)
+  project.edit('counter.mjs', 'counted', 'edited')
+  await expect.poll(() => get(port)).toBe(EDITED)
+  expect(server.output()).not.toMatch(/LOCKED|WALRUS_/)
+}
+
+describe.runIf(process.env['WALRUS_TOOLCHAINS'] === 'all')('', { timeout: 600_000 }, () => {
+  test.each(majorsSupported)('Node %s', async (node) => {
+    const project = await install('node', APP, TESTS, TYPESCRIPT)
+    expect(await project.run('start', { node })).toBe(`${DONE}\n`)
+    if (node !== '20') expect(await project.run('strip', { node })).toBe(`${DONE}\n`)
+    await plainNode(project, node)
+  })
+
+  test('Vitest, with each pool and on each Node', async () => {
+    const project = await install('vitest', TESTS, TYPESCRIPT)
+    for (const pool of ['forks', 'threads', 'vmForks', 'vmThreads'])
+      expect(await project.run(`test --pool ${pool}`)).toContain('7 passed')
+    for (const node of majorsSupported) expect(await project.run('test typescript', { node })).toContain('1 passed')
+  })
+
+  test('tsx, on each Node', async () => {
+    const project = await install('tsx', TYPESCRIPT)
+    for (const node of majorsSupported)
+      for (const script of ['start', 'import']) expect(await project.run(script, { node })).toContain(DONE)
+  })
+
+  test.each([
+    ['tsc', TYPESCRIPT],
+    ['esbuild', APP],
+  ])('%s', async (name, shared) => {
+    const project = await install(name, shared)
+    await project.run('build')
+    expect(await project.run('start')).toBe(`${DONE}\n`)
+  })
+
+  test('hot reload in Vite', async () => hotReload(await install('vite', RELOADED)))
+
+  test('Next.js, standalone and with hot reload', async () => {
+    const project = await install('next', RELOADED)
+    await project.run('build', { env: offline(project) })
+    // Away from the project, so that only the traced files are found.
+    const cwd = temporaryDirectory()
+    cpSync(join(project.directory, '.next/standalone'), cwd, { recursive: true, verbatimSymlinks: true })
+    const port = await reservePort()
+    const server = project.start('node server.js', { cwd, env: { HOSTNAME: '127.0.0.1', PORT: String(port) } })
+    await expect.poll(server.output).toContain('Ready')
+    expect(await get(port), server.output()).toBe(DONE)
+    await hotReload(project, offline(project))
+  })
+
+  test('NestJS closes the log in its shutdown hook', async () => {
+    const project = await install('nest', APP)
+    await project.run('build')
+    const app = project.start('start')
+    await expect.poll(app.output).toContain(DONE)
+    app.child.kill('SIGTERM')
+    expect((await app.ended).output).toBe(`${DONE}\nclosed\n`)
+  })
+
+  test('pm2 reloads', async () => {
+    const project = await install('pm2', APP, ['offline.cjs'])
+    const env = { ...offline(project), PM2_HOME: join(project.directory, '.pm2') }
+    const pm2 = project.start('start', { env })
+    try {
+      await expect.poll(pm2.output).toContain(DONE)
+      project.edit('counter.mjs', 'counted', 'edited')
+      await project.run('reload', { env })
+      await expect.poll(pm2.output).toContain(EDITED)
+      expect(pm2.output()).not.toContain('LOCKED')
+    } finally {
+      await project.run('pm2 delete app', { env })
+    }
+  })
+
+  test('an OpenTelemetry preload that opens a port', async () => {
+    const project = await install('opentelemetry', APP)
+    expect(await project.run('start', { node: '24', env: { PORT: String(await reservePort()) } })).toContain(DONE)
+  })
+
+  test('Bun', async () => {
+    const project = await install('bun', APP, TYPESCRIPT)
+    for (const script of ['start', 'typescript']) expect(await project.run(script)).toBe(`${DONE}\n`)
+    // Bun takes the lock in a way of its own.
+    await using _walrus = await Walrus.open(join(project.directory, 'data'))
+    expect(await project.start('start').ended).toEqual({ code: 1, output: expect.stringContaining('LOCKED') })
+  })
+
+  test('Deno is told what to use instead', async () => {
+    const { ended } = (await install('deno', APP)).start('start')
+    expect(await ended).toEqual({ code: 1, output: expect.stringContaining('use Node, or Bun on Linux') })
+  })
+})

@@ -1,0 +1,7 @@
+import { Walrus } from 'walrus-log'
+import { exercise } from './exercise.cjs'
+
+const walrus = (await Walrus.open('./data')).ref()
+const counters = await walrus.entities(new URL('./counter.mjs', import.meta.url), { topic: 'counters' })
+process.once('SIGTERM', () => walrus.close())
+console.log(await exercise(walrus, counters))

@@ -1,0 +1,1 @@
+export const digits = (at: Date): string => String(at.getTime())
