@@ -18,6 +18,7 @@ import { addGroup } from './group.js'
 import { formatHelpTree } from './help-tree.js'
 import { type GivenCluster, withCluster } from './hints.js'
 import { addIngest } from './ingest.js'
+import { addKafka } from './kafka.js'
 import { addDirectoryOptions, addLogOptions, DIRECTORY_OR_URL, refuseCluster } from './log-options.js'
 import { addRead } from './read.js'
 import { addRedrive } from './redrive.js'
@@ -88,6 +89,7 @@ export async function runCommandLine(argv: readonly string[], context = createCo
     addDump(program, context, action),
     "run it on a node's host, and name a file below the node's --data-dir",
   )
+  refuseCluster(addDirectoryOptions(addKafka(program, context, action)), "start its nodes with 'serve --kafka-port'")
   addServe(program, context, action)
   addStore(program, context, action)
   addSecret(program, context, action)

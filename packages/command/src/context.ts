@@ -13,8 +13,11 @@ export interface CommandContext {
   stdout: Output
   stderr: Output
   env: NodeJS.ProcessEnv
-  /** Aborted by the first Ctrl-C. A second one, which is no echo of it, ends the process at once. */
-  interruptible(): AbortSignal
+  /**
+   * Aborted by the first Ctrl-C. A second one, which is no echo of it, ends the process at once. A server also stops in order when its terminal
+   * closes.
+   */
+  interruptible(kind?: 'server'): AbortSignal
 }
 
 export function createContext(): CommandContext {
@@ -23,7 +26,7 @@ export function createContext(): CommandContext {
     stdout: new Output(process.stdout, env),
     stderr: new Output(process.stderr, env),
     env,
-    interruptible() {
+    interruptible(kind) {
       const controller = new AbortController()
       const interrupts = new Interrupts()
       const interrupt = () => {
@@ -33,6 +36,7 @@ export function createContext(): CommandContext {
       }
       process.on('SIGINT', interrupt)
       process.on('SIGTERM', interrupt)
+      if (kind === 'server') process.on('SIGHUP', interrupt)
       return controller.signal
     },
   }

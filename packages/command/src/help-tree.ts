@@ -4,7 +4,7 @@ import { assert } from '@walrus-log/core'
 import type { Command, Help } from 'commander'
 
 const SECTIONS: Record<string, readonly string[]> = {
-  Records: ['ingest', 'read', 'stats', 'trim', 'redrive'],
+  Records: ['ingest', 'read', 'stats', 'trim', 'redrive', 'kafka'],
   Administration: ['topic', 'group', 'entity'],
   'Files and backups': ['verify', 'dump', 'backup', 'restore', 'store'],
   Clusters: ['serve', 'cluster', 'secret', 'token'],

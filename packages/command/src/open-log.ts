@@ -11,7 +11,7 @@ import type { Output } from './output.js'
 import { ProgressReporter } from './progress-reporter.js'
 import { storeReporter } from './store-reporter.js'
 
-type Opening = Pick<OpenOptions, 'readOnly' | 'onEvent'> & {
+type Opening = Pick<OpenOptions, 'readOnly' | 'onEvent' | 'writers'> & {
   signal?: AbortSignal
   /** The log need not exist yet. */
   create?: boolean
@@ -64,7 +64,9 @@ async function closingAfter<Result>(walrus: Walrus, use: (walrus: Walrus) => Pro
 }
 
 /** Loads the log's code only here, so that help and complaints about arguments are there at once. */
-async function open(options: CommonOptions, { readOnly = false, onEvent, signal, create }: Opening): Promise<Walrus> {
+async function open(options: CommonOptions, opening: Opening): Promise<Walrus> {
+  // Most commands write little, and are over before threads for that would have started.
+  const { readOnly = false, writers = 'inline', onEvent, signal, create } = opening
   const { dir, namespace, cluster, credentials } = options
   if (cluster === undefined) {
     if (!isUrl(dir) && !create) existingLogDirectory(options)
@@ -72,8 +74,7 @@ async function open(options: CommonOptions, { readOnly = false, onEvent, signal,
     // A reader refuses an empty prefix, where a writer would create a log.
     if (isUrl(dir) && !readOnly && !create) await (await Walrus.open(dir, { namespace, readOnly: true })).close()
     const store = readOnly ? undefined : await storeOfDirectory(options)
-    // A command writes little, and is over before threads for that would have started.
-    return Walrus.open(dir, { namespace, readOnly, store, writers: 'inline', onEvent }).catch(explainLock)
+    return Walrus.open(dir, { namespace, readOnly, store, writers, onEvent }).catch(explainLock)
   }
   await requireListener(cluster)
   const { Cluster } = await import('@walrus-log/cluster/internal/client/cluster.js')

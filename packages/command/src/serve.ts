@@ -211,9 +211,7 @@ async function run(
   write: (line: string) => void,
 ): Promise<number> {
   const log = (message: string, level: Level = 'info', event?: string): void => write(lineOf(level, message, event))
-  const signal = context.interruptible()
-  // The terminal has gone: the node hands over as it does by SIGTERM.
-  process.on('SIGHUP', () => process.emit('SIGTERM'))
+  const signal = context.interruptible('server')
   const { port: oldPort, clientPort, join, initialPeer } = options
   // Loaded here, so that the other subcommands start without it.
   const { runNode } = await import('@walrus-log/cluster/internal/node/run-node.js')
