@@ -358,7 +358,7 @@ export const WORLD_RULES = [
   inTest(
     'nodes/hosts',
     'terminal has gone',
-    rule('SIGHUP is as SIGTERM', ['@command/serve', "process.on(«'SIGHUP'»", "'none'"]),
+    rule('SIGHUP is as SIGTERM', ['@command/context', "process.on(«'SIGHUP'»", "'none'"]),
   ),
   inTest(
     '../../command/test/node-log',

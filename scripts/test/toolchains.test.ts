@@ -76,6 +76,7 @@ describe.runIf(process.env['WALRUS_TOOLCHAINS'] === 'all')('', { timeout: 600_00
     const project = await install('node', APP, TESTS, TYPESCRIPT)
     expect(await project.run('start', { node })).toBe(`${DONE}\n`)
     if (node !== '20') expect(await project.run('strip', { node })).toBe(`${DONE}\n`)
+    if (node !== '20') expect(await project.run('limited', { node })).toContain(DONE)
     await plainNode(project, node)
   })
 
@@ -148,6 +149,7 @@ describe.runIf(process.env['WALRUS_TOOLCHAINS'] === 'all')('', { timeout: 600_00
   test('Bun', async () => {
     const project = await install('bun', APP, TYPESCRIPT)
     for (const script of ['start', 'typescript']) expect(await project.run(script)).toBe(`${DONE}\n`)
+    expect(await project.run('limits')).toBe('RESOURCE_EXHAUSTED\n0\nINVALID_ARGUMENT\n')
     // Bun takes the lock in a way of its own.
     await using _walrus = await Walrus.open(join(project.directory, 'data'))
     expect(await project.start('start').ended).toEqual({ code: 1, output: expect.stringContaining('LOCKED') })

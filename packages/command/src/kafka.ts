@@ -1,6 +1,6 @@
 // `walrus kafka`: serves an embedded log to Kafka's clients until it is stopped by a signal.
 
-import { createHash, timingSafeEqual } from 'node:crypto'
+import { createHash, timingSafeEqual, X509Certificate } from 'node:crypto'
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -58,8 +58,7 @@ export function addKafka(program: Command, context: CommandContext, action: Comm
 async function run(flags: KafkaFlags, context: CommandContext): Promise<number> {
   const signal = context.interruptible('server')
   const options = optionsOf(flags)
-  const { checkKafkaOptions } = await import('@walrus-log/kafka/internal/embedded/options.js')
-  checkKafkaOptions(options)
+  await checkBeforeOpening(options)
   const dir = flags.temporary ? temporaryDirectory() : flags.dir
   const { listenKafka } = await import('@walrus-log/kafka')
   const { stdout, stderr } = context
@@ -87,6 +86,30 @@ async function run(flags: KafkaFlags, context: CommandContext): Promise<number> 
     { create: true, writers: 'threads', stderr, signal },
   ).finally(() => log.end())
   return EXIT_OK
+}
+
+/** The listener would refuse these too, but only after a log has been created. */
+async function checkBeforeOpening(options: KafkaOptions): Promise<void> {
+  const { checkKafkaOptions } = await import('@walrus-log/kafka/internal/embedded/options.js')
+  const { tls, advertise } = options
+  check('advertise', 'must be HOST or HOST:PORT', () => checkKafkaOptions({ advertise }))
+  checkKafkaOptions(options)
+  if (tls === undefined) return
+  const { createSecureContext } = await import('node:tls')
+  check('tlsCert', 'and --tls-key must be a certificate and its private key, in PEM', () => createSecureContext(tls))
+  check(
+    'tlsClientCa',
+    'must be a certificate in PEM',
+    () => tls.ca === undefined || new X509Certificate(String(tls.ca)),
+  )
+}
+
+function check(field: string, rule: string, use: () => unknown): void {
+  try {
+    use()
+  } catch (cause) {
+    throw new WalrusError('INVALID_ARGUMENT', `${flagOf(field)} ${rule}`, { cause, field })
+  }
 }
 
 /** Deleted when the process exits, which it also does at a second signal. */

@@ -60,7 +60,8 @@ test('--users-file admits only its users', async () => {
 
 test.each([
   [['--temporary'], 'name two logs'],
-  [['--advertise', 'a b'], 'advertise must be'],
+  [['--advertise', 'a b'], '--advertise must be'],
+  [['--tls-cert', import.meta.filename, '--tls-key', import.meta.filename], 'a certificate and its private key'],
   [['--tls-key', 'key.pem'], 'needs both'],
   [['--users-file', import.meta.filename], 'must hold a JSON object'],
   [['--users-file', import.meta.dirname], 'cannot be read'],

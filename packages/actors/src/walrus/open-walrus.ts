@@ -145,8 +145,19 @@ export class OpenWalrus extends Walrus {
     ])
     const { client, host, store, release } = await hostLog(root, filled, early)
     const fileSystem = store?.fileSystem ?? filled.fileSystem
-    const fs = await loadFileSystem(fileSystem)
-    return OpenWalrus.hosted({ client, host, fs, fileSystem, store, release, system: hostActors(filled, host, store) })
+    try {
+      const fs = await loadFileSystem(fileSystem)
+      const system = hostActors(filled, host, store)
+      return OpenWalrus.hosted({ client, host, fs, fileSystem, store, release, system })
+    } catch (error) {
+      // Otherwise the directory would stay locked.
+      host.groups.close()
+      await host
+        .close()
+        .finally(release)
+        .catch(() => {})
+      throw error
+    }
   }
 
   /** The opener's `Walrus` for a log and an actor system that are already running. */

@@ -1,10 +1,13 @@
 import { execFile } from 'node:child_process'
 import fs from 'node:fs'
+import { createRequire } from 'node:module'
 import path from 'node:path'
-import { fileURLToPath } from 'node:url'
+import { fileURLToPath, pathToFileURL } from 'node:url'
 import { promisify } from 'node:util'
 import { expect, it } from 'vitest'
+import { Walrus } from '#actors/index.js'
 import { temporaryDirectory } from '../log/fixture.js'
+import { program } from './program.js'
 
 const run = promisify(execFile)
 const worker = (name: string): string => fileURLToPath(new URL(`../workers/${name}.js`, import.meta.url))
@@ -61,3 +64,31 @@ it.skipIf(process.platform === 'win32')(
     expect(made.filter((name) => !isWritable(name))).toEqual([])
   },
 )
+
+it('an opening that fails after it has taken the lock releases it', async () => {
+  const directory = temporaryDirectory()
+  const core = createRequire(import.meta.url).resolve('@walrus-log/core')
+  const fileSystem = program({
+    'failing.js': `
+      import { isMainThread } from 'node:worker_threads'
+      import { NodeFileSystem } from '${pathToFileURL(core)}'
+      let calls = 0
+      export default () => {
+        if (isMainThread && ++calls === Number(new URL(import.meta.url).search.slice(1))) throw new Error('on purpose')
+        return new NodeFileSystem()
+      }`,
+  })('failing.js')
+  let failures = 0
+  // Each call of the opening fails in turn, until there is none left.
+  for (;;) {
+    const walrus = await Walrus.open(directory, { fileSystem: `${fileSystem}?${failures + 1}` }).catch(({ cause }) => {
+      expect(cause).toMatchObject({ message: 'on purpose' })
+    })
+    if (walrus) {
+      await walrus.close()
+      break
+    }
+    failures++
+  }
+  expect(failures).toBeGreaterThan(0)
+})

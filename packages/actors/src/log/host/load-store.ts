@@ -13,6 +13,9 @@ export const simulatedStore: { module?: StoreModule } = {}
 export function loadStore(): Promise<StoreModule> {
   if (simulatedStore.module !== undefined) return Promise.resolve(simulatedStore.module)
   return loadPart(async () => {
+    // Its `receiveMessageOnPort` finds nothing on a `BroadcastChannel`, which cold reads need.
+    if ('bun' in process.versions)
+      throw new WalrusError('INVALID_ARGUMENT', 'Bun cannot read from an object store; use Node', { field: 'store' })
     const entry = STORE_ENTRIES.map((file) => new URL(file, import.meta.url)).find((url) => existsSync(url))
     if (entry !== undefined) return import(entry.href)
     throw new WalrusError(

@@ -1,4 +1,5 @@
 import type { Region } from '@walrus-log/core'
+import { WalrusError } from '@walrus-log/core'
 import { LANE_LIFE_AT, laneAt } from '../../runtime/memory/layout.js'
 import type { SharedMemory } from '../../runtime/memory/shared-memory.js'
 import type { BatchesInFlight } from './batches-in-flight.js'
@@ -9,6 +10,9 @@ import { OWN_MEMORY } from './record-lane.js'
 const SHARE_LEFT = 0.25
 /** A lane's batches here that are not settled: the writer always has one to continue with, and memory that is used again is at hand. */
 const BYTES_MAX = 16 * 1024 * 1024
+
+/** Its `receiveMessageOnPort` finds nothing on a `BroadcastChannel`, so a writer cannot receive a batch's own memory. */
+const IS_BUN = 'bun' in process.versions
 
 /** Where a lane's batches go that are too large for it. Owned by the lane. */
 export class LargeSends {
@@ -48,11 +52,17 @@ export class LargeSends {
   take(bytes: number): number {
     if (!this.hasRoom()) return -1
     const { chunks } = this.#memory
-    const at = chunks.free() - bytes >= chunks.bytes * SHARE_LEFT ? chunks.take(bytes) : -1
-    if (at < 0) return OWN_MEMORY
+    const at = IS_BUN || chunks.free() - bytes >= chunks.bytes * SHARE_LEFT ? chunks.take(bytes) : -1
+    if (at < 0) return IS_BUN ? this.#waitForArena(bytes) : OWN_MEMORY
     this.#runs.push({ batch: this.#inFlight.published, bytes })
     this.#bytes += bytes
     return at
+  }
+
+  #waitForArena(bytes: number): number {
+    if (this.#runs.length > 0) return -1
+    const message = `the lanes have no room for a batch of ${bytes} bytes, and Bun cannot send it apart; raise laneBytesMax`
+    throw new WalrusError('RESOURCE_EXHAUSTED', message)
   }
 
   /** Hands the batch's own memory to the writer, before its reference is published. */

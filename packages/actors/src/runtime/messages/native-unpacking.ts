@@ -16,12 +16,11 @@ export function unpackNatively(): void {
   isWanted = false
   const { platform, arch, versions } = process
   if (Number.parseInt(versions.node, 10) < NODE_MIN) return
-  const library = existsSync('/etc/alpine-release') ? '.musl' : '.glibc'
-  const file = `node.napi${platform === 'win32' ? '' : library}.node`
   try {
-    const native = createRequire(import.meta.url)(`@msgpackr-extract/msgpackr-extract-${platform}-${arch}/${file}`)
-    setExtractor(native.extractStrings)
+    const library = platform === 'win32' ? '' : existsSync('/etc/alpine-release') ? '.musl' : '.glibc'
+    const file = `@msgpackr-extract/msgpackr-extract-${platform}-${arch}/node.napi${library}.node`
+    setExtractor(createRequire(import.meta.url)(file).extractStrings)
   } catch {
-    // There is none for this machine.
+    // There is none for this machine, or the permission model forbids it.
   }
 }

@@ -1,0 +1,17 @@
+// What Bun cannot do is refused, and the log goes on.
+
+import { Walrus } from 'walrus-log'
+
+const print = ({ code, offset }) => console.log(String(code ?? offset))
+
+const walrus = await Walrus.open('./small', { laneBytesMax: 2 ** 21 })
+const producer = (await walrus.topic('large')).producer()
+for (const bytes of [2 ** 22, 1]) await producer.append(new Uint8Array(bytes)).then(print, print)
+await walrus.close()
+
+const store = {
+  url: 's3://bucket/log',
+  endpoint: 'http://127.0.0.1:1',
+  credentials: { accessKeyId: 'a', secretAccessKey: 'b' },
+}
+await Walrus.open('./stored', { store }).catch(print)
