@@ -8,8 +8,9 @@ import { Session } from 'node:inspector/promises'
 import { syncBuiltinESMExports } from 'node:module'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import timers from 'node:timers'
 import { pathToFileURL } from 'node:url'
-import { GCProfiler, getHeapStatistics, promiseHooks } from 'node:v8'
+import { GCProfiler, getHeapSpaceStatistics, promiseHooks } from 'node:v8'
 import { MessagePort } from 'node:worker_threads'
 
 const OPERATIONS = 20_000
@@ -17,6 +18,9 @@ const KEYS = 1_000
 const CALLERS = 500
 const VALUE = new Uint8Array(100)
 const CLOCK_STEP_MS = 0.005
+/** Timers from this delay on are periodic work, such as publishing statistics. They would count only on a slow machine, so they never fire. */
+const PERIODIC_MS = 100
+const NEVER_MS = 2 ** 30
 
 const [build, name] = process.argv.slice(2)
 const buildUrl = pathToFileURL(fs.realpathSync(build)).href
@@ -46,6 +50,12 @@ countCalls(MessagePort.prototype, 'postMessage', 'messages')
 countCalls(Atomics, 'notify', 'messages')
 for (const [method, value] of Object.entries(fs))
   if (typeof value === 'function' && method.endsWith('Sync')) countCalls(fs, method, 'fileCalls')
+for (const method of /** @type {const} */ (['setTimeout', 'setInterval'])) {
+  timers[method] = new Proxy(timers[method], {
+    apply: (target, self, [call, ms, ...args]) =>
+      Reflect.apply(target, self, [call, ms >= PERIODIC_MS ? NEVER_MS : ms, ...args]),
+  })
+}
 syncBuiltinESMExports()
 
 const session = new Session()
@@ -137,15 +147,27 @@ async function takeCalls() {
   return own.flatMap(({ functions }) => functions).reduce((sum, { ranges }) => sum + ranges[0].count, 0)
 }
 
-/** What the heap has gained between the collections. @param {() => Promise<unknown>} run */
+/** Unoptimized code allocates only here. The other spaces hold compiled code too, and report their use in steps of up to a page. */
+const YOUNG_SPACES = ['new_space', 'new_large_object_space']
+
+/** @param {{ spaceName: string, spaceUsedSize: number }[]} spaces */
+const youngBytes = (spaces) =>
+  spaces.reduce((sum, { spaceName, spaceUsedSize }) => sum + (YOUNG_SPACES.includes(spaceName) ? spaceUsedSize : 0), 0)
+
+const youngBytesNow = () =>
+  youngBytes(
+    getHeapSpaceStatistics().map((space) => ({ spaceName: space.space_name, spaceUsedSize: space.space_used_size })),
+  )
+
+/** What the young generation has gained between the collections. @param {() => Promise<unknown>} run */
 async function allocatedBytes(run) {
   const profiler = new GCProfiler()
   profiler.start()
-  let bytes = -getHeapStatistics().used_heap_size
+  let bytes = -youngBytesNow()
   await run()
-  bytes += getHeapStatistics().used_heap_size
+  bytes += youngBytesNow()
   for (const { beforeGC, afterGC } of profiler.stop().statistics)
-    bytes += beforeGC.heapStatistics.usedHeapSize - afterGC.heapStatistics.usedHeapSize
+    bytes += youngBytes(beforeGC.heapSpaceStatistics) - youngBytes(afterGC.heapSpaceStatistics)
   return bytes
 }
 
