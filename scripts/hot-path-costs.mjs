@@ -50,11 +50,11 @@ countCalls(MessagePort.prototype, 'postMessage', 'messages')
 countCalls(Atomics, 'notify', 'messages')
 for (const [method, value] of Object.entries(fs))
   if (typeof value === 'function' && method.endsWith('Sync')) countCalls(fs, method, 'fileCalls')
-for (const method of /** @type {const} */ (['setTimeout', 'setInterval'])) {
-  timers[method] = new Proxy(timers[method], {
-    apply: (target, self, [call, ms, ...args]) =>
-      Reflect.apply(target, self, [call, ms >= PERIODIC_MS ? NEVER_MS : ms, ...args]),
-  })
+for (const method of ['setTimeout', 'setInterval']) {
+  const start = Reflect.get(timers, method)
+  /** @param {Function} call @param {number} ms @param {unknown[]} args */
+  const unlessPeriodic = (call, ms, ...args) => start(call, ms >= PERIODIC_MS ? NEVER_MS : ms, ...args)
+  Reflect.set(timers, method, unlessPeriodic)
 }
 syncBuiltinESMExports()
 
