@@ -15,6 +15,8 @@ interface Message {
   isAnsweredAtOnce: boolean
   sendings: number
   answer?: unknown
+  /** Its answer was trimmed before its sender read it, as `keepBytes` permits. */
+  isOvertaken?: boolean
 }
 
 /**
@@ -144,7 +146,8 @@ export class JournalStory {
       this.#trace?.(`${method} ${tag} to '${key}': ${error.code} ${error.cause}`)
       this.#count(`refused: ${error.code}`)
       // The message may have been done, but never twice.
-      if (error.code === 'UNKNOWN_OUTCOME' && this.#world.hasOvertakenSender()) return
+      message.isOvertaken = error.code === 'UNKNOWN_OUTCOME' && this.#world.hasOvertakenSender()
+      if (message.isOvertaken) return
       assert(['ACTOR_FAILED', 'ALREADY_DONE'].includes(error.code!), error)
       assert(
         error.code !== 'ALREADY_DONE' || method === 'addLater' || this.#hasFailing(key),
@@ -218,6 +221,11 @@ export class JournalStory {
         for (const message of this.#messages) if (message.id !== undefined) this.#send(process, message)
       await this.#rest()
       for (const look of this.#messages.slice(-world.keys.length)) this.#send(process, look)
+      await this.#rest()
+    }
+    // Asked once more, and alone, so that no other answer can push this one out.
+    for (const look of this.#messages.slice(-world.keys.length).filter(({ isOvertaken }) => isOvertaken)) {
+      this.#send(this.#processes[0], look)
       await this.#rest()
     }
     if (this.#broken.length > 0) throw this.#broken[0]
