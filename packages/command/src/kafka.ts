@@ -4,7 +4,7 @@ import { createHash, timingSafeEqual, X509Certificate } from 'node:crypto'
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { isPlainObject, PARTITIONS_MAX, WalrusError, whenAborted } from '@walrus-log/core'
+import { isPlainObject, PARTITIONS_MAX, unlessAborted, WalrusError } from '@walrus-log/core'
 import type { KafkaEvent, KafkaOptions } from '@walrus-log/kafka'
 import { type Command, Option } from 'commander'
 import type { CommandAction } from './action.js'
@@ -67,10 +67,8 @@ async function run(flags: KafkaFlags, context: CommandContext): Promise<number> 
     { ...flags, dir },
     async (walrus) => {
       let onFailed: (error: Error) => void
-      const stopped = new Promise<Error | undefined>((resolve) => {
+      const failed = new Promise<Error>((resolve) => {
         onFailed = resolve
-        if (signal.aborted) resolve(undefined)
-        else whenAborted(signal, () => resolve(undefined))
       })
       const onEvent = (event: KafkaEvent): void => {
         if (event.type === 'failed') onFailed(event.error)
@@ -79,7 +77,7 @@ async function run(flags: KafkaFlags, context: CommandContext): Promise<number> 
       }
       const listener = await listenKafka(walrus, { ...options, onEvent })
       stdout.line(listener.address)
-      const failure = await stopped
+      const failure = await unlessAborted(signal, failed).catch(() => undefined)
       await listener.close()
       if (failure !== undefined) throw failure
     },

@@ -32,11 +32,9 @@ export const inThread = <Result>(thread: KitThread, call: () => Result): Result 
 /** `index.cjs` sets this if a test runner's context has required the package, which then runs in the main context. */
 const CALLER_REALM = Symbol.for('walrus-log.caller-realm')
 
-/** Gives a realm's `Date` and `Math.random` to the running kit. Returns the function that undoes this. */
-function replaceGlobals(realm: typeof globalThis): () => void {
-  const { Date: realDate, Math: math } = realm
-  const { now } = realDate
-  const { random } = math
+/** Makes a realm's `new Date()` follow the running kit. Returns the function that undoes this. */
+function replaceDate(realm: typeof globalThis): () => void {
+  const realDate = realm.Date
   const virtualDate: DateConstructor = new Proxy(realDate, {
     apply: () => new virtualDate().toString(),
     construct(target, args, newTarget) {
@@ -45,20 +43,17 @@ function replaceGlobals(realm: typeof globalThis): () => void {
     },
   })
   realm.Date = virtualDate
-  realDate.now = () => running()?.dateMs() ?? now()
-  math.random = () => running()?.random() ?? random()
   return () => {
     if (realm.Date === virtualDate) realm.Date = realDate
-    realDate.now = now
-    math.random = random
   }
 }
 
 function install(): () => void {
   const real = { simulation: { ...simulation }, after: thisClock.after }
-  const restoreTimers = installVirtualTime(running)
   const caller = (Reflect.get(globalThis, CALLER_REALM) as WeakRef<typeof globalThis> | undefined)?.deref()
-  const restoreGlobals = [globalThis, ...(caller ? [caller] : [])].map(replaceGlobals)
+  const realms = caller === undefined ? [globalThis] : [globalThis, caller]
+  const restoreTimers = installVirtualTime(running, realms)
+  const restoreDates = realms.map(replaceDate)
   simulation.onKill = (release) => running()?.onKill(release)
   simulation.bind = (call) => {
     const thread = running()
@@ -72,7 +67,7 @@ function install(): () => void {
     Reflect.deleteProperty(thisClock, 'recheckMs')
     thisClock.after = real.after
     Object.assign(simulation, real.simulation)
-    for (const restore of restoreGlobals) restore()
+    for (const restore of restoreDates) restore()
     restoreTimers()
     endTurn()
     // Tracking slows down every promise of the thread.

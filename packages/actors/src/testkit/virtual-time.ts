@@ -107,23 +107,25 @@ function virtualAtomics({ waitAsync, notify }: Waits, running: Running): Waits {
  * Makes the package's timers, `Date.now`, random numbers and waits on shared memory follow the running thread. Code that runs outside a simulated
  * thread still gets the real ones. Returns the function that undoes this.
  */
-export function installVirtualTime(running: Running): () => void {
-  // A test framework may swap the global meanwhile.
-  const dates = Date
-  const { now } = dates
-  const { random } = Math
+export function installVirtualTime(running: Running, realms = [globalThis]): () => void {
+  // A test framework may swap the globals meanwhile.
+  const originals = realms.map(({ Date: dates, Math: math }) => ({ dates, math, now: dates.now, random: math.random }))
   const { random: machineRandom } = thisMachine
   const { waitAsync, notify } = Atomics
   const real = replaceTimers({} as Timers)
   replaceTimers(virtualTimers(real, running))
-  dates.now = () => running()?.dateMs() ?? now()
-  Math.random = () => running()?.random() ?? random()
+  for (const { dates, math, now, random } of originals) {
+    dates.now = () => running()?.dateMs() ?? now()
+    math.random = () => running()?.random() ?? random()
+  }
   thisMachine.random = () => running()?.random() ?? machineRandom()
   Object.assign(Atomics, virtualAtomics(Atomics, running))
   return () => {
     replaceTimers(real)
-    dates.now = now
-    Math.random = random
+    for (const { dates, math, now, random } of originals) {
+      dates.now = now
+      math.random = random
+    }
     thisMachine.random = machineRandom
     Object.assign(Atomics, { waitAsync, notify })
   }

@@ -47,7 +47,7 @@ export function threadFlags(code: ThreadCode, { execArgv, env }: Process = proce
       ),
     }
   }
-  const flags = flagsOf(env['NODE_OPTIONS']?.match(ARGUMENT) ?? [])
+  const flags = nodeOptionsOf(env)
   const isUnwanted = (flag: Flag): boolean => isAny(flag, [PRELOAD, PERMISSION]) && !isOfYarn(flag)
   if (env['WALRUS_PRELOAD_THREADS'] === '1' || !flags.some(isUnwanted)) return { execArgv: [] }
   const kept = flags.filter((flag) => isAny(flag, [LOADING, PER_THREAD]) || isOfYarn(flag))
@@ -58,8 +58,8 @@ export function threadFlags(code: ThreadCode, { execArgv, env }: Process = proce
 }
 
 /** Whether this thread ran a preload, which may have registered module hooks. */
-export function hasPreloads({ execArgv, env }: Process = process): boolean {
-  return [...execArgv, ...(env['NODE_OPTIONS']?.match(ARGUMENT) ?? [])].some((name) => isAny([name], [PRELOAD]))
+export function hasPreloads(): boolean {
+  return [...flagsOf(process.execArgv), ...nodeOptionsOf(process.env)].some((flag) => isAny(flag, [PRELOAD]))
 }
 
 /** The process may change its directory later. A relative preload would then not be found. */
@@ -90,6 +90,7 @@ function flagsOf(args: readonly string[]): Flag[] {
   return flags
 }
 
+const nodeOptionsOf = (env: Process['env']): Flag[] => flagsOf(env['NODE_OPTIONS']?.match(ARGUMENT) ?? [])
 const argumentsOf = (flags: Flag[]): string[] => flags.flat() as string[]
 const isAny = ([name]: Flag, kinds: RegExp[]): boolean => kinds.some((kind) => kind.test(name.replace(/^"/, '')))
 const isOfYarn = (flag: Flag): boolean => isAny(flag, [PRELOAD]) && YARN_PNP.test(flag.at(-1)!)

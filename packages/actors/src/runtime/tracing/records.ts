@@ -1,6 +1,6 @@
 // Traces of the records of topics.
 
-import { shown, systemErrorCode, WalrusError } from '@walrus-log/core'
+import { isPlainObject, shown, systemErrorCode, WalrusError } from '@walrus-log/core'
 import { activeContext, activeTrace, inContext, isTracing, outsideTrace, propagation } from './active-context.js'
 import { type Attributes, contextOf, EMPTY_CONTEXT, type Link, spanContextOf, traceOf } from './open-telemetry.js'
 import { CLIENT, CONSUMER, Operation, PRODUCER } from './operation.js'
@@ -179,6 +179,5 @@ const INHERITED = ['key', 'headers', 'timestamp', 'durability', 'sequence', 'sig
 /** Undefined unless it is a plain object, of any realm. */
 function copyOfPlain(headers: unknown): Headers | undefined {
   if (typeof headers !== 'object') return undefined
-  const prototype = Object.getPrototypeOf(headers)
-  return prototype === null || Object.getPrototypeOf(prototype) === null ? { ...headers } : undefined
+  return isPlainObject(headers as object) ? { ...headers } : undefined
 }
