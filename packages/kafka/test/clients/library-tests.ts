@@ -92,8 +92,8 @@ export function libraryTests(host: Host, library: Library): void {
     async function produceAndRead(from: number): Promise<void> {
       for (const partition of PARTITIONS) await produce(client, topic, partition, recordsFrom(from, 20))
       const end = from + 20
-      await expect.poll(() => client.committed({ group, topic })).toEqual({ 0: end, 1: end, 2: end, 3: end })
       await expect.poll(records).toEqual(PARTITIONS.flatMap((partition) => stored(partition, 0, end)))
+      await expect.poll(() => client.committed({ group, topic })).toEqual({ 0: end, 1: end, 2: end, 3: end })
     }
     await createTopic(client, topic, PARTITIONS.length)
 

@@ -2,6 +2,7 @@ import {
   Admin,
   ConfigResourceTypes,
   Consumer,
+  type GenericError,
   IncrementalAlterConfigOperationTypes,
   Producer,
   stringDeserializers,
@@ -16,6 +17,28 @@ interface Member {
   error?: unknown
   /** Under KIP-848 a closed consumer goes on fetching, from Apache Kafka too. */
   hasLeft?: true
+}
+
+/** It reads out of bounds where a Fetch response names the new leader, because it cannot skip tagged fields. */
+const isLeaderChange = (error: Partial<GenericError>): boolean =>
+  ['NOT_LEADER_OR_FOLLOWER', 'FENCED_LEADER_EPOCH'].some((apiId) => error.findBy?.('apiId', apiId)) ||
+  Boolean(error.findBy?.('code', 'PLT_KFK_OUT_OF_BOUNDS'))
+
+/** This client retries with its cached metadata, and then ends its stream. So after a leader has moved, an application opens a new one. */
+async function consume(member: Member, topic: string): Promise<void> {
+  const fail = (error: Error): void => {
+    if (member.hasLeft) return
+    if (!isLeaderChange(error)) return void (member.error = error)
+    member.consumer.clearMetadata()
+    consume(member, topic).catch(fail)
+  }
+  const stream = await member.consumer.consume({ topics: [topic], mode: 'committed', fallbackMode: 'earliest' })
+  stream.on('error', fail)
+  stream.on('data', ({ partition, offset, key, value, timestamp, headers }) => {
+    if (member.hasLeft) return
+    const trace = String(headers.get('trace'))
+    member.records.push({ partition, offset: Number(offset), key, value, timestamp: Number(timestamp), trace })
+  })
 }
 
 export function openPlatformatic(address: string, atEnd: AtEnd): Client {
@@ -55,7 +78,9 @@ export function openPlatformatic(address: string, atEnd: AtEnd): Client {
         timestamp: BigInt(timestamp),
         headers: { trace },
       }))
-      return Number((await producer.send({ messages })).offsets?.[0].offset)
+      const { offsets } = await producer.send({ messages })
+      await producer.close()
+      return Number(offsets?.[0].offset)
     },
     async offsetAt({ topic, partition, timestamp }) {
       const partitions = [{ partitionIndex: partition, timestamp: BigInt(timestamp) }]
@@ -68,15 +93,7 @@ export function openPlatformatic(address: string, atEnd: AtEnd): Client {
       const member: Member = { consumer, records: [] }
       members.set(name, member)
       atEnd(() => consumer.close(true))
-      const stream = await consumer.consume({ topics: [topic], mode: 'committed', fallbackMode: 'earliest' })
-      stream.on('error', (error) => {
-        if (!member.hasLeft) member.error = error
-      })
-      stream.on('data', ({ partition, offset, key, value, timestamp, headers }) => {
-        if (member.hasLeft) return
-        const trace = String(headers.get('trace'))
-        member.records.push({ partition, offset: Number(offset), key, value, timestamp: Number(timestamp), trace })
-      })
+      await consume(member, topic)
     },
     async progress({ member }) {
       const { consumer, records, error } = members.get(member)!
