@@ -7,6 +7,7 @@ export {
   type Durability,
   type GapReason,
   isWalrusError,
+  type MemberIdentity,
   type RecoveryMode,
   type Retention,
   type TopicConfig,
@@ -41,7 +42,6 @@ export type {
   Deliver,
   DeliveryContext,
   EachOptions,
-  RedriveOptions,
   RetryPause,
   StopOptions,
 } from './log/groups/each-options.js'
@@ -54,7 +54,16 @@ export type {
   PartitionReset,
   ResetGroupOptions,
 } from './log/groups/group-admin-options.js'
-export type { RedriveReport } from './log/groups/redrive.js'
+export type {
+  DeadLetterError,
+  DeadLetterFilter,
+  DeadLetterList,
+  DeadLetterOptions,
+  DiscardReport,
+  PendingLetter,
+  RedriveOptions,
+  RedriveReport,
+} from './log/groups/letter-options.js'
 export type { PublishedStats, PublishedWriter } from './log/host/published-stats.js'
 export type { WalrusStats } from './log/host/stats.js'
 export type { WalrusHandle } from './log/host/walrus-handle.js'
@@ -65,6 +74,12 @@ export type { Positioned } from './log/read/positions.js'
 export type { ScanOptions } from './log/read/scan.js'
 export type { ScanInfo, ScanMap } from './log/read/scan-task.js'
 export type { Scheduled, ScheduleOptions } from './log/schedule/schedule-options.js'
+export type {
+  ClusterNodeState,
+  ClusterPartitionState,
+  ClusterState,
+  ClusterTopicState,
+} from './log/shared/cluster-state.js'
 export type {
   Attendance,
   Destination,
@@ -83,6 +98,7 @@ export type {
   ConsumeFrom,
   ConsumeLimits,
   ConsumerOptions,
+  ConsumeTo,
   ConsumeWait,
   OpenOptions,
   ProducerOptions,

@@ -60,7 +60,9 @@ export {
   decodeCursor,
   encodeCursor,
   groupKeyText,
+  isPaused,
   placeCursor,
+  REDRIVE_GROUP,
 } from './cursor/cursor.js'
 export {
   COMMIT_BYTES_MAX,
@@ -72,7 +74,13 @@ export {
   readCursorLog,
   trimCursorLog,
 } from './cursor/cursor-store.js'
-export { type GroupChange, mayBeOfEntities, requireNotOfEntities, unknownGroup } from './cursor/group-change.js'
+export {
+  type GroupChange,
+  mayBeOfEntities,
+  requireNotOfEntities,
+  requirePausable,
+  unknownGroup,
+} from './cursor/group-change.js'
 export {
   type Assignment,
   addDeliveries,
@@ -81,6 +89,8 @@ export {
   type GroupCursors,
   groupsOf,
   type MarkCounts,
+  MEMBER_NAME_MAX,
+  type MemberIdentity,
 } from './cursor/group-cursors.js'
 export {
   CURSOR_METADATA_MAX,
@@ -96,7 +106,17 @@ export {
   type PartitionKey,
 } from './cursor/kafka-group-calls.js'
 export { KafkaGroups } from './cursor/kafka-groups.js'
-export { type Cursor, type CursorMarks, cursorEnd, cursorWithin, OPEN_RECORDS_MAX } from './cursor/marks.js'
+export {
+  type Cursor,
+  type CursorMarks,
+  cursorEnd,
+  cursorOfSpans,
+  cursorWithin,
+  OPEN_RECORDS_MAX,
+  OPEN_SPANS_MAX,
+  openCount,
+  unhandledSpans,
+} from './cursor/marks.js'
 export type { Delivery, OpenRecords } from './cursor/open-records.js'
 export { type Checkpoint, type Commit, ConsumerProgress } from './cursor/progress.js'
 export { type DeliveryCounts, type DeliveryOrder, OPEN_BYTES_MAX, RetryScheduler } from './cursor/retry-scheduler.js'

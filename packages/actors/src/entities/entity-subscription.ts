@@ -38,6 +38,7 @@ import type { SendOptions } from './route.js'
 
 /** What a subscription needs of the entities. */
 export interface Fed {
+  readonly topic: string
   readonly routes: { readonly kernel: Kernel }
   get(key: string): { send(method: string, args: unknown[], mark: Mark, options: SendOptions, asker: Asker): void }
 }
@@ -48,6 +49,7 @@ const OPTIONS = [
   'inFlight',
   'commitEvery',
   'from',
+  'name',
   'signal',
   'retryMs',
   'deadLetters',
@@ -83,7 +85,14 @@ export class EntitySubscription<Value> implements Subscription<Value> {
   constructor(topic: Topic<Value>, entities: Fed, options: EntitySubscribeOptions) {
     checkNames('subscribe', options, OPTIONS)
     const { retryMs, deadLetters, timeoutMs, ratePerSecond, inFlight: parallel = IN_FLIGHT, ...others } = options
-    const { group, method, from, commitEvery, signal } = checkSubscribeOptions({ ...others, inFlight: parallel })
+    const {
+      group,
+      method,
+      from,
+      name = `entities ${entities.topic}`,
+      commitEvery,
+      signal,
+    } = checkSubscribeOptions({ ...others, inFlight: parallel })
     const limits = { parallel, deadLetters, timeoutMs, ratePerSecond }
     const { pauseMs, pauseMsMax } = checkEach(
       this.#deliver,
@@ -97,7 +106,12 @@ export class EntitySubscription<Value> implements Subscription<Value> {
     this.#hasTimeout = timeoutMs !== undefined
     this.#areValuesViews = topic.config.codec === 'bytes'
     this.#retries = new CutOffRetries(entities.routes.kernel)
-    this.#consumer = topic.consumer(group, { checkpoint: { every: commitEvery }, from, signal: this.#stopping.signal })
+    this.#consumer = topic.consumer(group, {
+      checkpoint: { every: commitEvery },
+      from,
+      name,
+      signal: this.#stopping.signal,
+    })
     // In a cluster the entity's shard counts the crashes.
     if (topic.parts.client.isForwarded) markAsRelay(this.#deliver)
     const letGo = signal && whenAborted(signal, () => void this.stop())

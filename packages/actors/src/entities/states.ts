@@ -1,6 +1,6 @@
 import { requireKnownVersion } from '../journal/versions.js'
-import { REDRIVEN_HEADER } from '../log/groups/dead-letters.js'
 import type { KeyVisitor } from '../log/read/batch.js'
+import { REDRIVEN_HEADER } from '../log/read/batch.js'
 import type { LogPartition, StoredRecord } from './entity-log.js'
 import type { EntityState, StateHeaders } from './entity-state.js'
 import { type EntityType, encodeValue, keyText } from './entity-type.js'

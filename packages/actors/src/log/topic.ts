@@ -7,8 +7,7 @@ import type { LogClient } from './client/log-client.js'
 import { unlessGivenUp } from './client/outages.js'
 import type { TopicPlace } from './client/place.js'
 import { Consumer } from './groups/consumer.js'
-import { checkRedriveOptions, type RedriveOptions } from './groups/each-options.js'
-import { deleteGroup, describeGroup, listGroups, resetGroup } from './groups/group-admin.js'
+import { deleteGroup, describeGroup, listGroups, resetGroup, setGroupPaused } from './groups/group-admin.js'
 import type {
   DeleteGroupOptions,
   GroupDescription,
@@ -16,7 +15,17 @@ import type {
   ResetGroupOptions,
 } from './groups/group-admin-options.js'
 import type { GroupClient } from './groups/group-client.js'
-import { type RedriveReport, redrive } from './groups/redrive.js'
+import {
+  checkDeadLetterOptions,
+  checkRedriveOptions,
+  type DeadLetterList,
+  type DeadLetterOptions,
+  type DiscardReport,
+  type RedriveOptions,
+  type RedriveReport,
+} from './groups/letter-options.js'
+import { listLetters } from './groups/pending-letters.js'
+import { LetterRun } from './groups/redrive.js'
 import type { Batch } from './read/batch.js'
 import type { Gap } from './read/gap.js'
 import { type Positioned, readFromPositions } from './read/positions.js'
@@ -193,8 +202,8 @@ export class Topic<Value = unknown> {
 
   /**
    * Moves a group's cursors, all at once, and forgets the retries of `each` in those partitions. Resolves to the old and
-   * new cursors when that is durable. Rejects with `GROUP_ACTIVE` while the group has members, and with `UNKNOWN_GROUP`
-   * or `OFFSET_OUT_OF_RANGE`.
+   * new cursors when that is durable. Rejects with `GROUP_ACTIVE` while the group has members and is not paused, and with
+   * `UNKNOWN_GROUP` or `OFFSET_OUT_OF_RANGE`.
    */
   resetGroup(group: string, options: ResetGroupOptions): Promise<GroupReset> {
     return resetGroup(this.parts, group, options)
@@ -209,13 +218,44 @@ export class Topic<Value = unknown> {
   }
 
   /**
-   * Returns the dead letters in this topic to their original partitions, each for the group in which it failed. The
-   * next call continues after them. Rejects with `GROUP_ACTIVE` at a letter whose group Kafka's clients have taken over.
+   * Stops a group's deliveries until `resumeGroup`, also across restarts. Its consumers stay members, finish their records in flight, and
+   * release their partitions. Resolves when the pause is durable and they have done so, or after 5 s: a member that then still lists
+   * partitions is still at work. Rejects with `UNKNOWN_GROUP`, and for a group of Kafka's clients.
+   */
+  pauseGroup(group: string, options?: CallOptions): Promise<GroupDescription> {
+    return setGroupPaused(this.parts, group, true, options)
+  }
+
+  /** Ends a group's pause, durably. Does nothing if it is not paused. Rejects with `UNKNOWN_GROUP`. */
+  resumeGroup(group: string, options?: CallOptions): Promise<GroupDescription> {
+    return setGroupPaused(this.parts, group, false, options)
+  }
+
+  /** Counts and lists the dead letters in this topic that were neither redriven nor discarded, and groups them by error. */
+  async deadLetters(options: DeadLetterOptions = {}): Promise<DeadLetterList<Value>> {
+    return listLetters(this.parts, checkDeadLetterOptions(options)) as Promise<DeadLetterList<Value>>
+  }
+
+  /**
+   * Returns the pending dead letters in this topic, or those that the options choose, to their original partitions, each for the group in
+   * which it failed. The others stay pending. Rejects with `GROUP_ACTIVE` at a letter whose group Kafka's clients have taken over.
    */
   async redrive(options: RedriveOptions = {}): Promise<RedriveReport> {
     this.#client.requireWritable('putting dead letters back')
+    const { done, skipped } = await this.#runLetters('redrive', options)
+    return { redriven: done, skipped }
+  }
+
+  /** Marks the pending dead letters, or those that the options choose, so that no redrive takes them. Their records stay in the topic. */
+  async discard(options: RedriveOptions = {}): Promise<DiscardReport> {
+    this.#client.requireWritable('discarding dead letters')
+    const { done, skipped } = await this.#runLetters('discard', options)
+    return { discarded: done, skipped }
+  }
+
+  #runLetters(how: 'redrive' | 'discard', options: RedriveOptions): Promise<LetterRun> {
     const checked = checkRedriveOptions(options)
-    return unlessGivenUp(this.#client, checked.signal, redrive(this.#client, this.#place, this, checked))
+    return unlessGivenUp(this.#client, checked.signal, new LetterRun(this.parts, how, checked).run())
   }
 
   /**

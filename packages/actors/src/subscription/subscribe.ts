@@ -32,7 +32,7 @@ export async function subscribe<Value, P extends object>(
   const { group, from, commitEvery } = filled
   return new ActorSubscription<Value>({
     topic: opened.name,
-    consumer: opened.consumer(group, { checkpoint: { every: commitEvery }, from }),
+    consumer: opened.consumer(group, { checkpoint: { every: commitEvery }, from, name: filled.name }),
     ref,
     watch: (signal) => walrus.watch(ref, { signal }),
     options: filled,

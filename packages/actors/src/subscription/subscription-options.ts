@@ -1,5 +1,5 @@
 import type { ConsumeFrom } from '../log/shared/options.js'
-import { abortSignal, position } from '../log/shared/options.js'
+import { abortSignal, memberName, position } from '../log/shared/options.js'
 import { check } from '../runtime/check-options.js'
 import * as z from '../runtime/schema.js'
 
@@ -20,6 +20,8 @@ export type SubscribeOptions = {
   commitEvery?: number | undefined
   /** Where the group starts in a partition for which it has no cursor. Default: `'start'`. */
   from?: ConsumeFrom | undefined
+  /** Shown among the group's members, beside the host and the process. */
+  name?: string | undefined
   /** Stops the subscription, like `stop`. */
   signal?: AbortSignal | undefined
 }
@@ -32,6 +34,7 @@ const subscribeOptions = z.later(() =>
     inFlight: z._default(z.whole(1), 4),
     commitEvery: z._default(z.whole(1), 1_000),
     from: z._default(position(), 'start'),
+    name: z.optional(memberName()),
     signal: z.optional(abortSignal()),
   }),
 )

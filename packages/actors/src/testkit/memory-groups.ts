@@ -96,7 +96,7 @@ export class MemoryGroups {
 
   async #join(state: DistantMember): Promise<Member> {
     const of = this.#groupOf(state)
-    await of.group.join(state.id, { from: state.from, ends: state.ends ?? undefined })
+    await of.group.join(state.id, { from: state.from, ends: state.ends ?? undefined, identity: state.identity })
     const member = { of, state, wake: () => {} }
     this.#members.set(state.id, member)
     return member

@@ -17,12 +17,14 @@ export type AttachLog = (handle: WalrusHandle) => Promise<Walrus>
  */
 export class LazyWalrus implements Face {
   readonly directory: string
+  readonly isReadOnly: boolean
   readonly #handle: WalrusHandle
   readonly #attach: AttachLog
   #attaching: Promise<Walrus> | undefined
 
   constructor(handle: WalrusHandle, attach: AttachLog) {
     this.directory = handle.directory
+    this.isReadOnly = handle.isReadOnly === true
     this.#handle = handle
     this.#attach = attach
   }
@@ -34,6 +36,7 @@ export class LazyWalrus implements Face {
   backup: Face['backup'] = async (...args) => (await this.#attached()).backup(...args)
   scan: Face['scan'] = async (...args) => (await this.#attached()).scan(...args)
   publishedStats: Face['publishedStats'] = async () => (await this.#attached()).publishedStats()
+  clusterState: Face['clusterState'] = async (options) => (await this.#attached()).clusterState(options)
   actors: Face['actors'] = async () => (await this.#attached()).actors()
   spawn: Face['spawn'] = async (what: never, ...options: never) =>
     (await this.#attached()).spawn(what, ...(options as []))

@@ -25,6 +25,7 @@ import { takeHandle, type WalrusHandle } from '../log/host/walrus-handle.js'
 import type { BackupOptions } from '../log/maintenance/backup.js'
 import type { ScanOptions } from '../log/read/scan.js'
 import type { ScanPools } from '../log/read/scan-pool.js'
+import type { ClusterState } from '../log/shared/cluster-state.js'
 import { deletedTopicError, unknownTopicError } from '../log/shared/errors.js'
 import { loadFileSystem } from '../log/shared/file-system.js'
 import { signalOf } from '../log/shared/giving-up.js'
@@ -90,6 +91,7 @@ interface HostedParts {
 /** What `Walrus.open` and `Walrus.attach` give. */
 export class OpenWalrus extends Walrus {
   readonly directory: string
+  readonly isReadOnly: boolean
   readonly #client: LogClient
   readonly #host: LogHost | undefined
   readonly #store: OpenStore | undefined
@@ -119,6 +121,7 @@ export class OpenWalrus extends Walrus {
   }) {
     super()
     this.directory = parts.directory
+    this.isReadOnly = parts.client.isReadOnly
     this.#client = parts.client
     this.#host = parts.host
     this.#store = parts.store
@@ -242,11 +245,14 @@ export class OpenWalrus extends Walrus {
     const { control } = this.#client
     const name = topic instanceof Topic ? topic.name : topic
     const signal = signalOf(options)
-    const known = (await unlessAborted(signal, control.topics(name))).find((config) => config.name === name)
-    if (known === undefined) throw unknownTopicError(name)
-    // A topic that was made again under the name is not meant.
-    if (topic instanceof Topic && known.createdMs !== topic.config.createdMs) throw deletedTopicError(name)
+    // Listing the topics reads the settings of all, which is only needed to tell a wrong name.
+    if (!(topic instanceof Topic)) {
+      const configs = await unlessAborted(signal, control.topics(name))
+      if (!configs.some((config) => config.name === name)) throw unknownTopicError(name)
+    }
     const place = await unlessAborted(signal, control.openTopic(name, {}, false))
+    // A topic that was made again under the name is not meant.
+    if (topic instanceof Topic && place.config.createdMs !== topic.config.createdMs) throw deletedTopicError(name)
     return scanTopic(this.#client, place, { fileSystem: this.#fileSystem, pools }, module, options)
   }
 
@@ -264,11 +270,18 @@ export class OpenWalrus extends Walrus {
     return readPublishedStats(this.directory)
   }
 
+  async clusterState(options?: CallOptions): Promise<ClusterState | undefined> {
+    this.#client.requireTaking()
+    const signal = signalOf(options)
+    return this.#client.isForwarded ? unlessAborted(signal, this.#client.control.clusterState!()) : undefined
+  }
+
   handle(): WalrusHandle {
     this.#client.requireTaking()
     return {
       kind: 'walrus-handle',
       directory: this.directory,
+      isReadOnly: this.isReadOnly,
       fileSystem: this.#fileSystem,
       buffers: this.#client.memory.buffers,
       host: this.#groups.place,

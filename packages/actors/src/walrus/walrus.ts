@@ -8,6 +8,7 @@ import type { WalrusStats } from '../log/host/stats.js'
 import type { WalrusHandle } from '../log/host/walrus-handle.js'
 import type { BackupOptions } from '../log/maintenance/backup.js'
 import type { ScanOptions } from '../log/read/scan.js'
+import type { ClusterState } from '../log/shared/cluster-state.js'
 import type { CallOptions, OpenOptions, TopicOptions } from '../log/shared/options.js'
 import { EarlyThreads } from '../log/shared/thread-entries.js'
 import type { Topic } from '../log/topic.js'
@@ -50,6 +51,9 @@ interface HandlerOf<P> {
 export abstract class Walrus {
   /** The namespace's directory, which contains the files of this log. */
   abstract readonly directory: string
+
+  /** Whether it was opened with `readOnly`. */
+  abstract readonly isReadOnly: boolean
 
   /**
    * Opens the log in `directory`, creating it if necessary, and holds its lock until `close`. The directory defaults to
@@ -132,6 +136,9 @@ export abstract class Walrus {
    * process is writing.
    */
   abstract publishedStats(): Promise<PublishedStats | undefined>
+
+  /** The nodes, leaders and replicas of the cluster. Needs the right `monitor`. Resolves to undefined if this log is not a cluster's. */
+  abstract clusterState(options?: CallOptions): Promise<ClusterState | undefined>
 
   /** A handle that another thread of this process passes to `Walrus.attach`. Valid until the log is closed. */
   abstract handle(): WalrusHandle

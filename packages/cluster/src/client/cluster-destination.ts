@@ -1,5 +1,6 @@
 import type {
   Attendance,
+  ClusterState,
   Destination,
   DistantMember,
   DistantPartition,
@@ -340,7 +341,9 @@ export class ClusterDestination implements Destination {
   }
 
   async changeGroup(change: GroupChange): Promise<void> {
-    const what = `the ${change.cursors[0].offset === null ? 'deletion' : 'reset'} of group ${change.group}`
+    const kind =
+      change.pause !== undefined ? 'pause or resumption' : change.cursors[0].offset === null ? 'deletion' : 'reset'
+    const what = `the ${kind} of group ${change.group}`
     let isInDoubt = false
     const attempt: Call<void> = async (keeper) => {
       try {
@@ -348,6 +351,10 @@ export class ClusterDestination implements Destination {
       } catch (cause) {
         const code = systemErrorCode(cause)
         if (isInDoubt && (code === 'GROUP_ACTIVE' || code === 'UNKNOWN_MESSAGE')) throw refusedInDoubt(what, cause)
+        if (change.pause !== undefined && code === 'INVALID_ARGUMENT' && /\(0\.cursors:/.test((cause as Error).message))
+          throw new WalrusError('UNKNOWN_MESSAGE', 'the group coordinator is too old for this; upgrade all nodes', {
+            cause,
+          })
         isInDoubt ||= code !== 'NOT_CONNECTED'
         throw cause
       }
@@ -378,6 +385,10 @@ export class ClusterDestination implements Destination {
 
   histories({ name, createdMs }: Pick<TopicConfig, 'name' | 'createdMs'>): Promise<History[]> {
     return this.#any({ what: `reading the history of topic ${name}` }, (node) => node.histories(name, createdMs))
+  }
+
+  clusterState(): Promise<ClusterState> {
+    return this.#any({ what: "reading the cluster's status" }, (node) => node.status())
   }
 
   shortenCursors(): Promise<number> {

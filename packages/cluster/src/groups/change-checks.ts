@@ -1,10 +1,11 @@
-// What a node checks of a group's reset or deletion before its coordinator gets it, because clients in other languages lack the library's
+// What a node checks of a group's reset, deletion or pause before its coordinator gets it, because clients in other languages lack the library's
 // checks.
 
 import {
   checkName,
   type GroupChange,
   requireNotOfEntities,
+  requirePausable,
   shown,
   type TopicOwner,
   WalrusError,
@@ -37,16 +38,18 @@ export function checkGroupChange(catalog: Catalog, change: GroupChange, owner: T
     throw new WalrusError('INVALID_ARGUMENT', message, { field: 'partition' })
   }
   requireNotOfEntities(change, owner)
-  if (change.cursors.some(({ offset }) => offset === null)) requireTombstones(catalog)
+  if (change.cursors.some(({ offset }) => offset === null)) requireAllNodes(catalog, 'canDeleteGroups', 'deleted')
+  if (change.pause !== undefined) requireAllNodes(catalog, 'canPauseGroups', 'paused or resumed')
+  if (change.pause?.isPaused) requirePausable(change)
   return topic.partitions
 }
 
-/** A coordinator of an earlier version would skip the deletion's records, and continue the group at its old cursors. */
-function requireTombstones({ nodes }: Catalog): void {
-  const earlier = [...nodes].filter(([, entry]) => !entry.canDeleteGroups).map(([id]) => `node ${id}`)
+/** A coordinator of an earlier version would skip the change's records, and continue the group as before. */
+function requireAllNodes({ nodes }: Catalog, ability: 'canDeleteGroups' | 'canPauseGroups', done: string): void {
+  const earlier = [...nodes].filter(([, entry]) => !entry[ability]).map(([id]) => `node ${id}`)
   if (earlier.length === 0) return
   throw new WalrusError(
     'UNKNOWN_MESSAGE',
-    `a group can be deleted only when all nodes run a version that knows how; upgrade or remove ${earlier.join(', ')}`,
+    `a group can be ${done} only when all nodes run a version that knows how; upgrade or remove ${earlier.join(', ')}`,
   )
 }

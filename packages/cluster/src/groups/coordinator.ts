@@ -12,7 +12,9 @@ import {
   type GroupStart,
   groupKeyText,
   groupsOf,
+  isPaused,
   type KafkaGroups,
+  type MemberIdentity,
   type Share,
   WalrusError,
 } from '@walrus-log/core'
@@ -182,6 +184,7 @@ export class GroupCoordinator {
     // Such a group cannot be told from a new one, and would skip records at the end.
     const mustReplay = from === 'end' && this.#options.mayHaveLostCursors?.(state.createdMs)
     const start: GroupStart = mustReplay ? { from: 'start' } : { from, ends: ends ?? undefined }
+    if (state.identity !== undefined) start.identity = identityOf(state.identity)
     if (shares !== null) await this.#options.cursors.catchUp()
     if (this.#members.get(id) !== member) return
     const group = this.#groups.get(groupKeyText(state)) ?? this.#makeGroup(state, partitions, this.#options)
@@ -279,7 +282,9 @@ export class GroupCoordinator {
 
   async #change(change: GroupChange, partitions: number): Promise<boolean> {
     const known = this.#groups.get(groupKeyText(change))
-    if (!this.#knowsAllMembers && !known?.group.members.size) return false
+    // A group that has members and is not paused refuses at once.
+    const mayApply = !known?.group.members.size || isPaused(this.#options.cursors.table, change)
+    if (!this.#knowsAllMembers && mayApply && change.pause === undefined) return false
     await (known ?? this.#makeGroup(change, partitions, this.#options)).group.change(change)
     return true
   }
@@ -293,6 +298,11 @@ export class GroupCoordinator {
     }
     for (const { group } of this.#groups.values()) group.end(error)
   }
+}
+
+/** Without whatever else a client has sent. */
+function identityOf({ host, pid, name }: MemberIdentity): MemberIdentity {
+  return { ...(host !== undefined && { host }), ...(pid !== undefined && { pid }), ...(name !== undefined && { name }) }
 }
 
 /** A token acts only for the members that a token of its name has attended for. */

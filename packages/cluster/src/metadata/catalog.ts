@@ -31,6 +31,8 @@ export interface NodeEntry {
   canBalance?: boolean
   /** Its group coordinator knows the tombstones of deleted groups. An earlier version leaves this out. */
   canDeleteGroups?: boolean
+  /** Its group coordinator knows pauses, and cursors that leave any number of dead letters open. */
+  canPauseGroups?: boolean
   /** Its version follows a topic that gets more partitions. */
   canAddPartitions?: boolean
   /** It runs the scheduler when it leads the topic of scheduled records. An earlier version leaves this out. */

@@ -6,6 +6,7 @@ import {
   type GroupCursors,
   type History,
   isUint8Array,
+  MEMBER_NAME_MAX,
   PARTITIONS_MAX,
   type PartitionSize,
   type TopicConfig,
@@ -141,7 +142,7 @@ export interface NodeCalls {
   attend(member: DistantMember): Attendance | null
   leave(member: number): null
   groups(topic: string | null): GroupCursors[]
-  /** Resets or deletes cursors; safe to repeat. false: nothing was done, because a new coordinator still waits for earlier members. */
+  /** Resets or deletes cursors, or pauses or resumes; safe to repeat. false: nothing was done, because a new coordinator still waits for earlier members. */
   changeGroup(change: GroupChange): boolean
 
   // Of a client to any node, which asks the leader of `SCHEDULE_TOPIC` with the calls that end in `Here`. All are safe to repeat.
@@ -329,17 +330,23 @@ const hello = z.object({
   at: z.object(address).optional(),
 })
 
-const groupChange = z.object({
-  group: z.string(),
-  topic: z.string(),
-  createdMs: count,
-  cursors: z
-    .array(z.object({ partition: count, generation: count.nullable(), offset: count.nullable() }))
-    .min(1)
-    .max(PARTITIONS_MAX),
-  isWhole: z.boolean(),
-})
+const groupChange = z
+  .object({
+    group: z.string(),
+    topic: z.string(),
+    createdMs: count,
+    cursors: z
+      .array(z.object({ partition: count, generation: count.nullable(), offset: count.nullable() }))
+      .max(PARTITIONS_MAX),
+    isWhole: z.boolean(),
+    pause: z.object({ isPaused: z.boolean(), generation: count }).optional(),
+  })
+  .refine(
+    ({ cursors, pause }) => (cursors.length === 0) === (pause !== undefined),
+    'either cursors or a pause are expected',
+  )
 
+const memberName = z.string().max(MEMBER_NAME_MAX).optional()
 const holding = z.object({ partition: count, generation: count })
 const member = z.object({
   id: count,
@@ -355,6 +362,7 @@ const member = z.object({
   released: z.array(holding).max(PARTITIONS_MAX),
   isAssigned: z.boolean().optional(),
   partitions: count.max(PARTITIONS_MAX).optional(),
+  identity: z.object({ host: memberName, pid: count.optional(), name: memberName }).optional(),
 })
 
 const patterns = z.array(z.string())

@@ -205,6 +205,7 @@ export async function register(
   entry.canDeleteGroups = true
   entry.canServeKafka = true
   entry.canRaiseEpochs = true
+  entry.canPauseGroups = true
   if (kafka !== undefined) entry.kafka = options.kafkaAdvertise ?? { host: clientHost, port: kafka.address.port }
   await security.refresh()
   if (standing.storeError !== undefined) throw standing.storeError

@@ -2,9 +2,9 @@ import { WalrusError } from '../errors.js'
 import { inOrder } from '../in-order.js'
 import { offsetInAll, requireOffset } from '../log/offset-in-all.js'
 import { isDate } from '../realms.js'
-import { type CursorEntry, type CursorKey, type CursorMove, type CursorTable, placeCursor } from './cursor.js'
-import { changedCursors, type GroupChange, groupHasMembers } from './group-change.js'
-import type { Assignment } from './group-cursors.js'
+import { type CursorEntry, type CursorKey, type CursorMove, type CursorTable, isPaused, placeCursor } from './cursor.js'
+import { changedCursors, changedPause, type GroupChange, groupHasMembers, groupIsFinishing } from './group-change.js'
+import type { Assignment, MemberIdentity } from './group-cursors.js'
 import { type CursorMarks, cursorEnd, cursorWithin } from './marks.js'
 import { type Grant, GroupAssignment } from './rebalance.js'
 
@@ -13,6 +13,7 @@ export interface GroupStart {
   from: 'start' | 'end' | number | Date
   /** With 'end': where that was in each partition as the consumer was made. */
   ends?: readonly number[] | undefined
+  identity?: MemberIdentity | undefined
 }
 
 /** One partition that a member has. */
@@ -84,7 +85,7 @@ export class ConsumerGroup<Member extends GroupStart> {
   readonly #inOrder = inOrder()
   /** Those of them that have not ended. */
   #pending = 0
-  /** A change has found the group without members, and the table does not show it yet. */
+  /** A change has found the partitions without owners, and the table does not show it yet. */
   #isChanging = false
   /** The last advance failed with it: members that ask are told, and it is tried again. */
   #failure: unknown
@@ -145,20 +146,23 @@ export class ConsumerGroup<Member extends GroupStart> {
   }
 
   /**
-   * Resets or deletes cursors, and resolves when that is durable. Rejects with `GROUP_ACTIVE` if the group has members; one that joins
-   * meanwhile begins at the new cursors. Not to be called before `claimed` has resolved.
+   * Resets or deletes cursors, and resolves when that is durable. Rejects with `GROUP_ACTIVE` if the group has members, unless it is paused
+   * and they have released their partitions; one that joins meanwhile begins at the new cursors. Not to be called before `claimed` has
+   * resolved. A pause and its end are possible at any time.
    */
   async change(change: GroupChange): Promise<void> {
     const { log } = this.#options
-    this.#requireNoMembers()
+    if (change.pause !== undefined) return this.#run(() => this.#setPaused(change))
+    if (this.#end !== undefined || !this.#isPaused) this.#requireChangeable(change)
     await this.#run(async () => {
       await this.#requireOffsets(change)
       await log.catchUp()
-      this.#requireNoMembers()
+      this.#requireChangeable(change)
       const cursors = changedCursors(log.table, change)
       this.#isChanging = true
       // The next member finds the new generations in the table.
-      this.#assignment = undefined
+      if (this.members.size === 0) this.#assignment = undefined
+      else for (const { partition, generation } of cursors) this.#assignment!.skipGeneration(partition, generation)
       try {
         await log.write(cursors, true)
         await log.catchUp()
@@ -168,9 +172,29 @@ export class ConsumerGroup<Member extends GroupStart> {
     })
   }
 
-  #requireNoMembers(): void {
+  async #setPaused(change: GroupChange): Promise<void> {
+    const { log } = this.#options
+    await log.catchUp()
     if (this.#end !== undefined) throw this.#end
-    if (this.members.size > 0) throw groupHasMembers(this.#options.key, this.members.size)
+    const entries = changedPause(log.table, change)
+    try {
+      if (entries.length > 0) await log.write(entries, true)
+      await log.catchUp()
+    } finally {
+      this.#advanceLater()
+    }
+  }
+
+  get #isPaused(): boolean {
+    return isPaused(this.#options.log.table, this.#options.key)
+  }
+
+  #requireChangeable({ cursors }: GroupChange): void {
+    if (this.#end !== undefined) throw this.#end
+    if (this.members.size === 0) return
+    const isReset = cursors.every(({ offset }) => offset !== null)
+    if (!isReset || !this.#isPaused) throw groupHasMembers(this.#options.key, this.members.size, isReset)
+    if (!this.#assignment!.isVacant) throw groupIsFinishing(this.#options.key)
   }
 
   /** An offset that was trimmed since the caller's plan is accepted, and the next grant reports it. */
@@ -186,7 +210,7 @@ export class ConsumerGroup<Member extends GroupStart> {
   /** Which partitions each member has now. */
   get assignments(): Assignment[] {
     const partitionsOf = (id: number): number[] => this.#assignment!.held(id).map(({ partition }) => partition)
-    return [...this.members.keys()].map((id) => ({ id, partitions: partitionsOf(id) }))
+    return [...this.members].map(([id, { identity }]) => ({ id, partitions: partitionsOf(id), ...identity }))
   }
 
   /** The member's partitions. If the last grants failed, it tries them again first, and rejects if they fail again. */
@@ -243,7 +267,9 @@ export class ConsumerGroup<Member extends GroupStart> {
   async #advance(): Promise<void> {
     const assignment = this.#assignment
     if (assignment === undefined) return
-    if (assignment.hasVacated && this.#options.claimed !== undefined) await this.#options.claimed
+    assignment.isPaused = this.#isPaused
+    if (!assignment.isPaused && assignment.hasVacated && this.#options.claimed !== undefined)
+      await this.#options.claimed
     while (this.#end === undefined) {
       const { grants, revocations } = assignment.next()
       for (const { member } of revocations) this.#notify(member)

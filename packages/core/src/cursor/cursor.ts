@@ -30,7 +30,10 @@ export interface CursorEntry extends CursorKey, Cursor {
   data?: Uint8Array
 }
 
-const DATA_KINDS = { record: 0, claim: 1, usage: 2 }
+/** Its cursors in a topic of dead letters say which of them were redriven or discarded. */
+export const REDRIVE_GROUP = 'walrus-redrive'
+
+const DATA_KINDS = { record: 0, claim: 1, usage: 2, pause: 3 }
 
 /** What is stored of a Kafka group as a whole has a cursor's key without a topic. So it is replaced, copied and deleted as a cursor is. */
 export const groupDataKey = (group: string, kind: keyof typeof DATA_KINDS): CursorKey => ({
@@ -47,6 +50,23 @@ export function groupDataEntry(
   data: Uint8Array | null,
 ): Omit<CursorEntry, 'version'> {
   return { ...groupDataKey(group, kind), offset: 0, generation: 0, ...(data === null ? { isDeleted: true } : { data }) }
+}
+
+/** A pause belongs to a group in one topic, so both are in place of the group's id. Its entry has data while the group is paused. */
+export const pauseKey = (key: Omit<CursorKey, 'partition'>): CursorKey => groupDataKey(groupKeyText(key), 'pause')
+
+export const isPaused = (table: CursorTable, key: Omit<CursorKey, 'partition'>): boolean =>
+  table.get(pauseKey(key)) !== undefined
+
+/** The inverse of `pauseKey`, with partition 0. */
+function pausedGroupOf({ group }: CursorKey): CursorKey {
+  const parts = group.split('/')
+  return {
+    group: parts.slice(0, -2).join('/'),
+    topic: parts.at(-2) ?? '',
+    createdMs: Number(parts.at(-1)),
+    partition: 0,
+  }
 }
 
 export const isGroupData = ({ topic, partition }: CursorKey, kind?: keyof typeof DATA_KINDS): boolean =>
@@ -159,7 +179,7 @@ export function decodeCursor(value: Uint8Array | null, recordOffset: number): Cu
     if (body.length > 1) entry.metadata = region.bytes.toString('utf8', FIXED_BYTES + 1, keyAt)
     return body[0] === 0 ? entry : { ...entry, offset: 0, negativeOffset: -entry.offset }
   }
-  entry.marks = decodeMarks(entry.offset, body)
+  entry.marks = decodeMarks(entry.offset, body, entry.group === REDRIVE_GROUP)
   if (entry.marks === undefined) throw notACursor(recordOffset)
   return entry
 }
@@ -238,12 +258,14 @@ export class CursorTable {
   }
 
   /**
-   * Forgets the cursors for which `isDead` holds, so that a copy of the table omits them. A group's data belongs to no topic, and stays.
+   * Forgets the cursors for which `isDead` holds, so that a copy of the table omits them. A group's data stays, except its pauses.
    * Also drops the tombstones that are at least `TOMBSTONE_RECORDS` versions older than the newest entry.
    */
   forget(isDead: (key: CursorKey) => boolean): void {
-    for (const [text, entry] of this.#entries)
-      if (entry.topic !== DROPPED.topic && !isGroupData(entry) && isDead(entry)) this.#delete(text, entry.group)
+    for (const [text, entry] of this.#entries) {
+      const key = isGroupData(entry, 'pause') ? pausedGroupOf(entry) : entry
+      if (key.topic !== DROPPED.topic && !isGroupData(key) && isDead(key)) this.#delete(text, entry.group)
+    }
     this.#dropOldTombstones()
   }
 

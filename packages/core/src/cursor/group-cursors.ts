@@ -1,4 +1,12 @@
-import { type CursorEntry, type CursorKey, type CursorTable, groupKeyText, isGroupData } from './cursor.js'
+import {
+  type CursorEntry,
+  type CursorKey,
+  type CursorTable,
+  groupKeyText,
+  isGroupData,
+  isPaused,
+  pauseKey,
+} from './cursor.js'
 import { type Cursor, cursorWithin, openCount } from './marks.js'
 
 /** Where a group stands in a topic. */
@@ -9,12 +17,29 @@ export interface GroupCursors extends Omit<CursorKey, 'partition'> {
   assignments?: Assignment[] | undefined
   /** Kafka's clients read the topic in this group, or were the last to. Older nodes leave it out. */
   isKafka?: boolean
+  /** Its members get no partitions. */
+  isPaused?: boolean
+  /** Rises with each pause and with its end. Left out while it is 0, and by older nodes. */
+  pauseGeneration?: number
   /** In the order of their partitions. */
   cursors: CursorEntry[]
 }
 
+/** Which consumer a member is. Older clients and Kafka's say nothing of it. */
+export interface MemberIdentity {
+  /** The name of the host that it runs on. */
+  host?: string | undefined
+  /** The id of its process there. */
+  pid?: number | undefined
+  /** The consumer's option `name`. */
+  name?: string | undefined
+}
+
+/** The longest `host` or `name`. */
+export const MEMBER_NAME_MAX = 255
+
 /** The partitions of one member. */
-export interface Assignment {
+export interface Assignment extends MemberIdentity {
   /** The member's number in its group. */
   id: number
   /** The partitions that it reads. */
@@ -67,6 +92,9 @@ export function groupsOf(
       const assignments = assignmentsOf(entry) ?? []
       groups.set(key, { group, topic: entry.topic, createdMs, members: assignments.length, assignments, cursors: [] })
       if (isKafka(entry)) groups.get(key)!.isKafka = true
+      if (isPaused(table, entry)) groups.get(key)!.isPaused = true
+      const pauseGeneration = table.generationOf(pauseKey(entry))
+      if (pauseGeneration > 0) groups.get(key)!.pauseGeneration = pauseGeneration
     }
     groups.get(key)!.cursors.push(entry)
   }

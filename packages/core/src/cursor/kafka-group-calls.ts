@@ -34,7 +34,7 @@ export type KafkaMember = readonly { topic: string; partitions: readonly number[
 /**
  * Why nothing was done.
  *
- *   active     members of the other kind are in the group
+ *   active     members of the other kind are in the group, or it is paused
  *   busy       not known yet: native members are joining or leaving, or may still come after a failover. Ask again
  *   reserved   entities or `GET` run on the group
  *   invalid    the group's id, or what was to be stored, is beyond its limit

@@ -7,7 +7,15 @@ import { WalrusError } from '../errors.js'
 import type { TopicOwner } from '../log/topic-store.js'
 import { shown } from '../shown.js'
 import type { Cursors } from './consumer-group.js'
-import { type CursorEntry, type CursorKey, groupDataEntry, groupDataKey, isGroupData } from './cursor.js'
+import {
+  type CursorEntry,
+  type CursorKey,
+  groupDataEntry,
+  groupDataKey,
+  isGroupData,
+  isPaused,
+  REDRIVE_GROUP,
+} from './cursor.js'
 import { isOfEntities, mayBeOfEntities } from './group-change.js'
 import type { Assignment } from './group-cursors.js'
 import {
@@ -28,9 +36,6 @@ import { type NewEntry, SharedWrites } from './shared-writes.js'
 
 /** A cluster's group for the text protocol's `GET`. One host reserves it too, because a cluster may adopt its log. */
 const GET_GROUP = '__get'
-
-/** Its cursors say which dead letters were redriven. */
-const REDRIVE_GROUP = 'walrus-redrive'
 
 type GroupName = Pick<CursorKey, 'group' | 'topic'>
 
@@ -183,8 +188,14 @@ export class KafkaGroups implements KafkaGroupCalls {
     if (this.#isClaimed(name)) return null
     const members = this.#options.nativeMembers(name)
     if (members === 'unknown') return 'busy'
-    if (members.length > 0) return 'active'
+    if (members.length > 0 || this.#isPaused(name)) return 'active'
     return [...this.#entering].some(({ group, topic }) => group === name.group && topic === name.topic) ? 'busy' : null
+  }
+
+  /** Kafka's fetches name no group, so they cannot be held back. */
+  #isPaused({ group, topic }: GroupName): boolean {
+    const { table } = this.#options.log
+    return table.entriesOf(group).some((entry) => entry.topic === topic && isPaused(table, entry))
   }
 
   /** Those of the topics in which entities or `GET` run on the group. */

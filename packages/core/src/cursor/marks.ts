@@ -67,6 +67,26 @@ export function openCount({ open }: CursorMarks): number {
   return count
 }
 
+/** Pairs `from, to`: all offsets that the cursor has not handled, in a partition that has the offsets [first, next). */
+export function unhandledSpans(cursor: Cursor, first: number, next: number): number[] {
+  const within = cursorWithin(cursor, first, next)
+  const [open, end] = [within.marks?.open ?? [], cursorEnd(within)]
+  return end < next ? [...open, end, next] : open
+}
+
+/** The inverse of `unhandledSpans`. */
+export function cursorOfSpans(spans: readonly number[], next: number): Cursor {
+  const open: number[] = []
+  for (let index = 0; index < spans.length; index += 2) {
+    if (spans[index] === open.at(-1)) open[open.length - 1] = spans[index + 1]
+    else if (spans[index] < spans[index + 1]) open.push(spans[index], spans[index + 1])
+  }
+  const end = open.at(-1) === next ? open.splice(-2)[0] : next
+  return open.length === 0
+    ? { offset: end }
+    : { offset: open[0], marks: { end, open, retries: [], failed: 0, dead: 0 } }
+}
+
 /** A number below 2^53 takes at most this many bytes, at seven bits each. */
 const NUMBER_BYTES_MAX = 8
 
@@ -133,8 +153,11 @@ export const OPEN_RECORDS_MAX = 10_000
 
 const MARKS_BYTES_MAX = 5 * (1 + OPEN_RECORDS_MAX) * NUMBER_BYTES_MAX
 
-/** Undefined where the bytes are no marks of a cursor at `offset`. */
-export function decodeMarks(offset: number, bytes: Uint8Array): CursorMarks | undefined {
+/** The spans of marks whose open records are not held in memory. This many fit into `MARKS_BYTES_MAX`. */
+export const OPEN_SPANS_MAX = 49_000
+
+/** Undefined where the bytes are no marks of a cursor at `offset`. `isUnbounded`: any number of records may be open. */
+export function decodeMarks(offset: number, bytes: Uint8Array, isUnbounded = false): CursorMarks | undefined {
   const numbers = bytes.length <= MARKS_BYTES_MAX ? decodeNumbers(bytes) : undefined
   if (numbers === undefined || numbers.length !== 5 + 2 * numbers[3] + 3 * numbers[4]) return undefined
   const [length, failed, dead, spans] = numbers
@@ -147,7 +170,7 @@ export function decodeMarks(offset: number, bytes: Uint8Array): CursorMarks | un
   const marks = { end: offset + length, ...listed, retries, failed, dead }
   const isSound =
     Number.isSafeInteger(marks.end) && (open[0] ?? marks.end) === offset && (open.at(-1) ?? 0) <= marks.end
-  return isSound && openCount(marks) <= OPEN_RECORDS_MAX && areRetriesOpen(marks) ? marks : undefined
+  return isSound && (isUnbounded || openCount(marks) <= OPEN_RECORDS_MAX) && areRetriesOpen(marks) ? marks : undefined
 }
 
 function areRetriesOpen({ open, retries }: CursorMarks): boolean {

@@ -19,6 +19,8 @@ import { assert } from '../errors.js'
  * by at most one, and members keep their partitions as far as that allows.
  */
 export class GroupAssignment {
+  /** Every member's quota is 0. */
+  isPaused = false
   readonly #partitions: Partition[]
   /** In the order in which they joined. */
   readonly #members = new Set<number>()
@@ -35,6 +37,17 @@ export class GroupAssignment {
   /** The topic has a further partition, with this last generation. */
   addPartition(generation: number): void {
     this.#partitions.push({ state: 'free', member: -1, generation })
+  }
+
+  /** Whether no member has a partition, or is about to get one. */
+  get isVacant(): boolean {
+    return this.#partitions.every(({ state }) => state === 'free')
+  }
+
+  /** A reset has used this generation of a free partition. */
+  skipGeneration(partition: number, generation: number): void {
+    const known = this.#partitions[partition]
+    if (known !== undefined) known.generation = Math.max(known.generation, generation)
   }
 
   join(member: number): void {
@@ -79,6 +92,7 @@ export class GroupAssignment {
 
   /** Whether a member's assignment is complete: no move in progress can bring it a partition. */
   hasShare(member: number): boolean {
+    if (this.isPaused) return true
     const owned = this.#partitions.filter(({ state }) => state === 'owned')
     const own = owned.filter((partition) => partition.member === member).length
     const share = this.#partitions.length / this.#members.size
@@ -152,6 +166,7 @@ export class GroupAssignment {
   #shares(): Map<number, number> {
     const counts = new Map<number, number>()
     for (const member of this.#members) counts.set(member, 0)
+    if (this.isPaused) return counts
     for (const { member, state } of this.#partitions) {
       const count = counts.get(member)
       if (count !== undefined && state !== 'revoked') counts.set(member, count + 1)

@@ -1,4 +1,4 @@
-import type { GroupChange, GroupCursors, Holding, KafkaGroupCalls, Share } from '@walrus-log/core'
+import type { GroupChange, GroupCursors, Holding, KafkaGroupCalls, MemberIdentity, Share } from '@walrus-log/core'
 import type { GroupDeliveries } from '../../runtime/system/snapshot.js'
 import type { CursorEvent } from '../shared/events.js'
 import type { ConsumeFrom } from '../shared/options.js'
@@ -26,6 +26,7 @@ export interface JoinRequest {
   from: ConsumeFrom
   /** With 'end': where that was in each partition as the consumer was made. Undefined in a log that is only read. */
   ends: number[] | undefined
+  identity?: MemberIdentity | undefined
 }
 
 /** A member's place in its group. */

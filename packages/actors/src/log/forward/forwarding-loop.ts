@@ -149,6 +149,7 @@ export class ForwardingLoop {
     scheduledCount: (topic, createdMs) => this.#options.destination.scheduledCount(topic, createdMs),
     histories: (topic) => this.#options.destination.histories(topic),
     changeGroup: (change) => this.#options.destination.changeGroup(change),
+    clusterState: () => this.#options.destination.clusterState?.(),
     backupTask: () => this.#options.destination.backupTask(),
     shortenCursors: () => this.#options.destination.shortenCursors(),
   }

@@ -11,6 +11,8 @@ export interface PartitionUser {
   onGap: (gap: Gap) => void
   /** The record before `next` was put back for another group. */
   onPassed: (next: number) => void
+  /** The partition seems to end at this offset. */
+  end?: number | undefined
 }
 
 /** A partition in a consumer's hands: the records from a place on, one after the other. */
@@ -28,6 +30,8 @@ export class AssignedPartition<Value> {
   #records: Iterator<LogRecord<Value>, undefined> | undefined
   #record: LogRecord<Value> | undefined
   #next: number
+  /** The reader has come to `PartitionUser.end`. */
+  #isAtEnd = false
 
   constructor(
     place: PartitionPlace,
@@ -46,7 +50,7 @@ export class AssignedPartition<Value> {
 
   /** Acknowledged records from `first` on that are not handed out; of a log that was thinned out, also those that are gone. */
   lagFrom(first: number): number {
-    return Math.max(this.#reader.highWatermark - Math.max(this.#next, first), 0)
+    return Math.max(this.highWatermark - Math.max(this.#next, first), 0)
   }
 
   /** One past the last record that was handed out or passed over. */
@@ -55,11 +59,12 @@ export class AssignedPartition<Value> {
   }
 
   get highWatermark(): number {
-    return this.#reader.highWatermark
+    const { end } = this.#user
+    return end === undefined ? this.#reader.highWatermark : Math.min(this.#reader.highWatermark, end)
   }
 
   get hasMore(): boolean {
-    return this.#record !== undefined || this.#ahead.length > 0 || this.#reader.hasMore
+    return this.#record !== undefined || this.#ahead.length > 0 || this.hasUnread
   }
 
   /** The next record if it is in memory; a view, valid until the next `fill`. */
@@ -98,7 +103,7 @@ export class AssignedPartition<Value> {
 
   /** Whether there is something behind all batches that are in memory. */
   get hasUnread(): boolean {
-    return this.#reader.hasMore
+    return !this.#isAtEnd && this.#reader.hasMore
   }
 
   /** Goes on behind the current record. */
@@ -126,6 +131,7 @@ export class AssignedPartition<Value> {
     this.#record = undefined
     this.#batch = undefined
     this.#ahead = []
+    this.#isAtEnd = false
   }
 
   #pass(): void {
@@ -135,11 +141,15 @@ export class AssignedPartition<Value> {
 
   /** The reader's next batch; what is missing before it is passed over, and told. */
   #takeFromReader(): Batch<Value> | undefined {
-    for (;;) {
+    const { end } = this.#user
+    while (!this.#isAtEnd) {
       const batch = this.#reader.take()
-      if (batch === undefined || batch.gap === undefined) return batch
-      this.#user.onGap(batch)
+      if (batch === undefined) return undefined
+      if (end !== undefined && batch.baseOffset >= end) this.#isAtEnd = true
+      else if (batch.gap !== undefined) this.#user.onGap(batch)
+      else return end === undefined ? batch : batch.before(end)
     }
+    return undefined
   }
 
   #takeBatch(): boolean {

@@ -14,6 +14,7 @@ import type {
 } from '../client/group-messages.js'
 import type { LogClient } from '../client/log-client.js'
 import type { TopicPlace } from '../client/place.js'
+import { offsetOfTime } from '../read/reader.js'
 import type { Attendance, Destination, DistantMember } from '../shared/destination.js'
 import { deletedTopicError } from '../shared/errors.js'
 import type { CursorEvent } from '../shared/events.js'
@@ -21,7 +22,6 @@ import { randomId } from '../shared/machine.js'
 import { type ConsumerThread, GroupLinks } from './group-links.js'
 import { groupLags, groupStats } from './group-stats.js'
 import { lanesSettled } from './lanes-settled.js'
-import { offsetOfTime } from './offset-of-time.js'
 
 export interface ClusterGroupsOptions {
   client: LogClient
@@ -89,6 +89,7 @@ export class ClusterGroups implements GroupCalls, GroupAdminCalls {
       shares: null,
       released: [],
       partitions: place.partitions.length,
+      ...(request.identity && { identity: request.identity }),
     }
     const member = { thread: request, state }
     this.#members.set(id, member)

@@ -60,6 +60,8 @@ export class ConsumerCalls<Value> {
       group,
       checkpoint: options.checkpoint,
       from: options.from,
+      to: options.to,
+      name: options.name,
       fs: isMainThread ? undefined : access.fs,
       fileSystem: access.fileSystem,
       requireReadable: () => this.#requireReadable(),

@@ -11,20 +11,21 @@ import { currentPartitions } from '../client/added-partitions.js'
 import type { Membership, Release } from '../client/group-messages.js'
 import type { PartitionPlace } from '../client/place.js'
 import type { LogRecord } from '../read/batch.js'
-import { highWatermark, highWatermarks } from '../read/reader.js'
+import { highWatermark, highWatermarks, offsetAt, offsetOfTime } from '../read/reader.js'
 import { readOnlyError } from '../shared/errors.js'
-import type { ConsumeFrom } from '../shared/options.js'
+import type { ConsumeFrom, ConsumeTo } from '../shared/options.js'
 import { readFirstOffset } from '../shared/shared-partition.js'
 import type { AssignedPartition } from './assigned-partition.js'
 import { Committer } from './committer.js'
-import type { GroupClient, OpenConsumer } from './group-client.js'
+import { type GroupClient, memberIdentity, type OpenConsumer } from './group-client.js'
 import { HeldPartitions, type HeldPartitionsOptions } from './held-partitions.js'
-import { offsetOfTime } from './offset-of-time.js'
 
 export interface SessionOptions extends HeldPartitionsOptions {
   groups: GroupClient
   checkpoint: Checkpoint
   from: ConsumeFrom
+  to?: ConsumeTo | undefined
+  name?: string | undefined
 }
 
 /**
@@ -99,6 +100,7 @@ export class ConsumerSession<Value> {
       createdMs,
       from,
       ends: await this.#ends,
+      identity: memberIdentity(this.#options.name),
     })
     this.#membership = { group, topic: name, member }
     groups.listen(member, consumer)
@@ -161,8 +163,17 @@ export class ConsumerSession<Value> {
       await control.releasePartitions(membership, releases)
     }
     for (const { partition } of releases) shareOf.delete(partition)
-    for (const share of shareOf.values()) if (held.get(share.partition) === undefined) held.add(share)
+    const added = [...shareOf.values()].filter(({ partition }) => held.get(partition) === undefined)
+    const { to } = this.#options
+    for (const share of added) held.add(share, to === undefined ? undefined : await this.#endOf(share.partition, to))
     this.#isOwing = isOwing
+  }
+
+  /** Where the consumer stops in a partition. */
+  async #endOf(partition: number, to: ConsumeTo): Promise<number> {
+    const { client, topic, fileSystem } = this.#options
+    if (client.hasOtherWriters) await client.control.refresh(topic.config.name)
+    return offsetAt(client, topic, partition, to, fileSystem)
   }
 
   /** A new coordinator does not know what the last one revoked. The partition is released anyway, and may be granted again. */
@@ -348,7 +359,7 @@ export class ConsumerSession<Value> {
 
 function notAssigned(topic: string, group: string, partition: number | undefined): WalrusError {
   if (partition === undefined) {
-    const message = `all partitions of ${topic} are assigned to other consumers of group ${JSON.stringify(group)}, so this one has nothing to move; stop those consumers first, or let them seek`
+    const message = `all partitions of ${topic} are assigned to other consumers of group ${JSON.stringify(group)}, or the group is paused, so this one has nothing to move; stop those consumers first, or let them seek`
     return new WalrusError('INVALID_ARGUMENT', message)
   }
   return new WalrusError(

@@ -4,14 +4,12 @@ import type { OwnProducer } from '../append/own-producer.js'
 import { Producer } from '../append/producer.js'
 import type { LogClient } from '../client/log-client.js'
 import type { TopicPlace } from '../client/place.js'
-import type { LogRecord } from '../read/batch.js'
+import { type LogRecord, REDRIVEN_HEADER } from '../read/batch.js'
 import { isControlRecord } from '../read/control-records.js'
 import type { RecordOptions } from '../shared/options.js'
 
 /** A dead letter has a `DeadLetter` under this name in its headers. */
 export const DEAD_LETTER_HEADER = 'walrus-dead-letter'
-/** A record that was put back has the same under this name. Only the group that it names is given the record. */
-export const REDRIVEN_HEADER = 'walrus-redriven'
 
 /** Where a dead letter came from, and why. */
 export interface DeadLetter {
@@ -34,7 +32,6 @@ export interface DeadLetter {
 const ERROR_LENGTH_MAX = 2000
 /** A letter fails if its topic is deleted this many times while it is being put there. */
 const PUT_ATTEMPTS_MAX = 3
-const REDRIVEN_BYTES = Buffer.from(REDRIVEN_HEADER)
 
 /**
  * Whether the record was put back for another group, or is a control record, which is for no group. A header that was copied into
@@ -42,7 +39,7 @@ const REDRIVEN_BYTES = Buffer.from(REDRIVEN_HEADER)
  */
 export function isForAnotherGroup(record: LogRecord<unknown>, topic: string, group: string): boolean {
   if (isControlRecord(record)) return true
-  if (!record.headersContain(REDRIVEN_BYTES)) return false
+  if (!record.isRedriven) return false
   const letter = record.headers?.[REDRIVEN_HEADER] as Partial<DeadLetter> | undefined
   return letter?.topic === topic && letter.group !== group
 }

@@ -2,7 +2,7 @@ import { checkName, type DeliveryOrder, OPEN_RECORDS_MAX, shown, WalrusError } f
 import { check } from '../../runtime/check-options.js'
 import * as z from '../../runtime/schema.js'
 import type { LogRecord } from '../read/batch.js'
-import { abortSignal, type CallOptions } from '../shared/options.js'
+import type { CallOptions } from '../shared/options.js'
 
 /** The second argument of the function passed to `each`. */
 export interface DeliveryContext {
@@ -159,17 +159,3 @@ function checkedPause(pauseMs: RetryPause): RetryPause {
 function invalid(field: string, message: string): WalrusError {
   return new WalrusError('INVALID_ARGUMENT', message, { field })
 }
-
-/** Options of `topic.redrive`. */
-export type RedriveOptions = {
-  /** The maximum number of dead letters to redrive. */
-  limit?: number | undefined
-  /** Aborts the call between two batches of dead letters. It rejects with the signal's reason. */
-  signal?: AbortSignal | undefined
-}
-
-const redriveOptions = z.later(() =>
-  z.optionsOf<RedriveOptions>()({ limit: z.optional(z.whole(0)), signal: z.optional(abortSignal()) }),
-)
-
-export const checkRedriveOptions = (options: RedriveOptions): RedriveOptions => check(redriveOptions, options)

@@ -1,5 +1,6 @@
 // What the calls that administer groups take and return.
 
+import type { MemberIdentity } from '@walrus-log/core'
 import { check } from '../../runtime/check-options.js'
 import * as z from '../../runtime/schema.js'
 import type { GroupDeliveries } from '../../runtime/system/snapshot.js'
@@ -37,7 +38,7 @@ export interface GroupReset {
   group: string
   /** Whether this is only a plan. */
   dryRun: boolean
-  /** In a dry run, the number of consumers that have to stop before the reset. Otherwise 0. */
+  /** In a dry run, the number of consumers that have to stop, or be paused, before the reset. Otherwise 0. */
   members: number
   /** The partitions that are reset. */
   partitions: PartitionReset[]
@@ -65,6 +66,10 @@ export interface GroupDescription {
   members: GroupMember[]
   /** Acknowledged records that the group has not committed, in all partitions. */
   lag: number
+  /** The age of the oldest of these records, by its timestamp. Left out if the caller may not read it, or it cannot be read within 5 s. */
+  lagSeconds?: number | undefined
+  /** Set while the group is paused. */
+  isPaused?: true | undefined
   /** The sum over all partitions, if any has deliveries. */
   deliveries?: GroupDeliveries | undefined
   /** The figures of each partition. */
@@ -72,7 +77,7 @@ export interface GroupDescription {
 }
 
 /** A consumer in its group. */
-export interface GroupMember {
+export interface GroupMember extends MemberIdentity {
   /** Identifies the consumer until it leaves. */
   id: number
   /** The partitions that are assigned to it. */

@@ -1,4 +1,4 @@
-// Lists, describes, resets and deletes a topic's groups. It runs in the caller's thread, and plans alike on one host and in a cluster. Only
+// Lists, describes, resets, pauses and deletes a topic's groups. It runs in the caller's thread, and plans alike on one host and in a cluster. Only
 // the change itself is left to the group's coordinator (core/cursor/group-change.ts).
 
 import {
@@ -11,14 +11,17 @@ import {
   ownerBySettings,
   requireNotOfEntities,
   requireOffset,
+  requirePausable,
+  shown,
   unknownGroup,
   unlessAborted,
   WalrusError,
 } from '@walrus-log/core'
+import { clearTimeout, setTimeout } from '../../runtime/timers.js'
 import { currentPartitions } from '../client/added-partitions.js'
 import type { LogClient } from '../client/log-client.js'
 import type { TopicPlace } from '../client/place.js'
-import { choosePartitions, highWatermark, type ReadAccess } from '../read/reader.js'
+import { choosePartitions, highWatermark, offsetOfTime, type ReadAccess, readStored } from '../read/reader.js'
 import { signalOf } from '../shared/giving-up.js'
 import type { CallOptions, ConsumeFrom } from '../shared/options.js'
 import { readFirstOffset } from '../shared/shared-partition.js'
@@ -31,7 +34,11 @@ import {
   type ResetGroupOptions,
 } from './group-admin-options.js'
 import { groupStats } from './group-stats.js'
-import { offsetOfTime } from './offset-of-time.js'
+
+/** How long a pause and a reset wait for the records that are in flight. */
+const RELEASE_MS = 5000
+const LOOK_MS = 25
+const LAG_READ_MS = 5000
 
 export interface AdministeredTopic {
   client: LogClient
@@ -41,8 +48,10 @@ export interface AdministeredTopic {
 
 /** See `Topic.groups`. */
 export async function listGroups(topic: AdministeredTopic, options?: CallOptions): Promise<GroupDescription[]> {
-  const groups = await unlessAborted(signalOf(options), readGroups(topic))
-  return groups.map((cursors) => describe(topic, cursors))
+  const signal = signalOf(options)
+  const groups = await unlessAborted(signal, readGroups(topic))
+  const descriptions = groups.map((cursors) => describe(topic, cursors))
+  return unlessAborted(signal, withLagSeconds(topic, descriptions))
 }
 
 /** See `Topic.describeGroup`. */
@@ -51,7 +60,71 @@ export async function describeGroup(
   group: string,
   options?: CallOptions,
 ): Promise<GroupDescription> {
-  return describe(topic, await unlessAborted(signalOf(options), readGroup(topic, group)))
+  const signal = signalOf(options)
+  const description = describe(topic, await unlessAborted(signal, readGroup(topic, group)))
+  return (await unlessAborted(signal, withLagSeconds(topic, [description])))[0]
+}
+
+/** See `Topic.pauseGroup` and `Topic.resumeGroup`. */
+export async function setGroupPaused(
+  topic: AdministeredTopic,
+  group: string,
+  isPaused: boolean,
+  options?: CallOptions,
+): Promise<GroupDescription> {
+  const signal = signalOf(options)
+  topic.client.requireWritable(isPaused ? 'pausing a group' : 'resuming a group')
+  const known = await unlessAborted(signal, readChangeable(topic, group))
+  if (isPaused) requirePausable(known)
+  if (isPaused && known.isKafka) {
+    const message = `Kafka's clients read topic ${known.topic} in group ${shown(group)}, and cannot be paused from here; stop them instead`
+    throw new WalrusError('INVALID_ARGUMENT', message, { field: 'group' })
+  }
+  const pause = { isPaused, generation: known.pauseGeneration ?? 0 }
+  await change(topic, known, { cursors: [], isWhole: false, pause }, signal)
+  return describe(topic, await untilReleased(topic, await unlessAborted(signal, readGroup(topic, group)), signal))
+}
+
+/** Waits, for `RELEASE_MS` at most, until the members of a paused group have released their partitions. */
+async function untilReleased(
+  topic: AdministeredTopic,
+  known: GroupCursors,
+  signal: AbortSignal | undefined,
+): Promise<GroupCursors> {
+  let cursors = known
+  for (let waitedMs = 0; waitedMs < RELEASE_MS; waitedMs += LOOK_MS) {
+    if (!cursors.isPaused || !cursors.assignments?.some(({ partitions }) => partitions.length > 0)) break
+    await unlessAborted(signal, new Promise((resolve) => setTimeout(resolve, LOOK_MS)))
+    cursors = await unlessAborted(signal, readGroup(topic, known.group))
+  }
+  return cursors
+}
+
+/** Looks at the record at each cursor, which is the oldest that its group has not handled. */
+async function withLagSeconds(topic: AdministeredTopic, groups: GroupDescription[]): Promise<GroupDescription[]> {
+  if (groups.every(({ lag }) => lag === 0)) return groups.map((group) => ({ ...group, lagSeconds: 0 }))
+  const { client, place, access } = topic
+  const late = new AbortController()
+  const timer = setTimeout(() => late.abort(), LAG_READ_MS)
+  const timestampAt = async (partition: number, from: number): Promise<number> => {
+    const options = { partition, from, follow: false, signal: late.signal }
+    for await (const batch of readStored(client, place, access, options))
+      for (const { timestamp } of batch) return timestamp
+    return Number.POSITIVE_INFINITY
+  }
+  const described: GroupDescription[] = []
+  for (const group of groups) {
+    try {
+      let oldestMs = Number.POSITIVE_INFINITY
+      for (const { partition, cursor, first, lag } of group.partitions)
+        if (lag > 0) oldestMs = Math.min(oldestMs, await timestampAt(partition, Math.max(cursor, first)))
+      described.push({ ...group, lagSeconds: Math.max(Date.now() - oldestMs, 0) / 1000 })
+    } catch {
+      described.push(group)
+    }
+  }
+  clearTimeout(timer)
+  return described
 }
 
 /** See `Topic.resetGroup`. */
@@ -63,7 +136,8 @@ export async function resetGroup(
   const { to, partition, dryRun = false, signal } = checkResetGroupOptions(options)
   if (!dryRun) topic.client.requireWritable('resetting a group')
   signal?.throwIfAborted()
-  const known = await unlessAborted(signal, readChangeable(topic, group))
+  const read = await unlessAborted(signal, readChangeable(topic, group))
+  const known = dryRun ? read : await untilReleased(topic, read, signal)
   const planned = targetsOf(topic.place, to, partition).map(async ([partition, target]) => {
     const cursor = known.cursors.find((cursor) => cursor.partition === partition)
     const offset = await offsetOf(topic, partition, target)
@@ -78,7 +152,7 @@ export async function resetGroup(
     topic: known.topic,
     group,
     dryRun,
-    members: dryRun ? known.members : 0,
+    members: dryRun && !known.isPaused ? known.members : 0,
     partitions: moves.map(({ partition, from, offset }) => ({
       partition,
       from,
@@ -133,7 +207,7 @@ async function readChangeable(topic: AdministeredTopic, group: string): Promise<
 function change(
   { client }: AdministeredTopic,
   { group, topic, createdMs }: GroupCursors,
-  what: Pick<GroupChange, 'cursors' | 'isWhole'>,
+  what: Pick<GroupChange, 'cursors' | 'isWhole' | 'pause'>,
   signal: AbortSignal | undefined,
 ): Promise<void> {
   signal?.throwIfAborted()
@@ -184,6 +258,7 @@ function describe(topic: AdministeredTopic, cursors: GroupCursors): GroupDescrip
     group,
     members: assignments,
     lag,
+    ...(cursors.isPaused && { isPaused: true }),
     ...(deliveries && { deliveries }),
     partitions: partitions.map((stats) => ({
       ...stats,

@@ -1,4 +1,6 @@
+import { hostname } from 'node:os'
 import type { MessagePort } from 'node:worker_threads'
+import { MEMBER_NAME_MAX, type MemberIdentity } from '@walrus-log/core'
 import { CLIENT_LIFE_AT, clientAt } from '../../runtime/memory/layout.js'
 import { offerPort } from '../../runtime/threads/offered-ports.js'
 import { queueMicrotask } from '../../runtime/timers.js'
@@ -15,6 +17,13 @@ export interface OpenConsumer {
   /** The log is closed in this thread: commits what is handled, and takes no part any more. */
   end(): Promise<void>
 }
+
+/** What a member of this process tells its group about itself. */
+export const memberIdentity = (name?: string): MemberIdentity => ({
+  host: hostname().slice(0, MEMBER_NAME_MAX),
+  pid: process.pid,
+  ...(name !== undefined && { name }),
+})
 
 /** One thread's consumers: their way into the cursor log, and the link over which the host tells them of changes. */
 export class GroupClient {

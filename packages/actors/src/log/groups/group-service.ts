@@ -31,7 +31,7 @@ import type {
 } from '../client/group-messages.js'
 import type { LogClient } from '../client/log-client.js'
 import type { TopicPlace } from '../client/place.js'
-import { highWatermark } from '../read/reader.js'
+import { highWatermark, offsetOfTime } from '../read/reader.js'
 import { closedError, deletedTopicError } from '../shared/errors.js'
 import type { CursorEvent, TaskFailed } from '../shared/events.js'
 import { readFirstOffset, SharedPartition } from '../shared/shared-partition.js'
@@ -39,7 +39,6 @@ import { CURSOR_TOPIC, type CursorFiles, CursorLog } from './cursor-log.js'
 import { type ConsumerThread, GroupLinks } from './group-links.js'
 import { groupLags, groupStats } from './group-stats.js'
 import { lanesSettled } from './lanes-settled.js'
-import { offsetOfTime } from './offset-of-time.js'
 
 /** What the groups need of the host. */
 export interface GroupHost extends CursorFiles {

@@ -105,14 +105,15 @@ export class HeldPartitions<Value> {
     return this.#partitions.find(({ place }) => place.partition === number)
   }
 
-  add({ partition, generation, offset, marks }: Share): void {
+  /** `end`: no record from that offset on is handed out. */
+  add({ partition, generation, offset, marks }: Share, end?: number): void {
     const place = this.#options.topic.partitions[partition]
     const onGap = ({ gap, from, to }: Gap): void => this.#tellMoved(partition, gap, from, to)
     const onPassed = (next: number): void => {
       if (this.#offers === undefined) this.#progress.passTo(partition, next)
       else this.#offers.deliveries.of(partition).passTo(next)
     }
-    const user = { topic: this.#options.topic.config.name, group: this.#options.group, onGap, onPassed }
+    const user = { topic: this.#options.topic.config.name, group: this.#options.group, onGap, onPassed, end }
     this.#partitions.push(new AssignedPartition(place, generation, offset, (at) => this.#read(place, at), user))
     this.#partitions.sort((left, right) => left.place.partition - right.place.partition)
     this.#progress.assign(partition, generation, offset, marks)

@@ -1,91 +1,215 @@
-import { shown, WalrusError } from '@walrus-log/core'
+// Redrives and discards dead letters. The call is a member of `REDRIVE_GROUP`, so no other one has the same partition at the same time.
+
+import {
+  consumerFenced,
+  cursorOfSpans,
+  OPEN_RECORDS_MAX,
+  OPEN_SPANS_MAX,
+  openCount,
+  REDRIVE_GROUP,
+  type Share,
+  shown,
+  unlessAborted,
+  WalrusError,
+} from '@walrus-log/core'
+import { setTimeout } from '../../runtime/timers.js'
 import type { OwnProducer } from '../append/own-producer.js'
+import type { Membership } from '../client/group-messages.js'
 import type { LogClient } from '../client/log-client.js'
 import type { TopicPlace } from '../client/place.js'
-import type { Batch, LogRecord } from '../read/batch.js'
-import type { Gap } from '../read/gap.js'
-import { highWatermarks } from '../read/reader.js'
-import type { Consumer } from './consumer.js'
-import { appendDurably, DEAD_LETTER_HEADER, type DeadLetter, encodedProducer, REDRIVEN_HEADER } from './dead-letters.js'
-import type { RedriveOptions } from './each-options.js'
-
-/** The group whose cursors say which dead letters were put back. */
-export const REDRIVE_GROUP = 'walrus-redrive'
+import { type LogRecord, REDRIVEN_HEADER } from '../read/batch.js'
+import { highWatermark } from '../read/reader.js'
+import { appendDurably, DEAD_LETTER_HEADER, type DeadLetter, encodedProducer } from './dead-letters.js'
+import type { AdministeredTopic } from './group-admin.js'
+import { type GroupClient, memberIdentity } from './group-client.js'
+import { letterMatcher, type RedriveOptions } from './letter-options.js'
+import { type LetterRange, letterOf, pendingSpans, planLetters, readSpans, spansWithin } from './pending-letters.js'
 
 /** Letters that share a sync and a commit; this many may be put back twice after a crash. */
 const LETTERS_AT_ONCE = 100
+const BYTES_AT_ONCE = 1024 * 1024
+/** Discarded letters only need the commit. */
+const DISCARDS_AT_ONCE = 10_000
+/** How long a call waits for partitions that another one has. */
+const BUSY_MS = 30_000
+const BUSY_PAUSE_MS = 100
 
-/** The result of `topic.redrive`. */
-export interface RedriveReport {
-  /** Dead letters that were put back. */
-  redriven: number
-  /** Records skipped because they are not dead letters. */
-  skipped: number
-}
+type LetterTopic = AdministeredTopic & { access: { groups: GroupClient } }
 
-/** The topic of the letters. */
-interface LetterTopic {
-  read(): AsyncIterable<Batch<unknown> | Gap>
-  consumer(group: string, options: { checkpoint: 'manual'; follow: false }): Consumer<unknown>
-}
+/** One call of `Topic.redrive` or `Topic.discard`. Letters that come meanwhile are left, because one that fails again would go round forever. */
+export class LetterRun {
+  done = 0
+  skipped = 0
+  readonly #topic: LetterTopic
+  readonly #options: RedriveOptions
+  /** Undefined: the letters are discarded. */
+  readonly #origins: Origins | undefined
+  #knowsNodes = false
 
-/**
- * Appends the topic's dead letters to the partitions from which they came. Letters that come meanwhile are left for
- * the next time, because a record that fails again would go round for ever.
- */
-export async function redrive(
-  client: LogClient,
-  letters: TopicPlace,
-  topic: LetterTopic,
-  { limit = Number.POSITIVE_INFINITY, signal }: RedriveOptions,
-): Promise<RedriveReport> {
-  const groups = await client.control.groupCursors(letters.config.name, letters.config.createdMs)
-  if (!groups.some(({ group }) => group === REDRIVE_GROUP)) {
-    // A topic that was named by mistake gets no group, whose lag would grow for ever.
-    const skipped = await countUnlessLetter(topic, signal)
-    if (skipped !== undefined) return { redriven: 0, skipped }
+  constructor(topic: LetterTopic, how: 'redrive' | 'discard', options: RedriveOptions) {
+    this.#topic = topic
+    this.#options = options
+    this.#origins = how === 'redrive' ? new Origins(topic.client, topic.place) : undefined
   }
-  const consumer = topic.consumer(REDRIVE_GROUP, { checkpoint: 'manual', follow: false })
-  const report: RedriveReport = { redriven: 0, skipped: 0 }
-  const origins = new Origins(client, letters)
-  try {
-    await consumer.lag()
-    const ends = highWatermarks(client, letters.partitions)
-    // Each read begins with the next partition. So all have had their turn after as many reads as there are partitions.
-    for (let fruitless = 0; fruitless < ends.length && report.redriven < limit; ) {
-      signal?.throwIfAborted()
-      const records = await consumer.read({
-        max: Math.min(LETTERS_AT_ONCE, limit - report.redriven),
-        maxBytes: 1 << 20,
-      })
-      if (records.length === 0) break
-      const isLate = ({ partition, offset }: LogRecord<unknown>): boolean => offset >= (ends[partition] ?? 0)
-      const wanted = records.filter((record) => !isLate(record))
-      await consumer.putBack(records.filter(isLate))
-      const redriven = await origins.putBack(wanted)
-      await consumer.commit()
-      report.redriven += redriven
-      report.skipped += wanted.length - redriven
-      fruitless = wanted.length > 0 ? 0 : fruitless + 1
-    }
-    return report
-  } finally {
-    await origins.close()
-    await consumer.close()
-  }
-}
 
-/** The number of the topic's records. Undefined if one is a dead letter. */
-async function countUnlessLetter(topic: LetterTopic, signal: AbortSignal | undefined): Promise<number | undefined> {
-  let count = 0
-  for await (const batch of topic.read()) {
+  async run(): Promise<this> {
+    const { signal } = this.#options
     signal?.throwIfAborted()
-    for (const record of batch) {
-      if (isDeadLetter(record.headers?.[DEAD_LETTER_HEADER])) return undefined
-      count++
+    const { cursors, ranges } = await planLetters(this.#topic, this.#options)
+    // A topic that was named by mistake gets no group, whose lag would grow forever.
+    if (cursors.size === 0 && !(await this.#hasLetter(ranges))) return this
+    try {
+      let left = ranges
+      for (let waitedMs = 0; left.length > 0 && !this.#isFull; ) {
+        const before = left.length
+        left = await this.#takeTurn(left)
+        if (left.length < before) continue
+        if (waitedMs >= BUSY_MS) throw this.#busy()
+        waitedMs += BUSY_PAUSE_MS
+        await unlessAborted(signal, new Promise((resolve) => setTimeout(resolve, BUSY_PAUSE_MS)))
+      }
+      return this
+    } finally {
+      await this.#origins?.close()
     }
   }
-  return count
+
+  get #isFull(): boolean {
+    return this.done >= (this.#options.limit ?? Number.POSITIVE_INFINITY)
+  }
+
+  /** If there is none, the records count as skipped. */
+  async #hasLetter(ranges: readonly LetterRange[]): Promise<boolean> {
+    let others = 0
+    for (const { partition, from, to } of ranges) {
+      const spans = spansWithin(pendingSpans(this.#topic, partition, undefined, to), from, to)
+      for await (const records of readSpans(this.#topic, partition, spans, this.#options.signal)) {
+        if (records.some(letterOf)) return true
+        others += records.length
+      }
+    }
+    this.skipped = others
+    return false
+  }
+
+  /** Joins the group, and does the partitions that it is granted. Returns the others. */
+  async #takeTurn(ranges: readonly LetterRange[]): Promise<LetterRange[]> {
+    const { client, place, access } = this.#topic
+    const { name: topic, createdMs } = place.config
+    await access.groups.link()
+    await access.groups.writer()
+    const request = { client: client.client, life: access.groups.life, group: REDRIVE_GROUP, topic, createdMs }
+    const member = await client.control.joinGroup({
+      ...request,
+      from: 'start',
+      ends: undefined,
+      identity: memberIdentity(),
+    })
+    const membership = { group: REDRIVE_GROUP, topic, member }
+    try {
+      const shares = await client.control.groupShare(membership)
+      if (client.hasOtherWriters) await client.control.refresh(topic)
+      const left: LetterRange[] = []
+      for (const range of ranges) {
+        const share = shares.find(({ partition }) => partition === range.partition)
+        if (share === undefined) left.push(range)
+        else await this.#runPartition(membership, share, range)
+      }
+      return left
+    } finally {
+      if (!client.isClosed) await client.control.leaveGroup(membership)
+    }
+  }
+
+  async #runPartition(membership: Membership, share: Share, { partition, from, to }: LetterRange): Promise<void> {
+    const { client, place } = this.#topic
+    const next = highWatermark(client, place.partitions[partition])
+    const spans = pendingSpans(this.#topic, partition, share, next)
+    const matches = letterMatcher(this.#options)
+    // The pending offsets are `kept`, and the part of `spans` from `position` on.
+    const kept = spansWithin(spans, 0, from)
+    let position = from
+    let chosen: LogRecord<unknown>[] = []
+    let [bytes, skipped] = [0, 0]
+    const commit = async (): Promise<void> => {
+      await this.#commit(
+        membership,
+        share,
+        chosen,
+        cursorOfSpans([...kept, ...spansWithin(spans, position, next)], next),
+      )
+      this.done += chosen.length
+      this.skipped += skipped
+      chosen = []
+      ;[bytes, skipped] = [0, 0]
+    }
+    const { limit = Number.POSITIVE_INFINITY, signal } = this.#options
+    const atOnce = this.#origins === undefined ? DISCARDS_AT_ONCE : LETTERS_AT_ONCE
+    for await (const records of readSpans(this.#topic, partition, spansWithin(spans, from, to), signal)) {
+      for (const record of records) {
+        if (this.#isFull) return
+        const letter = letterOf(record)
+        position = record.offset + 1
+        if (letter === undefined) skipped++
+        else if (!matches(record, letter)) addOffset(kept, record.offset)
+        else {
+          // Of a discarded letter nothing is read any more.
+          chosen.push(this.#origins === undefined ? record : record.alone())
+          if (this.#origins !== undefined) bytes += record.storedBytes
+        }
+        if (chosen.length >= Math.min(atOnce, limit - this.done) || bytes >= BYTES_AT_ONCE) await commit()
+      }
+    }
+    if (chosen.length + skipped > 0) await commit()
+  }
+
+  async #commit(
+    membership: Membership,
+    { partition, generation }: Share,
+    letters: readonly LogRecord<unknown>[],
+    cursor: ReturnType<typeof cursorOfSpans>,
+  ): Promise<void> {
+    const { client, place, access } = this.#topic
+    const key = { group: REDRIVE_GROUP, topic: place.config.name, createdMs: place.config.createdMs }
+    this.#options.signal?.throwIfAborted()
+    if (cursor.marks !== undefined && cursor.marks.open.length > 2 * OPEN_SPANS_MAX) throw this.#tooManyGaps()
+    if (cursor.marks !== undefined && openCount(cursor.marks) > OPEN_RECORDS_MAX && !this.#knowsNodes) {
+      // An earlier coordinator would ignore this cursor. Resuming a group that is not paused does nothing but fail while there is such a node.
+      await client.control
+        .changeGroup({ ...key, cursors: [], isWhole: false, pause: { isPaused: false, generation: 0 } })
+        .catch((error) => Promise.reject(error?.code === 'UNKNOWN_MESSAGE' ? this.#tooOld(error) : error))
+      this.#knowsNodes = true
+    }
+    const requireGrant = async (): Promise<void> => {
+      const shares = await client.control.groupShare(membership)
+      if (!shares.some((share) => share.partition === partition && share.generation === generation))
+        throw consumerFenced(REDRIVE_GROUP)
+    }
+    await requireGrant()
+    await this.#origins?.putBack(letters)
+    await (await access.groups.writer()).forTopic(place).write([{ ...key, partition, generation, ...cursor }])
+    await requireGrant()
+  }
+
+  #busy(): WalrusError {
+    const message = `another call is redriving or discarding the dead letters of ${this.#topic.place.config.name}, and this one has done ${this.done}; try again when that has ended`
+    return new WalrusError('GROUP_ACTIVE', message)
+  }
+
+  #tooManyGaps(): WalrusError {
+    const message = `after ${this.done} dead letters, the pending ones would lie in more than ${OPEN_SPANS_MAX} separate runs; redrive or discard some of those in between, then try again`
+    return new WalrusError('RESOURCE_EXHAUSTED', message)
+  }
+
+  #tooOld(cause: unknown): WalrusError {
+    const message = `after ${this.done} dead letters, more than ${OPEN_RECORDS_MAX} older ones would stay pending, which some nodes cannot note; upgrade all nodes`
+    return new WalrusError('UNKNOWN_MESSAGE', message, { cause })
+  }
+}
+
+function addOffset(spans: number[], offset: number): void {
+  if (spans.at(-1) === offset) spans[spans.length - 1]++
+  else spans.push(offset, offset + 1)
 }
 
 /** The partitions from which the letters of one topic came. */
@@ -100,13 +224,13 @@ class Origins {
     this.#letters = letters
   }
 
-  /** Resolves to the number of dead letters among the records, when all are on the disk. Refuses them before any is sent. */
-  async putBack(records: readonly LogRecord<unknown>[]): Promise<number> {
+  /** Resolves when all are on the disk. Refuses them before any is sent. */
+  async putBack(records: readonly LogRecord<unknown>[]): Promise<void> {
     const appends: (() => Promise<unknown>)[] = []
     const byGroup = new Map<string, DeadLetter>()
     for (const record of records) {
-      const { [DEAD_LETTER_HEADER]: letter, ...own } = record.headers ?? {}
-      if (!isDeadLetter(letter)) continue
+      const { [DEAD_LETTER_HEADER]: header, ...own } = record.headers!
+      const letter = header as DeadLetter
       const producer = await this.#producerFor(letter)
       byGroup.set(`${letter.topic}/${letter.group}`, letter)
       const headers = { ...own, [REDRIVEN_HEADER]: letter }
@@ -116,7 +240,6 @@ class Origins {
     await Promise.all(appends.map((append) => append()))
     // Kafka's members look for letters after they have claimed a group. One that has come meanwhile may have missed these.
     for (const letter of byGroup.values()) await this.#requireNativeGroup(letter)
-    return appends.length
   }
 
   async close(): Promise<void> {
@@ -152,7 +275,7 @@ class Origins {
     if (config === undefined) {
       throw new WalrusError(
         'UNKNOWN_TOPIC',
-        `${came}, which no longer exists; create that topic again, or trim ${name}`,
+        `${came}, which no longer exists; create that topic again, or discard its letters`,
       )
     }
     if (config.cleanup === 'compact') {
@@ -165,9 +288,4 @@ class Origins {
     this.#topics.set(topic, place)
     return place
   }
-}
-
-function isDeadLetter(header: unknown): header is DeadLetter {
-  const { topic, partition, group } = (header ?? {}) as Partial<DeadLetter>
-  return typeof topic === 'string' && typeof group === 'string' && Number.isSafeInteger(partition) && partition! >= 0
 }

@@ -262,6 +262,7 @@ export class ForwardingHost implements LogHost {
   leaveGroup = (membership: Membership) => this.groups.leaveGroup(membership)
   groupCursors = (topic: string, createdMs: number) => this.groups.groupCursors(topic, createdMs)
   changeGroup = (change: GroupChange) => this.groups.changeGroup(change)
+  clusterState = () => this.#calls.clusterState()
   cursorMoved = (event: CursorEvent) => this.groups.cursorMoved(event)
 
   async topicStats(slot: TopicSlot): Promise<TopicStats> {

@@ -11,6 +11,8 @@ export interface WalrusHandle {
   kind: 'walrus-handle'
   /** The namespace's directory. */
   directory: string
+  /** Whether the log was opened with `readOnly`. */
+  isReadOnly?: boolean
   /** The `fileSystem` option that the log was opened with. */
   fileSystem: string | undefined
   /**
@@ -67,6 +69,7 @@ export function takeHandle(handle: WalrusHandle): WalrusHandle {
       return {
         kind,
         directory,
+        isReadOnly: handle.isReadOnly === true,
         fileSystem,
         buffers: { control, arena },
         host: { thread, log },

@@ -59,6 +59,10 @@ export interface RecordJson {
   value: unknown
 }
 
+/** A record that was redriven has a `DeadLetter` under this name in its headers. Only the group that it names is given the record. */
+export const REDRIVEN_HEADER = 'walrus-redriven'
+const REDRIVEN_BYTES = Buffer.from(REDRIVEN_HEADER)
+
 /** What a record needs of its batch. */
 interface RecordHome {
   readonly partition: number
@@ -127,6 +131,11 @@ export class LogRecord<Value = unknown> {
   /** The record's headers, or null if it has none. */
   get headers(): Record<string, unknown> | null {
     return readHeaders(this.#batch, this.#at, this.offset)
+  }
+
+  /** Whether `topic.redrive` has appended it, as the copy of an earlier record. Its header `walrus-redriven` says of which. */
+  get isRedriven(): boolean {
+    return this.headersContain(REDRIVEN_BYTES) && this.headers?.[REDRIVEN_HEADER] !== undefined
   }
 
   /**
@@ -353,6 +362,23 @@ export class Batch<Value = unknown> implements Iterable<LogRecord<Value>> {
    */
   part(from: number, count: number): Batch<Value> {
     return new Batch<Value>(this.region, this.#at, this.#end, this.partition, this.codec, from, this.#content, count)
+  }
+
+  /**
+   * Its records below that offset, in the same memory.
+   *
+   * @internal
+   */
+  before(offset: number): Batch<Value> {
+    if (this.count === 0 || this.offsetEnd <= offset) return this
+    let count = 0
+    for (const record of this) if (record.offset < offset) count++
+    return this.part(this.baseOffset, count)
+  }
+
+  /** False if no key, header or value of the batch has these bytes as it is stored. Much faster than a look at each record. */
+  mayContain(bytes: Uint8Array): boolean {
+    return this.region.bytes.subarray(this.#at, this.#end).includes(bytes as Buffer)
   }
 
   /**

@@ -7,7 +7,7 @@ import type { LogClient } from '../client/log-client.js'
 import { isOutage, outlast, unlessGivenUp } from '../client/outages.js'
 import type { PartitionPlace, TopicPlace } from '../client/place.js'
 import { closedError, deletedTopicError } from '../shared/errors.js'
-import type { FilledReadOptions } from '../shared/options.js'
+import type { ConsumeTo, FilledReadOptions } from '../shared/options.js'
 import { readDenial } from '../shared/shared-denials.js'
 import { readFirstOffset, SharedPartition } from '../shared/shared-partition.js'
 import { codecOf } from '../values/codec.js'
@@ -35,8 +35,73 @@ export function readTopic<Value>(
   options: FilledReadOptions,
   starts?: Starts,
 ): AsyncGenerator<Batch<Value> | Gap, void, undefined> {
-  const batches = readStored<Value>(client, topic, access, options, starts)
+  const { to } = options
+  const batches =
+    to === undefined
+      ? readStored<Value>(client, topic, access, options, starts)
+      : readBefore<Value>(client, topic, access, options, to)
   return topic.config.owner === 'events' ? withoutControlRecords(batches) : batches
+}
+
+/** One partition after the other, because each has an end of its own. */
+function readBefore<Value>(
+  client: LogClient,
+  topic: TopicPlace,
+  access: ReadAccess,
+  options: FilledReadOptions,
+  to: ConsumeTo,
+): AsyncGenerator<Batch<Value> | Gap, void, undefined> {
+  choosePartitions(topic, options.partition)
+  return (async function* () {
+    const { signal, from } = options
+    if (client.hasOtherWriters) await unlessGivenUp(client, signal, client.control.refresh(topic.config.name))
+    currentPartitions(client.memory, topic)
+    const places = choosePartitions(topic, options.partition)
+    const nexts = highWatermarks(client, places)
+    for (const [index, { partition }] of places.entries()) {
+      const wanted = await unlessGivenUp(client, signal, offsetAt(client, topic, partition, to, access.fileSystem))
+      const end = Math.min(wanted, nexts[index])
+      const start = typeof from === 'number' ? offsetInAll(from, nexts[index], nexts) : from
+      for await (const batch of readStored<Value>(client, topic, access, { ...options, partition, from: start })) {
+        if (batch.baseOffset >= end) break
+        yield batch.gap === undefined ? batch.before(end) : batch
+      }
+    }
+  })()
+}
+
+/** Offset of the first acknowledged record of that time or later; where there is none, the end of what is there. */
+export async function offsetOfTime(
+  client: LogClient,
+  topic: TopicPlace,
+  { partition, timestampMs, fileSystem }: { partition: number; timestampMs: number; fileSystem: string | undefined },
+): Promise<number> {
+  const place = topic.partitions[partition]
+  const offsetEnd = highWatermark(client, place)
+  const start = { offset: readFirstOffset(client.memory, place.slot), timestampMs }
+  const access = { fs: undefined, fileSystem, offsetEnd }
+  const reader = new PartitionReader(client, place, codecOf(topic.config), start, access)
+  try {
+    while (reader.hasMore) {
+      await reader.fill()
+      const batch = reader.take()
+      if (batch !== undefined && batch.gap === undefined) return batch.baseOffset
+    }
+    return offsetEnd
+  } finally {
+    reader.close(true)
+  }
+}
+
+/** An offset stands for itself. */
+export async function offsetAt(
+  client: LogClient,
+  topic: TopicPlace,
+  partition: number,
+  at: ConsumeTo,
+  fileSystem: string | undefined,
+): Promise<number> {
+  return typeof at === 'number' ? at : offsetOfTime(client, topic, { partition, timestampMs: at.getTime(), fileSystem })
 }
 
 /**

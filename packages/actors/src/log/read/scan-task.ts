@@ -75,6 +75,10 @@ export interface ScanInfo {
   partition: number
   /** The `args` option of `scan`. */
   args: unknown
+  /** The batches have all records of the partition from this offset on. */
+  from: number
+  /** And before this one. */
+  to: number
 }
 
 /** The default export of a scan module. It maps some batches to one partial result. */
@@ -132,7 +136,7 @@ function slicesOf(fs: FileSystem, { partition, directory, offsetFrom, offsetTo }
     bytes += end - position
   }
   const slices = starts.map((from, place): ScanSlice => {
-    const end = starts[place + 1]?.offset ?? offsetTo
+    const end = Math.min(starts[place + 1]?.offset ?? offsetTo, offsetTo)
     return { partition, directory, from, offsetFrom: Math.max(offsetFrom, from.offset), offsetTo: end, isCold }
   })
   return slices.filter((slice) => slice.offsetTo > slice.offsetFrom)
@@ -142,9 +146,9 @@ function slicesOf(fs: FileSystem, { partition, directory, offsetFrom, offsetTo }
 export async function scan(request: ScanRequest): Promise<ScanReply> {
   const source = new SliceSource(await loadFileSystem(request.fileSystem), request)
   try {
-    const { topic, partition, args } = request
+    const { topic, partition, args, offsetFrom: from, offsetTo: to } = request
     const map = await loadMap(request.module)
-    return { ok: true, part: await map(source.batches(), { topic, partition, args }) }
+    return { ok: true, part: await map(source.batches(), { topic, partition, args, from, to }) }
   } catch (error) {
     const isUsers = source.failure !== error
     return { ok: false, isUsers, error: encodeError(isUsers ? error : withCode(error)) }
@@ -194,13 +198,13 @@ class SliceSource {
   }
 
   *#batchesIn(region: Region, bytes: number): Generator<Batch, void, undefined> {
-    const { topic, partition, codec, offsetFrom } = this.#request
+    const { topic, partition, codec, offsetFrom, offsetTo } = this.#request
     const decoder = codecOf({ name: topic, codec })
     for (let at = 0, end = 0; at < bytes; at = end) {
       end = at + batchLength(region, at)
       // A trim forgets whole batches of the segment that it ends in.
       if (batchBaseOffset(region, at) + batchRecordCount(region, at) <= offsetFrom) continue
-      const batch = new Batch(region, at, end, partition, decoder, offsetFrom)
+      const batch = new Batch(region, at, end, partition, decoder, offsetFrom).before(offsetTo)
       // Compaction may have left nothing of it.
       if (this.#request.hidesControlRecords) yield* visibleParts(batch)
       else if (batch.count > 0) yield batch

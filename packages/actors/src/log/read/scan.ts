@@ -14,10 +14,10 @@ import type { LogClient } from '../client/log-client.js'
 import { unlessGivenUp } from '../client/outages.js'
 import type { TopicPlace } from '../client/place.js'
 import { closedError, deletedTopicError } from '../shared/errors.js'
-import { abortSignal } from '../shared/options.js'
+import { abortSignal, type ConsumeTo, endPosition } from '../shared/options.js'
 import { readFirstOffset, SharedPartition } from '../shared/shared-partition.js'
-import { distantSlices } from './cluster-slices.js'
-import { choosePartitions, highWatermark } from './reader.js'
+import { distantSlices, type ScanRange } from './cluster-slices.js'
+import { choosePartitions, highWatermark, offsetAt } from './reader.js'
 import { SCAN_THREADS_MAX, type ScanPools } from './scan-pool.js'
 import type { ScanReply, ScanSlice } from './scan-task.js'
 
@@ -31,6 +31,10 @@ export interface ScanOptions<Part> {
   args?: unknown
   /** The partition. Default: all partitions. */
   partition?: number | undefined
+  /** Starts at this offset, or at the first record at or after this time, in each partition. Default: the first record. */
+  from?: ConsumeTo | undefined
+  /** Stops before this offset, or before the first record at or after this time, in each partition. Default: the end. */
+  to?: ConsumeTo | undefined
   /** The number of threads that read and map. Default: one per core, and at most 4 if records come from an object store. */
   threads?: number | undefined
   /** Aborts the scan, which rejects with the signal's reason. */
@@ -46,6 +50,8 @@ const scanOptions = z.later(() =>
     initial: z.optional(z.unknown()),
     args: z.optional(z.unknown()),
     partition: z.optional(z.whole(0)),
+    from: z.optional(endPosition()),
+    to: z.optional(endPosition()),
     threads: z._default(z.whole(1, SCAN_THREADS_MAX), Math.min(usableCores(), SCAN_THREADS_MAX)),
     signal: z.optional(abortSignal()),
   }),
@@ -64,10 +70,31 @@ export async function scanTopic<Part>(
   module: URL | string,
   options: ScanOptions<Part>,
 ): Promise<Part | undefined> {
-  const { reduce, initial, args, partition, threads, signal } = check(scanOptions, options as ScanOptions<unknown>)
+  const {
+    reduce,
+    initial,
+    args,
+    partition,
+    from = 0,
+    to,
+    threads,
+    signal,
+  } = check(scanOptions, options as ScanOptions<unknown>)
   const url = moduleUrl(module)
   const places = choosePartitions(topic, partition)
   if (client.hasOtherWriters) await unlessGivenUp(client, signal, client.control.refresh(topic.config.name))
+  const ranges: ScanRange[] = []
+  for (const place of places) {
+    const find = (at: ConsumeTo): Promise<number> =>
+      unlessGivenUp(client, signal, offsetAt(client, topic, place.partition, at, fileSystem))
+    const offsetFrom = typeof from === 'number' ? from : await find(from)
+    const offsetTo = to === undefined ? Number.POSITIVE_INFINITY : await find(to)
+    ranges.push({
+      place,
+      offsetFrom: Math.max(offsetFrom, readFirstOffset(client.memory, place.slot)),
+      offsetTo: Math.min(offsetTo, highWatermark(client, place)),
+    })
+  }
   // From here to the listener below, nothing is waited for.
   signal?.throwIfAborted()
   const pool = pools.take(url)
@@ -86,18 +113,22 @@ export async function scanTopic<Part>(
   let isCold = false
   const plan = async (): Promise<Iterator<ScanSlice>> => {
     const slices: ScanSlice[][] = []
-    await inParallel(threads, places.values(), async ({ slot, directory, partition, ...place }) => {
-      const offsetFrom = readFirstOffset(client.memory, slot)
-      const offsetTo = highWatermark(client, { slot, directory, partition, ...place })
-      const reply = await pool.plan({ fileSystem, partition, directory, offsetFrom, offsetTo })
-      if (!reply.ok) throw decodeError(reply.error)
-      slices[partition] = (reply as Extract<ScanReply, { slices: unknown }>).slices
-    })
+    await inParallel(
+      threads,
+      ranges.values(),
+      async ({ place: { slot, directory, partition }, offsetTo, ...range }) => {
+        // Retention may have gone on while earlier partitions were planned.
+        const offsetFrom = Math.max(range.offsetFrom, readFirstOffset(client.memory, slot))
+        const reply = await pool.plan({ fileSystem, partition, directory, offsetFrom, offsetTo })
+        if (!reply.ok) throw decodeError(reply.error)
+        slices[partition] = (reply as Extract<ScanReply, { slices: unknown }>).slices
+      },
+    )
     isCold = slices.flat().some((slice) => slice.isCold)
     return slices.flat().values()
   }
   try {
-    const slices = client.isForwarded ? distantSlices(client, places) : await Promise.race([plan(), aborted])
+    const slices = client.isForwarded ? distantSlices(client, ranges) : await Promise.race([plan(), aborted])
     let total = initial as Part | undefined
     const threadsMax = isCold && options.threads === undefined ? Math.min(threads, COLD_THREADS_DEFAULT) : threads
     const scanned = inParallel(threadsMax, slices, async (slice) => {

@@ -4,12 +4,14 @@ import type {
   GroupCursors,
   History,
   Holding,
+  MemberIdentity,
   PartitionSize,
   Region,
   Share,
   TopicConfig,
   TopicRequest,
 } from '@walrus-log/core'
+import type { ClusterState } from './cluster-state.js'
 import type { CursorEvent } from './events.js'
 import type { ScheduleReply, ScheduleRequest } from './schedule.js'
 
@@ -83,6 +85,8 @@ export interface DistantMember extends Omit<CursorKey, 'partition'> {
   isAssigned?: boolean | undefined
   /** How many partitions it knows of. Left out by older clients, which cannot take added ones. */
   partitions?: number | undefined
+  /** Left out by older clients. */
+  identity?: MemberIdentity | undefined
 }
 
 /** What a member is told. */
@@ -122,6 +126,8 @@ export interface Destination {
   offsetOfTime(partition: DistantPartition, timestampMs: number): Promise<number>
   /** The history of each of the topic's partitions, as of the call. */
   histories(topic: Pick<TopicConfig, 'name' | 'createdMs' | 'partitions'>): Promise<History[]>
+  /** The nodes and replicas, if it has any. */
+  clusterState?(): Promise<ClusterState>
   /** Of one copy's files. */
   sizeOf(partition: DistantPartition): Promise<PartitionSize>
   /** Fences the name's previous producer, in these partitions. */
@@ -153,7 +159,7 @@ export interface Destination {
   leave(id: number): Promise<void>
   /** The groups that have cursors in that topic, or in any. */
   groups(topic: string | null): Promise<GroupCursors[]>
-  /** Resets or deletes a group's cursors: see `ConsumerGroup.change`. */
+  /** Resets, deletes, pauses or resumes a group: see `ConsumerGroup.change`. */
   changeGroup(change: GroupChange): Promise<void>
   /** Resolves when the request is durable. */
   schedule(request: ScheduleRequest): Promise<ScheduleReply>

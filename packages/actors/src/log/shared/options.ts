@@ -5,6 +5,7 @@ import {
   type Codec,
   type Durability,
   isUrlObject,
+  MEMBER_NAME_MAX,
   PARTITIONS_MAX,
   type Retention,
   SEGMENT_BYTES_MAX,
@@ -284,10 +285,17 @@ const producerOptions = z.later(() =>
 
 export const position = z.later(() => z.union([z.literal('start'), z.literal('end'), z.whole(0), z.date()]))
 
+export const endPosition = z.later(() => z.union([z.whole(0), z.date()]))
+
 /** Options of `topic.read`. */
 export type ReadOptions = {
   /** Where to start: `'start'`, `'end'`, an offset, or the first record at or after a time. */
   from?: ConsumeFrom | undefined
+  /**
+   * Stops before this offset, or before the first record at or after this time, in each partition. Cannot be combined with `follow` or
+   * `positions`.
+   */
+  to?: ConsumeTo | undefined
   /**
    * Continues from these values of `batch.position`, at most one for each partition. Other partitions are read from their start. Cannot
    * be combined with `from`.
@@ -309,6 +317,7 @@ const isStrings = (value: unknown): boolean =>
 const readOptions = z.later(() =>
   z.optionsOf<ReadOptions>()({
     from: z._default(position(), 'start'),
+    to: z.optional(endPosition()),
     positions: z.optional(z.known<readonly string[]>(isStrings, 'an array of strings')),
     follow: z._default(z.boolean(), false),
     signal: z.optional(abortSignal()),
@@ -344,7 +353,14 @@ export type ConsumerOptions = {
   checkpoint?: 'each' | 'manual' | CheckpointEvery | undefined
   /** Where the group starts in partitions in which it has no cursor. Default: `'start'`. */
   from?: ConsumeFrom | undefined
-  /** Whether `for await` waits for new records. If false, it ends when all records are read. Default: true. */
+  /**
+   * The consumer ends before this offset, or before the first record at or after this time, in each partition. The group's cursors stay
+   * there. Cannot be combined with `follow`.
+   */
+  to?: ConsumeTo | undefined
+  /** Shown among the group's members, beside the host and the process. */
+  name?: string | undefined
+  /** Whether `for await` waits for new records. If false, it ends when all records are read. Default: true, unless there is a `to`. */
   follow?: boolean | undefined
   /** When it aborts, the waiting call, or the next one, rejects with the signal's reason. */
   signal?: AbortSignal | undefined
@@ -355,16 +371,25 @@ interface CheckpointEvery {
   every: number
 }
 
+export const memberName = z.later(() =>
+  z.known<string>(
+    (name) => typeof name === 'string' && name.length <= MEMBER_NAME_MAX,
+    `text of up to ${MEMBER_NAME_MAX} characters`,
+  ),
+)
+
 const consumerOptions = z.later(() =>
   z.optionsOf<ConsumerOptions>()({
     checkpoint: z._default(z.union([z.enum(['each', 'manual']), z.strictObject({ every: z.whole(1) })]), 'each'),
     from: z._default(position(), 'start'),
-    follow: z._default(z.boolean(), true),
+    to: z.optional(endPosition()),
+    name: z.optional(memberName()),
+    follow: z.optional(z.boolean()),
     signal: z.optional(abortSignal()),
   }),
 )
 
-export type FilledConsumerOptions = z.Filled<typeof consumerOptions>
+export type FilledConsumerOptions = z.Filled<typeof consumerOptions> & { follow: boolean }
 
 /** Limits on what one call returns. Default: about 1 MiB. */
 export type ConsumeLimits = {
@@ -443,10 +468,24 @@ export const checkProducerOptions = (options: ProducerOptions): ProducerOptions 
 /** None is as good as an empty one, where the refusal names the option that is missing. */
 export const checkTrimOptions = (options: TrimOptions | undefined): TrimOptions =>
   check(trimOptions, options ?? ({} as TrimOptions))
-export const checkReadOptions = (options: ReadOptions): FilledReadOptions =>
-  isNothing(options) ? { from: 'start', follow: false } : check(readOptions, options)
 
-export const checkConsumerOptions = (options: ConsumerOptions): FilledConsumerOptions => check(consumerOptions, options)
+export function checkReadOptions(options: ReadOptions): FilledReadOptions {
+  if (isNothing(options)) return { from: 'start', follow: false }
+  const checked = check(readOptions, options)
+  if (checked.to !== undefined && checked.follow) throw notWithTo('follow')
+  if (checked.to !== undefined && checked.positions !== undefined) throw notWithTo('positions')
+  return checked
+}
+
+export function checkConsumerOptions(options: ConsumerOptions): FilledConsumerOptions {
+  const checked = check(consumerOptions, options)
+  if (checked.to !== undefined && checked.follow) throw notWithTo('follow')
+  return { ...checked, follow: checked.follow ?? checked.to === undefined }
+}
+
+const notWithTo = (field: string): WalrusError =>
+  new WalrusError('INVALID_ARGUMENT', `option ${field} cannot be combined with option to; leave one out`, { field })
+
 export const checkConsumeWait = (options: ConsumeWait): z.Filled<typeof consumeWait> => check(consumeWait, options)
 export const checkConsumeLimits = (limits: ConsumeLimits): ConsumeLimits => check(consumeLimits, limits)
 
@@ -466,3 +505,6 @@ export function checkSeek(
 
 /** A position in a partition: its start, its end, an offset, or the first record at or after a time. */
 export type ConsumeFrom = 'start' | 'end' | number | Date
+
+/** Where reading stops in a partition: before an offset, or before the first record at or after a time. */
+export type ConsumeTo = number | Date

@@ -15,6 +15,7 @@ const members: { [Name in keyof Walrus]: unknown } = {
   get directory() {
     return throwIt()
   },
+  isReadOnly: false,
   topic: refuse,
   topics: refuse,
   deleteTopic: refuse,
@@ -23,6 +24,7 @@ const members: { [Name in keyof Walrus]: unknown } = {
   scan: refuse,
   stats: throwIt,
   publishedStats: refuse,
+  clusterState: refuse,
   handle: throwIt,
   actors: refuse,
   spawn: refuse,
