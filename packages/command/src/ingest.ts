@@ -41,6 +41,7 @@ Examples:
   walrus ingest trips.ndjson --key origin      one JSON value per line; trips of one origin stay in order
   walrus ingest --resume trips.ndjson          continue a run that was killed
   walrus ingest --resume app.log*              ingest each line once, across runs and log rotation
+  walrus read orders --format ndjson | walrus ingest - --topic orders --dir ./copy
   xzcat access.log.xz | walrus ingest - --format lines --topic access
 `
 

@@ -1,13 +1,15 @@
 // `walrus read`: prints the records of a topic, optionally as a consumer group.
 
-import type { Codec, ConsumerOptions, Topic, WalrusEvent } from '@walrus-log/actors'
+import type { Codec, ConsumerOptions, LogRecord, Topic, WalrusEvent } from '@walrus-log/actors'
 import { type Command, Option } from 'commander'
 import type { CommandAction } from './action.js'
 import type { CommandContext, CommonOptions } from './context.js'
 import { EXIT_INTERRUPTED, EXIT_OK } from './exit-code.js'
+import { CSV_HEADER, recordAsCsv, recordAsNdjson } from './export-text.js'
 import { hasStore } from './mirrored-log.js'
 import { existingTopic, withLog } from './open-log.js'
 import { parseCheckpoint, parseCount, parseFrom, type ReadFrom } from './option-values.js'
+import type { Output } from './output.js'
 import { ReadProgress } from './read-progress.js'
 import { gapAsJson, gapAsLine, recordAsJson, recordAsLine, valueAsText } from './record-text.js'
 
@@ -17,9 +19,12 @@ interface ReadOptions extends CommonOptions {
   limit?: number
   follow?: boolean
   values?: boolean
+  format?: keyof typeof EXPORTS
   group?: string
   checkpoint: ConsumerOptions['checkpoint']
 }
+
+const EXPORTS = { ndjson: recordAsNdjson, csv: recordAsCsv }
 
 export function addRead(program: Command, context: CommandContext, action: CommandAction): Command {
   return program
@@ -48,6 +53,11 @@ export function addRead(program: Command, context: CommandContext, action: Comma
     )
     .addOption(new Option('--json', 'print one JSON object per line').conflicts('values'))
     .option('--values', 'print only the values, one per line')
+    .addOption(
+      new Option('--format <format>', 'print a lossless export, which walrus ingest reads back')
+        .choices(Object.keys(EXPORTS))
+        .conflicts(['json', 'values']),
+    )
     .action((topic: string, options: ReadOptions, command: Command) => {
       if (options.follow && options.group !== undefined && options.cluster === undefined) {
         command.error(
@@ -66,6 +76,7 @@ function readTopic(name: string, options: ReadOptions, context: CommandContext):
       let progress: ReadProgress | undefined
       try {
         const topic = await existingTopic(walrus, name)
+        if (options.format === 'csv') await context.stdout.write(`${CSV_HEADER}\n`)
         if (options.group !== undefined) await consumeRecords(topic, options.group, options, signal, context)
         else {
           // On a terminal the records themselves show the progress.
@@ -98,11 +109,11 @@ function tellMoved(event: WalrusEvent, group: string, { stderr }: CommandContext
   )
 }
 
-type Print = Parameters<typeof recordAsLine>[0]
-
-function printerOf({ json, values }: ReadOptions, codec: Codec, columns: number): (record: Print) => string {
+function printerOf({ json, values, format }: ReadOptions, codec: Codec, stdout: Output): (record: LogRecord) => string {
+  if (format !== undefined) return (record) => EXPORTS[format](record, codec)
   if (json) return (record) => recordAsJson(record, codec)
   if (values) return (record) => valueAsText(record, codec)
+  const columns = stdout.isTerminal ? (stdout.columns ?? 120) : Number.POSITIVE_INFINITY
   return (record) => recordAsLine(record, codec, columns)
 }
 
@@ -114,13 +125,13 @@ async function printRecords(
   progress: ReadProgress | undefined,
 ): Promise<void> {
   const { from, partition, follow, limit = Number.POSITIVE_INFINITY } = options
-  const print = printerOf(options, topic.config.codec, stdout.columns ?? 120)
+  const print = printerOf(options, topic.config.codec, stdout)
   let left = limit
   if (left === 0) return
   for await (const batch of topic.read({ from, partition, follow, signal })) {
     if (batch.gap !== undefined) {
-      // Values alone have no word for what is missing among them.
-      if (options.values) stderr.line(gapAsLine(batch))
+      // Values and exports hold nothing but records.
+      if (options.values || options.format !== undefined) stderr.line(gapAsLine(batch))
       else await stdout.write(`${options.json ? gapAsJson(batch) : gapAsLine(batch)}\n`)
       continue
     }
@@ -146,7 +157,7 @@ async function consumeRecords(
   { stdout, stderr }: CommandContext,
 ): Promise<void> {
   const { from, follow = false, checkpoint, limit = Number.POSITIVE_INFINITY } = options
-  const print = printerOf(options, topic.config.codec, stdout.columns ?? 120)
+  const print = printerOf(options, topic.config.codec, stdout)
   let left = limit
   if (left === 0) return
   if (from !== undefined && (await topic.stats({ signal })).groups.some((known) => known.group === group)) {

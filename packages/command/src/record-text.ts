@@ -1,6 +1,7 @@
 // Formats records and gaps as text or JSON.
 
 import type { Codec, Gap, LogRecord } from '@walrus-log/actors'
+import { REDRIVEN_HEADER } from '@walrus-log/actors/internal/log/record-parts.js'
 import { keyText, printable, toBase64, toJson, toUtf8 } from '@walrus-log/core'
 
 export { printable }
@@ -51,11 +52,22 @@ export function recordAsJson(record: PrintedRecord, codec: Codec): string {
   return `{${parts.join(',')}}`
 }
 
+/** Whether the record is a dead letter that was put back. */
+export function isRedriven(record: Pick<PrintedRecord, 'headers'>): boolean {
+  try {
+    return record.headers?.[REDRIVEN_HEADER] !== undefined
+  } catch {
+    // Its headers cannot be decoded.
+    return false
+  }
+}
+
 /** For people: place, time, key, and as much of the value as fits. */
 export function recordAsLine(record: PrintedRecord, codec: Codec, columns: number): string {
   const { partition, offset, timestamp, key } = record
   const head = `${partition}/${offset}  ${timeText(timestamp)}  ${key === null ? '' : `${keyText(key)}  `}`
-  const line = printable(head + (record.bytes === null ? '(no value)' : valueAsText(record, codec)))
+  const mark = isRedriven(record) ? '(redriven)  ' : ''
+  const line = printable(head + mark + (record.bytes === null ? '(no value)' : valueAsText(record, codec)))
   return line.length <= columns ? line : `${line.slice(0, Math.max(columns - 1, 20))}…`
 }
 

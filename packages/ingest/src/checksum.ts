@@ -1,4 +1,6 @@
 import { crc32 } from 'node:zlib'
+import { toJson } from '@walrus-log/core'
+import type { HeaderEntry } from './export-parts.js'
 
 // Two checks of the same records. The content check does not depend on the order, so it can be taken of the source before
 // anybody knows where a record will go; the chain does, and is kept for each producer in each partition.
@@ -13,6 +15,16 @@ const CHAIN_FACTOR = 0x9e3779b1
 export function recordHash(value: Uint8Array, key: string | Uint8Array | null | undefined): number {
   if (key === null || key === undefined) return crc32(value)
   return crc32(value, Math.imul(crc32(key, KEYED), CHAIN_FACTOR) >>> 0)
+}
+
+/** Extends the hash of an exported record by its other parts. Headers count by their content, since a producer encodes them again. */
+export function exportedHash(
+  hash: number,
+  timestamp: number,
+  isTombstone: boolean,
+  headers: readonly HeaderEntry[] | undefined,
+): number {
+  return crc32(`${timestamp} ${isTombstone} ${headers && toJson(headers)}`, hash)
 }
 
 /** The chain after one more record. For a given chain before, different hashes give different chains. */

@@ -1,7 +1,10 @@
 import { extname } from 'node:path'
 
-export const FORMATS = ['ndjson', 'json', 'csv', 'lines'] as const
-/** Format of an input file. A record is a line of JSON, an element of a JSON array, a row of CSV, or a line of text. */
+export const FORMATS = ['ndjson', 'json', 'csv', 'lines', 'export'] as const
+/**
+ * Format of an input file. A record is a line of JSON, an element of a JSON array, a row of CSV, a line of text, or a record that
+ * `walrus read --format` has exported.
+ */
 export type Format = (typeof FORMATS)[number]
 
 const formatByExtension: Record<string, Format> = {
@@ -24,9 +27,4 @@ export const nameUnpacked = (name: string): string => name.replace(COMPRESSED, '
 /** What the name says; undefined where it says nothing. */
 export function formatOfName(name: string): Format | undefined {
   return formatByExtension[extname(nameUnpacked(name)).toLowerCase()]
-}
-
-/** The codec of the topic that records of a format go to. */
-export function codecOf(format: Format): 'json' | 'utf8' {
-  return format === 'lines' ? 'utf8' : 'json'
 }

@@ -1,6 +1,6 @@
-import { join } from 'node:path'
+import { dirname, isAbsolute, join } from 'node:path'
 import { type Topic, Walrus } from '@walrus-log/actors'
-import { isWalrusError, usableCores, WalrusError } from '@walrus-log/core'
+import { type Codec, isWalrusError, usableCores, WalrusError } from '@walrus-log/core'
 import { contentWithout } from './checksum.js'
 import { detectLayout } from './detect/detect.js'
 import { checkLetters } from './detect/encoding.js'
@@ -22,10 +22,10 @@ import type { FlushReply } from './produce/messages.js'
 import { ProducerPool, threadsFor } from './produce/producer-pool.js'
 import { nowMs } from './produce/record-sender.js'
 import type { IngestHooks } from './report/progress.js'
-import { buildSummary, type IngestSummary } from './report/summary.js'
+import { buildSummary, type IngestSummary, type SummaryParts, statsSince } from './report/summary.js'
 import { Tally } from './report/tally.js'
 import { countOf, type Ranges } from './resume/ingested-files.js'
-import { notesInCluster, notesInDirectory } from './resume/notes.js'
+import { type Notes, notesInCluster, notesInDirectory } from './resume/notes.js'
 import { isPacked, type PackedLog, packedLogOf } from './resume/packed-log.js'
 import { Resumption, streamName } from './resume/resumption.js'
 import { inOrderOfTime, logOf } from './rotation.js'
@@ -33,7 +33,12 @@ import { openSource } from './source.js'
 import { verify } from './verify/verify.js'
 
 /** 0 producers: this thread does all that there is to do. */
-type RunOptions = FilledIngestOptions & { producers: number }
+type RunOptions = FilledIngestOptions & { producers: number; isCluster: boolean }
+
+/** The directories of the topics that runs over files are writing. The log's lock does not exclude a run on the same open log. */
+const topicsInUse = new Set<string>()
+
+const isExport = ({ layout }: OpenInput): boolean => layout.format === 'export'
 
 /** Null if a size is unknown. */
 function bytesOf(inputs: readonly OpenInput[]): number | null {
@@ -95,37 +100,58 @@ async function ingestInputs(
   const { dir, store, durability, namespace, cluster, timeoutMs, token, tokenFile, secret, secretFile, tls } = options
   // How much of the gzip files is new is not known yet.
   const isSmall = producersFor(inputs) === 0 && inputs.length === files.length
-  const walrus = await (cluster === undefined
-    ? Walrus.open(dir, {
-        store,
-        durability,
-        namespace,
-        writers: isSmall ? 'inline' : 'threads',
-        onEvent: hooks.onEvent,
-      })
-    : connect(cluster, { timeoutMs, token, tokenFile, secret, secretFile, tls, signal: hooks.signal }))
+  const walrus =
+    options.walrus ??
+    (await (cluster === undefined
+      ? Walrus.open(dir, {
+          store,
+          durability,
+          namespace,
+          writers: isSmall ? 'inline' : 'threads',
+          onEvent: hooks.onEvent,
+        })
+      : connect(cluster, { timeoutMs, token, tokenFile, secret, secretFile, tls, signal: hooks.signal })))
+  let notes: Notes | undefined
+  let inUse: string | undefined
   try {
     const name = await nameOfTopic(walrus, topicName, options)
-    const openNotes = async () =>
-      cluster ? notesInCluster(walrus, name) : notesInDirectory(join(walrus.directory, name))
+    // In place of a directory, a cluster has its addresses.
+    const isCluster = !isAbsolute(walrus.directory)
+    if (isOfFiles && isCluster) notes = await notesInCluster(walrus, name)
+    else if (isOfFiles) {
+      const directory = join(walrus.directory, name)
+      if (topicsInUse.has(directory)) {
+        throw new WalrusError('LOCKED', `another ingest is writing files to topic ${name}; wait until it has finished`)
+      }
+      inUse = directory
+      topicsInUse.add(directory)
+      notes = notesInDirectory(directory)
+    }
     const { key, resume: isResume } = options
     const open = (input: Input, format?: Format) =>
       openInput(input, name, { ...options, format: options.format ?? format }, hooks.signal)
-    const resumption = isOfFiles
-      ? await Resumption.open({ notes: await openNotes(), inputs: files, key, isResume, open })
-      : undefined
+    const resumption = notes && (await Resumption.open({ notes, inputs: files, key, isResume, open }))
     const read = resumption?.inputs ?? inputs
-    const target = await openTarget(walrus, name, options, codecOfAll(read, options))
-    const runOptions = { ...options, producers: producersFor(read) }
+    const target = await openTarget(walrus, name, options, codecOfAll(read, options), read.some(isExport))
+    const place = options.walrus && (isCluster ? walrus.directory : dirname(walrus.directory))
+    const runOptions = { ...options, dir: place ?? dir, producers: producersFor(read), isCluster }
     return await new IngestRun(walrus, target, read, runOptions, hooks, resumption).run()
   } finally {
-    await walrus.close()
+    if (inUse !== undefined) topicsInUse.delete(inUse)
+    await (options.walrus ? notes?.close?.() : walrus.close())
   }
 }
 
 /** The codec of all inputs. Throws where there is none, or the key is in no field. */
-function codecOfAll(inputs: readonly OpenInput[], { key }: FilledIngestOptions): 'json' | 'utf8' {
+function codecOfAll(inputs: readonly OpenInput[], { key }: FilledIngestOptions): Codec {
   const codec = commonCodec(inputs)
+  if (inputs.some(isExport)) {
+    if (codec && inputs.every(isExport)) return codec
+    throw invalid(
+      'files',
+      'an export can be ingested only with other exports of its codec; ingest the files separately',
+    )
+  }
   if (!codec) throw invalid('files', 'plain lines and JSON cannot go to one topic; ingest them one after the other')
   if (key !== undefined && codec === 'utf8') {
     throw invalid('key', 'option key: plain lines have no fields; take another format, or leave the key out')
@@ -197,7 +223,8 @@ async function openInput(
   }
   // Only a newline's byte is looked for.
   const hasNewlines = input.encoding === undefined && !layout.isOldMac
-  const wholeBytes = hasNewlines ? await wholeLinesBytes(path, sizeBytes, layout.format) : sizeBytes
+  const format = layout.format === 'export' && !layout.table ? 'ndjson' : layout.format
+  const wholeBytes = hasNewlines ? await wholeLinesBytes(path, sizeBytes, format) : sizeBytes
   if (wholeBytes < sizeBytes) {
     const note = 'the last line is not terminated yet, and is left to the next run with --resume'
     layout = { ...layout, notes: [...layout.notes, note] }
@@ -209,13 +236,15 @@ async function openTarget(
   walrus: Walrus,
   name: string,
   { partitions, durability, compression, cleanup }: FilledIngestOptions,
-  codec: 'json' | 'utf8',
+  codec: Codec,
+  isExported: boolean,
 ): Promise<Target> {
   const existing = (await walrus.topics()).find((topic) => topic.name === name)
-  if (existing !== undefined && existing.codec !== codec) {
+  // A topic of bytes holds any exported value exactly.
+  if (existing !== undefined && existing.codec !== codec && !(isExported && existing.codec === 'bytes')) {
     throw new WalrusError(
       'TOPIC_MISMATCH',
-      `topic ${name} has the codec ${existing.codec}, and these records are ${codec}; name another --topic, or the --format that they are in`,
+      `topic ${name} has the codec ${existing.codec}, and these records are ${codec}; name another --topic${isExported ? '' : ', or the --format that they are in'}`,
       { field: 'codec' },
     )
   }
@@ -223,7 +252,7 @@ async function openTarget(
   // A topic that exists keeps what was not asked for, whatever the host's cores.
   const topic = await walrus.topic(name, {
     partitions: existing ? partitions : partitionsOfNew,
-    codec,
+    codec: existing?.codec ?? codec,
     durability,
     compression,
     // Compaction would take records that are still to be checked: see `IngestRun.run`.
@@ -265,8 +294,9 @@ class IngestRun {
 
   async run(): Promise<IngestSummary> {
     const { signal } = this.#hooks
+    const before = this.#options.walrus && this.#stats()
     const flushed = await this.#produce()
-    const stats = this.#walrus.stats()
+    const stats = before ? statsSince(before, this.#stats()) : this.#stats()
     const verifyResult = this.#options.verify && !signal?.aborted ? await this.#verify(flushed) : null
     const { cleanup } = this.#options
     // A run that resumes this one checks its records too.
@@ -279,10 +309,21 @@ class IngestRun {
       tally: this.#tally,
       stats,
       seconds: secondsOf(flushed),
+      isCluster: this.#options.isCluster,
       isOrdered: this.#resumption?.isOrdered ?? true,
       verifyResult,
       isInterrupted: signal?.aborted ?? false,
     })
+  }
+
+  #stats(): SummaryParts['stats'] {
+    try {
+      return this.#walrus.stats()
+    } catch (error) {
+      // Only the thread that opened the log has its counters.
+      if (!isWalrusError(error) || error.field !== 'thread') throw error
+      return { writers: [], syncs: 0, ackLatencyMs: { p50: 0, p99: 0, p999: 0 } }
+    }
   }
 
   #tellPlan(there: readonly (readonly Ranges[])[]): void {
@@ -320,6 +361,7 @@ class IngestRun {
       partitions,
       keyField: key,
       isStrict: strict,
+      isExport: this.#inputs.some(isExport),
       tally: this.#tally,
       onTallied: () => this.#tellProgress(startMs),
     })
@@ -377,6 +419,7 @@ class IngestRun {
           whole ? [...thereChains, ...ownChains] : ownChains,
         ),
         contentSource,
+        isExport: this.#inputs.some(isExport),
         onProgress: (records, seconds) => {
           const bytes = recordsTotal > 0 ? (records / recordsTotal) * bytesTotal : 0
           onProgress?.({ phase: 'verify', records, recordsTotal, bytes, bytesTotal, seconds })

@@ -1,5 +1,6 @@
 // The layout of an input: its format, header and CSV dialect. detect/ decides it once, and every reader follows it.
 
+import type { Codec } from '@walrus-log/core'
 import type { Format } from './format.js'
 
 /**
@@ -44,6 +45,8 @@ export interface Layout {
   headBytes: number
   /** Of CSV. */
   table: Table | undefined
+  /** Of an export: the codec of its topic. */
+  codec?: Codec
   /** Of JSON: where in an object the list is that has the records, as in `data.items`. */
   list: string | undefined
   /** A carriage return alone ends a line. */
@@ -54,5 +57,8 @@ export interface Layout {
   text: string
   notes: readonly string[]
 }
+
+/** The codec of the topic that an input's records go to. */
+export const codecOf = ({ format, codec }: Layout): Codec => codec ?? (format === 'lines' ? 'utf8' : 'json')
 
 export const separatorText = (separator: string): string => (separator === '\t' ? 'tabs' : `'${separator}'`)

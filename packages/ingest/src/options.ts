@@ -1,5 +1,5 @@
 import { basename, extname } from 'node:path'
-import type { StoreOptions } from '@walrus-log/actors'
+import type { StoreOptions, Walrus } from '@walrus-log/actors'
 import { type Cleanup, checkOptions, type Durability, PARTITIONS_MAX, WalrusError } from '@walrus-log/core'
 import { FORMATS, type Format, nameUnpacked } from './format.js'
 import { STANDARD_INPUT } from './input.js'
@@ -29,6 +29,8 @@ export type IngestOptions = {
   files?: string[] | undefined
   /** Directory of the log, or its `s3://bucket/prefix`. Default: `./data`. */
   dir?: string | undefined
+  /** A log or cluster that is open in this thread, instead of `dir` or `cluster`. It stays open. */
+  walrus?: Walrus | undefined
   /** The log's object store, as for `Walrus.open`. */
   store?: string | StoreOptions | undefined
   /** Namespace within that directory. Default: `$WALRUS_INSTANCE_KEY`, or `'default'`. */
@@ -87,6 +89,10 @@ export type IngestOptions = {
 const ingestOptions = z.strictObject({
   files: z.array(z.string().min(1)).default([]).describe('the names of files'),
   dir: z.string().min(1).default('./data').describe('the path of a directory'),
+  walrus: z
+    .custom<Walrus>((given) => typeof (given as Partial<Walrus> | null)?.handle === 'function')
+    .optional()
+    .describe('an open log'),
   // Checked by `Walrus.open`.
   store: z.custom<IngestOptions['store']>().optional(),
   namespace: z.string().optional().describe('a name'),
@@ -157,12 +163,17 @@ export type FilledIngestOptions = Readonly<z.output<typeof ingestOptions>>
 
 export const CREDENTIALS = ['token', 'tokenFile', 'secret', 'secretFile', 'tls'] as const
 
+const OPENING = ['dir', 'namespace', 'store', 'cluster', 'timeoutMs', ...CREDENTIALS] as const
+
 /** Fills in the defaults. Throws `INVALID_ARGUMENT`. */
 export function fillOptions(options: IngestOptions): FilledIngestOptions {
   const filled = checkOptions(ingestOptions, options, CREDENTIALS)
   if (filled.key !== undefined && filled.format === 'lines') {
     throw invalid('key', 'option key: plain lines have no fields; take another format, or leave the key out')
   }
+  const other = filled.walrus && OPENING.find((name) => options[name] !== undefined)
+  if (other !== undefined)
+    throw invalid(other, `option ${other} is for opening a log; leave it out, or leave out walrus`)
   if (filled.cluster === undefined) {
     const unused = CREDENTIALS.find((name) => filled[name] !== undefined)
     if (unused !== undefined)

@@ -58,8 +58,8 @@ export function cutAndParse(source: Uint8Array | string, options: CutOptions): C
     const { bytes, length, spans } = cut
     const input = { format, bytes, length, spans, rowsStart, table, keyField }
     for (const { value, key } of parseChunk(input, rejects)) {
-      outcome.values.push(Buffer.from(value).toString())
-      outcome.keys.push(key)
+      outcome.values.push(Buffer.from(value!).toString())
+      outcome.keys.push(key as string | undefined)
     }
     const newlines = Buffer.from(bytes.buffer, 0, length).filter((byte) => byte === 10).length
     const lines = newlines + (cut.endsWithinLine ? 1 : 0)

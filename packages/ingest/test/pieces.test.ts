@@ -94,7 +94,7 @@ describe('a packer', () => {
   it('gives records without a key to the stream that was named', () => {
     const packer = new Packer(Buffer.from('a'), { partitions: 3, stream: 2 })
     packer.add({ value: Buffer.from('a'), key: undefined, position: 0 })
-    expect(packer.build()).toMatchObject([{ stream: 2, keys: undefined }])
+    expect(packer.build()).toMatchObject([{ stream: 2, keys: [] }])
   })
 })
 

@@ -5,6 +5,7 @@ import type { Layout } from '../layout.js'
 import { invalid } from '../options.js'
 import { logOf } from '../rotation.js'
 import { problemOf } from './encoding.js'
+import { exportLayout } from './export.js'
 import { beginsWithValue, formatOfContent, hasJson, hasObjectPerLine, isObjectOrList } from './format-of-content.js'
 import type { Head, Hints } from './hints.js'
 import { jsonLayout } from './json.js'
@@ -32,6 +33,8 @@ export async function detectLayout(head: Head, hints: Hints): Promise<Layout | u
     ...head,
     bytes: isOldMac ? Buffer.from(bytes.toString('latin1').replaceAll('\r', '\n'), 'latin1') : bytes,
   }
+  const exported = exportLayout(text, hints)
+  if (exported !== null) return exported && { ...exported, isOldMac }
   const format = formatOf(text, hints)
   if (format === undefined || !isOfKind(format, text, hints)) return undefined
   const layout = layoutOf(format, text, hints)

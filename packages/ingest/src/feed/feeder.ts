@@ -1,14 +1,16 @@
 import { stat } from 'node:fs/promises'
 import { crc32 } from 'node:zlib'
-import { RECORD_BYTES_MAX } from '@walrus-log/core'
+import { type Codec, RECORD_BYTES_MAX } from '@walrus-log/core'
 import { CARRIAGE_RETURN, NEWLINE } from '../boundaries/boundaries.js'
 import { boundariesOf } from '../boundaries/boundaries-of.js'
-import { codecOf } from '../format.js'
 import type { Input } from '../input.js'
-import type { Layout } from '../layout.js'
+import { codecOf, type Layout } from '../layout.js'
 import { openSource, type Source } from '../source.js'
 import { ChunkCutter, type Cut } from './chunk-cutter.js'
 import { CHUNK_BYTES, type Sink } from './sink.js'
+
+/** Of an export's line or row. JSON writes a control character as six, and the whole must fit into one string. */
+const EXPORTED_BYTES_MAX = 7 * RECORD_BYTES_MAX
 
 /** An input whose layout is known; still open if it can be read only once. */
 export interface OpenInput extends Input {
@@ -88,7 +90,7 @@ class InputFeed {
       boundaries: boundariesOf(input.layout),
       headBytes: input.layout.headBytes,
       chunkBytes: CHUNK_BYTES,
-      recordBytesMax: RECORD_BYTES_MAX,
+      recordBytesMax: input.layout.format === 'export' ? EXPORTED_BYTES_MAX : RECORD_BYTES_MAX,
       allocate: () => sink.allocate(),
     })
   }
@@ -160,15 +162,24 @@ class InputFeed {
 
   async #submit(cut: Cut): Promise<void> {
     const { name: file, layout } = this.#input
-    const { format, table, headBytes } = layout
+    const { format, table, codec, headBytes } = layout
     const rowsStart = this.#isFirst ? headBytes : 0
     if (cut.kind === 'chunk') this.#isFirst = false
-    await this.#sink.submit({ cut, file, fileIndex: this.#fileIndex, number: this.#cuts++, rowsStart, table, format })
+    await this.#sink.submit({
+      cut,
+      file,
+      fileIndex: this.#fileIndex,
+      number: this.#cuts++,
+      rowsStart,
+      table,
+      format,
+      codec,
+    })
   }
 }
 
 /** The codec that all inputs of a run agree on. */
-export function commonCodec(inputs: readonly OpenInput[]): 'json' | 'utf8' | undefined {
-  const codecs = new Set(inputs.map(({ layout }) => codecOf(layout.format)))
+export function commonCodec(inputs: readonly OpenInput[]): Codec | undefined {
+  const codecs = new Set(inputs.map(({ layout }) => codecOf(layout)))
   return codecs.size === 1 ? [...codecs][0] : undefined
 }

@@ -16,6 +16,7 @@ export interface FileCut {
   rowsStart: number
   table: ParserInput['table']
   format: ParserInput['format']
+  codec: ParserInput['codec']
 }
 
 /** Where cuts go. */

@@ -15,35 +15,34 @@ export function keyOf(value: unknown, field: string, json?: string): KeyResult {
     return { reason: `field ${JSON.stringify(field)} has half of a surrogate pair, which no key can hold` }
   }
   if (typeof key === 'number' && Number.isInteger(key) && !Number.isSafeInteger(key) && json !== undefined) {
-    return { key: digitsOf(json, field) ?? String(key) }
+    const text = memberText(json, field)!
+    return { key: /^-?\d+$/.test(text) ? text : String(key) }
   }
   if (typeof key === 'number' || typeof key === 'boolean') return { key: String(key) }
   const kind = key === null ? 'null' : Array.isArray(key) ? 'an array' : 'an object'
   return { reason: `field ${JSON.stringify(field)} is ${kind}; a key is text, a number or a boolean` }
 }
 
-const COLON = /\s*:\s*/y
-const DIGITS = /-?\d+(?![\d.eE])/y
-
 /**
- * The digits of a field of an object, as they stand in its JSON, which has been parsed already; undefined where they are not
- * alone. Of two fields of one name the last one counts, as in `JSON.parse`.
+ * The text of a field of an object, as it is in the object's JSON, which must be valid. Of two fields of one name the last one
+ * counts, as in `JSON.parse`.
  */
-function digitsOf(json: string, field: string): string | undefined {
+export function memberText(json: string, field: string): string | undefined {
   let depth = 0
-  let digits: string | undefined
+  let nameAt = json.indexOf('{') + 1
+  let valueAt = -1
+  let text: string | undefined
   for (let at = 0; at < json.length; at++) {
     const character = json[at]
-    if (character === '{' || character === '[') depth++
-    if (character === '}' || character === ']') depth--
-    if (character !== '"') continue
-    const start = at
-    for (at++; json[at] !== '"'; at++) if (json[at] === '\\') at++
-    // What no colon follows is a value.
-    COLON.lastIndex = at + 1
-    if (depth !== 1 || !COLON.test(json) || JSON.parse(json.slice(start, at + 1)) !== field) continue
-    DIGITS.lastIndex = COLON.lastIndex
-    digits = DIGITS.exec(json)?.[0]
+    if (character === '"') {
+      for (at++; json[at] !== '"'; at++) if (json[at] === '\\') at++
+    } else if (depth === 1 && character === ':') {
+      valueAt = JSON.parse(json.slice(nameAt, at)) === field ? at + 1 : -1
+    } else if (depth === 1 && (character === ',' || character === '}')) {
+      if (valueAt !== -1) text = json.slice(valueAt, at).trim()
+      nameAt = at + 1
+    } else if (character === '{' || character === '[') depth++
+    else if (character === '}' || character === ']') depth--
   }
-  return digits
+  return text
 }

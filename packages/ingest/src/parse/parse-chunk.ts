@@ -1,5 +1,6 @@
 import { ChunkText } from './chunk-text.js'
 import { parseCsv } from './csv-parser.js'
+import { parseExport } from './export-parser.js'
 import type { ParsedRecord, ParserInput } from './parsed-record.js'
 import type { ChunkRejects } from './rejects.js'
 import { parseJsonLines, parseJsonSpans, parseLines } from './text-parser.js'
@@ -16,5 +17,7 @@ export function parseChunk(input: ParserInput, rejects: ChunkRejects): Generator
       return parseJsonSpans(text, input.spans!, input.keyField, rejects)
     case 'csv':
       return parseCsv(text, input, rejects)
+    case 'export':
+      return parseExport(text, input, rejects)
   }
 }

@@ -1,5 +1,5 @@
 import { type Chain, type ContentCheck, emptyContent } from '../checksum.js'
-import type { ParserInput } from '../parse/parsed-record.js'
+import type { Exported, Key, ParserInput } from '../parse/parsed-record.js'
 import type { ChunkReject } from '../parse/rejects.js'
 
 // The protocol between the feeding thread and the producers' threads.
@@ -11,7 +11,7 @@ import type { ChunkReject } from '../parse/rejects.js'
 // Where each chunk goes to one partition, and each thread has partitions of its own: `parse` with a stream parses a chunk and
 // sends its records into that.
 //
-// Otherwise (a key chooses the partition; there are more threads than partitions; `strict` writes nothing after the first
+// Otherwise (a key or an export chooses the partition; there are more threads than partitions; `strict` writes nothing after the first
 // reject) any thread parses, and the partition's thread sends:
 // 1. `parse` with `packing` parses a chunk and answers with its records, a pack for each stream.
 // 2. In the chunks' order, `send` gives each stream's thread its pack.
@@ -38,7 +38,10 @@ export interface Pack {
   ends: Uint32Array<ArrayBuffer>
   /** Lines of the chunk that the records begin in, counted from 0. */
   lines: Uint32Array<ArrayBuffer>
-  keys: string[] | undefined
+  /** Empty if no record has a key. */
+  keys: (Key | undefined)[]
+  /** Empty unless the records are from an export. */
+  exported: (Exported & { isTombstone: boolean })[]
 }
 
 export type ProducerRequest =

@@ -1,6 +1,6 @@
-import { partitionOfKey } from '@walrus-log/actors'
 import { NEWLINE } from '../boundaries/boundaries.js'
 import type { ParsedRecord } from '../parse/parsed-record.js'
+import { streamOf } from '../resume/counting.js'
 import type { Pack } from './messages.js'
 
 const VALUES_BYTES_MIN = 4096
@@ -8,30 +8,34 @@ const VALUES_BYTES_MIN = 4096
 /** Collects the records of a chunk for one stream. */
 class PackBuilder {
   readonly #stream: number
-  readonly #isKeyed: boolean
   readonly #ends: number[] = []
   readonly #lines: number[] = []
-  readonly #keys: string[] = []
+  readonly #keys: Pack['keys'] = []
+  readonly #exported: Pack['exported'] = []
   #values = new Uint8Array(VALUES_BYTES_MIN)
   #valuesBytes = 0
 
-  constructor(stream: number, isKeyed: boolean) {
+  constructor(stream: number) {
     this.#stream = stream
-    this.#isKeyed = isKeyed
   }
 
-  add({ value, key }: ParsedRecord, line: number): void {
-    const end = this.#valuesBytes + value.length
+  add({ value, key, exported }: ParsedRecord, line: number): void {
+    const end = this.#valuesBytes + (value?.length ?? 0)
     if (end > this.#values.length) {
       const larger = new Uint8Array(Math.max(end, this.#values.length * 2))
       larger.set(this.#values.subarray(0, this.#valuesBytes))
       this.#values = larger
     }
-    this.#values.set(value, this.#valuesBytes)
+    if (value !== null) this.#values.set(value, this.#valuesBytes)
     this.#valuesBytes = end
     this.#ends.push(end)
     this.#lines.push(line)
-    if (this.#isKeyed) this.#keys.push(key as string)
+    if (exported !== undefined) {
+      // A small Buffer is a view of Node's pool, all of which would be copied to the other thread.
+      const headers = exported.headers && new Uint8Array(exported.headers)
+      this.#keys.push(key && new Uint8Array(key as Uint8Array))
+      this.#exported.push({ ...exported, headers, isTombstone: value === null })
+    } else if (key !== undefined) this.#keys.push(key)
   }
 
   build(): Pack {
@@ -40,12 +44,13 @@ class PackBuilder {
       values: this.#values,
       ends: Uint32Array.from(this.#ends),
       lines: Uint32Array.from(this.#lines),
-      keys: this.#isKeyed ? this.#keys : undefined,
+      keys: this.#keys,
+      exported: this.#exported,
     }
   }
 }
 
-/** Deals the records of a chunk out to streams: those of a key to its partition's, the others to the one that is named. */
+/** Distributes the records of a chunk to their streams. */
 export class Packer {
   readonly #bytes: Uint8Array
   readonly #streamWithoutKey: number
@@ -64,11 +69,10 @@ export class Packer {
   }
 
   add(record: ParsedRecord): void {
-    const { key } = record
-    const stream = key === undefined ? this.#streamWithoutKey : partitionOfKey(Buffer.from(key), this.#partitions)
+    const stream = streamOf(record, this.#streamWithoutKey, this.#partitions)
     let builder = this.#builders.get(stream)
     if (!builder) {
-      builder = new PackBuilder(stream, key !== undefined)
+      builder = new PackBuilder(stream)
       this.#builders.set(stream, builder)
     }
     builder.add(record, this.#lineOf(record.position))

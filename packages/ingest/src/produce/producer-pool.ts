@@ -52,6 +52,7 @@ export interface ProducerPoolOptions {
   partitions: number
   keyField: string | undefined
   isStrict: boolean
+  isExport: boolean
   tally: Tally
   /** Called when the tally has grown. */
   onTallied(): void
@@ -99,7 +100,11 @@ export class ProducerPool implements Sink {
 
   private constructor(options: ProducerPoolOptions) {
     this.#options = options
-    this.#isPacked = options.isStrict || options.keyField !== undefined || options.threadsCount > options.partitions
+    this.#isPacked =
+      options.isStrict ||
+      options.isExport ||
+      options.keyField !== undefined ||
+      options.threadsCount > options.partitions
     const url = new URL('./producer.worker.js', import.meta.url)
     const { threadsCount, handle, topic, streams } = options
     this.#threads =
@@ -202,9 +207,9 @@ export class ProducerPool implements Sink {
 
   async #parse(sequence: number, flight: Flight, cut: Extract<Cut, { kind: 'chunk' }>): Promise<void> {
     const { keyField, isStrict, partitions } = this.#options
-    const { rowsStart, table, format, fileIndex: file, number } = flight.fileCut
+    const { rowsStart, table, format, codec, fileIndex: file, number } = flight.fileCut
     const { bytes, length, spans } = cut
-    const input: ParserInput = { format, bytes, length, spans, rowsStart, table, keyField }
+    const input: ParserInput = { format, bytes, length, spans, rowsStart, table, codec, keyField }
     // By the chunk's number in its file, so that another run over the same file does the same.
     const { streams, streamFirst } = this.#places[file]
     const stream = (streamFirst + number) % streams

@@ -1,8 +1,10 @@
 import type { Topic } from '@walrus-log/actors'
 import { assert } from '@walrus-log/core'
 import { countNewlines } from '../boundaries/boundaries.js'
-import { addRecord, emptyContent, recordHash } from '../checksum.js'
+import { addRecord, emptyContent, exportedHash, recordHash } from '../checksum.js'
+import { headersOption, ingestedHeaders } from '../export-parts.js'
 import { parseChunk } from '../parse/parse-chunk.js'
+import type { Key } from '../parse/parsed-record.js'
 import { ChunkRejects } from '../parse/rejects.js'
 import type { Answer, Service, Started } from '../thread/service.js'
 import {
@@ -13,12 +15,12 @@ import {
   type StreamPlace,
 } from './messages.js'
 import { Packer } from './packer.js'
-import { isTooLarge, RecordSender } from './record-sender.js'
+import { isTooLarge, type Kept, RecordSender } from './record-sender.js'
 
 type ParseRequest = Extract<ProducerRequest, { kind: 'parse' }>
 type SendRequest = Extract<ProducerRequest, { kind: 'send' }>
 
-function keyBytes(key: string | undefined): number {
+function keyBytes(key: Key | undefined): number {
   return key === undefined ? 0 : Buffer.byteLength(key)
 }
 
@@ -29,9 +31,11 @@ function keyBytes(key: string | undefined): number {
  */
 class ProducerService implements Service<ProducerRequest, ProducerReply> {
   readonly #sender: RecordSender
+  readonly #topic: string
   #chunkSent = -1
 
-  constructor(sender: RecordSender) {
+  constructor(sender: RecordSender, topic: string) {
+    this.#topic = topic
     this.#sender = sender
   }
 
@@ -67,6 +71,7 @@ class ProducerService implements Service<ProducerRequest, ProducerReply> {
     const content = emptyContent()
     const there = emptyContent()
     for (const { value, key, position } of parseChunk(input, rejects)) {
+      assert(value !== null, 'the records of an export are sent in packs')
       const hash = recordHash(value, key)
       try {
         let sent = this.#sender.trySend(stream, file, value, key, hash)
@@ -125,12 +130,21 @@ class ProducerService implements Service<ProducerRequest, ProducerReply> {
     let start = 0
     for (let index = 0; index < pack.ends.length; index++) {
       const value = pack.values.subarray(start, pack.ends[index])
-      const key = pack.keys?.[index]
-      const hash = recordHash(value, key)
+      const key = pack.keys.at(index)
+      const exported = pack.exported.at(index)
+      let hash = recordHash(value, key)
+      let kept: Kept | undefined
+      if (exported !== undefined) {
+        const { timestamp, isTombstone } = exported
+        const headers = exported.headers && ingestedHeaders(exported.headers, this.#topic)
+        hash = exportedHash(hash, timestamp, isTombstone, headers)
+        kept = { timestamp, isTombstone, headers: headers && headersOption(headers) }
+      }
       start = pack.ends[index]
       try {
-        let sent = this.#sender.trySend(stream, file, value, key, hash)
-        for (; sent === 'full'; sent = this.#sender.trySend(stream, file, value, key, hash)) await this.#sender.ready()
+        let sent = this.#sender.trySend(stream, file, value, key, hash, kept)
+        for (; sent === 'full'; sent = this.#sender.trySend(stream, file, value, key, hash, kept))
+          await this.#sender.ready()
         addRecord(content, value.length + keyBytes(key), hash)
         if (sent === 'there') addRecord(there, value.length + keyBytes(key), hash)
       } catch (error) {
@@ -149,5 +163,5 @@ export async function startProducer(
 ): Promise<Started<ProducerRequest, ProducerReply>> {
   const sender = await RecordSender.open(topic, streams)
   const nexts = streams[0]?.producerId === undefined ? [] : sender.nexts()
-  return { service: new ProducerService(sender), reply: { kind: 'started', nexts } }
+  return { service: new ProducerService(sender, topic.name), reply: { kind: 'started', nexts } }
 }

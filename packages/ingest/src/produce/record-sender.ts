@@ -1,6 +1,7 @@
 import type { Producer, RecordOptions, Topic } from '@walrus-log/actors'
 import { isWalrusError, RECORD_BYTES_MAX, WalrusError } from '@walrus-log/core'
 import { type Chain, chainNext } from '../checksum.js'
+import type { Key } from '../parse/parsed-record.js'
 import type { FlushReply, KnownRecords, StreamPlace } from './messages.js'
 
 /** A stream's end in this thread. */
@@ -20,6 +21,13 @@ interface Stream {
   sequenceNext: number
   /** Whether later runs can resume the stream. */
   isNamed: boolean
+}
+
+/** What an exported record keeps besides its key and value. */
+export interface Kept {
+  timestamp: number
+  headers: Record<string, unknown> | undefined
+  isTombstone: boolean
 }
 
 /** What became of a record. */
@@ -81,7 +89,7 @@ export class RecordSender {
    * `full` if there was no room: `await ready()`, and try again. Throws what makes this record impossible to take, with
    * nothing sent.
    */
-  trySend(number: number, file: number, value: Uint8Array, key: string | undefined, hash: number): Sent {
+  trySend(number: number, file: number, value: Uint8Array, key: Key | undefined, hash: number, kept?: Kept): Sent {
     const stream = this.#streamOf(number)
     if (stream.file !== file) {
       stream.file = file
@@ -95,7 +103,7 @@ export class RecordSender {
       return 'there'
     }
     this.#firstSentMs ??= nowMs()
-    if (!this.#send(stream, value, key)) return 'full'
+    if (!this.#send(stream, value, key, kept)) return 'full'
     lengthen(stream, stream.ownChains, stream.sequenceNext++, hash)
     return 'sent'
   }
@@ -118,7 +126,7 @@ export class RecordSender {
    * Another run counts the records that a stream has in the log, so there must be none after a gap: each one says which it
    * is, and is refused where one before it was, by a full disk for example. What comes over a pipe has no other run, and ends there too.
    */
-  #send(stream: Stream, value: Uint8Array, key: string | undefined): boolean {
+  #send(stream: Stream, value: Uint8Array, key: Key | undefined, kept: Kept | undefined): boolean {
     const { producer, sequenceNext, partition, isNamed } = stream
     if (partition.latest !== stream) {
       this.#waiting = stream
@@ -126,13 +134,17 @@ export class RecordSender {
     }
     this.#full = producer
     if (!isNamed) {
-      if (!producer.hasRefusal) return producer.sendEncoded(value, key === undefined ? undefined : { key })
-      this.#refused = { producer }
-      return false
+      if (producer.hasRefusal) {
+        this.#refused = { producer }
+        return false
+      }
+      if (kept !== undefined) return sendExported(producer, value, { key }, kept)
+      return producer.sendEncoded(value, key === undefined ? undefined : { key })
     }
     this.#options.key = key
     this.#options.sequence = sequenceNext
     try {
+      if (kept !== undefined) return sendExported(producer, value, this.#options, kept)
       return producer.sendEncoded(value, this.#options)
     } catch (error) {
       if (!isWalrusError(error) || error.code !== 'OUT_OF_SEQUENCE') throw error
@@ -163,6 +175,11 @@ export class RecordSender {
     if (stream === undefined) throw new Error(`stream ${number} is another thread's`)
     return stream
   }
+}
+
+function sendExported(producer: Producer, value: Uint8Array, { key, sequence }: RecordOptions, kept: Kept): boolean {
+  const options = { key, sequence, timestamp: kept.timestamp, headers: kept.headers }
+  return kept.isTombstone ? producer.send(null, options) : producer.sendEncoded(value, options)
 }
 
 /** Adds a record to the latest chain, or begins one where it does not follow that. */

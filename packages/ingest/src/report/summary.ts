@@ -101,6 +101,7 @@ export interface SummaryParts {
   tally: Tally
   stats: { writers: WriterSummary[]; syncs: number; ackLatencyMs: LatencyMs }
   seconds: number
+  isCluster: boolean
   isOrdered: boolean
   /** Null if nothing was read back, or not to the end. */
   verifyResult: { problems: string[]; seconds: number; records: number } | null
@@ -132,7 +133,7 @@ export function buildSummary(parts: SummaryParts): IngestSummary {
     syncs: stats.syncs,
     recordsPerSync: stats.syncs > 0 ? records / stats.syncs : null,
     ackLatencyMs: stats.ackLatencyMs,
-    writers: options.cluster ? [] : stats.writers.filter((writer) => writer.records > 0),
+    writers: parts.isCluster ? [] : stats.writers.filter((writer) => writer.records > 0),
     producers: options.producers || 1,
     partitions: config.partitions,
     durability: config.durability,
@@ -140,6 +141,17 @@ export function buildSummary(parts: SummaryParts): IngestSummary {
     interrupted: parts.isInterrupted,
     position: tally.position,
   }
+}
+
+/** The counters since `before`. Latencies cannot be subtracted, and remain those since the log was opened. */
+export function statsSince(before: SummaryParts['stats'], now: SummaryParts['stats']): SummaryParts['stats'] {
+  const writers = now.writers.map((writer) => {
+    const earlier = before.writers.find((other) => other.writer === writer.writer)
+    const since = { ...writer }
+    for (const name of ['records', 'bytes', 'batches', 'writes', 'syncs'] as const) since[name] -= earlier?.[name] ?? 0
+    return since
+  })
+  return { ...now, writers, syncs: now.syncs - before.syncs }
 }
 
 /** MB are of 1,000,000 bytes. */

@@ -3,6 +3,7 @@ import { RECORD_BYTES_MAX } from '@walrus-log/core'
 import { feed, type OpenInput } from '../feed/feeder.js'
 import { CHUNK_BYTES, type FileCut, type Sink } from '../feed/sink.js'
 import { parseChunk } from '../parse/parse-chunk.js'
+import type { ParsedRecord } from '../parse/parsed-record.js'
 import { ChunkRejects } from '../parse/rejects.js'
 
 export interface Counted {
@@ -10,6 +11,12 @@ export interface Counted {
   records: number[]
   /** Chunks, and what was refused in place of one. */
   cuts: number
+}
+
+/** A key chooses its partition's stream. Exported records without a key stay together, in their order. Others follow their chunk. */
+export function streamOf({ key, exported }: ParsedRecord, streamOfChunk: number, partitions: number): number {
+  if (key !== undefined) return partitionOfKey(typeof key === 'string' ? Buffer.from(key) : key, partitions)
+  return exported === undefined ? streamOfChunk : exported.partition % partitions
 }
 
 /** Counts the records that a run has sent, or would have sent, of a file, and sends none. */
@@ -20,15 +27,17 @@ export async function countRecords(
 ): Promise<Counted> {
   const counted: Counted = { records: Array<number>(streams).fill(0), cuts: 0 }
   const buffer = new Uint8Array(CHUNK_BYTES)
-  const submit = async ({ cut, rowsStart, table, format }: FileCut): Promise<void> => {
+  const submit = async ({ cut, rowsStart, table, format, codec }: FileCut): Promise<void> => {
     const stream = (streamFirst + counted.cuts++) % streams
     if (cut.kind === 'refusal') return
     const { bytes, length, spans } = cut
-    const parsed = parseChunk({ format, bytes, length, spans, rowsStart, table, keyField: key }, new ChunkRejects())
-    for (const { value, key: own } of parsed) {
-      const keyBytes = own === undefined ? undefined : Buffer.from(own)
-      if (value.length + (keyBytes?.length ?? 0) > RECORD_BYTES_MAX) continue
-      counted.records[keyBytes ? partitionOfKey(keyBytes, partitions) : stream]++
+    const parsed = parseChunk(
+      { format, bytes, length, spans, rowsStart, table, codec, keyField: key },
+      new ChunkRejects(),
+    )
+    for (const record of parsed) {
+      if ((record.value?.length ?? 0) + Buffer.byteLength(record.key ?? '') > RECORD_BYTES_MAX) continue
+      counted.records[streamOf(record, stream, partitions)]++
     }
   }
   const sink: Sink = { isStopped: false, isHungry: false, changed: async () => {}, allocate: () => buffer, submit }

@@ -11,11 +11,12 @@ export interface Notes {
   read(): Promise<IngestedFiles>
   /** Resolves when it is durable. Where it rejects with `DISK_FULL`, the notes are what they were. */
   write(ingested: IngestedFiles): Promise<void>
+  close?(): Promise<void>
 }
 
 const FILE_NAME = 'ingest.json'
 
-/** In the topic's directory, which the log's lock guards. */
+/** In the topic's directory, which the log's lock guards against other processes. */
 export function notesInDirectory(directory: string): Notes {
   const file = join(directory, FILE_NAME)
   const fs = new NodeFileSystem()
@@ -68,5 +69,6 @@ export async function notesInCluster(walrus: Walrus, topic: string): Promise<Not
     async write(ingested) {
       await producer.append(textOfIngested(ingested), { key: topic, headers: { createdMs: await createdMs() } })
     },
+    close: () => producer[Symbol.asyncDispose](),
   }
 }

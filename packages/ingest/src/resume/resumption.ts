@@ -31,7 +31,8 @@ export const streamName = (stream: number, partitions: number): string =>
 /** A file's records are counted by stream. After partitions were added, a key, or a stream past the old partitions, has another one. */
 function requireSameStreams({ path, offsets, reading, streams }: SourceFile, partitions: number): void {
   const before = offsets.length
-  if (before === 0 || before >= partitions || (reading.key === null && streams <= before)) return
+  const followsChunks = reading.key === null && reading.format !== 'export'
+  if (before === 0 || before >= partitions || (followsChunks && streams <= before)) return
   throw changed(
     `the topic had ${before} partitions when ${path} was ingested, and has ${partitions} now`,
     'leave that file out, or ingest it into a new topic',

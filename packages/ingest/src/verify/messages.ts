@@ -9,6 +9,8 @@ export interface VerifyRequest {
   next: number
   /** Records of others, in the same partition at the same time, are not looked at. */
   producers: VerifiedProducer[]
+  /** Times, headers and tombstones are compared too. */
+  isExport: boolean
 }
 
 /** Whose records are looked at: those whose sequences are in one of these ranges, which rise. */

@@ -1,5 +1,6 @@
 import type { Topic } from '@walrus-log/actors'
-import { addRecord, type Chain, chainNext, emptyContent, recordHash } from '../checksum.js'
+import { addRecord, type Chain, chainNext, emptyContent, exportedHash, recordHash } from '../checksum.js'
+import { headerEntries } from '../export-parts.js'
 import type { Answer, Started } from '../thread/service.js'
 import type { VerifiedProducer, VerifyReply, VerifyRequest } from './messages.js'
 
@@ -11,7 +12,7 @@ async function readBack(
   recordsRead: BigUint64Array,
   request: VerifyRequest,
 ): Promise<Answer<VerifyReply>> {
-  const { partition, from, next } = request
+  const { partition, from, next, isExport } = request
   const content = emptyContent()
   const chains: Chain[] = []
   const tracks = new Map(
@@ -30,7 +31,11 @@ async function readBack(
       if (!chain) continue
       const { key } = record
       const bytes = record.bytes ?? NO_BYTES
-      const hash = recordHash(bytes, key)
+      let hash = recordHash(bytes, key)
+      if (isExport) {
+        const { timestamp, hasValue, packedHeaders } = record
+        hash = exportedHash(hash, timestamp, !hasValue, packedHeaders ? headerEntries(packedHeaders) : undefined)
+      }
       addRecord(content, bytes.length + (key?.length ?? 0), hash)
       chain.chain = chainNext(chain.chain, hash)
       chain.records++

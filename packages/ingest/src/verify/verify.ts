@@ -21,6 +21,7 @@ export interface VerifyOptions {
   chainsSent: Chain[]
   /** What the source holds. */
   contentSource: ContentCheck
+  isExport: boolean
   /** `seconds` since a thread was up and began to read. Not called before. */
   onProgress(records: number, seconds: number): void
   signal: AbortSignal | undefined
@@ -76,7 +77,7 @@ async function readAll(
   threads: Server<VerifyRequest, VerifyReply>[],
   ranges: Range[],
   onStarted: () => void,
-  { chainsSent }: VerifyOptions,
+  { chainsSent, isExport }: VerifyOptions,
 ): Promise<VerifyReply[]> {
   const waiting = [...ranges]
   const replies: VerifyReply[] = []
@@ -86,7 +87,7 @@ async function readAll(
       onStarted()
       for (let range = waiting.shift(); range; range = waiting.shift()) {
         const chains = chainsSent.filter(({ partition }) => partition === range.partition)
-        replies.push(await thread.call({ ...range, producers: producersOf(chains) }))
+        replies.push(await thread.call({ ...range, producers: producersOf(chains), isExport }))
       }
     }),
   )

@@ -1,0 +1,85 @@
+// Recognises an export of `walrus read --format` by the field that names its codec.
+
+import type { Codec } from '@walrus-log/core'
+import { EXPORT_FIELD, isCodec } from '../export-parts.js'
+import { formatOfName } from '../format.js'
+import { type Layout, RULES, type Table } from '../layout.js'
+import { invalid } from '../options.js'
+import type { Head, Hints } from './hints.js'
+import { ROWS_MAX, rowsOf } from './rows.js'
+
+/** How each line begins, unless a tool has sorted its fields. It shows the codec even if the line is longer than the head. */
+const LINE_START = new RegExp(`^\\s*\\{\\s*"${EXPORT_FIELD}"\\s*:\\s*"(\\w+)"`)
+
+/** Without one of these, records would silently lose a part. */
+const COLUMNS_NEEDED = ['timestamp', 'key', 'value', 'keyBase64', 'valueBase64']
+
+/** By their letters and digits, since a spreadsheet's user may have respelled them, as in `Key Base64`. */
+const COLUMNS = new Map(
+  [EXPORT_FIELD, 'partition', 'headers', 'headersBase64', ...COLUMNS_NEEDED].map((name) => [name.toLowerCase(), name]),
+)
+
+/** Null if the input is not an export; undefined if more of it has to be seen. */
+export function exportLayout(head: Head, hints: Hints): Layout | null | undefined {
+  const { format, columns, records, key, name } = hints
+  const isAsked = format === 'export'
+  if (!isAsked && (format === 'lines' || format === 'json' || columns !== undefined || records !== undefined))
+    return null
+  const text = head.bytes.toString('latin1')
+  const isWaiting = !head.isLast && !text.trimStart().includes('\n')
+  if (isWaiting && (text.startsWith('{') || EXPORT_FIELD.startsWith(text.slice(0, EXPORT_FIELD.length))))
+    return undefined
+  const found = /walrus.?export/i.test(text) ? (linesOf(text) ?? tableOf(head, text, hints)) : null
+  if (found === null && isAsked && !isWaiting) {
+    throw invalid(
+      'format',
+      `option format: ${name} is not an export, or is empty: it does not begin with a record that has the field ${EXPORT_FIELD}; create one with walrus read --format, or choose another format; nothing was written`,
+    )
+  }
+  if (!found) return isAsked ? undefined : found
+  if (key !== undefined) {
+    throw invalid('key', `option key: ${name} is an export, whose records have their keys; leave the option out`)
+  }
+  const about = `export of a ${found.codec} topic, as ${found.table ? 'csv' : 'ndjson'}`
+  return { format: 'export', ...found, list: undefined, isOldMac: false, isEmpty: false, text: about, notes: [] }
+}
+
+type Found = Pick<Layout, 'table' | 'headBytes'> & { codec: Codec }
+
+function linesOf(text: string): Found | null {
+  let codec: unknown = LINE_START.exec(text)?.[1]
+  try {
+    codec ??= JSON.parse(text.trimStart().split('\n', 1)[0])[EXPORT_FIELD]
+  } catch {
+    return null
+  }
+  return isCodec(codec) ? { codec, table: undefined, headBytes: 0 } : null
+}
+
+/** A spreadsheet may have changed the separator, the quotes and the order of columns, or added a title. */
+function tableOf({ bytes, isLast }: Head, text: string, hints: Hints): Found | null | undefined {
+  const isTable = (hints.format ?? formatOfName(hints.path ?? '')) === 'csv' || hints.format === 'export'
+  let headBytes = 0
+  for (const line of text.split('\n', isTable ? ROWS_MAX : 1)) {
+    headBytes += line.length + 1
+    const separator = hints.delimiter ?? /[,;\t|]/.exec(line)?.[0] ?? ','
+    const columns = line.split(separator).map((cell) => COLUMNS.get(cell.toLowerCase().replace(/[\s"_-]/g, '')) ?? cell)
+    if (!columns.includes(EXPORT_FIELD) || !columns.includes('timestamp')) continue
+    if (!line.includes(EXPORT_FIELD) && !columns.includes('valueBase64')) continue
+    const isSpaced = line.includes(`${separator} `)
+    // A row that lacks a cell was truncated, and must not become a tombstone.
+    const rules = RULES.exact
+    const table: Table = { separator, quote: 'around', columns, columnsNamed: columns.length, isSpaced, rules }
+    // The first row may be longer than the head.
+    const first = /^[\s,;|]*"?(\w*)/.exec(text.slice(headBytes))![1]
+    const at = columns.indexOf(EXPORT_FIELD)
+    const cells = rowsOf(bytes, headBytes, bytes.length, table).map((row) => row.cells[at])
+    const codec = [at === 0 && first, ...cells].find(isCodec)
+    if (codec === undefined && !isLast) return undefined
+    const missing = COLUMNS_NEEDED.find((column) => !columns.includes(column))
+    if (codec !== undefined && missing === undefined) return { codec, table, headBytes }
+    const problem = missing ? `the column ${missing}` : `a record that names its codec in the column ${EXPORT_FIELD}`
+    throw invalid('files', `${hints.name} is an export without ${problem}; nothing was written`)
+  }
+  return null
+}
