@@ -30,8 +30,8 @@ import type { Batch } from './read/batch.js'
 import type { Gap } from './read/gap.js'
 import { type Positioned, readFromPositions } from './read/positions.js'
 import { highWatermark, type ReadAccess, readTopic } from './read/reader.js'
-import type { Scheduled, ScheduleOptions } from './schedule/schedule-options.js'
-import { ScheduleRequests } from './schedule/schedule-requests.js'
+import type { ListedSchedule, ListScheduledOptions, Scheduled, ScheduleOptions } from './schedule/schedule-options.js'
+import { listScheduled, ScheduleRequests } from './schedule/schedule-requests.js'
 import { readOnlyError } from './shared/errors.js'
 import { signalOf } from './shared/giving-up.js'
 import {
@@ -121,6 +121,11 @@ export class Topic<Value = unknown> {
    */
   unschedule(id: string, options?: CallOptions): Promise<boolean> {
     return ScheduleRequests.of(this.#client, this.#place).unschedule(id, options)
+  }
+
+  /** Lists the scheduled records that are not appended yet, in the order in which they are due. Also works on a read-only log. */
+  scheduled(options: ListScheduledOptions = {}): Promise<ListedSchedule<Value>> {
+    return listScheduled(this.#client, this.#place.config, options)
   }
 
   /**

@@ -66,6 +66,7 @@ export function memoryDestination(log: MemoryLog): Destination {
     changeGroup: (change) => groups.change(change),
     schedule: (request) => scheduler.handle(request),
     scheduledCount: (topic, createdMs) => scheduler.count({ topic, createdMs }),
+    scheduledRecords: (query) => scheduler.list(query),
     shortenCursors: async () => Number.MAX_SAFE_INTEGER,
     backupTask: () => Promise.reject(notInKit('backup()')),
     close: () => scheduler.close(),

@@ -62,6 +62,7 @@ export default function keptInFiles(data) {
     resumeProducer: unsupported,
     schedule: unsupported,
     scheduledCount: unsupported,
+    scheduledRecords: unsupported,
     histories: unsupported,
     topics: async () => [],
     deleteTopic: async () => {},

@@ -10,6 +10,8 @@ import type {
 } from '@walrus-log/actors'
 import type { FollowedEnds } from '@walrus-log/actors/internal/log/shared/destination.js'
 import {
+  type PendingQuery,
+  type PendingReply,
   REPEAT_MS_MAX,
   type ScheduleReply,
   type ScheduleRequest,
@@ -381,6 +383,14 @@ export class ClusterDestination implements Destination {
     return this.#any({ what }, (node) => node.scheduledCount(topic, createdMs)).catch((error) =>
       systemErrorCode(error) === 'UNKNOWN_MESSAGE' ? null : Promise.reject(error),
     )
+  }
+
+  scheduledRecords(query: PendingQuery): Promise<PendingReply> {
+    const what = `listing the records scheduled for ${query.topic}`
+    return this.#any({ what }, (node) => node.scheduledRecords(query)).catch((cause) => {
+      if (systemErrorCode(cause) !== 'UNKNOWN_MESSAGE') throw cause
+      throw new WalrusError('UNKNOWN_MESSAGE', `${what} needs a newer release of walrus; upgrade all nodes`, { cause })
+    })
   }
 
   histories({ name, createdMs }: Pick<TopicConfig, 'name' | 'createdMs'>): Promise<History[]> {

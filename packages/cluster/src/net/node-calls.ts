@@ -1,5 +1,10 @@
 import type { Attendance, DistantMember } from '@walrus-log/actors'
-import type { ScheduleReply, ScheduleRequest } from '@walrus-log/actors/internal/log/shared/schedule.js'
+import type {
+  PendingQuery,
+  PendingReply,
+  ScheduleReply,
+  ScheduleRequest,
+} from '@walrus-log/actors/internal/log/shared/schedule.js'
 import {
   type AnswerMessage,
   type GroupChange,
@@ -25,7 +30,7 @@ import type { Caller, Rights } from '../security/access.js'
 import type { ClusterMode, NodeSecurityStatus, Secured } from '../security/status.js'
 import type { NewToken, TokenListing } from '../security/token-entries.js'
 import type { Address, Hello, Places } from './messages.js'
-import { scheduleRequest } from './schedule-request.js'
+import { pendingQuery, scheduleRequest } from './schedule-request.js'
 
 // A new call needs a line in `NodeCalls`, in `FORMS` and in `RIGHTS_TABLE`, a method that answers it, and a caller.
 
@@ -153,6 +158,8 @@ export interface NodeCalls {
   /** To any node: the history of each of the topic's partitions, as of the call. */
   histories(topic: string, createdMs: number): History[]
   scheduledCountHere(topic: string, createdMs: number): number
+  scheduledRecords(query: PendingQuery): PendingReply
+  scheduledRecordsHere(query: PendingQuery): PendingReply
 
   shortenCursors(): number
   /** Of a node, for its clients' `GET`s. */
@@ -452,6 +459,8 @@ const FORMS: { [Name in keyof NodeMethods]: z.ZodType } = {
   scheduledCount: z.tuple([z.string(), count]),
   histories: z.tuple([z.string(), count]),
   scheduledCountHere: z.tuple([z.string(), count]),
+  scheduledRecords: z.tuple([pendingQuery]),
+  scheduledRecordsHere: z.tuple([pendingQuery]),
   shortenCursors: z.tuple([]),
   take: z.tuple([
     z.string(),

@@ -79,6 +79,7 @@ export const RIGHTS_TABLE: Table = {
   read: { needs: 'consume', topic: partition, onCursors: 'backup' },
   follow: { needs: 'consume', topic: partition, onCursors: 'backup' },
   offsetOfTime: { needs: 'consume', topic: partition },
+  scheduledRecords: { needs: 'consume', topic: ([query]) => query.topic },
   FETCH: { needs: 'consume', topic },
   GET: { needs: 'consume', topic, group: () => GET_GROUP },
   // The coordinator also refuses both for a member of another token.
@@ -126,6 +127,7 @@ export const RIGHTS_TABLE: Table = {
   take: { needs: 'node' },
   scheduleHere: { needs: 'node' },
   scheduledCountHere: { needs: 'node' },
+  scheduledRecordsHere: { needs: 'node' },
   rewindGroups: { needs: 'node' },
   security: { needs: 'node' },
   refreshTokens: { needs: 'node' },

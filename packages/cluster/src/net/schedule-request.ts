@@ -1,6 +1,12 @@
 // The form of a request to the scheduler, which comes from a socket.
 
-import { isUint8Array, SCHEDULE_CANCELS_MAX, SCHEDULE_ITEMS_MAX, SCHEDULED_BYTES_MAX } from '@walrus-log/core'
+import {
+  isUint8Array,
+  SCHEDULE_CANCELS_MAX,
+  SCHEDULE_ITEMS_MAX,
+  SCHEDULE_LISTED_MAX,
+  SCHEDULED_BYTES_MAX,
+} from '@walrus-log/core'
 import * as z from '../schema.js'
 
 const count = z.int().nonnegative()
@@ -35,4 +41,11 @@ export const scheduleRequest = z.object({
     ),
   cancels: z.array(count).max(SCHEDULE_CANCELS_MAX),
   cancelEpochs: z.array(count.nullable()).max(SCHEDULE_CANCELS_MAX).optional(),
+})
+
+export const pendingQuery = z.object({
+  topic: z.string(),
+  createdMs: count,
+  limit: count.max(SCHEDULE_LISTED_MAX),
+  key: bytes,
 })

@@ -47,6 +47,30 @@ export function schedulingTests(host: Host): void {
     expect(await valuesOf(topic)).toEqual([1])
   })
 
+  test('pending records are listed in the order in which they are due, with ids for unschedule', async () => {
+    const walrus = await host.walrus(uses('listed*'))
+    const [topic, other] = await Promise.all(['listed', 'listed-too'].map((name) => walrus.topic(name, JSON_CODEC)))
+    const at = Date.now() + HOUR_MS
+    const [last, first, gone] = await Promise.all([
+      topic.schedule({ n: 2 }, { at: at + 2, key: 'k', headers: { h: 1 }, partition: 0 }),
+      topic.schedule({ n: 1 }, { at }),
+      topic.schedule(null, { at: at + 1, key: 'k' }),
+    ])
+    const { count, records } = await topic.scheduled()
+    expect([count, records]).toMatchObject([
+      3,
+      [
+        { ...first, partition: null, key: null, headers: null, value: { n: 1 } },
+        { ...gone, bytes: null, value: null },
+        { ...last, partition: 0, headers: { h: 1 }, value: { n: 2 } },
+      ],
+    ])
+    expect(await topic.scheduled({ key: 'k', limit: 1 })).toMatchObject({ count: 3, records: [gone] })
+    expect(await other.scheduled()).toEqual({ count: 0, records: [] })
+    expect(await Promise.all(records.map(({ id }) => topic.unschedule(id)))).toEqual([true, true, true])
+    await expect(topic.scheduled({ limit: 10_001 })).rejects.toMatchObject({ field: 'limit' })
+  })
+
   test('a backlog and a large record are appended once and in order', async () => {
     const topic = await (await host.walrus(uses('backlog'))).topic<number | string>('backlog', JSON_CODEC)
     const values = [...numbers(0, 5000), 'x'.repeat(8 * 1024 * 1024 - 2), 'end']
@@ -112,6 +136,9 @@ export function schedulingTests(host: Host): void {
     const topic = await (await host.walrus({ produce: ['mine'], consume: ['theirs'] })).topic('theirs')
     await expect(topic.schedule(2, { at: 0 })).rejects.toMatchObject({ code: 'FORBIDDEN' })
     await expect(topic.unschedule(id)).rejects.toMatchObject({ code: 'FORBIDDEN' })
+    expect((await topic.scheduled()).records).toMatchObject([{ id }])
+    const blind = await (await host.walrus({ produce: ['theirs'] })).topic('theirs')
+    await expect(blind.scheduled()).rejects.toMatchObject({ code: 'FORBIDDEN' })
     await untilPending(topic, 1)
   })
 }

@@ -242,6 +242,7 @@ class FuzzedNode {
         },
       ],
       scheduledCount: [topic, createdMs],
+      scheduledRecords: [{ topic, createdMs, limit: 10, key: null }],
       histories: [topic, createdMs],
     }
   }

@@ -37,14 +37,14 @@ describe('the table', () => {
       any: 'probe nodes METRICS topicConfigs groups leaders appendMany leave',
       describe: 'whereIs ends sizeOf scheduledCount histories STATE openTopic openExistingTopic REGISTER',
       produce: 'append appendAll openProducer resumeProducer schedule PUT',
-      consume: 'read follow offsetOfTime FETCH GET attend changeGroup',
+      consume: 'read follow offsetOfTime scheduledRecords FETCH GET attend changeGroup',
       group: 'shortenCursors',
       admin: 'trim trimAs alterTopic deleteTopic',
       monitor: 'status threads balance /metrics',
       operate: 'drain undoDrain remove setBalancing rescue takeOverStore',
       backup: 'holdWrites producersAt purged',
       secret: 'createToken listTokens grantRights revokeToken secure',
-      node: 'join places propose readIndex changeMembers copyStatus kafkaOffsets copyHere take scheduleHere scheduledCountHere rewindGroups security refreshTokens',
+      node: 'join places propose readIndex changeMembers copyStatus kafkaOffsets copyHere take scheduleHere scheduledCountHere scheduledRecordsHere rewindGroups security refreshTokens',
     })
   })
 

@@ -17,3 +17,6 @@ export const SCHEDULED_BYTES_MAX = 8 * 1024 * 1024
 /** The most items, and the most cancellations, in one request to the scheduler. */
 export const SCHEDULE_ITEMS_MAX = 4096
 export const SCHEDULE_CANCELS_MAX = 256
+
+/** The most pending records in one list. */
+export const SCHEDULE_LISTED_MAX = 10_000

@@ -226,3 +226,18 @@ test("the reset and the deletion of a group are in the bucket when they resolve,
   await topic.deleteGroup('billing')
   expect(await storedGroups()).toEqual([])
 })
+
+test('a reader of the bucket lists the pending scheduled records, with their ids', async () => {
+  const store = { ...(await testStore()).options, everyMs }
+  const walrus = await open(temporaryDirectory(), { store })
+  const mails = await walrus.topic<string>('mails', { ...UTF8, durability: 'store' })
+  const seen = await (await open(store.url, { store, readOnly: true })).topic<string>('mails')
+  expect(await seen.scheduled()).toEqual({ count: 0, records: [] })
+  const first = await mails.schedule('first', { afterMs: everyMs })
+  expect((await seen.scheduled()).records).toMatchObject([{ ...first, value: 'first' }])
+  const second = await mails.schedule('second', { afterMs: everyMs })
+  await mails.unschedule(first.id)
+  expect([(await seen.stats()).scheduled, (await seen.scheduled()).records]).toMatchObject([1, [second]])
+  const cold = await inBucket(store, async (reader) => (await reader.topic('mails')).scheduled())
+  expect(cold.records).toMatchObject([{ ...second, value: 'second' }])
+})

@@ -1,7 +1,7 @@
 import type { History, TopicConfig, TopicRequest } from '@walrus-log/core'
 import type { AheadRequest, FillReply, FillRequest } from '../pool/tasks.js'
 import type { ClusterState } from '../shared/cluster-state.js'
-import type { ScheduleReply, ScheduleRequest } from '../shared/schedule.js'
+import type { PendingQuery, PendingReply, ScheduleReply, ScheduleRequest } from '../shared/schedule.js'
 import type { GroupAdminCalls, GroupCalls, GroupStats, KafkaGroupRequest } from './group-messages.js'
 import type { TopicPlace } from './place.js'
 
@@ -42,7 +42,7 @@ export interface TopicStats {
   localBytes?: number | undefined
   /** The figures of each partition. */
   partitions: PartitionStats[]
-  /** Scheduled records that are not appended yet. Left out by a read-only log, and if the log never had any. */
+  /** Scheduled records that are not appended yet. Left out if the log never had any. */
   scheduled?: number | undefined
   /** Consumer groups that have begun to read the topic. */
   groups: GroupStats[]
@@ -105,6 +105,7 @@ export interface ControlCalls extends GroupCalls, GroupAdminCalls {
   /** Reads on a thread of the reader pool into memory that is shared. */
   fill(request: FillRequest): Promise<FillReply>
   ahead(request: AheadRequest): Promise<boolean>
+  scheduledRecords(query: PendingQuery): Promise<PendingReply>
   /** Of a log that may be written. */
   schedule?: (request: ScheduleRequest) => Promise<ScheduleReply>
   /** Of a log that this process writes: see `KafkaListenerCalls`. */

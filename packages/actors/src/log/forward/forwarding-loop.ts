@@ -147,6 +147,7 @@ export class ForwardingLoop {
     groups: (topic) => this.#options.destination.groups(topic),
     schedule: (request) => this.#options.destination.schedule(request),
     scheduledCount: (topic, createdMs) => this.#options.destination.scheduledCount(topic, createdMs),
+    scheduledRecords: (query) => this.#options.destination.scheduledRecords(query),
     histories: (topic) => this.#options.destination.histories(topic),
     changeGroup: (change) => this.#options.destination.changeGroup(change),
     clusterState: () => this.#options.destination.clusterState?.(),

@@ -38,6 +38,7 @@ export interface ForwardingCalls
     | 'changeGroup'
     | 'schedule'
     | 'scheduledCount'
+    | 'scheduledRecords'
     | 'histories'
     | 'shortenCursors'
     | 'backupTask'

@@ -34,7 +34,7 @@ import type { PartitionEnds } from '../shared/destination.js'
 import { closedError, deletedTopicError } from '../shared/errors.js'
 import type { CursorEvent, WalrusEvent } from '../shared/events.js'
 import type { Machine } from '../shared/machine.js'
-import type { ScheduleRequest } from '../shared/schedule.js'
+import type { PendingQuery, ScheduleRequest } from '../shared/schedule.js'
 import { endReading, SharedPartition } from '../shared/shared-partition.js'
 import { notOnCluster } from '../shared/store-options.js'
 import { SupervisedWriter } from '../write/supervised-writer.js'
@@ -280,6 +280,7 @@ export class ForwardingHost implements LogHost {
   }
 
   schedule = (request: ScheduleRequest) => this.#calls.schedule(request)
+  scheduledRecords = (query: PendingQuery) => this.#calls.scheduledRecords(query)
 
   async deleteTopic(name: string): Promise<void> {
     requireNotReserved(name)

@@ -20,7 +20,15 @@ import type { TopicPlace } from '../client/place.js'
 import type { ReaderPool } from '../pool/reader-pool.js'
 import { type Scheduler, startScheduler } from '../schedule/load-scheduler.js'
 import { closedError, deletedTopicError } from '../shared/errors.js'
-import type { ScheduleLog, ScheduleReply, ScheduleRequest, ScheduleTarget, TargetWriter } from '../shared/schedule.js'
+import type {
+  PendingQuery,
+  PendingReply,
+  ScheduleLog,
+  ScheduleReply,
+  ScheduleRequest,
+  ScheduleTarget,
+  TargetWriter,
+} from '../shared/schedule.js'
 import { SharedPartition } from '../shared/shared-partition.js'
 import { EncodedHeaders } from '../values/codec.js'
 
@@ -77,6 +85,10 @@ export class HostSchedule {
     return this.#scheduler?.then((scheduler) => scheduler.count({ topic, createdMs })).catch(() => undefined)
   }
 
+  async list(query: PendingQuery): Promise<PendingReply> {
+    return (await this.#scheduler)?.list(query) ?? { count: 0, items: [] }
+  }
+
   dropDeleted(): void {
     this.#scheduler?.then((scheduler) => scheduler.dropDeleted()).catch(() => {})
   }
@@ -130,9 +142,6 @@ export class HostSchedule {
     const shared = new SharedPartition(client.memory, slot)
     // Not among the client's producers, which close while requests may still be waiting.
     const producer: OwnProducer<Uint8Array> = new Producer<Uint8Array>(client, place, { partition: 0 }, () => {})
-    let known: ReadPosition[] = []
-    /** Without it, a restart leaves twice what it has read as garbage in two threads. */
-    let window: SharedArrayBuffer | undefined
     return {
       first: shared.firstOffset,
       next: shared.durableOffset,
@@ -147,24 +156,7 @@ export class HostSchedule {
         const message = `the request may be stored or not (${failure!.reason.message})`
         throw new WalrusError('UNKNOWN_OUTCOME', message, { cause: failure!.reason })
       },
-      async read(from, bytesMax, isScan) {
-        if (isScan) window ??= new SharedArrayBuffer(bytesMax)
-        const into = isScan ? window : undefined
-        const end = { ...shared.durable }
-        if (known[0]?.baseOffset !== end.baseOffset) known = []
-        const near = known.findLast(({ offset }) => offset <= from)
-        const request = { directory, from, bytesMax, into, end, near }
-        const { batches, positions } = await pool.store.readBatches(request).catch((error) => {
-          // A search passes a damaged batch on the way from `near`.
-          if (near === undefined || systemErrorCode(error) !== 'SEGMENT_CORRUPT') throw error
-          return pool.store.readBatches({ ...request, near: undefined })
-        })
-        for (const found of positions) {
-          const isNew = found.position >= (known.at(-1)?.position ?? 0) + POSITION_INTERVAL_BYTES
-          if (isNew && found.baseOffset === (known[0] ?? end).baseOffset) known.push(found)
-        }
-        return batches
-      },
+      read: scheduleReader(pool, shared, directory),
       trim: async (before) => void (await trim(slot, before)),
       close: () => producer.close().catch(() => {}),
     }
@@ -219,5 +211,30 @@ export class HostSchedule {
       },
       close,
     }
+  }
+}
+
+/** Reads the acknowledged batches of the schedule's partition. */
+export function scheduleReader(pool: ReaderPool, shared: SharedPartition, directory: string): ScheduleLog['read'] {
+  let known: ReadPosition[] = []
+  /** Without it, a restart leaves twice what it has read as garbage in two threads. */
+  let window: SharedArrayBuffer | undefined
+  return async (from, bytesMax, isScan) => {
+    if (isScan) window ??= new SharedArrayBuffer(bytesMax)
+    const into = isScan ? window : undefined
+    const end = { ...shared.durable }
+    if (known[0]?.baseOffset !== end.baseOffset) known = []
+    const near = known.findLast(({ offset }) => offset <= from)
+    const request = { directory, from, bytesMax, into, end, near }
+    const { batches, positions } = await pool.store.readBatches(request).catch((error) => {
+      // A search passes a damaged batch on the way from `near`.
+      if (near === undefined || systemErrorCode(error) !== 'SEGMENT_CORRUPT') throw error
+      return pool.store.readBatches({ ...request, near: undefined })
+    })
+    for (const found of positions) {
+      const isNew = found.position >= (known.at(-1)?.position ?? 0) + POSITION_INTERVAL_BYTES
+      if (isNew && found.baseOffset === (known[0] ?? end).baseOffset) known.push(found)
+    }
+    return batches
   }
 }

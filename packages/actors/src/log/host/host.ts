@@ -41,7 +41,7 @@ import { closedError, deletedTopicError, storeFencedError } from '../shared/erro
 import type { CursorEvent } from '../shared/events.js'
 import type { OpenedFiles, TopicFiles } from '../shared/opening-calls.js'
 import type { FilledOpenOptions } from '../shared/options.js'
-import type { ScheduleReply, ScheduleRequest } from '../shared/schedule.js'
+import type { PendingQuery, PendingReply, ScheduleReply, ScheduleRequest } from '../shared/schedule.js'
 import { endReading, SharedPartition } from '../shared/shared-partition.js'
 import type { OpenStore } from '../shared/store.js'
 import { requireNoStoreSettings } from '../shared/store-options.js'
@@ -459,6 +459,10 @@ export class Host implements LogHost, GroupHost {
     const scheduled = await this.#schedule.count(place.config)
     const stats = await topicStatsOf(this.memory, place, await this.groups.stats(place), sizeByFiles(this.#pool))
     return scheduled === undefined ? stats : { ...stats, scheduled }
+  }
+
+  scheduledRecords(query: PendingQuery): Promise<PendingReply> {
+    return this.#schedule.list(query)
   }
 
   async schedule(request: ScheduleRequest): Promise<ScheduleReply> {

@@ -1,4 +1,4 @@
-import { promises as files } from 'node:fs'
+import { existsSync, promises as files } from 'node:fs'
 import path from 'node:path'
 import {
   acceptsPartitions,
@@ -15,6 +15,7 @@ import {
   WalrusError,
   watermarkKey,
 } from '@walrus-log/core'
+import { loadPart } from '../../runtime/load-part.js'
 import { HEADER_READ_ONLY_AT, HEADER_STATE_AT, STATE_CLOSED } from '../../runtime/memory/layout.js'
 import type { Point, SharedMemory } from '../../runtime/memory/shared-memory.js'
 import { tellUser } from '../../runtime/system/events.js'
@@ -28,10 +29,13 @@ import { CURSOR_TOPIC, requireNotReserved } from '../groups/cursor-log.js'
 import { ReadOnlyGroups } from '../groups/read-only-groups.js'
 import { ReaderPool } from '../pool/reader-pool.js'
 import type { AheadRequest, FillReply, FillRequest } from '../pool/tasks.js'
+import type { FollowedSchedule } from '../schedule/pending-records.js'
 import { closedError, deletedTopicError, readOnlyError } from '../shared/errors.js'
 import type { FilledOpenOptions } from '../shared/options.js'
+import type { PendingQuery, PendingReply } from '../shared/schedule.js'
 import { endReading, SharedPartition } from '../shared/shared-partition.js'
 import type { OpenStore } from '../shared/store.js'
+import { scheduleReader } from './host-schedule.js'
 import type { LogHost } from './log-host.js'
 import { inspectLog } from './log-tree.js'
 import { PartitionSlots } from './partition-slots.js'
@@ -61,6 +65,8 @@ export class ReadOnlyHost implements LogHost {
   readonly #slots: PartitionSlots
   /** Topics are opened and found to be gone one after the other. */
   #changes: Promise<unknown> = Promise.resolve()
+  /** Of the schedule's topic, once that was found. */
+  #schedule: { place: TopicPlace; followed: FollowedSchedule } | undefined
   #closing: Promise<void> | undefined
 
   private constructor(
@@ -256,7 +262,38 @@ export class ReadOnlyHost implements LogHost {
     // In this order, so that no cursor is seen to be past the data.
     const groups = await this.groups.stats(place)
     await this.#follower.refresh()
-    return topicStatsOf(this.memory, place, groups, sizeByFiles(this.#pool))
+    const stats = await topicStatsOf(this.memory, place, groups, sizeByFiles(this.#pool))
+    // As in a log that writes, a schedule that cannot be read leaves the other figures.
+    const pending = await this.#pending({ topic, createdMs: place.config.createdMs, limit: 0, key: null }).catch(
+      () => undefined,
+    )
+    return pending === undefined ? stats : { ...stats, scheduled: pending.count }
+  }
+
+  async scheduledRecords(query: PendingQuery): Promise<PendingReply> {
+    await this.refresh()
+    return (await this.#pending(query)) ?? { count: 0, items: [] }
+  }
+
+  /** As of the last refresh. Undefined: nothing was ever scheduled in this log. */
+  async #pending(query: PendingQuery): Promise<PendingReply | undefined> {
+    if (!existsSync(path.join(this.directory, SCHEDULE_TOPIC))) return undefined
+    const { FollowedSchedule } = await loadPart(() => import('../schedule/pending-records.js'))
+    const place = this.#topics.get(SCHEDULE_TOPIC) ?? (await this.#openIfThere(SCHEDULE_TOPIC))
+    if (place === undefined) return undefined
+    if (this.#schedule?.place.partitions !== place.partitions) {
+      const [{ slot, directory }] = place.partitions
+      const shared = new SharedPartition(this.memory, slot)
+      const read = scheduleReader(this.#pool, shared, directory)
+      const followed = new FollowedSchedule(async (hasFailed) => {
+        if (hasFailed) await this.recheck(SCHEDULE_TOPIC)
+        return { first: shared.firstOffset, next: shared.durableOffset, read }
+      })
+      this.#schedule = { place, followed }
+    }
+    return this.#schedule.followed.list(query, async () =>
+      historyOf(await this.#pool.store.loadHistory(SCHEDULE_TOPIC), place.config.createdMs, 0),
+    )
   }
 
   async histories({ topic, slot }: TopicSlot): Promise<History[]> {
@@ -294,9 +331,13 @@ export class ReadOnlyHost implements LogHost {
     }
   }
 
-  async openCursorTopic(): Promise<TopicPlace | undefined> {
+  openCursorTopic(): Promise<TopicPlace | undefined> {
+    return this.#openIfThere(CURSOR_TOPIC)
+  }
+
+  async #openIfThere(name: string): Promise<TopicPlace | undefined> {
     try {
-      return await this.#change(() => this.#open(CURSOR_TOPIC))
+      return await this.#change(() => this.#open(name))
     } catch (error) {
       if (isWalrusError(error) && error.code === 'UNKNOWN_TOPIC') return undefined
       throw error

@@ -1,4 +1,4 @@
-import { WalrusError } from '@walrus-log/core'
+import { SCHEDULE_LISTED_MAX, WalrusError } from '@walrus-log/core'
 import { check } from '../../runtime/check-options.js'
 import * as z from '../../runtime/schema.js'
 import { abortSignal, type CallOptions } from '../shared/options.js'
@@ -25,6 +25,48 @@ export interface Scheduled {
   /** When it is due, in milliseconds since 1970. */
   dueMs: number
 }
+
+/** Options of `topic.scheduled`. */
+export interface ListScheduledOptions extends CallOptions {
+  /** The most records to list, up to 10,000. Default: 100. */
+  limit?: number | undefined
+  /** Lists only the records with this key. That reads all pending records of the topic. */
+  key?: string | Uint8Array | undefined
+}
+
+/** The pending scheduled records of a topic. */
+export interface ListedSchedule<Value = unknown> {
+  /** How many are pending, whatever their key. */
+  count: number
+  /** In the order in which they are due. The list ends before the record that would bring it over 8 MiB. */
+  records: PendingRecord<Value>[]
+}
+
+/** A scheduled record that is not appended yet. */
+export interface PendingRecord<Value = unknown> extends Scheduled {
+  /** The partition that was given to `schedule`. Null: it is chosen when the record is due. */
+  partition: number | null
+  /** The key's bytes, or null if it has none. */
+  key: Uint8Array | null
+  /** The headers, or null if it has none. */
+  headers: Record<string, unknown> | null
+  /** The value as it is stored. Null for a tombstone. */
+  bytes: Uint8Array | null
+  /** Decoded from `bytes` each time it is read. */
+  readonly value: Value | null
+}
+
+const listOptions = z.later(() =>
+  z.optionsOf<ListScheduledOptions>()({
+    signal: z.optional(abortSignal()),
+    limit: z.optional(z.whole(0, SCHEDULE_LISTED_MAX)),
+    // Its encoder checks it.
+    key: z.optional(z.known<string | Uint8Array>(() => true, 'a key')),
+  }),
+)
+
+/** Throws `INVALID_ARGUMENT`. */
+export const checkListOptions = (options: ListScheduledOptions): ListScheduledOptions => check(listOptions, options)
 
 /** The latest time that a `Date` can have. */
 const DATE_MS_MAX = 8.64e15

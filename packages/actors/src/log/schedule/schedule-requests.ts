@@ -1,6 +1,7 @@
-// The caller's half of `topic.schedule` and `topic.unschedule`, in any thread.
+// The caller's half of `topic.schedule`, `topic.unschedule` and `topic.scheduled`, in any thread.
 
 import {
+  Region,
   SCHEDULE_CANCELS_MAX,
   SCHEDULE_ITEMS_MAX,
   SCHEDULED_BYTES_MAX,
@@ -17,12 +18,49 @@ import { randomId } from '../shared/machine.js'
 import type { CallOptions } from '../shared/options.js'
 import { recordPartBytes, type ScheduleReply, type ScheduleRequest, scheduleId } from '../shared/schedule.js'
 import { CODECS, encodeHeaders, encodeKey } from '../values/codec.js'
-import { checkScheduleOptions, type Scheduled, type ScheduleOptions } from './schedule-options.js'
+import {
+  checkListOptions,
+  checkScheduleOptions,
+  type ListedSchedule,
+  type ListScheduledOptions,
+  type Scheduled,
+  type ScheduleOptions,
+} from './schedule-options.js'
 
 /** A request ends before the item that would bring it over this size. */
 const REQUEST_BYTES = 1024 * 1024
 /** An offset of the schedule's log, and its epoch in base 36. Earlier releases issued the offset alone. */
 const ID = /^(0|[1-9]\d{0,14})(-[0-9a-z]{1,10})?$/
+
+const LISTED_DEFAULT = 100
+
+/** See `Topic.scheduled`. */
+export async function listScheduled<Value>(
+  client: LogClient,
+  { name: topic, createdMs, codec }: TopicConfig,
+  options: ListScheduledOptions,
+): Promise<ListedSchedule<Value>> {
+  client.requireTaking()
+  const { limit = LISTED_DEFAULT, key, signal } = checkListOptions(options)
+  signal?.throwIfAborted()
+  const query = { topic, createdMs, limit, key: copyOf(encodeKey(key)) }
+  const { count, items } = await unlessAborted(signal, client.control.scheduledRecords(query))
+  const records = items.map(({ value: bytes, headers, ...item }) => ({
+    ...item,
+    headers: headers && (decode('msgpack', headers) as Record<string, unknown>),
+    bytes,
+    get value(): Value | null {
+      return bytes && (decode(codec, bytes) as Value)
+    },
+  }))
+  return { count, records }
+}
+
+function decode(codec: TopicConfig['codec'], bytes: Uint8Array): unknown {
+  const region = Region.allocate(bytes.length)
+  region.u8.set(bytes)
+  return CODECS[codec].decode(region, 0, bytes.length)
+}
 
 /** Calls that share one request. */
 interface Gathered extends Pick<ScheduleRequest, 'items' | 'cancels'> {

@@ -44,6 +44,8 @@ interface Group {
   written: Promise<void>
 }
 
+type StorePort = Pick<SchedulerPort, 'openLog' | 'onFailed' | 'sooner'>
+
 /** Undefined: the item is not pending, or the log has lost it. */
 export type ItemReader = (id: number) => Promise<StoredItem | undefined>
 
@@ -61,7 +63,7 @@ const storedBytes = (value: Uint8Array): number => value.length + RECORD_HEADER_
  */
 export class ScheduleStore {
   readonly state = new ScheduleState()
-  readonly #port: SchedulerPort
+  readonly #port: StorePort
   readonly #log: ScheduleLog
   readonly #slackBytes: number
   readonly #onFailed: (error: Error) => void
@@ -79,7 +81,7 @@ export class ScheduleStore {
   /** Why nothing more is written. */
   #ended: Error | undefined
 
-  private constructor(port: SchedulerPort, log: ScheduleLog, onFailed: (error: Error) => void) {
+  private constructor(port: StorePort, log: ScheduleLog, onFailed: (error: Error) => void) {
     this.#port = port
     this.#log = log
     this.#next = log.next
@@ -92,7 +94,7 @@ export class ScheduleStore {
   }
 
   /** `onFailed` is called at most once, and only after this has resolved. */
-  static async open(port: SchedulerPort, onFailed: (error: Error) => void): Promise<ScheduleStore> {
+  static async open(port: StorePort, onFailed: (error: Error) => void): Promise<ScheduleStore> {
     const log = await port.openLog()
     const store = new ScheduleStore(port, log, onFailed)
     try {
@@ -123,6 +125,15 @@ export class ScheduleStore {
       state.logBytes += storedBytes(value)
     })
     if (state.cleanedTo < this.#log.first) await this.#dropTrimmed()
+  }
+
+  /** For a store that never writes: applies what the log's writer has appended below `next`. If it rejects, open another store. */
+  async follow(next: number): Promise<void> {
+    await this.#scan(this.#next, next, (value, offset) => {
+      const entry = decodeEntry(value, offset)
+      if (entry !== undefined && isChange(entry)) this.state.apply(entry, offset)
+    })
+    this.#next = next
   }
 
   /** A rescue from a replica that was starting over may have neither a pending item nor its copy. Those items would block all others. */

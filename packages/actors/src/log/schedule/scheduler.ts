@@ -1,8 +1,16 @@
 import { backoffMs, epochAt, isSameRecord, type TopicConfig, WalrusError } from '@walrus-log/core'
 import { closedError, deletedTopicError } from '../shared/errors.js'
-import type { ScheduleReply, ScheduleRequest, SchedulerPort, ScheduleTarget } from '../shared/schedule.js'
+import type {
+  PendingQuery,
+  PendingReply,
+  ScheduleReply,
+  ScheduleRequest,
+  SchedulerPort,
+  ScheduleTarget,
+} from '../shared/schedule.js'
 import { noSuchPartition } from '../shared/schedule.js'
 import { Delivery, RETRY_MS_MIN } from './delivery.js'
+import { listPending } from './pending-records.js'
 import { encodeItem, itemBytes } from './schedule-format.js'
 import { clientKeyOf, keyOf } from './schedule-state.js'
 import { ScheduleStore } from './schedule-store.js'
@@ -96,6 +104,12 @@ export class Scheduler {
   /** How many records are pending for the topic. */
   async count(target: ScheduleTarget): Promise<number> {
     return (await this.#open()).state.targets.get(keyOf(target))?.due.size ?? 0
+  }
+
+  /** A record that is damaged is counted, and not listed. */
+  async list(query: PendingQuery): Promise<PendingReply> {
+    const store = await this.#open()
+    return listPending(store, store.history, query, true)
   }
 
   /** A topic was deleted: its items are dropped. */

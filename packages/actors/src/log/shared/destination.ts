@@ -13,7 +13,7 @@ import type {
 } from '@walrus-log/core'
 import type { ClusterState } from './cluster-state.js'
 import type { CursorEvent } from './events.js'
-import type { ScheduleReply, ScheduleRequest } from './schedule.js'
+import type { PendingQuery, PendingReply, ScheduleReply, ScheduleRequest } from './schedule.js'
 
 /** A partition of a log that is kept elsewhere. A topic that is made later under the name has another `createdMs`. */
 export interface DistantPartition {
@@ -165,6 +165,8 @@ export interface Destination {
   schedule(request: ScheduleRequest): Promise<ScheduleReply>
   /** How many scheduled records are pending for the topic. null: the log never had any. */
   scheduledCount(topic: string, createdMs: number): Promise<number | null>
+  /** Lists the pending scheduled records of a topic. */
+  scheduledRecords(query: PendingQuery): Promise<PendingReply>
   /** Makes the log of the cursors shorter if it should be. Resolves to the offset from which on it should be again. */
   shortenCursors(): Promise<number>
   /** The module that backs this log up in another thread, and the data that it is called with. */

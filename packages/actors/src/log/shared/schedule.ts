@@ -64,6 +64,27 @@ export interface ScheduleReply {
   cancelled: boolean[]
 }
 
+/** Asks for a topic's pending records. */
+export interface PendingQuery extends ScheduleTarget {
+  /** The most items to return. */
+  limit: number
+  /** Only the records with this key. null: all. */
+  key: Uint8Array | null
+}
+
+/** The answer to a `PendingQuery`. */
+export interface PendingReply {
+  /** All pending records of the topic, whatever their key. */
+  count: number
+  /** In the order in which they are due. */
+  items: (ScheduledRecord & {
+    /** As users see it. */
+    id: string
+    /** Milliseconds since 1970. */
+    dueMs: number
+  })[]
+}
+
 /** The one partition of `SCHEDULE_TOPIC`, for its only writer. */
 export interface ScheduleLog {
   /** Where it began and ended when it was opened. */

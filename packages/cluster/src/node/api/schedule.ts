@@ -2,6 +2,8 @@
 
 import { Scheduler } from '@walrus-log/actors/internal/log/schedule/scheduler.js'
 import type {
+  PendingQuery,
+  PendingReply,
   ScheduleLog,
   ScheduleReply,
   ScheduleRequest,
@@ -76,6 +78,8 @@ export class ScheduleApi {
     scheduleHere: async (request: ScheduleRequest) => this.#here().handle(request),
     scheduledCount: (topic: string, createdMs: number) => this.#count(topic, createdMs),
     scheduledCountHere: async (topic: string, createdMs: number) => this.#here().count({ topic, createdMs }),
+    scheduledRecords: (query: PendingQuery) => this.#list(query),
+    scheduledRecordsHere: async (query: PendingQuery) => this.#here().list(query),
   }
 
   async #schedule(request: ScheduleRequest): Promise<ScheduleReply> {
@@ -102,12 +106,25 @@ export class ScheduleApi {
   }
 
   async #count(topic: string, createdMs: number): Promise<number | null> {
+    const holder = await this.#schedulerNode()
+    if (holder === undefined) return null
+    const leader = holder === this.#options.node ? this.methods : this.#options.parts.links.to(holder)
+    return leader.scheduledCountHere(topic, createdMs)
+  }
+
+  async #list(query: PendingQuery): Promise<PendingReply> {
+    const holder = await this.#schedulerNode()
+    if (holder === undefined) return { count: 0, items: [] }
+    const leader = holder === this.#options.node ? this.methods : this.#options.parts.links.to(holder, CALL_MS, true)
+    return leader.scheduledRecordsHere(query)
+  }
+
+  /** Undefined: nothing was ever scheduled in the cluster. */
+  async #schedulerNode(): Promise<number | undefined> {
     const { parts, majority } = this.#options
     if (!parts.catalog.topics.has(SCHEDULE_TOPIC)) await parts.topics.refresh(majority.signal)
-    if (!parts.catalog.topics.has(SCHEDULE_TOPIC)) return null
-    const { holder } = parts.catalog.chains.get(PARTITION)!.at(-1)!
-    const leader = holder === this.#options.node ? this.methods : parts.links.to(holder)
-    return leader.scheduledCountHere(topic, createdMs)
+    if (!parts.catalog.topics.has(SCHEDULE_TOPIC)) return undefined
+    return this.#holderOf(PARTITION)
   }
 
   #leaderOf(partition: string): LeaderCalls {

@@ -1,0 +1,114 @@
+// Lists pending records: for the scheduler, and for a read-only log, which follows the schedule's log and never writes it.
+
+import { epochAt, type History, inOrder, SCHEDULED_BYTES_MAX } from '@walrus-log/core'
+import {
+  type PendingQuery,
+  type PendingReply,
+  recordPartBytes,
+  type ScheduleLog,
+  scheduleId,
+} from '../shared/schedule.js'
+import type { StoredItem } from './schedule-format.js'
+import { keyOf } from './schedule-state.js'
+import { isDamage, ScheduleStore } from './schedule-store.js'
+
+/** The writer may trim what a read-only log is reading. It then starts over, up to this often. */
+const ATTEMPTS_MAX = 3
+
+/** Records that are appended or cancelled meanwhile are left out. With `skipsDamage`, so are those that cannot be read. */
+export async function listPending(
+  store: ScheduleStore,
+  history: History,
+  query: PendingQuery,
+  skipsDamage: boolean,
+): Promise<PendingReply> {
+  const { key, limit } = query
+  const pending = store.state.targets.get(keyOf(query))
+  const reply: PendingReply = { count: pending?.due.size ?? 0, items: [] }
+  if (pending === undefined || limit === 0) return reply
+  const reader = store.reader(pending)
+  const read = (id: number): Promise<StoredItem | undefined> =>
+    reader(id).catch((error) => (skipsDamage && isDamage(error) ? undefined : Promise.reject(error)))
+  const firstWith = async (wanted: Uint8Array): Promise<number[]> => {
+    const found: [id: number, dueMs: number][] = []
+    // By id, which is close to the order in the log.
+    for (const id of pending.due.items().ids.sort()) {
+      const [item, dueMs] = [await read(id), pending.due.get(id)]
+      if (item?.key && dueMs !== undefined && Buffer.compare(item.key, wanted) === 0) found.push([id, dueMs])
+    }
+    return found
+      .sort((one, other) => one[1] - other[1])
+      .slice(0, limit)
+      .map(([id]) => id)
+  }
+  let bytes = 0
+  for (const id of key === null ? pending.firstDue(Number.MAX_VALUE, limit) : await firstWith(key)) {
+    const [item, dueMs] = [await read(id), pending.due.get(id)]
+    if (item === undefined || dueMs === undefined) continue
+    // One record never has more.
+    bytes += recordPartBytes(item)
+    if (bytes > SCHEDULED_BYTES_MAX) break
+    const parts = { key: copyOf(item.key), headers: copyOf(item.headers), value: copyOf(item.value) }
+    reply.items.push({ id: scheduleId(id, epochAt(history, id).id), dueMs, partition: item.partition, ...parts })
+  }
+  return reply
+}
+
+/** A view would keep all that was read with it. */
+const copyOf = (bytes: Uint8Array | null): Uint8Array | null => bytes && new Uint8Array(bytes)
+
+/** The schedule's log as a read-only log sees it now. */
+export type ReadOnlyScheduleLog = Pick<ScheduleLog, 'first' | 'next' | 'read'>
+
+/** Replays the schedule once, and afterwards reads only what was appended since. */
+export class FollowedSchedule {
+  readonly #logNow: (hasFailed: boolean) => Promise<ReadOnlyScheduleLog>
+  readonly #inOrder = inOrder()
+  #known: { store: ScheduleStore; next: number; hasLost: boolean } | undefined
+
+  /** `hasFailed`: the last attempt has met records that are trimmed or damaged. */
+  constructor(logNow: (hasFailed: boolean) => Promise<ReadOnlyScheduleLog>) {
+    this.#logNow = logNow
+  }
+
+  /** `history` is loaded after the log's end is known, so it has the epochs of all items. */
+  list(query: PendingQuery, history: () => Promise<History>): Promise<PendingReply> {
+    return this.#inOrder(async () => {
+      for (let attempt = 1; ; attempt++) {
+        try {
+          const store = await this.#catchUp(await this.#logNow(attempt > 1))
+          return await listPending(store, query.limit === 0 ? [] : await history(), query, attempt === ATTEMPTS_MAX)
+        } catch (error) {
+          this.#known = undefined
+          if (attempt === ATTEMPTS_MAX || !isDamage(error)) throw error
+        }
+      }
+    })
+  }
+
+  async #catchUp(log: ReadOnlyScheduleLog): Promise<ScheduleStore> {
+    const known = this.#known
+    if (known?.next === log.next) return known.store
+    // Items that seemed lost may only have been moved, by an entry that was not visible yet.
+    if (known !== undefined && !known.hasLost && known.next >= log.first && known.next < log.next) {
+      await known.store.follow(log.next)
+      known.next = log.next
+      return known.store
+    }
+    let hasLost = false
+    const onFailed = (): void => {
+      hasLost = true
+    }
+    const never = (): Promise<never> => Promise.reject(new Error('a read-only log does not write its schedule'))
+    const openLog = async (): Promise<ScheduleLog> => ({
+      ...log,
+      history: [],
+      append: never,
+      trim: never,
+      close: async () => {},
+    })
+    const store = await ScheduleStore.open({ openLog, onFailed }, onFailed)
+    this.#known = { store, next: log.next, hasLost }
+    return store
+  }
+}
