@@ -63,3 +63,19 @@ groups:
         for: 5m
         annotations:
           summary: "The object store lags {{ $value | humanizeDuration }} behind {{ $labels.instance }}. Check the store and the credentials before the disk fills."
+      # Applications export these two, each for the partitions that it runs. Add them to the scraped jobs.
+      - alert: WalrusRemindersFailing
+        expr: sum by (job, topic) (walrus_reminders_failing) > 0
+        for: 10m
+        annotations:
+          summary: "{{ $value }} reminders of {{ $labels.topic }} keep failing. See 'Reminders fail or are overdue' in docs/operating/runbook.md."
+      - alert: WalrusRemindersOverdue
+        expr: sum by (job, topic) (walrus_reminders_overdue) > 0
+        for: 5m
+        annotations:
+          summary: "{{ $value }} reminders of {{ $labels.topic }} are overdue. See 'Reminders fail or are overdue' in docs/operating/runbook.md."
+      # The count outlasts restarts, and moves with the group coordinator. So it is compared across instances.
+      - alert: WalrusDeadLetters
+        expr: increase((max by (job, topic, group) (walrus_group_dead_letters_total))[1h:1m]) > 0
+        annotations:
+          summary: "Group {{ $labels.group }} has sent records of {{ $labels.topic }} to its dead letters. See 'Records went to the dead letters' in docs/operating/runbook.md."

@@ -4,6 +4,7 @@ import { foundIn } from './world-rule.mjs'
 
 const scripted = foundIn('@actors/entities/reminders', 'reminders: ')
 const onDisk = foundIn('@actors/entities/reminders-on-disk', 'reminders: ')
+const repairs = foundIn('@actors/entities/repairs', 'reminders: ')
 const simulated = foundIn('@actors/journal/simulation/reminders', 'reminders: ')
 
 const OWN = 'entities/entity-reminders'
@@ -76,5 +77,20 @@ export const REMINDER_RULES = [
     'entities/states',
     'if («done === undefined»)',
     'true',
+  ]),
+  repairs('later calls are on time', 'an early run is not taken for a clock that was ahead', [
+    'entities/reminder-set',
+    'if («dueMsOf(reminder) < atMs && nowMs < atMs»)',
+    'false',
+  ]),
+  repairs('goes to the next shard', 'a repeated request to run changes nothing', [
+    'entities/deletions',
+    'else if («isRepeat»)',
+    'false',
+  ]),
+  repairs('also after a restart', 'an opening loads the states with failing reminders', [
+    'entities/states',
+    '«memory.reminders?.failing» ?',
+    'false',
   ]),
 ]

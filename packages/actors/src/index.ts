@@ -21,6 +21,9 @@ export type { PendingReminder } from './entities/reminder-set.js'
 export type {
   ListEntitiesOptions,
   ListedEntity,
+  ListedReminder,
+  ListedReminders,
+  ListRemindersOptions,
   StoredEntities,
   StoredEntity,
   StoredValue,
@@ -73,7 +76,13 @@ export type { Gap } from './log/read/gap.js'
 export type { Positioned } from './log/read/positions.js'
 export type { ScanOptions } from './log/read/scan.js'
 export type { ScanInfo, ScanMap } from './log/read/scan-task.js'
-export type { Scheduled, ScheduleOptions } from './log/schedule/schedule-options.js'
+export type {
+  ListedSchedule,
+  ListScheduledOptions,
+  PendingRecord,
+  Scheduled,
+  ScheduleOptions,
+} from './log/schedule/schedule-options.js'
 export type {
   ClusterNodeState,
   ClusterPartitionState,
@@ -122,6 +131,7 @@ export type {
 } from './log/shared/store.js'
 export type { Topic } from './log/topic.js'
 export type { CodecValues } from './log/values/codec.js'
+export type { ShardReminders } from './runtime/kernel/cell.js'
 export type {
   ActorContext,
   ActorModule,

@@ -1,8 +1,11 @@
 // Deletes entities. A deletion waits for the key's earlier messages, passivates its entity, and appends a control record (`deleted.ts`).
 // Later messages to the key wait until it is answered, so a deletion that is sent again after a crash cannot erase what they did.
+//
+// `runReminder` takes the same steps, except for the passivation. So no reminder of the key fires while its change is on the way.
 
-import { isDenial } from '@walrus-log/core'
-import { stoppedError, toError } from '../runtime/kernel/errors.js'
+import { encodeError, isDenial, isError } from '@walrus-log/core'
+import { thisClock } from '../runtime/due-alarm.js'
+import { failedError, stoppedError, toError } from '../runtime/kernel/errors.js'
 import type { Alarm } from '../runtime/timer-queue.js'
 import { cutOffError } from './cut-off.js'
 import type { Entity, Home } from './entity.js'
@@ -10,6 +13,7 @@ import { isOutage } from './entity-errors.js'
 import { encodeValue } from './entity-type.js'
 import type { Entry } from './entry.js'
 import type { Message } from './messages.js'
+import { madeDue, packChanges, RUN_METHOD } from './reminder-set.js'
 
 /** An entity that answers nothing for so long is killed. Its handlers may be waiting for the deletion, or for a message after it. */
 const STALLED_MS = 10_000
@@ -28,7 +32,7 @@ interface Deletion {
   alarm: Alarm | undefined
 }
 
-/** Owned by the shard. Invariant: from the step `loading` on, the key has no entity. */
+/** Owned by the shard. Invariant: from the step `loading` on, a key that is being deleted has no entity. */
 export class Deletions {
   readonly #shard: Target
   readonly #byKey = new Map<string, Deletion>()
@@ -55,14 +59,14 @@ export class Deletions {
     const deletion: Deletion = { message, entry, later: [], step: 'passivating', alarm: undefined }
     this.#byKey.set(entry.key, deletion)
     const entity = entry.holder as Entity | undefined
-    if (entity === undefined) return void this.#delete(deletion)
+    if (entity === undefined || message.method === RUN_METHOD) return void this.#change(deletion)
     this.#watch(deletion, entity)
     entity.retire()
   }
 
   onPassivated(key: string): void {
     const deletion = this.#byKey.get(key)
-    if (deletion?.step === 'passivating') void this.#delete(deletion)
+    if (deletion?.step === 'passivating') void this.#change(deletion)
   }
 
   /** The shard ends. What has not begun goes to the next one. */
@@ -87,27 +91,36 @@ export class Deletions {
     })
   }
 
-  async #delete(deletion: Deletion): Promise<void> {
+  async #change(deletion: Deletion): Promise<void> {
     const shard = this.#shard
     const { message, entry } = deletion
     deletion.step = 'loading'
     deletion.alarm?.cancel()
-    // It is loaded only to recognize a repeat. A state that cannot be loaded is one of the reasons for a deletion.
+    const isRun = message.method === RUN_METHOD
+    let unloadable: unknown
+    // A deletion loads it only to recognize a repeat. A state that cannot be loaded is one of the reasons for a deletion.
     try {
       await shard.store.entries.loadGuarded(entry)
     } catch (error) {
       if (isDenial(error)) return shard.fail(toError(error))
       if (isOutage(error) && !shard.isClosing) {
-        deletion.alarm = shard.kernel.setAlarm(OUTAGE_PAUSE_MS, () => void this.#delete(deletion))
+        deletion.alarm = shard.kernel.setAlarm(OUTAGE_PAUSE_MS, () => void this.#change(deletion))
         return
       }
+      unloadable = error
     }
+    while (isRun && !shard.isClosing && remindersOf(entry)?.isStoring(message.args[0] as string))
+      await shard.store.eventsSettled()
     if (shard.isClosing) return
     deletion.step = 'writing'
     const isRepeat = message.call !== undefined && entry.memory?.begunOf(message.call) !== undefined
-    const error = isRepeat ? undefined : await shard.store.appendDeletion(entry, message.call)
-    await this.#reply(deletion, error)
-    if (entry.memory === undefined) await (async () => shard.store.entries.load(entry))().catch(() => {})
+    if (!isRun)
+      await this.#reply(deletion, isRepeat ? undefined : await shard.store.appendDeletion(entry, message.call))
+    else if (entry.memory === undefined) await this.#reply(deletion, undefined, failedError('runReminder', unloadable))
+    else if (isRepeat) await this.#reply(deletion, undefined, true)
+    else await this.#makeDue(deletion)
+    if (entry.memory === undefined && !isRun) await (async () => shard.store.entries.load(entry))().catch(() => {})
+    shard.store.entries.trackReminders(entry)
     shard.store.entries.unpin(entry)
     // `close` hands the later messages back.
     if (shard.isClosing) return
@@ -115,16 +128,44 @@ export class Deletions {
     for (const later of deletion.later) shard.take(later)
   }
 
-  #reply({ message, entry }: Deletion, error: Error | undefined): Promise<unknown> | undefined {
+  async #makeDue(deletion: Deletion): Promise<unknown> {
+    const { entry, message } = deletion
+    const name = message.args[0] as string
+    const reminder = entry.memory!.reminders?.get(name)
+    if (reminder === undefined) return this.#reply(deletion, undefined, false)
+    const due = remindersOf(entry)?.isFiring(name) ? undefined : madeDue(reminder, thisClock.dateMs())
+    // The number is stored even without a change. Otherwise a message that is sent again after a crash would use up the next period too.
+    const headers = {
+      ...(due && { reminders: packChanges([due]) }),
+      ...(message.call !== undefined && { id: message.call }),
+    }
+    if (Object.keys(headers).length === 0) return this.#reply(deletion, undefined, true)
+    const error = await new Promise<Error | undefined>((resolve) =>
+      this.#shard.store.appendControl(entry, headers, resolve),
+    )
+    return this.#reply(deletion, error, true)
+  }
+
+  /** `error`: why the control record may not be stored. An `answer` that is an error refuses the message. */
+  #reply(
+    { message, entry }: Deletion,
+    error: Error | undefined,
+    answer?: boolean | Error,
+  ): Promise<unknown> | undefined {
     const { answers, store } = this.#shard
     if (message.envelope !== undefined) {
-      if (error === undefined) answers.answer(message, undefined)
-      else answers.refuse(message, cutOffError('delete', 'partition', error))
+      const what = message.method === RUN_METHOD ? 'runReminder' : 'delete'
+      if (error !== undefined) answers.refuse(message, cutOffError(what, 'partition', error))
+      else if (isError(answer)) answers.refuse(message, answer)
+      else answers.answer(message, answer)
       return undefined
     }
     // Its sender sends it to the next shard, which knows whether it was done.
     if (error !== undefined) return undefined
-    const headers = { epoch: store.epoch, call: message.call }
-    return new Promise((resolve) => store.appendAnswer(entry, encodeValue(undefined), headers, resolve))
+    const headers = { epoch: store.epoch, call: message.call, ...(isError(answer) && { isRefusal: true as const }) }
+    const value = encodeValue(isError(answer) ? encodeError(answer) : answer)
+    return new Promise((resolve) => store.appendAnswer(entry, value, headers, resolve))
   }
 }
+
+const remindersOf = ({ holder }: Entry): Entity['reminders'] => (holder as Entity | undefined)?.reminders

@@ -19,6 +19,8 @@ export class DueKeys {
   readonly #index = new DueIndex()
   readonly #byKey = new Map<string, { readonly id: number; failures: number }>()
   readonly #keys = new Map<number, string>()
+  /** The keys that cannot be loaded, each with the time of its first failed look. */
+  readonly #postponed = new Map<string, number>()
   #idNext = KEY_IDS_FROM
 
   get isEmpty(): boolean {
@@ -43,6 +45,7 @@ export class DueKeys {
   /** An infinite time removes the item. */
   setKey(key: string, dueMs: number): void {
     let item = this.#byKey.get(key)
+    if (item?.failures) this.#postponed.delete(key)
     if (dueMs === Number.POSITIVE_INFINITY) {
       if (item === undefined) return
       this.#byKey.delete(key)
@@ -65,8 +68,21 @@ export class DueKeys {
   /** The key could not be loaded. It is looked at again, with backoff. */
   postpone(key: string, nowMs: number): void {
     const failures = (this.#byKey.get(key)?.failures ?? 0) + 1
+    const sinceMs = this.#postponed.get(key) ?? nowMs
     this.setKey(key, nowMs + retryPauseMs(failures))
     this.#byKey.get(key)!.failures = failures
+    this.#postponed.set(key, sinceMs)
+  }
+
+  /** How many keys and states have waited since before that time: to be looked at, or to be loaded. Leaves out the `loaded` keys. */
+  countWaiting(sinceMs: number, loaded: (key: string) => boolean): number {
+    let count = this.#index.countBefore(sinceMs)
+    for (const [key, { id }] of this.#byKey) {
+      const isLate = this.#index.get(id)! < sinceMs
+      if (loaded(key)) count -= Number(isLate)
+      else if (!isLate && (this.#postponed.get(key) ?? sinceMs) < sinceMs) count++
+    }
+    return count
   }
 
   /** The clock has gone back by this much. Each item is looked at when it would have been. */

@@ -11,6 +11,7 @@ import { bytesOfCopied } from '../runtime/kernel/envelope.js'
 import { unsendableError } from '../runtime/kernel/errors.js'
 import type { KernelParts } from '../runtime/kernel/parts.js'
 import { cutOffError } from './cut-off.js'
+import { failureText } from './entity-errors.js'
 import type { EventHeaders } from './entity-state.js'
 import { encodeValue } from './entity-type.js'
 import type { Entry } from './entry.js'
@@ -97,6 +98,15 @@ export class EntityReminders implements ReminderStore {
     return this.#firing.has(name) || this.#writing.has(name) || this.#held.some(({ change }) => change[0] === name)
   }
 
+  isFiring(name: string): boolean {
+    return this.#firing.has(name)
+  }
+
+  /** Whether a change of that name is on its way to the log. */
+  isStoring(name: string): boolean {
+    return this.#writing.has(name)
+  }
+
   /** Whether changes are on their way that no `persist` waits for. */
   get isWriting(): boolean {
     return this.#controlRecords > 0 || this.#lost !== undefined
@@ -179,7 +189,10 @@ export class EntityReminders implements ReminderStore {
     }
     if (!this.#isPending(firing)) return end()
     const isCrash = (error as WalrusError | undefined)?.code === 'HANDLER_CRASHED'
-    this.#writeAlone([afterFailure(firing.reminder, thisClock.dateMs(), isCrash)], undefined)
+    this.#writeAlone(
+      [afterFailure(firing.reminder, thisClock.dateMs(), isCrash, error && failureText(error))],
+      undefined,
+    )
     void this.#store.eventsSettled().then(end)
   }
 

@@ -48,7 +48,7 @@ export type StateHeaders = VersionHeaders & {
   at: number
   /** `StoredDone`, packed, because an opening looks at `at` alone. */
   done?: Uint8Array
-  /** When its first reminder is due, or a deleted entity expires. It is the first header, so that an opening finds it without decoding. */
+  /** When its first reminder is due, or a deleted entity expires; with a failing reminder, at the latest when it was written. It is the first header, so that an opening finds it without decoding. */
   due?: number
   reminders?: Uint8Array
   /** The entity is deleted, and the state is kept only for `done`. */

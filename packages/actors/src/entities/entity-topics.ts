@@ -34,6 +34,8 @@ const STATES_BATCH_BYTES = 2048
 /** The producer that writes a partition, and the group that assigns the partitions. */
 const NAME = 'entities'
 
+export { NAME as ENTITIES_GROUP }
+
 /** Opens the topics of an entity type, creating them if necessary. */
 export async function openEntityLog(
   walrus: Pick<ContextParts['walrus'], 'topic' | 'topics'>,

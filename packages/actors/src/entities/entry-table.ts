@@ -11,6 +11,7 @@ import type { EntityPartition, StoredRecord } from './entity-log.js'
 import type { StateHeaders } from './entity-state.js'
 import { type EntityType, keyText, warn } from './entity-type.js'
 import { Entry, isUnsaved, markSaved } from './entry.js'
+import { dueMsOf, OVERDUE_MS } from './reminder-set.js'
 import type { StateIndex } from './state-index.js'
 import { type Checkpoint, type Position, stateRecord } from './states.js'
 import type { TurnWriter } from './turn-writer.js'
@@ -37,6 +38,8 @@ export class EntryTable {
   readonly #log: EntityPartition
   readonly #progress: StoreProgress
   readonly #entries = new Map<string, Entry>()
+  /** By key, also of passivated entities: how many of its reminders are failing. An opening loads each such key. */
+  readonly #failing = new Map<string, number>()
   readonly #lookup: RecordLookup<StoredRecord>
   readonly #version: VersionHeaders | undefined
   #states!: TurnWriter
@@ -108,6 +111,23 @@ export class EntryTable {
   trackReminders(entry: Entry): void {
     const { key, memory, busyReminders } = entry
     if (memory !== undefined && !this.#correctReminders(entry)) this.due.setKey(key, memory.dueMs(busyReminders))
+    this.#noteFailing(entry)
+  }
+
+  #noteFailing({ key, memory }: Entry): void {
+    if (memory?.reminders?.failing) this.#failing.set(key, memory.reminders.failing)
+    else if (memory !== undefined) this.#failing.delete(key)
+  }
+
+  /** For the metrics. A key that is not loaded counts as one overdue reminder, however many it has. */
+  countReminders(nowMs: number): { failing: number; overdue: number } {
+    const sinceMs = nowMs - OVERDUE_MS
+    let failing = 0
+    let overdue = this.due.countWaiting(sinceMs, (key) => this.#entries.get(key)?.memory !== undefined)
+    for (const count of this.#failing.values()) failing += count
+    for (const { memory } of this.#entries.values())
+      for (const reminder of memory?.reminders?.values() ?? []) if (dueMsOf(reminder) < sinceMs) overdue++
+    return { failing, overdue }
   }
 
   /** Returns whether it had times that were chosen while the clock was ahead. */
@@ -177,6 +197,7 @@ export class EntryTable {
     if (this.#correctReminders(entry)) return this.#save(entry)
     this.#entries.delete(entry.key)
     if (entry.memory === undefined || !this.#progress.checkpoint().hasControl) return
+    this.#noteFailing(entry)
     // Its state's item takes over.
     this.#index.setDue(entry.keyBytes, entry.memory.dueMs())
     this.due.setKey(entry.key, Number.POSITIVE_INFINITY)

@@ -8,10 +8,13 @@ import { canLoadHere, loadModule } from '../runtime/threads/module-loader.js'
 import { emitWarning } from '../runtime/threads/thread-warnings.js'
 import { sourceOf } from '../runtime/threads/typescript-tools.js'
 import { checkEntitiesOptions, type EntitiesOptions } from './entities-options.js'
+import type { EntityLog } from './entity-log.js'
 import { openEntityLog } from './entity-topics.js'
 import { type EntityType, optionsOfKind, WARNING_CODE } from './entity-type.js'
 import { defineRunner, type RunnerProtocol } from './runner.js'
 import { Routes, Senders } from './senders.js'
+import { changeEntity } from './stored-changes.js'
+import type { EntityChange } from './stored-entities.js'
 
 type Walrus = ContextParts['walrus']
 type RunnerRef = ActorRef<RunnerProtocol>
@@ -47,8 +50,7 @@ export class EntityTypes {
     if (options === undefined && settings.threads > 0 && (await canLoadHere(String(what))))
       optionsOfKind(await loadModule(String(what)))
     const log = await unlessAborted(signal, openEntityLog(walrus, settings))
-    const known = this.#routes.get(log.id) ?? new Routes(this.#kernel, log)
-    this.#routes.set(log.id, known)
+    const known = this.#routesTo(log)
     const started: RunnerRef[] = []
     const stop = (): Promise<unknown> =>
       Promise.all(started.map((runner) => walrus.stop(runner).finally(() => this.#ownRunners.delete(runner))))
@@ -84,6 +86,18 @@ export class EntityTypes {
     }
     if (threads > 0) this.#noteVersion(log.name, versionOf(what, options), started.length > 0)
     return new Senders(known, stop)
+  }
+
+  /** For `StoredEntities`. It starts no runner. */
+  async change(topic: string, change: EntityChange): Promise<boolean> {
+    const log = await unlessAborted(change.signal, openEntityLog(this.#walrus, checkEntitiesOptions({ topic })))
+    return changeEntity(this.#walrus, new Senders(this.#routesTo(log), async () => {}), change)
+  }
+
+  #routesTo(log: EntityLog): Routes {
+    const known = this.#routes.get(log.id) ?? new Routes(this.#kernel, log)
+    this.#routes.set(log.id, known)
+    return known
   }
 
   /** A development server evaluates an edited module again. Runners that are there keep the old code, and so do threads that have loaded it. */

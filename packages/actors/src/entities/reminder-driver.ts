@@ -20,6 +20,7 @@ const WARNING_PAUSE_MS = 1_000
 
 /** What the driver needs of its shard. */
 interface Target extends Home {
+  /** Also while `runReminder` changes the key. */
   isDeleting(key: string): boolean
   take(firing: Firing): void
 }

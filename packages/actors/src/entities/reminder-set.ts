@@ -5,7 +5,10 @@ import type { ReminderTime } from '../journal/journal-store.js'
 import { unpack } from '../log/values/msgpack.js'
 import { encodeValue } from './entity-type.js'
 
-/** As it is stored. `everyMs` is 0 unless it is repeated. `failures` and `retryMs` are set once its handler has failed. Earlier releases ignore `flags`. */
+/**
+ * As it is stored. `everyMs` is 0 unless it is repeated. `failures`, `retryMs` and `error` are set once its handler has failed, and `retryMs`
+ * also by `runReminder`. Earlier releases ignore `flags` and `error`.
+ */
 export type Reminder = readonly [
   name: string,
   atMs: number,
@@ -15,6 +18,7 @@ export type Reminder = readonly [
   failures?: number | undefined,
   retryMs?: number | undefined,
   flags?: number,
+  error?: string | undefined,
 ]
 
 /** `atMs` was at most one period away when it was chosen. */
@@ -25,6 +29,12 @@ const CRASHED = 2
 /** A clock that goes back by less than this only delays reminders. The clocks of a cluster's processes may differ by as much. */
 export const SKEW_MS_MAX = 60_000
 
+/** A reminder is overdue once its next try is further in the past than this. */
+export const OVERDUE_MS = 60_000
+
+/** The method of the message that makes a reminder due. Like `DELETE_METHOD`, it is no identifier. */
+export const RUN_METHOD = 'walrus:run-reminder'
+
 /** Sets a reminder, or removes the one of that name. Applying a command's changes twice is harmless, so each of its events has them all. */
 export type ReminderChange = Reminder | readonly [name: string]
 
@@ -34,6 +44,8 @@ export interface PendingReminder {
   name: string
   /** When it is next tried, in milliseconds since 1970. */
   at: number
+  /** When it was originally due. Present only while that differs from `at`: after a failure, or after `runReminder`. */
+  dueAt?: number
   /** Its period, if it is repeated. */
   everyMs?: number
   /** The handler that it calls. */
@@ -42,6 +54,8 @@ export interface PendingReminder {
   args: unknown[]
   /** How often its handler has failed in a row. */
   failures?: number
+  /** The last failure and its cause, limited to 500 bytes. */
+  error?: string
 }
 
 /** The pause after a handler's first failure. It doubles with each further one. */
@@ -54,11 +68,13 @@ export const isReminder = (change: ReminderChange): change is Reminder => change
 
 export const dueMsOf = (reminder: Reminder): number => reminder[6] ?? reminder[1]
 
+export const isFailing = (reminder: Reminder | undefined): boolean => reminder?.[5] != null
+
 export const hasCrashed = (reminder: Reminder): boolean => ((reminder[7] ?? 0) & CRASHED) !== 0
 
 export const retryPauseMs = (failures: number): number => backoffMs(failures - 1, RETRY_MS, RETRY_MS_MAX)
 
-/** About what it takes in a record. */
+/** About what it takes in a record. Its error is left out, so that a failure cannot make a later `remind` throw. */
 export function bytesOf(change: ReminderChange | undefined): number {
   return change !== undefined && isReminder(change) ? 32 + change[0].length + change[3].length + change[4].length : 0
 }
@@ -75,45 +91,85 @@ export function newReminder(
 }
 
 /** What a handled reminder leaves: nothing, or its first period after now. So missed periods become one, and none is handled twice. */
-export function afterSuccess([name, atMs, everyMs, method, args]: Reminder, nowMs: number): ReminderChange {
+export function afterSuccess(reminder: Reminder, nowMs: number): ReminderChange {
+  const [name, atMs, everyMs, method, args] = reminder
   if (everyMs === 0) return [name]
+  // It was run ahead of its time, so the next call is more than a period away, and must not be corrected.
+  if (dueMsOf(reminder) < atMs && nowMs < atMs) return [name, atMs + everyMs, everyMs, method, args]
   const periods = Math.max(Math.floor((nowMs - atMs) / everyMs), 0) + 1
   return [name, atMs + periods * everyMs, everyMs, method, args, undefined, undefined, WITHIN_PERIOD]
 }
 
-export function afterFailure(reminder: Reminder, nowMs: number, isCrash = false): Reminder {
+export function afterFailure(reminder: Reminder, nowMs: number, isCrash = false, error?: string): Reminder {
   const [name, atMs, everyMs, method, args, before, , flags = 0] = reminder
   const failures = (before ?? 0) + 1
-  const retryMs = Math.max(nowMs, atMs) + (isCrash ? CRASHED_RETRY_MS : retryPauseMs(failures))
-  return [name, atMs, everyMs, method, args, failures, retryMs, isCrash ? flags | CRASHED : flags & ~CRASHED]
+  const retryMs =
+    Math.max(nowMs, Math.min(atMs, dueMsOf(reminder))) + (isCrash ? CRASHED_RETRY_MS : retryPauseMs(failures))
+  return [name, atMs, everyMs, method, args, failures, retryMs, isCrash ? flags | CRASHED : flags & ~CRASHED, error]
+}
+
+/** Brings the next try forward. `atMs` stays, so a period keeps its rhythm. Undefined: it is due already. */
+export function madeDue(reminder: Reminder, nowMs: number): Reminder | undefined {
+  const [name, atMs, everyMs, method, args, failures, , flags = 0, error] = reminder
+  return dueMsOf(reminder) <= nowMs ? undefined : [name, atMs, everyMs, method, args, failures, nowMs, flags, error]
+}
+
+export function pendingOf(reminder: Reminder): PendingReminder {
+  const [name, atMs, everyMs, method, args, failures, , , error] = reminder
+  const at = dueMsOf(reminder)
+  return {
+    name,
+    at,
+    ...(atMs !== at && { dueAt: atMs }),
+    method,
+    args: unpack(args) as unknown[],
+    ...(everyMs > 0 && { everyMs }),
+    ...(failures != null && { failures }),
+    ...(error != null && { error }),
+  }
 }
 
 /** The same reminder, unless its next period or its retry is further away than it can have been chosen. A period keeps its rhythm. */
 function corrected(reminder: Reminder, nowMs: number): Reminder {
   if (reminder.length <= 5) return reminder
-  const [name, atMs, everyMs, method, args, failures, retryMs, flags = 0] = reminder
+  const [name, atMs, everyMs, method, args, failures, retryMs, flags = 0, error] = reminder
   const isAhead = (flags & WITHIN_PERIOD) !== 0 && atMs > nowMs + everyMs + SKEW_MS_MAX
   const rightMs = isAhead ? atMs - (Math.ceil((atMs - nowMs) / everyMs) - 1) * everyMs : atMs
   const pauseMsMax = hasCrashed(reminder) ? CRASHED_RETRY_MS : RETRY_MS_MAX
   const isRetryAhead = retryMs != null && retryMs > Math.max(nowMs, rightMs) + pauseMsMax + SKEW_MS_MAX
   if (!isAhead && !isRetryAhead) return reminder
-  return [name, rightMs, everyMs, method, args, failures, isRetryAhead ? Math.max(nowMs, rightMs) : retryMs, flags]
+  return [
+    name,
+    rightMs,
+    everyMs,
+    method,
+    args,
+    failures,
+    isRetryAhead ? Math.max(nowMs, rightMs) : retryMs,
+    flags,
+    error,
+  ]
 }
 
 export const packChanges = (changes: readonly ReminderChange[]): Uint8Array => encodeValue(changes)
 
 const unpackChanges = (packed: Uint8Array): ReminderChange[] => unpack(packed) as ReminderChange[]
 
-/** When the first reminder that these changes set is due, even if a later change removes it; infinite if they set none. */
+/**
+ * When the first reminder that these changes set is due, even if a later change removes it; infinite if they set none. A failing one counts
+ * as due at once, so that an opening loads its key, and counts it.
+ */
 export function earliestOf(packed: Uint8Array): number {
   let earliestMs = Number.POSITIVE_INFINITY
-  for (const change of unpackChanges(packed)) if (isReminder(change)) earliestMs = Math.min(earliestMs, dueMsOf(change))
+  for (const change of unpackChanges(packed))
+    if (isReminder(change)) earliestMs = Math.min(earliestMs, isFailing(change) ? 0 : dueMsOf(change))
   return earliestMs
 }
 
-/** Invariants: `#byName` is in the order in which they were set; `bytes` is the sum of their `bytesOf`. */
+/** Invariants: `#byName` is in the order in which they were set; `bytes` is the sum of their `bytesOf`; `failing` counts those that are. */
 export class ReminderSet {
   bytes = 0
+  failing = 0
   readonly #byName = new Map<string, Reminder>()
 
   /** From the header `reminders` of a state. */
@@ -132,11 +188,17 @@ export class ReminderSet {
     return this.#byName.get(name)
   }
 
+  values(): Iterable<Reminder> {
+    return this.#byName.values()
+  }
+
   /** Applies the header `reminders` of an event. */
   apply(packed: Uint8Array | undefined): void {
     if (packed === undefined) return
     for (const change of unpackChanges(packed)) {
-      this.bytes += bytesOf(change) - bytesOf(this.#byName.get(change[0]))
+      const before = this.#byName.get(change[0])
+      this.bytes += bytesOf(change) - bytesOf(before)
+      this.failing += Number(isReminder(change) && isFailing(change)) - Number(isFailing(before))
       this.#byName.delete(change[0])
       if (isReminder(change)) this.#byName.set(change[0], change)
     }
@@ -168,11 +230,6 @@ export class ReminderSet {
 
   /** In the order in which they are due. */
   list(): PendingReminder[] {
-    const shown = (reminder: Reminder): PendingReminder => {
-      const [name, , everyMs, method, args, failures] = reminder
-      const pending = { name, at: dueMsOf(reminder), method, args: unpack(args) as unknown[] }
-      return { ...pending, ...(everyMs > 0 && { everyMs }), ...(failures != null && { failures }) }
-    }
-    return [...this.#byName.values()].map(shown).sort((one, other) => one.at - other.at)
+    return [...this.#byName.values()].map(pendingOf).sort((one, other) => one.at - other.at)
   }
 }

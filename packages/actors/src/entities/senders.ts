@@ -22,6 +22,7 @@ import { InboxRoute } from './inbox-route.js'
 import { partitionId } from './local-inbox.js'
 import { LocalRoute } from './local-route.js'
 import type { Mark } from './messages.js'
+import { RUN_METHOD } from './reminder-set.js'
 import type { Route, SendOptions } from './route.js'
 
 /** A close keeps waiting for a backlog that is being worked off, but not for a few slow handlers. */
@@ -123,13 +124,22 @@ export class Senders implements Entities<object> {
 
   async delete(key: string, options: AskOptions = NO_OPTIONS): Promise<void> {
     checkNames('delete', options, ['timeout', 'signal'])
+    await this.#askShard(key, DELETE_METHOD, [], options, 'delete it')
+  }
+
+  /** See `StoredEntities.runReminder`. */
+  async runReminder(key: string, name: string, options: AskOptions): Promise<boolean> {
+    return (await this.#askShard(key, RUN_METHOD, [name], options, 'run a reminder on request')) as boolean
+  }
+
+  async #askShard(key: string, method: string, args: unknown[], options: AskOptions, what: string): Promise<unknown> {
     try {
-      await this.get(key).request(DELETE_METHOD, [], undefined, checkAskOptions(options))
+      return await this.get(key).request(method, args, undefined, checkAskOptions(options))
     } catch (cause) {
       if ((cause as Partial<WalrusError> | undefined)?.code !== 'UNKNOWN_MESSAGE') throw cause
       throw new WalrusError(
         'UNKNOWN_MESSAGE',
-        'the process that runs this entity has an earlier release, which cannot delete it; upgrade every process that runs this entity type',
+        `the process that runs this entity has an earlier release, which cannot ${what}; upgrade every process that runs this entity type`,
         { cause },
       )
     }

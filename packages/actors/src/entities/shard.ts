@@ -4,7 +4,8 @@
 import { setUpJournaled } from '../journal/incarnation.js'
 import { tracing } from '../journal/tracing.js'
 import { unpack } from '../log/values/msgpack.js'
-import type { AnyDefinition, Cell, MessageRouter } from '../runtime/kernel/cell.js'
+import { thisClock } from '../runtime/due-alarm.js'
+import type { AnyDefinition, Cell, MessageRouter, ShardReminders } from '../runtime/kernel/cell.js'
 import { IncarnationContext } from '../runtime/kernel/context.js'
 import { defineActor } from '../runtime/kernel/define-actor.js'
 import type { ActorDefinition, End } from '../runtime/kernel/definition.js'
@@ -30,6 +31,7 @@ import { type InboxHeaders, type InboxValue, Message, messagesOf } from './messa
 import { PartitionStore } from './partition-store.js'
 import { Passivation } from './passivation.js'
 import { ReminderDriver } from './reminder-driver.js'
+import { RUN_METHOD } from './reminder-set.js'
 
 export interface ShardArgs {
   kind: EntityType
@@ -69,6 +71,7 @@ class Shard implements MessageRouter, Home, Drainable {
   readonly #order = new InboxOrder()
   #isDraining = false
   #opening: Promise<void> | undefined
+  #isOpen = false
   #isGreeting = false
   #localInbox: LocalInbox | undefined
 
@@ -135,6 +138,7 @@ class Shard implements MessageRouter, Home, Drainable {
     if (this.isClosing) return
     this.#backlogAlarm = this.kernel.setAlarm(this.kind.settings.idleMs, () => this.store.storeBacklog())
     this.#reminders.start()
+    this.#isOpen = true
     onOpen(this)
   }
 
@@ -175,6 +179,11 @@ class Shard implements MessageRouter, Home, Drainable {
 
   describeChild({ name }: Cell): Attributes {
     return entityAttributes(this.kind.log.name, name!)
+  }
+
+  countReminders(): ShardReminders | undefined {
+    if (!this.#isOpen) return undefined
+    return { topic: this.kind.log.name, ...this.store.entries.countReminders(thisClock.dateMs()) }
   }
 
   spawn(key: string): Cell {
@@ -247,7 +256,8 @@ class Shard implements MessageRouter, Home, Drainable {
 
   take(message: Message): void {
     if (this.#deletions.size > 0 && this.#deletions.maybeHold(message)) return
-    if (message.method === DELETE_METHOD && !(message instanceof Firing)) return this.#deletions.begin(message)
+    const isForShard = message.method === DELETE_METHOD || message.method === RUN_METHOD
+    if (isForShard && !(message instanceof Firing)) return this.#deletions.begin(message)
     const entry = this.store.entries.entryOf(message.key)
     if (entry.holder === undefined) {
       entry.holder = new Entity(this, entry)

@@ -1,6 +1,6 @@
-import { requireKnownVersion } from '../journal/versions.js'
-import type { KeyVisitor } from '../log/read/batch.js'
-import { REDRIVEN_HEADER } from '../log/read/batch.js'
+import { requireKnownVersion, type Versioned } from '../journal/versions.js'
+import { type KeyVisitor, REDRIVEN_HEADER } from '../log/read/batch.js'
+import { thisClock } from '../runtime/due-alarm.js'
 import type { LogPartition, StoredRecord } from './entity-log.js'
 import type { EntityState, StateHeaders } from './entity-state.js'
 import { type EntityType, encodeValue, keyText } from './entity-type.js'
@@ -56,7 +56,7 @@ export async function readStates(
   eventsEnd: number,
   answers: { first: number; next: number },
   random: () => number,
-  options: EntityType['options'],
+  options: Versioned,
 ): Promise<{ index: StateIndex; checkpoint: Checkpoint; deleted: Set<string> }> {
   const index = new StateIndex(writer, random)
   let found: Checkpoint = { events: 0, answers: 0, behind: [] }
@@ -135,7 +135,9 @@ export function stateRecord(
   keyBytes: number,
   plain: StateHeaders,
 ): { headers: StateHeaders; value: Uint8Array | null } {
-  const due = memory.reminders?.next()?.dueMs
+  const nextMs = memory.reminders?.next()?.dueMs
+  // So an opening loads the key at once, and counts its failing reminders.
+  const due = memory.reminders?.failing ? Math.min(nextMs!, thisClock.dateMs()) : nextMs
   const reminders = due === undefined ? undefined : memory.reminders!.pack()
   const { value, done } = memory.store(options, keyBytes + (reminders?.length ?? 0), Date.now())
   const headers = done === undefined ? plain : { ...plain, done }

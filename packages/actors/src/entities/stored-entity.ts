@@ -1,3 +1,5 @@
+import type { CallOptions } from '../log/shared/options.js'
+import type { AskOptions } from '../runtime/kernel/ref.js'
 import type { PendingReminder } from './reminder-set.js'
 
 /** The entities of one type, as the log has them. Each call reads the log, and sees everything that was answered before it. */
@@ -7,11 +9,50 @@ export interface StoredEntities {
   /** Yields the entities partition by partition, and sorted by key within each. Deleted keys are left out. */
   list(options?: ListEntitiesOptions): AsyncIterable<ListedEntity>
   /** Resolves to undefined if nothing is stored for the key. Reads all states of the key's partition. */
-  get(key: string): Promise<StoredEntity | undefined>
+  get(key: string, options?: CallOptions): Promise<StoredEntity | undefined>
+  /** Counts the reminders of all entities, and lists some. Reads all states, and decodes only the headers of those with reminders. */
+  reminders(options?: ListRemindersOptions): Promise<ListedReminders>
+  /**
+   * Makes a reminder due now, and resolves when that is durable, which may be before its handler has run. False: there is no such
+   * reminder. For a periodic reminder this run takes the place of its next call, and later calls keep their times. A reminder that is due
+   * or running already is left as it is. Rejects as `delete` does, and with `ACTOR_FAILED` if the entity's state cannot be loaded.
+   */
+  runReminder(key: string, name: string, options?: AskOptions): Promise<boolean>
+  /**
+   * As `Entities.delete`, without the entity's code. False: `get` finds no such entity, and nothing was changed. Rejects like an ask, with
+   * `READ_ONLY`, and in a cluster with `ACTOR_STOPPED` if no process runs the entity type, or `UNKNOWN_MESSAGE` if an earlier release does.
+   */
+  delete(key: string, options?: AskOptions): Promise<boolean>
+}
+
+/** Options of `StoredEntities.reminders`. */
+export interface ListRemindersOptions extends CallOptions {
+  /** Lists only these. The counts are not affected. */
+  only?: 'failing' | 'overdue' | undefined
+  /** The most reminders to list. Default: 100. */
+  limit?: number | undefined
+}
+
+/** The reminders of an entity type. */
+export interface ListedReminders {
+  /** How many there are in all. */
+  pending: number
+  /** How many have failed in their last try. */
+  failing: number
+  /** How many have their next try more than a minute in the past, by the caller's clock. */
+  overdue: number
+  /** The failing ones first, and then by the time at which they first fell due or will. */
+  reminders: ListedReminder[]
+}
+
+/** A reminder in the list of an entity type. */
+export interface ListedReminder extends PendingReminder {
+  /** The key of its entity. */
+  key: string
 }
 
 /** Options of `StoredEntities.list`. */
-export interface ListEntitiesOptions {
+export interface ListEntitiesOptions extends CallOptions {
   /** Lists only the keys that begin with it. */
   prefix?: string | undefined
 }

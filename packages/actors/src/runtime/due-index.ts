@@ -94,6 +94,12 @@ export class DueIndex {
     return id
   }
 
+  /** How many items are due before that time. Visits only those. */
+  countBefore(timeMs: number, at = 0): number {
+    if (at >= this.#size || this.#dueMs[at] >= timeMs) return 0
+    return 1 + this.countBefore(timeMs, 2 * at + 1) + this.countBefore(timeMs, 2 * at + 2)
+  }
+
   /** A copy of all items. `load` is fastest with them in this order. */
   items(): DueItems {
     return { ids: this.#ids.slice(0, this.#size), dueMs: this.#dueMs.slice(0, this.#size) }

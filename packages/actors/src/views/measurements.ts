@@ -37,6 +37,8 @@ export const METRICS: readonly Metric[] = [
   { name: 'walrus_subscription_lag_records', help: 'Records that no actor has handled', isCounter: false },
   { name: 'walrus_subscription_handled_total', help: 'Records that actors have handled', isCounter: true },
   { name: 'walrus_actor_dead_letters_total', help: 'Messages that no actor has handled, by reason', isCounter: true },
+  { name: 'walrus_reminders_failing', help: 'Reminders whose last try has failed, by entity type', isCounter: false },
+  { name: 'walrus_reminders_overdue', help: 'Reminders that are over a minute late, by entity type', isCounter: false },
   // A node of a cluster shows its log by these names too, each partition for itself.
   { name: 'walrus_log_records_total', help: 'Records that were written', isCounter: true },
   { name: 'walrus_log_bytes_total', help: 'Bytes that were written to segment files', isCounter: true },
@@ -104,6 +106,10 @@ export function measurementsOf(snapshot: ActorSystemSnapshot): Map<string, Measu
     add('walrus_subscription_lag_records', lag, { topic, group })
     add('walrus_subscription_handled_total', handled, { topic, group })
   }
+  for (const [topic, { failing, overdue }] of sumsByEntityType(snapshot)) {
+    add('walrus_reminders_failing', failing, { topic })
+    add('walrus_reminders_overdue', overdue, { topic })
+  }
   for (const [reason, count] of Object.entries(snapshot.deadLetters.byReason)) {
     add('walrus_actor_dead_letters_total', count, { reason })
   }
@@ -138,6 +144,16 @@ function sumsByGroup({ subscriptions }: ActorSystemSnapshot): Map<string, { lag:
     const key = JSON.stringify([topic, group])
     const sum = sums.get(key) ?? { lag: 0, handled: 0 }
     sums.set(key, { lag: sum.lag + lag, handled: sum.handled + handled })
+  }
+  return sums
+}
+
+function sumsByEntityType({ actors }: ActorSystemSnapshot): Map<string, { failing: number; overdue: number }> {
+  const sums = new Map<string, { failing: number; overdue: number }>()
+  for (const { reminders } of everyActor(actors)) {
+    if (reminders === undefined) continue
+    const { failing = 0, overdue = 0 } = sums.get(reminders.topic) ?? {}
+    sums.set(reminders.topic, { failing: failing + reminders.failing, overdue: overdue + reminders.overdue })
   }
   return sums
 }

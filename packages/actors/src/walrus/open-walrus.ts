@@ -332,15 +332,19 @@ export class OpenWalrus extends Walrus {
   ): Promise<Entities<P>>
   async entities(what: unknown, options: EntitiesOptions): Promise<Entities<object>> {
     this.#client.requireWritable('entities')
+    return (await this.#entityTypes()).open(what, options)
+  }
+
+  async #entityTypes(): Promise<EntityTypes> {
     const [{ EntityTypes }] = await Promise.all([loadPart(() => import('../entities/open-entities.js')), this.actors()])
     this.#client.requireTaking()
     this.#kinds ??= new EntityTypes(this, this.#actors.kernel)
-    return this.#kinds.open(what, options)
+    return this.#kinds
   }
 
   async storedEntities(topic: string): Promise<StoredEntities> {
     const { openStoredEntities } = await loadPart(() => import('../entities/stored-entities.js'))
-    return openStoredEntities(this, topic)
+    return openStoredEntities(this, topic, async (change) => (await this.#entityTypes()).change(topic, change))
   }
 
   async subscribe<Value, P extends object>(

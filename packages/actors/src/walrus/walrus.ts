@@ -191,7 +191,7 @@ export abstract class Walrus {
   ): Promise<Entities<P>>
 
   /**
-   * Lists and reads the entities whose events are in `topic`, without activating them or loading their code. Also works on a
+   * Lists, reads and repairs the entities whose events are in `topic`, without loading their code. Reading also works on a
    * read-only log. Rejects with `UNKNOWN_TOPIC`, or `INVALID_ARGUMENT` if the topic has no entities.
    */
   abstract storedEntities(topic: string): Promise<StoredEntities>

@@ -44,7 +44,12 @@ export function simulatedType(isShared: boolean, given: Partial<EntitiesOptions>
     log,
     pass,
     outcome,
-    stored: storedEntitiesOf('lists', log.viewOf(new Link()).partitions),
+    stored: storedEntitiesOf(
+      'lists',
+      log.viewOf(new Link()).partitions,
+      () => Promise.reject(new Error('only reads')),
+      () => {},
+    ),
     ask: (key: string, method: string, ...args: unknown[]) =>
       senders.get(key).request(method, args, undefined, { timeout: Number.POSITIVE_INFINITY }),
     askWith: (options: { id?: string; timeout?: number }, key: string, method: string, ...args: unknown[]) =>

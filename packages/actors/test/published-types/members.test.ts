@@ -93,6 +93,9 @@ const calls: Record<string, (nothings: object) => unknown> = {
   EntityAskOptions: async (nothings) => (await entities({})).get('a').ask.with(nothings).onRecords(),
   ListEntitiesOptions: async (nothings) =>
     (await logOf().storedEntities((await entities({})).topic)).list(nothings)[Symbol.asyncIterator]().next(),
+  ListRemindersOptions: async (nothings) =>
+    (await logOf().storedEntities((await entities({})).topic)).reminders(nothings),
+  ListScheduledOptions: async (nothings) => (await topicOf()).scheduled(nothings),
   EntitySubscribeOptions: async (nothings) =>
     (await logOf().subscribe(await topicOf(), await entities({}), { group: 'group', ...nothings })).stop(),
   ReminderOptions: async (nothings) => {
@@ -186,7 +189,7 @@ async function routed(args: object): Promise<void> {
 }
 
 /** What the package gives, and only takes back. */
-const results = ['End', 'ActorSystemSnapshot', 'GroupLag', 'LogSnapshot']
+const results = ['End', 'ActorNode', 'ActorSystemSnapshot', 'GroupLag', 'LogSnapshot']
 
 const types = new Set(options.map(({ owner }) => owner).filter((owner) => !results.includes(owner)))
 

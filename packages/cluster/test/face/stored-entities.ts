@@ -1,6 +1,6 @@
 import { defineJournaledActor, type ListedEntity, type StoredEntities } from '@walrus-log/actors'
 import { expect, test } from 'vitest'
-import { entityRights } from '#cluster/security/rights.js'
+import { entityRights, mergeRights, NO_RIGHTS } from '#cluster/security/rights.js'
 import { walrus as command } from '../../../command/test/support/walrus-command.js'
 import type { ClusterHost, Host } from './hosts.js'
 
@@ -59,6 +59,34 @@ export function storedEntityTests(host: Host): void {
     expect(await tabs.get('ada').ask.with(PATIENT).total()).toEqual({ cents: 500 })
     await expect(walrus.storedEntities('no-tabs')).rejects.toMatchObject({ code: 'UNKNOWN_TOPIC' })
     await expect(walrus.storedEntities('tabs.inbox')).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' })
+  })
+
+  test("a client without the entities' code runs a reminder and deletes an entity", async () => {
+    const walrus = await host.walrus(entityRights({ entities: ['bills'] }))
+    const bill = defineJournaledActor<{ open(): void; charge(): void; total(): number }, number, number>({
+      initial: 0,
+      apply: (total, amount) => total + amount,
+      commands: (_context, { state, persist, remind }) => ({
+        open: () => remind('charge', { afterMs: 3_600_000 }).charge(),
+        charge: () => persist(5),
+        total: state,
+      }),
+    })
+    const bills = await walrus.entities(bill, { topic: 'bills', partitions: 2 })
+    for (const key of ['ada', 'bob']) await bills.get(key).ask.with(PATIENT).open()
+    const rights = mergeRights(entityRights({ ask: ['bills'] }), { ...NO_RIGHTS, consume: ['bills', 'bills.states'] })
+    const stored = await (await host.walrus(rights)).storedEntities('bills')
+    expect(await stored.reminders()).toMatchObject({ pending: 2, failing: 0, overdue: 0 })
+    expect([
+      await stored.runReminder('ada', 'charge', PATIENT),
+      await stored.runReminder('ada', 'other', PATIENT),
+    ]).toEqual([true, false])
+    await expect.poll(() => bills.get('ada').ask.with(PATIENT).total(), PATIENT).toBe(5)
+    expect([await stored.delete('ada', PATIENT), await stored.delete('ada', PATIENT)]).toEqual([true, false])
+    expect(await bills.get('ada').ask.with(PATIENT).total()).toBe(0)
+    await bills.close()
+    const outcome = await stored.delete('bob', PATIENT).catch(({ code }) => code)
+    expect(outcome).toBe(host.kind.endsWith('cluster') ? 'ACTOR_STOPPED' : true)
   })
 
   test('entities that handle one command at a time refuse the ask that closes a cycle', async () => {

@@ -84,6 +84,16 @@ export class Extras {
   router: MessageRouter | undefined
 }
 
+/** The reminders that need attention in one partition of an entity type. */
+export interface ShardReminders {
+  /** The topic of the entity type. */
+  topic: string
+  /** Reminders whose last try has failed. */
+  failing: number
+  /** Reminders whose next try is more than a minute in the past. A passivated entity counts once. */
+  overdue: number
+}
+
 /** What an actor that sends its messages on does with them. */
 export interface MessageRouter {
   /** Hands the first message of the mailbox on, or keeps it. False: there is no room for it yet. */
@@ -91,6 +101,8 @@ export interface MessageRouter {
   /** A watched actor takes messages, also again after the end of its thread. */
   onThere(ref: ActorRef<object>): void
   onThreadEnded(thread: number): void
+  /** What a shard adds to its snapshot. */
+  countReminders?(): ShardReminders | undefined
   /** Attributes for the spans of a child's handlers. */
   describeChild?(child: Cell): Record<string, string | number | undefined>
 }

@@ -1,5 +1,5 @@
 import type { Address } from './address.js'
-import type { Cell, RemoteChild } from './cell.js'
+import type { Cell, RemoteChild, ShardReminders } from './cell.js'
 import { CLOSING, GIVING_UP, NEW, RESTARTING, RUNNING, STARTING, STOPPING, SUSPENDED } from './cell.js'
 import type { DeadLetterReason } from './events.js'
 import type { KernelParts } from './parts.js'
@@ -24,6 +24,8 @@ export interface ActorSnapshot {
   busyMs: number
   /** The number of its children. */
   children: number
+  /** Present only for the shard of an open partition of entities. */
+  reminders?: ShardReminders | undefined
 }
 
 interface LetterSums {
@@ -105,6 +107,7 @@ function snapshotOfReturning(kernel: KernelParts, child: RemoteChild): ActorSnap
 }
 
 function snapshotOfCell(kernel: KernelParts, cell: Cell): ActorSnapshot {
+  const reminders = cell.extras?.router?.countReminders?.()
   return {
     path: kernel.pathOf(cell),
     address: kernel.addressOf(cell),
@@ -115,5 +118,6 @@ function snapshotOfCell(kernel: KernelParts, cell: Cell): ActorSnapshot {
     restarts: cell.restarts,
     busyMs: cell.busyMs,
     children: cell.children?.size ?? 0,
+    ...(reminders && { reminders }),
   }
 }

@@ -4,7 +4,10 @@ import { keyText, optionsOfKind } from '#actors/entities/entity-type.js'
 import type { Mark } from '#actors/entities/messages.js'
 import { defineRunner } from '#actors/entities/runner.js'
 import { Routes, Senders } from '#actors/entities/senders.js'
+import { changeAlone } from '#actors/entities/stored-changes.js'
+import { storedEntitiesOf } from '#actors/entities/stored-entities.js'
 import { defineJournaledActor } from '#actors/journal/define-journaled-actor.js'
+import { partitionOfKey } from '#actors/log/append/partitioner.js'
 import { thisClock } from '#actors/runtime/due-alarm.js'
 import { TestSystem } from '#actors/testkit/test-system.js'
 import type { TortureCounts, Trace } from '../../../../core/test/simulation/run-seeds.js'
@@ -87,8 +90,8 @@ interface Process {
   readonly system: TestSystem
   readonly link: Link
   readonly senders: Senders
-  /** Stops its runner in an orderly way, and starts another. */
-  restartRunner(): void
+  /** Stops its runner in an orderly way, and starts another: at once, or when it has ended and `between` was called. */
+  restartRunner(between?: () => void): void
   open: number
 }
 
@@ -96,13 +99,14 @@ const NAMES = ['a', 'b', 'c']
 const FOR_EVER = { timeout: Number.POSITIVE_INFINITY }
 
 /**
- * Sets and cancels reminders and deletes entities, while processes die and stand still, appends and handlers fail, states are compacted
+ * Sets, cancels and runs reminders and deletes entities, while processes die and stand still, appends and handlers fail, states are compacted
  * or lost altogether, and the date jumps both ways. The events are the record of what happened. It checks:
  *
- * - a reminder rings once, or once a period, and never early;
+ * - a reminder rings once, or once a period, and early only as often as `runReminder` was called;
  * - one that was cancelled, replaced or deleted does not ring, nor one whose command failed;
  * - when nothing fails any more, all others ring;
  * - a deletion happens once, and leaves the state of the later events alone;
+ * - once all have rung or are cancelled, none is listed, failing or overdue;
  * - a subscription's record is handled once, even across deletions.
  */
 export class ReminderStory {
@@ -119,6 +123,8 @@ export class ReminderStory {
   readonly #quiet = new Map<string, string[]>()
   readonly #failed = new Set<string>()
   readonly #deletions = new Map<string, { sent: number; acknowledged: number }>()
+  /** How often `runReminder` was called, by key and name. */
+  readonly #runs = new Map<string, number>()
   readonly #broken: unknown[] = []
   #failureRate: number
   #nowMs = 0
@@ -199,9 +205,18 @@ export class ReminderStory {
     }
     let runner = run()
     const senders = new Senders(new Routes(system.kernel(0), this.#log.viewOf(link)), async () => {})
-    const restartRunner = (): void => {
-      void system.kernel(0).stop(runner)
-      runner = run()
+    let isBetween = false
+    const restartRunner = (between?: () => void): void => {
+      if (isBetween) return
+      const stopped = system.kernel(0).stop(runner)
+      isBetween = between !== undefined
+      if (!isBetween) runner = run()
+      else
+        void stopped.then(() => {
+          isBetween = false
+          between!()
+          runner = run()
+        })
     }
     return { system, link, senders, restartRunner, open: 0 }
   }
@@ -218,6 +233,8 @@ export class ReminderStory {
     const faults: Record<string, () => void> = {
       'process died': () => this.#kill(index),
       'runner left': restartRunner,
+      'changed without a runner': () =>
+        restartRunner(this.#isShared ? undefined : () => this.#changeAlone(this.#processes[index], link)),
       compaction: () => this.#log.compact(),
       'clock jumped': () => {
         this.#dateShiftMs += below(this.#random, 6_000) - 3_000
@@ -235,6 +252,33 @@ export class ReminderStory {
     this.#trace?.(`process ${index}: ${name}`)
     this.#counts.faults.set(name, (this.#counts.faults.get(name) ?? 0) + 1)
     faults[name]()
+  }
+
+  /** While the next runner starts. */
+  #changeAlone(process: Process, link: Link): void {
+    if (link.isDead) return
+    const keyIndex = below(this.#random, this.#keys.length)
+    const key = this.#keys[keyIndex]
+    const reminder = keyIndex % 2 === 0 || this.#random() < 0.5 ? NAMES[below(this.#random, NAMES.length)] : undefined
+    const deletions = reminder === undefined ? this.#noteDeletion(key) : this.#noteRun(key, reminder)
+    const change = { key, reminder, partition: partitionOfKey(Buffer.from(key), this.#log.partitions.length) }
+    const outcome = changeAlone(this.#log.viewOf(link), change, this.#random).catch((error) =>
+      /^(DISK_FULL|\w+_FENCED)$/.test(error.code) ? undefined : Promise.reject(error),
+    )
+    this.#await(process, outcome, (isDone) => isDone && deletions && deletions.acknowledged++)
+  }
+
+  #noteRun(key: string, name: string): undefined {
+    this.#trace?.(`run ${key} ${name}`)
+    this.#runs.set(`${key} ${name}`, (this.#runs.get(`${key} ${name}`) ?? 0) + 1)
+  }
+
+  #noteDeletion(key: string): { sent: number; acknowledged: number } {
+    const deletions = this.#deletions.get(key) ?? { sent: 0, acknowledged: 0 }
+    this.#deletions.set(key, deletions)
+    deletions.sent++
+    this.#trace?.(`delete ${key}`)
+    return deletions
   }
 
   async #passTime(ms: number): Promise<void> {
@@ -264,14 +308,14 @@ export class ReminderStory {
       this.#failed.add(tag)
       this.#ask(process, key, 'setAndFail', plan, id)
     } else if (choice < 0.76) this.#ask(process, key, 'cancel', name, id)
-    else if (choice < 0.88 || keyIndex % 2 === 0) {
+    else if (choice < 0.8) {
+      this.#noteRun(key, name)
+      this.#await(process, process.senders.runReminder(key, name, FOR_EVER))
+    } else if (choice < 0.88 || keyIndex % 2 === 0) {
       const offset = below(random, 2 + Math.floor(this.#tags / 8))
       this.#ask(process, key, 'record', `record ${offset}`, ['source', offset])
     } else {
-      const deletions = this.#deletions.get(key) ?? { sent: 0, acknowledged: 0 }
-      this.#deletions.set(key, deletions)
-      deletions.sent++
-      this.#trace?.(`delete ${key}`)
+      const deletions = this.#noteDeletion(key)
       this.#await(process, process.senders.delete(key, FOR_EVER), () => deletions.acknowledged++)
     }
   }
@@ -326,6 +370,13 @@ export class ReminderStory {
     // Periodic reminders would change the count.
     for (const key of this.#keys) for (const name of NAMES) this.#ask(this.#processes[0], key, 'cancel', name)
     await this.#rest()
+    const stored = storedEntitiesOf('lists', this.#log.viewOf(new Link()).partitions, assert.fail as never, () => {})
+    const listed = stored.reminders().then(({ reminders }) => assert.deepEqual(reminders, []))
+    this.#await(this.#processes[0], listed)
+    await this.#rest()
+    for (const { system } of this.#processes)
+      for (const { reminders } of system.kernel(0).snapshot().actors)
+        if (reminders !== undefined) assert.deepEqual(reminders, { topic: 'lists', failing: 0, overdue: 0 })
     this.#kill(0)
     for (const key of this.#keys)
       this.#ask(this.#processes[0], key, 'count', undefined, undefined, (count) => counts.set(key, count))
@@ -339,6 +390,8 @@ export class ReminderStory {
     const records = this.#log.partitions.flatMap(({ events }) => events.records)
     const pending = new Map<string, Plan>()
     const rangMs = new Map<string, number>()
+    const periodsNext = new Map<string, number>()
+    const runsLeft = new Map(this.#runs)
     const handled = new Set<string>()
     const erased = new Set<string>()
     let [count, deletions] = [0, 0]
@@ -360,8 +413,14 @@ export class ReminderStory {
         const { name, tag, at, everyMs = Number.POSITIVE_INFINITY, isSlow } = event.plan
         const periodOf = (timeMs: number): number => Math.floor((timeMs - at) / everyMs)
         const isPending = pending.get(name)?.tag === tag
-        assert(event.nowMs >= at, `${tag} rang early`)
-        assert(!rangMs.has(tag) || periodOf(event.nowMs) > periodOf(rangMs.get(tag)!), `${tag} rang twice`)
+        const periodNext = periodsNext.get(tag) ?? 0
+        assert(periodNext === 0 || everyMs !== Number.POSITIVE_INFINITY, `${tag} rang twice`)
+        if (event.nowMs < at || periodOf(event.nowMs) < periodNext) {
+          const left = runsLeft.get(`${key} ${name}`) ?? 0
+          assert(left > 0, `${tag} rang early, or twice in a period`)
+          runsLeft.set(`${key} ${name}`, left - 1)
+        }
+        periodsNext.set(tag, Math.max(periodOf(event.nowMs), periodNext) + 1)
         assert(!this.#failed.has(tag), `${tag} rang, though its command failed`)
         assert(!erased.has(tag), `${tag} rang after a deletion`)
         // A handler that has begun is not stopped.
