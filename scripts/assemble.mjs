@@ -1,14 +1,14 @@
-// The package `walrus-log`, which people install: what the seven packages have built, in one. Their names become paths.
+// The package `walrus-log`, which people install: what the eight packages have built, in one. Their names become paths.
 
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { dirname, join, posix } from 'node:path'
 
 /** Of core and actors the bundles do, and what threads load beside them; their other modules are in these. */
 const PROGRAM =
-  /^(core\/index\.bundle|actors\/(bundle\/.+|.+\.bundle|runtime\/threads\/(typescript-.+|start-thread|thread-flags))|(ingest|store|kafka|cluster|command)\/.+)\.js$/
-/** The command has no types, and kafka and the cluster only those of their public API. */
+  /^(core\/index\.bundle|actors\/(bundle\/.+|.+\.bundle|runtime\/threads\/(typescript-.+|start-thread|thread-flags))|(ingest|store|kafka|cluster|console|command)\/.+)\.js$|^console\/bundle\/page\.css$/
+/** The command has no types, and kafka, the cluster and the console only those of their public API. */
 const TYPES =
-  /^((core|actors|ingest)\/.+|kafka\/(index|embedded\/(listen-kafka|options))|cluster\/(index|ingest|schema|client\/cluster(-options)?))\.d\.ts$/
+  /^((core|actors|ingest)\/.+|kafka\/(index|embedded\/(listen-kafka|options))|console\/(index|schema|records\/(find|filter|search|search\.scan|shown)|server\/(handler|listen))|cluster\/(index|ingest|schema|client\/cluster(-options)?))\.d\.ts$/
 /** @type {Record<string, string>} */
 const BUNDLES = { core: 'index.bundle.js', actors: 'bundle/index.js' }
 const NAME = /(["'])@walrus-log\/(\w+)(?:\/internal\/([\w./-]+))?\1/g
@@ -89,9 +89,18 @@ function programOf(name, module) {
   return name === 'actors' && !PROGRAM.test(`actors/${module}`) ? `bundle/${posix.basename(module)}` : module
 }
 
+/** The console's entry loads its parts by itself, so it becomes a part of the package's. @param {string} root */
+function consoleEntry(root) {
+  return readFileSync(join(root, 'packages/console/dist/index.js'), 'utf8')
+    .replace(SOURCE_MAP, '')
+    .replace(/^(\/\*\*[\s\S]*?\*\/|\/\/.*)\n/gm, '')
+    .replaceAll("'./", "'./console/")
+    .replace("'@walrus-log/actors'", "'./actors/bundle/shared.js'")
+}
+
 /** @param {string} packages */
 function* built(packages) {
-  for (const name of ['core', 'actors', 'ingest', 'store', 'kafka', 'cluster', 'command']) {
+  for (const name of ['core', 'actors', 'ingest', 'store', 'kafka', 'cluster', 'console', 'command']) {
     const dist = join(packages, name, 'dist')
     for (const file of readdirSync(dist, { recursive: true, encoding: 'utf8' })) {
       yield { file: posix.join(name, file.replaceAll('\\', '/')), path: join(dist, file) }
@@ -107,9 +116,12 @@ export function assemble(root) {
   const files = new Map([
     // Both kinds of modules share one library, and its types. These are declared for CommonJS, to which TypeScript before 5.8 refuses others.
     ['types/package.json', '{ "type": "commonjs" }\n'],
-    ['types/index.d.ts', ['actors', 'kafka', 'cluster'].map((name) => `export * from './${name}/index.js'\n`).join('')],
+    [
+      'types/index.d.ts',
+      ['actors', 'kafka', 'cluster', 'console'].map((name) => `export * from './${name}/index.js'\n`).join(''),
+    ],
     ['index.d.ts', "export * from './types/index.js'\n"],
-    ['index.js', library.replace(SOURCE_MAP, '').replaceAll('"./', '"./actors/bundle/') + CALLED],
+    ['index.js', library.replace(SOURCE_MAP, '').replaceAll('"./', '"./actors/bundle/') + CALLED + consoleEntry(root)],
     // Released scripts and service files may name the command by this path.
     ['cluster/command/main.js', "#!/usr/bin/env node\nimport '../../command/main.js'\n"],
     ['index.cjs', REQUIRED],

@@ -36,6 +36,7 @@ const MODULES = { comlink: 'comlink/dist/esm/comlink.mjs' }
 const WITH_LIBRARY = [
   { source: 'actors/src/runtime/schema.ts', file: 'actors/dist/runtime/schema.js', library: 'zod' },
   { source: 'ingest/src/schema.ts', file: 'ingest/dist/schema.js', library: 'zod' },
+  { source: 'console/src/schema.ts', file: 'console/dist/schema.js', library: 'zod' },
   { source: 'cluster/src/schema.ts', file: 'cluster/dist/schema.js', library: 'zod' },
   {
     source: 'actors/src/runtime/messages/packr.ts',
@@ -194,10 +195,38 @@ async function bundleActors(rolldown, packages) {
   await made.close()
 }
 
+/** What the console's page has in it. Their licences stay with their code. */
+const PAGE_LIBRARIES = ['preact', 'uplot', '@dagrejs/dagre']
+
+/** The console's page: one script and one style sheet. @param {string} folder the package's */
+async function bundlePage(folder) {
+  const [page, target] = [join(folder, 'page'), join(folder, 'dist', SHARED_FOLDER)]
+  const sources = readdirSync(page, { recursive: true, encoding: 'utf8' }).map((name) => join(page, name))
+  const sourcesMs = Math.max(
+    ...[...sources, join(folder, 'package.json'), fileURLToPath(import.meta.url)].map(changedMs),
+  )
+  if (changedMs(join(target, 'page.js')) > sourcesMs) return
+  const { rolldown } = await import('rolldown')
+  const read = (/** @type {string[]} */ ...path) => readFileSync(join(folder, ...path), 'utf8')
+  const licences = PAGE_LIBRARIES.map((name) => `/*! ${name}\n${read('node_modules', name, 'LICENSE')}*/\n`)
+  const made = await rolldown({
+    input: join(page, 'main.tsx'),
+    platform: 'browser',
+    tsconfig: join(page, 'tsconfig.json'),
+    logLevel: 'warn',
+  })
+  const { output } = await made.generate({ format: 'esm', minify: true })
+  await made.close()
+  mkdirSync(target, { recursive: true })
+  publish(join(target, 'page.css'), read('node_modules/uplot/dist/uPlot.min.css') + read('page/page.css'))
+  publish(join(target, 'page.js'), licences.join('') + output[0].code)
+}
+
 /** @param {string} root */
 export async function bundle(root) {
   const packages = join(root, 'packages')
-  const sources = ['core', 'actors', 'ingest', 'kafka', 'cluster'].map((name) =>
+  await bundlePage(join(packages, 'console'))
+  const sources = ['core', 'actors', 'ingest', 'kafka', 'cluster', 'console'].map((name) =>
     join(packages, name, 'dist/.tsbuildinfo'),
   )
   const sourcesMs = Math.max(...[...sources, fileURLToPath(import.meta.url)].map(changedMs))

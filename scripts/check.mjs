@@ -48,7 +48,10 @@ const checks = {
     const tsc = commandFile('typescript', 'tsc')
     const published = ['-p', 'packages/actors/test/published-types']
     const oldest = join(root, 'packages/actors/node_modules/typescript-5.4/bin/tsc')
-    const status = (await runNode(tsc, ['-p', 'tsconfig.test.json'])) || (await runNode(tsc, published))
+    const status =
+      (await runNode(tsc, ['-p', 'tsconfig.test.json'])) ||
+      (await runNode(tsc, ['-p', 'packages/console/page'])) ||
+      (await runNode(tsc, published))
     return status || runNode(oldest, published)
   },
   // The imports (import-rules.mjs, biome.json), the museum's patches, and the files that each package.json promises.

@@ -119,7 +119,14 @@ export const IMPORT_RULES = {
     client: '@actors @ingest . security metadata replication net groups backup node node/{api,tier}',
     '{ingest,index}.ts': '@actors @ingest client',
   },
+  console: {
+    '.': '',
+    records: '@actors .',
+    operations: '@actors @ingest . records',
+    server: '@actors . operations',
+    'index.ts': '@actors **',
+  },
   command: {
-    '.': '@actors @ingest @store @kafka @cluster',
+    '.': '@actors @ingest @store @kafka @cluster @console',
   },
 }

@@ -8,12 +8,15 @@ import { addGet, addMetrics, addPut, addRegister, addState, clusterOption, timeo
 import { addBackup } from './backup.js'
 import { addCluster } from './cluster.js'
 import { addAdopt } from './cluster-adopt.js'
+import { addConsole } from './console.js'
 import { type CommandContext, createContext } from './context.js'
 import { addCredentialOptions, type CredentialFlags, PASTED_SECRET, refusePastedSecret } from './credential-options.js'
+import { addDeadLetters, addDiscard, addRedrive } from './dead-letters.js'
 import { addDelete } from './delete.js'
 import { addDump } from './dump.js'
-import { addEntity } from './entity.js'
+import { addEntity, addReminder } from './entity.js'
 import { EXIT_FAILED, EXIT_INTERRUPTED, EXIT_OK, EXIT_USAGE, exitCodeOf } from './exit-code.js'
+import { addFind } from './find.js'
 import { addGroup } from './group.js'
 import { formatHelpTree } from './help-tree.js'
 import { type GivenCluster, withCluster } from './hints.js'
@@ -21,9 +24,9 @@ import { addIngest } from './ingest.js'
 import { addKafka } from './kafka.js'
 import { addDirectoryOptions, addLogOptions, DIRECTORY_OR_URL, refuseCluster } from './log-options.js'
 import { addRead } from './read.js'
-import { addRedrive } from './redrive.js'
 import { addRepl } from './repl.js'
 import { addRestore } from './restore.js'
+import { addScheduled } from './scheduled.js'
 import { addSecret } from './secret.js'
 import { addServe } from './serve.js'
 import { addStats } from './stats.js'
@@ -73,8 +76,14 @@ export async function runCommandLine(argv: readonly string[], context = createCo
     addStats,
     addTrim,
     addDelete,
+    addConsole,
+    addFind,
+    addDeadLetters,
     addRedrive,
+    addDiscard,
+    addScheduled,
     addEntity,
+    addReminder,
     addGroup,
   ]) {
     addLogOptions(add(program, context, action))

@@ -1,14 +1,14 @@
-// `walrus group`, with its subcommands `list`, `describe`, `reset` and `delete`.
+// `walrus group`, with its subcommands `list`, `describe`, `pause`, `resume`, `reset` and `delete`.
 
-import type { GroupDescription, ResetGroupOptions, Topic, Walrus } from '@walrus-log/actors'
-import { systemErrorCode } from '@walrus-log/core'
+import type { ResetGroupOptions } from '@walrus-log/actors'
 import { type Command, InvalidArgumentError, Option } from 'commander'
 import type { CommandAction } from './action.js'
 import type { CommandContext, CommonOptions } from './context.js'
 import { EXIT_OK } from './exit-code.js'
-import { deletionText, descriptionText, listText, resetText } from './group-text.js'
-import { existingTopic, placeOf, withLog } from './open-log.js'
+import { deletionText, descriptionText, listText, pauseText, resetText } from './group-text.js'
+import { placeOf } from './open-log.js'
 import { parseCount, parseFrom } from './option-values.js'
+import { perform, timeAsText } from './perform.js'
 
 interface ChangeOptions extends CommonOptions {
   dryRun?: boolean
@@ -24,13 +24,6 @@ export function addGroup(program: Command, context: CommandContext, action: Comm
   const parent = program.command('group').description('inspect and administer consumer groups')
   const ofGroup = (name: string, description: string): Command =>
     parent.command(name).description(description).argument('<topic>').argument('<group>')
-  /** What only looks opens the log read-only, and so works while another process writes it. */
-  const withTopic = <Result>(
-    name: string,
-    options: CommonOptions,
-    readOnly: boolean,
-    use: (topic: Topic) => Promise<Result>,
-  ): Promise<Result> => withLog(options, async (walrus) => use(await existingTopic(walrus, name)), { readOnly, stderr })
   const print = (options: CommonOptions, result: object, text: () => string): number => {
     stdout.line(options.json ? JSON.stringify({ dir: placeOf(options), ...result }) : text())
     return EXIT_OK
@@ -38,22 +31,33 @@ export function addGroup(program: Command, context: CommandContext, action: Comm
 
   parent
     .command('list')
-    .description('list the groups of all topics, or of one, with their lag')
+    .description('list the groups of all topics, or of one, with their lag and dead letters')
     .argument('[topic]')
     .action((topic: string | undefined, options: CommonOptions) =>
       action(async () => {
-        const groups = await withLog(options, (walrus) => listGroups(walrus, topic), { readOnly: true, stderr })
+        const groups = await perform('groups', { topic }, options, { stderr })
         return print(options, { groups }, () => listText(groups, topic, options, stdout))
       }),
     )
   ofGroup('describe', "show a group's members, cursors and lag").action(
     (name: string, group: string, options: CommonOptions) =>
       action(async () => {
-        const description = await withTopic(name, options, true, (topic) => topic.describeGroup(group))
+        const description = await perform('group', { topic: name, group, withLetters: true }, options, { stderr })
         return print(options, description, () => descriptionText(description, options, stdout))
       }),
   )
-  ofGroup('reset', "move a group's cursors; it must have no members")
+  for (const [verb, operation, description] of [
+    ['pause', 'pauseGroup', "stop a group's deliveries, also across restarts"],
+    ['resume', 'resumeGroup', "end a group's pause"],
+  ] as const) {
+    ofGroup(verb, description).action((topic: string, group: string, options: CommonOptions) =>
+      action(async () => {
+        const changed = await perform(operation, { topic, group }, options, { stderr })
+        return print(options, { ...changed, isPaused: changed.isPaused === true }, () => pauseText(changed))
+      }),
+    )
+  }
+  ofGroup('reset', "move a group's cursors; it must be paused, or have no members")
     .addOption(
       new Option(
         '--to <position>',
@@ -67,9 +71,8 @@ export function addGroup(program: Command, context: CommandContext, action: Comm
     .action((name: string, group: string, options: ResetOptions) =>
       action(async () => {
         const { to, partition, dryRun = false } = options
-        const reset = await withTopic(name, options, dryRun, (topic) =>
-          topic.resetGroup(group, { to, partition, dryRun }),
-        )
+        const input = { topic: name, group, to: timeAsText(to), partition }
+        const reset = await perform(dryRun ? 'planReset' : 'resetGroup', input, options, { stderr })
         const date = to instanceof Date ? to.toISOString() : undefined
         return print(options, { ...reset, date }, () => resetText(reset, date, stdout))
       }),
@@ -79,26 +82,14 @@ export function addGroup(program: Command, context: CommandContext, action: Comm
     .action((name: string, group: string, options: ChangeOptions) =>
       action(async () => {
         const { dryRun = false } = options
-        const deleted = await withTopic(name, options, dryRun, (topic) => topic.deleteGroup(group, { dryRun }))
+        const deleted = await perform(dryRun ? 'planGroupDeletion' : 'deleteGroup', { topic: name, group }, options, {
+          stderr,
+        })
         return print(options, { dryRun, ...deleted }, () => deletionText(deleted, dryRun))
       }),
     )
   for (const command of parent.commands) command.option('--json', 'print one JSON object')
   return parent
-}
-
-async function listGroups(walrus: Walrus, topic: string | undefined): Promise<GroupDescription[]> {
-  if (topic !== undefined) return (await existingTopic(walrus, topic)).groups()
-  const groups: GroupDescription[] = []
-  for (const { name } of await walrus.topics()) {
-    try {
-      groups.push(...(await (await walrus.topic(name, { create: false })).groups()))
-    } catch (error) {
-      // It was deleted since it was listed.
-      if (systemErrorCode(error) !== 'UNKNOWN_TOPIC') throw error
-    }
-  }
-  return groups
 }
 
 function parseTarget(text: string): ResetGroupOptions['to'] {

@@ -4,7 +4,8 @@ import { assert } from '@walrus-log/core'
 import type { Command, Help } from 'commander'
 
 const SECTIONS: Record<string, readonly string[]> = {
-  Records: ['ingest', 'read', 'stats', 'trim', 'redrive', 'kafka'],
+  Records: ['ingest', 'read', 'stats', 'trim', 'kafka'],
+  'On call': ['console', 'find', 'dead-letters', 'redrive', 'discard', 'reminder', 'scheduled'],
   Administration: ['topic', 'group', 'entity'],
   'Files and backups': ['verify', 'dump', 'backup', 'restore', 'store'],
   Clusters: ['serve', 'cluster', 'secret', 'token'],

@@ -1,7 +1,9 @@
 // `walrus ingest`: its flags and output. The work is done by `@walrus-log/ingest`.
 
+import { realpathSync, statSync } from 'node:fs'
 import type { Durability } from '@walrus-log/actors'
-import { PARTITIONS_MAX } from '@walrus-log/core'
+import { PARTITIONS_MAX, systemErrorCode, WalrusError } from '@walrus-log/core'
+import type { IngestHooks, IngestOptions, IngestPlan, IngestProgress, IngestSummary, Reject } from '@walrus-log/ingest'
 import { FORMATS, type Format } from '@walrus-log/ingest/internal/format.js'
 import { PRODUCERS_MAX, SKIP_LINES_MAX } from '@walrus-log/ingest/internal/limits.js'
 import { type Command, Option } from 'commander'
@@ -13,6 +15,7 @@ import { outcomeLines, planLines, summaryTables } from './ingest-text.js'
 import { hasStore, storeOfDirectory } from './mirrored-log.js'
 import { eventReporter, requireListener, timeoutMsOf } from './open-log.js'
 import { countFrom, parseDelimiter, parseDurability, parseNames } from './option-values.js'
+import { performBeside } from './perform.js'
 import { ingestShown, ProgressReporter } from './progress-reporter.js'
 
 interface IngestCommandOptions extends CommonOptions, CredentialFlags {
@@ -114,20 +117,22 @@ async function runIngest(files: string[], options: IngestCommandOptions, context
   // Loaded here, so that the other subcommands start without it.
   const { ingest } = await import('@walrus-log/cluster')
   const reporter = new ProgressReporter(stderr)
+  let isBeside = false
   try {
     if (cluster !== undefined) await requireListener(cluster)
-    const summary = await ingest(
-      { files, ...log, ...settings },
-      {
-        signal,
-        onPlan: (plan) => {
-          for (const line of planLines(plan)) reporter.line(line)
-        },
-        onProgress: (progress) => reporter.update(ingestShown(progress)),
-        onEvent: hasStore(options) ? await eventReporter(options, reporter) : undefined,
-        onReject: ({ file, line, reason }) => reporter.line(stderr.colours.yellow(`${file}:${line}: ${reason}`)),
+    const hooks = {
+      signal,
+      onPlan: (plan) => {
+        for (const line of planLines(plan)) reporter.line(line)
       },
-    )
+      onProgress: (progress) => reporter.update(ingestShown(progress)),
+      onEvent: hasStore(options) ? await eventReporter(options, reporter) : undefined,
+      onReject: ({ file, line, reason }) => reporter.line(stderr.colours.yellow(`${file}:${line}: ${reason}`)),
+    } satisfies IngestHooks
+    const summary = await ingest({ files, ...log, ...settings }, hooks).catch((error) => {
+      isBeside = systemErrorCode(error) === 'LOCKED'
+      return isBeside ? ingestBeside(error, { files, ...settings }, options, hooks) : Promise.reject(error)
+    })
     reporter.end()
     if (json) await stdout.write(`${JSON.stringify(summary)}\n`)
     // A table of zeros would tell an interrupted person nothing.
@@ -139,9 +144,32 @@ async function runIngest(files: string[], options: IngestCommandOptions, context
     return summary.rejected > 0 || (settings.verify && !summary.verified) ? EXIT_FAILED : EXIT_OK
   } catch (error) {
     if (!signal.aborted || error !== signal.reason) throw error
-    stderr.line('interrupted before anything was read; nothing was written')
+    stderr.line(
+      isBeside ? 'interrupted; --resume ingests the rest' : 'interrupted before anything was read; nothing was written',
+    )
     return EXIT_INTERRUPTED
   } finally {
     reporter.end()
   }
+}
+
+/** The application that has the log locked reads the files, so it needs their real paths: `/dev/stdin` would be its own. */
+function ingestBeside(
+  locked: WalrusError,
+  { files = [], ...settings }: IngestOptions,
+  options: CommonOptions,
+  { signal, onPlan, onProgress, onReject }: IngestHooks & { signal: AbortSignal },
+): Promise<IngestSummary> {
+  if (files.some((file) => file === '-' || !statSync(file).isFile())) {
+    const message = `another process writes the log; stop it first, or save the input as a file, which its console can ingest if it has called listenConsole(walrus)`
+    throw new WalrusError('LOCKED', message, { pid: locked.pid, cause: locked })
+  }
+  const progress = (value: unknown): void => {
+    const { plan, state, reject } = value as { plan?: IngestPlan; state?: IngestProgress; reject?: Reject }
+    if (plan !== undefined) onPlan?.(plan)
+    if (state !== undefined) onProgress?.(state)
+    if (reject !== undefined) onReject?.(reject)
+  }
+  const real = files.map((file) => realpathSync(file))
+  return performBeside(locked, 'ingest', { options: { ...settings, files: real } }, options, { signal, progress })
 }

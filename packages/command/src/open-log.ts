@@ -11,7 +11,7 @@ import type { Output } from './output.js'
 import { ProgressReporter } from './progress-reporter.js'
 import { storeReporter } from './store-reporter.js'
 
-type Opening = Pick<OpenOptions, 'readOnly' | 'onEvent' | 'writers'> & {
+export type Opening = Pick<OpenOptions, 'readOnly' | 'onEvent' | 'writers'> & {
   signal?: AbortSignal
   /** The log need not exist yet. */
   create?: boolean
@@ -105,8 +105,5 @@ export function placeOf({ dir, cluster }: CommonOptions): string {
 
 /** A topic that must be there already. The error lists those that are. */
 export async function existingTopic(walrus: Walrus, name: string): Promise<Topic> {
-  const names = (await walrus.topics()).map((topic) => topic.name)
-  if (names.includes(name)) return walrus.topic(name, { create: false })
-  const known = names.length > 0 ? `there are: ${names.join(', ')}` : 'there are none yet'
-  throw new WalrusError('UNKNOWN_TOPIC', `there is no topic ${JSON.stringify(name)}; ${known}`)
+  return (await import('@walrus-log/console/internal/operations/operation.js')).existingTopic(walrus, name)
 }

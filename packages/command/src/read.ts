@@ -1,20 +1,26 @@
 // `walrus read`: prints the records of a topic, optionally as a consumer group.
 
-import type { Codec, ConsumerOptions, LogRecord, Topic, WalrusEvent } from '@walrus-log/actors'
-import { type Command, Option } from 'commander'
+import type { Codec, ConsumerOptions, ConsumeTo, LogRecord, Topic, WalrusEvent } from '@walrus-log/actors'
+import type { RecordFilter } from '@walrus-log/console'
+import type { InputOf, OperationName } from '@walrus-log/console/internal/operations/table.js'
+import type { Matcher } from '@walrus-log/console/internal/records/filter.js'
+import { systemErrorCode } from '@walrus-log/core'
+import { type Command, InvalidArgumentError, Option } from 'commander'
 import type { CommandAction } from './action.js'
 import type { CommandContext, CommonOptions } from './context.js'
 import { EXIT_INTERRUPTED, EXIT_OK } from './exit-code.js'
 import { CSV_HEADER, recordAsCsv, recordAsNdjson } from './export-text.js'
 import { hasStore } from './mirrored-log.js'
 import { existingTopic, withLog } from './open-log.js'
-import { parseCheckpoint, parseCount, parseFrom, type ReadFrom } from './option-values.js'
+import { parseCheckpoint, parseCount, parseFrom, type ReadFrom, repeatable } from './option-values.js'
 import type { Output } from './output.js'
+import { performBeside, timeAsText } from './perform.js'
 import { ReadProgress } from './read-progress.js'
 import { gapAsJson, gapAsLine, recordAsJson, recordAsLine, valueAsText } from './record-text.js'
 
-interface ReadOptions extends CommonOptions {
+interface ReadOptions extends CommonOptions, RecordFilter {
   from?: ReadFrom
+  to?: ConsumeTo
   partition?: number
   limit?: number
   follow?: boolean
@@ -40,6 +46,24 @@ export function addRead(program: Command, context: CommandContext, action: Comma
     .addOption(
       new Option('--partition <number>', 'read one partition (default: all)').argParser(parseCount).conflicts('group'),
     )
+    .addOption(
+      new Option('--to <place>', 'stop before this offset or date, in each partition')
+        .argParser(parseTo)
+        .conflicts('follow'),
+    )
+    .addOption(new Option('--key <key>', 'only the records with this key').conflicts('group'))
+    .addOption(
+      new Option('--grep <text>', 'only the records whose key, value or headers contain this text').conflicts('group'),
+    )
+    .addOption(
+      new Option(
+        '--where <field=value>',
+        'only the records whose value has this field, as in customer.id=17; may be repeated',
+      )
+        .argParser(repeatable)
+        .conflicts('group'),
+    )
+    .option('--no-redriven', 'leave out the copies that a redrive has appended')
     .option('--limit <number>', 'stop after this many records', parseCount)
     .option('--follow', 'keep waiting for new records, until Ctrl-C')
     .option(
@@ -68,8 +92,38 @@ export function addRead(program: Command, context: CommandContext, action: Comma
     })
 }
 
-function readTopic(name: string, options: ReadOptions, context: CommandContext): Promise<number> {
+function parseTo(text: string): ConsumeTo {
+  const to = parseFrom(text)
+  if (typeof to === 'string')
+    throw new InvalidArgumentError('Expected an offset, or a date such as 2026-01-31T12:00:00Z.')
+  return to
+}
+
+async function readTopic(name: string, options: ReadOptions, context: CommandContext): Promise<number> {
   const signal = context.interruptible()
+  try {
+    return await readLog(name, options, signal, context)
+  } catch (error) {
+    if (options.group === undefined || systemErrorCode(error) !== 'LOCKED') throw error
+    const named = { topic: name, group: options.group }
+    const beside: Beside = (operation, input) =>
+      performBeside(error, operation, input, options, { signal: new AbortController().signal, progress: () => {} })
+    await beside('beginGroup', { ...named, from: timeAsText(options.from) })
+    return readLog(name, options, signal, context, (to) => beside('resetGroup', { ...named, to }))
+  }
+}
+
+type Beside = <Name extends OperationName>(name: Name, input: InputOf<Name>) => Promise<unknown>
+/** Moves the group's cursors in the application that has the log locked. */
+type Commit = (offsets: Record<number, number>) => Promise<unknown>
+
+function readLog(
+  name: string,
+  options: ReadOptions,
+  signal: AbortSignal,
+  context: CommandContext,
+  commit?: Commit,
+): Promise<number> {
   return withLog(
     options,
     async (walrus) => {
@@ -77,7 +131,7 @@ function readTopic(name: string, options: ReadOptions, context: CommandContext):
       try {
         const topic = await existingTopic(walrus, name)
         if (options.format === 'csv') await context.stdout.write(`${CSV_HEADER}\n`)
-        if (options.group !== undefined) await consumeRecords(topic, options.group, options, signal, context)
+        if (options.group !== undefined) await consumeRecords(topic, options.group, options, signal, context, commit)
         else {
           // On a terminal the records themselves show the progress.
           const isShown = hasStore(options) && !options.follow && !context.stdout.isTerminal
@@ -91,7 +145,7 @@ function readTopic(name: string, options: ReadOptions, context: CommandContext):
       }
       return signal.aborted ? EXIT_INTERRUPTED : EXIT_OK
     },
-    options.group === undefined
+    options.group === undefined || commit !== undefined
       ? { readOnly: true, signal, stderr: context.stderr }
       : { signal, stderr: context.stderr, onEvent: (event) => tellMoved(event, options.group!, context) },
   )
@@ -117,6 +171,13 @@ function printerOf({ json, values, format }: ReadOptions, codec: Codec, stdout: 
   return (record) => recordAsLine(record, codec, columns)
 }
 
+/** Undefined if all records are wanted. */
+async function matcherFor({ key, grep, where, redriven }: RecordFilter, codec: Codec): Promise<Matcher | undefined> {
+  if (key === undefined && grep === undefined && where === undefined && redriven) return undefined
+  const { matcherOf } = await import('@walrus-log/console/internal/records/filter.js')
+  return matcherOf({ key, grep, where, redriven }, codec)
+}
+
 async function printRecords(
   topic: Topic,
   options: ReadOptions,
@@ -124,11 +185,12 @@ async function printRecords(
   { stdout, stderr }: CommandContext,
   progress: ReadProgress | undefined,
 ): Promise<void> {
-  const { from, partition, follow, limit = Number.POSITIVE_INFINITY } = options
+  const { from, to, partition, follow, limit = Number.POSITIVE_INFINITY } = options
   const print = printerOf(options, topic.config.codec, stdout)
   let left = limit
   if (left === 0) return
-  for await (const batch of topic.read({ from, partition, follow, signal })) {
+  const matcher = await matcherFor(options, topic.config.codec)
+  for await (const batch of topic.read({ from, to, partition, follow, signal })) {
     if (batch.gap !== undefined) {
       // Values and exports hold nothing but records.
       if (options.values || options.format !== undefined) stderr.line(gapAsLine(batch))
@@ -136,14 +198,13 @@ async function printRecords(
       continue
     }
     const lines: string[] = []
-    let offsetNext = 0
-    for (const record of batch) {
+    for (const record of (matcher?.mayMatch(batch) ?? true) ? batch : []) {
+      if (matcher?.matches(record) === false) continue
       if (left-- <= 0) break
       lines.push(print(record))
-      offsetNext = record.offset + 1
     }
-    progress?.add(batch.partition, offsetNext, lines.length)
-    await stdout.write(`${stdout.escaped(lines.join('\n'))}\n`)
+    progress?.add(batch.partition, batch.baseOffset + batch.count, matcher === undefined ? lines.length : batch.count)
+    if (lines.length > 0) await stdout.write(`${stdout.escaped(lines.join('\n'))}\n`)
     if (left <= 0 || stdout.isClosed) return
   }
 }
@@ -155,8 +216,9 @@ async function consumeRecords(
   options: ReadOptions,
   signal: AbortSignal,
   { stdout, stderr }: CommandContext,
+  commit: Commit | undefined,
 ): Promise<void> {
-  const { from, follow = false, checkpoint, limit = Number.POSITIVE_INFINITY } = options
+  const { from, to, follow = false, checkpoint, limit = Number.POSITIVE_INFINITY } = options
   const print = printerOf(options, topic.config.codec, stdout)
   let left = limit
   if (left === 0) return
@@ -165,17 +227,34 @@ async function consumeRecords(
       `--from is ignored where group ${group} already has an offset; use a new group, or leave out --group, to read from there`,
     )
   } else if (from instanceof Date) stderr.line(`group ${group} begins at ${from.toISOString()}`)
-  const consumer = topic.consumer(group, { from, follow, checkpoint, signal })
+  // A read-only consumer starts at the group's cursors, and commits nothing.
+  const consumer = topic.consumer(group, {
+    from,
+    to,
+    follow,
+    checkpoint: commit === undefined ? checkpoint : 'manual',
+    signal,
+  })
+  const every = typeof checkpoint === 'object' ? checkpoint.every : 1
+  const printed: Record<number, number> = {}
+  let uncommitted = 0
   try {
     for await (const record of consumer) {
-      await stdout.write(`${stdout.escaped(print(record))}\n`)
+      const isWanted = options.redriven || !record.isRedriven
+      if (isWanted) await stdout.write(`${stdout.escaped(print(record))}\n`)
       // The reader has gone away, and may not have received this record.
       if (stdout.isClosed) break
-      if (--left > 0) continue
-      await consumer.commit()
+      printed[record.partition] = record.offset + 1
+      if (commit !== undefined && ++uncommitted === every) {
+        uncommitted = 0
+        await commit(printed)
+      }
+      if (!isWanted || --left > 0) continue
+      if (commit === undefined) await consumer.commit()
       break
     }
   } finally {
     await consumer.close()
+    if (uncommitted > 0) await commit?.(printed)
   }
 }

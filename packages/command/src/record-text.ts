@@ -1,15 +1,17 @@
 // Formats records and gaps as text or JSON.
 
 import type { Codec, Gap, LogRecord } from '@walrus-log/actors'
-import { REDRIVEN_HEADER } from '@walrus-log/actors/internal/log/record-parts.js'
+import type { Shown } from '@walrus-log/console'
 import { keyText, printable, toBase64, toJson, toUtf8 } from '@walrus-log/core'
+import type { Output } from './output.js'
 
 export { printable }
 
 type PrintedRecord = Pick<
   LogRecord<unknown>,
   'value' | 'bytes' | 'key' | 'headers' | 'offset' | 'timestamp' | 'partition'
->
+> &
+  Partial<Pick<LogRecord, 'isRedriven'>>
 
 const LINE_ENDS = /[\r\n]+/g
 
@@ -53,9 +55,9 @@ export function recordAsJson(record: PrintedRecord, codec: Codec): string {
 }
 
 /** Whether the record is a dead letter that was put back. */
-export function isRedriven(record: Pick<PrintedRecord, 'headers'>): boolean {
+export function isRedriven(record: Partial<Pick<LogRecord, 'isRedriven'>>): boolean {
   try {
-    return record.headers?.[REDRIVEN_HEADER] !== undefined
+    return record.isRedriven === true
   } catch {
     // Its headers cannot be decoded.
     return false
@@ -83,4 +85,18 @@ export function gapAsJson({ partition, gap, from, to }: Gap): string {
 
 export function gapAsLine({ partition, gap, from, to }: Pick<Gap, 'partition' | 'gap' | 'from' | 'to'>): string {
   return `${partition}/${from}  (${gap}: the records ${from} to ${to - 1} are not there)`
+}
+
+/** A `lengthMax` that cuts no record. */
+export const WHOLE_LENGTH = 2 ** 27
+
+export function shownText(shown: Shown | null): string {
+  if (shown === null) return '(no value)'
+  return `${shown.form === 'hex' ? '0x' : ''}${shown.text}${shown.isCut ? '…' : ''}`
+}
+
+/** One line, which is cut only on a terminal. */
+export function fitted(text: string, { isTerminal, columns = 120 }: Pick<Output, 'isTerminal' | 'columns'>): string {
+  const line = printable(isTerminal ? text.slice(0, columns + 1) : text)
+  return !isTerminal || line.length <= columns ? line : `${line.slice(0, Math.max(columns - 1, 20))}…`
 }

@@ -1,6 +1,7 @@
 // The flags for a topic's settings, which `walrus topic create` and `alter` share, and how settings are shown.
 
 import type { AlterOptions } from '@walrus-log/actors'
+import type { SettingChanges } from '@walrus-log/console/internal/operations/topics.js'
 import { COPIES_MAX, PARTITIONS_MAX, type TopicConfig } from '@walrus-log/core'
 import { type Command, Option } from 'commander'
 import { count, durabilityText } from './numbers.js'
@@ -39,8 +40,8 @@ export function addSettingOptions(command: Command): Command {
     .option('--delete-grace-ms <ms>', 'with compact: keep tombstones for at least this long', parseCount)
 }
 
-/** A flag changes one limit of a retention. The others stay as they are in `known`. */
-export function settingsOf(flags: SettingFlags, known?: TopicConfig): AlterOptions {
+/** A flag changes one limit of a retention, and leaves the others. */
+export function settingsOf(flags: SettingFlags): SettingChanges {
   const { partitions, durability, copies, segmentBytes, segmentEntries, compression, cleanup, deleteGraceMs } = flags
   const { retentionMs: ms, retentionBytes: bytes, retentionRecords: records } = flags
   return {
@@ -53,16 +54,16 @@ export function settingsOf(flags: SettingFlags, known?: TopicConfig): AlterOptio
     compression,
     cleanup,
     deleteGraceMs,
-    retention: withLimits(known?.retention, { ms, bytes, records }),
-    localRetention: withLimits(known?.localRetention, { ms: flags.localRetentionMs, bytes: flags.localRetentionBytes }),
+    retention: limitsOf({ ms, bytes, records }),
+    localRetention: limitsOf({ ms: flags.localRetentionMs, bytes: flags.localRetentionBytes }),
   }
 }
 
-function withLimits(known: object | undefined, given: Record<string, Limit>): Record<string, number> | undefined {
+function limitsOf(given: Record<string, Limit>): SettingChanges['retention'] {
   const changed = Object.entries(given).filter(([, limit]) => limit !== undefined)
-  if (changed.length === 0) return undefined
-  const limits = new Map<string, Limit>([...Object.entries(known ?? {}), ...changed])
-  return Object.fromEntries([...limits].filter((entry): entry is [string, number] => typeof entry[1] === 'number'))
+  return changed.length === 0
+    ? undefined
+    : Object.fromEntries(changed.map(([name, limit]) => [name, limit === 'none' ? null : limit]))
 }
 
 /** One row for each setting that the topic has. */

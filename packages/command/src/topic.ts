@@ -8,8 +8,9 @@ import type { CommandContext, CommonOptions } from './context.js'
 import { addDelete } from './delete.js'
 import { EXIT_OK } from './exit-code.js'
 import { count, counted } from './numbers.js'
-import { existingTopic, placeOf, withLog } from './open-log.js'
+import { placeOf } from './open-log.js'
 import type { Output } from './output.js'
+import { perform } from './perform.js'
 import { printable } from './record-text.js'
 import { renderTable } from './table.js'
 import { addSettingOptions, type SettingFlags, settingRows, settingsOf } from './topic-settings.js'
@@ -53,20 +54,12 @@ export function addTopic(program: Command, context: CommandContext, action: Comm
 
 async function createTopic(name: string, options: CreateOptions, { stdout, stderr }: CommandContext): Promise<number> {
   checkName('topic', name)
-  const { config, created } = await withLog(
-    options,
-    async (walrus) => {
-      const known = (await walrus.topics()).find((config) => config.name === name)
-      if (known === undefined) {
-        const { config } = await walrus.topic(name, { ...settingsOf(options), codec: options.codec })
-        return { config, created: true }
-      }
-      if (options.ifNotExists) return { config: known, created: false }
-      const message = `topic ${name} exists already; change it with 'walrus topic alter', or pass --if-not-exists`
-      throw new WalrusError('TOPIC_MISMATCH', message, { field: 'topic' })
-    },
-    { stderr, create: true },
-  )
+  const input = {
+    topic: name,
+    settings: { ...settingsOf(options), codec: options.codec },
+    ifNotExists: options.ifNotExists,
+  }
+  const { config, created } = await perform('createTopic', input, options, { stderr, create: true })
   if (options.json) stdout.line(JSON.stringify({ dir: placeOf(options), topic: name, created, config }))
   else if (created) stdout.line(`Created topic ${name} with ${counted(config.partitions, 'partition')}`)
   else stdout.line(`Topic ${name} exists already, and was not changed`)
@@ -78,14 +71,7 @@ async function describeTopic(
   options: CommonOptions,
   { stdout, stderr }: CommandContext,
 ): Promise<number> {
-  const { config, stats } = await withLog(
-    options,
-    async (walrus) => {
-      const topic = await existingTopic(walrus, name)
-      return { stats: await topic.stats(), config: topic.config }
-    },
-    { readOnly: true, stderr },
-  )
+  const { config, stats } = await perform('topic', { topic: name }, options, { stderr })
   if (options.json) stdout.line(JSON.stringify({ dir: placeOf(options), ...stats, config }))
   else {
     stdout.line(renderTable(['setting', name], settingRows(config), stdout, 2))
@@ -112,15 +98,9 @@ async function alterTopic(
     const message = "no setting was given; 'walrus topic alter --help' lists them"
     throw new WalrusError('INVALID_ARGUMENT', message, { field: 'options' })
   }
-  const { before, config } = await withLog(
-    options,
-    async (walrus) => {
-      const topic = await existingTopic(walrus, name)
-      const before = topic.config
-      return { before, config: await topic.alter(settingsOf(options, before)) }
-    },
-    { stderr },
-  )
+  const { before, config } = await perform('alterTopic', { topic: name, settings: settingsOf(options) }, options, {
+    stderr,
+  })
   if (options.json) {
     stdout.line(JSON.stringify({ dir: placeOf(options), topic: name, config }))
     return EXIT_OK

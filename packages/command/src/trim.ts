@@ -7,9 +7,7 @@ import {
   lockDirectory,
   NodeFileSystem,
   systemErrorCode,
-  type TopicConfig,
   TopicStore,
-  WalrusError,
 } from '@walrus-log/core'
 import { type Command, Option } from 'commander'
 import type { CommandAction } from './action.js'
@@ -18,9 +16,10 @@ import { EXIT_OK } from './exit-code.js'
 import { existingLogDirectory, isUrl } from './log-directory.js'
 import { hasStore, requireWholeLog, withFiles } from './mirrored-log.js'
 import { count } from './numbers.js'
-import { existingTopic, placeOf, withLog } from './open-log.js'
+import { placeOf } from './open-log.js'
 import { parseBefore, parseCount, type TrimBefore } from './option-values.js'
 import type { Output } from './output.js'
+import { perform, timeAsText } from './perform.js'
 import { renderTable } from './table.js'
 
 interface TrimOptions extends CommonOptions {
@@ -62,16 +61,10 @@ async function trimTopic(name: string, options: TrimOptions, { stdout, stderr }:
   return EXIT_OK
 }
 
-function trimLog(name: string, options: TrimOptions, stderr: Output): Promise<TrimmedPartition[]> {
-  return withLog(
-    options,
-    async (walrus) => {
-      const topic = await existingTopic(walrus, name)
-      requirePartition(topic.config, options)
-      return topic.trim({ before: options.before, partition: options.partition })
-    },
-    { stderr },
-  )
+function trimLog(topic: string, options: TrimOptions, stderr: Output): Promise<TrimmedPartition[]> {
+  return perform('trim', { topic, before: timeAsText(options.before), partition: options.partition }, options, {
+    stderr,
+  })
 }
 
 /** A mirrored directory does not open while its store is down, or its disk has no room for the store's note. Other errors are thrown again. */
@@ -101,19 +94,11 @@ async function trimNode(
 ): Promise<TrimmedPartition[]> {
   const { trimStoppedNode } = await import('@walrus-log/cluster/internal/node/trim-stopped.js')
   const config = new TopicStore(fs, directory).list().find(({ name }) => name === topic)
-  if (config !== undefined) requirePartition(config, options)
+  const { requireTrimPartition } = await import('@walrus-log/console/internal/operations/topics.js')
+  if (config !== undefined) requireTrimPartition(config, options)
   const { before, partition } = options
   return trimStoppedNode(
     { fs, lock: lockDirectory },
     { directory, topic, before, partition, isHost: hasStore(options) },
-  )
-}
-
-function requirePartition({ name, partitions }: TopicConfig, { before, partition }: TrimOptions): void {
-  if (typeof before !== 'number' || partition !== undefined || partitions === 1) return
-  throw new WalrusError(
-    'INVALID_ARGUMENT',
-    `topic ${name} has ${partitions} partitions with offsets of their own; say which one is to be trimmed before ${before}: --partition 0 to ${partitions - 1}`,
-    { field: 'partition' },
   )
 }

@@ -1,7 +1,14 @@
 // What the writer and the parser of an export share. The format is specified in docs/reference/export.md.
 
-import { REDRIVEN_HEADER, unpackValue } from '@walrus-log/actors/internal/log/record-parts.js'
+// biome-ignore lint/suspicious/noTsIgnore: the bundle has no types, and a first build has no bundle yet.
+// @ts-ignore
+import * as bundled from '@walrus-log/actors/internal/bundle/record-parts.js'
+import type * as RecordParts from '@walrus-log/actors/internal/log/record-parts.js'
 import type { Codec } from '@walrus-log/core'
+
+// In a clone, the module's own path would load a second instance of the codecs and producers into every thread.
+const { unpackValue } = bundled as typeof RecordParts
+export const REDRIVEN_HEADER: string = (bundled as typeof RecordParts).REDRIVEN_HEADER
 
 /** The field that identifies an export. Its value is the topic's codec. */
 export const EXPORT_FIELD = 'walrusExport'

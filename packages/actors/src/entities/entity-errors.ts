@@ -1,7 +1,7 @@
 // Why an entity refuses a message.
 
-import { inspect } from 'node:util'
-import { isError, systemErrorCode, WalrusError } from '@walrus-log/core'
+import { systemErrorCode, WalrusError } from '@walrus-log/core'
+import { errorText } from '../log/groups/dead-letters.js'
 import { encodeInPool, encodeValue } from './entity-type.js'
 import type { Entry } from './entry.js'
 
@@ -56,13 +56,6 @@ const ERROR_BYTES_MAX = 500
 
 /** What a reminder keeps of a failure: the handler's own error, and its cause. */
 export function failureText(failure: Error): string {
-  const text = (thrown: unknown): string =>
-    isError(thrown) || typeof thrown === 'string' ? String(thrown) : inspect(thrown)
-  try {
-    const error = (systemErrorCode(failure) === 'ACTOR_FAILED' && failure.cause) || failure
-    const whole = text(error) + (isError(error) && error.cause !== undefined ? ` (${text(error.cause)})` : '')
-    return whole.slice(0, new TextEncoder().encodeInto(whole, new Uint8Array(ERROR_BYTES_MAX)).read).toWellFormed()
-  } catch {
-    return 'an error that cannot be shown'
-  }
+  const whole = errorText((systemErrorCode(failure) === 'ACTOR_FAILED' && failure.cause) || failure)
+  return whole.slice(0, new TextEncoder().encodeInto(whole, new Uint8Array(ERROR_BYTES_MAX)).read).toWellFormed()
 }

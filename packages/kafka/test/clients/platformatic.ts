@@ -28,9 +28,9 @@ const isLeaderChange = (error: Partial<GenericError>): boolean =>
 async function consume(member: Member, topic: string): Promise<void> {
   const fail = (error: Error): void => {
     if (member.hasLeft) return
-    if (!isLeaderChange(error)) return void (member.error = error)
     member.consumer.clearMetadata()
-    consume(member, topic).catch(fail)
+    if (isLeaderChange(error)) consume(member, topic).catch(fail)
+    else member.error = error
   }
   const stream = await member.consumer.consume({ topics: [topic], mode: 'committed', fallbackMode: 'earliest' })
   stream.on('error', fail)

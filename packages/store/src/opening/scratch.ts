@@ -1,7 +1,9 @@
 import { promises as files } from 'node:fs'
 import os from 'node:os'
 import path from 'node:path'
-import { lockDirectory, systemErrorCode, WalrusError } from '@walrus-log/core'
+import { lockDirectory, NodeFileSystem, systemErrorCode, WalrusError } from '@walrus-log/core'
+import { storeSettings } from '../settings.js'
+import { readStoreNote } from './store-note.js'
 
 const PREFIX = 'walrus-scratch-'
 /** A younger directory may be one that its process has created and is about to lock. */
@@ -39,14 +41,38 @@ export async function scratchDirectory(parent: string = os.tmpdir()): Promise<Sc
   }
 }
 
-async function removeAbandoned(parent: string): Promise<void> {
-  const names = await files.readdir(parent).catch(() => [])
-  for (const name of names.filter((name) => name.startsWith(PREFIX))) {
+/** The scratch directories of this user's processes, living or not. Another user could have put anything into the others. */
+async function ownDirectories(parent: string): Promise<{ directory: string; changedMs: number }[]> {
+  const own = []
+  for (const name of (await files.readdir(parent).catch(() => [])).filter((name) => name.startsWith(PREFIX))) {
     const directory = path.join(parent, name)
+    const stats = await files.lstat(directory).catch(() => undefined)
+    if (stats?.isDirectory() && stats.uid === (process.getuid?.() ?? stats.uid))
+      own.push({ directory, changedMs: stats.mtimeMs })
+  }
+  return own
+}
+
+/** Where this user's processes keep the namespace of the log at that URL, the latest writer first. */
+export async function scratchDirectoriesOf(url: string, namespace: string): Promise<string[]> {
+  const wanted = storeSettings(url)
+  const found: { directory: string; epoch: number }[] = []
+  for (const own of await ownDirectories(os.tmpdir())) {
+    const directory = path.join(own.directory, 'data', namespace)
     try {
-      const stats = await files.lstat(directory)
-      const isOwn = stats.isDirectory() && stats.uid === (process.getuid?.() ?? stats.uid)
-      if (!isOwn || Date.now() - stats.mtimeMs < ABANDONED_AGE_MS_MIN) continue
+      const note = readStoreNote(new NodeFileSystem(), directory)
+      if (note?.url === wanted.url && note.endpoint === wanted.endpoint) found.push({ directory, epoch: note.epoch })
+    } catch {
+      // It is being removed.
+    }
+  }
+  return found.sort((one, other) => other.epoch - one.epoch).map(({ directory }) => directory)
+}
+
+async function removeAbandoned(parent: string): Promise<void> {
+  for (const { directory, changedMs } of await ownDirectories(parent)) {
+    try {
+      if (Date.now() - changedMs < ABANDONED_AGE_MS_MIN) continue
       lockDirectory(directory).release()
       await removeTree(directory)
     } catch {

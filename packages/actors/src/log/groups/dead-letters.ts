@@ -140,7 +140,7 @@ export class DeadLetters {
 }
 
 /** With the cause, which is all that an error of `fetch` says. */
-function errorText(error: unknown): string {
+export function errorText(error: unknown): string {
   const text = (thrown: unknown): string =>
     isError(thrown) || typeof thrown === 'string' ? String(thrown) : inspect(thrown)
   try {

@@ -1,0 +1,88 @@
+// Runs an operation of the console's table for a subcommand: on the log itself, or in the application that has it locked.
+
+import type { Walrus } from '@walrus-log/actors'
+import type { Call, InputOf, OperationName, OutputOf } from '@walrus-log/console/internal/operations/table.js'
+import { isWalrusError, systemErrorCode, WalrusError } from '@walrus-log/core'
+import type { CommonOptions } from './context.js'
+import { isUrl, logDirectory } from './log-directory.js'
+import { type Opening, withLog } from './open-log.js'
+
+interface Performing extends Opening, Partial<Call> {
+  /** A read-only log that is open already. */
+  reader?: Walrus | undefined
+}
+
+const NEVER = new AbortController().signal
+
+/** What only looks opens the log read-only. An action opens it for writing, just for as long as it takes. */
+export async function perform<Name extends OperationName>(
+  name: Name,
+  input: InputOf<Name>,
+  options: CommonOptions,
+  { reader, progress = () => {}, ...opening }: Performing = {},
+): Promise<OutputOf<Name>> {
+  const { operationOf } = await import('@walrus-log/console/internal/operations/table.js')
+  const { isAction, prefersWriter, run } = operationOf(name)
+  const call = { signal: opening.signal ?? NEVER, progress }
+  const here = (walrus: Walrus) => run({ ...call, walrus }, input) as Promise<OutputOf<Name>>
+  if (isAction)
+    return withLog(options, here, opening).catch((error) => performBeside(error, name, input, options, call))
+  const application = prefersWriter ? await applicationOf(options) : undefined
+  try {
+    if (application !== undefined) return (await application.call(name, input, call)) as OutputOf<Name>
+  } catch (error) {
+    // The files answer too. The application may be gone, or of another version.
+    if (!['NOT_CONNECTED', 'UNKNOWN_OUTCOME', 'UNKNOWN_MESSAGE', 'CLOSED'].includes(systemErrorCode(error))) throw error
+  }
+  return reader === undefined ? withLog(options, here, { ...opening, readOnly: true }) : here(reader)
+}
+
+/** For an action that has failed with `error`. If that is `LOCKED`, the console of the lock's holder runs it. */
+export async function performBeside<Name extends OperationName>(
+  error: unknown,
+  name: Name,
+  input: InputOf<Name>,
+  options: CommonOptions,
+  call: Call,
+): Promise<OutputOf<Name>> {
+  if (!isWalrusError(error) || error.code !== 'LOCKED' || options.cluster !== undefined) throw error
+  const application = await applicationOf(options)
+  const locked = (why: string): WalrusError => {
+    const holder = error.pid === undefined ? error.message : `process ${error.pid} writes the log`
+    return new WalrusError('LOCKED', `${holder}${why}`, { pid: error.pid, cause: error })
+  }
+  if (application === undefined || (error.pid ?? application.pid) !== application.pid)
+    throw locked('; stop it first, or call listenConsole(walrus) in that application, and run this as its user')
+  if (application.readOnly) throw locked(', and its console is read-only; stop it first, or leave out readOnly there')
+  try {
+    return (await application.call(name, input, call)) as OutputOf<Name>
+  } catch (failure) {
+    if (systemErrorCode(failure) !== 'NOT_CONNECTED') throw failure
+    throw locked(
+      `, and ${(failure as Error).message}; stop it first, or run this where listenConsole listens, as in its container`,
+    )
+  }
+}
+
+interface Application {
+  pid: number
+  readOnly: boolean
+  call(name: string, input: unknown, call: Call): Promise<unknown>
+}
+
+async function applicationOf(options: CommonOptions): Promise<Application | undefined> {
+  if (options.cluster !== undefined) return undefined
+  const { callConsole, readNote } = await import('@walrus-log/console/internal/server/remote.js')
+  for (const directory of isUrl(options.dir) ? await scratchDirectoriesOf(options) : [logDirectory(options)]) {
+    const note = await readNote(directory)
+    if (note !== undefined) return { ...note, call: (...given) => callConsole(note, ...given) }
+  }
+  return undefined
+}
+
+async function scratchDirectoriesOf({ dir, namespace = 'default' }: CommonOptions): Promise<string[]> {
+  return (await import('@walrus-log/store/internal/opening/scratch.js')).scratchDirectoriesOf(dir, namespace)
+}
+
+/** A date travels as text. */
+export const timeAsText = <Other>(at: Date | Other): string | Other => (at instanceof Date ? at.toISOString() : at)

@@ -1,0 +1,98 @@
+// Actions. Each shows its effect first, and runs only when that is confirmed. A read-only console renders none.
+
+import type { ComponentChildren, JSX } from 'preact'
+import { useEffect, useRef, useState } from 'preact/hooks'
+import { changes, type Loaded, settings } from './calls.js'
+import { Await, Failure } from './parts.js'
+
+export interface Plan {
+  effect: ComponentChildren
+  /** Resolves to what was done. Left out: there is nothing to do. */
+  run?: (() => Promise<string>) | undefined
+}
+
+interface ActionProps {
+  label: string
+  title: string
+  /** Whose figures change. */
+  topic: string
+  isDestructive?: boolean
+  isPrimary?: boolean
+  plan(): Promise<Plan> | Plan
+}
+
+/** The dialog belongs to the page, because a refresh may remove the row that has opened it. */
+const requests = new EventTarget()
+
+export function Action(action: ActionProps): JSX.Element | null {
+  if (settings.isReadOnly) return null
+  const open = (event: MouseEvent): void => {
+    const { form } = event.currentTarget as HTMLButtonElement
+    event.preventDefault()
+    if (form?.reportValidity() !== false) requests.dispatchEvent(new CustomEvent('open', { detail: action }))
+  }
+  return (
+    <button type="submit" class={action.isPrimary ? 'primary' : action.isDestructive ? 'danger' : ''} onClick={open}>
+      {action.label}
+    </button>
+  )
+}
+
+const DONE_MS = 8000
+
+export function Confirmation(): JSX.Element {
+  const dialog = useRef<HTMLDialogElement>(null)
+  const opened = useRef<ActionProps | undefined>(undefined)
+  const [state, setState] = useState<Loaded<Plan> & { action?: ActionProps; isRunning?: boolean; failure?: Error }>({})
+  const [done, setDone] = useState('')
+  useEffect(() => {
+    const open = async (event: Event): Promise<void> => {
+      const action = (event as CustomEvent<ActionProps>).detail
+      opened.current = action
+      setState({ action })
+      dialog.current!.showModal()
+      const planned = await (async () => ({ value: await action.plan() }))().catch((error) => ({ error }))
+      if (opened.current === action) setState({ action, ...planned })
+    }
+    requests.addEventListener('open', open)
+    return () => requests.removeEventListener('open', open)
+  }, [])
+  useEffect(() => {
+    const timer = setTimeout(() => setDone(''), DONE_MS)
+    return () => clearTimeout(timer)
+  }, [done])
+  const { action, value: plan, isRunning, failure } = state
+  const confirm = async (): Promise<void> => {
+    setState({ ...state, isRunning: true, failure: undefined })
+    try {
+      setDone(await plan!.run!())
+      dialog.current!.close()
+    } catch (error) {
+      setState({ ...state, failure: error as Error })
+    }
+    changes.dispatchEvent(new CustomEvent('change', { detail: action!.topic }))
+  }
+  return (
+    <>
+      <dialog ref={dialog} aria-labelledby="question" onCancel={(event) => isRunning && event.preventDefault()}>
+        <h2 id="question">{action?.title}</h2>
+        <Await of={state}>{({ effect }) => <div class="effect">{effect}</div>}</Await>
+        <Failure error={failure} />
+        <footer>
+          <button type="button" autofocus disabled={isRunning} onClick={() => dialog.current!.close()}>
+            Cancel
+          </button>
+          <button
+            type="button"
+            class={action?.isDestructive ? 'primary danger' : 'primary'}
+            disabled={isRunning || !plan?.run}
+            onClick={confirm}
+          >
+            {isRunning ? 'Working…' : action?.label}
+          </button>
+        </footer>
+      </dialog>
+      <output class="toast">{done}</output>
+    </>
+  )
+}

@@ -1,0 +1,176 @@
+// What needs attention, the most urgent first.
+
+import type { JSX } from 'preact'
+import { count, counted, duration } from './format.js'
+import type { GroupSummary, Live, Overview, TopicSummary } from './live.js'
+import { Icon, type IconName, Text } from './parts.js'
+import { href } from './route.js'
+
+export interface Concern {
+  tone: 'bad' | 'warning'
+  icon: IconName
+  title: string
+  detail: string
+  link: string
+}
+
+/** A group or a store that is further behind is listed. */
+export const LATE_SECONDS = 60
+
+export function concernsOf(overview: Overview, cluster: Live['cluster']['value']): Concern[] {
+  const concerns = [
+    ...ofCluster(cluster),
+    ...overview.topics.flatMap((topic) => [...ofTopic(topic, overview.knowsMembers)]),
+  ]
+  const lagSeconds = overview.store?.lagSeconds ?? 0
+  if (lagSeconds > LATE_SECONDS) {
+    const title = `The object store is ${duration(lagSeconds)} behind`
+    concerns.push({
+      tone: 'bad',
+      icon: 'cluster',
+      title,
+      detail: 'Newer records are only on this host.',
+      link: href('process'),
+    })
+  }
+  return concerns.toSorted((one, other) => Number(one.tone !== 'bad') - Number(other.tone !== 'bad'))
+}
+
+function* ofCluster(cluster: Live['cluster']['value']): Generator<Concern> {
+  if (!cluster) return
+  const common = { icon: 'cluster', link: href('cluster') } as const
+  if (!cluster.hasMajority)
+    yield { ...common, tone: 'bad', title: 'The cluster has no majority', detail: 'Start the missing nodes.' }
+  for (const { id, state, address } of cluster.nodes)
+    if (state !== 'up')
+      yield { ...common, tone: state === 'gone' ? 'bad' : 'warning', title: `Node ${id} is ${state}`, detail: address }
+  const silent = cluster.topics.flatMap(({ name, partitions }) =>
+    partitions.filter(({ next }) => next === null).map(({ partition }) => `${name}/${partition}`),
+  )
+  if (silent.length > 0)
+    yield {
+      ...common,
+      tone: 'bad',
+      title: `No leader answers for ${counted(silent.length, 'partition')}`,
+      detail: silent.slice(0, 10).join(', '),
+    }
+}
+
+function* ofTopic(
+  { name: topic, letters, reminders, groups = [], error }: TopicSummary,
+  knowsMembers: boolean,
+): Generator<Concern> {
+  if (error !== undefined)
+    yield {
+      tone: 'bad',
+      icon: 'alert',
+      title: `${topic} cannot be read`,
+      detail: error,
+      link: href('topic', { topic }),
+    }
+  if (letters?.pending && (letters.errors[0]?.count > 0 || !letters.isComplete)) {
+    const title = `${counted(letters.pending, 'dead letter')} in ${topic}`
+    yield {
+      tone: 'bad',
+      icon: 'letters',
+      title,
+      detail: letters.errors[0]?.example ?? '',
+      link: href('letters', { topic }),
+    }
+  }
+  const link = href('entities', { topic })
+  if (reminders?.failing) {
+    const { key, name, error = 'no error was stored' } = reminders.example!
+    const title = `${counted(reminders.failing, 'failing reminder')} in ${topic}`
+    yield { tone: 'bad', icon: 'clock', title, detail: `${error} (${name} of ${key})`, link }
+  }
+  if (reminders?.overdue) {
+    const title = `${counted(reminders.overdue, 'overdue reminder')} in ${topic}`
+    yield {
+      tone: 'warning',
+      icon: 'clock',
+      title,
+      detail: 'No process runs these entities, or it cannot keep up.',
+      link,
+    }
+  }
+  for (const group of groups) yield* ofGroup(topic, group, knowsMembers)
+}
+
+function* ofGroup(topic: string, summary: GroupSummary, knowsMembers: boolean): Generator<Concern> {
+  const { group, lag, lagSeconds = 0, isPaused, members, retrying } = summary
+  const common = { tone: 'warning', link: href('group', { topic, group }) } as const
+  const waiting = `${counted(lag, 'record')} of ${topic} ${lag === 1 ? 'is' : 'are'} waiting`
+  if (isPaused) yield { ...common, icon: 'pause', title: `${group} is paused`, detail: `${waiting}.` }
+  else if (retrying > 0)
+    yield {
+      ...common,
+      icon: 'retry',
+      title: `${group} is retrying ${counted(retrying, 'record')}`,
+      detail: `${waiting}.`,
+    }
+  else if (lagSeconds > LATE_SECONDS) {
+    const detail = `${waiting}${knowsMembers && members === 0 ? ', and the group has no members' : ''}.`
+    yield { ...common, icon: 'group', title: `${group} is ${duration(lagSeconds)} behind`, detail }
+  }
+}
+
+const SHOWN_MAX = 6
+
+export function Attention({
+  concerns,
+  overview,
+  showsAll,
+}: {
+  concerns: Concern[]
+  overview: Overview
+  showsAll: boolean
+}): JSX.Element {
+  const { covered, topics } = overview
+  const shown = showsAll ? concerns : concerns.slice(0, SHOWN_MAX)
+  return (
+    <section aria-label="Needs attention">
+      <ul class="concerns">
+        {shown.map(({ tone, icon, title, detail, link }) => (
+          <li key={link + icon + title.replace(/[\d,.]/g, '')}>
+            <a class={`concern ${tone}`} href={link}>
+              <span class="symbol">
+                <Icon name={icon} />
+              </span>
+              <span class="words">
+                <strong>
+                  <Text text={title} />
+                </strong>
+                <span title={detail}>
+                  <Text text={detail} />
+                </span>
+              </span>
+              <Icon name="next" />
+            </a>
+          </li>
+        ))}
+        {concerns.length === 0 && covered === topics.length && (
+          <li class="concern good">
+            <span class="symbol">
+              <Icon name="check" />
+            </span>
+            <span class="words">
+              <strong>Nothing needs attention</strong>
+              <span>No dead letters, failing reminders or late groups were found.</span>
+            </span>
+          </li>
+        )}
+      </ul>
+      {concerns.length > shown.length && (
+        <a class="more" href={href('', { all: 1 })}>
+          Show all {count(concerns.length)}
+        </a>
+      )}
+      {covered < topics.length && (
+        <p class="more loading">
+          Looked at {count(covered)} of {counted(topics.length, 'topic')} so far…
+        </p>
+      )}
+    </section>
+  )
+}

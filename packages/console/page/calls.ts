@@ -1,0 +1,140 @@
+// Calls the console's operations, once or again and again.
+
+import { useEffect, useRef, useState } from 'preact/hooks'
+import type { InputOf, OperationName, OutputOf } from '../dist/operations/table.js'
+import type { PageSettings } from '../dist/server/respond.js'
+
+export type { InputOf, OutputOf }
+
+export const settings: PageSettings = JSON.parse(decodeURIComponent(document.body.dataset['settings']!))
+
+interface CallOptions<Name extends OperationName> {
+  signal?: AbortSignal
+  onProgress?: (value: OutputOf<Name>) => void
+}
+
+export async function call<Name extends OperationName>(
+  name: Name,
+  input: InputOf<Name>,
+  { signal, onProgress }: CallOptions<Name> = {},
+): Promise<OutputOf<Name>> {
+  const headers = { 'x-walrus-console': '1', 'content-type': 'application/json' }
+  const response = await fetch(`?call=${name}`, { method: 'POST', headers, body: JSON.stringify(input), signal }).catch(
+    () => {
+      signal?.throwIfAborted()
+      throw new Error('The console does not answer. Check that its process is running.')
+    },
+  )
+  if (!response.headers.get('content-type')?.startsWith('application/x-ndjson'))
+    throw new Error(`The server has answered ${response.status}: ${(await response.text()).slice(0, 200)}`)
+  const reader = response.body!.pipeThrough(new TextDecoderStream()).getReader()
+  let rest = ''
+  for (let read = await reader.read(); !read.done; read = await reader.read()) {
+    const lines = read.value.split('\n')
+    lines[0] = rest + lines[0]
+    rest = lines.pop()!
+    for (const message of lines.map((line) => JSON.parse(line))) {
+      if ('error' in message) throw Object.assign(new Error(message.error.message), { code: message.error.code })
+      if ('result' in message) return message.result
+      onProgress?.(message.progress)
+    }
+  }
+  throw new Error('The connection has ended before the answer.')
+}
+
+export interface Loaded<Value> {
+  /** The last answer, also while a later call fails. */
+  value?: Value
+  error?: Error & { code?: string }
+}
+
+/** After an action, every view loads again. Its detail is the topic. */
+export const changes = new EventTarget()
+
+/** Calls `step` until the view ends, after the pauses that it returns. A slow one is called less often, and a hidden tab calls nothing. */
+export function usePolling(
+  step: (signal: AbortSignal, changed?: string) => Promise<number | undefined>,
+  key: string,
+): void {
+  const latest = useRef(step)
+  latest.current = step
+  useEffect(() => {
+    let running = new AbortController()
+    let timer: ReturnType<typeof setTimeout> | undefined
+    const run = async (changed?: string): Promise<void> => {
+      clearTimeout(timer)
+      running.abort()
+      running = new AbortController()
+      const { signal } = running
+      const beganMs = performance.now()
+      const everyMs = await latest.current(signal, changed)
+      if (everyMs === undefined || signal.aborted) return
+      const again = (): void => {
+        if (document.hidden) timer = setTimeout(again, 500)
+        else void run()
+      }
+      timer = setTimeout(again, Math.max(everyMs, Math.min(3 * (performance.now() - beganMs), 10 * everyMs)))
+    }
+    const onChange = (event: Event): void => void run((event as CustomEvent<string>).detail)
+    void run()
+    changes.addEventListener('change', onChange)
+    return () => {
+      changes.removeEventListener('change', onChange)
+      clearTimeout(timer)
+      running.abort()
+    }
+  }, [key])
+}
+
+export function useCall<Name extends OperationName>(
+  name: Name,
+  input: InputOf<Name>,
+  everyMs?: number,
+): Loaded<OutputOf<Name>> {
+  const key = JSON.stringify([name, input])
+  const [state, setState] = useState<Loaded<OutputOf<Name>> & { key?: string }>({})
+  usePolling(async (signal) => {
+    try {
+      setState({ key, value: await call(name, input, { signal }) })
+    } catch (error) {
+      if (!signal.aborted)
+        setState((before) => ({ key, value: before.key === key ? before.value : undefined, error: error as Error }))
+    }
+    return everyMs
+  }, key)
+  return state.key === key ? state : {}
+}
+
+/** A search: its value is the result so far. `cancel` keeps that. */
+export function useSearch<Name extends 'search' | 'find'>(
+  name: Name,
+  input: InputOf<Name>,
+  attempt = 0,
+): Loaded<OutputOf<Name>> & { isRunning: boolean; cancel(): void } {
+  const key = JSON.stringify([input, attempt])
+  const [state, setState] = useState<Loaded<OutputOf<Name>> & { key?: string; isOver?: boolean }>({})
+  const cancelling = useRef(new AbortController())
+  usePolling(async (ended) => {
+    cancelling.current = new AbortController()
+    const signal = AbortSignal.any([ended, cancelling.current.signal])
+    try {
+      setState({
+        key,
+        value: await call(name, input, { signal, onProgress: (value) => setState({ key, value }) }),
+        isOver: true,
+      })
+    } catch (error) {
+      const failure = signal.aborted ? undefined : (error as Error)
+      if (!ended.aborted)
+        setState((before) => ({
+          key,
+          value: before.key === key ? before.value : undefined,
+          error: failure,
+          isOver: true,
+        }))
+    }
+    return undefined
+  }, key)
+  const own = state.key === key ? state : {}
+  return { ...own, isRunning: !own.isOver, cancel: () => cancelling.current.abort() }
+}

@@ -1,0 +1,71 @@
+// A figure of the last minutes, since the page was opened.
+
+import type { JSX } from 'preact'
+import { useEffect, useRef } from 'preact/hooks'
+import UPlot from 'uplot'
+import { compact } from './format.js'
+import { type TopicSummary, useLive } from './live.js'
+import { Card } from './parts.js'
+
+const HEIGHT = 150
+
+export function Chart({
+  title,
+  topic,
+  read,
+}: {
+  title: string
+  topic: string
+  read(summary: TopicSummary): number | undefined
+}): JSX.Element {
+  const { history } = useLive()
+  const element = useRef<HTMLDivElement>(null)
+  const plot = useRef<UPlot | undefined>(undefined)
+  useEffect(() => {
+    const holder = element.current!
+    // A canvas knows no variables of CSS, and the theme may change.
+    const colour = (name: string) => (): string => {
+      holder.style.color = `var(${name})`
+      return getComputedStyle(holder).color
+    }
+    const axis = {
+      stroke: colour('--faint'),
+      grid: { stroke: colour('--line'), width: 1 },
+      ticks: { show: false },
+      font: '11px system-ui',
+    }
+    const clock = (_plot: UPlot, seconds: number[]): string[] =>
+      seconds.map((at) => new Date(at * 1000).toISOString().slice(11, 19))
+    const options: UPlot.Options = {
+      ...{ width: holder.clientWidth, height: HEIGHT, legend: { show: false }, cursor: { show: false } },
+      scales: {
+        x: { range: (_plot, least, most) => [Math.min(least, most - 60), most] },
+        y: { range: (_plot, _least, most) => [0, Math.max(most * 1.15, 1)] },
+      },
+      axes: [
+        { ...axis, space: 100, size: 28, values: clock },
+        { ...axis, size: 48, values: (_plot, values) => values.map(compact) },
+      ],
+      series: [{}, { stroke: colour('--accent'), fill: colour('--accent-soft'), width: 2, points: { show: false } }],
+    }
+    const made = new UPlot(options, [[], []], holder)
+    plot.current = made
+    const observer = new ResizeObserver(() => made.setSize({ width: holder.clientWidth, height: HEIGHT }))
+    observer.observe(holder)
+    return () => {
+      observer.disconnect()
+      made.destroy()
+    }
+  }, [])
+  useEffect(() => {
+    const values = history.map(({ topics }) => (topics.has(topic) ? (read(topics.get(topic)!) ?? 0) : 0))
+    plot.current!.setData([history.map(({ seconds }) => seconds), values])
+  }, [history, topic])
+  return (
+    <Card title={title} aside="since this page was opened, UTC">
+      <div class="chart" role="img" aria-label={`Chart: ${title}`}>
+        <div ref={element} />
+      </div>
+    </Card>
+  )
+}

@@ -1,0 +1,47 @@
+// The overview of all topics, which the whole page shares, with the rates of the last minutes.
+
+import { createContext } from 'preact'
+import { useContext, useRef, useState } from 'preact/hooks'
+import { call, type Loaded, type OutputOf, useCall, usePolling } from './calls.js'
+
+export type Overview = OutputOf<'overview'>
+export type TopicSummary = Overview['topics'][number]
+export type GroupSummary = NonNullable<TopicSummary['groups']>[number]
+
+export interface Live extends Loaded<Overview> {
+  /** The oldest first. Only the topics that were busy, or had a lag. */
+  history: { seconds: number; topics: Map<string, TopicSummary> }[]
+  /** Null: the log is not a cluster's. */
+  cluster: Loaded<OutputOf<'cluster'>>
+}
+
+const HISTORY_LENGTH = 150
+
+export const LiveContext = createContext<Live>({ history: [], cluster: {} })
+export const useLive = (): Live => useContext(LiveContext)
+
+export function useLiveSource(): Live {
+  const [loaded, setLoaded] = useState<Loaded<Overview>>({})
+  const history = useRef<Live['history']>([])
+  const [isCluster, setIsCluster] = useState(true)
+  const cluster = useCall('cluster', {}, isCluster ? 5000 : undefined)
+  if (isCluster && (cluster.value === null || cluster.error?.code === 'FORBIDDEN')) setIsCluster(false)
+  usePolling(async (signal, changed) => {
+    try {
+      const value = await call('overview', { changed }, { signal })
+      const active = value.topics.filter(({ rate, groups }) => rate || groups?.some(({ lag }) => lag > 0))
+      if (value.topics.some(({ rate }) => rate !== undefined)) {
+        const sample = { seconds: value.timeMs / 1000, topics: new Map(active.map((topic) => [topic.name, topic])) }
+        history.current = [...history.current.slice(1 - HISTORY_LENGTH), sample]
+      }
+      setLoaded({ value })
+      return value.covered < value.topics.length ? 100 : 2000
+    } catch (error) {
+      if (!signal.aborted) setLoaded((before) => ({ ...before, error: error as Error }))
+      return 2000
+    }
+  }, 'overview')
+  return { ...loaded, history: history.current, cluster }
+}
+
+export const VIEW_OF_KIND = { topic: 'topic', entities: 'entities', 'dead letters': 'letters' } as const

@@ -1,0 +1,150 @@
+// The page's frame: navigation, the search for a key, and the view that the URL names.
+
+import { type JSX, render } from 'preact'
+import { useEffect, useErrorBoundary, useRef } from 'preact/hooks'
+import { Confirmation } from './actions.js'
+import { concernsOf } from './attention.js'
+import { settings } from './calls.js'
+import { LiveContext, useLiveSource } from './live.js'
+import { Badge, Failure, Heading, Icon, type IconName, Text } from './parts.js'
+import { href, type Params, submitTo, useRoute } from './route.js'
+import { EntitiesView, EntityView } from './views/entities.js'
+import { GroupView } from './views/group.js'
+import { LettersView } from './views/letters.js'
+import { GroupsView, OverviewView, TopicsView } from './views/overview.js'
+import { RecordView } from './views/records.js'
+import { ClusterView, ProcessView } from './views/system.js'
+import { TimelineView } from './views/timeline.js'
+import { DetailsView, ScheduledView, TopicView } from './views/topic.js'
+
+/** Each view, and the section of the navigation that it belongs to. */
+const VIEWS = new Map<string, [view: (params: Params) => JSX.Element, section?: string]>([
+  ['', [OverviewView, '']],
+  ['topics', [TopicsView, 'topics']],
+  ['topic', [TopicView, 'topics']],
+  ['record', [RecordView, 'topics']],
+  ['scheduled', [ScheduledView, 'topics']],
+  ['details', [DetailsView, 'topics']],
+  ['letters', [LettersView, 'topics']],
+  ['entities', [EntitiesView, 'topics']],
+  ['entity', [EntityView, 'topics']],
+  ['groups', [GroupsView, 'groups']],
+  ['group', [GroupView, 'groups']],
+  ['find', [TimelineView]],
+  ['process', [ProcessView, 'process']],
+  ['cluster', [ClusterView, 'cluster']],
+])
+
+const SECTIONS: [view: string, label: string, icon: IconName][] = [
+  ['', 'Overview', 'overview'],
+  ['topics', 'Topics', 'topic'],
+  ['groups', 'Groups', 'group'],
+  ['process', 'Process', 'process'],
+  ['cluster', 'Cluster', 'cluster'],
+]
+
+/** The view is called, not rendered as an element, because Preact would keep a parameter named `key` for itself. */
+function View({ view, params }: { view: string; params: Params }): JSX.Element {
+  const [error] = useErrorBoundary()
+  if (error) return <Failure error={{ message: `This view has failed: ${error}` }} />
+  return VIEWS.get(view)?.[0](params) ?? <Heading title="There is no such view" />
+}
+
+const THEME = 'walrus-theme'
+
+function setTheme(theme: string | null): void {
+  if (theme !== null) document.documentElement.dataset['theme'] = theme
+}
+
+function toggleTheme(): void {
+  const isDark =
+    (document.documentElement.dataset['theme'] ?? (matchMedia('(prefers-color-scheme: dark)').matches && 'dark')) ===
+    'dark'
+  setTheme(isDark ? 'light' : 'dark')
+  localStorage.setItem(THEME, isDark ? 'light' : 'dark')
+}
+
+function Page(): JSX.Element {
+  const { view, params } = useRoute()
+  const live = useLiveSource()
+  const [main, search] = [useRef<HTMLElement>(null), useRef<HTMLInputElement>(null)]
+  const place = JSON.stringify([view, params['topic'], params['group'], view === 'topic' ? '' : params['key']])
+  const firstPlace = useRef<string | undefined>(place)
+  useEffect(() => {
+    // As after loading a new page: the keyboard and a screen reader continue at the new view.
+    if (firstPlace.current !== place) main.current!.focus({ preventScroll: true })
+    firstPlace.current = undefined
+    scrollTo(0, 0)
+  }, [place])
+  useEffect(() => {
+    addEventListener('keydown', (event) => {
+      if (event.key !== '/' || event.target instanceof HTMLInputElement) return
+      event.preventDefault()
+      search.current!.select()
+    })
+  }, [])
+  const concerns = live.value === undefined ? [] : concernsOf(live.value, live.cluster.value)
+  const isCluster = Boolean(live.cluster.value) || live.cluster.error?.code === 'FORBIDDEN'
+  return (
+    <LiveContext.Provider value={live}>
+      <button type="button" class="skip" onClick={() => main.current!.focus()}>
+        Skip to the content
+      </button>
+      <header class="top">
+        <a class="brand" href={href('')}>
+          <svg viewBox="0 0 32 32" aria-hidden="true">
+            <rect width="32" height="32" rx="9" />
+            <path d="M7.5 14.500a4.25 3.5 0 0 0 8.5 0 4.25 3.5 0 0 0 8.5 0M12 18v7M20 18v7M11.5 9h.01M20.5 9h.01" />
+          </svg>
+          Walrus
+        </a>
+        <nav aria-label="Sections">
+          {SECTIONS.filter(([name]) => name !== 'cluster' || isCluster).map(([name, label, icon]) => (
+            <a key={name} href={href(name)} aria-current={VIEWS.get(view)?.[1] === name ? 'page' : undefined}>
+              <Icon name={icon} />
+              {label}
+              {name === '' && concerns.length > 0 && <Badge tone={concerns[0].tone}>{concerns.length}</Badge>}
+            </a>
+          ))}
+        </nav>
+        <form class="find" onSubmit={submitTo('find')}>
+          <Icon name="search" />
+          <input
+            ref={search}
+            name="key"
+            required
+            aria-label="Find a key"
+            placeholder="Find a key in every topic"
+            autocomplete="off"
+            autocapitalize="off"
+            spellcheck={false}
+          />
+          <kbd>/</kbd>
+        </form>
+        <span class="place" title={settings.title}>
+          <span
+            class={`dot ${live.error ? 'bad' : 'good'}`}
+            role="img"
+            aria-label={live.error ? 'Not connected' : 'Connected'}
+          />
+          <Text text={settings.title.length > 30 ? `…${settings.title.slice(-28)}` : settings.title} />
+          {settings.isReadOnly && <Badge>read-only</Badge>}
+        </span>
+        <button type="button" class="bare" aria-label="Switch between light and dark" onClick={toggleTheme}>
+          <Icon name="theme" />
+        </button>
+      </header>
+      <main ref={main} tabIndex={-1}>
+        <View key={place} view={view} params={params} />
+      </main>
+      <Confirmation />
+    </LiveContext.Provider>
+  )
+}
+
+try {
+  setTheme(localStorage.getItem(THEME))
+} catch {
+  // The browser may forbid storage. The system's theme applies then.
+}
+render(<Page />, document.body.appendChild(document.createElement('div')))

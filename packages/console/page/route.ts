@@ -1,0 +1,31 @@
+// Every view has its own URL: its name and its parameters follow the `#`, so the server needs to know none of them.
+
+import { useEffect, useState } from 'preact/hooks'
+
+export type Params = Partial<Record<string, string>>
+
+export function href(view: string, params: Record<string, string | number | undefined> = {}): string {
+  const given = Object.entries(params).flatMap(([name, value]) => (value === undefined ? [] : [[name, String(value)]]))
+  return `#/${view}${given.length === 0 ? '' : `?${new URLSearchParams(given)}`}`
+}
+
+export function useRoute(): { view: string; params: Params } {
+  const [hash, setHash] = useState(location.hash)
+  useEffect(() => {
+    const follow = (): void => setHash(location.hash)
+    addEventListener('hashchange', follow)
+    follow()
+    return () => removeEventListener('hashchange', follow)
+  }, [])
+  const [, view = '', query = ''] = /^#\/([^?]*)\??(.*)$/s.exec(hash) ?? []
+  return { view, params: Object.fromEntries(new URLSearchParams(query)) }
+}
+
+/** For a form whose fields are parameters of a view. Empty ones are left out. */
+export function submitTo(view: string, fixed: Params = {}): (event: SubmitEvent) => void {
+  return (event) => {
+    event.preventDefault()
+    const fields = [...new FormData(event.currentTarget as HTMLFormElement)].filter(([, value]) => value !== '')
+    location.hash = href(view, { ...fixed, ...(Object.fromEntries(fields) as Params) })
+  }
+}

@@ -1,0 +1,197 @@
+// A consumer group: its lag, members and cursors, and the actions on it.
+
+import type { JSX } from 'preact'
+import { useState } from 'preact/hooks'
+import { Action, type Plan } from '../actions.js'
+import { call, settings, useCall } from '../calls.js'
+import { Chart } from '../chart.js'
+import { count, counted, duration, position } from '../format.js'
+import { useLive } from '../live.js'
+import { Await, Badge, Card, Field, Figures, Heading, Table, Text } from '../parts.js'
+import { href, type Params } from '../route.js'
+import { RecordLink } from './records.js'
+
+type Name = { topic: string; group: string }
+
+const planPause = (name: Name): Plan => ({
+  effect:
+    'Its consumers finish the records that they have, and then get none until the group is resumed, also after a restart.',
+  run: async () => {
+    const { members } = await call('pauseGroup', name)
+    return members.some(({ partitions }) => partitions.length > 0)
+      ? 'Paused. A member is still finishing its records.'
+      : 'The group is paused.'
+  },
+})
+
+const planResume = (name: Name, lag: number): Plan => ({
+  effect: `Its consumers continue at the cursors, with ${counted(lag, 'record')} waiting.`,
+  run: () => call('resumeGroup', name).then(() => 'The group is resumed.'),
+})
+
+async function planReset(name: Name, given: string): Promise<Plan> {
+  const { partitions, members } = await call('planReset', { ...name, to: position(given) })
+  const moved = (sign: number): number =>
+    partitions.reduce((sum, { from, to }) => sum + Math.max(sign * (to - (from ?? to)), 0), 0)
+  // The offsets that are shown, and not what `end` or a time would mean a moment later.
+  const to = Object.fromEntries(partitions.map(({ partition, to }) => [partition, to]))
+  const rows = partitions.map(({ partition, from, to, lag }) => [
+    partition,
+    from === null ? '–' : count(from),
+    count(to),
+    count(lag),
+  ])
+  return {
+    effect: (
+      <>
+        <p>
+          The group will get <strong>{counted(moved(-1), 'record')} again</strong>, and{' '}
+          <strong>skip {count(moved(1))}</strong>. Its retries are forgotten.
+        </p>
+        <Table head={['Partition', '#Cursor', '#New cursor', '#New lag']} rows={rows} empty="" />
+        {members > 0 && <p class="error">It has {counted(members, 'member')}. Pause the group first.</p>}
+      </>
+    ),
+    run: members > 0 ? undefined : () => call('resetGroup', { ...name, to }).then(() => 'The cursors are moved.'),
+  }
+}
+
+async function planDeletion(name: Name): Promise<Plan> {
+  const { lag, members } = await call('planGroupDeletion', name)
+  if (members.length > 0) return { effect: `It has ${counted(members.length, 'member')}. Stop them first.` }
+  return {
+    effect: `Its cursors are deleted, with a lag of ${counted(lag, 'record')}. Its next consumer starts a new group. This cannot be undone.`,
+    run: async () => {
+      await call('deleteGroup', name)
+      location.hash = href('groups')
+      return 'The group is deleted.'
+    },
+  }
+}
+
+export function GroupView({ topic = '', group = '' }: Params): JSX.Element {
+  const name = { topic, group }
+  const loaded = useCall('group', name, 2000)
+  const overview = useLive().value
+  const [target, setTarget] = useState('')
+  const letters = (overview?.topics ?? []).flatMap(({ name, letters }) =>
+    (letters?.errors ?? [])
+      .filter((error) => error.topic === topic && error.group === group && error.count > 0)
+      .map((error) => ({ ...error, name })),
+  )
+  const pending = letters.reduce((sum, { count }) => sum + count, 0)
+  const { value } = loaded
+  return (
+    <>
+      <Heading
+        kind={
+          <>
+            Group of <a href={href('topic', { topic })}>{topic}</a>
+          </>
+        }
+        title={group}
+      >
+        {value?.isPaused && <Badge tone="warning">paused</Badge>}
+        {value?.isPaused && (
+          <Action
+            label="Resume"
+            title="Resume this group?"
+            topic={topic}
+            isPrimary
+            plan={() => planResume(name, value.lag)}
+          />
+        )}
+        {value && !value.isPaused && (
+          <Action label="Pause" title="Pause this group?" topic={topic} plan={() => planPause(name)} />
+        )}
+        {value && (
+          <Action
+            label="Delete"
+            title="Delete this group?"
+            topic={topic}
+            isDestructive
+            plan={() => planDeletion(name)}
+          />
+        )}
+      </Heading>
+      <Await of={loaded}>
+        {({ lag, lagSeconds, deliveries, members, partitions }) => (
+          <>
+            <Figures
+              figures={[
+                ['Lag in records', count(lag)],
+                ['Lag in time', lagSeconds === undefined ? '?' : duration(lagSeconds)],
+                ['Retrying', count(deliveries?.retrying ?? 0), Boolean(deliveries?.retrying) && 'warning'],
+                ['Failed attempts', count(deliveries?.failed ?? 0)],
+                ['Dead letters', count(pending), pending > 0 && 'bad'],
+              ]}
+            />
+            {letters.length > 0 && (
+              <Card title="Dead letters">
+                <Table
+                  head={['*Error', '#Letters']}
+                  empty=""
+                  rows={letters.map(({ name, pattern, count: each }) => [
+                    <a key="error" href={href('letters', { topic: name, source: topic, group, pattern })}>
+                      <Text text={pattern} />
+                    </a>,
+                    count(each),
+                  ])}
+                />
+              </Card>
+            )}
+            <Chart
+              title="Lag in records"
+              topic={topic}
+              read={({ groups }) => groups?.find((each) => each.group === group)?.lag}
+            />
+            <Card title="Members">
+              <Table
+                head={['Name', 'Host', '#Process', '*Partitions']}
+                empty={
+                  overview?.knowsMembers === false
+                    ? 'Members are only known to the application. Call listenConsole there to see them.'
+                    : 'No consumer is running.'
+                }
+                rows={members.map(({ name, host, pid, partitions }) => [
+                  <Text key="name" text={name ?? '–'} />,
+                  <Text key="host" text={host ?? '–'} />,
+                  ...[pid ?? '–', partitions.join(', ') || 'none'],
+                ])}
+              />
+            </Card>
+            <Card title="Cursors">
+              <Table
+                head={['Partition', 'Next record', '#End', '#Lag', '#Retrying']}
+                empty=""
+                rows={partitions.map(({ partition, cursor, next, lag, deliveries }) => [
+                  partition,
+                  lag > 0 ? <RecordLink key="next" topic={topic} record={{ partition, offset: cursor }} /> : '–',
+                  ...[next, lag, deliveries?.retrying ?? 0].map(count),
+                ])}
+              />
+              {!settings.isReadOnly && (
+                <form class="filters">
+                  <Field
+                    label="Move the cursors to"
+                    required
+                    placeholder="start, end, a UTC time or an offset"
+                    value={target}
+                    onInput={(event) => setTarget(event.currentTarget.value)}
+                  />
+                  <Action
+                    label="Reset"
+                    title="Move the cursors of this group?"
+                    topic={topic}
+                    isDestructive
+                    plan={() => planReset(name, target)}
+                  />
+                </form>
+              )}
+            </Card>
+          </>
+        )}
+      </Await>
+    </>
+  )
+}

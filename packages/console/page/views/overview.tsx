@@ -1,0 +1,182 @@
+// The first view, and the lists of all topics and groups.
+
+import type { JSX } from 'preact'
+import { useState } from 'preact/hooks'
+import { Attention, concernsOf } from '../attention.js'
+import { Diagram, drawnTopics } from '../diagram.js'
+import { compact, count, counted, duration, rate } from '../format.js'
+import { type TopicSummary, useLive, VIEW_OF_KIND } from '../live.js'
+import { Await, Badge, Card, Field, Figures, Heading, Note, Table, Text } from '../parts.js'
+import { href, type Params } from '../route.js'
+
+export function OverviewView({ all }: Params): JSX.Element {
+  const live = useLive()
+  return (
+    <>
+      <Heading title="Overview" />
+      <Await of={live}>
+        {(overview) => {
+          const { topics, store } = overview
+          const sum = (of: (topic: TopicSummary) => number | undefined): number =>
+            topics.reduce((total, topic) => total + (of(topic) ?? 0), 0)
+          const pending = sum(({ letters }) => letters?.pending)
+          const drawn = drawnTopics(topics)
+          return (
+            <>
+              <Attention
+                concerns={concernsOf(overview, live.cluster.value)}
+                overview={overview}
+                showsAll={all !== undefined}
+              />
+              <Card
+                title="Flow"
+                aside={
+                  drawn.length < topics.length && (
+                    <a href={href('topics')}>
+                      {drawn.length} of {counted(topics.length, 'topic')}; list all
+                    </a>
+                  )
+                }
+              >
+                {topics.length === 0 ? <Note>There are no topics yet.</Note> : <Diagram topics={drawn} />}
+              </Card>
+              <Figures
+                figures={[
+                  ['Appends', rate(live.history.length === 0 ? undefined : sum(({ rate }) => rate))],
+                  ['Records', compact(sum(({ records }) => records))],
+                  ['Lag in records', compact(sum(({ groups }) => groups?.reduce((total, { lag }) => total + lag, 0)))],
+                  ['Dead letters', count(pending), pending > 0 && 'bad'],
+                  ['Reminders', count(sum(({ reminders }) => reminders?.pending))],
+                  store && ["Store's lag", duration(store.lagSeconds)],
+                ]}
+              />
+            </>
+          )
+        }}
+      </Await>
+    </>
+  )
+}
+
+const ROWS_AT_ONCE = 100
+
+/** A list with a filter, which is kept in the URL without adding to the history. */
+function Filtered<Item>(props: {
+  view: string
+  title: string
+  filter: string | undefined
+  head: string[]
+  items(topics: TopicSummary[]): Item[]
+  textOf(item: Item): string
+  row(item: Item): JSX.Element['props']['children'][]
+}): JSX.Element {
+  const { view, title, filter = '', head, items, textOf, row } = props
+  const [rowsMax, setRowsMax] = useState(ROWS_AT_ONCE)
+  const type = (event: InputEvent): void =>
+    location.replace(href(view, { filter: (event.currentTarget as HTMLInputElement).value || undefined }))
+  return (
+    <>
+      <Heading title={title}>
+        <Field label="Filter by name" type="search" defaultValue={filter} onInput={type} />
+      </Heading>
+      <Await of={useLive()}>
+        {({ topics, covered }) => {
+          const found = items(topics).filter((item) => textOf(item).toLowerCase().includes(filter.toLowerCase()))
+          return (
+            <Card>
+              <Table
+                head={head}
+                rows={found.slice(0, rowsMax).map(row)}
+                empty={`There are no ${filter && 'such '}${title.toLowerCase()}.`}
+              />
+              {found.length > rowsMax && (
+                <footer>
+                  {count(rowsMax)} of {count(found.length)}
+                  <button type="button" onClick={() => setRowsMax(rowsMax * 4)}>
+                    Show more
+                  </button>
+                </footer>
+              )}
+              {covered < topics.length && (
+                <Note>
+                  Looked at {count(covered)} of {counted(topics.length, 'topic')} so far…
+                </Note>
+              )}
+            </Card>
+          )
+        }}
+      </Await>
+    </>
+  )
+}
+
+export const TopicsView = ({ filter }: Params): JSX.Element => (
+  <Filtered
+    view="topics"
+    title="Topics"
+    filter={filter}
+    head={['*Topic', 'Codec', '#Partitions', '#Records', '#Rate', '#Groups']}
+    items={(topics) => topics}
+    textOf={({ name, kind }) => (kind === 'topic' ? name : `${name} ${kind}`)}
+    row={({ name, kind, codec, partitions, records, rate: perSecond, groups, letters, error }) => [
+      <>
+        <a href={href(VIEW_OF_KIND[kind], { topic: name })}>{name}</a>{' '}
+        {kind === 'entities' && <Badge tone="info">entities</Badge>}
+        {letters && (
+          <Badge tone={letters.pending > 0 ? 'bad' : 'plain'}>{counted(letters.pending, 'dead letter')}</Badge>
+        )}
+        {error && <Badge tone="bad">cannot be read</Badge>}
+      </>,
+      ...[
+        codec,
+        count(partitions),
+        records === undefined ? '…' : count(records),
+        rate(perSecond),
+        groups?.length ?? '…',
+      ],
+    ]}
+  />
+)
+
+export const GroupsView = ({ filter }: Params): JSX.Element => {
+  const overview = useLive().value
+  const lettersOf = (topic: string, group: string): number =>
+    (overview?.topics ?? [])
+      .flatMap(({ letters }) => letters?.errors ?? [])
+      .reduce((sum, error) => sum + (error.topic === topic && error.group === group ? error.count : 0), 0)
+  return (
+    <Filtered
+      view="groups"
+      title="Groups"
+      filter={filter}
+      head={['*Group', 'Topic', '#Members', '#Rate', '#Lag', '#Behind', '#Retrying', '#Dead letters']}
+      items={(topics) => topics.flatMap(({ name, groups = [] }) => groups.map((group) => ({ ...group, topic: name })))}
+      textOf={({ topic, group }) => `${group} ${topic}`}
+      row={({ topic, group, isPaused, members, rate: perSecond, lag, lagSeconds, retrying }) => [
+        <>
+          <a href={href('group', { topic, group })}>
+            <Text text={group} />
+          </a>{' '}
+          {isPaused && <Badge tone="warning">paused</Badge>}
+        </>,
+        <a key="topic" href={href('topic', { topic })}>
+          {topic}
+        </a>,
+        ...[
+          overview?.knowsMembers ? count(members) : '?',
+          rate(perSecond),
+          count(lag),
+          lagSeconds === undefined ? '?' : duration(lagSeconds),
+        ],
+        count(retrying),
+        lettersOf(topic, group) > 0 ? (
+          <Badge key="letters" tone="bad">
+            {count(lettersOf(topic, group))}
+          </Badge>
+        ) : (
+          '0'
+        ),
+      ]}
+    />
+  )
+}

@@ -1,0 +1,143 @@
+// A topic, with a tab for its records, for those that are scheduled, and for its details.
+
+import type { JSX } from 'preact'
+import { Action } from '../actions.js'
+import { call, useCall } from '../calls.js'
+import { Chart } from '../chart.js'
+import { count, counted, rate, size, utc } from '../format.js'
+import { useLive, VIEW_OF_KIND } from '../live.js'
+import { Await, Card, Figures, Heading, Key, Preview, Table, Text, Time } from '../parts.js'
+import { href, type Params } from '../route.js'
+import { Records } from './records.js'
+
+/** A topic of entities or dead letters has a view of its own, which comes first. */
+export function Tabs({ topic, current }: { topic: string; current: string }): JSX.Element {
+  const kind = useLive().value?.topics.find(({ name }) => name === topic)?.kind ?? 'topic'
+  const own = current === 'letters' ? 'dead letters' : current === 'entities' ? 'entities' : kind
+  const tabs = [
+    ...(own === 'topic' ? [] : [[VIEW_OF_KIND[own], own === 'entities' ? 'Entities' : 'Dead letters']]),
+    ['topic', own === 'entities' ? 'Events' : 'Records'],
+    ...(own === 'topic' ? [['scheduled', 'Scheduled']] : []),
+    ['details', 'Details'],
+  ]
+  return (
+    <nav class="tabs" aria-label="Views of the topic">
+      {tabs.map(([view, label]) => (
+        <a key={view} href={href(view, { topic })} aria-current={view === current ? 'page' : undefined}>
+          {label}
+        </a>
+      ))}
+    </nav>
+  )
+}
+
+export const TopicView = (params: Params): JSX.Element => (
+  <>
+    <Heading kind="Topic" title={params['topic'] ?? ''} />
+    <Tabs topic={params['topic'] ?? ''} current="topic" />
+    <Records params={params} />
+  </>
+)
+
+export function CancelScheduled({ topic, id, dueMs }: { topic: string; id: string; dueMs: number }): JSX.Element {
+  const run = async (): Promise<string> =>
+    (await call('unschedule', { topic, id })).cancelled
+      ? 'The record is cancelled.'
+      : 'It was already appended, or cancelled.'
+  const effect = `The record that is due at ${utc(dueMs)} will not be appended to ${topic}. This cannot be undone.`
+  return (
+    <Action
+      label="Unschedule"
+      title="Cancel this scheduled record?"
+      topic={topic}
+      isDestructive
+      plan={() => ({ effect, run })}
+    />
+  )
+}
+
+export const ScheduledView = ({ topic = '' }: Params): JSX.Element => (
+  <>
+    <Heading kind="Topic" title={topic} />
+    <Tabs topic={topic} current="scheduled" />
+    <Await of={useCall('scheduled', { topic }, 5000)}>
+      {({ count: all, records }) => (
+        <Card
+          title="Scheduled records"
+          aside={all > records.length ? `the next ${records.length} of ${count(all)}` : count(all)}
+        >
+          <Table
+            head={['Due', 'In', 'Key', '*Value', '']}
+            empty="No record is scheduled for this topic."
+            rows={records.map(({ id, dueMs, key, value }) => [
+              <Time key="due" ms={dueMs} />,
+              <Time key="in" ms={dueMs} isRelative />,
+              <Key key="key" shown={key} />,
+              <Preview key="value" shown={value} />,
+              <CancelScheduled key="cancel" topic={topic} id={id} dueMs={dueMs} />,
+            ])}
+          />
+        </Card>
+      )}
+    </Await>
+  </>
+)
+
+export function DetailsView({ topic = '' }: Params): JSX.Element {
+  const summary = useLive().value?.topics.find(({ name }) => name === topic)
+  return (
+    <>
+      <Heading kind="Topic" title={topic} />
+      <Tabs topic={topic} current="details" />
+      <Await of={useCall('topic', { topic }, 5000)}>
+        {({ stats: { records, storedBytes, scheduled, partitions, groups }, config }) => (
+          <>
+            <Figures
+              figures={[
+                ['Appends', rate(summary?.rate)],
+                ['Records', count(records)],
+                ['Stored', size(storedBytes)],
+                scheduled !== undefined && ['Scheduled', count(scheduled)],
+              ]}
+            />
+            <Chart title="Appends per second" topic={topic} read={({ rate }) => rate} />
+            <Card title="Groups">
+              <Table
+                head={['*Group', '#Lag']}
+                empty="No group reads this topic."
+                rows={groups.map(({ group, lag }) => [
+                  <a key="group" href={href('group', { topic, group })}>
+                    <Text text={group} />
+                  </a>,
+                  count(lag),
+                ])}
+              />
+            </Card>
+            <Card title="Partitions" aside={counted(partitions.length, 'partition')}>
+              <Table
+                head={['Partition', '#First offset', '#Next offset', '#Stored', '#Segments']}
+                empty=""
+                rows={partitions.map(({ partition, first, next, storedBytes, segments }) => [
+                  <a key="partition" href={href('topic', { topic, partition })}>
+                    {partition}
+                  </a>,
+                  ...[count(first), count(next), size(storedBytes), count(segments)],
+                ])}
+              />
+            </Card>
+            <Card title="Settings">
+              <dl class="facts">
+                {Object.entries(config).flatMap(([name, value]) => [
+                  <dt key={name}>{name}</dt>,
+                  <dd key={`${name} value`} class="mono">
+                    {typeof value === 'string' ? value : JSON.stringify(value)}
+                  </dd>,
+                ])}
+              </dl>
+            </Card>
+          </>
+        )}
+      </Await>
+    </>
+  )
+}

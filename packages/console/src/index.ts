@@ -1,0 +1,69 @@
+// Every thread that uses walrus-log loads this module, so each function loads its code only when it is called.
+
+import type { IncomingMessage, ServerResponse } from 'node:http'
+import { type Topic, type Walrus, WalrusError } from '@walrus-log/actors'
+import type { FindOptions, FoundKey } from './records/find.js'
+import type { SearchOptions, SearchResult } from './records/search.js'
+import type { ConsoleHandler, ConsoleHandlerOptions } from './server/handler.js'
+import type { ConsoleOptions, ConsoleServer } from './server/listen.js'
+
+export type { RecordFilter } from './records/filter.js'
+export type { FindOptions, FoundKey, ShownEntity, ShownReminder, ShownVersion, Sighting } from './records/find.js'
+export type { OffsetRange, SearchOptions, SearchResult } from './records/search.js'
+export type { Shown, ShownRecord } from './records/shown.js'
+export type { ConsoleHandler, ConsoleHandlerOptions, ConsoleOptions, ConsoleServer }
+
+/**
+ * Serves the web console of a log. While it listens, the `walrus` commands that change the log's directory run in this process, instead of
+ * failing with `LOCKED`. It closes with the log. Rejects with `INVALID_ARGUMENT`, also if the port is taken.
+ */
+export async function listenConsole(walrus: Walrus, options?: ConsoleOptions): Promise<ConsoleServer> {
+  return (await import('./server/listen.js')).listenConsole(walrus, options)
+}
+
+/**
+ * Finds the records of a topic that meet a filter, on other threads. A search that is cancelled, or cannot read on, still resolves, and
+ * says what it has covered. Rejects with `UNKNOWN_TOPIC` or `INVALID_ARGUMENT`.
+ */
+export async function searchTopic(
+  walrus: Walrus,
+  topic: string | Topic<unknown>,
+  options?: SearchOptions,
+): Promise<SearchResult> {
+  return (await import('./records/search.js')).searchTopic(walrus, topic, options)
+}
+
+/**
+ * Searches every topic for a key, on other threads, and adds its entities, reminders and scheduled records. A topic that cannot be read is
+ * listed in `failures`, and does not end the search.
+ */
+export async function findKey(walrus: Walrus, key: string, options?: FindOptions): Promise<FoundKey> {
+  return (await import('./records/find.js')).findKey(walrus, key, options)
+}
+
+/** Serves the console under any path of your own server. Throws `INVALID_ARGUMENT` without `authorize`. */
+export function consoleHandler<Request extends object = IncomingMessage, Response extends object = ServerResponse>(
+  walrus: Walrus,
+  options: ConsoleHandlerOptions<Request, Response>,
+): ConsoleHandler<Request, Response> {
+  // By hand, because it has to throw at once, and the schemas are not loaded.
+  const { authorize, readOnly = false, allowedHosts = [], title = '', ...others } = options ?? {}
+  const refuse = (field: string, message: string): never => {
+    throw new WalrusError('INVALID_ARGUMENT', message, { field })
+  }
+  if (typeof walrus?.handle !== 'function')
+    refuse('walrus', 'the console needs a log; pass what Walrus.open resolves to')
+  if (typeof authorize !== 'function')
+    refuse('authorize', 'option authorize must be a function that decides who may see and change the log')
+  if (typeof readOnly !== 'boolean') refuse('readOnly', 'option readOnly must be true or false')
+  if (typeof title !== 'string') refuse('title', 'option title must be text')
+  if (!Array.isArray(allowedHosts) || allowedHosts.some((host) => typeof host !== 'string'))
+    refuse('allowedHosts', 'option allowedHosts must be an array of host names')
+  for (const name of Object.keys(others)) refuse(name, `there is no option ${name}`)
+  const checked = { ...options }
+  let loading: Promise<ConsoleHandler<Request, Response>> | undefined
+  return async (request, response) => {
+    loading ??= import('./server/handler.js').then(({ handlerOf }) => handlerOf(walrus, checked))
+    await (await loading)(request, response)
+  }
+}

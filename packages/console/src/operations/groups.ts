@@ -1,0 +1,111 @@
+// Operations on consumer groups.
+
+import type { DeadLetterError, GroupDescription, Topic, Walrus } from '@walrus-log/actors'
+import { systemErrorCode, WalrusError } from '@walrus-log/core'
+import * as z from '../schema.js'
+import { holdsLetters, lettersOfGroup, type PendingLetters } from './letters.js'
+import { existingTopic, flag, operation, optionalText, optionalWhole, text, time, whole } from './operation.js'
+
+export interface ListedGroup extends GroupDescription {
+  /** Left out if there are none, or the caller may not read them. */
+  pendingDeadLetters?: PendingLetters[]
+}
+
+const GROUP = { topic: text, group: text }
+
+const target = z
+  .union([z.enum(['start', 'end']), whole, time, z.record(z.string(), whole)])
+  .describe("'start', 'end', an offset, a time, or offsets by partition")
+
+export const GROUP_OPERATIONS = {
+  groups: operation({ prefersWriter: true }, { topic: optionalText }, async ({ walrus, signal }, { topic }) => {
+    const groups: GroupDescription[] = []
+    if (topic !== undefined) groups.push(...(await (await existingTopic(walrus, topic)).groups({ signal })))
+    else await forEachTopic(walrus, async (each) => void groups.push(...(await each.groups({ signal }))))
+    return withLetters(walrus, groups, signal)
+  }),
+  group: operation(
+    { prefersWriter: true },
+    { ...GROUP, withLetters: flag },
+    async ({ walrus, signal }, input): Promise<ListedGroup> => {
+      const description = await (await existingTopic(walrus, input.topic)).describeGroup(input.group, { signal })
+      return input.withLetters ? (await withLetters(walrus, [description], signal))[0] : description
+    },
+  ),
+  planReset: operation(
+    { prefersWriter: true },
+    { ...GROUP, to: target, partition: optionalWhole },
+    async ({ walrus, signal }, { topic, group, ...to }) =>
+      (await existingTopic(walrus, topic)).resetGroup(group, { ...to, dryRun: true, signal }),
+  ),
+  resetGroup: operation(
+    { isAction: true },
+    { ...GROUP, to: target, partition: optionalWhole },
+    async ({ walrus, signal }, { topic, group, ...to }) =>
+      (await existingTopic(walrus, topic)).resetGroup(group, { ...to, signal }),
+  ),
+  planGroupDeletion: operation({ prefersWriter: true }, GROUP, async ({ walrus, signal }, { topic, group }) =>
+    (await existingTopic(walrus, topic)).deleteGroup(group, { dryRun: true, signal }),
+  ),
+  deleteGroup: operation({ isAction: true }, GROUP, async ({ walrus, signal }, { topic, group }) =>
+    (await existingTopic(walrus, topic)).deleteGroup(group, { signal }),
+  ),
+  /** For a command that reads a group's records by itself, and commits by resets. Gives a new group its cursors. */
+  beginGroup: operation(
+    { isAction: true, isForCommands: true },
+    {
+      ...GROUP,
+      from: z
+        .union([z.enum(['start', 'end']), whole, time])
+        .optional()
+        .describe("'start', 'end', an offset or a time"),
+    },
+    async ({ walrus, signal }, { topic, group, from }) => {
+      const opened = await existingTopic(walrus, topic)
+      const known = (await opened.groups({ signal })).find((each) => each.group === group)
+      if (known?.isPaused || known?.members.length) {
+        const message = `group ${group} of topic ${topic} is paused, or has members in the application; read with another group, or with none`
+        throw new WalrusError('GROUP_ACTIVE', message)
+      }
+      const consumer = opened.consumer(group, { from, checkpoint: 'manual', signal })
+      await consumer.lag().finally(() => consumer.close())
+      return null
+    },
+  ),
+  pauseGroup: operation({ isAction: true }, GROUP, async ({ walrus, signal }, { topic, group }) =>
+    (await existingTopic(walrus, topic)).pauseGroup(group, { signal }),
+  ),
+  resumeGroup: operation({ isAction: true }, GROUP, async ({ walrus, signal }, { topic, group }) =>
+    (await existingTopic(walrus, topic)).resumeGroup(group, { signal }),
+  ),
+}
+
+async function forEachTopic(
+  walrus: Walrus,
+  use: (topic: Topic<unknown>) => Promise<void>,
+  mayFail = false,
+): Promise<void> {
+  for (const { name } of await walrus.topics()) {
+    try {
+      await use(await walrus.topic<unknown>(name, { create: false }))
+    } catch (error) {
+      // It was deleted since it was listed.
+      if (!mayFail && systemErrorCode(error) !== 'UNKNOWN_TOPIC') throw error
+    }
+  }
+}
+
+async function withLetters(walrus: Walrus, groups: GroupDescription[], signal: AbortSignal): Promise<ListedGroup[]> {
+  if (groups.length === 0) return groups
+  const lists = new Map<string, DeadLetterError[]>()
+  const count = async (topic: Topic<unknown>): Promise<void> => {
+    if (await holdsLetters(topic, signal)) lists.set(topic.name, (await topic.deadLetters({ limit: 0, signal })).errors)
+  }
+  // Another topic that is damaged, or closed to this token, is no reason to withhold the groups.
+  await forEachTopic(walrus, count, true)
+  signal.throwIfAborted()
+  return groups.map((group) => {
+    const pendingDeadLetters = lettersOfGroup(lists, group)
+    return pendingDeadLetters.length === 0 ? group : { ...group, pendingDeadLetters }
+  })
+}

@@ -1,0 +1,73 @@
+// Operations on dead letters.
+
+import type { DeadLetterError, Topic } from '@walrus-log/actors'
+import { attempt, showRecord } from '../records/shown.js'
+import * as z from '../schema.js'
+import { existingTopic, operation, optionalText, optionalWhole, text, whole, wholeUpTo } from './operation.js'
+
+const CHOICE = {
+  topic: text,
+  error: optionalText,
+  pattern: optionalText,
+  key: optionalText,
+  /** The topic in which the letters have failed. */
+  source: optionalText,
+  group: optionalText,
+  partition: optionalWhole,
+  offset: optionalWhole,
+  ends: z.array(whole).optional().describe('an array of offsets'),
+}
+
+export const LETTER_OPERATIONS = {
+  deadLetters: operation(
+    {},
+    { ...CHOICE, limit: wholeUpTo(10_000, 100), examineMax: optionalWhole, lengthMax: optionalWhole },
+    async ({ walrus, signal }, { topic: name, source, lengthMax, ...filter }) => {
+      const topic = await existingTopic(walrus, name)
+      const { letters, ...list } = await topic.deadLetters({ ...filter, topic: source, signal })
+      return { ...list, letters: letters.map(({ record }) => showRecord(record, topic.config.codec, lengthMax)) }
+    },
+  ),
+  redrive: operation(
+    { isAction: true },
+    { ...CHOICE, limit: optionalWhole },
+    async ({ walrus, signal }, { topic, source, ...filter }) =>
+      (await existingTopic(walrus, topic)).redrive({ ...filter, topic: source, signal }),
+  ),
+  discard: operation(
+    { isAction: true },
+    { ...CHOICE, limit: optionalWhole },
+    async ({ walrus, signal }, { topic, source, ...filter }) =>
+      (await existingTopic(walrus, topic)).discard({ ...filter, topic: source, signal }),
+  ),
+}
+
+/** No setting marks a topic of dead letters, so this looks at the first and the last record. Undefined if it has none yet. */
+export async function holdsLetters(topic: Topic<unknown>, signal?: AbortSignal): Promise<boolean | undefined> {
+  if (topic.config.owner != null) return false
+  const filled = topic.offsets().find(({ first, next }) => first < next)
+  if (filled === undefined) return undefined
+  for (const from of new Set([filled.next - 1, filled.first])) {
+    for await (const [record] of topic.read({ partition: filled.partition, from, signal })) {
+      if (attempt(() => record?.headers?.['walrus-dead-letter']) !== undefined) return true
+      break
+    }
+  }
+  return false
+}
+
+/** The dead letters of a group that are neither redriven nor discarded, in one topic. */
+export interface PendingLetters {
+  topic: string
+  count: number
+}
+
+export function lettersOfGroup(
+  lists: Iterable<[topic: string, errors: readonly DeadLetterError[]]>,
+  { topic, group }: { topic: string; group: string },
+): PendingLetters[] {
+  return Array.from(lists, ([name, errors]) => ({
+    topic: name,
+    count: errors.reduce((sum, error) => sum + (error.topic === topic && error.group === group ? error.count : 0), 0),
+  })).filter(({ count }) => count > 0)
+}

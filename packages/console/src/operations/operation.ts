@@ -1,0 +1,73 @@
+// What an operation is. The page and the commands run the same ones: in their own process, or in the application's through its console.
+// Input and output are plain JSON.
+
+import type { Topic, Walrus } from '@walrus-log/actors'
+import { checkOptions, isWalrusError, WalrusError } from '@walrus-log/core'
+import * as z from '../schema.js'
+
+export interface Context {
+  walrus: Walrus
+  signal: AbortSignal
+  /** Tells the caller of a long operation how far it has come. Unless `isKept`, a value may be dropped for a later one. */
+  progress(value: unknown, isKept?: boolean): void
+}
+
+export interface Traits {
+  /** It changes the log. A read-only console refuses it. */
+  isAction?: true
+  /** The process that writes the log knows more: members, threads and actors. */
+  prefersWriter?: true
+  /** The page's token is not enough for it. */
+  isForCommands?: true
+}
+
+export interface Operation<Input = unknown, Output = unknown> extends Traits {
+  /** Checks the input first. */
+  run(context: Context, input: Input): Promise<Output>
+}
+
+export function operation<Shape extends Record<string, z.ZodType>, Output>(
+  traits: Traits,
+  shape: Shape,
+  run: (context: Context, input: z.output<z.ZodObject<Shape>>) => Promise<Output>,
+): Operation<z.input<z.ZodObject<Shape>>, Output> {
+  let schema: z.ZodObject | undefined
+  return {
+    ...traits,
+    async run(context, input) {
+      schema ??= z.strictObject(shape)
+      return run(context, checkOptions(schema, input) as z.output<z.ZodObject<Shape>>)
+    },
+  }
+}
+
+export const text = z.string().describe('text')
+export const optionalText = z.string().optional().describe('text')
+export const whole = z.int().nonnegative().describe('a whole number')
+export const optionalWhole = whole.optional().describe('a whole number')
+export const flag = z.boolean().optional().describe('true or false')
+export const wholeUpTo = (most: number, otherwise: number) =>
+  z.int().min(0).max(most).default(otherwise).describe(`a whole number up to ${most}`)
+
+/** JSON has no dates, so a time travels as its ISO text. */
+export const time = z
+  .string()
+  .refine((given) => /^[+-]?\d{4,}-/.test(given) && !Number.isNaN(Date.parse(given)))
+  .transform((given) => new Date(given))
+
+const NAMES_SHOWN_MAX = 50
+
+/** A topic that must be there already. The error lists those that are. */
+export async function existingTopic(walrus: Walrus, name: string): Promise<Topic<unknown>> {
+  try {
+    return await walrus.topic<unknown>(name, { create: false })
+  } catch (error) {
+    if (!isWalrusError(error) || !['UNKNOWN_TOPIC', 'INVALID_ARGUMENT', 'FORBIDDEN'].includes(error.code)) throw error
+    const names = (await walrus.topics()).map((topic) => topic.name)
+    if (names.includes(name)) throw error
+    const more = names.length > NAMES_SHOWN_MAX ? ` and ${names.length - NAMES_SHOWN_MAX} more` : ''
+    const known =
+      names.length > 0 ? `there are: ${names.slice(0, NAMES_SHOWN_MAX).join(', ')}${more}` : 'there are none yet'
+    throw new WalrusError('UNKNOWN_TOPIC', `there is no topic ${JSON.stringify(name)}; ${known}`)
+  }
+}

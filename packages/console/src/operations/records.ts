@@ -1,0 +1,77 @@
+// Operations on records: browsing, searching, and those that are scheduled.
+
+import type { LogRecord, Topic } from '@walrus-log/actors'
+import { toBase64, WalrusError } from '@walrus-log/core'
+import { readPage } from '../records/browse.js'
+import { FILTER_SHAPE } from '../records/filter.js'
+import { findKey } from '../records/find.js'
+import { RANGES, searchTopic } from '../records/search.js'
+import { DETAIL_LENGTH, showBytes, showRecord, showStored } from '../records/shown.js'
+import * as z from '../schema.js'
+import { existingTopic, operation, optionalText, optionalWhole, text, time, whole, wholeUpTo } from './operation.js'
+
+const RECORD = { topic: text, partition: whole, offset: whole }
+const offsets = z.record(z.string(), whole).optional().describe('offsets by partition')
+const position = z.union([whole, time]).optional().describe('an offset or a time')
+
+export const RECORD_OPERATIONS = {
+  records: operation(
+    {},
+    { topic: text, partition: optionalWhole, before: offsets, after: offsets, limit: wholeUpTo(500, 50) },
+    async ({ walrus, signal }, { topic, ...request }) => readPage(await existingTopic(walrus, topic), request, signal),
+  ),
+  record: operation({}, RECORD, async ({ walrus, signal }, { topic: name, ...place }) => {
+    const topic = await existingTopic(walrus, name)
+    return withRecord(topic, place, signal, (record) => showRecord(record, topic.config.codec, DETAIL_LENGTH))
+  }),
+  recordBytes: operation({}, RECORD, async ({ walrus, signal }, { topic, ...place }) =>
+    withRecord(await existingTopic(walrus, topic), place, signal, ({ bytes }) => ({
+      base64: bytes && toBase64(bytes),
+    })),
+  ),
+  search: operation(
+    {},
+    {
+      ...{ topic: text, ...FILTER_SHAPE, partition: optionalWhole, from: position, to: position },
+      ...{ covered: RANGES.optional().describe('ranges of offsets'), limit: wholeUpTo(1000, 100) },
+    },
+    async ({ walrus, signal, progress }, { topic, ...options }) =>
+      searchTopic(walrus, await existingTopic(walrus, topic), { ...options, signal, onProgress: progress }),
+  ),
+  find: operation(
+    {},
+    { key: text, limit: optionalWhole, lengthMax: optionalWhole },
+    ({ walrus, signal, progress }, { key, ...options }) =>
+      findKey(walrus, key, { ...options, signal, onProgress: progress }),
+  ),
+  scheduled: operation(
+    {},
+    { topic: text, key: optionalText, limit: optionalWhole, lengthMax: optionalWhole },
+    async ({ walrus, signal }, { topic: name, lengthMax, ...options }) => {
+      const topic = await existingTopic(walrus, name)
+      const { count, records } = await topic.scheduled({ ...options, signal })
+      return {
+        count,
+        records: records.map((record) => ({
+          ...{ id: record.id, dueMs: record.dueMs, partition: record.partition },
+          ...{ key: record.key && showBytes(record.key), value: showStored(record, topic.config.codec, lengthMax) },
+        })),
+      }
+    },
+  ),
+  unschedule: operation({ isAction: true }, { topic: text, id: text }, async ({ walrus, signal }, { topic, id }) => ({
+    cancelled: await (await existingTopic(walrus, topic)).unschedule(id, { signal }),
+  })),
+}
+
+async function withRecord<Result>(
+  topic: Topic<unknown>,
+  { partition, offset }: { partition: number; offset: number },
+  signal: AbortSignal,
+  use: (record: LogRecord<unknown>) => Result,
+): Promise<Result> {
+  for await (const batch of topic.read({ partition, from: offset, to: offset + 1, signal }))
+    for (const record of batch) return use(record)
+  const message = `partition ${partition} of ${topic.name} has no record at offset ${offset}; it may have been compacted away, or not be written yet`
+  throw new WalrusError('OFFSET_OUT_OF_RANGE', message, { offset })
+}

@@ -1,0 +1,217 @@
+// What the console knows of all topics. Each request brings a bounded number of them up to date, so its cost does not grow with the log,
+// and nothing runs while no page is open.
+//
+// Invariant: `#entries` has the topics of the last listing. One without `sampledMs` was never looked at.
+
+import type { DeadLetterError, GroupDescription, StoreStats, Topic, TopicConfig, Walrus } from '@walrus-log/actors'
+import { systemErrorCode } from '@walrus-log/core'
+import { isOwnPart } from '../records/find.js'
+import { holdsLetters } from './letters.js'
+
+export interface Overview {
+  timeMs: number
+  topics: TopicSummary[]
+  /** How many of them were looked at so far. */
+  covered: number
+  /** Of the process that writes, if the log has an object store. */
+  store?: StoreStats | undefined
+}
+
+export interface TopicSummary extends Pick<TopicConfig, 'name' | 'partitions' | 'codec'> {
+  kind: 'topic' | 'entities' | 'dead letters'
+  records?: number
+  /** Records per second between the last two looks. */
+  rate?: number | undefined
+  groups?: GroupSummary[]
+  letters?: { pending: number; isComplete: boolean; errors: DeadLetterError[] }
+  reminders?: {
+    pending: number
+    failing: number
+    overdue: number
+    example?: { key: string; name: string; error?: string }
+  }
+  /** Why the last look has failed. */
+  error?: string | undefined
+}
+
+export interface GroupSummary extends Pick<GroupDescription, 'group' | 'lag' | 'lagSeconds' | 'isPaused'> {
+  members: number
+  retrying: number
+  rate?: number | undefined
+  /** The entity type that its members deliver to. */
+  entities?: string | undefined
+}
+
+interface Entry {
+  config: TopicConfig
+  summary: TopicSummary
+  topic?: Topic<unknown>
+  sampledMs?: number
+  /** The sum of the partitions' ends, and of each group's handled records, at that time. */
+  counts: Map<string | null, number>
+  holdsLetters?: boolean | undefined
+  /** What the letters were last counted for. */
+  lettersState?: string
+  /** Reminders and letters are not counted again before. */
+  countAfterMs: number
+}
+
+/** A request is answered after this time with what is known by then. */
+const ANSWER_MS = 400
+/** Several pages share a round. */
+const ROUND_MS = 1500
+const LISTING_MS = 5000
+/** A round has so many of the topics that matter most, and so many of the others in turn. */
+const BUSY_TOPICS = 30
+const OTHER_TOPICS = 30
+const LOOKS_AT_ONCE = 8
+/** Counting reads a whole topic, so it takes at most one part in this many of the time. */
+const COUNT_PAUSE_FACTOR = 50
+const LETTERS_EXAMINED_MAX = 2000
+const ERRORS_SHOWN = 20
+
+const surveys = new WeakMap<Walrus, Survey>()
+
+export class Survey {
+  readonly #walrus: Walrus
+  #entries = new Map<string, Entry>()
+  #listedMs = Number.NEGATIVE_INFINITY
+  #round: Promise<void> | undefined
+  #roundEndedMs = Number.NEGATIVE_INFINITY
+  #store: StoreStats | undefined
+
+  private constructor(walrus: Walrus) {
+    this.#walrus = walrus
+  }
+
+  static of(walrus: Walrus): Survey {
+    if (!surveys.has(walrus)) surveys.set(walrus, new Survey(walrus))
+    return surveys.get(walrus)!
+  }
+
+  /** `changed`: an action has just changed that topic, so it is counted again first. */
+  async overview(changed?: string): Promise<Overview> {
+    await this.#list()
+    const entry = this.#entries.get(changed ?? '')
+    if (entry !== undefined) await this.#look(Object.assign(entry, { countAfterMs: 0 }))
+    if (this.#round === undefined && performance.now() - this.#roundEndedMs >= ROUND_MS) this.#round = this.#runRound()
+    let timer: NodeJS.Timeout | undefined
+    await Promise.race([this.#round, new Promise((resolve) => (timer = setTimeout(resolve, ANSWER_MS)))])
+    clearTimeout(timer)
+    const entries = [...this.#entries.values()]
+    const covered = entries.filter(({ sampledMs }) => sampledMs !== undefined).length
+    return { timeMs: Date.now(), topics: entries.map(({ summary }) => summary), covered, store: this.#store }
+  }
+
+  async #list(): Promise<void> {
+    if (performance.now() - this.#listedMs < LISTING_MS) return
+    const configs = (await this.#walrus.topics()).filter((config) => !isOwnPart(config))
+    const entryOf = (config: TopicConfig): Entry => {
+      const { name, partitions, codec, createdMs, owner } = config
+      const known = this.#entries.get(name)
+      if (known?.config.createdMs === createdMs) return known
+      const summary: TopicSummary = { name, partitions, codec, kind: owner === 'events' ? 'entities' : 'topic' }
+      return { config, summary, counts: new Map(), countAfterMs: 0 }
+    }
+    this.#entries = new Map(configs.map((config) => [config.name, entryOf(config)]))
+    this.#listedMs = performance.now()
+  }
+
+  /** Never rejects. */
+  async #runRound(): Promise<void> {
+    const entries = [...this.#entries.values()]
+    const known = entries.filter(({ sampledMs }) => sampledMs !== undefined)
+    const busy = known
+      .filter((entry) => weightOf(entry) > 0)
+      .sort((one, other) => weightOf(other) - weightOf(one))
+      .slice(0, BUSY_TOPICS)
+    const others = known
+      .filter((entry) => !busy.includes(entry))
+      .sort((one, other) => one.sampledMs! - other.sampledMs!)
+    const fresh = entries
+      .filter(({ sampledMs }) => sampledMs === undefined)
+      .sort((one, other) => weightOf(other) - weightOf(one))
+    const queue = [...busy, ...fresh, ...others.slice(0, OTHER_TOPICS)].values()
+    const work = async (): Promise<void> => {
+      for (const entry of queue) await this.#look(entry)
+    }
+    this.#store = (await this.#walrus.publishedStats().catch(() => undefined))?.store
+    await Promise.all(Array.from({ length: LOOKS_AT_ONCE }, work))
+    this.#round = undefined
+    this.#roundEndedMs = performance.now()
+  }
+
+  /** Never rejects. */
+  async #look(entry: Entry): Promise<void> {
+    const { summary } = entry
+    try {
+      entry.topic ??= await this.#walrus.topic<unknown>(summary.name, { create: false })
+      const groups = await entry.topic.groups()
+      this.#noteSizes(entry, groups)
+      await this.#count(entry, entry.topic, groups.find(({ group }) => group === 'walrus-redrive')?.lag)
+      summary.error = undefined
+    } catch (error) {
+      const code = systemErrorCode(error)
+      if (code === 'UNKNOWN_TOPIC') this.#entries.delete(summary.name)
+      // A token that may only describe a topic still sees its size.
+      else if (code !== 'FORBIDDEN') summary.error = (error as Error).message
+      entry.sampledMs = performance.now()
+    }
+  }
+
+  #noteSizes(entry: Entry, groups: readonly GroupDescription[]): void {
+    const { summary, counts, sampledMs } = entry
+    const offsets = entry.topic!.offsets()
+    const end = offsets.reduce((sum, { next }) => sum + next, 0)
+    entry.sampledMs = performance.now()
+    entry.counts = new Map()
+    const rateOf = (name: string | null, count: number): number | undefined => {
+      entry.counts.set(name, count)
+      const before = counts.get(name)
+      return before === undefined
+        ? undefined
+        : (Math.max(count - before, 0) * 1000) / Math.max(entry.sampledMs! - sampledMs!, 1)
+    }
+    summary.partitions = offsets.length
+    summary.records = offsets.reduce((sum, { first, next }) => sum + next - first, 0)
+    summary.rate = rateOf(null, end)
+    summary.groups = groups
+      .filter(({ group }) => group !== 'walrus-redrive')
+      .map(({ group, lag, lagSeconds, isPaused, members, deliveries }) => ({
+        ...{ group, lag, lagSeconds, isPaused, members: members.length, retrying: deliveries?.retrying ?? 0 },
+        rate: rateOf(group, end - lag),
+        entities: members.map(({ name }) => /^entities (\S+)$/.exec(name ?? '')?.[1]).find(Boolean),
+      }))
+  }
+
+  async #count(entry: Entry, topic: Topic<unknown>, redriveLag: number | undefined): Promise<void> {
+    const { summary } = entry
+    entry.holdsLetters ??= await holdsLetters(topic)
+    if (entry.holdsLetters) summary.kind = 'dead letters'
+    const lettersState = `${entry.counts.get(null)} ${summary.records} ${redriveLag}`
+    const beganMs = performance.now()
+    if (beganMs < entry.countAfterMs || summary.kind === 'topic') return
+    if (summary.kind === 'entities') {
+      const { reminders, ...counts } = await (await this.#walrus.storedEntities(summary.name)).reminders({ limit: 1 })
+      const [first] = reminders
+      summary.reminders = {
+        ...counts,
+        ...(first && { example: { key: first.key, name: first.name, error: first.error } }),
+      }
+    } else if (lettersState !== entry.lettersState) {
+      const { pending, isComplete, errors } = await topic.deadLetters({ limit: 0, examineMax: LETTERS_EXAMINED_MAX })
+      // Without this, a topic whose letters are all done with would lose its place in the diagram.
+      const earlier = errors.length > 0 ? [] : (summary.letters?.errors ?? []).map((error) => ({ ...error, count: 0 }))
+      summary.letters = { pending, isComplete, errors: [...errors.slice(0, ERRORS_SHOWN), ...earlier] }
+      entry.lettersState = lettersState
+    }
+    entry.countAfterMs = performance.now() + COUNT_PAUSE_FACTOR * (performance.now() - beganMs)
+  }
+}
+
+function weightOf({ summary: { name, kind, groups = [], rate = 0, letters, reminders, error } }: Entry): number {
+  const isTroubled = error !== undefined || letters?.pending || reminders?.failing || groups.some(({ lag }) => lag > 0)
+  // Before the first look, only its name can suggest a topic of dead letters.
+  const mayMatter = kind !== 'topic' || /dead|dlq|fail/i.test(name)
+  return (isTroubled ? 8 : 0) + (rate > 0 ? 4 : 0) + (mayMatter ? 2 : 0) + (groups.length > 0 ? 1 : 0)
+}

@@ -1,0 +1,98 @@
+// Reads a page of a topic's newest records, for browsing and for the live tail. The work is bounded, however fast the topic grows.
+
+import type { Topic } from '@walrus-log/actors'
+import { byTime, currentOffsets, type OffsetRange } from './search.js'
+import { type ShownRecord, showRecord } from './shown.js'
+
+export interface PageRequest {
+  partition?: number | undefined
+  /** By partition: only records before these offsets. */
+  before?: Record<string, number> | undefined
+  /** By partition: only records from these offsets on. */
+  after?: Record<string, number> | undefined
+  limit: number
+}
+
+export interface RecordPage {
+  /** The newest first. */
+  records: ShownRecord[]
+  /** By partition: where the page begins, and where it ends. */
+  before: Record<string, number>
+  after: Record<string, number>
+  /** How many offsets lie before the page, and after the request's `after`. */
+  older: number
+}
+
+/** About what a page reads. Its first record may be larger. */
+const PAGE_BYTES = 8 * 1024 * 1024
+/** In a compacted topic most offsets have no record, so the steps grow. */
+const STEPS_MAX = 12
+
+export async function readPage(topic: Topic<unknown>, request: PageRequest, signal: AbortSignal): Promise<RecordPage> {
+  const { partition, before, after, limit } = request
+  const ranges = (await currentOffsets(topic, partition)).map(({ partition, from, to }) => {
+    const end = before === undefined ? to : Math.max(Math.min(before[partition] ?? 0, to), from)
+    return { partition, from: Math.min(Math.max(after?.[partition] ?? 0, from), end), to: end }
+  })
+  const filled = ranges.filter(({ from, to }) => from < to).length
+  const share = { records: Math.min(limit, Math.ceil((4 * limit) / filled)), bytes: PAGE_BYTES / filled }
+  const tails: Tail[] = []
+  for (const range of ranges) tails.push(await readTail(topic, range, share, signal))
+  // Only from the end of each partition's list, so that the next page leaves nothing out even if times are out of order.
+  const page: RecordPage = { records: [], before: {}, after: {}, older: 0 }
+  while (page.records.length < limit) {
+    const [newest] = tails
+      .filter(({ records }) => records.length > 0)
+      .sort((one, other) => byTime(other.records.at(-1)!, one.records.at(-1)!))
+    if (newest === undefined) break
+    page.records.push(newest.records.pop()!)
+  }
+  for (const [index, { partition, from, to }] of ranges.entries()) {
+    const { records, readFrom } = tails[index]
+    page.before[partition] = records.length === 0 ? readFrom : records.at(-1)!.offset + 1
+    page.after[partition] = to
+    page.older += page.before[partition] - from
+  }
+  return page
+}
+
+/** All records of a range from `readFrom` on. */
+interface Tail {
+  records: ShownRecord[]
+  readFrom: number
+}
+
+/** Reads backwards in steps, because the sizes of the records are not known. */
+async function readTail(
+  topic: Topic<unknown>,
+  { partition, from, to }: OffsetRange,
+  share: { records: number; bytes: number },
+  signal: AbortSignal,
+): Promise<Tail> {
+  const tail: Tail = { records: [], readFrom: to }
+  let bytes = 0
+  for (let steps = 0, step = share.records; steps < STEPS_MAX; steps++) {
+    if (tail.readFrom <= from || tail.records.length >= share.records || bytes >= share.bytes) break
+    const start = Math.max(tail.readFrom - step, from)
+    const records: ShownRecord[] = []
+    let stepBytes = 0
+    const isTooMuch = (): boolean => step > 1 && (stepBytes > share.bytes || records.length > 8 * share.records)
+    for await (const batch of topic.read({ partition, from: start, to: tail.readFrom, signal })) {
+      for (const record of batch) {
+        records.push(showRecord(record, topic.config.codec))
+        stepBytes += records.at(-1)!.bytes
+        if (isTooMuch()) break
+      }
+      if (isTooMuch()) break
+    }
+    if (isTooMuch()) {
+      step = Math.ceil(step / 8)
+      continue
+    }
+    tail.records.unshift(...records)
+    tail.readFrom = start
+    bytes += stepBytes
+    if (records.length < step) step *= 4
+  }
+  return tail
+}

@@ -1,0 +1,137 @@
+// Decides which records a search or `walrus read` wants. A filter is data: nothing in it is evaluated, or read as a regular expression.
+
+import { types } from 'node:util'
+import type { Batch, Codec, LogRecord } from '@walrus-log/actors'
+import { shown, toUtf8, WalrusError } from '@walrus-log/core'
+import * as z from '../schema.js'
+import { attempt, showValue } from './shown.js'
+
+/** A record has to meet all conditions that are given. */
+export type RecordFilter = {
+  /** It has exactly this key. */
+  key?: string | undefined
+  /** Its key, its value or its headers contain this text. Case matters. */
+  grep?: string | undefined
+  /** Conditions such as `customer.id=17`: that field of the value, written as text, is what follows the first `=`. */
+  where?: readonly string[] | undefined
+  /** False leaves out the records that a redrive has appended. Default: true. */
+  redriven?: boolean | undefined
+}
+
+export const FILTER_SHAPE = {
+  key: z.string().optional().describe('text'),
+  grep: z.string().min(1).optional().describe('text that is not empty'),
+  where: z.array(z.string()).max(100).optional().describe('an array of up to 100 conditions'),
+  redriven: z.boolean().optional().describe('true or false'),
+}
+
+export interface Matcher {
+  /** False only if no record of the batch matches. */
+  mayMatch(batch: Batch<unknown>): boolean
+  matches(record: LogRecord<unknown>): boolean
+}
+
+type Test = Matcher['matches']
+
+/** Text that msgpack stores in another form than it is shown in: numbers, dates, literals, bytes, and anything with JSON's punctuation. */
+const NOT_AS_STORED = /["\\{}[\]]|^[\d\s.,:+eTZ-]+$|^(0x[\da-f]*|true|false|null)$/
+/** A number that a double may not hold exactly. */
+const LONG_NUMBER = /^-?\d[\d.]{15,}$/
+const JSON_STRING_OR_NUMBER = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g
+const BACKSLASH = Buffer.from('\\')
+
+/** Throws `INVALID_ARGUMENT` for a condition without `=`. */
+export function matcherOf({ key, grep, where = [], redriven }: RecordFilter, codec: Codec): Matcher {
+  const tests: Test[] = []
+  /** Bytes that a batch needs to have. */
+  const needles: Buffer[] = []
+  /** The same, unless its JSON has escapes. */
+  const unescapedNeedles: Buffer[] = []
+  if (key !== undefined) {
+    const wanted = Buffer.from(key)
+    needles.push(wanted)
+    tests.push(({ key }) => key?.length === wanted.length && wanted.equals(key))
+  }
+  if (grep !== undefined) {
+    const mustDecode = codec === 'msgpack' && NOT_AS_STORED.test(grep)
+    if (!mustDecode) needles.push(Buffer.from(grep))
+    tests.push(containing(grep, mustDecode))
+  }
+  for (const condition of where) {
+    const [, path, wanted] = /^([^=]+)=(.*)$/s.exec(condition) ?? []
+    if (path === undefined) {
+      const message = `the condition ${shown(condition)} is not field=value; write it as in customer.id=17`
+      throw new WalrusError('INVALID_ARGUMENT', message, { field: 'where' })
+    }
+    // A number has many spellings.
+    const needle = NOT_AS_STORED.test(wanted) ? undefined : Buffer.from(wanted)
+    if (needle !== undefined) (codec === 'msgpack' ? needles : unescapedNeedles).push(needle)
+    tests.push(having(path, wanted, codec, needle))
+  }
+  if (redriven === false) tests.push((record) => attempt(() => record.isRedriven) !== true)
+  return {
+    mayMatch: (batch) =>
+      needles.every((needle) => batch.mayContain(needle)) &&
+      (unescapedNeedles.every((needle) => batch.mayContain(needle)) || batch.mayContain(BACKSLASH)),
+    matches(record) {
+      for (const test of tests) if (!test(record)) return false
+      return true
+    },
+  }
+}
+
+const includes = (bytes: Uint8Array | null, needle: Buffer): boolean =>
+  bytes !== null && bytes.length >= needle.length && Buffer.prototype.indexOf.call(bytes, needle) !== -1
+
+const wholeText = (value: unknown): string => showValue(value, Number.POSITIVE_INFINITY).text
+
+function containing(text: string, mustDecode: boolean): Test {
+  const needle = Buffer.from(text)
+  return (record) => {
+    if (includes(record.key, needle)) return true
+    const decoded = mustDecode ? attempt(() => wholeText(record.value)) : undefined
+    if (decoded === undefined ? includes(record.bytes, needle) : record.bytes !== null && decoded.includes(text))
+      return true
+    const headers = attempt(() => record.headers)
+    // A batch is skipped if its bytes lack the text, so here too only text counts, and no numbers.
+    return headers != null && hasText(headers, text)
+  }
+}
+
+function hasText(value: unknown, text: string, depth = 0): boolean {
+  if (typeof value === 'string') return value.includes(text)
+  if (types.isUint8Array(value)) return includes(value, Buffer.from(text))
+  if (typeof value !== 'object' || value === null || depth > 8) return false
+  return Object.entries(value).some(([name, part]) => name.includes(text) || hasText(part, text, depth + 1))
+}
+
+function having(path: string, wanted: string, codec: Codec, needle: Buffer | undefined): Test {
+  const names = path.split('.')
+  const keepsDigits = LONG_NUMBER.test(wanted)
+  const number = wanted.trim() === '' || keepsDigits ? Number.NaN : Number(wanted)
+  const decode = (record: LogRecord<unknown>): unknown => {
+    if (codec === 'msgpack') return record.value
+    const text = toUtf8(record.bytes!)
+    return JSON.parse(
+      keepsDigits ? text.replace(JSON_STRING_OR_NUMBER, (part) => (part[0] === '"' ? part : `"${part}"`)) : text,
+    )
+  }
+  return (record) => {
+    const { bytes } = record
+    if (bytes === null) return false
+    if (needle !== undefined && !includes(bytes, needle) && (codec === 'msgpack' || !includes(bytes, BACKSLASH)))
+      return false
+    const value = attempt(() => decode(record))
+    // The header of a CSV file may have dots in it.
+    const field = memberOf(value, path) ?? names.reduce(memberOf, value)
+    if (typeof field === 'number') return field === number || String(field) === wanted
+    if (types.isDate(field)) return field.getTime() === Date.parse(wanted)
+    return field !== undefined && (typeof field === 'string' ? field : wholeText(field)) === wanted
+  }
+}
+
+function memberOf(value: unknown, name: string): unknown {
+  if (types.isMap(value)) return value.get(name)
+  const isOwn = typeof value === 'object' && value !== null && Object.hasOwn(value, name)
+  return isOwn ? (value as Record<string, unknown>)[name] : undefined
+}

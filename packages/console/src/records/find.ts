@@ -1,0 +1,257 @@
+// Finds one key everywhere: in the records of all topics, among dead letters and scheduled records, and as an entity.
+
+import type { PendingReminder, StoredEntity, Topic, TopicConfig, Walrus } from '@walrus-log/actors'
+import { checkOptions, shown, WalrusError } from '@walrus-log/core'
+import * as z from '../schema.js'
+import { callbackOption, searchTopic, signalOption } from './search.js'
+import { PREVIEW_LENGTH, type Shown, type ShownRecord, showStored, showValue } from './shown.js'
+
+/** Options of `findKey`. */
+export type FindOptions = {
+  /** The most records of each topic. The newest are returned. Default: 100. */
+  limit?: number | undefined
+  /** Values are cut at this many characters. Default: 400. */
+  lengthMax?: number | undefined
+  /** Called with the result so far, as the search goes on. */
+  onProgress?: ((found: FoundKey) => void) | undefined
+  /** Ends the search, which resolves to what it has found. */
+  signal?: AbortSignal | undefined
+}
+
+/** One thing that has happened to a key, or is going to. */
+export type Sighting = {
+  /** When, in milliseconds since 1970. */
+  timeMs: number
+  /** The topic that has it. */
+  topic: string
+} & (RecordSighting | LetterSighting | ReminderSighting | ScheduledSighting)
+
+interface RecordSighting {
+  /** An event is a record in the topic of an entity type. */
+  kind: 'record' | 'event'
+  /** The record. */
+  record: ShownRecord
+  /** The groups whose cursors have not passed it. `each` may have handled it ahead of its cursor. */
+  waitingFor: string[]
+}
+
+interface LetterSighting {
+  /** A record that a group has given up on. */
+  kind: 'dead letter'
+  /** Its `deadLetter` says why. */
+  record: ShownRecord
+  /** False once it is redriven or discarded. */
+  isPending: boolean
+}
+
+interface ReminderSighting {
+  /** At its next try. */
+  kind: 'reminder'
+  /** The reminder. */
+  reminder: ShownReminder
+}
+
+interface ScheduledSighting {
+  /** A record that is not appended yet, at its due time. */
+  kind: 'scheduled'
+  /** For `topic.unschedule`. */
+  id: string
+  /** Its value. */
+  value: Shown | null
+}
+
+/** A reminder as plain data. */
+export type ShownReminder = Omit<PendingReminder, 'args'> & {
+  /** The handler's arguments. */
+  args: Shown
+}
+
+/** A state or an event as plain data. */
+export interface ShownVersion {
+  /** Its offset in the topic of the states or of the events. */
+  offset: number
+  /** When it was written. */
+  timestamp: number
+  /** The version of the definition that wrote it. */
+  version: number
+  /** The state or the event. */
+  value: Shown
+}
+
+/** A `StoredEntity` as plain data. */
+export interface ShownEntity {
+  /** The topic of its type. */
+  topic: string
+  /** Its key. */
+  key: string
+  /** The partition of that key. */
+  partition: number
+  /** The newest stored state, if there is one. */
+  state: ShownVersion | null
+  /** How many events follow that state. */
+  eventsAfterState: number
+  /** The last 100 of them. */
+  events: ShownVersion[]
+  /** In the order in which they are due. */
+  reminders: ShownReminder[]
+}
+
+/** What the log has of one key. */
+export interface FoundKey {
+  /** The key. */
+  key: string
+  /** In time order. */
+  timeline: Sighting[]
+  /** The entities that have this key. */
+  entities: ShownEntity[]
+  /** How many topics there are to search. */
+  topics: number
+  /** How many of them were searched completely. */
+  topicsSearched: number
+  /** How many records were searched. */
+  recordsSearched: number
+  /** Older records that were found, and left out because of `limit`. */
+  omitted: number
+  /** The topics that could not be searched completely, and why. */
+  failures: Failure[]
+  /** Only `'complete'` means that every topic was searched. */
+  end: 'running' | 'complete' | 'cancelled' | 'failed'
+}
+
+interface Failure {
+  /** The topic's name. */
+  topic: string
+  /** The error's message. */
+  error: string
+}
+
+const findOptions = z.strictObject({
+  limit: z.int().min(1).default(100).describe('a whole number from 1'),
+  lengthMax: z.int().min(2).default(PREVIEW_LENGTH).describe('a whole number from 2'),
+  onProgress: callbackOption<(found: FoundKey) => void>(),
+  signal: signalOption,
+})
+
+const EVENTS_MAX = 100
+
+/** The three other topics of an entity type are parts of its entities. */
+export const isOwnPart = ({ owner }: TopicConfig): boolean =>
+  owner === 'states' || owner === 'answers' || owner === 'inbox'
+
+export async function findKey(walrus: Walrus, key: string, options: FindOptions = {}): Promise<FoundKey> {
+  if (typeof key !== 'string' || !key.isWellFormed())
+    throw new WalrusError('INVALID_ARGUMENT', `the key must be text; got ${shown(key)}`, { field: 'key' })
+  const { limit, lengthMax, onProgress, signal } = checkOptions(findOptions, options)
+  const configs = (await walrus.topics()).filter((config) => !isOwnPart(config))
+  const found: FoundKey = {
+    ...{ key, timeline: [], entities: [], topics: configs.length, topicsSearched: 0, recordsSearched: 0 },
+    ...{ omitted: 0, failures: [], end: 'running' },
+  }
+  const inOrder = (): FoundKey => ({
+    ...found,
+    timeline: found.timeline.toSorted((one, other) => one.timeMs - other.timeMs),
+  })
+  for (const { name, owner } of configs) {
+    if (signal?.aborted) break
+    try {
+      const topic = await walrus.topic<unknown>(name, { create: false, signal })
+      const before = found.recordsSearched
+      const progressed = ({ searched }: { searched: number }): void => {
+        found.recordsSearched = before + searched
+        onProgress?.(inOrder())
+      }
+      const result = await searchTopic(walrus, topic, {
+        key,
+        limit,
+        lengthMax,
+        newest: true,
+        signal,
+        onProgress: progressed,
+      })
+      found.omitted += result.matches - result.records.length
+      found.timeline.push(...(await sightingsOf(topic, key, result.records)))
+      found.recordsSearched = before + result.searched
+      if (result.end === 'failed') throw new Error(result.error)
+      if (owner === 'events') await addEntity(found, walrus, name, lengthMax, signal)
+      else if (owner == null) await addScheduled(found, topic, { limit, lengthMax, signal })
+      if (result.end === 'complete') found.topicsSearched++
+    } catch (error) {
+      if (!signal?.aborted) found.failures.push({ topic: name, error: (error as Error).message })
+    }
+    onProgress?.(inOrder())
+  }
+  found.end = found.topicsSearched === found.topics ? 'complete' : signal?.aborted ? 'cancelled' : 'failed'
+  return inOrder()
+}
+
+async function sightingsOf(topic: Topic<unknown>, key: string, records: readonly ShownRecord[]): Promise<Sighting[]> {
+  if (records.length === 0) return []
+  const groups = (await topic.stats()).groups.filter(({ group }) => group !== 'walrus-redrive')
+  const sightings: Sighting[] = []
+  for (const record of records) {
+    const { partition, offset, timestamp: timeMs, redriven, deadLetter } = record
+    if (deadLetter !== undefined) {
+      const { count } = await topic.deadLetters({ key, partition, offset, limit: 0 })
+      sightings.push({ timeMs, topic: topic.name, kind: 'dead letter', record, isPending: count > 0 })
+      continue
+    }
+    const waitingFor = groups
+      .filter(({ group }) => redriven?.topic !== topic.name || redriven.group === group)
+      .filter(({ partitions }) => partitions.some((at) => at.partition === partition && at.cursor <= offset))
+      .map(({ group }) => group)
+    sightings.push({
+      timeMs,
+      topic: topic.name,
+      kind: topic.config.owner === 'events' ? 'event' : 'record',
+      record,
+      waitingFor,
+    })
+  }
+  return sightings
+}
+
+async function addEntity(
+  found: FoundKey,
+  walrus: Walrus,
+  topic: string,
+  lengthMax: number,
+  signal?: AbortSignal,
+): Promise<void> {
+  const stored = await (await walrus.storedEntities(topic)).get(found.key, { signal })
+  if (stored === undefined) return
+  const entity = showEntity(topic, stored, lengthMax)
+  found.entities.push(entity)
+  for (const reminder of entity.reminders)
+    found.timeline.push({ timeMs: reminder.at, topic, kind: 'reminder', reminder })
+}
+
+async function addScheduled(
+  found: FoundKey,
+  topic: Topic<unknown>,
+  { limit, lengthMax, signal }: FindOptions,
+): Promise<void> {
+  const { records } = await topic.scheduled({ key: found.key, limit, signal })
+  for (const record of records) {
+    const value = showStored(record, topic.config.codec, lengthMax)
+    found.timeline.push({ timeMs: record.dueMs, topic: topic.name, kind: 'scheduled', id: record.id, value })
+  }
+}
+
+export const showReminder = <Reminder extends PendingReminder>(
+  reminder: Reminder,
+  lengthMax?: number,
+): Omit<Reminder, 'args'> & { args: Shown } => ({ ...reminder, args: showValue(reminder.args, lengthMax) })
+
+export function showEntity(topic: string, entity: StoredEntity, lengthMax: number): ShownEntity {
+  const { key, partition, state, events, reminders } = entity
+  const eventLengthMax = Math.max(Math.floor(lengthMax / EVENTS_MAX), PREVIEW_LENGTH)
+  return {
+    topic,
+    key,
+    partition,
+    state: state && { ...state, value: showValue(state.value, lengthMax) },
+    eventsAfterState: events.length,
+    events: events.slice(-EVENTS_MAX).map((event) => ({ ...event, value: showValue(event.value, eventLengthMax) })),
+    reminders: reminders.map((reminder) => showReminder(reminder, eventLengthMax)),
+  }
+}

@@ -1,0 +1,186 @@
+// Searches a topic on the threads of `walrus.scan`. However it ends, the result says which offsets it has covered.
+
+import type { ConsumeTo, Topic, Walrus } from '@walrus-log/actors'
+import { checkOptions, isAbortSignal, isDate } from '@walrus-log/core'
+import * as z from '../schema.js'
+import { FILTER_SHAPE, matcherOf, type RecordFilter } from './filter.js'
+import type { OffsetRange, SliceArgs, SlicePart } from './search.scan.js'
+import { PREVIEW_LENGTH, type ShownRecord } from './shown.js'
+
+export type { OffsetRange }
+
+/** Options of `searchTopic`. */
+export type SearchOptions = RecordFilter & {
+  /** The partition. Default: all partitions. */
+  partition?: number | undefined
+  /** Starts at this offset, or at the first record at or after this time, in each partition. */
+  from?: ConsumeTo | undefined
+  /** Stops before this offset, or before the first record at or after this time, in each partition. */
+  to?: ConsumeTo | undefined
+  /** Ends once it has this many matches. It may return some more. Default: 100. */
+  limit?: number | undefined
+  /** Searches to the end, and returns the newest matches up to `limit`. Default: false. */
+  newest?: boolean | undefined
+  /** Values are cut at this many characters. Default: 400. */
+  lengthMax?: number | undefined
+  /** The `covered` of an earlier result, to continue that search. */
+  covered?: readonly OffsetRange[] | undefined
+  /** Called with the result so far, whenever a thread has finished some megabytes. */
+  onProgress?: ((result: SearchResult) => void) | undefined
+  /** Ends the search, which resolves to what it has found. */
+  signal?: AbortSignal | undefined
+}
+
+/** What a search has found, and where it has looked. */
+export interface SearchResult {
+  /** The matches, in the order of their times. */
+  records: ShownRecord[]
+  /** How many matches there were. With `newest` they may be more than `records`. */
+  matches: number
+  /** The offsets that were searched, together with the option `covered`. */
+  covered: OffsetRange[]
+  /** How many offsets these are. */
+  searched: number
+  /** How many there are to search. */
+  total: number
+  /** How many of the searched offsets have lost their records to damage. */
+  lost: number
+  /** Why it has ended. Only `'complete'` means that there are no other matches. */
+  end: 'running' | 'complete' | 'limit' | 'cancelled' | 'failed'
+  /** With `'failed'`: why. */
+  error?: string
+}
+
+export const offset = z.int().nonnegative()
+export const RANGES = z.array(z.strictObject({ partition: offset, from: offset, to: offset })).max(10_000)
+export const signalOption = z.custom<AbortSignal>(isAbortSignal).optional().describe('an AbortSignal')
+export const callbackOption = <Callback>() =>
+  z
+    .custom<Callback>((value) => typeof value === 'function')
+    .optional()
+    .describe('a function')
+
+const position = z
+  .union([offset, z.custom<Date>((value) => isDate(value) && !Number.isNaN(value.getTime()))])
+  .optional()
+  .describe('an offset or a date')
+
+const searchOptions = z.strictObject({
+  ...FILTER_SHAPE,
+  partition: offset.optional().describe('a whole number'),
+  from: position,
+  to: position,
+  limit: z.int().min(1).default(100).describe('a whole number from 1'),
+  newest: z.boolean().default(false).describe('true or false'),
+  lengthMax: z.int().min(2).default(PREVIEW_LENGTH).describe('a whole number from 2'),
+  covered: RANGES.default([]).describe("an earlier result's ranges"),
+  onProgress: callbackOption<(result: SearchResult) => void>(),
+  signal: signalOption,
+})
+
+const SCAN_MODULE = new URL('./search.scan.js', import.meta.url)
+
+export async function searchTopic(
+  walrus: Walrus,
+  topic: string | Topic<unknown>,
+  options: SearchOptions = {},
+): Promise<SearchResult> {
+  const { partition, from, to, limit, newest, lengthMax, covered, onProgress, signal, ...filter } = checkOptions(
+    searchOptions,
+    options,
+  )
+  const opened = typeof topic === 'string' ? await walrus.topic<unknown>(topic, { create: false }) : topic
+  const { codec } = opened.config
+  matcherOf(filter, codec)
+  const wanted = await rangesOf(opened, partition, from, to)
+  const result: SearchResult = {
+    records: [],
+    matches: 0,
+    covered: [],
+    searched: 0,
+    total: sizeOf(wanted),
+    lost: 0,
+    end: 'running',
+  }
+  const cover = (ranges: readonly OffsetRange[]): void => {
+    result.covered = merged([...result.covered, ...ranges])
+    result.searched = sizeOf(wanted.flatMap((range) => result.covered.map((other) => overlap(range, other))))
+  }
+  cover(covered)
+  if (result.searched === result.total) return { ...result, end: 'complete' }
+  const enough = new AbortController()
+  const reduce = (_total: SlicePart | null, part: SlicePart | null): null => {
+    if (enough.signal.aborted || result.end !== 'running') return null
+    result.records = [...result.records, ...part!.records].sort(byTime).slice(newest ? -limit : 0)
+    result.matches += part!.matches
+    result.lost += part!.lost
+    cover([part!.covered])
+    if (!newest && result.matches >= limit) enough.abort()
+    else onProgress?.({ ...result })
+    return null
+  }
+  const args: SliceArgs = { filter, codec, limit, keepsNewest: newest, lengthMax, skip: result.covered }
+  try {
+    await walrus.scan<SlicePart | null>(opened, SCAN_MODULE, {
+      ...{ reduce, initial: null, args, partition, from, to },
+      signal: signal === undefined ? enough.signal : AbortSignal.any([signal, enough.signal]),
+    })
+    // Retention may have removed records that were counted.
+    cover(wanted)
+    result.end = 'complete'
+  } catch (error) {
+    if (enough.signal.aborted) result.end = result.searched === result.total ? 'complete' : 'limit'
+    else if (signal?.aborted) result.end = 'cancelled'
+    else Object.assign(result, { end: 'failed', error: (error as Error).message })
+  }
+  return result
+}
+
+export const byTime = (one: ShownRecord, other: ShownRecord): number =>
+  one.timestamp - other.timestamp || one.partition - other.partition || one.offset - other.offset
+
+/** Where the partitions begin and end, also if another process writes them. */
+export async function currentOffsets(topic: Topic<unknown>, partition?: number): Promise<OffsetRange[]> {
+  // A read catches up with the writer, and refuses a partition that the topic does not have.
+  await topic.read({ from: 'end', partition }).next()
+  return topic
+    .offsets()
+    .filter((each) => (partition ?? each.partition) === each.partition)
+    .map(({ partition, first, next }) => ({ partition, from: first, to: next }))
+}
+
+async function rangesOf(
+  topic: Topic<unknown>,
+  partition: number | undefined,
+  from: ConsumeTo | undefined,
+  to: ConsumeTo | undefined,
+): Promise<OffsetRange[]> {
+  const ranges: OffsetRange[] = []
+  for (const whole of await currentOffsets(topic, partition)) {
+    const find = async (at: ConsumeTo): Promise<number> => {
+      if (typeof at === 'number') return at
+      for await (const batch of topic.read({ partition: whole.partition, from: at })) return batch.baseOffset
+      return whole.to
+    }
+    ranges.push(overlap(whole, { ...whole, from: await find(from ?? 0), to: await find(to ?? whole.to) }))
+  }
+  return ranges
+}
+
+function overlap(one: OffsetRange, other: OffsetRange): OffsetRange {
+  const from = Math.max(one.from, other.from)
+  const to = one.partition === other.partition ? Math.min(one.to, other.to) : from
+  return { partition: one.partition, from, to: Math.max(from, to) }
+}
+
+const sizeOf = (ranges: readonly OffsetRange[]): number => ranges.reduce((sum, { from, to }) => sum + to - from, 0)
+
+function merged(ranges: OffsetRange[]): OffsetRange[] {
+  const result: OffsetRange[] = []
+  for (const range of ranges.sort((one, other) => one.partition - other.partition || one.from - other.from)) {
+    const last = result.at(-1)
+    if (last?.partition === range.partition && range.from <= last.to) last.to = Math.max(last.to, range.to)
+    else if (range.from < range.to) result.push({ ...range })
+  }
+  return result
+}

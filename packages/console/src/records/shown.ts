@@ -1,0 +1,173 @@
+// Turns records and values into plain data for the page and the commands. Nothing is rounded, and what is cut says so.
+
+import { isUtf8 } from 'node:buffer'
+import { types } from 'node:util'
+import type { Codec, DeadLetter, LogRecord } from '@walrus-log/actors'
+import { isError, toUtf8 } from '@walrus-log/core'
+
+/** A key, a value or headers, as text. */
+export interface Shown {
+  /**
+   * `'json'`: as it is stored. `'msgpack'`: like JSON, but with `0x…` for bytes, `Date(…)`, and any value as the key of a map. `'hex'`: bytes
+   * that are not text, or cannot be decoded.
+   */
+  form: 'text' | 'json' | 'msgpack' | 'hex'
+  /** The content in that form. */
+  text: string
+  /** Set if `text` is only the beginning. */
+  isCut?: true
+}
+
+/** A record as plain data. */
+export interface ShownRecord {
+  /** The record's partition. */
+  partition: number
+  /** Its position there. */
+  offset: number
+  /** Milliseconds since 1970. */
+  timestamp: number
+  /** Null if it has none. */
+  key: Shown | null
+  /** Null if it has none. */
+  headers: Shown | null
+  /** Null if it has none. */
+  value: Shown | null
+  /** The size of the value in bytes. */
+  bytes: number
+  /** Set if it is a dead letter. */
+  deadLetter?: DeadLetter
+  /** Set if it is a dead letter that was redriven. Only the group named here receives it. */
+  redriven?: DeadLetter
+}
+
+/** Characters of a value in a list. */
+export const PREVIEW_LENGTH = 400
+/** Characters of a value that is shown by itself. A page that lays out much more stops responding. */
+export const DETAIL_LENGTH = 100_000
+/** A preview does not decode a larger msgpack value, because a list would block its thread for seconds. */
+const PREVIEW_DECODE_BYTES = 256 * 1024
+// biome-ignore lint/suspicious/noControlCharactersInRegex: bytes with these are not shown as text.
+const CONTROL = /[\x00-\x08\x0b\x0c\x0e-\x1f\x7f]/
+
+export function showRecord(record: LogRecord<unknown>, codec: Codec, lengthMax = PREVIEW_LENGTH): ShownRecord {
+  const { partition, offset, timestamp, key, bytes } = record
+  const headers = attempt(() => record.headers)
+  const [deadLetter, redriven] = ['walrus-dead-letter', 'walrus-redriven'].map((name) => letterIn(headers?.[name]))
+  return {
+    partition,
+    offset,
+    timestamp,
+    key: key && showBytes(key, Math.max(lengthMax, PREVIEW_LENGTH)),
+    headers:
+      headers === undefined ? { form: 'text', text: '(cannot be decoded)' } : headers && showValue(headers, lengthMax),
+    value: showStored(record, codec, lengthMax),
+    bytes: bytes?.length ?? 0,
+    ...(deadLetter && { deadLetter }),
+    ...(redriven && { redriven }),
+  }
+}
+
+/** Any producer can write such a header, so each part is made what it should be. */
+function letterIn(header: unknown): DeadLetter | undefined {
+  const letter = header as Partial<DeadLetter> | null | undefined
+  if (typeof letter?.topic !== 'string' || typeof letter.group !== 'string') return undefined
+  const text = (part: unknown): string => (typeof part === 'string' ? part.slice(0, 2000) : '')
+  const number = (part: unknown): number => (typeof part === 'number' ? part : 0)
+  return {
+    topic: text(letter.topic),
+    partition: number(letter.partition),
+    offset: number(letter.offset),
+    timestamp: number(letter.timestamp),
+    group: text(letter.group),
+    attempts: number(letter.attempts),
+    error: text(letter.error),
+  }
+}
+
+export function showStored(
+  record: { bytes: Uint8Array | null; value: unknown },
+  codec: Codec,
+  lengthMax = PREVIEW_LENGTH,
+): Shown | null {
+  const { bytes } = record
+  if (bytes === null) return null
+  if (codec !== 'msgpack') return showBytes(bytes, lengthMax, codec)
+  if (lengthMax <= PREVIEW_LENGTH && bytes.length > PREVIEW_DECODE_BYTES)
+    return { form: 'msgpack', text: '', isCut: true }
+  return attempt(() => showValue(record.value, lengthMax)) ?? showHex(bytes, lengthMax)
+}
+
+export function showBytes(bytes: Uint8Array, lengthMax = PREVIEW_LENGTH, codec: Codec = 'bytes'): Shown {
+  let end = Math.min(bytes.length, lengthMax)
+  // Not within a character.
+  for (let back = 0; back < 3 && end < bytes.length && (bytes[end] & 0xc0) === 0x80; back++) end--
+  const head = bytes.subarray(0, end)
+  const text = isUtf8(head) ? toUtf8(head) : undefined
+  if (text === undefined || (codec === 'bytes' && CONTROL.test(text))) return showHex(bytes, lengthMax)
+  return { form: codec === 'json' ? 'json' : 'text', text, ...(end < bytes.length && { isCut: true }) }
+}
+
+function showHex(bytes: Uint8Array, lengthMax: number): Shown {
+  const head = bytes.subarray(0, Math.min(lengthMax / 2, bytes.length))
+  return { form: 'hex', text: hexOf(head), ...(head.length < bytes.length && { isCut: true }) }
+}
+
+const hexOf = ({ buffer, byteOffset, byteLength }: ArrayBufferView): string =>
+  Buffer.from(buffer, byteOffset, byteLength).toString('hex')
+
+/** A decoded value. The work ends at `lengthMax`, however large the value is. */
+export function showValue(value: unknown, lengthMax = PREVIEW_LENGTH): Shown {
+  let text = ''
+  const ancestors = new Set<unknown>()
+  const list = <Item>(open: string, items: Iterable<Item>, put: (item: Item) => void, close: string): void => {
+    text += open
+    let separator = ''
+    for (const item of items) {
+      if (text.length > lengthMax) return
+      text += separator
+      separator = ','
+      put(item)
+    }
+    text += close
+  }
+  const putEntry = ([name, member]: [unknown, unknown]): void => {
+    put(name)
+    text += ':'
+    put(member)
+  }
+  const put = (part: unknown): void => {
+    const scalar = ancestors.has(part) ? '(circular)' : scalarText(part, lengthMax)
+    text += scalar ?? ''
+    if (scalar !== undefined) return
+    ancestors.add(part)
+    if (Array.isArray(part) || types.isSet(part) || types.isTypedArray(part))
+      list('[', part as Iterable<unknown>, put, ']')
+    else list('{', types.isMap(part) ? part : Object.entries(part as object), putEntry, '}')
+    ancestors.delete(part)
+  }
+  put(value)
+  return text.length > lengthMax
+    ? { form: 'msgpack', text: text.slice(0, lengthMax), isCut: true }
+    : { form: 'msgpack', text }
+}
+
+/** Undefined for what has members. */
+function scalarText(value: unknown, lengthMax: number): string | undefined {
+  if (typeof value === 'string') return JSON.stringify(value.slice(0, lengthMax))
+  if (typeof value !== 'object' || value === null) return Object.is(value, -0) ? '-0' : String(value)
+  if (types.isUint8Array(value)) return `0x${hexOf(value.subarray(0, Math.min(lengthMax, value.length)))}`
+  if (types.isArrayBuffer(value)) return scalarText(new Uint8Array(value), lengthMax)
+  if (types.isDataView(value)) return `0x${hexOf(value)}`
+  if (types.isDate(value)) return `Date(${JSON.stringify(value)})`
+  if (isError(value)) return `Error(${scalarText(`${value.name}: ${value.message}`, lengthMax)})`
+  return types.isRegExp(value) ? `RegExp(${JSON.stringify(String(value))})` : undefined
+}
+
+/** Undefined if a record cannot be decoded. */
+export function attempt<Result>(decode: () => Result): Result | undefined {
+  try {
+    return decode()
+  } catch {
+    return undefined
+  }
+}

@@ -1,0 +1,20 @@
+// The parts of zod that check options and requests. The build bundles them into this module (scripts/bundle.mjs), because the published
+// library takes a tenth of a second to load.
+export {
+  array,
+  boolean,
+  custom,
+  enum,
+  type input,
+  int,
+  null,
+  number,
+  type output,
+  record,
+  strictObject,
+  string,
+  union,
+  unknown,
+  type ZodObject,
+  type ZodType,
+} from 'zod'

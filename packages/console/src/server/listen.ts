@@ -1,0 +1,128 @@
+// The console on a port of its own. It has two tokens: one in the page's URL, and one that commands find in the log's directory.
+
+import { randomBytes, timingSafeEqual } from 'node:crypto'
+import { once } from 'node:events'
+import { createServer } from 'node:http'
+import { type AddressInfo, isIPv6 } from 'node:net'
+import type { Walrus } from '@walrus-log/actors'
+import { checkOptions, WalrusError } from '@walrus-log/core'
+import { type Perform, performOn } from '../operations/table.js'
+import * as z from '../schema.js'
+import { announce } from './remote.js'
+import { isKnownHost, Responder, refuse, UNKNOWN_HOST } from './respond.js'
+
+/** Options of `listenConsole`. */
+export type ConsoleOptions = {
+  /** Default: any free port. */
+  port?: number | undefined
+  /** The address to bind. There is no TLS, so prefer a tunnel to another address. Default: `'127.0.0.1'`. */
+  host?: string | undefined
+  /** Removes every action, for commands too. Default: false. */
+  readOnly?: boolean | undefined
+  /** Host names that requests may have, beside IP addresses and `localhost`. */
+  allowedHosts?: readonly string[] | undefined
+  /** Shown at the top of the page. Default: the log's directory. */
+  title?: string | undefined
+}
+
+/** A console that listens. It keeps the process alive until it is closed. */
+export interface ConsoleServer {
+  /** The page. The URL has the token, so treat it as a password. */
+  readonly url: string
+  /** The port that it listens on. */
+  readonly port: number
+  /** Ends all requests, and stops listening. */
+  close(): Promise<void>
+  /** The same as `close`. */
+  [Symbol.asyncDispose](): Promise<void>
+}
+
+const consoleOptions = z.strictObject({
+  readOnly: z.boolean().default(false).describe('true or false'),
+  allowedHosts: z.array(z.string()).optional().describe('an array of host names'),
+  title: z.string().optional().describe('text'),
+  port: z.int().min(0).max(65_535).default(0).describe('a port from 0 to 65535'),
+  host: z.string().min(1).default('127.0.0.1').describe('an address'),
+})
+
+/** How often the console looks whether its log is closed. */
+const WATCH_MS = 250
+
+export async function listenConsole(walrus: Walrus, options: ConsoleOptions = {}): Promise<ConsoleServer> {
+  if (typeof walrus?.handle !== 'function')
+    throw new WalrusError('INVALID_ARGUMENT', 'the console needs a log; pass what Walrus.open resolves to', {
+      field: 'walrus',
+    })
+  const filled = checkOptions(consoleOptions, options)
+  // Throws once the log is closed.
+  walrus.handle()
+  const readOnly = filled.readOnly || walrus.isReadOnly
+  const { server, commandUrl } = await serveConsole(performOn(walrus), {
+    ...filled,
+    readOnly,
+    title: filled.title ?? walrus.directory,
+  })
+  let withdraw = async (): Promise<void> => {}
+  let closing: Promise<void> | undefined
+  const close = (): Promise<void> => {
+    clearInterval(watch)
+    closing ??= withdraw().then(server.close)
+    return closing
+  }
+  const watch = setInterval(() => {
+    try {
+      walrus.handle()
+    } catch {
+      void close()
+    }
+  }, WATCH_MS).unref()
+  try {
+    if (!walrus.isReadOnly) withdraw = await announce(walrus.directory, commandUrl, readOnly)
+  } catch (error) {
+    await close()
+    throw error
+  }
+  return { ...server, close, [Symbol.asyncDispose]: close }
+}
+
+/** Also for `walrus console`, which decides for each operation where it runs. */
+export async function serveConsole(
+  perform: Perform,
+  options: ConsoleOptions,
+): Promise<{ server: Omit<ConsoleServer, typeof Symbol.asyncDispose>; commandUrl: string }> {
+  const { port, host, readOnly, allowedHosts = [], title = '' } = checkOptions(consoleOptions, options)
+  const [pageToken, commandToken] = [newToken(), newToken()]
+  const responder = new Responder(perform, title)
+  const server = createServer((request, response) => {
+    if (!isKnownHost(request, [...allowedHosts, host])) return refuse(response, 403, UNKNOWN_HOST)
+    const given = Buffer.from(/^\/([\w-]*)/.exec(request.url ?? '')?.[1] ?? '')
+    const [isPage, isCommand] = [pageToken, commandToken].map(
+      (token) => given.length === token.length && timingSafeEqual(given, Buffer.from(token)),
+    )
+    if (!isPage && !isCommand)
+      return refuse(response, 401, 'Open the whole URL that the console has printed. Its token changes at each start.')
+    void responder.respond(request, response, { isReadOnly: readOnly, isCommand })
+  })
+  try {
+    await once(server.listen(port, host), 'listening')
+  } catch (cause) {
+    const message = `the console cannot listen on port ${port} of ${host} (${(cause as Error).message}); choose another port or address`
+    throw new WalrusError('INVALID_ARGUMENT', message, { field: 'port', cause })
+  }
+  // A connection that cannot be accepted, for want of a descriptor, must not end the application.
+  server.on('error', () => {})
+  const bound = server.address() as AddressInfo
+  const address = { '0.0.0.0': '127.0.0.1', '::': '::1' }[bound.address] ?? bound.address
+  const origin = `http://${isIPv6(address) ? `[${address}]` : address}:${bound.port}`
+  const close = (): Promise<void> =>
+    new Promise((resolve) => {
+      server.close(() => resolve())
+      server.closeAllConnections()
+    })
+  return {
+    server: { url: `${origin}/${pageToken}/`, port: bound.port, close },
+    commandUrl: `${origin}/${commandToken}/`,
+  }
+}
+
+const newToken = (): string => randomBytes(24).toString('base64url')

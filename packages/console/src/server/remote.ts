@@ -1,0 +1,98 @@
+// How a command reaches the application that holds a log's lock. The application's console leaves its address and a token in the log's
+// directory, in a file that only its own user can read.
+
+import { readFile, rename, rm, stat, writeFile } from 'node:fs/promises'
+import { type IncomingMessage, request } from 'node:http'
+import path from 'node:path'
+import { createInterface } from 'node:readline'
+import { decodeError, LOCK_FILE, WalrusError } from '@walrus-log/core'
+import type { Call } from '../operations/table.js'
+
+/** No topic's name begins with a dot. */
+const NOTE_FILE = '.console'
+const NOTE_BYTES_MAX = 4096
+
+export interface ConsoleNote {
+  pid: number
+  url: string
+  readOnly: boolean
+}
+
+/** Resolves to what removes the note. A cluster's log has no directory, and needs none. */
+export async function announce(directory: string, url: string, readOnly: boolean): Promise<() => Promise<void>> {
+  if (!(await stat(path.join(directory, LOCK_FILE)).catch(() => undefined))) return async () => {}
+  const file = path.join(directory, NOTE_FILE)
+  const known = await readNote(directory)
+  // A second console of this process, such as a read-only one for a wider audience, must not take the commands from the first.
+  if (!(readOnly && known?.pid === process.pid && !known.readOnly && live.has(known.url))) {
+    await rm(`${file}.tmp`, { force: true })
+    await writeFile(`${file}.tmp`, JSON.stringify({ pid: process.pid, url, readOnly } satisfies ConsoleNote), {
+      mode: 0o600,
+      flag: 'wx',
+    })
+    await rename(`${file}.tmp`, file)
+  }
+  live.add(url)
+  return async () => {
+    live.delete(url)
+    // The next application may have replaced it.
+    if ((await readNote(directory))?.url === url) await rm(file, { force: true }).catch(() => {})
+  }
+}
+
+/** The consoles of this thread. A note may also be from an earlier process that had the same id. */
+const live = new Set<string>()
+
+/** Undefined if there is none, or this user may not read it. A killed application leaves its note behind. */
+export async function readNote(directory: string): Promise<ConsoleNote | undefined> {
+  const file = path.join(directory, NOTE_FILE)
+  try {
+    if ((await stat(file)).size > NOTE_BYTES_MAX) return undefined
+    const note = JSON.parse(await readFile(file, 'utf8')) as ConsoleNote
+    return new URL(note.url).protocol === 'http:' ? note : undefined
+  } catch {
+    return undefined
+  }
+}
+
+/** Rejects with `NOT_CONNECTED` if the console has not received the call, and with `UNKNOWN_OUTCOME` if it has not answered. */
+export async function callConsole(
+  { url, pid }: ConsoleNote,
+  name: string,
+  input: unknown,
+  { signal, progress }: Call,
+): Promise<unknown> {
+  let isConnected = false
+  let failure: Error | undefined
+  try {
+    const response = await new Promise<IncomingMessage>((resolve, reject) => {
+      const headers = { 'x-walrus-console': '1', 'content-type': 'application/json' }
+      request(`${url}?call=${name}`, { method: 'POST', headers, signal, agent: false }, resolve)
+        .on('socket', (socket) => socket.once('connect', () => (isConnected = true)))
+        .on('error', reject)
+        .end(JSON.stringify(input))
+    })
+    if (response.headers['content-type'] !== 'application/x-ndjson') {
+      isConnected = false
+      response.destroy()
+      throw new Error('another server has its port')
+    }
+    const lines = createInterface({ input: response })
+    response.once('close', () => lines.close())
+    for await (const line of lines) {
+      const message = JSON.parse(line)
+      if ('progress' in message) progress(message.progress, true)
+      else if ('error' in message) failure = decodeError(message.error)
+      else return message.result
+    }
+    if (failure === undefined) throw new Error('the connection has ended')
+  } catch (cause) {
+    signal.throwIfAborted()
+    const who = `the console of process ${pid}`
+    if (!isConnected)
+      throw new WalrusError('NOT_CONNECTED', `${who} cannot be reached (${(cause as Error).message})`, { cause })
+    const message = `${who} has not answered (${(cause as Error).message}), so this may or may not be done; look before you repeat it`
+    throw new WalrusError('UNKNOWN_OUTCOME', message, { cause })
+  }
+  throw failure
+}
