@@ -140,6 +140,9 @@ importers:
       '@walrus-log/command':
         specifier: workspace:*
         version: link:../packages/command
+      '@walrus-log/console':
+        specifier: workspace:*
+        version: link:../packages/console
       '@walrus-log/core':
         specifier: workspace:*
         version: link:../packages/core
@@ -155,6 +158,9 @@ importers:
       piscina:
         specifier: 5.3.2
         version: 5.3.2
+      playwright-core:
+        specifier: 1.66.1
+        version: 1.66.1
       tinybench:
         specifier: 6.2.3
         version: 6.2.3

@@ -3,6 +3,7 @@ import { actorsIdle, actorsMemory, actorsSkynet, actorsSpawn } from './actors-li
 import type { Case } from './case.js'
 import { cluster } from './cluster.js'
 import { compressed } from './compressed.js'
+import { webConsole } from './console.js'
 import { consume } from './consume.js'
 import { deliveries } from './deliveries.js'
 import { diskBytes } from './disk-bytes.js'
@@ -37,6 +38,7 @@ export const CASES: readonly Case[] = [
   consume,
   deliveries,
   scheduling,
+  webConsole,
   read,
   compressed,
   randomRead,

@@ -20,13 +20,20 @@ const HISTORY_LENGTH = 150
 export const LiveContext = createContext<Live>({ history: [], cluster: {} })
 export const useLive = (): Live => useContext(LiveContext)
 
-export function useLiveSource(): Live {
+/** The first look at a thousand topics would hold up a view that does not wait for it. */
+const HEAD_START_MS = 1000
+
+export function useLiveSource(isAwaited: boolean): Live {
   const [loaded, setLoaded] = useState<Loaded<Overview>>({})
   const history = useRef<Live['history']>([])
   const [isCluster, setIsCluster] = useState(true)
   const cluster = useCall('cluster', {}, isCluster ? 5000 : undefined)
   if (isCluster && (cluster.value === null || cluster.error?.code === 'FORBIDDEN')) setIsCluster(false)
+  const hasBegun = useRef(false)
   usePolling(async (signal, changed) => {
+    const mustWait = !hasBegun.current && !isAwaited
+    hasBegun.current = true
+    if (mustWait) return HEAD_START_MS
     try {
       const value = await call('overview', { changed }, { signal })
       const active = value.topics.filter(({ rate, groups }) => rate || groups?.some(({ lag }) => lag > 0))
@@ -35,7 +42,7 @@ export function useLiveSource(): Live {
         history.current = [...history.current.slice(1 - HISTORY_LENGTH), sample]
       }
       setLoaded({ value })
-      return value.covered < value.topics.length ? 100 : 2000
+      return value.covered < value.topics.length ? 300 : 2000
     } catch (error) {
       if (!signal.aborted) setLoaded((before) => ({ ...before, error: error as Error }))
       return 2000

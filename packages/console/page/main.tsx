@@ -66,7 +66,7 @@ function toggleTheme(): void {
 
 function Page(): JSX.Element {
   const { view, params } = useRoute()
-  const live = useLiveSource()
+  const live = useLiveSource(['', 'topics', 'groups'].includes(view))
   const [main, search] = [useRef<HTMLElement>(null), useRef<HTMLInputElement>(null)]
   const place = JSON.stringify([view, params['topic'], params['group'], view === 'topic' ? '' : params['key']])
   const firstPlace = useRef<string | undefined>(place)

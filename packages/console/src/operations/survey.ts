@@ -57,7 +57,7 @@ interface Entry {
 }
 
 /** A request is answered after this time with what is known by then. */
-const ANSWER_MS = 400
+const ANSWER_MS = 100
 /** Several pages share a round. */
 const ROUND_MS = 1500
 const LISTING_MS = 5000

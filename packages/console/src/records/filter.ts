@@ -38,23 +38,22 @@ const NOT_AS_STORED = /["\\{}[\]]|^[\d\s.,:+eTZ-]+$|^(0x[\da-f]*|true|false|null
 /** A number that a double may not hold exactly. */
 const LONG_NUMBER = /^-?\d[\d.]{15,}$/
 const JSON_STRING_OR_NUMBER = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g
-const BACKSLASH = Buffer.from('\\')
+/** How JSON may write a character that needs no escape. */
+const JSON_ESCAPES = [Buffer.from('\\u'), Buffer.from('\\/')]
 
 /** Throws `INVALID_ARGUMENT` for a condition without `=`. */
 export function matcherOf({ key, grep, where = [], redriven }: RecordFilter, codec: Codec): Matcher {
   const tests: Test[] = []
-  /** Bytes that a batch needs to have. */
-  const needles: Buffer[] = []
-  /** The same, unless its JSON has escapes. */
-  const unescapedNeedles: Buffer[] = []
+  /** Of each list, a batch needs to have one. */
+  const needles: Buffer[][] = []
   if (key !== undefined) {
     const wanted = Buffer.from(key)
-    needles.push(wanted)
+    needles.push([wanted])
     tests.push(({ key }) => key?.length === wanted.length && wanted.equals(key))
   }
   if (grep !== undefined) {
     const mustDecode = codec === 'msgpack' && NOT_AS_STORED.test(grep)
-    if (!mustDecode) needles.push(Buffer.from(grep))
+    if (!mustDecode) needles.push([Buffer.from(grep)])
     tests.push(containing(grep, mustDecode))
   }
   for (const condition of where) {
@@ -63,16 +62,13 @@ export function matcherOf({ key, grep, where = [], redriven }: RecordFilter, cod
       const message = `the condition ${shown(condition)} is not field=value; write it as in customer.id=17`
       throw new WalrusError('INVALID_ARGUMENT', message, { field: 'where' })
     }
-    // A number has many spellings.
-    const needle = NOT_AS_STORED.test(wanted) ? undefined : Buffer.from(wanted)
-    if (needle !== undefined) (codec === 'msgpack' ? needles : unescapedNeedles).push(needle)
-    tests.push(having(path, wanted, codec, needle))
+    const traces = tracesOf(wanted, codec)
+    if (traces !== undefined) needles.push(traces)
+    tests.push(having(path, wanted, codec, traces))
   }
   if (redriven === false) tests.push((record) => attempt(() => record.isRedriven) !== true)
   return {
-    mayMatch: (batch) =>
-      needles.every((needle) => batch.mayContain(needle)) &&
-      (unescapedNeedles.every((needle) => batch.mayContain(needle)) || batch.mayContain(BACKSLASH)),
+    mayMatch: (batch) => needles.every((some) => some.some((needle) => batch.mayContain(needle))),
     matches(record) {
       for (const test of tests) if (!test(record)) return false
       return true
@@ -105,7 +101,26 @@ function hasText(value: unknown, text: string, depth = 0): boolean {
   return Object.entries(value).some(([name, part]) => name.includes(text) || hasText(part, text, depth + 1))
 }
 
-function having(path: string, wanted: string, codec: Codec, needle: Buffer | undefined): Test {
+/** A value that has such a field contains one of these. Undefined if that cannot be told without decoding it. */
+function tracesOf(wanted: string, codec: Codec): Buffer[] | undefined {
+  const digits = /^(?:-?[1-9])(\d*[1-9])0*$/.exec(wanted)?.[1]
+  const number = Number(wanted)
+  const isText = !NOT_AS_STORED.test(wanted) && Number.isNaN(number)
+  if (codec !== 'msgpack') {
+    // The inner digits are in every usual spelling of an integer, such as 1234500 and 1.2345E6.
+    const text = digits ?? (isText && !/\p{Cc}/u.test(wanted) ? wanted : undefined)
+    return text === undefined ? undefined : [Buffer.from(text), ...JSON_ESCAPES]
+  }
+  if (digits === undefined || number < 256 || !Number.isSafeInteger(number))
+    return isText ? [Buffer.from(wanted)] : undefined
+  const [integer, double, float] = [Buffer.alloc(8), Buffer.alloc(8), Buffer.alloc(4)]
+  integer.writeBigUInt64BE(BigInt(number))
+  double.writeDoubleBE(number)
+  float.writeFloatBE(number)
+  return [Buffer.from(wanted), integer.subarray(number < 2 ** 16 ? 6 : 4), double, float]
+}
+
+function having(path: string, wanted: string, codec: Codec, traces: Buffer[] | undefined): Test {
   const names = path.split('.')
   const keepsDigits = LONG_NUMBER.test(wanted)
   const number = wanted.trim() === '' || keepsDigits ? Number.NaN : Number(wanted)
@@ -119,13 +134,12 @@ function having(path: string, wanted: string, codec: Codec, needle: Buffer | und
   return (record) => {
     const { bytes } = record
     if (bytes === null) return false
-    if (needle !== undefined && !includes(bytes, needle) && (codec === 'msgpack' || !includes(bytes, BACKSLASH)))
-      return false
+    if (traces?.some((trace) => includes(bytes, trace)) === false) return false
     const value = attempt(() => decode(record))
     // The header of a CSV file may have dots in it.
     const field = memberOf(value, path) ?? names.reduce(memberOf, value)
     if (typeof field === 'number') return field === number || String(field) === wanted
-    if (types.isDate(field)) return field.getTime() === Date.parse(wanted)
+    if (types.isDate(field)) return NOT_AS_STORED.test(wanted) && field.getTime() === Date.parse(wanted)
     return field !== undefined && (typeof field === 'string' ? field : wholeText(field)) === wanted
   }
 }

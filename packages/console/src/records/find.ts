@@ -151,6 +151,7 @@ export async function findKey(walrus: Walrus, key: string, options: FindOptions 
     ...found,
     timeline: found.timeline.toSorted((one, other) => one.timeMs - other.timeMs),
   })
+  onProgress?.(inOrder())
   for (const { name, owner } of configs) {
     if (signal?.aborted) break
     try {
