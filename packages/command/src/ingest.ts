@@ -1,6 +1,7 @@
 // `walrus ingest`: its flags and output. The work is done by `@walrus-log/ingest`.
 
 import { realpathSync, statSync } from 'node:fs'
+import { resolve } from 'node:path'
 import type { Durability } from '@walrus-log/actors'
 import { PARTITIONS_MAX, systemErrorCode, WalrusError } from '@walrus-log/core'
 import type { IngestHooks, IngestOptions, IngestPlan, IngestProgress, IngestSummary, Reject } from '@walrus-log/ingest'
@@ -15,7 +16,7 @@ import { outcomeLines, planLines, summaryTables } from './ingest-text.js'
 import { hasStore, storeOfDirectory } from './mirrored-log.js'
 import { eventReporter, requireListener, timeoutMsOf } from './open-log.js'
 import { countFrom, parseDelimiter, parseDurability, parseNames } from './option-values.js'
-import { performBeside } from './perform.js'
+import { besideLock } from './perform.js'
 import { ingestShown, ProgressReporter } from './progress-reporter.js'
 
 interface IngestCommandOptions extends CommonOptions, CredentialFlags {
@@ -153,8 +154,8 @@ async function runIngest(files: string[], options: IngestCommandOptions, context
   }
 }
 
-/** The application that has the log locked reads the files, so it needs their real paths: `/dev/stdin` would be its own. */
-function ingestBeside(
+/** The application that has the log locked reads the files, so it needs their full paths, and `/dev/stdin` would be its own. */
+async function ingestBeside(
   locked: WalrusError,
   { files = [], ...settings }: IngestOptions,
   options: CommonOptions,
@@ -170,6 +171,11 @@ function ingestBeside(
     if (state !== undefined) onProgress?.(state)
     if (reject !== undefined) onReject?.(reject)
   }
-  const real = files.map((file) => realpathSync(file))
-  return performBeside(locked, 'ingest', { options: { ...settings, files: real } }, options, { signal, progress })
+  // A link keeps its name, from which the topic and the format may come.
+  const real = files.map((file) => (/^\/(dev|proc)\//.test(resolve(file)) ? realpathSync(file) : resolve(file)))
+  return (await besideLock(locked, options, signal))(
+    'ingest',
+    { options: { ...settings, files: real } },
+    { signal, progress },
+  )
 }

@@ -12,6 +12,9 @@ interface Performing extends Opening, Partial<Call> {
   reader?: Walrus | undefined
 }
 
+/** How long an application may take to answer at all. What only looks has the files to fall back on. */
+const LOOK_WAIT_MS = 5000
+const ACTION_WAIT_MS = 30_000
 const NEVER = new AbortController().signal
 
 /** What only looks opens the log read-only. An action opens it for writing, just for as long as it takes. */
@@ -26,10 +29,12 @@ export async function perform<Name extends OperationName>(
   const call = { signal: opening.signal ?? NEVER, progress }
   const here = (walrus: Walrus) => run({ ...call, walrus }, input) as Promise<OutputOf<Name>>
   if (isAction)
-    return withLog(options, here, opening).catch((error) => performBeside(error, name, input, options, call))
+    return withLog(options, here, opening).catch<OutputOf<Name>>(
+      async (error): Promise<OutputOf<Name>> => (await besideLock(error, options, call.signal))(name, input, call),
+    )
   const application = prefersWriter ? await applicationOf(options) : undefined
   try {
-    if (application !== undefined) return (await application.call(name, input, call)) as OutputOf<Name>
+    if (application !== undefined) return await (await application.reach(LOOK_WAIT_MS, call.signal))(name, input, call)
   } catch (error) {
     // The files answer too. The application may be gone, or of another version.
     if (!['NOT_CONNECTED', 'UNKNOWN_OUTCOME', 'UNKNOWN_MESSAGE', 'CLOSED'].includes(systemErrorCode(error))) throw error
@@ -37,14 +42,15 @@ export async function perform<Name extends OperationName>(
   return reader === undefined ? withLog(options, here, { ...opening, readOnly: true }) : here(reader)
 }
 
-/** For an action that has failed with `error`. If that is `LOCKED`, the console of the lock's holder runs it. */
-export async function performBeside<Name extends OperationName>(
-  error: unknown,
+/** Runs an operation in the application. */
+export type Beside = <Name extends OperationName>(
   name: Name,
   input: InputOf<Name>,
-  options: CommonOptions,
-  call: Call,
-): Promise<OutputOf<Name>> {
+  call?: Call,
+) => Promise<OutputOf<Name>>
+
+/** For an action that has failed with `error`. Throws that again, unless it is `LOCKED` and the console of the lock's holder answers. */
+export async function besideLock(error: unknown, options: CommonOptions, signal: AbortSignal): Promise<Beside> {
   if (!isWalrusError(error) || error.code !== 'LOCKED' || options.cluster !== undefined) throw error
   const application = await applicationOf(options)
   const locked = (why: string): WalrusError => {
@@ -55,7 +61,7 @@ export async function performBeside<Name extends OperationName>(
     throw locked('; stop it first, or call listenConsole(walrus) in that application, and run this as its user')
   if (application.readOnly) throw locked(', and its console is read-only; stop it first, or leave out readOnly there')
   try {
-    return (await application.call(name, input, call)) as OutputOf<Name>
+    return await application.reach(ACTION_WAIT_MS, signal)
   } catch (failure) {
     if (systemErrorCode(failure) !== 'NOT_CONNECTED') throw failure
     throw locked(
@@ -67,15 +73,19 @@ export async function performBeside<Name extends OperationName>(
 interface Application {
   pid: number
   readOnly: boolean
-  call(name: string, input: unknown, call: Call): Promise<unknown>
+  /** Rejects with `NOT_CONNECTED` unless its console answers in that time. */
+  reach(withinMs: number, signal: AbortSignal): Promise<Beside>
 }
 
 async function applicationOf(options: CommonOptions): Promise<Application | undefined> {
   if (options.cluster !== undefined) return undefined
-  const { callConsole, readNote } = await import('@walrus-log/console/internal/server/remote.js')
+  const { callConsole, readNote, requireAnswering } = await import('@walrus-log/console/internal/server/remote.js')
   for (const directory of isUrl(options.dir) ? await scratchDirectoriesOf(options) : [logDirectory(options)]) {
     const note = await readNote(directory)
-    if (note !== undefined) return { ...note, call: (...given) => callConsole(note, ...given) }
+    if (note === undefined) continue
+    const beside: Beside = (name, input, call = { signal: NEVER, progress: () => {} }) =>
+      callConsole(note, name, input, call) as never
+    return { ...note, reach: (withinMs, signal) => requireAnswering(note, withinMs, signal).then(() => beside) }
   }
   return undefined
 }

@@ -2,7 +2,6 @@
 
 import type { Codec, ConsumerOptions, ConsumeTo, LogRecord, Topic, WalrusEvent } from '@walrus-log/actors'
 import type { RecordFilter } from '@walrus-log/console'
-import type { InputOf, OperationName } from '@walrus-log/console/internal/operations/table.js'
 import type { Matcher } from '@walrus-log/console/internal/records/filter.js'
 import { systemErrorCode } from '@walrus-log/core'
 import { type Command, InvalidArgumentError, Option } from 'commander'
@@ -14,7 +13,7 @@ import { hasStore } from './mirrored-log.js'
 import { existingTopic, withLog } from './open-log.js'
 import { parseCheckpoint, parseCount, parseFrom, type ReadFrom, repeatable } from './option-values.js'
 import type { Output } from './output.js'
-import { performBeside, timeAsText } from './perform.js'
+import { type Beside, besideLock, timeAsText } from './perform.js'
 import { ReadProgress } from './read-progress.js'
 import { gapAsJson, gapAsLine, recordAsJson, recordAsLine, valueAsText } from './record-text.js'
 
@@ -105,24 +104,17 @@ async function readTopic(name: string, options: ReadOptions, context: CommandCon
     return await readLog(name, options, signal, context)
   } catch (error) {
     if (options.group === undefined || systemErrorCode(error) !== 'LOCKED') throw error
-    const named = { topic: name, group: options.group }
-    const beside: Beside = (operation, input) =>
-      performBeside(error, operation, input, options, { signal: new AbortController().signal, progress: () => {} })
-    await beside('beginGroup', { ...named, from: timeAsText(options.from) })
-    return readLog(name, options, signal, context, (to) => beside('resetGroup', { ...named, to }))
+    return readLog(name, options, signal, context, await besideLock(error, options, signal))
   }
 }
 
-type Beside = <Name extends OperationName>(name: Name, input: InputOf<Name>) => Promise<unknown>
-/** Moves the group's cursors in the application that has the log locked. */
-type Commit = (offsets: Record<number, number>) => Promise<unknown>
-
+/** `beside`: the application that has the log locked. */
 function readLog(
   name: string,
   options: ReadOptions,
   signal: AbortSignal,
   context: CommandContext,
-  commit?: Commit,
+  beside?: Beside,
 ): Promise<number> {
   return withLog(
     options,
@@ -131,7 +123,7 @@ function readLog(
       try {
         const topic = await existingTopic(walrus, name)
         if (options.format === 'csv') await context.stdout.write(`${CSV_HEADER}\n`)
-        if (options.group !== undefined) await consumeRecords(topic, options.group, options, signal, context, commit)
+        if (options.group !== undefined) await consumeRecords(topic, options.group, options, signal, context, beside)
         else {
           // On a terminal the records themselves show the progress.
           const isShown = hasStore(options) && !options.follow && !context.stdout.isTerminal
@@ -145,7 +137,7 @@ function readLog(
       }
       return signal.aborted ? EXIT_INTERRUPTED : EXIT_OK
     },
-    options.group === undefined || commit !== undefined
+    options.group === undefined || beside !== undefined
       ? { readOnly: true, signal, stderr: context.stderr }
       : { signal, stderr: context.stderr, onEvent: (event) => tellMoved(event, options.group!, context) },
   )
@@ -216,7 +208,7 @@ async function consumeRecords(
   options: ReadOptions,
   signal: AbortSignal,
   { stdout, stderr }: CommandContext,
-  commit: Commit | undefined,
+  beside: Beside | undefined,
 ): Promise<void> {
   const { from, to, follow = false, checkpoint, limit = Number.POSITIVE_INFINITY } = options
   const print = printerOf(options, topic.config.codec, stdout)
@@ -227,34 +219,60 @@ async function consumeRecords(
       `--from is ignored where group ${group} already has an offset; use a new group, or leave out --group, to read from there`,
     )
   } else if (from instanceof Date) stderr.line(`group ${group} begins at ${from.toISOString()}`)
-  // A read-only consumer starts at the group's cursors, and commits nothing.
-  const consumer = topic.consumer(group, {
-    from,
-    to,
-    follow,
-    checkpoint: commit === undefined ? checkpoint : 'manual',
-    signal,
-  })
-  const every = typeof checkpoint === 'object' ? checkpoint.every : 1
-  const printed: Record<number, number> = {}
-  let uncommitted = 0
+  const consumer =
+    beside === undefined
+      ? topic.consumer(group, { from, to, follow, checkpoint, signal })
+      : await consumerBeside(beside, topic, group, { from, to, checkpoint, signal }, () => left)
   try {
     for await (const record of consumer) {
       const isWanted = options.redriven || !record.isRedriven
       if (isWanted) await stdout.write(`${stdout.escaped(print(record))}\n`)
       // The reader has gone away, and may not have received this record.
       if (stdout.isClosed) break
-      printed[record.partition] = record.offset + 1
-      if (commit !== undefined && ++uncommitted === every) {
-        uncommitted = 0
-        await commit(printed)
-      }
       if (!isWanted || --left > 0) continue
-      if (commit === undefined) await consumer.commit()
+      await consumer.commit()
       break
     }
   } finally {
     await consumer.close()
-    if (uncommitted > 0) await commit?.(printed)
+  }
+}
+
+const OFFSETS_AT_ONCE = 1000
+
+/** A member of the group in the application. `left`: how many more records will be taken before a commit. */
+async function consumerBeside(
+  beside: Beside,
+  topic: Topic,
+  group: string,
+  { from, to, checkpoint, signal }: ConsumerOptions,
+  left: () => number,
+): Promise<AsyncIterable<LogRecord> & { commit(): Promise<void>; close(): Promise<void> }> {
+  const holding = new AbortController()
+  const every = typeof checkpoint === 'object' ? checkpoint.every : undefined
+  const input = { topic: topic.name, group, from: timeAsText(from), to: timeAsText(to), every }
+  const id = await new Promise<string>((resolve, reject) => {
+    beside('holdConsumer', input, { signal: holding.signal, progress: (id) => resolve(id as string) }).catch(reject)
+  })
+  let commits = false
+  return {
+    async *[Symbol.asyncIterator]() {
+      for (;;) {
+        // Only between two reads, so that all that was printed is committed.
+        commits = signal!.aborted
+        const places = commits ? [] : await beside('nextOffsets', { id, max: Math.min(left(), OFFSETS_AT_ONCE) })
+        if (places.length === 0) return
+        for (const partition of new Set(places.map((place) => place.partition))) {
+          const offsets = places.filter((place) => place.partition === partition).map(({ offset }) => offset)
+          const wanted = new Set(offsets)
+          for await (const batch of topic.read({ partition, from: offsets[0], to: offsets.at(-1)! + 1 }))
+            for (const record of batch) if (wanted.has(record.offset)) yield record
+        }
+      }
+    },
+    async commit() {
+      commits = true
+    },
+    close: async () => void (await beside('closeConsumer', { id, commits }).finally(() => holding.abort())),
   }
 }

@@ -224,7 +224,7 @@ export class Topic<Value = unknown> {
 
   /**
    * Stops a group's deliveries until `resumeGroup`, also across restarts. Its consumers stay members, finish their records in flight, and
-   * release their partitions. Resolves when the pause is durable and they have done so, or after 5 s: a member that then still lists
+   * release their partitions as in a rebalance, so with `checkpoint: 'manual'` what they have not committed is redelivered. Resolves when the pause is durable and they have done so, or after 5 s: a member that then still lists
    * partitions is still at work. Rejects with `UNKNOWN_GROUP`, and for a group of Kafka's clients.
    */
   pauseGroup(group: string, options?: CallOptions): Promise<GroupDescription> {

@@ -219,6 +219,8 @@ export class ActorSubscription<Value> implements Subscription<Value> {
       const seen = this.#changes
       if (this.#end === undefined) await this.#sendSome(window, messages)
       else if (this.#end.reason !== 'stopped' || window.inFlight === 0 || this.#isCutOff) break
+      // A record that fails for ever would hold up the pause, and with it the reset that is to skip it.
+      if (window.isStuck && this.#consumer.holdsUpPause) break
       if (window.isStuck && this.#end === undefined) await this.#goBack(window, messages)
       else if (!window.isDone && this.#changes === seen) await this.#change()
     }

@@ -43,6 +43,7 @@ export class Heartbeats {
         const { shares, isAssigned, moves } = attendance
         const isNews =
           moves.length > 0 ||
+          isPaused(shares) !== isPaused(attending.member.shares ?? []) ||
           isAssigned !== attending.member.isAssigned ||
           !isSameShares(shares, attending.member.shares)
         attending.member = { ...attending.member, shares, isAssigned }
@@ -60,6 +61,8 @@ export class Heartbeats {
     this.#attending.delete(id)
   }
 }
+
+const isPaused = (shares: readonly { isPaused?: true }[]): boolean => shares.some((share) => share.isPaused)
 
 /** An older node may drop a member while it holds the member's call. The next call brings the member back into its group. */
 function unlessDropped(error: unknown): null {

@@ -1,7 +1,7 @@
 // Operations on consumer groups.
 
 import type { DeadLetterError, GroupDescription, Topic, Walrus } from '@walrus-log/actors'
-import { systemErrorCode, WalrusError } from '@walrus-log/core'
+import { systemErrorCode } from '@walrus-log/core'
 import * as z from '../schema.js'
 import { holdsLetters, lettersOfGroup, type PendingLetters } from './letters.js'
 import { existingTopic, flag, operation, optionalText, optionalWhole, text, time, whole } from './operation.js'
@@ -49,28 +49,6 @@ export const GROUP_OPERATIONS = {
   ),
   deleteGroup: operation({ isAction: true }, GROUP, async ({ walrus, signal }, { topic, group }) =>
     (await existingTopic(walrus, topic)).deleteGroup(group, { signal }),
-  ),
-  /** For a command that reads a group's records by itself, and commits by resets. Gives a new group its cursors. */
-  beginGroup: operation(
-    { isAction: true, isForCommands: true },
-    {
-      ...GROUP,
-      from: z
-        .union([z.enum(['start', 'end']), whole, time])
-        .optional()
-        .describe("'start', 'end', an offset or a time"),
-    },
-    async ({ walrus, signal }, { topic, group, from }) => {
-      const opened = await existingTopic(walrus, topic)
-      const known = (await opened.groups({ signal })).find((each) => each.group === group)
-      if (known?.isPaused || known?.members.length) {
-        const message = `group ${group} of topic ${topic} is paused, or has members in the application; read with another group, or with none`
-        throw new WalrusError('GROUP_ACTIVE', message)
-      }
-      const consumer = opened.consumer(group, { from, checkpoint: 'manual', signal })
-      await consumer.lag().finally(() => consumer.close())
-      return null
-    },
   ),
   pauseGroup: operation({ isAction: true }, GROUP, async ({ walrus, signal }, { topic, group }) =>
     (await existingTopic(walrus, topic)).pauseGroup(group, { signal }),

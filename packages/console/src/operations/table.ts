@@ -2,6 +2,7 @@
 
 import type { ActorNode, Walrus } from '@walrus-log/actors'
 import { shown, WalrusError } from '@walrus-log/core'
+import { CONSUMER_OPERATIONS } from './consumers.js'
 import { ENTITY_OPERATIONS } from './entities.js'
 import { GROUP_OPERATIONS } from './groups.js'
 import { LETTER_OPERATIONS } from './letters.js'
@@ -19,6 +20,8 @@ export const OPERATIONS = {
   ...GROUP_OPERATIONS,
   ...LETTER_OPERATIONS,
   ...ENTITY_OPERATIONS,
+  ...CONSUMER_OPERATIONS,
+  ping: operation({}, {}, async () => null),
   overview: operation({ prefersWriter: true }, { changed: optionalText }, async ({ walrus }, { changed }) => ({
     ...(await Survey.of(walrus).overview(changed)),
     /** A read-only log sees no members. */

@@ -85,9 +85,11 @@ function containing(text: string, mustDecode: boolean): Test {
   const needle = Buffer.from(text)
   return (record) => {
     if (includes(record.key, needle)) return true
-    const decoded = mustDecode ? attempt(() => wholeText(record.value)) : undefined
-    if (decoded === undefined ? includes(record.bytes, needle) : record.bytes !== null && decoded.includes(text))
-      return true
+    const { bytes } = record
+    const decoded = mustDecode && bytes !== null ? attempt(() => wholeText(record.value)) : undefined
+    // The stored bytes of a number may look like any short text.
+    const isAsStored = decoded === undefined || /["\\]/.test(text)
+    if (decoded?.includes(text) || (isAsStored && includes(bytes, needle))) return true
     const headers = attempt(() => record.headers)
     // A batch is skipped if its bytes lack the text, so here too only text counts, and no numbers.
     return headers != null && hasText(headers, text)

@@ -5,7 +5,7 @@ import { readFile, rename, rm, stat, writeFile } from 'node:fs/promises'
 import { type IncomingMessage, request } from 'node:http'
 import path from 'node:path'
 import { createInterface } from 'node:readline'
-import { decodeError, LOCK_FILE, WalrusError } from '@walrus-log/core'
+import { decodeError, LOCK_FILE, systemErrorCode, unlessAborted, WalrusError } from '@walrus-log/core'
 import type { Call } from '../operations/table.js'
 
 /** No topic's name begins with a dot. */
@@ -16,17 +16,20 @@ export interface ConsoleNote {
   pid: number
   url: string
   readOnly: boolean
+  /** The inode of the lock file. A copy of the directory has another, and must not take the note for its own. */
+  lock: string
 }
 
 /** Resolves to what removes the note. A cluster's log has no directory, and needs none. */
 export async function announce(directory: string, url: string, readOnly: boolean): Promise<() => Promise<void>> {
-  if (!(await stat(path.join(directory, LOCK_FILE)).catch(() => undefined))) return async () => {}
+  const lock = await lockOf(directory)
+  if (lock === undefined) return async () => {}
   const file = path.join(directory, NOTE_FILE)
   const known = await readNote(directory)
   // A second console of this process, such as a read-only one for a wider audience, must not take the commands from the first.
   if (!(readOnly && known?.pid === process.pid && !known.readOnly && live.has(known.url))) {
     await rm(`${file}.tmp`, { force: true })
-    await writeFile(`${file}.tmp`, JSON.stringify({ pid: process.pid, url, readOnly } satisfies ConsoleNote), {
+    await writeFile(`${file}.tmp`, JSON.stringify({ pid: process.pid, url, readOnly, lock } satisfies ConsoleNote), {
       mode: 0o600,
       flag: 'wx',
     })
@@ -40,6 +43,12 @@ export async function announce(directory: string, url: string, readOnly: boolean
   }
 }
 
+const lockOf = (directory: string): Promise<string | undefined> =>
+  stat(path.join(directory, LOCK_FILE), { bigint: true }).then(
+    ({ ino }) => String(ino),
+    () => undefined,
+  )
+
 /** The consoles of this thread. A note may also be from an earlier process that had the same id. */
 const live = new Set<string>()
 
@@ -49,9 +58,25 @@ export async function readNote(directory: string): Promise<ConsoleNote | undefin
   try {
     if ((await stat(file)).size > NOTE_BYTES_MAX) return undefined
     const note = JSON.parse(await readFile(file, 'utf8')) as ConsoleNote
-    return new URL(note.url).protocol === 'http:' ? note : undefined
+    return new URL(note.url).protocol === 'http:' && note.lock === (await lockOf(directory)) ? note : undefined
   } catch {
     return undefined
+  }
+}
+
+/** An operation may take any time, so a stalled application is told by a call that takes none. Rejects with `NOT_CONNECTED`. */
+export async function requireAnswering(note: ConsoleNote, withinMs: number, signal: AbortSignal): Promise<void> {
+  const late = new AbortController()
+  const timer = setTimeout(() => late.abort(), withinMs)
+  try {
+    await unlessAborted(signal, callConsole(note, 'ping', {}, { signal: late.signal, progress: () => {} }))
+  } catch (cause) {
+    signal.throwIfAborted()
+    if (systemErrorCode(cause) === 'NOT_CONNECTED') throw cause
+    throw new WalrusError('NOT_CONNECTED', `the console of process ${note.pid} does not answer`, { cause })
+  } finally {
+    clearTimeout(timer)
+    late.abort()
   }
 }
 

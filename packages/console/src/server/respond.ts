@@ -102,7 +102,6 @@ export class Responder {
       return refuse(response, 403, "Only the console's own page may call it. Behind a proxy, pass the Host header on.")
     const gone = new AbortController()
     response.once('close', () => gone.abort())
-    const line = (message: object): string => `${JSON.stringify(message)}\n`
     const begin = (status: number): void => {
       // `no-transform` and the last one keep compressing middleware and nginx from holding the progress back.
       const unbuffered = { 'cache-control': 'no-store, no-transform', 'x-accel-buffering': 'no' }
@@ -142,6 +141,10 @@ export class Responder {
     }
   }
 }
+
+/** From Node 24 on, `readline` also ends a line at these two. */
+const line = (message: object): string =>
+  `${JSON.stringify(message).replaceAll('\u2028', '\\u2028').replaceAll('\u2029', '\\u2029')}\n`
 
 const STATUS_OF: Record<string, number> = {
   ...{

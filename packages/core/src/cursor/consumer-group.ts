@@ -24,6 +24,8 @@ export interface Share extends Holding {
   marks?: CursorMarks | undefined
   /** It is to be given up, as soon as nothing of it is in flight. */
   isRevoked: boolean
+  /** It is revoked because the group is paused, so nothing more of it may be started. Older clients ignore this. */
+  isPaused?: true
 }
 
 /** A partition in the hands to which it was granted with that generation. */
@@ -231,7 +233,8 @@ export class ConsumerGroup<Member extends GroupStart> {
     if (!this.members.has(number) || this.#assignment === undefined) throw consumerFenced(this.#options.key.group)
     return this.#assignment.held(number).map((held) => {
       const { offset, marks } = this.#granted[held.partition]
-      return { ...held, offset, ...(marks && { marks }) }
+      const isPaused = held.isRevoked && this.#assignment!.isPaused
+      return { ...held, offset, ...(marks && { marks }), ...(isPaused && { isPaused }) }
     })
   }
 
@@ -267,7 +270,12 @@ export class ConsumerGroup<Member extends GroupStart> {
   async #advance(): Promise<void> {
     const assignment = this.#assignment
     if (assignment === undefined) return
-    assignment.isPaused = this.#isPaused
+    if (assignment.isPaused !== this.#isPaused) {
+      assignment.isPaused = this.#isPaused
+      // A partition that was already revoked is not revoked again.
+      for (const member of this.members.keys())
+        if (assignment.held(member).some(({ isRevoked }) => isRevoked)) this.#notify(member)
+    }
     if (!assignment.isPaused && assignment.hasVacated && this.#options.claimed !== undefined)
       await this.#options.claimed
     while (this.#end === undefined) {

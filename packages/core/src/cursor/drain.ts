@@ -17,6 +17,8 @@ const HALT_CALLS = 4
 export class Drain<Call> {
   /** Calls that could start if the partition were not halted. */
   readonly parked: Call[] = []
+  /** The group is paused, so no halt expires. */
+  #isFinal = false
   #haltMs = DRAIN_HALT_MS
   /** When this halt began, from the first `maybeResume` on. */
   #sinceMs: number | undefined
@@ -35,7 +37,17 @@ export class Drain<Call> {
 
   /** When the halt expires; infinite if there is none. */
   get expiresMs(): number {
-    return this.isHalted && this.#sinceMs !== undefined ? this.#sinceMs + this.#haltMs : Number.POSITIVE_INFINITY
+    return this.isHalted && !this.#isFinal && this.#sinceMs !== undefined
+      ? this.#sinceMs + this.#haltMs
+      : Number.POSITIVE_INFINITY
+  }
+
+  /** Returns whether a halt begins with that. */
+  setFinal(isFinal: boolean): boolean {
+    const wasHalted = this.isHalted
+    this.#isFinal = isFinal
+    if (isFinal) this.#overdueRunning = 0
+    return isFinal && !wasHalted
   }
 
   /** Ends a halt that has expired, and returns whether it did. `running` calls run, with numbers up to `numberMax`. */

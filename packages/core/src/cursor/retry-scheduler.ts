@@ -132,15 +132,16 @@ export class RetryScheduler<Item> {
 
   /**
    * Another member is to have the partition. Returns whether nothing of it runs; then nothing of it starts any more. Otherwise the
-   * caller calls `wake` soon, which times the `Drain`.
+   * caller calls `wake` soon, which times the `Drain`. With `isPaused`, no call starts however long the others take.
    */
-  drain(partition: number): boolean {
+  drain(partition: number, isPaused = false): boolean {
     const open = this.of(partition)
     if (open.drain === undefined) {
       open.drain = new Drain()
       this.#draining.add(open)
       this.#park(open)
     }
+    if (open.drain.setFinal(isPaused)) this.#park(open)
     if (open.running === 0) this.#guard?.release(open)
     return open.running === 0
   }

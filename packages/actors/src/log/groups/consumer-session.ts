@@ -43,6 +43,8 @@ const LOOK_MS_MAX = 1_000
 export class ConsumerSession<Value> {
   readonly progress: ConsumerProgress
   readonly held: HeldPartitions<Value>
+  /** At the last look, its partitions were revoked because the group is paused. */
+  isPaused = false
   readonly #options: SessionOptions
   /** Where the partitions ended as the consumer was made: what is appended while it joins is wanted. */
   readonly #ends: number[] | Promise<number[] | undefined> | undefined
@@ -140,6 +142,7 @@ export class ConsumerSession<Value> {
     const shares = await control.groupShare(membership)
     currentPartitions(this.#options.client.memory, this.#options.topic)
     const shareOf = new Map(shares.map((share) => [share.partition, share]))
+    this.isPaused = shares.some((share) => share.isPaused)
     const releases: Release[] = []
     let isOwing = false
     for (const partition of [...held.all]) {
@@ -183,7 +186,7 @@ export class ConsumerSession<Value> {
 
   /** Whether a partition that another member is to have can be given up now. */
   #maybeLetGoOf(partition: number): boolean {
-    if (this.#deliveries !== undefined) return this.#deliveries.drain(partition)
+    if (this.#deliveries !== undefined) return this.#deliveries.drain(partition, this.isPaused)
     // Records that were let go or are in buffers will never be confirmed: they are redelivered to the partition's next owner.
     return !this.progress.isInHand(partition) || this.#isLetGo || this.progress.isStreamed
   }

@@ -155,6 +155,15 @@ export class Consumer<Value = unknown> implements AsyncIterable<LogRecord<Value>
     )
   }
 
+  /**
+   * Whether a pause of the group waits for this consumer's records in flight.
+   *
+   * @internal
+   */
+  get holdsUpPause(): boolean {
+    return this.#session.isPaused && this.#session.isOwing
+  }
+
   /** Like `lag`, but synchronous: it uses the last known high watermarks and assignment. */
   get lagNow(): number {
     return this.#session.held.lag

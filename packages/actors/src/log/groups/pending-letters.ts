@@ -85,7 +85,9 @@ export async function* readSpans(
       const records: LogRecord<unknown>[] = []
       let next = batch.baseOffset
       for (const record of batch) {
-        if (record.offset >= spans[span] && record.offset < spans[span + 1]) records.push(record)
+        // The rest of a span may be compacted away, or lost.
+        while (record.offset >= spans[span + 1]) span += 2
+        if (record.offset >= spans[span]) records.push(record)
         next = record.offset + 1
         while (next >= spans[span + 1]) span += 2
       }
