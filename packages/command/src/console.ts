@@ -8,7 +8,8 @@ import type { Command } from 'commander'
 import type { CommandAction } from './action.js'
 import type { CommandContext, CommonOptions } from './context.js'
 import { EXIT_OK } from './exit-code.js'
-import { placeOf, withLog } from './open-log.js'
+import { isUrl, logDirectory } from './log-directory.js'
+import { openLog, placeOf } from './open-log.js'
 import { countFrom, repeatable } from './option-values.js'
 import { perform } from './perform.js'
 
@@ -35,8 +36,18 @@ async function serve(options: ConsoleOptions, { stdout, interruptible }: Command
   const signal = interruptible('server')
   const { port, host, allowHost: allowedHosts, readOnly, json } = options
   const { serveConsole } = await import('@walrus-log/console/internal/server/listen.js')
-  const use = async (walrus: Walrus): Promise<void> => {
-    const { server } = await serveConsole(await performerOf(walrus, options), {
+  const { operationOf, performOn } = await import('@walrus-log/console/internal/operations/table.js')
+  const reader = await openReader(options, signal)
+  // Two actions at once would find each other's lock.
+  const oneByOne = inOrder()
+  const performAnywhere: Perform = async (name, input, call) => {
+    const walrus = await reader.current()
+    if (options.cluster !== undefined) return performOn(walrus)(name, input, call)
+    const run = (): Promise<unknown> => perform(name, input as never, options, { ...call, reader: walrus })
+    return operationOf(name).isAction ? oneByOne(run) : run()
+  }
+  try {
+    const { server } = await serveConsole(performAnywhere, {
       port,
       host,
       allowedHosts,
@@ -46,18 +57,31 @@ async function serve(options: ConsoleOptions, { stdout, interruptible }: Command
     stdout.line(json ? JSON.stringify({ dir: placeOf(options), url: server.url }) : server.url)
     if (!signal.aborted) await once(signal, 'abort')
     await server.close()
+  } finally {
+    await reader.close()
   }
-  await withLog(options, use, { readOnly: true, signal })
   return EXIT_OK
 }
 
-async function performerOf(reader: Walrus, options: CommonOptions): Promise<Perform> {
-  const { operationOf, performOn } = await import('@walrus-log/console/internal/operations/table.js')
-  if (options.cluster !== undefined) return performOn(reader)
-  // Two actions at once would find each other's lock.
+/** A restore puts another directory in the log's place, which is then opened instead. */
+async function openReader(
+  options: CommonOptions,
+  signal: AbortSignal,
+): Promise<{ current(): Promise<Walrus>; close(): Promise<void> }> {
+  const { lockOf } = await import('@walrus-log/console/internal/server/remote.js')
+  const identify = async (): Promise<string | undefined> =>
+    options.cluster === undefined && !isUrl(options.dir) ? lockOf(logDirectory(options)) : undefined
+  let identity = await identify()
+  let walrus = await openLog(options, { readOnly: true, signal })
   const oneByOne = inOrder()
-  return (name, input, call) => {
-    const run = (): Promise<unknown> => perform(name, input as never, options, { ...call, reader })
-    return operationOf(name).isAction ? oneByOne(run) : run()
+  const current = async (): Promise<Walrus> => {
+    const now = await identify()
+    if (now === identity) return walrus
+    const former = walrus
+    walrus = await openLog(options, { readOnly: true, signal })
+    identity = now
+    await former.close()
+    return walrus
   }
+  return { current: () => oneByOne(current), close: () => oneByOne(() => walrus.close()) }
 }

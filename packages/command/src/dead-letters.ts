@@ -5,6 +5,7 @@ import type { Command } from 'commander'
 import type { CommandAction } from './action.js'
 import type { CommandContext, CommonOptions } from './context.js'
 import { EXIT_FAILED, EXIT_OK } from './exit-code.js'
+import { lettersHints } from './group-text.js'
 import { count, counted } from './numbers.js'
 import { placeOf } from './open-log.js'
 import { parseCount } from './option-values.js'
@@ -54,9 +55,15 @@ export function addDeadLetters(program: Command, context: CommandContext, action
         const list = await perform('deadLetters', input, options, { stderr, signal: context.interruptible() })
         if (options.json) stdout.line(JSON.stringify({ dir: placeOf(options), topic, ...list }))
         else showLetters(topic, list, stdout)
+        if (list.count === 0) await hintAtOtherTopics(topic, options, stderr)
         return EXIT_OK
       }),
     )
+}
+
+/** People name the topic in which the records have failed. */
+async function hintAtOtherTopics(topic: string, options: CommonOptions, stderr: Output): Promise<void> {
+  for (const hint of lettersHints(await perform('groups', { topic }, options).catch(() => []))) stderr.line(hint)
 }
 
 function showLetters(topic: string, { count: chosen, errors, letters }: OutputOf<'deadLetters'>, stdout: Output): void {
@@ -123,6 +130,7 @@ async function change(
     how === 'redrive' ? ['redriven', 'Put back', 'Would put back'] : ['discarded', 'Discarded', 'Would discard']
   if (json) stdout.line(JSON.stringify({ dir: placeOf(options), topic, dryRun, [member]: done, skipped }))
   else stdout.line(`${dryRun ? would : did} ${counted(done, 'dead letter')} of ${topic}`)
+  if (done === 0 && skipped > 0) await hintAtOtherTopics(topic, options, stderr)
   if (done > 0 || !isChosen(options) || limit === 0) return EXIT_OK
   stderr.line(`no pending dead letter matches; 'walrus dead-letters ${topic}' lists them`)
   return EXIT_FAILED

@@ -93,7 +93,7 @@ export function addReminder(
             `${counted(listed.pending, 'reminder')} in ${topic}: ${count(listed.failing)} failing, ${count(listed.overdue)} overdue`,
           )
           for (const reminder of listed.reminders)
-            stdout.line(printable(`${timeText(reminder.at)}  ${reminder.key}  ${reminderText(reminder)}`))
+            stdout.line(printable(`next try ${timeText(reminder.at)}  ${reminder.key}  ${reminderText(reminder)}`))
         }
         return EXIT_OK
       }),

@@ -39,7 +39,7 @@ export function listText(
   return [table, ...lettersHints(groups)].join('\n')
 }
 
-const lettersHints = (groups: readonly ListedGroup[]): string[] =>
+export const lettersHints = (groups: readonly ListedGroup[]): string[] =>
   [...new Set(groups.flatMap(({ pendingDeadLetters = [] }) => pendingDeadLetters.map(({ topic }) => topic)))].map(
     (topic) => `Dead letters are pending in ${topic}; 'walrus dead-letters ${topic}' shows why`,
   )
@@ -92,7 +92,9 @@ export function resetText(
   ])
   const table = renderTable(['partition', 'old cursor', 'new cursor', 'new lag'], rows, stdout)
   const name = `group ${printable(group)} of topic ${topic}${date === undefined ? '' : ` to ${date}`}`
-  return dryRun ? `Would reset ${name}\n${table}\n${dryRunText(members)}` : `Reset ${name}\n${table}`
+  return dryRun
+    ? `Would reset ${name}\n${table}\n${dryRunText(members, 'pause the group, or ')}`
+    : `Reset ${name}\n${table}`
 }
 
 export function deletionText({ topic, group, members, lag }: GroupDescription, dryRun: boolean): string {
@@ -100,7 +102,7 @@ export function deletionText({ topic, group, members, lag }: GroupDescription, d
   return dryRun ? `Would delete ${name}\n${dryRunText(members.length)}` : `Deleted ${name}`
 }
 
-function dryRunText(members: number): string {
-  const first = members === 0 ? '' : `stop the group's ${membersText(members)}, and `
+function dryRunText(members: number, otherWay = ''): string {
+  const first = members === 0 ? '' : `${otherWay}stop the group's ${membersText(members)}, and `
   return `Nothing was changed; ${first}run this again without --dry-run`
 }

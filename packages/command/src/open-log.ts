@@ -30,14 +30,14 @@ export async function withLog<Result>(
 ): Promise<Result> {
   const { stderr } = opening
   const reporter = stderr !== undefined && hasStore(options) ? new ProgressReporter(stderr) : undefined
-  if (reporter === undefined && opening.onEvent === undefined) return closingAfter(await open(options, opening), use)
+  if (reporter === undefined && opening.onEvent === undefined) return closingAfter(await openLog(options, opening), use)
   const report = await eventReporter(options, reporter)
   const onEvent: Opening['onEvent'] = (event) => {
     report(event)
     opening.onEvent?.(event)
   }
   try {
-    return await closingAfter(await open(options, { ...opening, onEvent }), use)
+    return await closingAfter(await openLog(options, { ...opening, onEvent }), use)
   } finally {
     reporter?.end()
   }
@@ -64,7 +64,7 @@ async function closingAfter<Result>(walrus: Walrus, use: (walrus: Walrus) => Pro
 }
 
 /** Loads the log's code only here, so that help and complaints about arguments are there at once. */
-async function open(options: CommonOptions, opening: Opening): Promise<Walrus> {
+export async function openLog(options: CommonOptions, opening: Opening): Promise<Walrus> {
   // Most commands write little, and are over before threads for that would have started.
   const { readOnly = false, writers = 'inline', onEvent, signal, create } = opening
   const { dir, namespace, cluster, credentials } = options

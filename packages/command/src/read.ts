@@ -46,7 +46,7 @@ export function addRead(program: Command, context: CommandContext, action: Comma
       new Option('--partition <number>', 'read one partition (default: all)').argParser(parseCount).conflicts('group'),
     )
     .addOption(
-      new Option('--to <place>', 'stop before this offset or date, in each partition')
+      new Option('--to <place>', 'only the records before this offset in each partition, or before this date')
         .argParser(parseTo)
         .conflicts('follow'),
     )
@@ -164,10 +164,15 @@ function printerOf({ json, values, format }: ReadOptions, codec: Codec, stdout: 
 }
 
 /** Undefined if all records are wanted. */
-async function matcherFor({ key, grep, where, redriven }: RecordFilter, codec: Codec): Promise<Matcher | undefined> {
-  if (key === undefined && grep === undefined && where === undefined && redriven) return undefined
+async function matcherFor(
+  { key, grep, where, redriven, from, to }: ReadOptions,
+  codec: Codec,
+): Promise<Matcher | undefined> {
+  const period =
+    to instanceof Date ? { fromMs: from instanceof Date ? from.getTime() : undefined, toMs: to.getTime() } : undefined
+  if ([key, grep, where, period].every((given) => given === undefined) && redriven) return undefined
   const { matcherOf } = await import('@walrus-log/console/internal/records/filter.js')
-  return matcherOf({ key, grep, where, redriven }, codec)
+  return matcherOf({ key, grep, where, redriven, ...period }, codec)
 }
 
 async function printRecords(
@@ -182,7 +187,13 @@ async function printRecords(
   let left = limit
   if (left === 0) return
   const matcher = await matcherFor(options, topic.config.codec)
-  for await (const batch of topic.read({ from, to, partition, follow, signal })) {
+  for await (const batch of topic.read({
+    from,
+    to: typeof to === 'number' ? to : undefined,
+    partition,
+    follow,
+    signal,
+  })) {
     if (batch.gap !== undefined) {
       // Values and exports hold nothing but records.
       if (options.values || options.format !== undefined) stderr.line(gapAsLine(batch))

@@ -100,7 +100,7 @@ function* ofTopic(
 function* ofGroup(topic: string, summary: GroupSummary, knowsMembers: boolean): Generator<Concern> {
   const { group, lag, lagSeconds = 0, isPaused, members, retrying } = summary
   const common = { tone: 'warning', link: href('group', { topic, group }) } as const
-  const waiting = `${counted(lag, 'record')} of ${topic} ${lag === 1 ? 'is' : 'are'} waiting`
+  const waiting = `${counted(lag, 'record')} of ${topic} ${lag === 1 ? 'is' : 'are'} waiting${retrying > 0 && lagSeconds > LATE_SECONDS ? `, for up to ${duration(lagSeconds)}` : ''}`
   if (isPaused) yield { ...common, icon: 'pause', title: `${group} is paused`, detail: `${waiting}.` }
   else if (retrying > 0)
     yield {

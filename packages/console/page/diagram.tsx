@@ -58,7 +58,7 @@ function topicBox(
     icon: view,
     name,
     figure: rate(perSecond),
-    detail: `${compact(records)} records`,
+    detail: `${compact(records)} record${records === 1 ? '' : 's'}`,
     tone: 'plain',
     link: href(view, { topic: name }),
     trend,

@@ -39,7 +39,8 @@ export function utc(ms: number): string {
 export function position(text: string): number | string {
   const given = text.trim()
   if (/^\d+$/.test(given)) return Number(given)
-  return /^[\d-]+[T ][\d:.]+$/.test(given) ? `${given.replace(' ', 'T')}Z` : given
+  const time = given.replace(' ', 'T')
+  return /T[\d:.]+$/.test(time) ? `${time}Z` : time
 }
 
 /** Control characters would be invisible, and those for the direction of text could make a value read as another. */

@@ -11,13 +11,16 @@ export type GroupSummary = NonNullable<TopicSummary['groups']>[number]
 export interface Live extends Loaded<Overview> {
   /** The oldest first. Only the topics that were busy, or had a lag. */
   history: { seconds: number; topics: Map<string, TopicSummary> }[]
+  /** For how long a call has been waiting, once that is unusual. Otherwise 0. */
+  silentSeconds: number
   /** Null: the log is not a cluster's. */
   cluster: Loaded<OutputOf<'cluster'>>
 }
 
 const HISTORY_LENGTH = 150
+const SILENT_SECONDS = 4
 
-export const LiveContext = createContext<Live>({ history: [], cluster: {} })
+export const LiveContext = createContext<Live>({ history: [], cluster: {}, silentSeconds: 0 })
 export const useLive = (): Live => useContext(LiveContext)
 
 /** The first look at a thousand topics would hold up a view that does not wait for it. */
@@ -29,11 +32,14 @@ export function useLiveSource(isAwaited: boolean): Live {
   const [isCluster, setIsCluster] = useState(true)
   const cluster = useCall('cluster', {}, isCluster ? 5000 : undefined)
   if (isCluster && (cluster.value === null || cluster.error?.code === 'FORBIDDEN')) setIsCluster(false)
+  const [silentSeconds, setSilentSeconds] = useState(0)
   const hasBegun = useRef(false)
   usePolling(async (signal, changed) => {
     const mustWait = !hasBegun.current && !isAwaited
     hasBegun.current = true
     if (mustWait) return HEAD_START_MS
+    let seconds = 0
+    const clock = setInterval(() => ++seconds >= SILENT_SECONDS && setSilentSeconds(seconds), 1000)
     try {
       const value = await call('overview', { changed }, { signal })
       const active = value.topics.filter(({ rate, groups }) => rate || groups?.some(({ lag }) => lag > 0))
@@ -46,9 +52,12 @@ export function useLiveSource(isAwaited: boolean): Live {
     } catch (error) {
       if (!signal.aborted) setLoaded((before) => ({ ...before, error: error as Error }))
       return 2000
+    } finally {
+      clearInterval(clock)
+      setSilentSeconds(0)
     }
   }, 'overview')
-  return { ...loaded, history: history.current, cluster }
+  return { ...loaded, history: history.current, cluster, silentSeconds }
 }
 
 export const VIEW_OF_KIND = { topic: 'topic', entities: 'entities', 'dead letters': 'letters' } as const

@@ -84,6 +84,7 @@ function Page(): JSX.Element {
     })
   }, [])
   const concerns = live.value === undefined ? [] : concernsOf(live.value, live.cluster.value)
+  const isStale = live.error !== undefined || live.silentSeconds > 0
   const isCluster = Boolean(live.cluster.value) || live.cluster.error?.code === 'FORBIDDEN'
   return (
     <LiveContext.Provider value={live}>
@@ -123,18 +124,30 @@ function Page(): JSX.Element {
         </form>
         <span class="place" title={settings.title}>
           <span
-            class={`dot ${live.error ? 'bad' : 'good'}`}
+            class={`dot ${isStale ? 'bad' : 'good'}`}
             role="img"
-            aria-label={live.error ? 'Not connected' : 'Connected'}
+            aria-label={isStale ? 'Not connected' : 'Connected'}
           />
           <Text text={settings.title.length > 30 ? `…${settings.title.slice(-28)}` : settings.title} />
+          {live.value?.knowsMembers === false && (
+            <span title="No application with listenConsole is running, so members, threads and actors are not known.">
+              <Badge>files only</Badge>
+            </span>
+          )}
           {settings.isReadOnly && <Badge>read-only</Badge>}
         </span>
         <button type="button" class="bare" aria-label="Switch between light and dark" onClick={toggleTheme}>
           <Icon name="theme" />
         </button>
       </header>
-      <main ref={main} tabIndex={-1}>
+      <main ref={main} tabIndex={-1} class={isStale ? 'stale' : ''}>
+        {isStale && (
+          <Failure
+            error={{
+              message: `${live.error ? 'The log cannot be reached' : `The log has not answered for ${live.silentSeconds} s`}. What you see may be out of date.`,
+            }}
+          />
+        )}
         <View key={place} view={view} params={params} />
       </main>
       <Confirmation />

@@ -45,7 +45,7 @@ export async function findKey(walrus: Walrus, key: string, options?: FindOptions
 export function consoleHandler<Request extends object = IncomingMessage, Response extends object = ServerResponse>(
   walrus: Walrus,
   options: ConsoleHandlerOptions<Request, Response>,
-): ConsoleHandler<Request, Response> {
+): ConsoleHandler {
   // By hand, because it has to throw at once, and the schemas are not loaded.
   const { authorize, readOnly = false, allowedHosts = [], title = '', ...others } = options ?? {}
   const refuse = (field: string, message: string): never => {
@@ -61,7 +61,7 @@ export function consoleHandler<Request extends object = IncomingMessage, Respons
     refuse('allowedHosts', 'option allowedHosts must be an array of host names')
   for (const name of Object.keys(others)) refuse(name, `there is no option ${name}`)
   const checked = { ...options }
-  let loading: Promise<ConsoleHandler<Request, Response>> | undefined
+  let loading: Promise<ConsoleHandler> | undefined
   return async (request, response) => {
     loading ??= import('./server/handler.js').then(({ handlerOf }) => handlerOf(walrus, checked))
     await (await loading)(request, response)

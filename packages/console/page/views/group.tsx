@@ -46,7 +46,8 @@ async function planReset(name: Name, given: string): Promise<Plan> {
       <>
         <p>
           The group will get <strong>{counted(moved(-1), 'record')} again</strong>, and{' '}
-          <strong>skip {count(moved(1))}</strong>. Its retries are forgotten.
+          <strong>skip {count(moved(1))}</strong>. Its retries are forgotten. Redriven copies are records too, and come
+          again with their originals.
         </p>
         <Table head={['Partition', '#Cursor', '#New cursor', '#New lag']} rows={rows} empty="" />
         {members > 0 && <p class="error">It has {counted(members, 'member')}. Pause the group first.</p>}
@@ -150,7 +151,7 @@ export function GroupView({ topic = '', group = '' }: Params): JSX.Element {
                 head={['Name', 'Host', '#Process', '*Partitions']}
                 empty={
                   overview?.knowsMembers === false
-                    ? 'Members are only known to the application. Call listenConsole there to see them.'
+                    ? 'Members are only known while the application runs, and has called listenConsole.'
                     : 'No consumer is running.'
                 }
                 rows={members.map(({ name, host, pid, partitions }) => [

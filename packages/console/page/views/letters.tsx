@@ -16,7 +16,12 @@ const EXAMINED_MAX = 20_000
 const ERRORS_SHOWN = 100
 
 async function planFor(how: 'redrive' | 'discard', choice: Choice): Promise<Plan> {
-  const { count: chosen, errors, ends } = await call('deadLetters', { ...choice, limit: 0 })
+  const {
+    count: chosen,
+    errors,
+    ends,
+    letters: [first],
+  } = await call('deadLetters', { ...choice, limit: 1 })
   if (chosen === 0) return { effect: 'No such dead letter is pending any more.' }
   const letters = <strong>{counted(chosen, 'dead letter')}</strong>
   const rows = errors
@@ -34,6 +39,17 @@ async function planFor(how: 'redrive' | 'discard', choice: Choice): Promise<Plan
         ) : (
           <p>
             {letters} will never be delivered. The records stay in {choice.topic}, and no redrive takes them.
+          </p>
+        )}
+        {chosen === 1 && first && (
+          <p class="line">
+            <span class="mono">
+              {first.partition}/{first.offset}
+            </span>
+            <strong>
+              <Text text={first.key?.text ?? ''} />
+            </strong>
+            <Preview shown={first.value} />
           </p>
         )}
         <Table head={['*Error', 'Group', '#Letters']} rows={rows} empty="" />

@@ -1,7 +1,7 @@
 // A topic's records: the newest, a live tail, a search, and one record by itself.
 
 import type { JSX } from 'preact'
-import { useRef, useState } from 'preact/hooks'
+import { useEffect, useRef, useState } from 'preact/hooks'
 import type { OffsetRange, ShownRecord } from '../../dist/index.js'
 import { call, type InputOf, type Loaded, type OutputOf, useCall, usePolling, useSearch } from '../calls.js'
 import { count, counted, position, size } from '../format.js'
@@ -37,7 +37,7 @@ function RecordTable({ topic, records, empty }: { topic: string; records: ShownR
 const SEARCH_FIELDS = [
   ['key', 'Key', 'exactly'],
   ['grep', 'Contains', 'any text'],
-  ['where', 'Where', 'field=value'],
+  ['where', 'Where', 'a=1 && b.c=2'],
   ['from', 'From', 'UTC time or offset'],
   ['to', 'To', 'UTC time or offset'],
   ['partition', 'Partition', 'all'],
@@ -48,15 +48,13 @@ export function Records({ params }: { params: Params }): JSX.Element {
   const partition = params['partition'] === undefined ? undefined : Number(params['partition'])
   const isSearch = [key, grep, where, from, to].some((given) => given !== undefined)
   const [start, end] = [from, to].map((given) => (given === undefined ? undefined : position(given)))
-  const search = { topic, key, grep, where: where === undefined ? undefined : [where], from: start, to: end, partition }
+  const search = { topic, key, grep, where: where?.split(' && '), from: start, to: end, partition }
+  const form = useRef<HTMLFormElement>(null)
+  // The fields follow the URL, and keep the focus.
+  useEffect(() => form.current!.reset(), [JSON.stringify(search)])
   return (
     <Card>
-      <form
-        key={JSON.stringify(search)}
-        class="filters"
-        aria-label="Search the records"
-        onSubmit={submitTo('topic', { topic })}
-      >
+      <form ref={form} class="filters" aria-label="Search the records" onSubmit={submitTo('topic', { topic })}>
         {SEARCH_FIELDS.map(([name, label, placeholder]) => (
           <Field key={name} label={label} name={name} placeholder={placeholder} defaultValue={params[name]} />
         ))}
@@ -193,7 +191,7 @@ function Search({ input }: { input: InputOf<'search'> }): JSX.Element {
             Cancel
           </button>
         )}
-        {!isRunning && value?.end !== 'complete' && (
+        {!isRunning && value?.end !== 'complete' && error?.code !== 'INVALID_ARGUMENT' && (
           <button type="button" onClick={goOn}>
             Continue
           </button>
@@ -203,7 +201,7 @@ function Search({ input }: { input: InputOf<'search'> }): JSX.Element {
         </a>
       </div>
       <Failure error={error ?? (value?.error === undefined ? undefined : { message: value.error })} />
-      {(records.length > 0 || !isRunning) && (
+      {(records.length > 0 || (!isRunning && value !== undefined)) && (
         <RecordTable topic={input.topic} records={records} empty="No record matches in what was searched." />
       )}
       {covered.length > 0 && (

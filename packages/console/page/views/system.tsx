@@ -63,7 +63,7 @@ export const ProcessView = (): JSX.Element => (
               <Actors own={own} />
             ) : (
               <Card title="Threads and actors">
-                <Note>These are only known to the application. Call listenConsole there to see them.</Note>
+                <Note>These are only known while the application runs, and has called listenConsole.</Note>
               </Card>
             )}
           </>

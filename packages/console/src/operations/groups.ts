@@ -15,7 +15,7 @@ const GROUP = { topic: text, group: text }
 
 const target = z
   .union([z.enum(['start', 'end']), whole, time, z.record(z.string(), whole)])
-  .describe("'start', 'end', an offset, a time, or offsets by partition")
+  .describe("'start', 'end', an offset, a time such as 2026-01-31 12:00, or offsets by partition")
 
 export const GROUP_OPERATIONS = {
   groups: operation({ prefersWriter: true }, { topic: optionalText }, async ({ walrus, signal }, { topic }) => {

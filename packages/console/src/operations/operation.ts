@@ -49,10 +49,18 @@ export const flag = z.boolean().optional().describe('true or false')
 export const wholeUpTo = (most: number, otherwise: number) =>
   z.int().min(0).max(most).default(otherwise).describe(`a whole number up to ${most}`)
 
+const ISO_TIME = /^((?:\d{4}|[+-]\d{6})-\d\d-\d\d)(?:T\d\d:\d\d(?::\d\d(?:\.\d+)?)?(?:Z|[+-]\d\d:\d\d))?$/
+
+/** `new Date` takes 31 February for a day in March, and reads other forms in this process's time zone. */
+function isTime(given: string): boolean {
+  const day = ISO_TIME.exec(given)?.[1]
+  return day !== undefined && !Number.isNaN(Date.parse(given)) && new Date(day).toJSON()?.startsWith(day) === true
+}
+
 /** JSON has no dates, so a time travels as its ISO text. */
 export const time = z
   .string()
-  .refine((given) => /^[+-]?\d{4,}-/.test(given) && !Number.isNaN(Date.parse(given)))
+  .refine(isTime)
   .transform((given) => new Date(given))
 
 const NAMES_SHOWN_MAX = 50

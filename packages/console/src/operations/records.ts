@@ -12,7 +12,7 @@ import { existingTopic, operation, optionalText, optionalWhole, text, time, whol
 
 const RECORD = { topic: text, partition: whole, offset: whole }
 const offsets = z.record(z.string(), whole).optional().describe('offsets by partition')
-const position = z.union([whole, time]).optional().describe('an offset or a time')
+const position = z.union([whole, time]).optional().describe('an offset, or a time such as 2026-01-31 12:00')
 
 export const RECORD_OPERATIONS = {
   records: operation(

@@ -46,6 +46,12 @@ export async function readPage(topic: Topic<unknown>, request: PageRequest, sign
       .sort((one, other) => byTime(other.records.at(-1)!, one.records.at(-1)!))
     if (newest === undefined) break
     page.records.push(newest.records.pop()!)
+    const range = ranges[tails.indexOf(newest)]
+    if (newest.records.length > 0 || newest.readFrom <= range.from || page.records.length === limit) continue
+    // This partition may have more that are newer than the others' records.
+    if (newest.bytes >= share.bytes) break
+    const rest = { records: limit - page.records.length, bytes: share.bytes }
+    Object.assign(newest, await readTail(topic, { ...range, to: newest.readFrom }, rest, signal))
   }
   for (const [index, { partition, from, to }] of ranges.entries()) {
     const { records, readFrom } = tails[index]
@@ -60,6 +66,7 @@ export async function readPage(topic: Topic<unknown>, request: PageRequest, sign
 interface Tail {
   records: ShownRecord[]
   readFrom: number
+  bytes: number
 }
 
 /** Reads backwards in steps, because the sizes of the records are not known. */
@@ -69,10 +76,9 @@ async function readTail(
   share: { records: number; bytes: number },
   signal: AbortSignal,
 ): Promise<Tail> {
-  const tail: Tail = { records: [], readFrom: to }
-  let bytes = 0
+  const tail: Tail = { records: [], readFrom: to, bytes: 0 }
   for (let steps = 0, step = share.records; steps < STEPS_MAX; steps++) {
-    if (tail.readFrom <= from || tail.records.length >= share.records || bytes >= share.bytes) break
+    if (tail.readFrom <= from || tail.records.length >= share.records || tail.bytes >= share.bytes) break
     const start = Math.max(tail.readFrom - step, from)
     const records: ShownRecord[] = []
     let stepBytes = 0
@@ -91,7 +97,7 @@ async function readTail(
     }
     tail.records.unshift(...records)
     tail.readFrom = start
-    bytes += stepBytes
+    tail.bytes += stepBytes
     if (records.length < step) step *= 4
   }
   return tail

@@ -8,7 +8,7 @@ import { attempt, showValue } from './shown.js'
 
 /** A record has to meet all conditions that are given. */
 export type RecordFilter = {
-  /** It has exactly this key. */
+  /** It has exactly this key. A key that is not text is written in hex, as in `0x00ff`. */
   key?: string | undefined
   /** Its key, its value or its headers contain this text. Case matters. */
   grep?: string | undefined
@@ -35,31 +35,47 @@ type Test = Matcher['matches']
 
 /** Text that msgpack stores in another form than it is shown in: numbers, dates, literals, bytes, and anything with JSON's punctuation. */
 const NOT_AS_STORED = /["\\{}[\]]|^[\d\s.,:+eTZ-]+$|^(0x[\da-f]*|true|false|null)$/
+const HEX = /^0x([\da-f]{2})+$/i
 /** A number that a double may not hold exactly. */
 const LONG_NUMBER = /^-?\d[\d.]{15,}$/
 const JSON_STRING_OR_NUMBER = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g
 /** How JSON may write a character that needs no escape. */
 const JSON_ESCAPES = [Buffer.from('\\u'), Buffer.from('\\/')]
 
+/** Times may be out of order, as after a backfill, so no offset is certain to be the last one of a period. */
+export interface Period {
+  fromMs?: number | undefined
+  toMs?: number | undefined
+}
+
 /** Throws `INVALID_ARGUMENT` for a condition without `=`. */
-export function matcherOf({ key, grep, where = [], redriven }: RecordFilter, codec: Codec): Matcher {
+export function matcherOf(
+  { key, grep, where = [], redriven, fromMs, toMs }: RecordFilter & Period,
+  codec: Codec,
+): Matcher {
   const tests: Test[] = []
   /** Of each list, a batch needs to have one. */
   const needles: Buffer[][] = []
+  if (fromMs !== undefined) tests.push(({ timestamp }) => timestamp >= fromMs)
+  if (toMs !== undefined) tests.push(({ timestamp }) => timestamp < toMs)
   if (key !== undefined) {
-    const wanted = Buffer.from(key)
-    needles.push([wanted])
-    tests.push(({ key }) => key?.length === wanted.length && wanted.equals(key))
+    const wanted = [Buffer.from(key), ...(HEX.test(key) ? [Buffer.from(key.slice(2), 'hex')] : [])]
+    needles.push(wanted)
+    tests.push(({ key }) => wanted.some((bytes) => key?.length === bytes.length && bytes.equals(key)))
   }
   if (grep !== undefined) {
     const mustDecode = codec === 'msgpack' && NOT_AS_STORED.test(grep)
-    if (!mustDecode) needles.push([Buffer.from(grep)])
-    tests.push(containing(grep, mustDecode))
+    const mayBeEscaped = codec === 'json' && /[^\w .,:;@-]/.test(grep)
+    if (!mustDecode) needles.push([Buffer.from(grep), ...(mayBeEscaped ? JSON_ESCAPES : [])])
+    const contains = containing(grep, mustDecode)
+    tests.push(
+      mayBeEscaped ? (record) => contains(record) || unescaped(record.bytes)?.includes(grep) === true : contains,
+    )
   }
   for (const condition of where) {
-    const [, path, wanted] = /^([^=]+)=(.*)$/s.exec(condition) ?? []
+    const [, path, wanted] = /^([^=]*[^=\s])=(.*)$/s.exec(condition) ?? []
     if (path === undefined) {
-      const message = `the condition ${shown(condition)} is not field=value; write it as in customer.id=17`
+      const message = `the condition ${shown(condition)} is not field=value; write it as in customer.id=17, without spaces around the =`
       throw new WalrusError('INVALID_ARGUMENT', message, { field: 'where' })
     }
     const traces = tracesOf(wanted, codec)
@@ -78,6 +94,14 @@ export function matcherOf({ key, grep, where = [], redriven }: RecordFilter, cod
 
 const includes = (bytes: Uint8Array | null, needle: Buffer): boolean =>
   bytes !== null && bytes.length >= needle.length && Buffer.prototype.indexOf.call(bytes, needle) !== -1
+
+/** Python's JSON has `\u00fc` for `ü`, and PHP's `\/` for `/`. Undefined if there are no such escapes. */
+function unescaped(bytes: Uint8Array | null): string | undefined {
+  if (!JSON_ESCAPES.some((start) => includes(bytes, start))) return undefined
+  return toUtf8(bytes!).replace(/\\(?:u[\da-fA-F]{4}|[/\\])/g, (found) =>
+    found === '\\\\' ? found : JSON.parse(`"${found}"`),
+  )
+}
 
 const wholeText = (value: unknown): string => showValue(value, Number.POSITIVE_INFINITY).text
 

@@ -1,7 +1,7 @@
 // The part of a search that runs on the threads of `walrus.scan`.
 
 import type { Batch, Codec, ScanMap } from '@walrus-log/actors'
-import { matcherOf, type RecordFilter } from './filter.js'
+import { matcherOf, type Period, type RecordFilter } from './filter.js'
 import { type ShownRecord, showRecord } from './shown.js'
 
 /** Some offsets of one partition. */
@@ -15,7 +15,7 @@ export interface OffsetRange {
 }
 
 export interface SliceArgs {
-  filter: RecordFilter
+  filter: RecordFilter & Period
   codec: Codec
   limit: number
   /** A slice is read to its end, and only its last matches are kept. Otherwise it ends at `limit`. */

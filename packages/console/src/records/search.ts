@@ -13,9 +13,9 @@ export type { OffsetRange }
 export type SearchOptions = RecordFilter & {
   /** The partition. Default: all partitions. */
   partition?: number | undefined
-  /** Starts at this offset, or at the first record at or after this time, in each partition. */
+  /** Only the records from this offset on in each partition, or those of this time or later. */
   from?: ConsumeTo | undefined
-  /** Stops before this offset, or before the first record at or after this time, in each partition. */
+  /** Only the records before this offset in each partition, or those before this time. With a time, the topic is searched to its end. */
   to?: ConsumeTo | undefined
   /** Ends once it has this many matches. It may return some more. Default: 100. */
   limit?: number | undefined
@@ -85,13 +85,23 @@ export async function searchTopic(
   topic: string | Topic<unknown>,
   options: SearchOptions = {},
 ): Promise<SearchResult> {
-  const { partition, from, to, limit, newest, lengthMax, covered, onProgress, signal, ...filter } = checkOptions(
-    searchOptions,
-    options,
-  )
+  const {
+    partition,
+    from,
+    to: end,
+    limit,
+    newest,
+    lengthMax,
+    covered,
+    onProgress,
+    signal,
+    ...filter
+  } = checkOptions(searchOptions, options)
   const opened = typeof topic === 'string' ? await walrus.topic<unknown>(topic, { create: false }) : topic
   const { codec } = opened.config
   matcherOf(filter, codec)
+  const to = typeof end === 'number' ? end : undefined
+  const period = { fromMs: isDate(from) ? from.getTime() : undefined, toMs: isDate(end) ? end.getTime() : undefined }
   const wanted = await rangesOf(opened, partition, from, to)
   const result: SearchResult = {
     records: [],
@@ -119,7 +129,14 @@ export async function searchTopic(
     else onProgress?.({ ...result })
     return null
   }
-  const args: SliceArgs = { filter, codec, limit, keepsNewest: newest, lengthMax, skip: result.covered }
+  const args: SliceArgs = {
+    filter: { ...filter, ...period },
+    codec,
+    limit,
+    keepsNewest: newest,
+    lengthMax,
+    skip: result.covered,
+  }
   try {
     await walrus.scan<SlicePart | null>(opened, SCAN_MODULE, {
       ...{ reduce, initial: null, args, partition, from, to },
@@ -153,7 +170,7 @@ async function rangesOf(
   topic: Topic<unknown>,
   partition: number | undefined,
   from: ConsumeTo | undefined,
-  to: ConsumeTo | undefined,
+  to: number | undefined,
 ): Promise<OffsetRange[]> {
   const ranges: OffsetRange[] = []
   for (const whole of await currentOffsets(topic, partition)) {
@@ -162,7 +179,7 @@ async function rangesOf(
       for await (const batch of topic.read({ partition: whole.partition, from: at })) return batch.baseOffset
       return whole.to
     }
-    ranges.push(overlap(whole, { ...whole, from: await find(from ?? 0), to: await find(to ?? whole.to) }))
+    ranges.push(overlap(whole, { ...whole, from: await find(from ?? 0), to: to ?? whole.to }))
   }
   return ranges
 }

@@ -23,10 +23,7 @@ export type ConsoleHandlerOptions<Request = IncomingMessage, Response = ServerRe
 type Verdict = boolean | 'readOnly' | undefined
 
 /** A handler for `node:http`, Express, Nest or Fastify. It answers every request, and never rejects. */
-export type ConsoleHandler<Request = IncomingMessage, Response = ServerResponse> = (
-  request: Request,
-  response: Response,
-) => Promise<void>
+export type ConsoleHandler = (request: object, response: object) => Promise<void>
 
 /** Fastify wraps Node's objects. */
 interface Wrapped<Raw> {
@@ -39,7 +36,7 @@ interface Wrapped<Raw> {
 export function handlerOf<Request extends object, Response extends object>(
   walrus: Walrus,
   { authorize, readOnly = false, allowedHosts, title }: ConsoleHandlerOptions<Request, Response>,
-): ConsoleHandler<Request, Response> {
+): ConsoleHandler {
   const responder = new Responder(performOn(walrus), title ?? walrus.directory)
   return async (given, givenResponse) => {
     const [wrapped, reply] = [given as Wrapped<IncomingMessage>, givenResponse as Wrapped<ServerResponse>]
@@ -49,7 +46,7 @@ export function handlerOf<Request extends object, Response extends object>(
     const isWelcome = allowedHosts === undefined || isKnownHost(request, allowedHosts)
     let verdict: unknown
     try {
-      verdict = isWelcome && (await authorize(given, givenResponse))
+      verdict = isWelcome && (await authorize(given as Request, givenResponse as Response))
     } catch (error) {
       // Its message is not for a visitor who may be a stranger.
       process.emitWarning(`the console's authorize has failed: ${String(error)}`, { code: 'WALRUS_CONSOLE' })

@@ -43,7 +43,8 @@ export async function announce(directory: string, url: string, readOnly: boolean
   }
 }
 
-const lockOf = (directory: string): Promise<string | undefined> =>
+/** Tells a log's directory from its copies and restores. */
+export const lockOf = (directory: string): Promise<string | undefined> =>
   stat(path.join(directory, LOCK_FILE), { bigint: true }).then(
     ({ ino }) => String(ino),
     () => undefined,

@@ -7,8 +7,8 @@ import {
   type MessagePort,
   type ResourceLimits,
   receiveMessageOnPort,
-  type TransferListItem,
   Worker,
+  type WorkerOptions,
   workerData,
 } from 'node:worker_threads'
 import { isError } from '@walrus-log/core'
@@ -30,7 +30,7 @@ export interface ThreadOptions {
   name: string
   /** The thread gets it from `threadData`. */
   data?: unknown
-  transferList?: TransferListItem[]
+  transferList?: NonNullable<WorkerOptions['transferList']>
   resourceLimits?: ResourceLimits | undefined
   /** Default: `package`. */
   code?: ThreadCode | undefined
@@ -40,7 +40,7 @@ export interface StartedThread {
   /** Resolves when the thread has exited, after all its messages have been delivered. */
   readonly ended: Promise<ThreadEnd>
   onMessage<Message>(listener: (message: Message) => void): void
-  postMessage(message: unknown, transferList?: TransferListItem[]): void
+  postMessage(message: unknown, transferList?: NonNullable<WorkerOptions['transferList']>): void
   ref(): void
   unref(): void
   /** Returns `ended`. */
