@@ -39,7 +39,7 @@ export async function startBilling(walrus) {
     { parallel: 64, retryMs: [20, 50], deadLetters: 'orders.dead' },
   )
 
-  /** @type {import('walrus-log').JournaledOptions<Customer, Account, AccountEvent>} */
+  /** @type {import('walrus-log').JournaledOptions<Customer, Account, AccountEvent, undefined>} */
   const customer = {
     initial: { dueCents: 0, invoices: 0, remindersSent: 0 },
     apply: (account, event) =>

@@ -34,7 +34,7 @@ export interface Matcher {
 type Test = Matcher['matches']
 
 /** Text that msgpack stores in another form than it is shown in: numbers, dates, literals, bytes, and anything with JSON's punctuation. */
-const NOT_AS_STORED = /["\\{}[\]]|^[\d\s.,:+eTZ-]+$|^(0x[\da-f]*|true|false|null)$/
+const NOT_AS_STORED = /["\\{}[\]]|^[\d\s.,:+eTZ-]+$|^(0x[\da-f]*|true|false|null|NaN)$/
 const HEX = /^0x([\da-f]{2})+$/i
 /** A number that a double may not hold exactly. */
 const LONG_NUMBER = /^-?\d[\d.]{15,}$/
@@ -124,7 +124,9 @@ function hasText(value: unknown, text: string, depth = 0): boolean {
   if (typeof value === 'string') return value.includes(text)
   if (types.isUint8Array(value)) return includes(value, Buffer.from(text))
   if (typeof value !== 'object' || value === null || depth > 8) return false
-  return Object.entries(value).some(([name, part]) => name.includes(text) || hasText(part, text, depth + 1))
+  // An array's indexes are not stored.
+  const parts = Array.isArray(value) || types.isTypedArray(value) ? Object.values(value) : Object.entries(value).flat()
+  return parts.some((part) => hasText(part, text, depth + 1))
 }
 
 /** A value that has such a field contains one of these. Undefined if that cannot be told without decoding it. */
@@ -163,7 +165,8 @@ function having(path: string, wanted: string, codec: Codec, traces: Buffer[] | u
     if (traces?.some((trace) => includes(bytes, trace)) === false) return false
     const value = attempt(() => decode(record))
     // The header of a CSV file may have dots in it.
-    const field = memberOf(value, path) ?? names.reduce(memberOf, value)
+    const direct = memberOf(value, path)
+    const field = direct === undefined ? names.reduce(memberOf, value) : direct
     if (typeof field === 'number') return field === number || String(field) === wanted
     if (types.isDate(field)) return NOT_AS_STORED.test(wanted) && field.getTime() === Date.parse(wanted)
     return field !== undefined && (typeof field === 'string' ? field : wholeText(field)) === wanted
@@ -172,6 +175,7 @@ function having(path: string, wanted: string, codec: Codec, traces: Buffer[] | u
 
 function memberOf(value: unknown, name: string): unknown {
   if (types.isMap(value)) return value.get(name)
-  const isOwn = typeof value === 'object' && value !== null && Object.hasOwn(value, name)
+  // Not an array's length, which is not stored as a field, so that its batch might be skipped.
+  const isOwn = typeof value === 'object' && value !== null && Object.prototype.propertyIsEnumerable.call(value, name)
   return isOwn ? (value as Record<string, unknown>)[name] : undefined
 }

@@ -5,7 +5,7 @@ import { readFile, rename, rm, stat, writeFile } from 'node:fs/promises'
 import { type IncomingMessage, request } from 'node:http'
 import path from 'node:path'
 import { createInterface } from 'node:readline'
-import { decodeError, LOCK_FILE, systemErrorCode, unlessAborted, WalrusError } from '@walrus-log/core'
+import { decodeError, inOrder, LOCK_FILE, systemErrorCode, unlessAborted, WalrusError } from '@walrus-log/core'
 import type { Call } from '../operations/table.js'
 
 /** No topic's name begins with a dot. */
@@ -20,27 +20,39 @@ export interface ConsoleNote {
   lock: string
 }
 
+/** The consoles of this thread with their notes' files, the oldest first. */
+const live = new Map<ConsoleNote, string>()
+const oneByOne = inOrder()
+
 /** Resolves to what removes the note. A cluster's log has no directory, and needs none. */
 export async function announce(directory: string, url: string, readOnly: boolean): Promise<() => Promise<void>> {
   const lock = await lockOf(directory)
   if (lock === undefined) return async () => {}
   const file = path.join(directory, NOTE_FILE)
-  const known = await readNote(directory)
-  // A second console of this process, such as a read-only one for a wider audience, must not take the commands from the first.
-  if (!(readOnly && known?.pid === process.pid && !known.readOnly && live.has(known.url))) {
-    await rm(`${file}.tmp`, { force: true })
-    await writeFile(`${file}.tmp`, JSON.stringify({ pid: process.pid, url, readOnly, lock } satisfies ConsoleNote), {
-      mode: 0o600,
-      flag: 'wx',
+  const note = { pid: process.pid, url, readOnly, lock }
+  live.set(note, file)
+  try {
+    await oneByOne(() => updateNote(file))
+  } catch (error) {
+    live.delete(note)
+    throw error
+  }
+  return () =>
+    oneByOne(async () => {
+      live.delete(note)
+      // The next application may have replaced it.
+      if ((await readNote(directory))?.url === url) await updateNote(file).catch(() => {})
     })
-    await rename(`${file}.tmp`, file)
-  }
-  live.add(url)
-  return async () => {
-    live.delete(url)
-    // The next application may have replaced it.
-    if ((await readNote(directory))?.url === url) await rm(file, { force: true }).catch(() => {})
-  }
+}
+
+/** Of several consoles the newest gets the commands, but a read-only one never takes them from one that can run them. */
+async function updateNote(file: string): Promise<void> {
+  const notes = [...live.keys()].filter((note) => live.get(note) === file)
+  const note = notes.findLast(({ readOnly }) => !readOnly) ?? notes.at(-1)
+  if (note === undefined) return rm(file, { force: true })
+  await rm(`${file}.tmp`, { force: true })
+  await writeFile(`${file}.tmp`, JSON.stringify(note), { mode: 0o600, flag: 'wx' })
+  await rename(`${file}.tmp`, file)
 }
 
 /** Tells a log's directory from its copies and restores. */
@@ -49,9 +61,6 @@ export const lockOf = (directory: string): Promise<string | undefined> =>
     ({ ino }) => String(ino),
     () => undefined,
   )
-
-/** The consoles of this thread. A note may also be from an earlier process that had the same id. */
-const live = new Set<string>()
 
 /** Undefined if there is none, or this user may not read it. A killed application leaves its note behind. */
 export async function readNote(directory: string): Promise<ConsoleNote | undefined> {
