@@ -75,6 +75,7 @@ export const text = '\u2019'\n`,
     ['actors/src/runtime/schema.ts', 'zod'],
     ['actors/src/runtime/messages/packr.ts', 'msgpackr'],
     ['ingest/src/schema.ts', 'zod'],
+    ['console/src/schema.ts', 'zod'],
     ['cluster/src/schema.ts', 'zod'],
     ['cluster/src/packr.ts', 'msgpackr'],
   ]) {
@@ -84,6 +85,13 @@ export const text = '\u2019'\n`,
     write(`packages/actors/node_modules/${library}/index.js`, 'export const one = 1\n')
     write(`packages/actors/node_modules/${library}/LICENSE`, 'Copyright of somebody\n')
   }
+  write('packages/console/page/main.tsx', "document.title = 'of the page'\n")
+  write('packages/console/page/tsconfig.json', '{}')
+  write('packages/console/page/page.css', 'main{}')
+  write('packages/console/node_modules/uplot/dist/uPlot.min.css', '.uplot{}')
+  const pageLibraries = ['preact', 'uplot', '@dagrejs/dagre']
+  for (const library of pageLibraries)
+    write(`packages/console/node_modules/${library}/LICENSE`, `Copyright of ${library}\n`)
   mkdirSync(join(root, 'packages/actors/node_modules/@walrus-log'), { recursive: true })
   symlinkSync(join(root, 'packages/core'), join(root, 'packages/actors/node_modules/@walrus-log/core'), 'junction')
 
@@ -96,6 +104,9 @@ export const text = '\u2019'\n`,
   const schema = readFileSync(join(root, 'packages/actors/dist/runtime/schema.js'), 'utf8')
   expect(schema).toContain('Copyright of somebody')
   expect(schema).not.toContain('import')
+  const page = (name: string): string => readFileSync(join(root, 'packages/console/dist/bundle', name), 'utf8')
+  expect(page('page.js').match(/(?<=Copyright of ).*|of the page/g)).toEqual([...pageLibraries, 'of the page'])
+  expect(page('page.css')).toBe('.uplot{}main{}')
   // It shares its classes with the package, so it must not have copies of them.
   const listener = readFileSync(join(root, 'packages/kafka/dist/embedded/listener.worker.bundle.js'), 'utf8')
   expect(listener).toContain('of the listener')

@@ -22,7 +22,10 @@ const CODE_BLOCK = /^```js\n(.*?)^```$/gms
 const PRINT_WITH_COMMENT = /console\.log\((.*?\).*?) \/\/ (.*)$/gm
 const TAGGED_LINE = /^(print#\d+) (.*)$/gm
 
-const guides = readdirSync(join(root, 'docs/guide')).filter((name) => name.endsWith('.md'))
+/** It has commands instead of a program, and packages/command/test/on-call.test.ts runs those. */
+const OF_COMMANDS = 'not-handled.md'
+
+const guides = readdirSync(join(root, 'docs/guide')).filter((name) => name.endsWith('.md') && name !== OF_COMMANDS)
 
 it.each(['README.md', ...guides.map((name) => `docs/guide/${name}`)])(
   '%s prints what its comments say',

@@ -133,7 +133,8 @@ it('the library has all that the package of actors exports, and loads nothing of
   const names = run('--input-type=module', '-e', "console.log(JSON.stringify(Object.keys(await import('walrus-log'))))")
   renameSync(`${command}.away`, command)
   const actors = await import(pathToFileURL(join(root, 'packages/actors/dist/bundle/index.js')).href)
-  expect(JSON.parse(names)).toEqual([...Object.keys(actors), 'Cluster', 'ingest', 'listenKafka'].sort())
+  const ofConsole = ['consoleHandler', 'findKey', 'listenConsole', 'searchTopic']
+  expect(JSON.parse(names)).toEqual([...Object.keys(actors), 'Cluster', 'ingest', 'listenKafka', ...ofConsole].sort())
 })
 
 it.each([

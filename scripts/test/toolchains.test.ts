@@ -117,9 +117,10 @@ describe.runIf(process.env['WALRUS_TOOLCHAINS'] === 'all')('', { timeout: 600_00
     await hotReload(project, offline(project))
   })
 
-  test('NestJS closes the log in its shutdown hook', async () => {
+  test('NestJS serves the console, and closes the log in its shutdown hook', async () => {
     const project = await install('nest', APP)
     await project.run('build')
+    expect(await project.run('console')).toBe('403\n200 admin\n')
     const app = project.start('start')
     await expect.poll(app.output).toContain(DONE)
     app.child.kill('SIGTERM')

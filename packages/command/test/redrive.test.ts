@@ -12,7 +12,10 @@ test('stats shows what has failed, and redrive puts it back once the log is free
   const consumer = topic.consumer('g', { follow: false })
   await consumer.each(({ value }) => value === 'b' || Promise.reject('no'), { retryMs: [0], deadLetters: 'dead' })
   const locked = await walrus(['redrive', 'dead', '--dir', dir])
-  expect([locked.code, locked.stderr]).toEqual([1, expect.stringMatching(/^LOCKED: .* call redrive\(\) of the topic/)])
+  expect([locked.code, locked.stderr]).toEqual([
+    1,
+    expect.stringMatching(/^LOCKED: .* call listenConsole\(walrus\) in that application/),
+  ])
   await log.close()
 
   const { stdout } = await walrus(['stats', 't', '--dir', dir])

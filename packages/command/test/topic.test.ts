@@ -46,6 +46,6 @@ test('a change beside a running application is refused with advice that fits the
   await running.topic('trips')
   expect(await walrus(['topic', 'alter', 'trips', '--partitions', '3', '--dir', dir])).toMatchObject({
     code: 1,
-    stderr: `LOCKED: process ${process.pid} writes the log; stop it first, or use the API in that application\n`,
+    stderr: `LOCKED: process ${process.pid} writes the log; stop it first, or call listenConsole(walrus) in that application, and run this as its user\n`,
   })
 })

@@ -1,0 +1,125 @@
+// Filters on real batches, against a reference that looks at the values as they were appended.
+
+import type { Batch, Codec, RecordOptions } from '@walrus-log/actors'
+import { Walrus } from '@walrus-log/actors'
+import { expect, test } from 'vitest'
+import { matcherOf, type RecordFilter } from '#console/records/filter.js'
+import { temporaryDirectory } from '../../cluster/test/support/temporary.js'
+import { check, fc } from '../../core/test/support/property.js'
+import { SEED } from '../../core/test/support/random.js'
+import { shared } from './support/shared.js'
+
+const log = shared(async (atEnd) => {
+  const walrus = await Walrus.open(temporaryDirectory(atEnd), { writers: 'inline' })
+  atEnd(() => walrus.close())
+  return walrus
+})
+
+let topics = 0
+
+/** One batch for each record, so that no neighbour gets a record past `mayMatch`. A buffer is stored as it is. */
+async function batchesOf(codec: Codec, records: readonly (RecordOptions & { value: unknown })[]) {
+  const topic = await (await log()).topic<unknown>(`t${topics++}`, { codec, durability: 'os' })
+  const producer = topic.producer()
+  for (const { value, ...options } of records) {
+    if (Buffer.isBuffer(value)) producer.sendEncoded(value, options)
+    else producer.send(value, options)
+    await producer.flush()
+  }
+  const batches: Batch<unknown>[] = []
+  for await (const batch of topic.read()) if (batch.gap === undefined) batches.push(batch.copy())
+  expect(batches).toHaveLength(records.length)
+  return batches
+}
+
+/** The offsets that match. Fails if `mayMatch` would hide one of them. */
+function matching(batches: readonly Batch<unknown>[], filter: RecordFilter, codec: Codec): number[] {
+  const { mayMatch, matches } = matcherOf(filter, codec)
+  const found = batches.filter((batch) => [...batch].some(matches))
+  expect(found.filter((batch) => !mayMatch(batch)).map(({ baseOffset }) => baseOffset)).toEqual([])
+  return found.map(({ baseOffset }) => baseOffset)
+}
+
+const word = fc.string({ unit: fc.constantFrom(...'ab01 é😀"\\/.*=\n'), maxLength: 4 })
+const number = fc.oneof(
+  fc.integer({ min: -300, max: 70_000 }),
+  fc.maxSafeInteger(),
+  fc.double({ noNaN: true, noDefaultInfinity: true }).filter((value) => !Object.is(value, -0)),
+)
+const scalar = fc.oneof(word, number, number.map(String), fc.constantFrom(true, false, null, 'true', 'NaN'))
+const record = fc.record({
+  key: fc.option(word, { nil: undefined }),
+  headers: fc.option(fc.record({ h: fc.oneof(word, fc.array(word, { maxLength: 2 })) }), { nil: undefined }),
+  value: fc.record({ a: scalar, b: fc.record({ c: fc.array(scalar, { minLength: 1, maxLength: 2 }) }) }),
+})
+const RECORDS = fc.sample(record, { seed: SEED, numRuns: 50 })
+const offsetsWhere = (holds: (record: (typeof RECORDS)[number]) => boolean): number[] =>
+  RECORDS.flatMap((each, offset) => (holds(each) ? [offset] : []))
+
+test.each(['json', 'msgpack'] as const)('filters on %s choose what a naive reference chooses', async (codec) => {
+  const batches = await batchesOf(codec, RECORDS)
+  const known = fc.constantFrom(...RECORDS)
+  const equals = (field: unknown, wanted: string): boolean =>
+    String(field) === wanted || (typeof field === 'number' && wanted.trim() !== '' && field === Number(wanted))
+
+  check(fc.tuple(known, known, fc.boolean()), ([one, other, isBoth]) => {
+    const [a, c] = [String(one.value.a), String((isBoth ? one : other).value.b.c[0])]
+    expect(matching(batches, { where: [`a=${a}`] }, codec)).toEqual(offsetsWhere(({ value }) => equals(value.a, a)))
+    expect(matching(batches, { key: one.key, where: [`b.c.0=${c}`] }, codec)).toEqual(
+      offsetsWhere(({ key, value }) => (one.key === undefined || key === one.key) && equals(value.b.c[0], c)),
+    )
+  })
+
+  const stored = batches.map((batch) => Buffer.from([...batch][0].bytes!))
+  check(
+    word.filter((text) => text !== ''),
+    (grep) => {
+      const isNumber = codec === 'msgpack' && /^[\d\s.]+$/.test(grep)
+      const isDecoded = isNumber || /["\\]/.test(grep)
+      const expected = offsetsWhere(
+        (each) =>
+          [each.key, each.headers?.h].flat().some((text) => text?.includes(grep)) ||
+          (isDecoded && JSON.stringify(each.value).includes(grep)) ||
+          (!isNumber && stored[RECORDS.indexOf(each)].includes(grep)),
+      )
+      expect(matching(batches, { grep }, codec)).toEqual(expected)
+    },
+  )
+})
+
+test.each<[Codec, unknown, RecordFilter, boolean]>([
+  ['json', '{"id":12345678901234567891}', { where: ['id=12345678901234567891'] }, true],
+  ['json', '{"id":12345678901234567891}', { where: ['id=12345678901234567892'] }, false],
+  ['json', '{"n":1.2345E6}', { where: ['n=1234500'] }, true],
+  ['json', '{"s":"\\u00e9"}', { where: ['s=é'] }, true],
+  ['json', '{"s":"a\\/b"}', { where: ['s=a/b'] }, true],
+  ['json', '{"s":"M\\u00fcller"}', { grep: 'Müller' }, true],
+  ['json', '{"s":"broken', { where: ['s=broken'] }, false],
+  ['json', { 'a.b': null }, { where: ['a.b=null'] }, true],
+  ['json', '{"items":[0,0,0,0,0,0,0,0,0,0,0,0]}', { where: ['items.length=12'] }, false],
+  ['json', {}, { where: ['constructor.name=Object'] }, false],
+  ['utf8', 'abc', { grep: 'a.c' }, false],
+  ['utf8', 'abc', { grep: 'ABC' }, false],
+  ['msgpack', { n: Number.NaN }, { where: ['n=NaN'] }, true],
+  ['msgpack', { id: 2n ** 64n - 1n }, { where: ['id=18446744073709551615'] }, true],
+  ['msgpack', { id: 300n }, { where: ['id=300'] }, true],
+  ['msgpack', { at: new Date(0) }, { where: ['at=1970-01-01T00:00:00Z'] }, true],
+  ['msgpack', { raw: Buffer.of(0, 255) }, { where: ['raw=0x00ff'] }, true],
+  ['msgpack', { cents: 500 }, { grep: '"cents":500' }, true],
+])('in %s, whether %o meets %j is %s', async (codec, value, filter, isMatch) => {
+  const stored = codec === 'json' && typeof value === 'string' ? Buffer.from(value) : value
+  expect(matching(await batchesOf(codec, [{ value: stored }]), filter, codec)).toEqual(isMatch ? [0] : [])
+})
+
+test("grep finds a header's names and texts, but not the indexes of an array", async () => {
+  const batches = await batchesOf('utf8', [{ value: 'v', headers: { trace: Array(12).fill('span') } }])
+  expect(['trace', 'span', '11'].map((grep) => matching(batches, { grep }, 'utf8'))).toEqual([[0], [0], []])
+})
+
+test('a batch without the wanted text is skipped', async () => {
+  for (const codec of ['json', 'msgpack'] as const) {
+    const [batch] = await batchesOf(codec, [{ value: { name: 'Ada', id: 1 }, key: 'k' }])
+    for (const filter of [{ key: 'other' }, { grep: 'Grace' }, { where: ['name=Grace'] }, { where: ['id=7654321'] }])
+      expect(matcherOf(filter, codec).mayMatch(batch), JSON.stringify([codec, filter])).toBe(false)
+  }
+})

@@ -1,0 +1,157 @@
+// `walrus console` on a secured cluster, and the table of rights in docs/operating/console.md.
+
+import { writeFileSync } from 'node:fs'
+import path from 'node:path'
+import { expect, onTestFinished, test } from 'vitest'
+import { Cluster, listenConsole } from '../../../dist/index.js'
+import { hasChromium } from '../../../examples/support/chromium.js'
+import { NodeProcesses } from '../../cluster/test/nodes/node-processes.js'
+import { temporaryDirectory } from '../../cluster/test/support/temporary.js'
+import { walrus as runWalrus, startWalrus } from '../../command/test/support/walrus-command.js'
+import { button, repairMissingInvoice, sharedBrowser, shows, visit } from './support/browser.js'
+import { call } from './support/http.js'
+import { DAY_MS, PATIENT, startIncident } from './support/logs.js'
+import { shared } from './support/shared.js'
+
+type Rights = Parameters<NodeProcesses['token']>[1]
+
+const open = sharedBrowser()
+
+const cluster = shared(async (atEnd) => {
+  const nodes = new NodeProcesses(atEnd).secured()
+  await nodes.start(1)
+  const token = await nodes.token('billing', { admin: ['*'], group: ['*'] })
+  const walrus = await Cluster.connect(nodes.addresses(), { token })
+  atEnd(() => walrus.close())
+  return { nodes, walrus, incident: await startIncident(walrus, atEnd) }
+})
+
+async function commandWith(name: string, rights: Rights): Promise<string> {
+  const { nodes } = await cluster()
+  const file = path.join(temporaryDirectory(), 'token')
+  writeFileSync(file, await nodes.token(name, rights))
+  const { output } = startWalrus(['console', '--cluster', nodes.addresses()[0], '--token-file', file])
+  await expect.poll(() => output.stdout + output.stderr).toMatch(/^http:\S+\n$/)
+  return output.stdout.trim()
+}
+
+test.skipIf(!hasChromium)('a token that may only read orders sees those, and repairs nothing', async () => {
+  const { incident } = await cluster()
+  const page = await open(await commandWith('reader', { consume: ['orders*'], produce: ['invoices'] }))
+  await shows(page, '5 dead letters in orders.dead')
+  expect(await page.locator('main').textContent()).not.toMatch(/customers|cannot be read/)
+  await visit(page, 'letters?topic=orders.dead')
+  await button(page, 'Redrive all').click()
+  await button(page.getByRole('dialog'), 'Redrive all').click()
+  await shows(page.getByRole('dialog').getByRole('alert'), /walrus token grant reader --/)
+  await button(page, 'Cancel').click()
+  await visit(page, 'topic?topic=invoices')
+  await shows(page.getByRole('alert'), /grant reader --consume invoices/)
+  await visit(page, `find?key=${PATIENT}`)
+  await shows(page, /Incomplete\..*2 of 3 topics.*invoices: .*"order":1002/s)
+  await page.getByRole('link', { name: 'Cluster' }).click()
+  await shows(page.getByRole('alert'), /grant reader --monitor/)
+  await incident.settled()
+  expect([await incident.pending(), (await incident.orders.stats()).records]).toEqual([5, 7])
+})
+
+test.skipIf(!hasChromium)(
+  'a token with the rights to repair finds the missing invoice, and sees the nodes',
+  async () => {
+    const { nodes, incident } = await cluster()
+    const page = await open(
+      await commandWith('oncall', {
+        consume: ['*'],
+        produce: ['orders', 'customers.inbox'],
+        group: ['invoicing', 'walrus-redrive'],
+        monitor: true,
+      }),
+    )
+    await repairMissingInvoice(page, incident)
+    await page.getByRole('link', { name: 'Cluster' }).click()
+    await shows(page, /Nodes up\s+1 of 1\s+Majority\s+yes.*orders\/1/is)
+    await shows(page.getByRole('region', { name: 'Nodes' }), new RegExp(`${nodes.addresses()[0]}\\s+up\\s+leader`))
+  },
+)
+
+test('the commands for on-call work take a cluster and a token', async () => {
+  const { nodes } = await cluster()
+  const file = path.join(temporaryDirectory(), 'token')
+  writeFileSync(file, await nodes.token('viewer', { consume: ['*'] }))
+  for (const [line, code] of [
+    ['dead-letters orders.dead', 0],
+    ['group pause orders invoicing', 4],
+  ] as const) {
+    const result = await runWalrus([...line.split(' '), '--cluster', nodes.addresses()[0], '--token-file', file])
+    expect(result.code, `${line}: ${result.stderr}`).toBe(code)
+  }
+})
+
+test('each operation needs the rights that the manual names, and no others', async () => {
+  const { nodes, walrus, incident } = await cluster()
+  const topic = await walrus.topic('jobs', { codec: 'utf8' })
+  await topic.producer().appendBatch(['a', 'b'])
+  await topic
+    .consumer('g', { follow: false })
+    .each(() => Promise.reject('no'), { retryMs: [], deadLetters: 'jobs.dead' })
+  await topic.producer().append('c')
+  await topic.schedule('later', { afterMs: DAY_MS })
+  const [{ id }] = (await topic.scheduled()).records
+  await incident.billing.customers.get('c2').ask.expect(DAY_MS)
+
+  let tokens = 0
+  async function consoleWith(rights: Rights): Promise<(name: string, input: object) => Promise<unknown>> {
+    const client = await Cluster.connect(nodes.addresses(), { token: await nodes.token(`t${tokens++}`, rights) })
+    const server = await listenConsole(client)
+    onTestFinished(() => server.close().then(() => client.close()))
+    return async (name, input) => {
+      const { result, error } = await call(server.url, name, input)
+      return error?.code ?? result
+    }
+  }
+  const group = { topic: 'jobs', group: 'g' }
+  const letter = { topic: 'jobs.dead', limit: 1 }
+  const entity = { topic: 'customers', key: 'c2' }
+  const reading = ['customers', 'customers.states']
+  const table: [Rights, ...[name: string, input: object, result: object][]][] = [
+    [
+      { consume: ['jobs'], group: ['g'] },
+      ['pauseGroup', group, { isPaused: true }],
+      ['resetGroup', { ...group, to: 'start' }, { partitions: [{ to: 0 }] }],
+      ['resumeGroup', group, { lag: 3 }],
+      ['deleteGroup', group, { group: 'g' }],
+    ],
+    [{ consume: ['jobs.dead'], group: ['walrus-redrive'] }, ['discard', letter, { discarded: 1 }]],
+    [{ consume: ['jobs.dead'], group: ['walrus-redrive'], produce: ['jobs'] }, ['redrive', letter, { redriven: 1 }]],
+    [{ produce: ['jobs'] }, ['unschedule', { topic: 'jobs', id }, { cancelled: true }]],
+    [
+      { consume: [...reading, 'customers.answers'], produce: ['customers.inbox'] },
+      ['runReminder', { ...entity, name: 'payment' }, { isDue: true }],
+      ['deleteEntity', entity, { deleted: true }],
+    ],
+    [{ monitor: true }, ['cluster', {}, { hasMajority: true }]],
+  ]
+
+  const producer = await consoleWith({ produce: ['jobs*', ...reading] })
+  expect(await producer('topic', { topic: 'jobs' })).toMatchObject({ stats: { records: 3 } })
+  expect(await producer('group', group)).toMatchObject({ lag: 1 })
+  expect(await producer('group', group)).not.toHaveProperty('lagSeconds')
+  const consumer = await consoleWith({ consume: ['jobs*', ...reading] })
+  expect(await consumer('group', group)).toHaveProperty('lagSeconds')
+  for (const [name, input, result] of [
+    ['records', { topic: 'jobs' }, { records: { length: 3 } }],
+    ['scheduled', { topic: 'jobs' }, { count: 1 }],
+    ['deadLetters', letter, { pending: 2 }],
+    ['entity', entity, { reminders: [{ name: 'payment' }] }],
+  ] as const) {
+    expect(await producer(name, input), name).toBe('FORBIDDEN')
+    expect(await consumer(name, input), name).toMatchObject(result)
+  }
+  for (const [rights, ...operations] of table) {
+    const entitled = await consoleWith(rights)
+    for (const [name, input, result] of operations) {
+      expect(await consumer(name, input), name).toBe('FORBIDDEN')
+      expect(await entitled(name, input), name).toMatchObject(result)
+    }
+  }
+})
