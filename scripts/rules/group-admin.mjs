@@ -1,8 +1,9 @@
-// The rules of resetting and deleting groups, for scripts/world-mutants.mjs.
+// The rules of resetting, deleting and pausing groups, for scripts/world-mutants.mjs.
 
 import { foundIn } from './world-rule.mjs'
 
 const ofGroup = foundIn('@core/cursor/group-change', 'group admin: ')
+const ofAssignment = foundIn('@core/cursor/assignment', 'group admin: ')
 const ofHost = foundIn('@actors/group/admin', 'group admin: ')
 const ofCluster = foundIn('programs/group-admin', 'group admin: ')
 
@@ -10,7 +11,7 @@ const ofCluster = foundIn('programs/group-admin', 'group admin: ')
 export const GROUP_ADMIN_RULES = [
   ofGroup('fences the late commit', 'a change has a new generation', [
     'cursor/group-change',
-    'table.generationOf(key) + «1»',
+    '...cursor, generation: table.generationOf(key) + «1»',
     '0',
   ]),
   ofGroup('fences the late commit', 'the next member continues from that generation', [
@@ -20,7 +21,7 @@ export const GROUP_ADMIN_RULES = [
   ]),
   ofGroup('began to join', 'members are counted in order with joins', [
     'cursor/consumer-group',
-    'await log.catchUp();\n            «this.#requireNoMembers()»',
+    'await log.catchUp();\n            «this.#requireChangeable(change)»',
     'undefined',
   ]),
   ofGroup('during its write', 'a claim waits for the write', [
@@ -51,9 +52,35 @@ export const GROUP_ADMIN_RULES = [
     'return «[...table.entries()]»',
     '[...table.entries()].filter((entry) => !entry.isDeleted)',
   ]),
-  ofCluster('earlier version', 'a deletion needs all nodes', [
-    'groups/change-checks',
-    '«!entry.canDeleteGroups»',
+  ofCluster('earlier version', 'a deletion needs all nodes', ['groups/change-checks', '«!entry[ability]»', 'false']),
+  ofCluster('whatever fails', 'a paused group grants nothing', [
+    'cursor/consumer-group',
+    'assignment.isPaused = «this.#isPaused»',
     'false',
+  ]),
+  ofGroup('ends with the deletion', 'a deletion ends the pause', [
+    'cursor/group-change',
+    'return «isDeletion» &&',
+    'false',
+  ]),
+  ofAssignment('in one hand', 'a grant is newer than a reset in a pause', [
+    'cursor/rebalance',
+    '«Math.max(known.generation, generation)»',
+    'known.generation',
+  ]),
+  ofGroup('only once all partitions', 'a reset in a pause waits for the members', [
+    'cursor/consumer-group',
+    '«!this.#assignment.isVacant»',
+    'false',
+  ]),
+  ofGroup('late repeat', 'an outdated pause is refused', [
+    'cursor/group-change',
+    '«table.generationOf(pauseKey(change)) === generation»',
+    'true',
+  ]),
+  ofCluster('cluster is lost', 'a durable pause is not reported as refused', [
+    'log/groups/group-admin',
+    '«!isOutage(topic.client, error)»',
+    'true',
   ]),
 ]

@@ -14,7 +14,7 @@ export const KAFKA_CURSORS_RULES = [
     'if («this.#isClaimed(name)»)\n                throw',
     'false',
   ]),
-  ofCore('native members keep out', "native members refuse Kafka's", [GROUPS, 'if («members.length > 0»)', 'false']),
+  ofCore('native members keep out', "native members refuse Kafka's", [GROUPS, 'if («members.length > 0» ||', 'false']),
   ofCore('being written', 'a join that is under way refuses a claim', [GROUPS, '«this.#entering.add(name)»', '0']),
   ofCore('outlives its coordinator', 'a claim is stored', [
     GROUPS,
@@ -29,7 +29,7 @@ export const KAFKA_CURSORS_RULES = [
   ofCore('entities and GET', "entities' cursors are their own", [GROUPS, '«reserved.has(name.topic)»', 'false']),
   ofCore('shorter log', "a group's record belongs to no topic", [
     'cursor/cursor',
-    '«!isGroupData(entry)» && isDead',
+    '«!isGroupData(key)» && isDead',
     'true',
   ]),
   ofCore('just before', 'a deletion sees earlier commits', [

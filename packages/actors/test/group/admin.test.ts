@@ -94,3 +94,24 @@ test('a trimmed offset, the group of entities, and a deleted topic are refused',
   await walrus.deleteTopic('t')
   await expect(topic.resetGroup('reset', { to: 'end' })).rejects.toMatchObject({ code: 'UNKNOWN_TOPIC' })
 })
+
+test('a pause and its end last through a shorter cursor log, a backup and a restart', async () => {
+  const { walrus, topic, directory } = await handledLog()
+  for (const group of ['reset', 'deleted']) await topic.pauseGroup(group)
+  await topic.resumeGroup('deleted')
+  await topic.producer().append(3)
+  await topic.parts.client.control.compactCursors(true)
+  const backup = path.join(temporaryDirectory(), 'backup')
+  await walrus.backup(backup)
+  const seen = await (await openLog(directory, { readOnly: true })).topic('t')
+  expect(await seen.describeGroup('reset')).toMatchObject({ isPaused: true })
+  await expect(seen.resumeGroup('reset')).rejects.toMatchObject({ code: 'READ_ONLY' })
+  await walrus.close()
+  for (const place of [directory, backup]) {
+    const again = await (await openLog(place)).topic('t')
+    const consumer = again.consumer('reset')
+    expect([await consumer.read(), await again.consumer('deleted').read()]).toMatchObject([[], [{ value: 3 }]])
+    await again.resumeGroup('reset')
+    expect(await consumer.read({ wait: true })).toMatchObject([{ value: 3 }])
+  }
+})

@@ -135,6 +135,22 @@ const calls: Record<string, (nothings: object) => unknown> = {
   EachOptions: async (nothings) => (await topicOf()).consumer('group', { follow: false }).each(() => {}, nothings),
   StopOptions: async (nothings) => (await topicOf()).consumer('group').close(nothings),
   RedriveOptions: async (nothings) => (await topicOf()).redrive(nothings),
+  DeadLetterFilter: async (nothings) => (await topicOf()).discard(nothings),
+  DeadLetterOptions: async (nothings) => (await topicOf()).deadLetters(nothings),
+  ConsoleOptions: async (nothings) => {
+    const { listenConsole } = await import('../../../../dist/index.js')
+    await (await listenConsole(logOf() as never, { ...nothings, port: 0 })).close()
+  },
+  ConsoleHandlerOptions: async (nothings) => {
+    const { consoleHandler } = await import('../../../../dist/index.js')
+    consoleHandler(logOf() as never, { ...nothings, authorize: () => false })
+  },
+  RecordFilter: searched,
+  SearchOptions: searched,
+  FindOptions: async (nothings) => {
+    const { findKey } = await import('../../../../dist/index.js')
+    await findKey((await openLog()) as never, 'a', nothings)
+  },
   WalrusErrorOptions: (nothings) =>
     expect(Object.keys(new WalrusError('CLOSED', 'x', nothings))).toEqual(['code', 'name']),
 }
@@ -154,6 +170,11 @@ async function ingested(nothings: object, hooks: object): Promise<void> {
   const { ingest } = await import('../../../../dist/index.js')
   const given = { dir: path.join(directory, 'log'), files: [file] }
   expect(await ingest({ ...nothings, ...given }, hooks)).toMatchObject({ topic: 'trips', records: 1 })
+}
+
+async function searched(nothings: object): Promise<void> {
+  const { searchTopic } = await import('../../../../dist/index.js')
+  await searchTopic(logOf() as never, (await topicOf()).name, nothings)
 }
 
 async function subscribed(nothings: object): Promise<void> {

@@ -1,6 +1,6 @@
 import { readFile } from 'node:fs/promises'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
-import { defineJournaledActor, type TestKit, type Topic, type Walrus, withTestKit } from '#actors/index.js'
+import { defineActor, defineJournaledActor, type TestKit, type Topic, type Walrus, withTestKit } from '#actors/index.js'
 import { openLog } from '../log/fixture.js'
 
 const MINUTE_MS = 60_000
@@ -249,6 +249,78 @@ describe('administration', () => {
       expect(await topic.groups()).toEqual([])
       await work(false)
       expect(seen.join('')).toBe('abbab')
+    }))
+
+  test('a pause outlasts a crash, and a reset beside a paused consumer counts from the resumption', () =>
+    withTestKit(async (kit) => {
+      let topic = await jobsOf(kit.walrus)
+      const seen: string[] = []
+      const work = () => void topic.consumer('work').each(({ value }) => void seen.push(value))
+      await topic.producer().appendBatch(['a', 'b'])
+      work()
+      await kit.settle()
+      expect(await topic.pauseGroup('work')).toMatchObject({ isPaused: true, members: [{ partitions: [] }] })
+      await topic.producer().append('c')
+      await kit.crash()
+      topic = await jobsOf(kit.walrus)
+      work()
+      await kit.advance(MINUTE_MS)
+      expect((await topic.describeGroup('work')).lagSeconds).toBeCloseTo(60, -1)
+      await topic.resetGroup('work', { to: 1 })
+      await kit.settle()
+      expect(seen.join('')).toBe('ab')
+      await topic.resumeGroup('work')
+      await kit.settle()
+      expect(seen.join('')).toBe('abbc')
+    }))
+
+  test('each starts no call in a paused group, however long another one runs', () =>
+    withTestKit(async (kit) => {
+      const topic = await jobsOf(kit.walrus)
+      const seen: string[] = []
+      let finish = (): void => {}
+      const slow = new Promise<void>((resolve) => {
+        finish = resolve
+      })
+      const work = ({ value }: { value: string }) => seen.push(value) === 1 && slow
+      void topic.consumer('work').each(work, { parallel: 2, order: 'none' })
+      await topic.producer().append('a')
+      await kit.settle()
+      const paused = topic.pauseGroup('work')
+      await kit.settle()
+      await topic.producer().append('b')
+      await kit.advance(MINUTE_MS)
+      expect([seen, (await paused).members]).toMatchObject([['a'], [{ partitions: [0] }]])
+      finish()
+      await kit.settle()
+      expect(await topic.describeGroup('work')).toMatchObject({ lag: 1, members: [{ partitions: [] }] })
+      await topic.resumeGroup('work')
+      await kit.settle()
+      expect(seen).toEqual(['a', 'b'])
+    }))
+
+  test('a record on which a subscribed actor always fails is skipped by a pause and a reset', () =>
+    withTestKit(async (kit) => {
+      const topic = await jobsOf(kit.walrus)
+      const seen: string[] = []
+      const onRecords = ([{ value }]: { value: string }[]): void => {
+        if (value === 'bad') throw new Error('not this one')
+        seen.push(value)
+      }
+      await topic.producer().appendBatch(['a', 'bad', 'b'])
+      const actor = await kit.walrus.spawn(
+        defineActor(() => ({ onRecords })),
+        { supervision: { onFailure: 'resume' } },
+      )
+      await kit.walrus.subscribe(topic, actor, { group: 'work', batch: 1, inFlight: 1 })
+      await kit.advance(1000)
+      const paused = topic.pauseGroup('work')
+      await kit.advance(MINUTE_MS)
+      await paused
+      await topic.resetGroup('work', { to: 2 })
+      await topic.resumeGroup('work')
+      await kit.advance(MINUTE_MS)
+      expect(seen).toEqual(['a', 'b'])
     }))
 })
 

@@ -344,7 +344,7 @@ export class ClusterDestination implements Destination {
 
   async changeGroup(change: GroupChange): Promise<void> {
     const kind =
-      change.pause !== undefined ? 'pause or resumption' : change.cursors[0].offset === null ? 'deletion' : 'reset'
+      change.pause !== undefined ? 'pause or resumption' : change.cursors[0]?.offset === null ? 'deletion' : 'reset'
     const what = `the ${kind} of group ${change.group}`
     let isInDoubt = false
     const attempt: Call<void> = async (keeper) => {

@@ -33,7 +33,10 @@ export const isPassing = (error: unknown): boolean => PASSING.test(systemErrorCo
  */
 export class NodeConnections {
   readonly #machine: NodeMachine
-  readonly #seeds: readonly Address[]
+  /** Not copied, because a simulation keeps them up to date as DNS would. */
+  readonly #given: readonly Address[]
+  /** Further addresses that an earlier thread of this client knew. */
+  readonly #remembered: readonly Address[]
   readonly #links: Links
   readonly #identity: ClusterIdentity
   #nodes: readonly KnownNode[] = []
@@ -57,9 +60,14 @@ export class NodeConnections {
   ) {
     this.#machine = machine
     const given = new Set(seeds.map(nameOf))
-    this.#seeds = [...seeds, ...identity.addresses.filter((address) => !given.has(nameOf(address)))]
+    this.#given = seeds
+    this.#remembered = identity.addresses.filter((address) => !given.has(nameOf(address)))
     this.#identity = identity
     this.#links = askingLinks(machine, identity, onUnreachable, credentials)
+  }
+
+  get #seeds(): readonly Address[] {
+    return [...this.#given, ...this.#remembered]
   }
 
   /** Undefined until a node has answered. */

@@ -71,4 +71,31 @@ export function deliveryTests(host: Host): void {
     expect(given.sort()).toEqual([...numbers(0, 10).map((value) => `${value}#1`), '2#2', '2#2'].sort())
     expect(await lagOf(walrus, 'phone')).toMatchObject({ lag: 1, deliveries: { waiting: 1, retrying: 1 } })
   })
+
+  test('chosen dead letters are redriven or discarded, also after more than 10,000 that stay pending', async () => {
+    const topics = ['bills', 'bills.dead']
+    const walrus = await host.walrus({ produce: topics, consume: topics, group: ['pay', 'walrus-redrive'] })
+    const bills = await walrus.topic<number>('bills', { codec: 'json' })
+    const letters = await walrus.topic<number>('bills.dead', { codec: 'json', partitions: 2 })
+    const put = (partition: number, values: number[], error: string) => {
+      const headers = { 'walrus-dead-letter': { topic: 'bills', partition: 0, group: 'pay', error } }
+      return letters.producer({ partition }).appendBatch(values, { headers })
+    }
+    await put(0, numbers(10, 10_011), 'no such account')
+    await put(0, [1, 2], 'timeout after 30 s')
+    await put(1, [3, 4], 'timeout after 31 s')
+    expect(await letters.discard({ partition: 0, offset: 10_002 })).toEqual({ discarded: 1, skipped: 0 })
+    const reports = await Promise.all([1, 2].map(() => letters.redrive({ pattern: 'timeout after * s' })))
+    expect(reports[0].redriven + reports[1].redriven).toBe(3)
+    const redriven: [number, boolean][] = []
+    await bills.consumer('pay', { follow: false }).each(({ value, isRedriven }) => redriven.push([value, isRedriven]))
+    expect(redriven.sort()).toEqual([1, 3, 4].map((value) => [value, true]))
+    expect(await letters.deadLetters({ limit: 0 })).toMatchObject({
+      count: 10_001,
+      pending: 10_001,
+      errors: [{ pattern: 'no such account', count: 10_001 }],
+      ends: [10_003, 2],
+    })
+    expect(await letters.describeGroup('walrus-redrive')).toMatchObject({ lag: 10_001, members: [] })
+  })
 }

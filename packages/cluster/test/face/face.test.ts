@@ -8,6 +8,7 @@ import { clusterHost, logHost, securedHost } from './hosts.js'
 import { joinedTests } from './joined.js'
 import { clusterKeepingTests, keepingTests } from './keeping.js'
 import { outageTests } from './outage.js'
+import { pauseTests } from './pauses.js'
 import { programTests } from './programs.js'
 import { recordTests } from './records.js'
 import { schedulingTests } from './scheduling.js'
@@ -27,6 +28,7 @@ describe.each([logHost(), secured, cluster])('with a $kind', (host) => {
   groupTests(host)
   groupAdminTests(host)
   deliveryTests(host)
+  describe('pauses and lag', () => pauseTests(host))
   actorTests(host)
   storedEntityTests(host)
   tracingTests(host)

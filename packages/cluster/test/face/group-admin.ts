@@ -1,3 +1,4 @@
+import { hostname } from 'node:os'
 import type { ResetGroupOptions, Topic } from '@walrus-log/actors'
 import { expect, test } from 'vitest'
 import { walrus } from '../../../command/test/support/walrus-command.js'
@@ -84,8 +85,9 @@ export function groupAdminTests(host: Host): void {
     expect(described).toEqual({
       topic: 'busy-group',
       group: 'g',
-      members: [{ id, partitions: [0, 1] }],
+      members: [{ id, partitions: [0, 1], host: hostname(), pid: process.pid }],
       lag: 3,
+      lagSeconds: expect.any(Number),
       partitions: [
         { partition: 0, first: 0, cursor: 5, next: 7, lag: 2, member: id },
         { partition: 1, first: 0, cursor: 5, next: 6, lag: 1, member: id },

@@ -127,4 +127,49 @@ export function recordTests(host: Host): void {
     const reduce = (total: number[], part: number[]): number[] => [...total, ...part]
     expect(sorted((await walrus.scan(scanned, programUrl('values'), { reduce, threads: 1 }))!)).toEqual(numbers(0, 300))
   })
+
+  test('a read, a consumer and a scan stop before an offset or a time in each partition', async () => {
+    const walrus = await host.walrus(uses('period', 'g'))
+    const topic = await walrus.topic<number>('period', { codec: 'json', partitions: 2 })
+    for (const partition of [0, 1]) {
+      await using producer = topic.producer({ partition })
+      const values = numbers(0, 5).map((offset) => 2 * offset + partition)
+      await Promise.all(values.map((value) => producer.append(value, { timestamp: 1000 * value })))
+    }
+    const reduce = (total: number[], part: number[]): number[] => [...total, ...part]
+    for (const [range, values] of [
+      [{ to: 3 }, numbers(0, 6)],
+      [{ from: 1, to: 99 }, numbers(2, 10)],
+      [{ from: new Date(3000), to: new Date(7000) }, numbers(3, 7)],
+      [{ from: 4, to: new Date(99_000) }, [8, 9]],
+      [{ from: 3, to: 2 }, []],
+      [{ to: new Date(0) }, []],
+    ] as const) {
+      expect(sorted(await valuesOf(topic, range))).toEqual(values)
+      const scanned = await walrus.scan(topic, programUrl('values'), { ...range, reduce, initial: [], threads: 1 })
+      expect(sorted(scanned!)).toEqual(values)
+    }
+    const seen: number[] = []
+    const consumer = topic.consumer('g', { from: new Date(1000), to: new Date(5000) })
+    for await (const { value } of consumer) seen.push(value)
+    await consumer.close()
+    expect(sorted(seen.splice(0))).toEqual(numbers(1, 5))
+    await topic.consumer('g', { to: 4 }).each(({ value }) => seen.push(value))
+    expect(sorted(seen)).toEqual(numbers(5, 8))
+    expect((await topic.describeGroup('g')).partitions).toMatchObject([{ cursor: 4 }, { cursor: 4 }])
+  })
+
+  test('clusterState shows the nodes and replicas of a cluster, and is undefined for a log', async () => {
+    const walrus = await host.walrus({ ...uses('placed'), monitor: true })
+    await appendNumbers(await walrus.topic<number>('placed', { codec: 'json' }), 0, 2)
+    const state = await walrus.clusterState()
+    if (host.kind === 'log') return expect(state).toBeUndefined()
+    expect(state).toMatchObject({
+      hasMajority: true,
+      nodes: [1, 2, 3].map((id) => ({ id, address: expect.any(String) })),
+    })
+    const { copiesWanted, partitions } = state!.topics.find(({ name }) => name === 'placed')!
+    expect([copiesWanted, sorted(partitions[0].copies), partitions[0].next]).toEqual([3, [1, 2, 3], 2])
+    expect(partitions[0].copies).toContain(partitions[0].holder)
+  })
 }

@@ -97,4 +97,21 @@ export function securedTests(host: SecuredHost): void {
     expect(await valuesOf(await other.topic('trips'))).toEqual(numbers(0, 3))
     expect(inspect([node, lines, await node.inspect()], { depth: 20 })).not.toContain(secret.slice(-20))
   })
+
+  test("the cluster's state needs the right monitor, and a pause the right to its group", async () => {
+    const walrus = await host.walrus(uses('guarded', 'g'))
+    await (await walrus.topic('guarded')).consumer('g', { follow: false }).each(() => {})
+    await expect(walrus.clusterState()).rejects.toMatchObject(forbidden('--monitor'))
+    const other = await (await host.walrus(uses('guarded', 'h'))).topic('guarded')
+    await expect(other.pauseGroup('g')).rejects.toMatchObject(forbidden('--group g'))
+    expect(await (await walrus.topic('guarded')).describeGroup('g')).not.toHaveProperty('isPaused')
+  })
+
+  test('a token that may monitor but not read sees the lag of a group in records, but not in seconds', async () => {
+    const topic = await (await host.walrus(uses('watched', 'g'))).topic<number>('watched', { codec: 'json' })
+    await topic.consumer('g', { follow: false }).each(() => {})
+    await appendNumbers(topic, 0, 2)
+    const [group] = await (await (await host.walrus({ produce: ['watched'], monitor: true })).topic('watched')).groups()
+    expect([group.lag, 'lagSeconds' in group]).toEqual([2, false])
+  })
 }

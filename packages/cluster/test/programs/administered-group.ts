@@ -15,11 +15,20 @@ const BLOCKS = 8
 const DELETED = 0
 const NOT_DONE = ['GROUP_ACTIVE', 'UNKNOWN_GROUP', 'NO_QUORUM', 'NOT_CONNECTED']
 
+/** A time in which the group is certainly paused: from the reply to a pause until the operator asks for its end. */
+interface Pause {
+  isOver: boolean
+  /** By partition, as the resumption was asked for. Undefined if a change was in doubt then, or has been asked for since. */
+  cursors?: number[] | undefined
+}
+
 /**
- * An operator resets and deletes a group, while its consumers come, commit, go and are cut off, beside all that happens to the nodes.
+ * An operator resets, deletes, pauses and resumes a group, while its consumers come, commit, go and are cut off, beside all that happens to the nodes.
  *
  * What has to hold: the cursors of all partitions are in one block. It is that of the last change that resolved, or of a later one with an
- * unknown outcome. So a change is atomic and durable, a refused one does nothing, and no late commit undoes one.
+ * unknown outcome. So a change is atomic and durable, a refused one does nothing, and no late commit undoes one. The same holds
+ * for whether the group is paused. A consumer that starts during a pause gets no record until its end, and then neither repeats a record
+ * before the cursors nor skips one.
  */
 export class AdministeredGroup implements Load {
   /** How the operator's calls have ended. */
@@ -32,6 +41,13 @@ export class AdministeredGroup implements Load {
   readonly #mends: (() => void)[] = []
   #block = DELETED
   #blocksInDoubt: number[] = []
+  #isPaused = false
+  #pausesInDoubt: boolean[] = []
+  #pause: Pause | undefined
+  #pauseLast: Pause | undefined
+  #cursors: number[] = []
+  /** `partition/offset` of the records that were read since the last reset in a pause. */
+  readonly #delivered = new Set<string>()
   #wakeOperator = (): void => {}
   #isRunning = true
 
@@ -58,19 +74,50 @@ export class AdministeredGroup implements Load {
         this.#wakeOperator = resolve
         operator.program.machine.after(world.random() * 1000, resolve)
       })
-      await this.#change(topic, world.random() < 0.3 ? DELETED : 1 + (this.outcomes.length % (BLOCKS - 1)))
+      if (world.random() < 0.3) await this.#setPaused(topic, !this.#isPaused)
+      else {
+        const isDeletion = world.random() < (this.#isPaused ? 0.1 : 0.3)
+        await this.#change(topic, isDeletion ? DELETED : 1 + (this.outcomes.length % (BLOCKS - 1)))
+      }
       await this.#look(topic)
     }
   }
 
+  async #setPaused(topic: Topic, isPaused: boolean): Promise<void> {
+    this.#endPause(this.#blocksInDoubt.length === 0 ? this.#cursors : undefined)
+    const call = isPaused ? topic.pauseGroup('audit') : topic.resumeGroup('audit')
+    const outcome = await call.then(
+      () => (isPaused ? 'paused' : 'resumed'),
+      (error) => (isWalrusError(error) ? error.code : Promise.reject(error)),
+    )
+    this.#setting.world.say(`  the ${isPaused ? 'pause' : 'resumption'}: ${outcome}`)
+    this.outcomes.push(outcome)
+    if (outcome === 'UNKNOWN_OUTCOME') this.#pausesInDoubt.push(isPaused)
+    else if (outcome === 'paused' || outcome === 'resumed') [this.#isPaused, this.#pausesInDoubt] = [isPaused, []]
+    else if (!NOT_DONE.includes(outcome)) await call
+    // A deletion that comes late ends the pause.
+    if (outcome === 'paused' && !this.#blocksInDoubt.includes(DELETED)) this.#pause = { isOver: false }
+  }
+
+  #endPause(cursors: number[] | undefined): void {
+    if (this.#pause === undefined) return
+    this.#pauseLast = Object.assign(this.#pause, { isOver: true, cursors })
+    this.#pause = undefined
+  }
+
   async #change(topic: Topic, block: number): Promise<void> {
+    if (this.#pauseLast !== undefined) this.#pauseLast.cursors = undefined
+    if (block === DELETED) this.#endPause(undefined)
     const call = block === DELETED ? topic.deleteGroup('audit') : topic.resetGroup('audit', { to: block * BLOCK })
     const outcome = await call.then(
       () => (block === DELETED ? 'deleted' : 'reset'),
       (error) => (isWalrusError(error) ? error.code : Promise.reject(error)),
     )
     this.#setting.world.say(`  the change to block ${block}: ${outcome}`)
-    this.outcomes.push(outcome)
+    const isPausedReset = outcome === 'reset' && this.#pause !== undefined
+    this.outcomes.push(isPausedReset ? 'reset in a pause' : outcome)
+    if (isPausedReset) this.#delivered.clear()
+    if (outcome === 'deleted') this.#isPaused = false
     if (outcome === 'UNKNOWN_OUTCOME') this.#blocksInDoubt.push(block)
     else if (outcome === 'deleted' || outcome === 'reset') [this.#block, this.#blocksInDoubt] = [block, []]
     else if (!NOT_DONE.includes(outcome)) await call
@@ -83,9 +130,25 @@ export class AdministeredGroup implements Load {
     if (new Set(blocks).size > 1 || !possible.includes(blocks[0]))
       throw new Error(`the cursors are in blocks ${blocks}, and should all be in one of ${possible}`)
     this.#block = blocks[0]
+    this.#cursors = group?.partitions.map(({ cursor }) => cursor) ?? []
+    const isPaused = group?.isPaused === true
+    const mayBeDeleted = !isPaused && possible.slice(1).includes(DELETED)
+    if (isPaused !== this.#isPaused && !this.#pausesInDoubt.includes(isPaused) && !mayBeDeleted)
+      throw new Error(`the group is ${isPaused ? 'paused' : 'not paused'}, and no call explains that`)
+    this.#isPaused = isPaused
   }
 
-  /** By one short-lived consumer after the other. */
+  /** The first record of a consumer that has started in that pause. */
+  #checkFirst(pause: Pause, { partition, offset }: { partition: number; offset: number }): void {
+    if (!pause.isOver) throw new Error(`record ${partition}/${offset} was delivered in a pause`)
+    const cursor = pause === this.#pauseLast ? pause.cursors?.[partition] : undefined
+    if (cursor === undefined) return
+    this.outcomes.push('continued after a pause')
+    if (offset < cursor || (offset > cursor && !this.#delivered.has(`${partition}/${offset - 1}`)))
+      throw new Error(`the group continues at ${partition}/${offset} after a pause with its cursor at ${cursor}`)
+  }
+
+  /** By one short-lived consumer after the other. One that starts in a pause stays for its end. */
   async #consume(worker: ConnectedProgram): Promise<void> {
     const { random } = this.#setting.world
     const topic = await worker.open('ledger', TOPIC)
@@ -95,7 +158,16 @@ export class AdministeredGroup implements Load {
     }
     for (; this.#isRunning; await worker.pause(random() * 4000)) {
       const consumer = topic.consumer('audit', { checkpoint: 'manual' })
-      const [record] = (await consumer.read(1).catch(unlessUnavailable)) ?? []
+      const pause = this.#pause
+      const read = async () => ((await consumer.read(1).catch(unlessUnavailable)) ?? []).at(0)
+      let record = await read()
+      for (let isWaiting = pause !== undefined; isWaiting && record === undefined && this.#isRunning; ) {
+        isWaiting = !pause!.isOver
+        await worker.pause(500)
+        record = await read()
+      }
+      if (record !== undefined && pause !== undefined) this.#checkFirst(pause, record)
+      if (record !== undefined) this.#delivered.add(`${record.partition}/${record.offset}`)
       await worker.pause(random() * 1000)
       if (record !== undefined && record.offset % BLOCK < BLOCK - 1) await consumer.commit().catch(unlessUnavailable)
       await consumer.close().catch(unlessUnavailable)

@@ -1,7 +1,8 @@
 import { encodeCursor, type GroupChange } from '@walrus-log/core'
-import { expect, onTestFinished, test } from 'vitest'
+import { beforeEach, expect, onTestFinished, test } from 'vitest'
 import { checkGroupChange } from '#cluster/groups/change-checks.js'
 import type { Catalog } from '#cluster/metadata/catalog.js'
+import { installVirtualTime } from '../../../actors/test/simulation/virtual-time.js'
 import { runSeeds } from '../../../core/test/simulation/run-seeds.js'
 import { maybeSecured } from '../world/run-story.js'
 import { World, type WorldNode } from '../world/world.js'
@@ -10,7 +11,10 @@ import { AdministeredGroup } from './administered-group.js'
 import { ConnectedProgram } from './connected-program.js'
 import { settingOf } from './programs.js'
 
-test('resets and deletions are atomic and last, whatever fails', { timeout: 0 }, async () => {
+// A pause waits for its members with the thread's own timers.
+beforeEach(installVirtualTime)
+
+test('resets, deletions and pauses are atomic and last, whatever fails', { timeout: 0 }, async () => {
   const { failed } = await runSeeds({ from: 1, seeds: 10, only: 'group-admin' }, async (seed, counts, trace) => {
     const story = maybeSecured(seed, new WorldStory(seed, trace))
     let load: AdministeredGroup | undefined
@@ -76,6 +80,33 @@ test('a deleted group stays deleted through a late commit, a shorter cursor log 
   expect(await done(topic.consumer('g').read())).toHaveLength(3)
 })
 
+test('a pause outlasts its coordinator, and the next one resets the group only when its members have released it', async () => {
+  const { world, topic, consumer, done, coordinator, cutWorker } = await scene()
+  expect(await done(topic.pauseGroup('g'))).toMatchObject({ isPaused: true, members: [{ partitions: [0] }] })
+  cutWorker(true)
+  world.kill(await coordinator(), false)
+  expect(await done(topic.describeGroup('g'))).toMatchObject({ isPaused: true, members: [] })
+  const outcome = topic.resetGroup('g', { to: 'end' }).catch((error) => error.message)
+  await world.pass(500)
+  cutWorker(false)
+  expect(await done(outcome)).toMatch('a member still has records in flight')
+  await done(consumer.commit())
+  const next = consumer.read({ wait: true })
+  await done(topic.resetGroup('g', { to: 1 }))
+  await world.pass(10_000)
+  expect(await done(topic.describeGroup('g'))).toMatchObject({ members: [{ partitions: [], pid: process.pid }] })
+  await done(topic.resumeGroup('g'))
+  expect(await done(next)).toMatchObject([{ offset: 1 }, { offset: 2 }])
+})
+
+test('a pause that is durable resolves, although the cluster is lost while it waits for the members', async () => {
+  const { world, topic, done } = await scene()
+  const paused = topic.pauseGroup('g')
+  await world.pass(1000)
+  for (const node of world.nodes) world.kill(node, false)
+  expect(await done(paused)).toMatchObject({ isPaused: true, members: [{ partitions: [0] }] })
+})
+
 test("a deleted group leaves the nodes' metrics", async () => {
   const { world, topic, consumer, done } = await scene()
   const measured = async () => {
@@ -94,6 +125,7 @@ test('a node refuses changes that the library would not send', async () => {
   await done(consumer.close())
   const cursor = { partition: 0, generation: 1, offset: 1 }
   const inbox = await done(operator.open('cart.inbox', { codec: 'msgpack', owner: 'inbox' }))
+  const pause = { isPaused: true, generation: 0 }
   const cases: [Partial<GroupChange>, string][] = [
     [{ cursors: [{ ...cursor, offset: 4 }] }, 'OFFSET_OUT_OF_RANGE'],
     [{ cursors: [{ ...cursor, partition: 1 }] }, 'INVALID_ARGUMENT'],
@@ -102,6 +134,10 @@ test('a node refuses changes that the library would not send', async () => {
     [{ group: 'a/b' }, 'INVALID_ARGUMENT'],
     [{ group: 'entities', topic: 'cart.inbox', createdMs: inbox.config.createdMs }, 'INVALID_ARGUMENT'],
     [{ createdMs: 1 }, 'UNKNOWN_TOPIC'],
+    [{ cursors: [] }, 'INVALID_ARGUMENT'],
+    [{ pause }, 'INVALID_ARGUMENT'],
+    [{ cursors: [], pause, group: 'walrus-redrive' }, 'INVALID_ARGUMENT'],
+    [{ cursors: [], pause, group: 'h' }, 'UNKNOWN_GROUP'],
   ]
   for (const [change, code] of cases) {
     const changed = operator.destination.changeGroup({ ...key, cursors: [cursor], isWhole: false, ...change })
@@ -109,9 +145,9 @@ test('a node refuses changes that the library would not send', async () => {
   }
 })
 
-test('a cluster with a node of an earlier version may reset a group, but not delete one', () => {
+test('a cluster with a node of an earlier version may reset a group, but not delete, pause or resume one', () => {
   const nodes = new Map([
-    [1, { canDeleteGroups: true }],
+    [1, { canDeleteGroups: true, canPauseGroups: true }],
     [2, {}],
   ])
   const catalog = { nodes, topics: new Map([['jobs', { createdMs: 1, partitions: 1 }]]) } as unknown as Catalog
@@ -121,4 +157,10 @@ test('a cluster with a node of an earlier version may reset a group, but not del
   }
   expect(check(0)).toBe(1)
   expect(() => check(null)).toThrow(/upgrade or remove node 2$/)
+  for (const isPaused of [true, false]) {
+    const change = { group: 'g', topic: 'jobs', createdMs: 1, cursors: [], isWhole: false }
+    expect(() => checkGroupChange(catalog, { ...change, pause: { isPaused, generation: 0 } }, undefined)).toThrow(
+      /paused or resumed .* upgrade or remove node 2$/,
+    )
+  }
 })

@@ -218,6 +218,29 @@ async function startKafkaGroup(kafka: Kafka, walrus: Walrus, name: string): Prom
   }
 }
 
+/** An operator who asks, at each restart until the last node is upgraded, for what an earlier coordinator would ignore. */
+async function startTooEarly(walrus: Walrus): Promise<Workload> {
+  const letters = await walrus.topic<number>('letters', { codec: 'json' })
+  const headers = { 'walrus-dead-letter': { topic: 'letters', partition: 0, group: 'held' } }
+  await letters.producer().appendBatch(numbers(10_002), { headers })
+  await letters.consumer('held', { from: 'end', follow: false }).each(() => {})
+  let restarts = 0
+  return {
+    async more() {
+      if (++restarts > 5 || restarts % 2 === 1) return
+      await expect(letters.pauseGroup('held')).rejects.toMatchObject({ code: 'UNKNOWN_MESSAGE' })
+      await expect(letters.discard({ offset: 10_001 })).rejects.toMatchObject({ code: 'UNKNOWN_MESSAGE' })
+    },
+    async end() {
+      // All nodes run the earlier build again.
+      await expect(letters.pauseGroup('held')).rejects.toMatchObject({ code: 'UNKNOWN_MESSAGE' })
+      expect(await letters.discard({ offset: 10_000 })).toMatchObject({ discarded: 1 })
+      expect(await letters.deadLetters({ limit: 0 })).toMatchObject({ count: 10_001 })
+      await walrus.close()
+    },
+  }
+}
+
 /** Three nodes that start with the earlier build. */
 async function startNodes(
   nodes: NodeProcesses,
@@ -271,6 +294,7 @@ test.runIf(EARLIER !== undefined)(
     const programs = [
       await startProgram(earlier, await connect(earlier, nodes), 'earlier'),
       await startProgram(present, await connect(present, nodes), 'present'),
+      await startTooEarly(await connect(present, nodes)),
     ]
     await upgradeAndRollBack([{ more: () => load.more(RECORDS_BETWEEN) }, ...programs])
     for (const { end } of programs) await end()

@@ -16,8 +16,15 @@ export interface GroupChange extends Omit<CursorKey, 'partition'> {
   cursors: readonly CursorChange[]
   /** It is meant for all of the group's cursors, and is refused if it leaves one out. */
   isWhole: boolean
-  /** In place of cursors. `generation`: `GroupCursors.pauseGeneration`, as the caller has read it. */
-  pause?: { isPaused: boolean; generation: number } | undefined
+  /** In place of cursors. */
+  pause?: PauseChange | undefined
+}
+
+interface PauseChange {
+  /** False ends the pause. */
+  isPaused: boolean
+  /** `GroupCursors.pauseGeneration`, as the caller has read it. */
+  generation: number
 }
 
 export interface CursorChange {

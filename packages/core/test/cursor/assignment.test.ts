@@ -6,6 +6,8 @@ type Action =
   | { type: 'join' }
   | { type: 'leave'; which: number }
   | { type: 'next' }
+  | { type: 'pause'; isPaused: boolean }
+  | { type: 'reset' }
   | { type: 'answer'; isGood: boolean; which: number }
   | { type: 'release'; which: number }
   | { type: 'stale'; which: number }
@@ -14,6 +16,8 @@ const action: fc.Arbitrary<Action> = fc.oneof(
   { weight: 2, arbitrary: fc.constant({ type: 'join' }) },
   { weight: 2, arbitrary: fc.record({ type: fc.constant('leave'), which: fc.nat(20) }) },
   { weight: 4, arbitrary: fc.constant({ type: 'next' }) },
+  { weight: 1, arbitrary: fc.record({ type: fc.constant('pause'), isPaused: fc.boolean() }) },
+  { weight: 1, arbitrary: fc.constant({ type: 'reset' }) },
   {
     weight: 6,
     arbitrary: fc.record({ type: fc.constant('answer'), isGood: fc.boolean(), which: fc.nat(20) }),
@@ -55,6 +59,15 @@ class Story {
       case 'next':
         this.#next()
         break
+      case 'pause':
+        this.#assignment.isPaused = next.isPaused
+        break
+      case 'reset':
+        if (!this.#assignment.isPaused || !this.#assignment.isVacant) return
+        expect(this.#members.flatMap((member) => this.#assignment.held(member))).toEqual([])
+        for (const partition of this.#generations.keys())
+          this.#assignment.skipGeneration(partition, ++this.#generations[partition])
+        break
       case 'answer':
         this.#answer(next.which, next.isGood)
         break
@@ -84,6 +97,11 @@ class Story {
     }
     // A member that had its share got no more.
     expect(assigned.filter((member, index) => owned(member) > before[index])).toEqual([])
+    if (this.#assignment.isPaused) {
+      expect(this.#assignment.isVacant).toBe(true)
+      this.#assignment.isPaused = false
+      return this.settle()
+    }
     if (this.#members.length === 0) return
     const counts = this.#members.map((member) => this.#assignment.held(member).length)
     expect(counts.reduce((sum, count) => sum + count, 0)).toBe(this.#partitions)
@@ -94,6 +112,7 @@ class Story {
 
   #next(): void {
     const { grants, revocations } = this.#assignment.next()
+    if (this.#assignment.isPaused) expect(grants).toEqual([])
     for (const grant of grants) {
       expect(this.#members).toContain(grant.member)
       expect(grant.generation).toBeGreaterThan(this.#generations[grant.partition])
@@ -133,9 +152,9 @@ class Story {
 }
 
 describe('an assignment', () => {
-  it('has each partition in one hand at a time, in rising generations, and comes to equal shares', () => {
+  it('has each partition in one hand at a time, in rising generations, grants none while it is paused, and comes to equal shares', () => {
     check(
-      fc.tuple(fc.integer({ min: 1, max: 7 }), fc.array(action, { maxLength: 80 })),
+      fc.tuple(fc.integer({ min: 1, max: 7 }), fc.array(action, { maxLength: 80, size: 'medium' })),
       ([partitions, actions]) => {
         const story = new Story(partitions)
         for (const next of actions) story.run(next)

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest'
 import { ConsumerGroup, type Cursors, type GroupStart } from '#core/cursor/consumer-group.js'
-import { type CursorEntry, CursorTable, decodeCursor, encodeCursor } from '#core/cursor/cursor.js'
+import { type CursorEntry, CursorTable, decodeCursor, encodeCursor, isPaused } from '#core/cursor/cursor.js'
 import type { GroupChange } from '#core/cursor/group-change.js'
 
 const KEY = { group: 'g', topic: 't', createdMs: 1 }
@@ -31,7 +31,7 @@ async function idleGroup() {
   for (const partition of [0, 1]) commit({ ...KEY, partition, generation: 1, offset: 5 })
   group.leave(1)
   const offsets = () => [0, 1].map((partition) => table.get({ ...KEY, partition })?.offset ?? null)
-  return { group, commit, disk, offsets }
+  return { group, table, commit, disk, offsets }
 }
 
 const changeTo = (offset: number | null): GroupChange => ({
@@ -111,4 +111,63 @@ test('a reset of one partition does not begin a group that has no cursors', asyn
   const reset = group.change({ ...KEY, cursors: [{ partition: 0, generation: null, offset: 2 }], isWhole: false })
   await expect(reset).rejects.toMatchObject({ code: 'UNKNOWN_GROUP' })
   expect(offsets()).toEqual([null, null])
+})
+
+describe('a pause', () => {
+  const pause = (isPaused: boolean, generation: number): GroupChange => ({
+    ...KEY,
+    cursors: [],
+    isWhole: false,
+    pause: { isPaused, generation },
+  })
+
+  test('may be repeated, but a late repeat undoes no later resumption, nor the other way round', async () => {
+    const { group, table } = await idleGroup()
+    for (const change of [pause(true, 0), pause(true, 0), pause(false, 1), pause(false, 1)]) await group.change(change)
+    await expect(group.change(pause(true, 0))).rejects.toMatchObject({ code: 'GROUP_ACTIVE' })
+    expect(isPaused(table, KEY)).toBe(false)
+    await group.change(pause(true, 2))
+    await expect(group.change(pause(false, 1))).rejects.toMatchObject({ code: 'GROUP_ACTIVE' })
+    expect(isPaused(table, KEY)).toBe(true)
+  })
+
+  test('allows a reset only once all partitions are released, and the next grant is newer than that reset', async () => {
+    const { group, commit, offsets } = await idleGroup()
+    await group.join(2, START)
+    await group.change(pause(true, 0))
+    await turn()
+    const shares = await group.share(2)
+    expect(shares).toMatchObject([{ isRevoked: true }, { isRevoked: true }])
+    const reset = {
+      ...changeTo(2),
+      cursors: shares.map(({ partition, generation }) => ({ partition, generation, offset: 2 })),
+    }
+    group.release(2, shares.slice(1))
+    await expect(group.change(reset)).rejects.toThrow('a member still has records in flight')
+    group.release(2, shares)
+    await group.change(reset)
+    commit({ ...KEY, partition: 0, generation: 2, offset: 9 })
+    expect([offsets(), await group.share(2), group.hasShare(2)]).toEqual([[2, 2], [], true])
+    await group.change(pause(false, 1))
+    await turn()
+    expect(await group.share(2)).toEqual(
+      [0, 1].map((partition) => ({ partition, generation: 4, offset: 2, isRevoked: false })),
+    )
+  })
+
+  test('ends with the deletion of its group', async () => {
+    const { group, table } = await idleGroup()
+    await group.change(pause(true, 0))
+    await group.change(changeTo(null))
+    expect(isPaused(table, KEY)).toBe(false)
+  })
+
+  test('is forgotten with its topic, and not with another one', async () => {
+    const { group, table } = await idleGroup()
+    await group.change(pause(true, 0))
+    table.forget(({ topic, createdMs }) => topic !== KEY.topic || createdMs !== KEY.createdMs)
+    expect(isPaused(table, KEY)).toBe(true)
+    table.forget(({ topic }) => topic === KEY.topic)
+    expect([...table.entries()]).toEqual([])
+  })
 })

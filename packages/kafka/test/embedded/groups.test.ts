@@ -106,3 +106,16 @@ test('with offsetsRetentionMs, idle groups expire, and those with members or nat
   await expect.poll(listed).toEqual(['active', 'native'])
   expect([await left.fetch(), await active.fetch()]).toMatchObject([{ offset: -1 }, { offset: 1 }])
 })
+
+test("Kafka's clients can neither join nor commit for a paused group, and their own group cannot be paused", async () => {
+  const { orders, billing } = await withLetters()
+  await orders.pauseGroup('billing')
+  expect(await billing.join()).toBe('INCONSISTENT_GROUP_PROTOCOL')
+  expect(await billing.commit({ offset: 1 })).toBe('UNKNOWN_MEMBER_ID')
+  await orders.resumeGroup('billing')
+  const member = (await billing.join()) as Member
+  expect(await billing.commit({ offset: 1 }, member)).toBe('NONE')
+  await expect(orders.pauseGroup('billing')).rejects.toMatchObject({ code: 'INVALID_ARGUMENT', field: 'group' })
+  await billing.leave(member)
+  await expect(orders.pauseGroup('billing')).rejects.toMatchObject({ code: 'INVALID_ARGUMENT', field: 'group' })
+})

@@ -28,7 +28,7 @@ async function appendAll(topic: Topic<string>, values: readonly string[]): Promi
   for (const value of values) await producer.append(value)
 }
 
-test('an empty directory continues with the records, groups and named producers of a lost one', async () => {
+test('an empty directory continues with the records, groups, pauses and named producers of a lost one', async () => {
   const store = { ...(await testStore()).options, everyMs: 50 }
   const directory = temporaryDirectory()
   const first = await open(directory, { store, durability: 'os' })
@@ -42,6 +42,7 @@ test('an empty directory continues with the records, groups and named producers 
     await consumer.close()
   }
   await handle(topic)
+  await topic.pauseGroup('billing')
   await first.close()
   fs.rmSync(directory, { recursive: true })
 
@@ -52,6 +53,9 @@ test('an empty directory continues with the records, groups and named producers 
   await again.ready()
   expect(again.lastSequence).toBe(34)
   await again.append('v35')
+  await handle(restored)
+  expect(handled).toEqual(numbered('v', 35))
+  await restored.resumeGroup('billing')
   await handle(restored)
   expect(handled).toEqual(numbered('v', 36))
   await second.close()

@@ -50,6 +50,7 @@ export class AssignedPartition<Value> {
 
   /** Acknowledged records from `first` on that are not handed out; of a log that was thinned out, also those that are gone. */
   lagFrom(first: number): number {
+    if (this.#isAtEnd && !this.hasMore) return 0
     return Math.max(this.highWatermark - Math.max(this.#next, first), 0)
   }
 

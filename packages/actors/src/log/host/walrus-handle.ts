@@ -12,7 +12,7 @@ export interface WalrusHandle {
   /** The namespace's directory. */
   directory: string
   /** Whether the log was opened with `readOnly`. */
-  isReadOnly?: boolean
+  isReadOnly: boolean
   /** The `fileSystem` option that the log was opened with. */
   fileSystem: string | undefined
   /**

@@ -83,6 +83,7 @@ export async function scanTopic<Part>(
   const url = moduleUrl(module)
   const places = choosePartitions(topic, partition)
   if (client.hasOtherWriters) await unlessGivenUp(client, signal, client.control.refresh(topic.config.name))
+  signal?.throwIfAborted()
   const ranges: ScanRange[] = []
   for (const place of places) {
     const find = (at: ConsumeTo): Promise<number> =>
