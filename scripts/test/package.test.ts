@@ -69,6 +69,20 @@ it('each link in its pages leads to a file that it has, and so does each import 
   expect(names.filter((name) => !exported.includes(name))).toEqual([])
 })
 
+it('each import in its type declarations leads to a file that it has', () => {
+  const files = readdirSync(join(installed, 'dist'), { recursive: true, encoding: 'utf8' })
+    .filter((file) => file.endsWith('.d.ts'))
+    .map((file) => join(installed, 'dist', file))
+  const imported = files.flatMap((file) =>
+    ts
+      .preProcessFile(readFileSync(file, 'utf8'))
+      .importedFiles.filter(({ fileName }) => fileName.startsWith('.'))
+      .map(({ fileName }) => join(dirname(file), fileName.replace(/\.js$/, '.d.ts'))),
+  )
+  expect(imported.length).toBeGreaterThan(100)
+  expect(imported.filter((file) => !files.includes(file))).toEqual([])
+})
+
 it('a program that imports or requires the package writes and reads a log with all of its threads', () => {
   write(
     'double.actor.mjs',

@@ -154,6 +154,24 @@ test('topics are created, filled, consumed, trimmed and deleted in the running a
   expect((await log.topics()).map(({ name }) => name)).not.toContain('rows')
 })
 
+test('two commands that read as one group beside the application print each record once', async () => {
+  const { walrus: log, dir } = await openLog()
+  await using _console = await listenConsole(log)
+  const numbers = Array.from({ length: 200 }, (_, n) => n)
+  const producer = (await log.topic('t', { codec: 'json', partitions: 2 })).producer()
+  await Promise.all(numbers.map((n) => producer.append(n, { key: `k${n}` })))
+  const read = () => commandsOn(dir).text('read t --group g --values')
+  // The third takes what a rebalance has left to a member that had already ended.
+  const printed = [...(await Promise.all([read(), read()])), await read()].join('')
+  expect(
+    printed
+      .split('\n')
+      .slice(0, -1)
+      .map(Number)
+      .sort((a, b) => a - b),
+  ).toEqual(numbers)
+})
+
 test('LOCKED says why the application cannot run a command', async () => {
   const { walrus: log, dir } = await openLog()
   const topic = await log.topic('t', { codec: 'utf8' })

@@ -5,7 +5,7 @@ import { type Topic, type Walrus, WalrusError } from '@walrus-log/actors'
 import type { FindOptions, FoundKey } from './records/find.js'
 import type { SearchOptions, SearchResult } from './records/search.js'
 import type { ConsoleHandler, ConsoleHandlerOptions } from './server/handler.js'
-import type { ConsoleOptions, ConsoleServer } from './server/listen.js'
+import type { ConsoleOptions, ConsoleServer } from './server/listen-types.js'
 
 export type { RecordFilter } from './records/filter.js'
 export type { FindOptions, FoundKey, ShownEntity, ShownReminder, ShownVersion, Sighting } from './records/find.js'

@@ -116,6 +116,15 @@ test("grep finds a header's names and texts, but not the indexes of an array", a
   expect(['trace', 'span', '11'].map((grep) => matching(batches, { grep }, 'utf8'))).toEqual([[0], [0], []])
 })
 
+test('a key that is no text is found by its hex form, and so is a key that looks like one', async () => {
+  const keys = [Buffer.of(0, 255), '0x00ff', Buffer.of(0, 254)]
+  const batches = await batchesOf(
+    'utf8',
+    keys.map((key) => ({ value: 'v', key })),
+  )
+  expect(matching(batches, { key: '0x00ff' }, 'utf8')).toEqual([0, 1])
+})
+
 test('a batch without the wanted text is skipped', async () => {
   for (const codec of ['json', 'msgpack'] as const) {
     const [batch] = await batchesOf(codec, [{ value: { name: 'Ada', id: 1 }, key: 'k' }])

@@ -65,7 +65,7 @@ export async function openStoredEntities(
   if (!names.has(`${name}.states`))
     throw new WalrusError(
       'INVALID_ARGUMENT',
-      `topic ${name} has no entities, because there is no topic ${name}.states; name the topic that is passed to walrus.entities`,
+      `topic ${name} has no entities, because there is no topic ${name}.states; name the topic that is passed to walrus.entities. On a secured cluster, the token needs rights to both topics`,
       { field: 'topic' },
     )
   const [events, states] = await Promise.all([name, `${name}.states`].map((topic) => walrus.topic<unknown>(topic)))
