@@ -56,6 +56,13 @@ const VIEWS = [
   ['key', '#/find?key=c7@example.org', 'progress[max], .timeline li'],
 ]
 
+/** Looks at every frame, and resolves in the frame after. Playwright's own wait looks only twice a second after its first tries. */
+const untilShown = (selector: string): string => `new Promise((resolve, reject) => {
+  const look = () => requestAnimationFrame(document.querySelector(${JSON.stringify(selector)}) ? resolve : look)
+  look()
+  setTimeout(reject, 30_000, new Error('the view has not appeared'))
+})`
+
 /** Each view is the first that its console and its page have shown. */
 async function firstViews(settings: Settings, directory: string, browser: Browser): Promise<Figure[]> {
   const figures: Figure[] = []
@@ -67,7 +74,7 @@ async function firstViews(settings: Settings, directory: string, browser: Browse
       await using page = await browser.newPage()
       const beganMs = performance.now()
       await page.goto(server.url + hash, { waitUntil: 'commit' })
-      await page.locator(selector).first().waitFor()
+      await page.evaluate(untilShown(selector))
       values.push(performance.now() - beganMs)
     }
     figures.push(figureOf({ name: `console/view-${name}`, unit: 'ms', against: null, values, target: atMost(1000) }))

@@ -139,7 +139,7 @@ function Tail({ topic, partition }: { topic: string; partition: number | undefin
     <>
       <div class="status">
         <span>
-          <span class={state.error ? 'dot bad' : 'dot good pulse'} /> Live
+          <span class={state.error ? 'dot live bad' : 'dot live good'} /> Live
           {state.skipped > 0 &&
             `: records come faster than they can be shown, so ${count(state.skipped)} were left out`}
         </span>
