@@ -2,7 +2,7 @@
 
 import { readFileSync } from 'node:fs'
 import type { Locator, Page } from 'playwright-core'
-import { describe, expect, test } from 'vitest'
+import { describe, expect, onTestFinished, test } from 'vitest'
 import { defineJournaledActor, listenConsole } from '../../../dist/index.js'
 import { hasChromium } from '../../../examples/support/chromium.js'
 import { act, button, repairMissingInvoice, sharedBrowser, shows, visit } from './support/browser.js'
@@ -220,6 +220,21 @@ describe.skipIf(!hasChromium)('the page', () => {
     const odd = Array.from({ length: 150 }, (_, index) => `0/${2 * index + 1}`)
     expect(await page.locator('tbody a.mono').allInnerTexts()).toEqual(odd)
     expect(await button(page, 'Continue').count()).toBe(0)
+  })
+
+  test('cancels a search that gets no answer, and starts it again', async () => {
+    const { walrus, url } = await scratch()
+    await (await walrus.topic('cancelled', { codec: 'utf8' })).producer().appendBatch(['hay', 'needle'])
+    const page = await open(`${url}#/topics`)
+    let searches = 0
+    await page.route(/call=search/, (route) => (++searches === 1 ? undefined : route.continue()))
+    onTestFinished(() => page.unrouteAll())
+    await visit(page, 'topic?topic=cancelled&grep=needle')
+    await expect.poll(() => searches).toBe(1)
+    await button(page, 'Cancel').click()
+    await shows(page, 'Cancelled. 0 found')
+    await button(page, 'Continue').click()
+    await shows(page, 'Complete. 1 found in 2 of 2 records')
   })
 
   test('tails a topic, and says how many records it has left out', async () => {
