@@ -131,7 +131,7 @@ describe('Ctrl-C', () => {
 
   it('before the first record leaves no table of zeros', async () => {
     const { child, told, ended } = startWalrus(['ingest', '-', '--format', 'ndjson', '--dir', temporaryDirectory()])
-    child.stdin!.write('{')
+    child.stdin!.write('[') // After '{' it would wait for the line, which may be that of an export.
     await told('<stdin> (ndjson)')
     child.kill('SIGINT')
     const { code, stdout, stderr } = await ended

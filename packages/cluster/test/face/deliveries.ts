@@ -73,12 +73,12 @@ export function deliveryTests(host: Host): void {
   })
 
   test('chosen dead letters are redriven or discarded, also after more than 10,000 that stay pending', async () => {
-    const topics = ['bills', 'bills.dead']
+    const topics = ['refunds', 'refunds.dead']
     const walrus = await host.walrus({ produce: topics, consume: topics, group: ['pay', 'walrus-redrive'] })
-    const bills = await walrus.topic<number>('bills', { codec: 'json' })
-    const letters = await walrus.topic<number>('bills.dead', { codec: 'json', partitions: 2 })
+    const refunds = await walrus.topic<number>('refunds', { codec: 'json' })
+    const letters = await walrus.topic<number>('refunds.dead', { codec: 'json', partitions: 2 })
     const put = (partition: number, values: number[], error: string) => {
-      const headers = { 'walrus-dead-letter': { topic: 'bills', partition: 0, group: 'pay', error } }
+      const headers = { 'walrus-dead-letter': { topic: 'refunds', partition: 0, group: 'pay', error } }
       return letters.producer({ partition }).appendBatch(values, { headers })
     }
     await put(0, numbers(10, 10_011), 'no such account')
@@ -88,7 +88,7 @@ export function deliveryTests(host: Host): void {
     const reports = await Promise.all([1, 2].map(() => letters.redrive({ pattern: 'timeout after * s' })))
     expect(reports[0].redriven + reports[1].redriven).toBe(3)
     const redriven: [number, boolean][] = []
-    await bills.consumer('pay', { follow: false }).each(({ value, isRedriven }) => redriven.push([value, isRedriven]))
+    await refunds.consumer('pay', { follow: false }).each(({ value, isRedriven }) => redriven.push([value, isRedriven]))
     expect(redriven.sort()).toEqual([1, 3, 4].map((value) => [value, true]))
     expect(await letters.deadLetters({ limit: 0 })).toMatchObject({
       count: 10_001,

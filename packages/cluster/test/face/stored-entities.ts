@@ -62,7 +62,7 @@ export function storedEntityTests(host: Host): void {
   })
 
   test("a client without the entities' code runs a reminder and deletes an entity", async () => {
-    const walrus = await host.walrus(entityRights({ entities: ['bills'] }))
+    const walrus = await host.walrus(entityRights({ entities: ['charges'] }))
     const bill = defineJournaledActor<{ open(): void; charge(): void; total(): number }, number, number>({
       initial: 0,
       apply: (total, amount) => total + amount,
@@ -72,10 +72,13 @@ export function storedEntityTests(host: Host): void {
         total: state,
       }),
     })
-    const bills = await walrus.entities(bill, { topic: 'bills', partitions: 2 })
+    const bills = await walrus.entities(bill, { topic: 'charges', partitions: 2 })
     for (const key of ['ada', 'bob']) await bills.get(key).ask.with(PATIENT).open()
-    const rights = mergeRights(entityRights({ ask: ['bills'] }), { ...NO_RIGHTS, consume: ['bills', 'bills.states'] })
-    const stored = await (await host.walrus(rights)).storedEntities('bills')
+    const rights = mergeRights(entityRights({ ask: ['charges'] }), {
+      ...NO_RIGHTS,
+      consume: ['charges', 'charges.states'],
+    })
+    const stored = await (await host.walrus(rights)).storedEntities('charges')
     expect(await stored.reminders()).toMatchObject({ pending: 2, failing: 0, overdue: 0 })
     expect([
       await stored.runReminder('ada', 'charge', PATIENT),
