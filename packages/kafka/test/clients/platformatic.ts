@@ -22,7 +22,7 @@ interface Member {
 /** It reads out of bounds where a Fetch response names the new leader, because it cannot skip tagged fields. */
 const isLeaderChange = (error: Partial<GenericError>): boolean =>
   ['NOT_LEADER_OR_FOLLOWER', 'FENCED_LEADER_EPOCH'].some((apiId) => error.findBy?.('apiId', apiId)) ||
-  Boolean(error.findBy?.('code', 'PLT_KFK_OUT_OF_BOUNDS'))
+  Boolean(error.findBy?.('code', 'OUT_OF_BOUNDS'))
 
 /** This client retries with its cached metadata, and then ends its stream. So after a leader has moved, an application opens a new one. */
 async function consume(member: Member, topic: string): Promise<void> {
