@@ -4,7 +4,7 @@
 // Invariant: `#entries` has the topics of the last listing. One without `sampledMs` was never looked at.
 
 import type { DeadLetterError, GroupDescription, StoreStats, Topic, TopicConfig, Walrus } from '@walrus-log/actors'
-import { systemErrorCode } from '@walrus-log/core'
+import { REDRIVE_GROUP, systemErrorCode } from '@walrus-log/core'
 import { isOwnPart } from '../records/find.js'
 import { holdsLetters } from './letters.js'
 
@@ -148,7 +148,7 @@ export class Survey {
       entry.topic ??= await this.#walrus.topic<unknown>(summary.name, { create: false })
       const groups = await entry.topic.groups()
       this.#noteSizes(entry, groups)
-      await this.#count(entry, entry.topic, groups.find(({ group }) => group === 'walrus-redrive')?.lag)
+      await this.#count(entry, entry.topic, groups.find(({ group }) => group === REDRIVE_GROUP)?.lag)
       summary.error = undefined
     } catch (error) {
       const code = systemErrorCode(error)
@@ -176,7 +176,7 @@ export class Survey {
     summary.records = offsets.reduce((sum, { first, next }) => sum + next - first, 0)
     summary.rate = rateOf(null, end)
     summary.groups = groups
-      .filter(({ group }) => group !== 'walrus-redrive')
+      .filter(({ group }) => group !== REDRIVE_GROUP)
       .map(({ group, lag, lagSeconds, isPaused, members, deliveries }) => ({
         ...{ group, lag, lagSeconds, isPaused, members: members.length, retrying: deliveries?.retrying ?? 0 },
         rate: rateOf(group, end - lag),

@@ -1,7 +1,7 @@
 // Finds one key everywhere: in the records of all topics, among dead letters and scheduled records, and as an entity.
 
 import type { PendingReminder, StoredEntity, Topic, TopicConfig, Walrus } from '@walrus-log/actors'
-import { checkOptions, shown, WalrusError } from '@walrus-log/core'
+import { checkOptions, REDRIVE_GROUP, shown, WalrusError } from '@walrus-log/core'
 import * as z from '../schema.js'
 import { callbackOption, searchTopic, signalOption } from './search.js'
 import { PREVIEW_LENGTH, type Shown, type ShownRecord, showStored, showValue } from './shown.js'
@@ -187,7 +187,7 @@ export async function findKey(walrus: Walrus, key: string, options: FindOptions 
 
 async function sightingsOf(topic: Topic<unknown>, key: string, records: readonly ShownRecord[]): Promise<Sighting[]> {
   if (records.length === 0) return []
-  const groups = (await topic.stats()).groups.filter(({ group }) => group !== 'walrus-redrive')
+  const groups = (await topic.stats()).groups.filter(({ group }) => group !== REDRIVE_GROUP)
   const sightings: Sighting[] = []
   for (const record of records) {
     const { partition, offset, timestamp: timeMs, redriven, deadLetter } = record
