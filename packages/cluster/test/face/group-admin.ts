@@ -141,7 +141,10 @@ export function groupCommandTests(host: ClusterHost): void {
     await appendNumbers(topic, 0, 3)
     const consumer = topic.consumer('g', { checkpoint: 'manual' })
     await takeValues(consumer, 3)
-    expect((await run('describe')).stdout).toMatch(/^Group g of topic audited: lag 3, 1 member\n.*member/s)
+    // The lag in seconds appears once the records are a second old.
+    expect((await run('describe')).stdout).toMatch(
+      /^Group g of topic audited: lag 3( \([\d,]+ s\))?, 1 member\n.*member/s,
+    )
     expect(await run('reset', '--to', 'end')).toMatchObject({ code: 1, stderr: expect.stringMatching(/^GROUP_ACTIVE/) })
     await consumer.close()
     expect(JSON.parse((await run('reset', '--to', 'end', '--json')).stdout).partitions).toMatchObject([{ to: 3 }])
