@@ -41,7 +41,7 @@ async function signalCluster() {
 
 async function loseHosts() {
   const { runHostLosses } = await import('../packages/store/test/chaos/host-losses.js')
-  const { startS3Server } = await import('./s3-server.mjs')
+  const { startS3Server } = await import('./tools/s3-server.mjs')
   const server = await startS3Server()
   const checked = []
   try {

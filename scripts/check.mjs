@@ -29,7 +29,7 @@ async function checkImports() {
 
 /** Whether each bug of the museum could be put back: a patch that fits no more proves nothing. */
 function checkMuseum() {
-  const folder = join(root, 'scripts/museum')
+  const folder = join(root, 'scripts/mutation/museum')
   const patches = readdirSync(folder).map((name) => join(folder, name))
   const stale = patches.filter(
     (file) => spawnSync('git', ['apply', '--check', '-C2', file], { cwd: root }).status !== 0,

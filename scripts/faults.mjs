@@ -1,7 +1,7 @@
 // Faults on real files and with all threads, in numbers that the tests of every day leave out:
 // `npm run faults -- --kills 500 --damaged 1000 --stories 200`. What is left out is not run.
 
-import { buildEarlier, EARLIER_COMMIT } from './earlier-build.mjs'
+import { buildEarlier, EARLIER_COMMIT } from './bench/earlier-build.mjs'
 import { readOptions } from './options.mjs'
 import { commandFile, prepare, runNode } from './prepare.mjs'
 

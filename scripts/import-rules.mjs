@@ -1,6 +1,6 @@
 // What each source folder may import. `npm run lint` checks it (check-imports.mjs); biome.json bans modules and globals.
 //
-// Packages and rows are in dependency order, lowest first, and nothing imports a row below its own. A row names a folder of `src`
+// Packages and rows are in dependency order, lowest first, and nothing imports a row below its own. A row names folders of `src`
 // (`.` is `src` itself), or some files that belong to another layer than the rest of their folder. Its value lists the other folders
 // that it may import: `a/**` is `a` with its subfolders, `**` is every folder, and `@name` is a package. Every row may import `@core`.
 
@@ -13,11 +13,11 @@ export const IMPORT_RULES = {
     storage: '.',
     compression: '. format storage',
     segment: '. format storage compression',
-    log: '. format storage compression segment',
-    cursor: '. format storage segment log',
-    compaction: '. format storage segment log',
-    verify: '. format storage compression segment log compaction',
-    backup: '. format storage segment log cursor',
+    'log log/{producers,recovery,retention,topics,wal,watermarks}': '. format storage compression segment log/**',
+    cursor: '. format storage segment log/**',
+    compaction: '. format storage segment log/**',
+    verify: '. format storage compression segment log/** compaction',
+    backup: '. format storage segment log/** cursor',
     'index.ts': '**',
   },
   actors: {
@@ -26,12 +26,7 @@ export const IMPORT_RULES = {
     'runtime/lanes': 'runtime runtime/memory',
     'runtime/messages': 'runtime runtime/{memory,lanes}',
     'runtime/tracing': '',
-    // The kernel is pure: threads, clocks and transports are passed to it.
-    'runtime/kernel': 'runtime runtime/tracing',
-    'runtime/remote': 'runtime runtime/kernel',
-    'runtime/transport': 'runtime runtime/{memory,lanes,messages,kernel}',
-    'runtime/threads': 'runtime runtime/{tracing,memory,lanes,kernel,transport}',
-    'runtime/system': 'runtime runtime/{memory,kernel,transport,threads}',
+    'runtime/threads': 'runtime runtime/{memory,lanes}',
     'log/shared': 'runtime/**',
     'log/values': 'runtime/**',
     'log/lanes': 'runtime/** log/shared',
@@ -43,18 +38,25 @@ export const IMPORT_RULES = {
     'log/append': 'runtime/** log/{shared,values,lanes,client}',
     'log/read': 'runtime/** log/{shared,values,pool,client}',
     'log/maintenance': 'runtime/** log/{shared,pool,client,read}',
-    'log/groups': 'runtime/** log/{shared,values,lanes,client,append,read}',
+    'log/groups log/groups/{admin,coordinator,each}':
+      'runtime/** log/{shared,values,lanes,client,append,read,groups/**}',
     'log/schedule': 'runtime/** log/{shared,values,client,append}',
     'log/host':
-      'runtime/** log/{shared,values,lanes,pool,write,client,forward,append,read,maintenance,groups,schedule}',
+      'runtime/** log/{shared,values,lanes,pool,write,client,forward,append,read,maintenance,groups/**,schedule}',
     'log/raw': 'runtime/** log/{shared,values,lanes,pool,client,read,host}',
     log: 'runtime/** log/**',
-    journal: 'runtime/** log/**',
-    subscription: 'runtime/** log/**',
-    entities: 'runtime/** log/** journal subscription',
-    walrus: 'runtime/** log/** journal subscription entities',
-    views: 'runtime/**',
-    testkit: 'runtime/** log/** entities walrus',
+    // The kernel is pure: threads, clocks and transports are passed to it.
+    'system/kernel': 'runtime runtime/tracing',
+    'system/remote': 'runtime system/kernel',
+    'system/transport': 'runtime runtime/{memory,lanes,messages} system/kernel',
+    'system/threads': 'runtime runtime/{tracing,memory,lanes,threads} system/{kernel,transport}',
+    system: 'runtime runtime/{memory,threads} system/{kernel,transport,threads}',
+    journal: 'runtime/** log/** system/**',
+    subscription: 'runtime/** log/** system/**',
+    'entities entities/{routing,storage}': 'runtime/** log/** system/** journal subscription entities/**',
+    walrus: 'runtime/** log/** system/** journal subscription entities/**',
+    views: 'runtime/** system/**',
+    testkit: 'runtime/** log/** system/** entities/** walrus',
     'index.ts': '**',
   },
   ingest: {
@@ -100,23 +102,28 @@ export const IMPORT_RULES = {
     'security/{option-names,small-file,secret,token,der,certificates}.ts': '',
     '.': '@actors @store security',
     security: '. metadata',
-    replication: '@actors . metadata',
-    controller: '@actors . raft metadata replication',
-    net: '@actors . security raft balancing replication controller',
-    text: '. security net',
-    groups: '@actors . security metadata replication net',
-    backup: '@actors . security replication net',
-    node: '@actors @store . security raft metadata balancing replication controller net text groups backup',
-    'node/tier': '@store . raft metadata replication controller net backup node',
-    'node/api': '@actors . security raft metadata replication controller net text groups backup node node/tier',
-    'node/threads': '@actors . security metadata replication net text backup node node/api',
-    'node/kafka': '@actors @kafka . security metadata replication controller net groups node node/{api,tier}',
+    'replication replication/{storage,maintenance}': '@actors . metadata replication/**',
+    controller: '@actors . raft metadata replication/**',
+    'net net/{wire,calls,access}': '@actors . security raft balancing replication/** controller net/**',
+    text: '. security net/**',
+    groups: '@actors . security metadata replication/** net/**',
+    backup: '@actors . security replication/** net/**',
+    'node node/{membership,security}':
+      '@actors @store . security raft metadata balancing replication/** controller net/** text groups backup node node/{membership,security}',
+    'node/tier': '@store . raft metadata replication/** controller net/** backup node node/{membership,security}',
+    'node/api':
+      '@actors . security raft metadata replication/** controller net/** text groups backup node node/{membership,security} node/tier',
+    'node/threads':
+      '@actors . security metadata replication/** net/** text backup node node/{membership,security} node/api',
+    'node/kafka':
+      '@actors @kafka . security metadata replication/** controller net/** groups node node/{membership,security} node/{api,tier}',
     'node/metrics.ts': '@actors @store @kafka **',
-    'node/http': '@actors . security net node',
+    'node/http': '@actors . security net/** node node/{membership,security}',
     // These assemble a node from all of the above.
-    'node/{node-parts,start-parts,dispatch,joining,cursor-migration,cluster-node,run-node}.ts':
+    'node/{node-parts,start-parts,dispatch,membership/joining,cursor-migration,cluster-node,run-node}.ts':
       '@actors @store @kafka **',
-    client: '@actors @ingest . security metadata replication net groups backup node node/{api,tier}',
+    client:
+      '@actors @ingest . security metadata replication/** net/** groups backup node node/{membership,security} node/{api,tier}',
     '{ingest,index}.ts': '@actors @ingest client',
   },
   console: {
@@ -127,6 +134,13 @@ export const IMPORT_RULES = {
     'index.ts': '@actors **',
   },
   command: {
-    '.': '@actors @ingest @store @kafka @cluster @console',
+    output: '@actors @ingest @console',
+    options: '@actors @ingest @cluster @console output',
+    '.': '@actors @cluster output options',
+    log: '@actors @store @cluster @console . output options',
+    'text-protocol': '@actors @cluster . output options',
+    'records admin files cluster': '@actors @ingest @store @kafka @cluster @console . output options log text-protocol',
+    'on-call': '@actors @console . output options log admin',
+    '{command-line,main}.ts': '@actors **',
   },
 }

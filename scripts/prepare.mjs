@@ -7,8 +7,8 @@ import { createRequire } from 'node:module'
 import { dirname, join } from 'node:path'
 import { setTimeout } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
-import { assemble } from './assemble.mjs'
-import { bundle, SHARED_FOLDER } from './bundle.mjs'
+import { assemble } from './build/assemble.mjs'
+import { bundle, SHARED_FOLDER } from './build/bundle.mjs'
 import { EXIT_INTERRUPTED, runChild } from './child.mjs'
 
 export const root = fileURLToPath(new URL('..', import.meta.url))

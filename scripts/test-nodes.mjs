@@ -3,9 +3,9 @@
 import { spawnSync } from 'node:child_process'
 import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { delimiter, dirname, join } from 'node:path'
-import { fetchNode, majorsSupported } from './fetch-node.mjs'
 import { readOptions, refuse } from './options.mjs'
 import { cacheDirectory, commandFile, prepare, readJson, root } from './prepare.mjs'
+import { fetchNode, majorsSupported } from './tools/fetch-node.mjs'
 
 const { values, positionals } = readOptions(
   'Runs the tests on each line of Node that Walrus supports.',

@@ -1,9 +1,9 @@
 // Installs, builds, and runs one tier of the tests (vitest.config.ts), or the files that are named: `npm test -- packages/core`.
 
 import { rmSync } from 'node:fs'
-import { buildEarlier, EARLIER_COMMIT, hasCommit } from './earlier-build.mjs'
+import { buildEarlier, EARLIER_COMMIT, hasCommit } from './bench/earlier-build.mjs'
 import { commandFile, install, prepare, resultsFileOf, runNode } from './prepare.mjs'
-import { findSeaweed, SERVER_MISSING } from './s3-server.mjs'
+import { findSeaweed, SERVER_MISSING } from './tools/s3-server.mjs'
 
 const [tier = 'quick', ...vitestArguments] = process.argv.slice(2)
 const hasFiles = vitestArguments.some((word) => !word.startsWith('-'))

@@ -1,6 +1,6 @@
 import { devNull } from 'node:os'
 import { prepare } from './prepare.mjs'
-import { shareS3Server } from './s3-server.mjs'
+import { shareS3Server } from './tools/s3-server.mjs'
 
 /**
  * Tests run against `dist/`, so vitest builds before them, and before each time that it repeats them.

@@ -3,8 +3,8 @@ import { existsSync, mkdirSync, symlinkSync } from 'node:fs'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { expect, test } from 'vitest'
-import { python } from '../../scripts/kafka-clients.mjs'
 import { root } from '../../scripts/prepare.mjs'
+import { python } from '../../scripts/tools/kafka-clients.mjs'
 import { copied } from '../support/copied.js'
 
 const node = (args: string[], cwd: string, env?: Record<string, string>) =>

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { BUDGETS, costsOf, overBudget } from '../hot-path-budgets.mjs'
+import { BUDGETS, costsOf, overBudget } from '../bench/hot-path-budgets.mjs'
 import { root } from '../prepare.mjs'
 
 test.each(Object.keys(BUDGETS))('one operation of the workload %s stays within its budget', async (name) => {

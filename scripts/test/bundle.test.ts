@@ -14,7 +14,7 @@ import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { fileURLToPath, pathToFileURL } from 'node:url'
 import { expect, it, onTestFinished } from 'vitest'
-import { bundle } from '../bundle.mjs'
+import { bundle } from '../build/bundle.mjs'
 
 const ENTRIES = [
   'log/write/segment-writer.actor',

@@ -19,13 +19,13 @@ it('a script lists its options, and refuses others in one line', () => {
 
 it('the budgets refuse an unknown workload before they count any', () => {
   const stderr = 'No workload is named asks; choose from send, append, read, each, ask, subscription\n'
-  expect(run('budgets.mjs', 'send', 'asks')).toEqual({ status: 2, stdout: '', stderr })
+  expect(run('bench/budgets.mjs', 'send', 'asks')).toEqual({ status: 2, stdout: '', stderr })
 })
 
 it('the comparison with the releases refuses options with which it would measure nothing', () => {
   const refusal = (stderr: string) => ({ status: 2, stdout: '', stderr })
-  expect(run('bench-release.mjs', '--rounds', '0')).toEqual(refusal('--rounds must be at least 1\n'))
-  expect(run('bench-release.mjs', '--place', 'hosts')).toEqual(
+  expect(run('bench/bench-release.mjs', '--rounds', '0')).toEqual(refusal('--rounds must be at least 1\n'))
+  expect(run('bench/bench-release.mjs', '--place', 'hosts')).toEqual(
     refusal("--place takes host, cluster or both, not 'hosts'\n"),
   )
 })

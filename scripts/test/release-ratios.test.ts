@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { Ratios } from '../release-ratios.mjs'
+import { Ratios } from '../bench/release-ratios.mjs'
 
 describe('the verdict of bench:release', () => {
   it('divides the rates of the same round, and leaves out a release that lacks the workload', () => {

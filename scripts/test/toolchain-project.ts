@@ -7,8 +7,8 @@ import { delimiter, dirname, join } from 'node:path'
 import { promisify } from 'node:util'
 import { expect, onTestFinished } from 'vitest'
 import { temporaryDirectory } from '../../packages/cluster/test/support/temporary.js'
-import { fetchNode } from '../fetch-node.mjs'
 import { readJson, root } from '../prepare.mjs'
+import { fetchNode } from '../tools/fetch-node.mjs'
 
 const NO_TELEMETRY = {
   DO_NOT_TRACK: '1',

@@ -1,10 +1,10 @@
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, it } from 'vitest'
-import { rulesOf } from '../find-mutants.mjs'
+import { rulesOf } from '../mutation/find-mutants.mjs'
+import { testFile } from '../mutation/rules/world-rule.mjs'
+import { WORLD_RULES } from '../mutation/world-rules.mjs'
 import { root } from '../prepare.mjs'
-import { testFile } from '../rules/world-rule.mjs'
-import { WORLD_RULES } from '../world-rules.mjs'
 
 it('each rule of a cluster names places that the built code has once, and a test that is there', () => {
   for (const { name, places, test } of WORLD_RULES) {

@@ -36,7 +36,7 @@ const BROKER_JVM = [
 
 /** The scripts are outside what the compiler builds, so the caller states their type. */
 export const importScript = <Exports>(name: string): Promise<Exports> =>
-  import(new URL(`../../../scripts/${name}`, import.meta.url).href)
+  import(new URL(`../../../scripts/tools/${name}`, import.meta.url).href)
 
 export async function startKafka(parent: string): Promise<Broker> {
   const { startKafkaBroker } = await importScript<{

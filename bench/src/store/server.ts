@@ -30,7 +30,7 @@ const load = (path: string) => import(new URL(`../../../${path}`, import.meta.ur
 
 /** The server keeps its files below `parent`. */
 export async function withServer<Result>(parent: string, use: (server: Server) => Promise<Result>): Promise<Result> {
-  const { startS3Server } = await load('scripts/s3-server.mjs')
+  const { startS3Server } = await load('scripts/tools/s3-server.mjs')
   const { startFaultProxy } = await load('packages/store/test/support/fault-proxy.js')
   process.env['AWS_EC2_METADATA_DISABLED'] = 'true'
   const { bucket, endpoint, region, credentials, stop } = await startS3Server({ parent })

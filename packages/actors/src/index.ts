@@ -16,8 +16,8 @@ export {
   type WalrusErrorCode,
 } from '@walrus-log/core'
 export type { EntitiesOptions } from './entities/entities-options.js'
-export type { Entities, EntityAskOptions, EntityRef, EntitySubscribeOptions } from './entities/entity-ref.js'
-export type { PendingReminder } from './entities/reminder-set.js'
+export type { Entities, EntityAskOptions, EntityRef, EntitySubscribeOptions } from './entities/routing/entity-ref.js'
+export type { PendingReminder } from './entities/storage/reminder-set.js'
 export type {
   ListEntitiesOptions,
   ListedEntity,
@@ -27,7 +27,7 @@ export type {
   StoredEntities,
   StoredEntity,
   StoredValue,
-} from './entities/stored-entity.js'
+} from './entities/storage/stored-entity.js'
 export { defineJournaledActor } from './journal/define-journaled-actor.js'
 export type { JournalOptions } from './journal/journal-log.js'
 export type { Journal, JournaledOptions } from './journal/journaled-options.js'
@@ -38,16 +38,6 @@ export { partitionOfKey } from './log/append/partitioner.js'
 export type { Producer } from './log/append/producer.js'
 export type { PartitionStats, TopicStats, TrimmedPartition } from './log/client/calls.js'
 export type { GroupPartitionStats, GroupStats } from './log/client/group-messages.js'
-export type { Consumer } from './log/groups/consumer.js'
-export type { DeadLetter } from './log/groups/dead-letters.js'
-export type { DeliveryStats } from './log/groups/each.js'
-export type {
-  Deliver,
-  DeliveryContext,
-  EachOptions,
-  RetryPause,
-  StopOptions,
-} from './log/groups/each-options.js'
 export type {
   DeleteGroupOptions,
   GroupDescription,
@@ -56,7 +46,7 @@ export type {
   GroupReset,
   PartitionReset,
   ResetGroupOptions,
-} from './log/groups/group-admin-options.js'
+} from './log/groups/admin/group-admin-options.js'
 export type {
   DeadLetterError,
   DeadLetterFilter,
@@ -66,7 +56,17 @@ export type {
   PendingLetter,
   RedriveOptions,
   RedriveReport,
-} from './log/groups/letter-options.js'
+} from './log/groups/admin/letter-options.js'
+export type { Consumer } from './log/groups/consumer.js'
+export type { DeadLetter } from './log/groups/dead-letters.js'
+export type { DeliveryStats } from './log/groups/each/each.js'
+export type {
+  Deliver,
+  DeliveryContext,
+  EachOptions,
+  RetryPause,
+  StopOptions,
+} from './log/groups/each/each-options.js'
 export type { PublishedStats, PublishedWriter } from './log/host/published-stats.js'
 export type { WalrusStats } from './log/host/stats.js'
 export type { WalrusHandle } from './log/host/walrus-handle.js'
@@ -131,7 +131,13 @@ export type {
 } from './log/shared/store.js'
 export type { Topic } from './log/topic.js'
 export type { CodecValues } from './log/values/codec.js'
-export type { ShardReminders } from './runtime/kernel/cell.js'
+export { inTraceOf } from './runtime/tracing/records.js'
+export type { Subscriber } from './subscription/subscribe.js'
+export type { SubscribedRecord, Subscription, SubscriptionEnd } from './subscription/subscription.js'
+export type { SubscribeOptions } from './subscription/subscription-options.js'
+export { ActorSystem } from './system/actor-system.js'
+export type { ActorSystemEvent } from './system/events.js'
+export type { ShardReminders } from './system/kernel/cell.js'
 export type {
   ActorContext,
   ActorModule,
@@ -141,8 +147,8 @@ export type {
   Spawn,
   SpawnArguments,
   Timers,
-} from './runtime/kernel/context-types.js'
-export { type ActorOptions, defineActor } from './runtime/kernel/define-actor.js'
+} from './system/kernel/context-types.js'
+export { type ActorOptions, defineActor } from './system/kernel/define-actor.js'
 export type {
   ActorDefinition,
   ChildrenStrategy,
@@ -152,8 +158,8 @@ export type {
   OnFailure,
   SpawnOptions,
   SupervisionOptions,
-} from './runtime/kernel/definition.js'
-export type { ActorEvent, DeadLetterReason } from './runtime/kernel/events.js'
+} from './system/kernel/definition.js'
+export type { ActorEvent, DeadLetterReason } from './system/kernel/events.js'
 export {
   type ActorRef,
   type Ask,
@@ -161,19 +167,17 @@ export {
   isActorRef,
   type Tell,
   type TellOptions,
-} from './runtime/kernel/ref.js'
-export { defineRouter, type RouterArgs, type RouterOptions } from './runtime/kernel/router.js'
-export type { ActorSnapshot, KernelSnapshot } from './runtime/kernel/snapshot.js'
-export { type Proxied, proxy, type Remote } from './runtime/remote/remote.js'
+} from './system/kernel/ref.js'
+export { defineRouter, type RouterArgs, type RouterOptions } from './system/kernel/router.js'
+export type { ActorSnapshot, KernelSnapshot } from './system/kernel/snapshot.js'
+export { type Proxied, proxy, type Remote } from './system/remote/remote.js'
 export {
   defineRemote,
   type RemoteProtocol,
   type Spawner,
   type Wrapped,
   wrapRemote,
-} from './runtime/remote/remote-object.js'
-export { ActorSystem } from './runtime/system/actor-system.js'
-export type { ActorSystemEvent } from './runtime/system/events.js'
+} from './system/remote/remote-object.js'
 export type {
   ActorNode,
   ActorSystemSnapshot,
@@ -188,13 +192,9 @@ export type {
   SubscriptionStats,
   ThreadSnapshot,
   WriterStats,
-} from './runtime/system/snapshot.js'
-export type { ActorSystemHandle } from './runtime/system/system-handle.js'
-export type { ActorSystemOptions, CloseOptions } from './runtime/system/system-options.js'
-export { inTraceOf } from './runtime/tracing/records.js'
-export type { Subscriber } from './subscription/subscribe.js'
-export type { SubscribedRecord, Subscription, SubscriptionEnd } from './subscription/subscription.js'
-export type { SubscribeOptions } from './subscription/subscription-options.js'
+} from './system/snapshot.js'
+export type { ActorSystemHandle } from './system/system-handle.js'
+export type { ActorSystemOptions, CloseOptions } from './system/system-options.js'
 export type { TestKit, TestKitOptions } from './testkit/test-kit.js'
 export { type TestAppend, TestLog } from './testkit/test-log.js'
 export { type ProbeMessage, TestProbe } from './testkit/test-probe.js'

@@ -118,7 +118,7 @@ const CHORE_IDLE_MS = 10_000
 
 async function startChores(): Promise<MaintenanceThreads> {
   const { Piscina } = await import('piscina')
-  const filename = new URL('./replication/maintenance.worker.js', import.meta.url).href
+  const filename = new URL('./replication/maintenance/maintenance.worker.js', import.meta.url).href
   const pool = new Piscina({
     filename,
     minThreads: 0,

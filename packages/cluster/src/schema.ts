@@ -1,4 +1,4 @@
-// What the checks of options and of messages need of zod. The build puts it into this module's own file (scripts/bundle.mjs), because the
+// What the checks of options and of messages need of zod. The build puts it into this module's own file (scripts/build/bundle.mjs), because the
 // library as it is published takes a command a tenth of a second to load.
 export {
   array,

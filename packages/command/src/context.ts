@@ -2,9 +2,9 @@
 
 import type { Credentials } from '@walrus-log/cluster/internal/security/access.js'
 import { EXIT_INTERRUPTED } from './exit-code.js'
-import type { GivenCredentials } from './hints.js'
 import { Interrupts } from './interrupts.js'
-import { Output } from './output.js'
+import type { GivenCredentials } from './options/hints.js'
+import { Output } from './output/output.js'
 
 /** What a subcommand has to work with. */
 export interface CommandContext {

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
-import type { ClusterStatus, NodeState, PartitionStatus } from '#cluster/net/node-calls.js'
-import { exitCodeOfHealth, healthOf } from '#command/cluster-health.js'
+import type { ClusterStatus, NodeState, PartitionStatus } from '#cluster/net/calls/node-calls.js'
+import { exitCodeOfHealth, healthOf } from '#command/cluster/cluster-health.js'
 
 /** Nodes 1, 2 … in these states, and a topic with copies on the first three of them. */
 function cluster(states: NodeState[], partition: Partial<PartitionStatus> = {}): ClusterStatus {

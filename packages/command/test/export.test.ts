@@ -4,7 +4,7 @@ import { type Codec, type RecordOptions, type Topic, Walrus } from '@walrus-log/
 import fc from 'fast-check'
 import { describe, expect, it, onTestFinished } from 'vitest'
 import { ingest } from '#cluster/index.js'
-import { CSV_HEADER, recordAsCsv, recordAsNdjson } from '#command/export-text.js'
+import { CSV_HEADER, recordAsCsv, recordAsNdjson } from '#command/records/export-text.js'
 import { guardCell, headerEntries, headersOption, packJson, unguardCell } from '#ingest/export-parts.js'
 import { temporaryDirectory } from '../../cluster/test/support/temporary.js'
 import { walrus, walrusIngest } from './support/walrus-command.js'

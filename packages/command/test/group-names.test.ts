@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
-import type { Look } from '#command/watch.js'
-import { lookLines, lookTables } from '#command/watch-text.js'
+import type { Look } from '#command/records/watch.js'
+import { lookLines, lookTables } from '#command/records/watch-text.js'
 
 test("stats --watch escapes the control characters that Kafka's clients may put into a group's name", () => {
   const groups = [{ group: 'a\u001b[2J\nb', lag: 0, recordsPerSecond: 0 }]

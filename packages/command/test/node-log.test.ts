@@ -4,7 +4,7 @@ import { closeSync, constants, existsSync, openSync, readFileSync, readSync } fr
 import { type AddressInfo, createServer } from 'node:net'
 import path from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
-import { LineLog } from '#command/output.js'
+import { LineLog } from '#command/output/output.js'
 import { until } from '../../cluster/test/nodes/node-processes.js'
 import { temporaryDirectory } from '../../cluster/test/support/temporary.js'
 import { commandFile, type RunningCommand, startWalrus } from './support/walrus-command.js'

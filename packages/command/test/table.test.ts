@@ -1,7 +1,7 @@
 import { stripVTControlCharacters } from 'node:util'
 import picocolors from 'picocolors'
 import { describe, expect, it } from 'vitest'
-import { renderTable } from '#command/table.js'
+import { renderTable } from '#command/output/table.js'
 
 const colours = picocolors.createColors(true)
 const HEAD = ['topic', 'partition', 'first offset', 'next offset', 'records', 'bytes', 'stored', 'segments']

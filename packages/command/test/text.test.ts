@@ -1,11 +1,11 @@
 import picocolors from 'picocolors'
 import { describe, expect, it } from 'vitest'
 import type { IngestSummary } from '#cluster/index.js'
-import { outcomeLines } from '#command/ingest-text.js'
-import { parseDurability, parseFrom, parseSeconds } from '#command/option-values.js'
-import { progressText } from '#command/progress-reporter.js'
-import { recordAsJson, recordAsLine, valueAsText } from '#command/record-text.js'
-import { rowsOf } from '#command/watch-text.js'
+import { parseDurability, parseFrom, parseSeconds } from '#command/options/option-values.js'
+import { progressText } from '#command/output/progress-reporter.js'
+import { recordAsJson, recordAsLine, valueAsText } from '#command/output/record-text.js'
+import { outcomeLines } from '#command/records/ingest-text.js'
+import { rowsOf } from '#command/records/watch-text.js'
 
 describe('option values', () => {
   it('are read as people write them', () => {

@@ -1,7 +1,7 @@
 import { PassThrough } from 'node:stream'
 import { expect, onTestFinished, test, vi } from 'vitest'
-import { parseBefore } from '#command/option-values.js'
-import { Output } from '#command/output.js'
+import { parseBefore } from '#command/options/option-values.js'
+import { Output } from '#command/output/output.js'
 
 const HOSTILE = 'g\x1b]0;x\x07\x9b2J\u202e\r'
 const ESCAPED = String.raw`g\u001b]0;x\u0007\u009b2J\u202e\u000d`

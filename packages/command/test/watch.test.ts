@@ -1,7 +1,7 @@
 import path from 'node:path'
 import { Walrus } from '@walrus-log/actors'
 import { expect, it, onTestFinished } from 'vitest'
-import type { Look } from '#command/watch.js'
+import type { Look } from '#command/records/watch.js'
 import { temporaryDirectory } from '../../cluster/test/support/temporary.js'
 import { startWalrus, walrus } from './support/walrus-command.js'
 

@@ -1,4 +1,4 @@
-// The parts of zod that check options and requests. The build bundles them into this module (scripts/bundle.mjs), because the published
+// The parts of zod that check options and requests. The build bundles them into this module (scripts/build/bundle.mjs), because the published
 // library takes a tenth of a second to load.
 export {
   array,

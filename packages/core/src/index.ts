@@ -180,16 +180,6 @@ export { errorsOf, fieldsOf, isError, tagOf } from './is-error.js'
 export { keyText, toBase64, toJson, toUtf8 } from './json-text.js'
 export * from './limits.js'
 export { type Beginning, beginPartition, dropHalfBegun } from './log/begin-partition.js'
-export {
-  type Cleanup,
-  type CleanupConfig,
-  DELETE_GRACE_MS_DEFAULT,
-  effectiveSegmentMs,
-  isKept,
-  type LocalRetention,
-  SEGMENT_MS_MAX,
-} from './log/cleanup-config.js'
-export { type CompressStep, compressNext } from './log/compress-next.js'
 export { cutPartition } from './log/cut-partition.js'
 export {
   asDivergences,
@@ -220,7 +210,21 @@ export {
   topicHistoryOf,
   withOpening,
 } from './log/history-file.js'
-export { ADMIT, DUPLICATE, FENCED, OUT_OF_SEQUENCE, ProducerTable, UNKNOWN_PRODUCER } from './log/idempotence.js'
+export type { KnownGood } from './log/known-good.js'
+export { ensureLogId, LOG_ID_FILE, loadLogId } from './log/log-id.js'
+export { isNodeFolder, requireNoNodeFolder } from './log/node-folder.js'
+export { offsetInAll, requireOffset } from './log/offset-in-all.js'
+export { offsetOfTime } from './log/offset-of-time.js'
+export { PartitionLog, type PartitionLogOptions } from './log/partition-log.js'
+export { type PartitionSize, partitionSize } from './log/partition-size.js'
+export {
+  ADMIT,
+  DUPLICATE,
+  FENCED,
+  OUT_OF_SEQUENCE,
+  ProducerTable,
+  UNKNOWN_PRODUCER,
+} from './log/producers/idempotence.js'
 export {
   isKafkaProducer,
   isKafkaProducerId,
@@ -228,27 +232,9 @@ export {
   kafkaEpoch,
   kafkaSequenceAfter,
   newKafkaProducerId,
-} from './log/kafka-producers.js'
-export type { KnownGood } from './log/known-good.js'
-export { openKnownPartitions, requireKnownPartitions } from './log/known-partitions.js'
-export { ensureLogId, LOG_ID_FILE, loadLogId } from './log/log-id.js'
-export { checkName, checkNewTopicName, isName, isNodeFileName, nameConflict } from './log/names.js'
-export { isNodeFolder, requireNoNodeFolder } from './log/node-folder.js'
-export {
-  ensureReserve,
-  type OffloadPlan,
-  planOffload,
-  RESERVE_FILE,
-  recallNext,
-  type SettledSegment,
-  stubSegment,
-} from './log/offload.js'
-export { offsetInAll, requireOffset } from './log/offset-in-all.js'
-export { offsetOfTime } from './log/offset-of-time.js'
-export { PartitionLog, type PartitionLogOptions } from './log/partition-log.js'
-export { type PartitionSize, partitionSize } from './log/partition-size.js'
-export { loadProducers } from './log/producer-file.js'
-export { noteBatch } from './log/producer-recovery.js'
+} from './log/producers/kafka-producers.js'
+export { loadProducers } from './log/producers/producer-file.js'
+export { noteBatch } from './log/producers/producer-recovery.js'
 export {
   checkProducerName,
   clampRegistry,
@@ -258,17 +244,39 @@ export {
   producerIdOf,
   REGISTRY_FILE,
   registerProducers,
-} from './log/producer-registry.js'
-export { producersAt } from './log/producers-at.js'
-export { putAside } from './log/put-aside.js'
+} from './log/producers/producer-registry.js'
+export { producersAt } from './log/producers/producers-at.js'
 export { findReadable, type ReadableOptions, type ReadablePlace } from './log/readable-end.js'
 export { readyForReplication } from './log/ready-for-replication.js'
-export type { Retention, RetentionPlan } from './log/retention.js'
-export * from './log/schedule-topic.js'
-export { type KnownTimes, SegmentTimes, segmentAgeMs } from './log/segment-times.js'
+export { putAside } from './log/recovery/put-aside.js'
+export { type CompressStep, compressNext } from './log/retention/compress-next.js'
+export {
+  ensureReserve,
+  type OffloadPlan,
+  planOffload,
+  RESERVE_FILE,
+  recallNext,
+  type SettledSegment,
+  stubSegment,
+} from './log/retention/offload.js'
+export type { Retention, RetentionPlan } from './log/retention/retention.js'
+export { type KnownTimes, SegmentTimes, segmentAgeMs } from './log/retention/segment-times.js'
+export { decideRetention, type OpenPlace, removeForgotten, sealUnlessForgotten } from './log/retention/trim.js'
 export { loadState, loadTicket, STATE_FILE, writeState } from './log/state-file.js'
-export { DELETION_MARK_PREFIX, deletionMark, STORE_NOTE } from './log/store-note.js'
-export { alteredTopicConfig, alterTopic } from './log/topic-alter.js'
+export {
+  type Cleanup,
+  type CleanupConfig,
+  DELETE_GRACE_MS_DEFAULT,
+  effectiveSegmentMs,
+  isKept,
+  type LocalRetention,
+  SEGMENT_MS_MAX,
+} from './log/topics/cleanup-config.js'
+export { openKnownPartitions, requireKnownPartitions } from './log/topics/known-partitions.js'
+export { checkName, checkNewTopicName, isName, isNodeFileName, nameConflict } from './log/topics/names.js'
+export * from './log/topics/schedule-topic.js'
+export { DELETION_MARK_PREFIX, deletionMark, STORE_NOTE } from './log/topics/store-note.js'
+export { alteredTopicConfig, alterTopic } from './log/topics/topic-alter.js'
 export {
   areJournalBatches,
   type BatchJudge,
@@ -282,8 +290,8 @@ export {
   ownerBySettings,
   removingSettings,
   requireSafeTrim,
-} from './log/topic-owner.js'
-export { admitTopic, checkTopicRequest, dependsOnOwner, knownSettings } from './log/topic-rules.js'
+} from './log/topics/topic-owner.js'
+export { admitTopic, checkTopicRequest, dependsOnOwner, knownSettings } from './log/topics/topic-rules.js'
 export {
   acceptsPartitions,
   CONFIG_FILE,
@@ -296,18 +304,17 @@ export {
   type TopicOwner,
   type TopicRequest,
   TopicStore,
-} from './log/topic-store.js'
-export { decideRetention, type OpenPlace, removeForgotten, sealUnlessForgotten } from './log/trim.js'
-export { type PartitionView, PID_OF_STORE, type TopicView, viewTopic } from './log/view-topic.js'
-export { Wal, type WalCounts, type WalOptions } from './log/wal.js'
-export { WalCheck } from './log/wal-check.js'
-export { WAL_FOLDER } from './log/wal-folder.js'
-export type { WalMember, WalOwner } from './log/wal-member.js'
-export { WalSegmentReader as SegmentReader } from './log/wal-reader.js'
-export { replayWal, settleTicket, type WalReplay } from './log/wal-replay.js'
-export { type WatermarkPlace, WatermarkPlaces } from './log/watermark-places.js'
-export { WatermarkSlot, WatermarkWriter, watermarkImageBytes } from './log/watermark-writer.js'
-export { forgetWatermark, loadWatermarks, openWatermarks, type WatermarkEntry } from './log/watermarks.js'
+} from './log/topics/topic-store.js'
+export { type PartitionView, PID_OF_STORE, type TopicView, viewTopic } from './log/topics/view-topic.js'
+export { Wal, type WalCounts, type WalOptions } from './log/wal/wal.js'
+export { WalCheck } from './log/wal/wal-check.js'
+export { WAL_FOLDER } from './log/wal/wal-folder.js'
+export type { WalMember, WalOwner } from './log/wal/wal-member.js'
+export { WalSegmentReader as SegmentReader } from './log/wal/wal-reader.js'
+export { replayWal, settleTicket, type WalReplay } from './log/wal/wal-replay.js'
+export { type WatermarkPlace, WatermarkPlaces } from './log/watermarks/watermark-places.js'
+export { WatermarkSlot, WatermarkWriter, watermarkImageBytes } from './log/watermarks/watermark-writer.js'
+export { forgetWatermark, loadWatermarks, openWatermarks, type WatermarkEntry } from './log/watermarks/watermarks.js'
 export { OpenRequests } from './open-requests.js'
 export { ownWords } from './own-words.js'
 export {

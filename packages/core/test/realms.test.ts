@@ -40,7 +40,7 @@ test('the library has no check that depends on a realm, except as a shortcut bef
   })
   expect(found.sort()).toEqual([
     'actors/log/values/msgpack.ts',
-    'actors/runtime/transport/message-encoder.ts',
+    'actors/system/transport/message-encoder.ts',
     'core/is-error.ts',
     'core/realms.ts',
   ])

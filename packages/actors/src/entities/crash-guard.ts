@@ -14,14 +14,14 @@
 
 import { createHash } from 'node:crypto'
 import { WalrusError } from '@walrus-log/core'
-import type { KernelParts } from '../runtime/kernel/parts.js'
 import type { Alarm } from '../runtime/timer-queue.js'
 import { queueMicrotask } from '../runtime/timers.js'
-import type { EntityPartition } from './entity-log.js'
+import type { KernelParts } from '../system/kernel/parts.js'
 import { Firing } from './entity-reminders.js'
-import { Message } from './messages.js'
-import { hasCrashed } from './reminder-set.js'
-import type { CrashMarks } from './states.js'
+import { Message } from './routing/messages.js'
+import type { EntityPartition } from './storage/entity-log.js'
+import { hasCrashed } from './storage/reminder-set.js'
+import type { CrashMarks } from './storage/states.js'
 
 /** A message that takes longer than this to end its thread is not found. */
 const WATCH_MS = 60_000

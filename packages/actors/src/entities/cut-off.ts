@@ -1,6 +1,6 @@
 import { WalrusError } from '@walrus-log/core'
-import { type Asker, PromiseAsker } from '../runtime/kernel/asks.js'
-import type { KernelParts } from '../runtime/kernel/parts.js'
+import { type Asker, PromiseAsker } from '../system/kernel/asks.js'
+import type { KernelParts } from '../system/kernel/parts.js'
 
 /** What has failed under a message, through no known fault of that message. It is the `field` of the error. */
 export type CutOffBy = 'partition' | 'thread'

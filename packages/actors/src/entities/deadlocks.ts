@@ -9,12 +9,12 @@
 
 import { WalrusError } from '@walrus-log/core'
 import { traces, tracing } from '../journal/tracing.js'
-import type { Asker } from '../runtime/kernel/asks.js'
-import type { Cell } from '../runtime/kernel/cell.js'
-import type { Envelope } from '../runtime/kernel/envelope.js'
-import type { KernelParts } from '../runtime/kernel/parts.js'
 import type { Alarm } from '../runtime/timer-queue.js'
-import type { Entry } from './entry.js'
+import type { Asker } from '../system/kernel/asks.js'
+import type { Cell } from '../system/kernel/cell.js'
+import type { Envelope } from '../system/kernel/envelope.js'
+import type { KernelParts } from '../system/kernel/parts.js'
+import type { Entry } from './storage/entry.js'
 
 export const PROBE_METHOD = 'walrus:probe'
 

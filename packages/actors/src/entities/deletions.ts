@@ -5,15 +5,15 @@
 
 import { encodeError, isDenial, isError } from '@walrus-log/core'
 import { thisClock } from '../runtime/due-alarm.js'
-import { failedError, stoppedError, toError } from '../runtime/kernel/errors.js'
 import type { Alarm } from '../runtime/timer-queue.js'
+import { failedError, stoppedError, toError } from '../system/kernel/errors.js'
 import { cutOffError } from './cut-off.js'
 import type { Entity, Home } from './entity.js'
 import { isOutage } from './entity-errors.js'
 import { encodeValue } from './entity-type.js'
-import type { Entry } from './entry.js'
-import type { Message } from './messages.js'
-import { madeDue, packChanges, RUN_METHOD } from './reminder-set.js'
+import type { Message } from './routing/messages.js'
+import type { Entry } from './storage/entry.js'
+import { madeDue, packChanges, RUN_METHOD } from './storage/reminder-set.js'
 
 /** An entity that answers nothing for so long is killed. Its handlers may be waiting for the deletion, or for a message after it. */
 const STALLED_MS = 10_000

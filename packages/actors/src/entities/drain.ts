@@ -1,4 +1,4 @@
-import type { KernelParts } from '../runtime/kernel/parts.js'
+import type { KernelParts } from '../system/kernel/parts.js'
 
 /** What a draining shard still has open: messages from before the drain, only later ones, or none. */
 export type OpenWork = 'earlier' | 'later' | 'none'

@@ -1,9 +1,9 @@
 import { checkName, PARTITIONS_MAX, usableCores, WalrusError } from '@walrus-log/core'
 import { abortSignal, checkTopicOptions, type TopicOptions } from '../log/shared/options.js'
 import { check } from '../runtime/check-options.js'
-import type { SupervisionOptions } from '../runtime/kernel/definition.js'
-import { checkSupervision } from '../runtime/kernel/options.js'
 import * as z from '../runtime/schema.js'
+import type { SupervisionOptions } from '../system/kernel/definition.js'
+import { checkSupervision } from '../system/kernel/options.js'
 
 /** Options of `walrus.entities`. */
 export type EntitiesOptions<Args = unknown> = {

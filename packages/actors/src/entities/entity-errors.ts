@@ -3,7 +3,7 @@
 import { systemErrorCode, WalrusError } from '@walrus-log/core'
 import { errorText } from '../log/groups/dead-letters.js'
 import { encodeInPool, encodeValue } from './entity-type.js'
-import type { Entry } from './entry.js'
+import type { Entry } from './storage/entry.js'
 
 /** The codes by which a read of a cluster gives up. */
 const OUTAGES: ReadonlySet<unknown> = new Set(['NO_QUORUM', 'UNKNOWN_OUTCOME', 'NOT_CONNECTED'])

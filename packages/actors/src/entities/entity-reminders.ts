@@ -7,17 +7,17 @@ import { WalrusError } from '@walrus-log/core'
 import type { Cause, Decision, ReminderStore, ReminderTime } from '../journal/journal-store.js'
 import { unpack } from '../log/values/msgpack.js'
 import { thisClock } from '../runtime/due-alarm.js'
-import { bytesOfCopied } from '../runtime/kernel/envelope.js'
-import { unsendableError } from '../runtime/kernel/errors.js'
-import type { KernelParts } from '../runtime/kernel/parts.js'
+import { bytesOfCopied } from '../system/kernel/envelope.js'
+import { unsendableError } from '../system/kernel/errors.js'
+import type { KernelParts } from '../system/kernel/parts.js'
 import { cutOffError } from './cut-off.js'
 import { failureText } from './entity-errors.js'
-import type { EventHeaders } from './entity-state.js'
 import { encodeValue } from './entity-type.js'
-import type { Entry } from './entry.js'
 import { type Handling, headersOf } from './handling.js'
-import { Message } from './messages.js'
-import type { PartitionStore } from './partition-store.js'
+import { Message } from './routing/messages.js'
+import type { EventHeaders } from './storage/entity-state.js'
+import type { Entry } from './storage/entry.js'
+import type { PartitionStore } from './storage/partition-store.js'
 import {
   afterFailure,
   afterSuccess,
@@ -28,7 +28,7 @@ import {
   packChanges,
   type Reminder,
   type ReminderChange,
-} from './reminder-set.js'
+} from './storage/reminder-set.js'
 
 /** Of one entity. They are all in each of its stored states. */
 const REMINDERS_MAX = 1_000

@@ -7,10 +7,10 @@ import { recordTooLargeError } from '../log/shared/errors.js'
 import { CODECS } from '../log/values/codec.js'
 import { shortText } from '../log/values/short-text.js'
 import { withStoredMaps } from '../log/values/stored-map.js'
-import type { ChildrenStrategy } from '../runtime/kernel/definition.js'
 import { emitWarning } from '../runtime/threads/thread-warnings.js'
+import type { ChildrenStrategy } from '../system/kernel/definition.js'
 import type { Settings } from './entities-options.js'
-import type { EntityLog } from './entity-log.js'
+import type { EntityLog } from './storage/entity-log.js'
 
 /** All entities of one definition, as a thread that runs them knows them. */
 export interface EntityType {

@@ -1,14 +1,14 @@
 import { isDeepEqual, RECORD_BYTES_MAX } from '@walrus-log/core'
 import type { Cause, Decision, JournalStore, Unanswered } from '../journal/journal-store.js'
 import { unpack } from '../log/values/msgpack.js'
-import type { Asker } from '../runtime/kernel/asks.js'
-import { toError } from '../runtime/kernel/errors.js'
 import { activeTrace } from '../runtime/tracing/active-context.js'
 import type { TraceHeaders } from '../runtime/tracing/trace-headers.js'
-import type { Begun, EventHeaders, MessageId } from './entity-state.js'
+import type { Asker } from '../system/kernel/asks.js'
+import { toError } from '../system/kernel/errors.js'
 import { encodeValue } from './entity-type.js'
-import type { Message } from './messages.js'
-import type { SourcePosition } from './source-offsets.js'
+import type { Message } from './routing/messages.js'
+import type { Begun, EventHeaders, MessageId } from './storage/entity-state.js'
+import type { SourcePosition } from './storage/source-offsets.js'
 
 /** The entity that has the message. */
 interface Handler extends JournalStore {

@@ -1,8 +1,8 @@
 // Decides which entities of a shard are passivated: those that have had no message for `idleMs`, and the least recently used ones while
 // more than `awakeMax` are active. A busy entity is never passivated.
 
-import type { KernelParts } from '../runtime/kernel/parts.js'
 import type { Alarm } from '../runtime/timer-queue.js'
+import type { KernelParts } from '../system/kernel/parts.js'
 import type { Settings } from './entities-options.js'
 import type { Entity } from './entity.js'
 

@@ -3,13 +3,13 @@
 
 import { isDenial, isPromise } from '@walrus-log/core'
 import { DueAlarm, thisClock } from '../runtime/due-alarm.js'
-import { toError } from '../runtime/kernel/errors.js'
+import { toError } from '../system/kernel/errors.js'
 import type { Home } from './entity.js'
 import { isOutage } from './entity-errors.js'
 import { Firing } from './entity-reminders.js'
 import { warn } from './entity-type.js'
-import type { Entry } from './entry.js'
-import { SKEW_MS_MAX } from './reminder-set.js'
+import type { Entry } from './storage/entry.js'
+import { SKEW_MS_MAX } from './storage/reminder-set.js'
 
 /** So many keys are looked at before other messages get their turn, and the disk has to catch up. */
 const LOOKS_AT_ONCE = 256

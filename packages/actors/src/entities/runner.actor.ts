@@ -1,9 +1,9 @@
 import { ownWords } from '@walrus-log/core'
 import { loadModule } from '../runtime/threads/module-loader.js'
 import type { Settings } from './entities-options.js'
-import { openEntityLog } from './entity-topics.js'
 import { optionsOfKind } from './entity-type.js'
 import { defineRunner } from './runner.js'
+import { openEntityLog } from './storage/entity-topics.js'
 import { catchStrayErrors } from './stray-errors.js'
 
 /** A runner in a shared thread, which loads the entity type's module there. */

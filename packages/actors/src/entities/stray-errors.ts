@@ -3,11 +3,11 @@
 
 import { isError } from '@walrus-log/core'
 import { traces, tracing } from '../journal/tracing.js'
-import type { Cell } from '../runtime/kernel/cell.js'
-import { IncarnationContext } from '../runtime/kernel/context.js'
-import { toError } from '../runtime/kernel/errors.js'
-import type { KernelParts } from '../runtime/kernel/parts.js'
 import { relayWarnings, reportedErrors, warnAtFailure } from '../runtime/threads/thread-warnings.js'
+import type { Cell } from '../system/kernel/cell.js'
+import { IncarnationContext } from '../system/kernel/context.js'
+import { toError } from '../system/kernel/errors.js'
+import type { KernelParts } from '../system/kernel/parts.js'
 import { WARNING_CODE, warn } from './entity-type.js'
 
 /** The runners of this thread, with the topics of their entity types. */

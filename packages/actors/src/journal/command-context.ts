@@ -1,4 +1,4 @@
-import type { ActorContext, Timers } from '../runtime/kernel/context-types.js'
+import type { ActorContext, Timers } from '../system/kernel/context-types.js'
 
 // biome-ignore lint/suspicious/noExplicitAny: one context for all journaled actors, whatever their types
 export type AnyContext = ActorContext<any, any>

@@ -2,12 +2,12 @@
 // and holds back each answer until all events up to that command are durable.
 
 import { WalrusError } from '@walrus-log/core'
-import type { End, Hooks } from '../runtime/kernel/definition.js'
-import { toError } from '../runtime/kernel/errors.js'
-import { LaterAnswer } from '../runtime/kernel/later-answer.js'
-import { isThenable } from '../runtime/kernel/lifecycle.js'
-import type { ActorRef } from '../runtime/kernel/ref.js'
 import { activeContext, inContext, propagation } from '../runtime/tracing/active-context.js'
+import type { End, Hooks } from '../system/kernel/definition.js'
+import { toError } from '../system/kernel/errors.js'
+import { LaterAnswer } from '../system/kernel/later-answer.js'
+import { isThenable } from '../system/kernel/lifecycle.js'
+import type { ActorRef } from '../system/kernel/ref.js'
 import { type AnyContext, type Commands, commandContext } from './command-context.js'
 import { type Commit, Commits, type Waiter } from './commits.js'
 import type { Cause, Decision, JournalStore, ReminderStore, Unanswered } from './journal-store.js'

@@ -1,5 +1,5 @@
-import type { ActorContext } from '../runtime/kernel/context-types.js'
-import type { Handlers, Hooks } from '../runtime/kernel/definition.js'
+import type { ActorContext } from '../system/kernel/context-types.js'
+import type { Handlers, Hooks } from '../system/kernel/definition.js'
 import type { JournalOptions } from './journal-log.js'
 import type { Reminders } from './reminders.js'
 import type { Migrations } from './versions.js'

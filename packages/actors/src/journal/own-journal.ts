@@ -1,6 +1,6 @@
 import { checkName, isDenial, WalrusError } from '@walrus-log/core'
-import { toError } from '../runtime/kernel/errors.js'
 import { performance } from '../runtime/timers.js'
+import { toError } from '../system/kernel/errors.js'
 import type { AnyContext } from './command-context.js'
 import { JournalLog } from './journal-log.js'
 import type { Decision, JournalStore, Recovery } from './journal-store.js'

@@ -3,9 +3,9 @@
 
 import { isDate, WalrusError } from '@walrus-log/core'
 import { thisClock } from '../runtime/due-alarm.js'
-import { checkNames, checkShortText, invalid } from '../runtime/kernel/checks.js'
-import type { Tells } from '../runtime/kernel/ref.js'
-import { defineFace } from '../runtime/kernel/ref-methods.js'
+import { checkNames, checkShortText, invalid } from '../system/kernel/checks.js'
+import type { Tells } from '../system/kernel/ref.js'
+import { defineFace } from '../system/kernel/ref-methods.js'
 import type { Cause, ReminderStore, ReminderTime } from './journal-store.js'
 
 /** When a reminder is due. Give `afterMs` or `at`, `everyMs`, or `everyMs` with one of the other two for its first call. */

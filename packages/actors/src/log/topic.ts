@@ -6,15 +6,13 @@ import type { TopicSlot, TopicStats, TrimmedPartition } from './client/calls.js'
 import type { LogClient } from './client/log-client.js'
 import { unlessGivenUp } from './client/outages.js'
 import type { TopicPlace } from './client/place.js'
-import { Consumer } from './groups/consumer.js'
-import { deleteGroup, describeGroup, listGroups, resetGroup, setGroupPaused } from './groups/group-admin.js'
+import { deleteGroup, describeGroup, listGroups, resetGroup, setGroupPaused } from './groups/admin/group-admin.js'
 import type {
   DeleteGroupOptions,
   GroupDescription,
   GroupReset,
   ResetGroupOptions,
-} from './groups/group-admin-options.js'
-import type { GroupClient } from './groups/group-client.js'
+} from './groups/admin/group-admin-options.js'
 import {
   checkDeadLetterOptions,
   checkRedriveOptions,
@@ -23,9 +21,11 @@ import {
   type DiscardReport,
   type RedriveOptions,
   type RedriveReport,
-} from './groups/letter-options.js'
-import { listLetters } from './groups/pending-letters.js'
-import { LetterRun } from './groups/redrive.js'
+} from './groups/admin/letter-options.js'
+import { listLetters } from './groups/admin/pending-letters.js'
+import { LetterRun } from './groups/admin/redrive.js'
+import { Consumer } from './groups/consumer.js'
+import type { GroupClient } from './groups/group-client.js'
 import type { Batch } from './read/batch.js'
 import type { Gap } from './read/gap.js'
 import { type Positioned, readFromPositions } from './read/positions.js'

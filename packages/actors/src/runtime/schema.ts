@@ -1,4 +1,4 @@
-// What the checks of options need of zod. The build puts it into this module's own file (scripts/bundle.mjs): each thread that takes part in
+// What the checks of options need of zod. The build puts it into this module's own file (scripts/build/bundle.mjs): each thread that takes part in
 // a log loads it, and of zod as it is published it would load twelve times as much.
 
 import { types } from 'node:util'

@@ -1,7 +1,7 @@
 import { decodeError, encodeError, isError, isPlainObject, shown, WalrusError } from '@walrus-log/core'
-import { type ActorRef, isActorRef } from '../runtime/kernel/ref.js'
 import { bodyKindOf } from '../runtime/messages/body-classes.js'
 import { builtInClass } from '../runtime/messages/kinds.js'
+import { type ActorRef, isActorRef } from '../system/kernel/ref.js'
 
 type OnRef = (ref: ActorRef<object>) => unknown
 

@@ -1,5 +1,5 @@
 import { WalrusError } from '@walrus-log/core'
-import type { KernelServices } from '../runtime/kernel/contract.js'
+import type { KernelServices } from '../system/kernel/contract.js'
 
 /** What the placement of actors does with simulated threads. */
 export interface PlacedThreads {

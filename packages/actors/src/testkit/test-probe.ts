@@ -1,10 +1,10 @@
 import { isDeepEqual } from '@walrus-log/core'
-import type { Cell } from '../runtime/kernel/cell.js'
-import { defineActor } from '../runtime/kernel/define-actor.js'
-import type { Envelope } from '../runtime/kernel/envelope.js'
-import { failedError, stoppedError, toError } from '../runtime/kernel/errors.js'
-import type { Kernel } from '../runtime/kernel/kernel.js'
-import type { ActorRef, Ref } from '../runtime/kernel/ref.js'
+import type { Cell } from '../system/kernel/cell.js'
+import { defineActor } from '../system/kernel/define-actor.js'
+import type { Envelope } from '../system/kernel/envelope.js'
+import { failedError, stoppedError, toError } from '../system/kernel/errors.js'
+import type { Kernel } from '../system/kernel/kernel.js'
+import type { ActorRef, Ref } from '../system/kernel/ref.js'
 
 /** A message that a probe has received. */
 export interface ProbeMessage {

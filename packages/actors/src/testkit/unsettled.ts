@@ -1,5 +1,5 @@
-import { type Cell, CLOSING, GIVING_UP, STARTING } from '../runtime/kernel/cell.js'
-import type { Kernel } from '../runtime/kernel/kernel.js'
+import { type Cell, CLOSING, GIVING_UP, STARTING } from '../system/kernel/cell.js'
+import type { Kernel } from '../system/kernel/kernel.js'
 
 const SHOWN_MAX = 10
 const HOOKS: Readonly<Record<number, string>> = {

@@ -1,5 +1,5 @@
 import { WalrusError } from '@walrus-log/core'
-import { type ActorSystemSnapshot, everyActor, LOG_PATH } from '../runtime/system/snapshot.js'
+import { type ActorSystemSnapshot, everyActor, LOG_PATH } from '../system/snapshot.js'
 
 /** What can be inspected: an `ActorSystem`, or a `Walrus` with its actors. */
 export interface Inspectable {

@@ -1,4 +1,4 @@
-import { checkFunction } from '../runtime/kernel/checks.js'
+import { checkFunction } from '../system/kernel/checks.js'
 import { type Inspectable, METRICS, measure } from './measurements.js'
 
 interface Described {

@@ -1,5 +1,5 @@
-import { checkFunction } from '../runtime/kernel/checks.js'
 import { setImmediate } from '../runtime/timers.js'
+import { checkFunction } from '../system/kernel/checks.js'
 import { type Inspectable, METRICS, type Measurement, type Metric, measure } from './measurements.js'
 
 /** The part of prom-client's `Registry` that is used. */

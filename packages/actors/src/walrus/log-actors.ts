@@ -1,11 +1,11 @@
 import type { WalrusHandle } from '../log/host/walrus-handle.js'
-import type { Kernel } from '../runtime/kernel/kernel.js'
-import { ActorSystem } from '../runtime/system/actor-system.js'
-import type { ActorSystemHandle } from '../runtime/system/system-handle.js'
-import type { SystemHost } from '../runtime/system/system-host.js'
-import { setMembersWalrus } from '../runtime/system/system-member.js'
-import type { CloseOptions } from '../runtime/system/system-options.js'
-import { type Shown, SystemPart } from '../runtime/system/system-part.js'
+import { ActorSystem } from '../system/actor-system.js'
+import type { Kernel } from '../system/kernel/kernel.js'
+import type { ActorSystemHandle } from '../system/system-handle.js'
+import type { SystemHost } from '../system/system-host.js'
+import { setMembersWalrus } from '../system/system-member.js'
+import type { CloseOptions } from '../system/system-options.js'
+import { type Shown, SystemPart } from '../system/system-part.js'
 // biome-ignore lint/suspicious/noImportCycles: only the dynamic import in walrus.ts closes the cycle
 import { type AttachLog, LazyWalrus } from './lazy-walrus.js'
 

@@ -10,9 +10,9 @@ import {
   WalrusError,
 } from '@walrus-log/core'
 import type { EntitiesOptions } from '../entities/entities-options.js'
-import type { Entities, EntitySubscribeOptions } from '../entities/entity-ref.js'
 import type { EntityTypes } from '../entities/open-entities.js'
-import type { StoredEntities } from '../entities/stored-entity.js'
+import type { Entities, EntitySubscribeOptions } from '../entities/routing/entity-ref.js'
+import type { StoredEntities } from '../entities/storage/stored-entity.js'
 import type { LogClient } from '../log/client/log-client.js'
 import { unlessGivenUp } from '../log/client/outages.js'
 import { GroupClient } from '../log/groups/group-client.js'
@@ -40,20 +40,20 @@ import type { OpenStore } from '../log/shared/store.js'
 import { needsStore, notOnCluster } from '../log/shared/store-options.js'
 import type { EarlyThreads } from '../log/shared/thread-entries.js'
 import { Topic } from '../log/topic.js'
-import type { ActorModule, ArgsOf, ProtocolOf, SpawnArguments } from '../runtime/kernel/context-types.js'
-import type { ActorDefinition, End, WatchOptions } from '../runtime/kernel/definition.js'
-import { ASK_TIMEOUT_MS } from '../runtime/kernel/post-office.js'
-import type { ActorRef, MessageName } from '../runtime/kernel/ref.js'
 import { KeepAlive } from '../runtime/lanes/doorbell.js'
 import { loadPart } from '../runtime/load-part.js'
 import { simulation } from '../runtime/simulation.js'
-import type { ActorSystem } from '../runtime/system/actor-system.js'
-import type { ActorSystemSnapshot } from '../runtime/system/snapshot.js'
-import type { SystemHost } from '../runtime/system/system-host.js'
-import type { CloseOptions } from '../runtime/system/system-options.js'
 import { openKnown, subscribe } from '../subscription/subscribe.js'
 import type { Subscription } from '../subscription/subscription.js'
 import type { SubscribeOptions } from '../subscription/subscription-options.js'
+import type { ActorSystem } from '../system/actor-system.js'
+import type { ActorModule, ArgsOf, ProtocolOf, SpawnArguments } from '../system/kernel/context-types.js'
+import type { ActorDefinition, End, WatchOptions } from '../system/kernel/definition.js'
+import { ASK_TIMEOUT_MS } from '../system/kernel/post-office.js'
+import type { ActorRef, MessageName } from '../system/kernel/ref.js'
+import type { ActorSystemSnapshot } from '../system/snapshot.js'
+import type { SystemHost } from '../system/system-host.js'
+import type { CloseOptions } from '../system/system-options.js'
 // biome-ignore lint/suspicious/noImportCycles: only the dynamic import in walrus.ts closes the cycle
 import { LogActors } from './log-actors.js'
 // biome-ignore lint/suspicious/noImportCycles: that one loads this one when it is called
@@ -343,7 +343,7 @@ export class OpenWalrus extends Walrus {
   }
 
   async storedEntities(topic: string): Promise<StoredEntities> {
-    const { openStoredEntities } = await loadPart(() => import('../entities/stored-entities.js'))
+    const { openStoredEntities } = await loadPart(() => import('../entities/storage/stored-entities.js'))
     return openStoredEntities(this, topic, async (change) => (await this.#entityTypes()).change(topic, change))
   }
 

@@ -1,11 +1,11 @@
 import { WalrusError } from '@walrus-log/core'
 import type { WalrusHandle } from '../log/host/walrus-handle.js'
-import { makePart } from '../runtime/system/part-wiring.js'
-import type { SystemThreadData } from '../runtime/system/system-handle.js'
-import { type ActorThreadData, runActorThread } from '../runtime/threads/actor-thread.js'
-import { BlockingLoop } from '../runtime/threads/blocking-loop.js'
 import { threadData } from '../runtime/threads/start-thread.js'
 import { relayWarnings } from '../runtime/threads/thread-warnings.js'
+import { makePart } from '../system/part-wiring.js'
+import type { SystemThreadData } from '../system/system-handle.js'
+import { type ActorThreadData, runActorThread } from '../system/threads/actor-thread.js'
+import { BlockingLoop } from '../system/threads/blocking-loop.js'
 import { LazyWalrus } from './lazy-walrus.js'
 
 relayWarnings()

@@ -1,8 +1,8 @@
 import type { BackupReport, TopicConfig } from '@walrus-log/core'
 import { WalrusError } from '@walrus-log/core'
 import type { EntitiesOptions } from '../entities/entities-options.js'
-import type { Entities, EntitySubscribeOptions } from '../entities/entity-ref.js'
-import type { StoredEntities } from '../entities/stored-entity.js'
+import type { Entities, EntitySubscribeOptions } from '../entities/routing/entity-ref.js'
+import type { StoredEntities } from '../entities/storage/stored-entity.js'
 import type { PublishedStats } from '../log/host/published-stats.js'
 import type { WalrusStats } from '../log/host/stats.js'
 import type { WalrusHandle } from '../log/host/walrus-handle.js'
@@ -13,15 +13,15 @@ import type { CallOptions, OpenOptions, TopicOptions } from '../log/shared/optio
 import { EarlyThreads } from '../log/shared/thread-entries.js'
 import type { Topic } from '../log/topic.js'
 import type { CodecValues } from '../log/values/codec.js'
-import type { ActorModule, ArgsOf, ProtocolOf, SpawnArguments } from '../runtime/kernel/context-types.js'
-import type { ActorDefinition, End, WatchOptions } from '../runtime/kernel/definition.js'
-import type { ActorRef, MessageName } from '../runtime/kernel/ref.js'
 import { loadPart } from '../runtime/load-part.js'
-import type { ActorSystem } from '../runtime/system/actor-system.js'
-import type { ActorSystemSnapshot } from '../runtime/system/snapshot.js'
-import type { CloseOptions } from '../runtime/system/system-options.js'
 import type { Subscription } from '../subscription/subscription.js'
 import type { SubscribeOptions } from '../subscription/subscription-options.js'
+import type { ActorSystem } from '../system/actor-system.js'
+import type { ActorModule, ArgsOf, ProtocolOf, SpawnArguments } from '../system/kernel/context-types.js'
+import type { ActorDefinition, End, WatchOptions } from '../system/kernel/definition.js'
+import type { ActorRef, MessageName } from '../system/kernel/ref.js'
+import type { ActorSystemSnapshot } from '../system/snapshot.js'
+import type { CloseOptions } from '../system/system-options.js'
 
 /** `before` runs once it is known that the package's files are there. */
 const loadOpenWalrus = (before?: () => void) =>
@@ -244,7 +244,7 @@ export abstract class Walrus {
   abstract settle(): void
 }
 
-declare module '../runtime/kernel/context-types.js' {
+declare module '../system/kernel/context-types.js' {
   interface ContextParts {
     /**
      * The system's log. If the system has none (`ActorSystem.start`), every call fails with `INVALID_ARGUMENT`. All actors of

@@ -1,8 +1,8 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import { Backlog } from '#actors/entities/backlog.js'
-import type { StoredRecord } from '#actors/entities/entity-log.js'
 import { encodeValue } from '#actors/entities/entity-type.js'
+import { Backlog } from '#actors/entities/storage/backlog.js'
+import type { StoredRecord } from '#actors/entities/storage/entity-log.js'
 
 const KEYS = ['', 'a', 'b', 'ä'.repeat(3000)]
 

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { EntityState } from '#actors/entities/entity-state.js'
+import { EntityState } from '#actors/entities/storage/entity-state.js'
 import type { AnyOptions } from '#actors/journal/journaled-options.js'
 
 test('a state that is stored between two events of a command keeps what its answer is found by', () => {

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { InboxOrder } from '#actors/entities/inbox-order.js'
+import { InboxOrder } from '#actors/entities/routing/inbox-order.js'
 
 test('a busy sender is not forgotten, however many others come and go', () => {
   const order = new InboxOrder()

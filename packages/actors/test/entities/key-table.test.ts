@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { halfSipHash, KeyTable } from '#actors/entities/key-table.js'
+import { halfSipHash, KeyTable } from '#actors/entities/storage/key-table.js'
 
 test('the hash gives the values that its authors have published', () => {
   const hashOf = (length: number): string => {

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { checkEntitiesOptions } from '#actors/entities/entities-options.js'
-import { EntityState } from '#actors/entities/entity-state.js'
-import { IDS_BYTES_MAX, RememberedAnswers } from '#actors/entities/remembered-answers.js'
+import { EntityState } from '#actors/entities/storage/entity-state.js'
+import { IDS_BYTES_MAX, RememberedAnswers } from '#actors/entities/storage/remembered-answers.js'
 import type { AnyOptions } from '#actors/journal/journaled-options.js'
 import { below, randomOf } from '../../../core/test/support/random.js'
 

@@ -1,7 +1,7 @@
 import fs from 'node:fs'
 import path from 'node:path'
 import { expect, test, vi } from 'vitest'
-import { KeyTable } from '#actors/entities/key-table.js'
+import { KeyTable } from '#actors/entities/storage/key-table.js'
 import { openLog, readAll, temporaryDirectory } from '../log/fixture.js'
 import { PATIENT } from './fixture.js'
 import { diaryOf } from './reminding.js'

@@ -1,7 +1,7 @@
 import { checkEntitiesOptions, type EntitiesOptions } from '#actors/entities/entities-options.js'
 import { optionsOfKind } from '#actors/entities/entity-type.js'
+import { Routes, Senders } from '#actors/entities/routing/senders.js'
 import { defineRunner } from '#actors/entities/runner.js'
-import { Routes, Senders } from '#actors/entities/senders.js'
 import { defineJournaledActor } from '#actors/journal/define-journaled-actor.js'
 import { TestSystem } from '#actors/testkit/test-system.js'
 import { randomOf } from '../../../core/test/support/random.js'

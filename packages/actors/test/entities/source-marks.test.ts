@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
-import { EntityState } from '#actors/entities/entity-state.js'
 import { encodeValue } from '#actors/entities/entity-type.js'
-import type { SourcePosition } from '#actors/entities/source-offsets.js'
+import { EntityState } from '#actors/entities/storage/entity-state.js'
+import type { SourcePosition } from '#actors/entities/storage/source-offsets.js'
 import type { AnyOptions } from '#actors/journal/journaled-options.js'
 import { below, randomOf } from '../../../core/test/support/random.js'
 

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest'
 import type { DeadLetterFilter, Topic, TopicOptions, Walrus } from '#actors/index.js'
-import { errorPattern } from '#actors/log/groups/letter-options.js'
+import { errorPattern } from '#actors/log/groups/admin/letter-options.js'
 import { fc } from '../../../core/test/support/property.js'
 import { timesOf } from '../../../core/test/support/stride.js'
 import { expectRefusal, openLog, readAll, SEED, temporaryDirectory } from '../log/fixture.js'

@@ -1,8 +1,8 @@
 import { WalrusError } from '@walrus-log/core'
 import { describe, expect, it } from 'vitest'
-import { defineActor } from '#actors/runtime/kernel/define-actor.js'
-import type { End } from '#actors/runtime/kernel/definition.js'
-import type { ActorRef } from '#actors/runtime/kernel/ref.js'
+import { defineActor } from '#actors/system/kernel/define-actor.js'
+import type { End } from '#actors/system/kernel/definition.js'
+import type { ActorRef } from '#actors/system/kernel/ref.js'
 import { TestSystem } from '#actors/testkit/test-system.js'
 import { SEED } from '../support/seeded.js'
 

@@ -1,6 +1,6 @@
 import { getEventListeners } from 'node:events'
 import { describe, expect, it } from 'vitest'
-import { defineActor } from '#actors/runtime/kernel/define-actor.js'
+import { defineActor } from '#actors/system/kernel/define-actor.js'
 import { TestSystem } from '#actors/testkit/test-system.js'
 import { SEED } from '../support/seeded.js'
 

@@ -1,6 +1,6 @@
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
-import { NumberTable } from '#actors/runtime/kernel/number-table.js'
+import { NumberTable } from '#actors/system/kernel/number-table.js'
 
 describe('a table of numbers', () => {
   it('gives each value the next free number, and gives it back once, as a map would', () => {

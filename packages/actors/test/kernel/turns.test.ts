@@ -1,5 +1,5 @@
 import { describe, expect, it, vi } from 'vitest'
-import { defineActor } from '#actors/runtime/kernel/define-actor.js'
+import { defineActor } from '#actors/system/kernel/define-actor.js'
 import { TestSystem } from '#actors/testkit/test-system.js'
 import { SEED } from '../support/seeded.js'
 

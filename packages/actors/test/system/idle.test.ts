@@ -7,7 +7,7 @@ import {
   THREAD_DOORBELL_AT,
   THREAD_HEARTBEAT_AT,
   threadAt,
-} from '#actors/runtime/transport/layout.js'
+} from '#actors/system/transport/layout.js'
 import { actorUrl, startSystem, type TallyModule } from './fixture.js'
 
 type NurseryModule = typeof import('../workers/actor-nursery.js')

@@ -1,18 +1,18 @@
 import { once } from 'node:events'
 import { Worker } from 'node:worker_threads'
-import type { Address } from '#actors/runtime/kernel/address.js'
-import type { ControlMessage } from '#actors/runtime/kernel/contract.js'
-import type { End } from '#actors/runtime/kernel/definition.js'
-import { EventedLoop } from '#actors/runtime/threads/evented-loop.js'
-import type { ActorMemory } from '#actors/runtime/transport/actor-memory.js'
-import { LaneTransport } from '#actors/runtime/transport/lane-transport.js'
+import type { Address } from '#actors/system/kernel/address.js'
+import type { ControlMessage } from '#actors/system/kernel/contract.js'
+import type { End } from '#actors/system/kernel/definition.js'
+import { EventedLoop } from '#actors/system/threads/evented-loop.js'
+import type { ActorMemory } from '#actors/system/transport/actor-memory.js'
+import { LaneTransport } from '#actors/system/transport/lane-transport.js'
 import {
   HEADER_THREADS_AT,
   THREAD_LIFE_AT,
   THREAD_RUNNING,
   THREAD_STATE_AT,
   threadAt,
-} from '#actors/runtime/transport/layout.js'
+} from '#actors/system/transport/layout.js'
 import { refs } from '../workers/transport-refs.js'
 
 /** This thread's end of a system, with asks and nothing else of a kernel. */

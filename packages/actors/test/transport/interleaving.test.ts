@@ -1,17 +1,17 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { ring, sleepUntilRung } from '#actors/runtime/lanes/doorbell.js'
 import { setBit } from '#actors/runtime/memory/slot-bits.js'
-import { enter } from '#actors/runtime/threads/thread-numbers.js'
-import { ActorMemory } from '#actors/runtime/transport/actor-memory.js'
+import { enter } from '#actors/system/threads/thread-numbers.js'
+import { ActorMemory } from '#actors/system/transport/actor-memory.js'
 import {
   LANE_WANTS_ROOM_AT,
   THREAD_ENDED,
   THREAD_RUNNING,
   THREAD_STATE_AT,
   threadAt,
-} from '#actors/runtime/transport/layout.js'
-import { addBegun, Credit } from '#actors/runtime/transport/mailbox-backpressure.js'
-import { isHeadWanted, wantHead, wantHeadNoMore } from '#actors/runtime/transport/room.js'
+} from '#actors/system/transport/layout.js'
+import { addBegun, Credit } from '#actors/system/transport/mailbox-backpressure.js'
+import { isHeadWanted, wantHead, wantHeadNoMore } from '#actors/system/transport/room.js'
 import { explore, pretendWorkerThread } from '../support/interleave.js'
 
 let restore: () => void

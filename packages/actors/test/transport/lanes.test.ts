@@ -1,9 +1,9 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
-import type { ControlMessage } from '#actors/runtime/kernel/contract.js'
-import { freeThreadNumber } from '#actors/runtime/threads/thread-numbers.js'
-import { ActorMemory } from '#actors/runtime/transport/actor-memory.js'
-import { moveRing, takeLargerRing } from '#actors/runtime/transport/lane-rings.js'
-import { LaneTransport } from '#actors/runtime/transport/lane-transport.js'
+import type { ControlMessage } from '#actors/system/kernel/contract.js'
+import { freeThreadNumber } from '#actors/system/threads/thread-numbers.js'
+import { ActorMemory } from '#actors/system/transport/actor-memory.js'
+import { moveRing, takeLargerRing } from '#actors/system/transport/lane-rings.js'
+import { LaneTransport } from '#actors/system/transport/lane-transport.js'
 import {
   LANE_RING_AT,
   LANE_TAIL_AT,
@@ -13,8 +13,8 @@ import {
   THREAD_READY_AT,
   THREAD_STATE_AT,
   threadAt,
-} from '#actors/runtime/transport/layout.js'
-import { CreditCells } from '#actors/runtime/transport/mailbox-backpressure.js'
+} from '#actors/system/transport/layout.js'
+import { CreditCells } from '#actors/system/transport/mailbox-backpressure.js'
 import { pretendWorkerThread } from '../support/interleave.js'
 import { randomOf } from '../support/random.js'
 import { replace } from '../support/replace.js'

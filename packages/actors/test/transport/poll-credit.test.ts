@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { PollCredit } from '#actors/runtime/threads/poll-credit.js'
+import { PollCredit } from '#actors/system/threads/poll-credit.js'
 
 /** Steps of one go, after which the event loop has its turn. */
 const STEPS = 1500

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
-import { EventedLoop } from '#actors/runtime/threads/evented-loop.js'
-import { ActorMemory } from '#actors/runtime/transport/actor-memory.js'
-import type { LaneTransport } from '#actors/runtime/transport/lane-transport.js'
+import { EventedLoop } from '#actors/system/threads/evented-loop.js'
+import { ActorMemory } from '#actors/system/transport/actor-memory.js'
+import type { LaneTransport } from '#actors/system/transport/lane-transport.js'
 
 test('a thread that is not to poll looks for work once before it sleeps, however soon it was woken', async () => {
   const memory = ActorMemory.allocate(undefined, false)

@@ -1,6 +1,6 @@
 import type { Worker } from 'node:worker_threads'
 import { afterEach, describe, expect, it } from 'vitest'
-import { ActorMemory } from '#actors/runtime/transport/actor-memory.js'
+import { ActorMemory } from '#actors/system/transport/actor-memory.js'
 import { Ref } from '../workers/transport-refs.js'
 import { addressOf, StubKernel, startPeer } from './fixture.js'
 

@@ -1,6 +1,6 @@
 // @ts-check
 import { parentPort, workerData } from 'node:worker_threads'
-import { attachThread } from '#actors/runtime/threads/actor-thread.js'
+import { attachThread } from '#actors/system/threads/actor-thread.js'
 import { makeStubKernel } from './transport-kernel.js'
 
 const { transport } = attachThread(workerData.buffers, makeStubKernel)

@@ -4,8 +4,8 @@ import { refs } from './transport-refs.js'
 
 /**
  * The smallest kernel that answers: one actor, whose methods are these.
- * @param {import('#actors/runtime/kernel/contract.js').KernelServices} services
- * @returns {import('#actors/runtime/threads/actor-thread.js').ThreadKernel}
+ * @param {import('#actors/system/kernel/contract.js').KernelServices} services
+ * @returns {import('#actors/system/threads/actor-thread.js').ThreadKernel}
  */
 export function makeStubKernel(services) {
   const { outbox } = services

@@ -1,8 +1,8 @@
 // @ts-check
 import { parentPort, workerData } from 'node:worker_threads'
-import { EventedLoop } from '#actors/runtime/threads/evented-loop.js'
-import { ActorMemory } from '#actors/runtime/transport/actor-memory.js'
-import { LaneTransport } from '#actors/runtime/transport/lane-transport.js'
+import { EventedLoop } from '#actors/system/threads/evented-loop.js'
+import { ActorMemory } from '#actors/system/transport/actor-memory.js'
+import { LaneTransport } from '#actors/system/transport/lane-transport.js'
 import { refs } from './transport-refs.js'
 
 /** A thread whose only actor answers what it is asked, and counts what it is told. */

@@ -1,5 +1,5 @@
 // @ts-check
-import { runActorThread } from '#actors/runtime/threads/actor-thread.js'
+import { runActorThread } from '#actors/system/threads/actor-thread.js'
 import { makeStubKernel } from './transport-kernel.js'
 
 runActorThread(makeStubKernel)

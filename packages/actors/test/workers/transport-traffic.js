@@ -1,6 +1,6 @@
 // @ts-check
 import { workerData } from 'node:worker_threads'
-import { runActorThread } from '#actors/runtime/threads/actor-thread.js'
+import { runActorThread } from '#actors/system/threads/actor-thread.js'
 import { refs } from './transport-refs.js'
 
 /**
@@ -11,7 +11,7 @@ const { tallies } = workerData.data.data
 const TALLY_WORDS = 16
 
 runActorThread((services) => {
-  const outbox = /** @type {import('#actors/runtime/transport/lane-transport.js').LaneTransport} */ (services.outbox)
+  const outbox = /** @type {import('#actors/system/transport/lane-transport.js').LaneTransport} */ (services.outbox)
   let number = 0
   let dead = 0
   let isStopped = false

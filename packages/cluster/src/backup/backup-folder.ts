@@ -22,7 +22,7 @@ import {
   writeTopicConfig,
 } from '@walrus-log/core'
 import { checkBatches } from '../replication/checked-batches.js'
-import { PIECE_BYTES } from '../replication/replica-log.js'
+import { PIECE_BYTES } from '../replication/storage/replica-log.js'
 import type { Ends } from '../replication/waiting-calls.js'
 import { idOf } from './cluster-cut.js'
 import { type BackupDisk, openPartition } from './partition-files.js'

@@ -10,7 +10,7 @@ import {
   type TopicConfig,
 } from '@walrus-log/core'
 import { checkBatches } from '../replication/checked-batches.js'
-import { type Batches, ReplicaLog } from '../replication/replica-log.js'
+import { type Batches, ReplicaLog } from '../replication/storage/replica-log.js'
 
 /** The disk of a backup. */
 export interface BackupDisk {

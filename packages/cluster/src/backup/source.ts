@@ -1,6 +1,6 @@
 import type { Destination } from '@walrus-log/actors'
 import { CURSOR_TOPIC, type History, type Remote, systemErrorCode, type TopicConfig } from '@walrus-log/core'
-import type { NodeCalls } from '../net/node-calls.js'
+import type { NodeCalls } from '../net/calls/node-calls.js'
 
 /** As much of a cluster as a backup uses. */
 export interface BackupSource extends Pick<Destination, 'topics' | 'ends' | 'histories'> {

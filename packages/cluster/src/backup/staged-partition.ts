@@ -15,7 +15,7 @@ import {
   WalrusError,
 } from '@walrus-log/core'
 import { checkBatches } from '../replication/checked-batches.js'
-import { type Batches, PIECE_BYTES, type ReplicaLog } from '../replication/replica-log.js'
+import { type Batches, PIECE_BYTES, type ReplicaLog } from '../replication/storage/replica-log.js'
 import type { Ends } from '../replication/waiting-calls.js'
 import { type BackupDisk, markOf, markOfLast, openPartition, sync } from './partition-files.js'
 import type { BackupSource } from './source.js'

@@ -11,8 +11,8 @@ import {
   systemErrorCode,
 } from '@walrus-log/core'
 import type { Machine, Timer } from '../machine.js'
-import { PARTS_MAX } from '../net/append-many.js'
-import { notAnswered, type OpenCalls } from '../net/open-calls.js'
+import { PARTS_MAX } from '../net/calls/append-many.js'
+import { notAnswered, type OpenCalls } from '../net/calls/open-calls.js'
 import { refusal } from '../node/api/appends.js'
 import type { Outcome } from '../replication/submission.js'
 import type { LeaderCache, PartitionLeader, Place } from './leader-cache.js'

@@ -2,7 +2,7 @@ import type { MakeDestination } from '@walrus-log/actors'
 import { thisMachine } from '../machine.js'
 import { nameOf } from '../net/addresses.js'
 import { ClusterIdentity } from '../net/cluster-identity.js'
-import type { Address } from '../net/messages.js'
+import type { Address } from '../net/wire/messages.js'
 import { ClusterDestination, type DestinationData } from './cluster-destination.js'
 
 // What the thread that forwards a client's records loads: see `Cluster.connect`.

@@ -6,7 +6,7 @@ import {
   type TopicConfig,
   type TopicRequest,
 } from '@walrus-log/core'
-import type { NodeCalls } from '../net/node-calls.js'
+import type { NodeCalls } from '../net/calls/node-calls.js'
 
 /** Opens a topic without creating it. An older node can only find the topic: a change of its settings there might create it. */
 export async function openExistingTopic(

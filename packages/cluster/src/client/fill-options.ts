@@ -9,7 +9,7 @@ import {
   WalrusError,
 } from '@walrus-log/core'
 import { addressOf } from '../net/addresses.js'
-import type { Address } from '../net/messages.js'
+import type { Address } from '../net/wire/messages.js'
 import { NODE_DEFAULTS, NODE_ID_MAX, THREADS_MAX, ZONE } from '../node/options.js'
 import type { NodeSettings } from '../node/run-node.js'
 import * as z from '../schema.js'

@@ -1,7 +1,7 @@
 // Spreads the reads of lagging readers over the followers, to relieve the partition leader.
 
 import type { Machine, Timer } from '../machine.js'
-import type { Batches } from '../replication/replica-log.js'
+import type { Batches } from '../replication/storage/replica-log.js'
 
 /** A reader that lags by this many records reads from the followers, which learn the high watermark a moment later. */
 const BEHIND_RECORDS = 256

@@ -3,7 +3,7 @@
 import { systemErrorCode, WalrusError } from '@walrus-log/core'
 import type { Machine } from '../machine.js'
 import { partitionKey } from '../metadata/catalog.js'
-import { LEADERS_MAX, type Leadership } from '../net/node-calls.js'
+import { LEADERS_MAX, type Leadership } from '../net/calls/node-calls.js'
 import type { NodeConnections } from './node-connections.js'
 
 /** A partition; without `createdMs`, of a topic that is never deleted. */

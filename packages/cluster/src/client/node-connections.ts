@@ -1,13 +1,13 @@
 import { isDenial, type Remote, systemErrorCode, WalrusError } from '@walrus-log/core'
 import type { NodeMachine, Timer } from '../machine.js'
 import { nameOf } from '../net/addresses.js'
-import { askingLinks } from '../net/ask-cluster.js'
-import { OPENING } from '../net/binary-protocol.js'
+import { askingLinks } from '../net/calls/ask-cluster.js'
+import type { KnownNode, NodeCalls } from '../net/calls/node-calls.js'
+import type { CallOptions, OpenCalls } from '../net/calls/open-calls.js'
 import { ClusterIdentity } from '../net/cluster-identity.js'
 import type { Links, LinksOptions } from '../net/links.js'
-import type { Address } from '../net/messages.js'
-import type { KnownNode, NodeCalls } from '../net/node-calls.js'
-import type { CallOptions, OpenCalls } from '../net/open-calls.js'
+import { OPENING } from '../net/wire/binary-protocol.js'
+import type { Address } from '../net/wire/messages.js'
 import type { Credentials } from '../security/access.js'
 
 /** A call that makes no progress for longer than a node's own wait will get no answer. */

@@ -1,5 +1,5 @@
 import type { Machine, Timer } from '../machine.js'
-import { notAnswered } from '../net/open-calls.js'
+import { notAnswered } from '../net/calls/open-calls.js'
 import type { LeaderCache, PartitionLeader, Place } from './leader-cache.js'
 
 /** After this long without an answer, and then at this interval, the client asks whether the partition has a new leader. */

@@ -3,7 +3,7 @@ import { encodeBatch } from '@walrus-log/core'
 import type { Machine } from '../machine.js'
 import { Packr } from '../packr.js'
 import { restore, type Stored, type Write } from '../raft/raft.js'
-import { ReplicaLog } from '../replication/replica-log.js'
+import { ReplicaLog } from '../replication/storage/replica-log.js'
 import { valuesOf } from '../replication/values.js'
 
 const packr = new Packr({ useRecords: false, moreTypes: false })

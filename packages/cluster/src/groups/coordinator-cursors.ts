@@ -22,7 +22,7 @@ import {
 } from '@walrus-log/core'
 import { type Machine, pause } from '../machine.js'
 import type { ReplicaProtocol, ReplicaStatus } from '../replication/replica-calls.js'
-import { PIECE_BYTES } from '../replication/replica-log.js'
+import { PIECE_BYTES } from '../replication/storage/replica-log.js'
 import { batchOf, visitRecords } from '../replication/values.js'
 
 const APPEND_MS = 10_000

@@ -1,5 +1,5 @@
 import { type CursorKey, inOrder, type Share, systemErrorCode, WalrusError } from '@walrus-log/core'
-import type { Taken, TakeRequest } from '../net/node-calls.js'
+import type { Taken, TakeRequest } from '../net/calls/node-calls.js'
 import { nextValue, type Values } from '../replication/values.js'
 import type { CoordinatorCursors } from './coordinator-cursors.js'
 

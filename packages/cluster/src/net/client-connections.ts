@@ -3,11 +3,16 @@
 import type { Socket } from 'node:net'
 import { type AnswerMessage, answerCall, type CallMessage, encodeError, freeBytes, WalrusError } from '@walrus-log/core'
 import type { Machine, Timer } from '../machine.js'
-import type { Batches } from '../replication/replica-log.js'
+import type { Batches } from '../replication/storage/replica-log.js'
 import { type Caller, PLAIN_CALLER } from '../security/access.js'
 import type { Authenticator } from '../security/authenticator.js'
-import { GREETING_BYTES_MAX, type Incoming } from './admission.js'
-import { type AppendManyArguments, checkAppendMany, runAppendMany } from './append-many.js'
+import { GREETING_BYTES_MAX, type Incoming } from './access/admission.js'
+import { authenticateClient, mayKnowPartition, nameOfCaller } from './access/client-authentication.js'
+import { type AppendManyArguments, checkAppendMany, runAppendMany } from './calls/append-many.js'
+import type { Followed } from './calls/node-calls.js'
+import { errorForClient } from './client-errors.js'
+import { otherVersion, WRONG_KEY } from './links.js'
+import { isSameKey, RouteAnnouncer, type RouteOf } from './routes.js'
 import {
   decodedBytes,
   decodeMessage,
@@ -16,17 +21,12 @@ import {
   LongFrames,
   writeMessage,
   writeShort,
-} from './binary-protocol.js'
-import { authenticateClient, mayKnowPartition, nameOfCaller } from './client-authentication.js'
-import { errorForClient } from './client-errors.js'
-import { GatheredWrites } from './gathered-writes.js'
-import { Inflow } from './inflow.js'
-import { otherVersion, WRONG_KEY } from './links.js'
-import type { Hello, NodeMessage, Receipt, RefusalMessage } from './messages.js'
-import type { Followed } from './node-calls.js'
-import { isSameKey, RouteAnnouncer, type RouteOf } from './routes.js'
-import { SHORT_VERSION, shortHeadOfRead } from './short-messages.js'
-import { TOO_LARGE_TO_UNPACK, UNPACKED_BYTES_MAX } from './unpacked-size.js'
+} from './wire/binary-protocol.js'
+import { GatheredWrites } from './wire/gathered-writes.js'
+import { Inflow } from './wire/inflow.js'
+import type { Hello, NodeMessage, Receipt, RefusalMessage } from './wire/messages.js'
+import { SHORT_VERSION, shortHeadOfRead } from './wire/short-messages.js'
+import { TOO_LARGE_TO_UNPACK, UNPACKED_BYTES_MAX } from './wire/unpacked-size.js'
 
 export interface ClientLimits {
   /** While a connection has so much in flight, no further call of it is read. */

@@ -1,5 +1,5 @@
 import { nameOf } from './addresses.js'
-import type { Address, Hello, Refusal } from './messages.js'
+import type { Address, Hello, Refusal } from './wire/messages.js'
 
 /** A cluster's id has 16 characters. */
 const ID_BYTES_MAX = 64

@@ -5,8 +5,8 @@ import { backoffMs, WalrusError } from '@walrus-log/core'
 import type { NodeMachine } from '../machine.js'
 import { nameOf } from './addresses.js'
 import { type Connection, type Dial, type DialEvents, endingOf, KEEP_ALIVE_MS, plainConnection } from './connection.js'
-import type { Address } from './messages.js'
 import { fingerprintOf, type Proof, type Proofs, untrustedNode } from './proofs.js'
+import type { Address } from './wire/messages.js'
 
 /** After a denial, a client's dials fail without a connection for this long, unless its credentials change. */
 const DENIED_MS_MIN = 500

@@ -2,8 +2,8 @@
 
 import { caKeyOf } from '../security/secret.js'
 import type { Connection } from './connection.js'
-import type { Hello, Refusal } from './messages.js'
 import type { LinkSecurity } from './proofs.js'
+import type { Hello, Refusal } from './wire/messages.js'
 
 const OUTDATED: Refusal = {
   reason: "a node's security settings have just changed; the link is redialled",

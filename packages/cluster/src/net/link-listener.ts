@@ -4,13 +4,13 @@ import type { AddressInfo, Server, Socket } from 'node:net'
 import { systemErrorCode, WalrusError } from '@walrus-log/core'
 import type { NodeMachine } from '../machine.js'
 import { mayBeTls, type TlsServerSettings } from '../tls.js'
-import { Admission, type AdmissionReport, type Incoming } from './admission.js'
-import { encodeMessage } from './binary-protocol.js'
+import { Admission, type AdmissionReport, type Incoming } from './access/admission.js'
+import { type RefusalNotice, refusalText } from './access/refusals.js'
 import type { Connection } from './connection.js'
 import { takesPlain } from './link-guard.js'
-import type { Address, RefusalMessage } from './messages.js'
 import type { LinkSecurity } from './proofs.js'
-import { type RefusalNotice, refusalText } from './refusals.js'
+import { encodeMessage } from './wire/binary-protocol.js'
+import type { Address, RefusalMessage } from './wire/messages.js'
 
 export interface LinkListenerOptions {
   machine: NodeMachine

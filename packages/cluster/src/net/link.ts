@@ -1,15 +1,15 @@
 import type { Socket } from 'node:net'
 import type { WalrusError } from '@walrus-log/core'
 import type { Machine } from '../machine.js'
-import { GREETING_BYTES_MAX } from './admission.js'
-import { encodeMessage, FRAME_BYTES_MAX, MessageReader, writeMessage, writeShortly } from './binary-protocol.js'
+import { GREETING_BYTES_MAX } from './access/admission.js'
 import { type Connection, type Dial, type Ending, endingOf, KEEP_ALIVE_MS } from './connection.js'
-import { GatheredWrites } from './gathered-writes.js'
-import { Inflow } from './inflow.js'
-import type { Hello, NodeMessage, Receipt, Refusal, RefusalMessage } from './messages.js'
-import { SHORT_VERSION } from './short-messages.js'
+import { encodeMessage, FRAME_BYTES_MAX, MessageReader, writeMessage, writeShortly } from './wire/binary-protocol.js'
+import { GatheredWrites } from './wire/gathered-writes.js'
+import { Inflow } from './wire/inflow.js'
+import type { Hello, NodeMessage, Receipt, Refusal, RefusalMessage } from './wire/messages.js'
+import { SHORT_VERSION } from './wire/short-messages.js'
 
-export type { Address } from './messages.js'
+export type { Address } from './wire/messages.js'
 
 export interface LinkEvents {
   /** The other side has said who it is. Returns why it is not to be talked to, if it is not. */

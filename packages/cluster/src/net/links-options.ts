@@ -1,8 +1,8 @@
 import type { NodeMachine } from '../machine.js'
 import type { Credentials } from '../security/access.js'
-import type { Address, Hello, NodeMessage, Refusal } from './messages.js'
 import type { LinkSecurity } from './proofs.js'
 import type { RouteOf } from './routes.js'
+import type { Address, Hello, NodeMessage, Refusal } from './wire/messages.js'
 
 export interface LinksOptions {
   machine: NodeMachine

@@ -3,7 +3,7 @@
 import type { AddressInfo, Server, Socket } from 'node:net'
 import { systemErrorCode, WalrusError } from '@walrus-log/core'
 import type { NodeMachine } from '../machine.js'
-import type { Address } from './messages.js'
+import type { Address } from './wire/messages.js'
 
 export interface OpenPort extends Address {
   /** Accepts no further connection, and resolves when all have ended. */

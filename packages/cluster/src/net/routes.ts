@@ -4,7 +4,7 @@ import { timingSafeEqual } from 'node:crypto'
 import { backoffMs } from '@walrus-log/core'
 import type { Machine, Timer } from '../machine.js'
 import type { Link } from './link.js'
-import type { Route, RouteMessage } from './messages.js'
+import type { Route, RouteMessage } from './wire/messages.js'
 
 /** How often a connection that is in use is checked for signs of life. */
 const CHECK_MS = 1000

@@ -8,8 +8,8 @@ import type { Metadata } from '../controller/metadata.js'
 import { BALANCING_KEY, type BalancingEntry } from '../metadata/catalog.js'
 import type { Move } from '../replication/reassignment.js'
 import type { ReplicaStatus } from '../replication/replica-calls.js'
+import type { Quorum } from './membership/quorum.js'
 import { MovedReplicas, type MovedReplicasOptions } from './moved-replicas.js'
-import type { Quorum } from './quorum.js'
 import { isOwnTopic } from './topics.js'
 
 export interface BalancerOptions extends MovedReplicasOptions {

@@ -1,7 +1,7 @@
 import { inOrder, systemErrorCode, type TopicConfig, TopicStore, type WatermarkPlaces } from '@walrus-log/core'
 import type { Machine } from '../machine.js'
 import { type Catalog, partitionKey, topicId } from '../metadata/catalog.js'
-import { markFileOf } from '../replication/synced-offset.js'
+import { markFileOf } from '../replication/storage/synced-offset.js'
 import type { MaintenanceQueue } from './maintenance-queue.js'
 
 export interface DeletedTopicsOptions {

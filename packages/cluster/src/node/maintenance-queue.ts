@@ -3,7 +3,7 @@
 
 import { type AnswerOf, decodeError, WalrusError } from '@walrus-log/core'
 import type { MaintenanceThreads, NodeMachine } from '../machine.js'
-import type { MaintenanceTasks, RewriteRequest, Rewritten } from '../replication/maintenance-tasks.js'
+import type { MaintenanceTasks, RewriteRequest, Rewritten } from '../replication/maintenance/maintenance-tasks.js'
 
 /** A rewrite that has waited so long for its turn is given back, because its replica has other tasks meanwhile. */
 const TURN_MS = 1000

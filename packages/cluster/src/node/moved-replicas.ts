@@ -4,8 +4,8 @@ import { segmentBases, TopicStore, type WatermarkPlaces } from '@walrus-log/core
 import type { Machine } from '../machine.js'
 import { type Catalog, type Lease, partitionOf } from '../metadata/catalog.js'
 import type { Links } from '../net/links.js'
-import { markFileOf } from '../replication/synced-offset.js'
-import type { FailureDetector } from './failure-detector.js'
+import { markFileOf } from '../replication/storage/synced-offset.js'
+import type { FailureDetector } from './membership/failure-detector.js'
 import type { Replicas } from './replicas.js'
 
 export interface MovedReplicasOptions {

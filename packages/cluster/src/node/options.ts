@@ -3,7 +3,7 @@ import { usableCores, WalrusError } from '@walrus-log/core'
 import type { Address } from '../net/link.js'
 import type { PartitionLimits } from '../replication/replica-state.js'
 import { flagOf } from '../security/option-names.js'
-import type { Votes } from './quorum.js'
+import type { Votes } from './membership/quorum.js'
 
 const THREADS_DEFAULT_MAX = 8
 

@@ -4,7 +4,7 @@ import type { Metadata } from '../controller/metadata.js'
 import type { Machine } from '../machine.js'
 import { type Catalog, type DeletedEntry, nodeKey, PRUNED_KEY, type PrunedEntry } from '../metadata/catalog.js'
 import { deletedRegisters, guardsOf, markOf, nameTraces, pruneChain, tokenTraces } from '../metadata/pruning.js'
-import type { FailureDetector } from './failure-detector.js'
+import type { FailureDetector } from './membership/failure-detector.js'
 
 export interface PrunerOptions {
   machine: Machine

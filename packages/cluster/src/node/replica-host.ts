@@ -1,7 +1,7 @@
 // What the node's main thread needs of a data thread in order to run replicas there. Thread 0 is one of them.
 
 import type { ActorRef } from '@walrus-log/actors'
-import type { Route } from '../net/messages.js'
+import type { Route } from '../net/wire/messages.js'
 import type { Lease } from '../replication/lease.js'
 import type { ReplicaInlet, ReplicaProtocol, ReplicaStart } from '../replication/replica-calls.js'
 

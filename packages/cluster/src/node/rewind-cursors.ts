@@ -14,7 +14,7 @@ import {
   rewound,
   TopicStore,
 } from '@walrus-log/core'
-import { PIECE_BYTES, ReplicaReader } from '../replication/replica-reader.js'
+import { PIECE_BYTES, ReplicaReader } from '../replication/storage/replica-reader.js'
 import { visitRecords } from '../replication/values.js'
 
 /**

@@ -3,9 +3,9 @@
 import { type Machine, pause } from '../machine.js'
 import type { Catalog } from '../metadata/catalog.js'
 import type { ClientListener } from '../text/listener.js'
-import type { DiskStamp } from './disk-stamp.js'
-import type { FailureDetector } from './failure-detector.js'
-import type { RaftVoters } from './raft-voters.js'
+import type { DiskStamp } from './membership/disk-stamp.js'
+import type { FailureDetector } from './membership/failure-detector.js'
+import type { RaftVoters } from './membership/raft-voters.js'
 import type { Replicas } from './replicas.js'
 
 export interface ShutdownOptions {

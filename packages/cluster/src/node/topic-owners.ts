@@ -13,7 +13,7 @@ import {
 } from '@walrus-log/core'
 import type { Catalog } from '../metadata/catalog.js'
 import type { ReplicaStatus } from '../replication/replica-calls.js'
-import type { Batches } from '../replication/replica-log.js'
+import type { Batches } from '../replication/storage/replica-log.js'
 import type { Ends } from '../replication/waiting-calls.js'
 
 /** What is needed of `TextApi`. */

@@ -3,7 +3,7 @@
 
 import type { Lease } from './lease.js'
 import type { Feed } from './messages.js'
-import type { ReplicaLog } from './replica-log.js'
+import type { ReplicaLog } from './storage/replica-log.js'
 
 type Epochs = Pick<ReplicaLog, 'epochLast' | 'epochFenced'>
 

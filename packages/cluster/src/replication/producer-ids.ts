@@ -18,7 +18,7 @@ import type { Machine } from '../machine.js'
  *   from 2^51 + 2^50 producers without a name, of clients and nodes, random; only these have epoch 0
  *   2^48 above that  nodes, for Kafka's clients without idempotence; otherwise like those without a name
  *
- * Kafka's idempotent producers are told by their epoch: see core/log/kafka-producers.ts.
+ * Kafka's idempotent producers are told by their epoch: see core/log/producers/kafka-producers.ts.
  */
 
 export const namelessProducer = (machine: Pick<Machine, 'randomBytes'>): number =>

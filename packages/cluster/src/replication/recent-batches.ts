@@ -1,4 +1,4 @@
-import { type Batches, PIECE_BYTES } from './replica-reader.js'
+import { type Batches, PIECE_BYTES } from './storage/replica-reader.js'
 
 /** Of one partition: about what ten producers have under way. */
 const BYTES_MAX = 16 * 1024 * 1024

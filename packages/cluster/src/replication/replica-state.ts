@@ -2,7 +2,7 @@
 
 import type { Chain, Lease } from './lease.js'
 import type { ReplicaMessage } from './messages.js'
-import type { ReplicaLog } from './replica-log.js'
+import type { ReplicaLog } from './storage/replica-log.js'
 
 /** A node of the cluster, as far as a partition has to know it. */
 export interface NodeView {

@@ -5,12 +5,12 @@ import { freeBytes, isError, SEGMENT_BYTES_MAX, systemErrorCode, TopicStore, Wal
 import { partitionOf } from '../metadata/catalog.js'
 import { isCopiedForward } from './copied-forward.js'
 import { PIN_MS } from './handover.js'
-import { ReplicaMaintenance } from './maintenance.js'
+import { ReplicaMaintenance } from './maintenance/maintenance.js'
 import { Replica } from './replica.js'
 import type { ReplicaInlet, ReplicaOptions, ReplicaProtocol } from './replica-calls.js'
-import { ReplicaLog } from './replica-log.js'
-import type { ReplicaWatermark } from './replica-watermark.js'
-import { markFileOf } from './synced-offset.js'
+import { ReplicaLog } from './storage/replica-log.js'
+import type { ReplicaWatermark } from './storage/replica-watermark.js'
+import { markFileOf } from './storage/synced-offset.js'
 import { WaitingCalls } from './waiting-calls.js'
 
 /** After this many idle turns, a replica wakes less often, so that an idle node sleeps. */

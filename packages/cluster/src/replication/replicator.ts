@@ -12,8 +12,8 @@ import {
 import { checkBatches } from './checked-batches.js'
 import type { Fed, Feed } from './messages.js'
 import { RecentBatches } from './recent-batches.js'
-import type { Batches } from './replica-log.js'
 import type { ReplicaState } from './replica-state.js'
+import type { Batches } from './storage/replica-log.js'
 
 /** Pieces under way to one replica: enough to fill the time of a sync, few enough that what waits becomes one larger piece. */
 const PIECES_MAX = 8

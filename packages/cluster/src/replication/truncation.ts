@@ -1,7 +1,7 @@
 // Decides where a replica's log diverges from the partition's, so that the stale tail of an old leader can be truncated.
 
 import { type Chain, isEndForgotten, leaseEnd } from './lease.js'
-import type { ReplicaLog } from './replica-log.js'
+import type { ReplicaLog } from './storage/replica-log.js'
 
 type LogEnd = Pick<ReplicaLog, 'epochLast' | 'next'>
 

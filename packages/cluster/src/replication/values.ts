@@ -10,7 +10,7 @@ import {
   stampBatch,
   WalrusError,
 } from '@walrus-log/core'
-import type { Batches } from './replica-log.js'
+import type { Batches } from './storage/replica-log.js'
 
 /** A batch as a leader takes it. */
 export function batchOf(...[records, producer]: Parameters<typeof encodeBatch>): Uint8Array {

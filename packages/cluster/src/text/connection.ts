@@ -5,16 +5,16 @@ import { setMaxListeners } from 'node:events'
 import type { Socket } from 'node:net'
 import { encodeError, isWalrusError, WalrusError } from '@walrus-log/core'
 import type { Machine, Timer } from '../machine.js'
-import { GREETING_BYTES_MAX, type Incoming } from '../net/admission.js'
-import { authorize } from '../net/authorizer.js'
+import { GREETING_BYTES_MAX, type Incoming } from '../net/access/admission.js'
+import { authorize } from '../net/access/authorizer.js'
 import {
   acceptsWithoutToken,
   authenticateClient,
   nameOfCaller,
   TOKEN_WITHOUT_TLS,
-} from '../net/client-authentication.js'
+} from '../net/access/client-authentication.js'
 import { errorForClient } from '../net/client-errors.js'
-import { FrameReader, frameOf, REQUEST_BYTES_MAX } from '../net/frame-reader.js'
+import { FrameReader, frameOf, REQUEST_BYTES_MAX } from '../net/wire/frame-reader.js'
 import { type Caller, PLAIN_CALLER } from '../security/access.js'
 import type { Authenticator } from '../security/authenticator.js'
 import { AUTH_ADVICE } from './auth-advice.js'

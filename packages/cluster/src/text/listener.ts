@@ -2,10 +2,10 @@
 
 import type { Socket } from 'node:net'
 import type { NodeMachine } from '../machine.js'
-import { Admission, type AdmissionOptions, type AdmissionReport, type Incoming } from '../net/admission.js'
-import { acceptsWithoutToken } from '../net/client-authentication.js'
-import { frameOf } from '../net/frame-reader.js'
+import { Admission, type AdmissionOptions, type AdmissionReport, type Incoming } from '../net/access/admission.js'
+import { acceptsWithoutToken } from '../net/access/client-authentication.js'
 import { openPort } from '../net/open-port.js'
+import { frameOf } from '../net/wire/frame-reader.js'
 import type { Authenticator } from '../security/authenticator.js'
 import { type ConnectionLimits, TextServerConnection } from './connection.js'
 import type { TextHandler } from './handler.js'

@@ -7,7 +7,7 @@ import { systemErrorCode, WalrusError, type WalrusErrorCode } from '@walrus-log/
 import { nameOf } from '../net/addresses.js'
 import type { Connection, Ending } from '../net/connection.js'
 import type { Dialler } from '../net/dialler.js'
-import { FrameReader, frameOf, REQUEST_BYTES_MAX } from '../net/frame-reader.js'
+import { FrameReader, frameOf, REQUEST_BYTES_MAX } from '../net/wire/frame-reader.js'
 import type { Credentials } from '../security/access.js'
 import { AUTH_ADVICE } from './auth-advice.js'
 

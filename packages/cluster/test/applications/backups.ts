@@ -1,6 +1,6 @@
 import { backupCluster } from '#cluster/backup/cluster-backup.js'
 import { ClusterDestination } from '#cluster/client/cluster-destination.js'
-import { adopt } from '#cluster/node/adoption.js'
+import { adopt } from '#cluster/node/membership/adoption.js'
 import { SimulatedDisk } from '../../../core/test/support/simulated-disk.js'
 import { type Acknowledgement, isOutage } from '../bank/bank.js'
 import { seedsOf } from '../programs/programs.js'

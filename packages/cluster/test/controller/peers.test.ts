@@ -1,7 +1,7 @@
 import { Packr } from 'msgpackr/pack'
 import { describe, expect, it } from 'vitest'
 import { wrongFormOf } from '#cluster/controller/shapes.js'
-import { type NodeMethods, runNodeCall } from '#cluster/net/node-calls.js'
+import { type NodeMethods, runNodeCall } from '#cluster/net/calls/node-calls.js'
 import { Group } from '../raft/group.js'
 import { NodeGroup } from './node-group.js'
 

@@ -10,7 +10,7 @@ import {
   UNNAMED_PRODUCER_ID_MIN,
 } from '@walrus-log/core'
 import { test } from 'vitest'
-import { checkCommits } from '#cluster/net/commits.js'
+import { checkCommits } from '#cluster/net/access/commits.js'
 import { batchOf, visitRecords } from '#cluster/replication/values.js'
 import type { TokenCaller } from '#cluster/security/access.js'
 import { NO_RIGHTS } from '#cluster/security/rights.js'

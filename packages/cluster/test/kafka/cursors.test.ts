@@ -7,7 +7,7 @@ import {
   TopicStore,
 } from '@walrus-log/core'
 import { expect, onTestFinished, test } from 'vitest'
-import { adopt } from '#cluster/node/adoption.js'
+import { adopt } from '#cluster/node/membership/adoption.js'
 import { runSeeds } from '../../../core/test/simulation/run-seeds.js'
 import { groupRequests, type Member, SESSION_MS } from '../../../kafka/test/offsets/requests.js'
 import { KafkaClient } from '../../../kafka/test/support/client.js'

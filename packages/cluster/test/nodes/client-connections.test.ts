@@ -1,9 +1,9 @@
 import { once } from 'node:events'
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net'
 import { expect, onTestFinished, test } from 'vitest'
-import { encodeMessage, MessageReader } from '#cluster/net/binary-protocol.js'
 import { ClientConnections, type ClientLimits } from '#cluster/net/client-connections.js'
-import { PROTOCOL_VERSION } from '#cluster/net/messages.js'
+import { encodeMessage, MessageReader } from '#cluster/net/wire/binary-protocol.js'
+import { PROTOCOL_VERSION } from '#cluster/net/wire/messages.js'
 import { until } from './node-processes.js'
 
 const MIB = 1024 * 1024

@@ -3,7 +3,7 @@ import { thisMachine } from '#cluster/machine.js'
 import { Catalog, type NodeEntry, nodeKey } from '#cluster/metadata/catalog.js'
 import { Registers } from '#cluster/metadata/registers.js'
 import type { Links } from '#cluster/net/links.js'
-import { FailureDetector } from '#cluster/node/failure-detector.js'
+import { FailureDetector } from '#cluster/node/membership/failure-detector.js'
 import type { NodeView } from '#cluster/replication/replica-state.js'
 
 const AT = { host: '127.0.0.1', port: 6001 }

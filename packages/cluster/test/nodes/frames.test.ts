@@ -2,7 +2,7 @@ import { randomBytes } from 'node:crypto'
 import { PassThrough, Writable } from 'node:stream'
 import { freeBytes } from '@walrus-log/core'
 import { expect, test } from 'vitest'
-import { encodeMessage, MessageReader, writeMessage, writeShortly } from '#cluster/net/binary-protocol.js'
+import { encodeMessage, MessageReader, writeMessage, writeShortly } from '#cluster/net/wire/binary-protocol.js'
 import type { Fed, Feed, ReplicaMessage } from '#cluster/replication/messages.js'
 
 const CHUNK_BYTES = 64 * 1024

@@ -1,6 +1,6 @@
 import { Writable } from 'node:stream'
 import { expect, test } from 'vitest'
-import { GatheredWrites } from '../../src/net/gathered-writes.js'
+import { GatheredWrites } from '../../src/net/wire/gathered-writes.js'
 
 /** A connection that records its system calls, and whose turns end when the test says so. */
 function connection() {

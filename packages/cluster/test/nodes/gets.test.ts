@@ -5,7 +5,7 @@ import { expect, test } from 'vitest'
 import { CoordinatorCursors } from '#cluster/groups/coordinator-cursors.js'
 import { GetMember, type GetMemberOptions } from '#cluster/groups/get-member.js'
 import { thisMachine } from '#cluster/machine.js'
-import type { Taken } from '#cluster/net/node-calls.js'
+import type { Taken } from '#cluster/net/calls/node-calls.js'
 import { Gets } from '#cluster/node/api/gets.js'
 import type { ReplicaProtocol } from '#cluster/replication/replica-calls.js'
 

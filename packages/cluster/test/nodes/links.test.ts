@@ -2,10 +2,10 @@ import { once } from 'node:events'
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net'
 import { afterEach, expect, onTestFinished, test, vi } from 'vitest'
 import { thisMachine } from '#cluster/machine.js'
-import { encodeMessage } from '#cluster/net/binary-protocol.js'
+import { type NodeMethods, runNodeCall } from '#cluster/net/calls/node-calls.js'
 import { Links, otherVersion } from '#cluster/net/links.js'
-import { type NodeMessage, PROTOCOL_VERSION, type Versions } from '#cluster/net/messages.js'
-import { type NodeMethods, runNodeCall } from '#cluster/net/node-calls.js'
+import { encodeMessage } from '#cluster/net/wire/binary-protocol.js'
+import { type NodeMessage, PROTOCOL_VERSION, type Versions } from '#cluster/net/wire/messages.js'
 import { until } from './node-processes.js'
 
 afterEach(() => void vi.useRealTimers())

@@ -1,5 +1,5 @@
 import { expect, onTestFinished, test } from 'vitest'
-import { Quorum, type Votes } from '#cluster/node/quorum.js'
+import { Quorum, type Votes } from '#cluster/node/membership/quorum.js'
 import { walrus } from '../../../command/test/support/walrus-command.js'
 import { TextConnection } from '../support/text-connection.js'
 import { NodeProcesses } from './node-processes.js'

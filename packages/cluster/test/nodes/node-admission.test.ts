@@ -1,8 +1,8 @@
 import { beforeEach, describe, expect, it } from 'vitest'
 import { Catalog, type NodeEntry, nodeKey } from '#cluster/metadata/catalog.js'
 import { Registers } from '#cluster/metadata/registers.js'
-import { type Hello, PROTOCOL_VERSION } from '#cluster/net/messages.js'
-import { refusalOf } from '#cluster/node/node-admission.js'
+import { type Hello, PROTOCOL_VERSION } from '#cluster/net/wire/messages.js'
+import { refusalOf } from '#cluster/node/membership/node-admission.js'
 
 const own = { node: 1, disk: 'one', cluster: 'c', isFounder: true, generation: 1, places: {}, excluded: '' }
 const at = { host: '127.0.0.1', port: 6002 }

@@ -1,7 +1,7 @@
 import { setImmediate } from 'node:timers/promises'
 import { expect, onTestFinished, test } from 'vitest'
 import { thisMachine } from '#cluster/machine.js'
-import { RaftVoters } from '#cluster/node/raft-voters.js'
+import { RaftVoters } from '#cluster/node/membership/raft-voters.js'
 
 test('a leader that is to be removed leaves no error behind where it ends before another one leads', async () => {
   const unhandled: unknown[] = []

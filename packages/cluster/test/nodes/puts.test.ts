@@ -1,7 +1,7 @@
 import { ADMIT, batchProducerId, batchSequenceFirst, decodeRecords, ProducerTable, Region } from '@walrus-log/core'
 import { afterEach, beforeEach, expect, test, vi } from 'vitest'
 import { thisMachine } from '#cluster/machine.js'
-import type { ClientBatch } from '#cluster/net/node-calls.js'
+import type { ClientBatch } from '#cluster/net/calls/node-calls.js'
 import { Puts } from '#cluster/node/api/puts.js'
 
 beforeEach(() => void vi.useFakeTimers())

@@ -1,8 +1,8 @@
 import { connect, type Socket } from 'node:net'
 import type { AnswerMessage } from '@walrus-log/core'
 import { thisMachine } from '#cluster/machine.js'
-import { encodeMessage, MessageReader, OPENING } from '#cluster/net/binary-protocol.js'
-import { type RefusalMessage, type Route, type RouteMessage, VERSIONS } from '#cluster/net/messages.js'
+import { encodeMessage, MessageReader, OPENING } from '#cluster/net/wire/binary-protocol.js'
+import { type RefusalMessage, type Route, type RouteMessage, VERSIONS } from '#cluster/net/wire/messages.js'
 import { frame } from '../support/text-connection.js'
 
 /** A port of a node on this host, and what is shown there. */

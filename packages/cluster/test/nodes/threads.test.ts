@@ -1,7 +1,7 @@
 import path from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
 import { Cluster } from '#cluster/index.js'
-import { clusterAt } from '#cluster/net/ask-cluster.js'
+import { clusterAt } from '#cluster/net/calls/ask-cluster.js'
 import { ClusterNode } from '#cluster/node/cluster-node.js'
 import type { NodeEvent } from '#cluster/node/options.js'
 import { startWalrus } from '../../../command/test/support/walrus-command.js'

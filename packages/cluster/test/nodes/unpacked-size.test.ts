@@ -3,10 +3,10 @@ import { Duplex } from 'node:stream'
 import { crc32 } from 'node:zlib'
 import { PARTITIONS_MAX } from '@walrus-log/core'
 import { expect, test, vi } from 'vitest'
-import { encodeMessage, MessageReader } from '#cluster/net/binary-protocol.js'
 import { ClientConnections } from '#cluster/net/client-connections.js'
-import { PROTOCOL_VERSION } from '#cluster/net/messages.js'
-import { UNPACKED_BYTES_MAX, unpackedBytes } from '#cluster/net/unpacked-size.js'
+import { encodeMessage, MessageReader } from '#cluster/net/wire/binary-protocol.js'
+import { PROTOCOL_VERSION } from '#cluster/net/wire/messages.js'
+import { UNPACKED_BYTES_MAX, unpackedBytes } from '#cluster/net/wire/unpacked-size.js'
 
 const MIB = 1024 * 1024
 const HEADER_BYTES = 8

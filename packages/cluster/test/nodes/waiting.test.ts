@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import type { ClusterHealth } from '../../../command/dist/cluster-health.js'
+import type { ClusterHealth } from '../../../command/dist/cluster/cluster-health.js'
 import { startWalrus } from '../../../command/test/support/walrus-command.js'
 import { NodeProcesses, until } from './node-processes.js'
 

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { readIdentity } from '#cluster/node/identity.js'
+import { readIdentity } from '#cluster/node/membership/identity.js'
 import { SimulatedDisk } from '../../../core/test/support/simulated-disk.js'
 import { start } from '../world/events.js'
 import { quietCluster } from '../world/quiet-cluster.js'

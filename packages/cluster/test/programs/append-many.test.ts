@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import type { NodeCalls } from '#cluster/net/node-calls.js'
+import type { NodeCalls } from '#cluster/net/calls/node-calls.js'
 import { append } from './connected-program.js'
 import { batchWith, networkScene } from './network-scene.js'
 import { watchCalls } from './stub-node.js'

@@ -2,7 +2,7 @@ import { isWalrusError, type TopicRequest } from '@walrus-log/core'
 import { ClusterDestination } from '#cluster/client/cluster-destination.js'
 import { pause } from '#cluster/machine.js'
 import { ClusterIdentity } from '#cluster/net/cluster-identity.js'
-import type { Address } from '#cluster/net/messages.js'
+import type { Address } from '#cluster/net/wire/messages.js'
 import type { Credentials } from '#cluster/security/access.js'
 import {
   ForwardedLog,

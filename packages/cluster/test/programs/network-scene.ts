@@ -1,6 +1,6 @@
 import { encodeBatch, stampBatch } from '@walrus-log/core'
 import { onTestFinished } from 'vitest'
-import type { Address } from '#cluster/net/messages.js'
+import type { Address } from '#cluster/net/wire/messages.js'
 import type { Program } from '../world/program.js'
 import { addressOf, CLIENT_PORT, World, type WorldNode } from '../world/world.js'
 import { ConnectedProgram } from './connected-program.js'

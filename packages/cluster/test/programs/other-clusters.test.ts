@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import { ClusterDestination } from '#cluster/client/cluster-destination.js'
-import { clusterAt, requireSameCluster } from '#cluster/net/ask-cluster.js'
+import { clusterAt, requireSameCluster } from '#cluster/net/calls/ask-cluster.js'
 import { ClusterIdentity } from '#cluster/net/cluster-identity.js'
 import type { WorldNode } from '../world/world.js'
 import { append } from './connected-program.js'

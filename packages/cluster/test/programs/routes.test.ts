@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { ClusterDestination } from '#cluster/client/cluster-destination.js'
-import { encodeMessage, MessageReader, OPENING } from '#cluster/net/binary-protocol.js'
 import { ClusterIdentity } from '#cluster/net/cluster-identity.js'
+import { encodeMessage, MessageReader, OPENING } from '#cluster/net/wire/binary-protocol.js'
 import { addressOf, CLIENT_PORT, World } from '../world/world.js'
 import { clientAddress } from './network-scene.js'
 import { HOP_MS, helloOf, listen, type StubCluster, StubNode, watchCalls, watchDials } from './stub-node.js'

@@ -1,6 +1,6 @@
 import { encodeBatch, NAMED_PRODUCER_ID_MIN } from '@walrus-log/core'
 import { describe, expect, it } from 'vitest'
-import { ReplicaLog } from '#cluster/replication/replica-log.js'
+import { ReplicaLog } from '#cluster/replication/storage/replica-log.js'
 import { DIRECTORY, PartitionStory, type StoryNode } from './partition-story.js'
 
 // Earlier versions let a program, or `walrus trim`, append to the folder of a stopped node.

@@ -1,6 +1,6 @@
 import { encodeBatch, NAMED_PRODUCER_ID_MIN, stampBatch, type TopicRequest } from '@walrus-log/core'
 import { describe, expect, it } from 'vitest'
-import { NAMELESS_MS } from '#cluster/replication/maintenance.js'
+import { NAMELESS_MS } from '#cluster/replication/maintenance/maintenance.js'
 import { DIRECTORY, PartitionStory, type StoryNode, submitOne } from './partition-story.js'
 
 const COMPACTED = { cleanup: 'compact', deleteGraceMs: 0 } as const

@@ -1,7 +1,7 @@
 import { newTopicConfig } from '@walrus-log/core'
 import { expect, test } from 'vitest'
-import { ReplicaMaintenance } from '#cluster/replication/maintenance.js'
-import { MaintenanceLock } from '#cluster/replication/maintenance-lock.js'
+import { ReplicaMaintenance } from '#cluster/replication/maintenance/maintenance.js'
+import { MaintenanceLock } from '#cluster/replication/maintenance/maintenance-lock.js'
 import type { Replica } from '#cluster/replication/replica.js'
 
 test('a segment is not rewritten while its seal may be repeated, because that would take it for damaged', () => {

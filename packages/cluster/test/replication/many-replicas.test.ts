@@ -7,7 +7,7 @@ import { thisMachine as machine } from '#cluster/machine.js'
 import { RestingReplicas } from '#cluster/node/threads/resting-replicas.js'
 import { replicaOn } from '#cluster/replication/replica.actor.js'
 import type { MaintenanceUser, ReplicaUser } from '#cluster/replication/replica-calls.js'
-import { ReplicaStorage } from '#cluster/replication/replica-storage.js'
+import { ReplicaStorage } from '#cluster/replication/storage/replica-storage.js'
 import { temporaryDirectory } from '../support/temporary.js'
 
 const FILES = '/proc/self/fd'

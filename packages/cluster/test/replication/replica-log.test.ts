@@ -1,6 +1,6 @@
 import { encodeBatch, INDEX_PART_INTERVAL_BYTES } from '@walrus-log/core'
 import { describe, expect, it, onTestFinished } from 'vitest'
-import { PIECE_BYTES, ReplicaLog } from '#cluster/replication/replica-log.js'
+import { PIECE_BYTES, ReplicaLog } from '#cluster/replication/storage/replica-log.js'
 import { CountingFileSystem } from '../../../core/test/support/counting-file-system.js'
 import { randomOf } from '../../../core/test/support/random.js'
 import { SimulatedDisk } from '../../../core/test/support/simulated-disk.js'

@@ -1,7 +1,7 @@
 import { loadTicket, newTopicConfig, segmentFileName, TopicStore, WAL_FOLDER } from '@walrus-log/core'
 import { describe, expect, it } from 'vitest'
 import { trimStoppedNode } from '#cluster/node/trim-stopped.js'
-import { ReplicaMaintenance } from '#cluster/replication/maintenance.js'
+import { ReplicaMaintenance } from '#cluster/replication/maintenance/maintenance.js'
 import type { Replica } from '#cluster/replication/replica.js'
 import { append, folderOf, NODE_FOLDER, StorageThread, textOf } from './storage-thread.js'
 

@@ -1,6 +1,6 @@
 import { newTopicConfig, type TopicRequest } from '@walrus-log/core'
-import { ReplicaMaintenance } from '#cluster/replication/maintenance.js'
-import { type MaintenanceTasks, maintenanceTasksOn } from '#cluster/replication/maintenance-tasks.js'
+import { ReplicaMaintenance } from '#cluster/replication/maintenance/maintenance.js'
+import { type MaintenanceTasks, maintenanceTasksOn } from '#cluster/replication/maintenance/maintenance-tasks.js'
 import type { Replica } from '#cluster/replication/replica.js'
 import type { Random } from '../../../core/test/support/random.js'
 import type { SimulatedDisk } from '../../../core/test/support/simulated-disk.js'

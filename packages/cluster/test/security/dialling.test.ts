@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { askingLinks, clusterAt } from '#cluster/net/ask-cluster.js'
+import { askingLinks, clusterAt } from '#cluster/net/calls/ask-cluster.js'
 import { ClusterIdentity } from '#cluster/net/cluster-identity.js'
 import type { Credentials } from '#cluster/security/access.js'
 import { caKeyOf } from '#cluster/security/secret.js'

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { runNodeCall } from '#cluster/net/node-calls.js'
+import { runNodeCall } from '#cluster/net/calls/node-calls.js'
 import { TokenApi } from '#cluster/node/api/tokens.js'
 import { caKeyOf, keyIdOf, makeSecret } from '#cluster/security/secret.js'
 import { makeToken } from '#cluster/security/token.js'

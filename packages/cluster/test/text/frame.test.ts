@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { FrameReader, frameOf } from '#cluster/net/frame-reader.js'
+import { FrameReader, frameOf } from '#cluster/net/wire/frame-reader.js'
 
 describe('a frame reader', () => {
   it('finds the same frames, wherever two cuts are made', () => {

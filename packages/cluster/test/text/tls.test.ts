@@ -2,7 +2,7 @@ import { once } from 'node:events'
 import { connect, type Socket } from 'node:net'
 import { expect, onTestFinished, test } from 'vitest'
 import { thisMachine } from '#cluster/machine.js'
-import { MessageReader } from '#cluster/net/binary-protocol.js'
+import { MessageReader } from '#cluster/net/wire/binary-protocol.js'
 import { NODE_HELLO, securedPort } from '../support/secured-port.js'
 import { call, greeting, requests } from '../world/port-scene.js'
 

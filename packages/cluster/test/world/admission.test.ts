@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
-import { HANDSHAKE_BYTES_MAX } from '#cluster/net/admission.js'
-import { type RefusalNotice, Refusals } from '#cluster/net/refusals.js'
+import { HANDSHAKE_BYTES_MAX } from '#cluster/net/access/admission.js'
+import { type RefusalNotice, Refusals } from '#cluster/net/access/refusals.js'
 import { call, greeting, portScene, requests } from './port-scene.js'
 import { addressOf } from './world.js'
 

@@ -15,7 +15,7 @@ import {
 } from '@walrus-log/core'
 import { expect, test } from 'vitest'
 import { ClusterDestination } from '#cluster/client/cluster-destination.js'
-import { adopt } from '#cluster/node/adoption.js'
+import { adopt } from '#cluster/node/membership/adoption.js'
 import { randomOf } from '../../../core/test/support/random.js'
 import { SimulatedDisk } from '../../../core/test/support/simulated-disk.js'
 import { isWell } from './checks.js'

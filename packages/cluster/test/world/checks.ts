@@ -1,5 +1,5 @@
 import { pause } from '#cluster/machine.js'
-import type { PartitionStatus } from '#cluster/net/node-calls.js'
+import type { PartitionStatus } from '#cluster/net/calls/node-calls.js'
 import { valuesOf } from '#cluster/replication/values.js'
 import type { Ledger } from './clients.js'
 import type { World, WorldNode } from './world.js'

@@ -1,5 +1,5 @@
 import type { Timer } from '#cluster/machine.js'
-import { FrameReader, frameOf } from '#cluster/net/frame-reader.js'
+import { FrameReader, frameOf } from '#cluster/net/wire/frame-reader.js'
 import type { Credentials } from '#cluster/security/access.js'
 import { parseToken, secretTokenOf } from '#cluster/security/token.js'
 import { below } from '../../../core/test/support/random.js'

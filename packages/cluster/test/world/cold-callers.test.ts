@@ -1,6 +1,6 @@
 import { backupLog, encodeBatch, PartitionLog, TopicStore } from '@walrus-log/core'
 import { expect, test } from 'vitest'
-import { adopt } from '#cluster/node/adoption.js'
+import { adopt } from '#cluster/node/membership/adoption.js'
 import { Client } from './clients.js'
 import { firstOnDisk, TIERED, TOPIC } from './tier-client.js'
 import { newToken } from './tokens.js'

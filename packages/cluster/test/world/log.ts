@@ -1,5 +1,5 @@
 import { type Machine, pause } from '#cluster/machine.js'
-import { LineLog } from '../../../command/dist/output.js'
+import { LineLog } from '../../../command/dist/output/output.js'
 
 const LOOK_MS = 100
 /** Few, so that a short story has more. */

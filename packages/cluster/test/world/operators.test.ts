@@ -1,6 +1,6 @@
 import { writeState } from '@walrus-log/core'
 import { expect, test } from 'vitest'
-import { exitCodeOfHealth, healthOf } from '../../../command/dist/cluster-health.js'
+import { exitCodeOfHealth, healthOf } from '../../../command/dist/cluster/cluster-health.js'
 import { quietCluster } from './quiet-cluster.js'
 import { RAFT_PORT } from './sockets.js'
 import { addressOf } from './world.js'

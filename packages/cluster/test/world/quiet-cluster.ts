@@ -1,4 +1,4 @@
-import type { ClusterStatus } from '#cluster/net/node-calls.js'
+import type { ClusterStatus } from '#cluster/net/calls/node-calls.js'
 import { isWell } from './checks.js'
 import { Client, newLedger, Traffic } from './clients.js'
 import type { Ways } from './program.js'

@@ -1,4 +1,4 @@
-import { type Hello, VERSIONS } from '#cluster/net/messages.js'
+import { type Hello, VERSIONS } from '#cluster/net/wire/messages.js'
 import type { HandshakeFailure, TlsClientSettings } from '#cluster/tls.js'
 import type { Program } from './program.js'
 import type { SimulatedSocket } from './sockets.js'

@@ -1,5 +1,5 @@
 import { expect, onTestFailed, test } from 'vitest'
-import type { PartitionStatus } from '#cluster/net/node-calls.js'
+import type { PartitionStatus } from '#cluster/net/calls/node-calls.js'
 import { isWell, requireKept } from './checks.js'
 import { Client } from './clients.js'
 import { World, type WorldNode } from './world.js'

@@ -1,6 +1,6 @@
 import { systemErrorCode } from '@walrus-log/core'
 import { pause } from '#cluster/machine.js'
-import type { ClusterStatus } from '#cluster/net/node-calls.js'
+import type { ClusterStatus } from '#cluster/net/calls/node-calls.js'
 import type { FilledNodeOptions } from '#cluster/node/options.js'
 import type { Rights } from '#cluster/security/access.js'
 import { caKeyOf, keyIdOf } from '#cluster/security/secret.js'

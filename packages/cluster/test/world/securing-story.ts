@@ -1,6 +1,6 @@
 import { readWholeFile, systemErrorCode } from '@walrus-log/core'
-import { encodeMessage } from '#cluster/net/binary-protocol.js'
-import type { RefusalMessage } from '#cluster/net/messages.js'
+import { encodeMessage } from '#cluster/net/wire/binary-protocol.js'
+import type { RefusalMessage } from '#cluster/net/wire/messages.js'
 import { NO_RIGHTS } from '#cluster/security/rights.js'
 import { below } from '../../../core/test/support/random.js'
 import type { SimulatedDisk } from '../../../core/test/support/simulated-disk.js'

@@ -1,7 +1,7 @@
 import type { Server, ServerOpts, Socket } from 'node:net'
 import { Duplex } from 'node:stream'
 import type { NodeMachine } from '#cluster/machine.js'
-import type { Address } from '#cluster/net/messages.js'
+import type { Address } from '#cluster/net/wire/messages.js'
 import type { Random } from '../../../core/test/support/random.js'
 import { type Agenda, NOBODY, type Owner } from './agenda.js'
 

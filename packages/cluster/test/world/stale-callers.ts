@@ -1,6 +1,6 @@
 import { pause } from '#cluster/machine.js'
-import { encodeMessage, MessageReader, OPENING } from '#cluster/net/binary-protocol.js'
-import type { NodeMessage, RefusalMessage, Route } from '#cluster/net/messages.js'
+import { encodeMessage, MessageReader, OPENING } from '#cluster/net/wire/binary-protocol.js'
+import type { NodeMessage, RefusalMessage, Route } from '#cluster/net/wire/messages.js'
 import { parseToken, secretTokenOf } from '#cluster/security/token.js'
 import { Client } from './clients.js'
 import type { Program } from './program.js'

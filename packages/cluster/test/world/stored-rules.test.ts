@@ -6,7 +6,7 @@ import type { Change } from '#cluster/metadata/registers.js'
 import { checkSizes } from '#cluster/node/api/validation.js'
 import { Packr } from '#cluster/packr.js'
 import { batchOf } from '#cluster/replication/values.js'
-import { listedTopicStats } from '../../../command/dist/topic-stats.js'
+import { listedTopicStats } from '../../../command/dist/log/topic-stats.js'
 import { quietCluster } from './quiet-cluster.js'
 import { addressOf, CLIENT_PORT } from './world.js'
 

@@ -1,7 +1,7 @@
 import { backupLog, isIncomplete, producerIdOf, TopicStore } from '@walrus-log/core'
 import { expect, onTestFailed, test } from 'vitest'
 import { openPartition } from '#cluster/backup/partition-files.js'
-import { adopt } from '#cluster/node/adoption.js'
+import { adopt } from '#cluster/node/membership/adoption.js'
 import { trimStoppedNode } from '#cluster/node/trim-stopped.js'
 import type { SimulatedDisk } from '../../../core/test/support/simulated-disk.js'
 import { firstOnDisk, TierClient, TOPIC } from './tier-client.js'

@@ -12,7 +12,7 @@ import { openPartition } from '#cluster/backup/partition-files.js'
 import { ClusterDestination } from '#cluster/client/cluster-destination.js'
 import { isPassing } from '#cluster/client/node-connections.js'
 import { type NodeMachine, pause } from '#cluster/machine.js'
-import type { Batches } from '#cluster/replication/replica-log.js'
+import type { Batches } from '#cluster/replication/storage/replica-log.js'
 import { batchOf, valuesOf } from '#cluster/replication/values.js'
 import { addressOf, CLIENT_PORT, type World, type WorldNode } from './world.js'
 

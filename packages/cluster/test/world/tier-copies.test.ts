@@ -1,5 +1,5 @@
 import { expect, onTestFailed, test } from 'vitest'
-import type { Takeover } from '#cluster/net/node-calls.js'
+import type { Takeover } from '#cluster/net/calls/node-calls.js'
 import type { SimulatedDisk } from '../../../core/test/support/simulated-disk.js'
 import { firstOnDisk, TierClient, TOPIC } from './tier-client.js'
 import { World } from './world.js'

@@ -1,6 +1,6 @@
 import type { NodeMachine, TierThread } from '#cluster/machine.js'
-import { clusterAt } from '#cluster/net/ask-cluster.js'
-import type { Address } from '#cluster/net/messages.js'
+import { clusterAt } from '#cluster/net/calls/ask-cluster.js'
+import type { Address } from '#cluster/net/wire/messages.js'
 import { ClusterNode } from '#cluster/node/cluster-node.js'
 import { textOf } from '#cluster/node/node-log.js'
 import type { FilledNodeOptions, NodeEvent } from '#cluster/node/options.js'

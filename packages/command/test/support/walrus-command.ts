@@ -6,7 +6,7 @@ import { fileURLToPath } from 'node:url'
 import { onTestFinished } from 'vitest'
 import type { IngestSummary } from '#cluster/index.js'
 import { runCommandLine } from '#command/command-line.js'
-import { Output } from '#command/output.js'
+import { Output } from '#command/output/output.js'
 import type { AtEnd } from '../../../cluster/test/support/temporary.js'
 import { storedValues } from '../../../core/test/support/stored-values.js'
 

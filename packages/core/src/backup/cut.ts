@@ -2,12 +2,17 @@ import path from 'node:path'
 import { CURSOR_TOPIC } from '../cursor/cursor-store.js'
 import { isWalrusError, systemErrorCode, WalrusError } from '../errors.js'
 import type { Region } from '../format/region.js'
-import { isName } from '../log/names.js'
-import { loadRegistry, type ProducerRegistry } from '../log/producer-registry.js'
+import { loadRegistry, type ProducerRegistry } from '../log/producers/producer-registry.js'
 import { loadState } from '../log/state-file.js'
-import { CONFIG_FILE, type TopicConfig, TopicStore } from '../log/topic-store.js'
-import { type PartitionView, type PublishedWatermarks, publishedWatermarks, viewTopic } from '../log/view-topic.js'
-import { loadWatermarks } from '../log/watermarks.js'
+import { isName } from '../log/topics/names.js'
+import { CONFIG_FILE, type TopicConfig, TopicStore } from '../log/topics/topic-store.js'
+import {
+  type PartitionView,
+  type PublishedWatermarks,
+  publishedWatermarks,
+  viewTopic,
+} from '../log/topics/view-topic.js'
+import { loadWatermarks } from '../log/watermarks/watermarks.js'
 import { isDeepEqual } from '../realms.js'
 import type { FileSystem } from '../storage/file-system.js'
 import { lockHolder } from '../storage/lock-holder.js'

@@ -1,5 +1,5 @@
 import { WalrusError } from '../errors.js'
-import { TopicStore } from '../log/topic-store.js'
+import { TopicStore } from '../log/topics/topic-store.js'
 import type { FileSystem } from '../storage/file-system.js'
 import { nodeFolderOf } from './node-copy.js'
 import { listedPartitions, missingPartitions } from './whole-backup.js'

@@ -4,7 +4,7 @@
 // between, so an attempt that is repeated, or arrives late, cannot undo what the group has done since.
 
 import { WalrusError } from '../errors.js'
-import type { TopicOwner } from '../log/topic-store.js'
+import type { TopicOwner } from '../log/topics/topic-store.js'
 import { type CursorEntry, type CursorKey, type CursorTable, isPaused, pauseKey, REDRIVE_GROUP } from './cursor.js'
 
 /** The group that assigns the partitions of an entity type, in that type's inbox. */

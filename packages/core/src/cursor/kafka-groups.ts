@@ -4,7 +4,7 @@
 // Invariant, for each group and topic: Kafka's members have a claim, or native members are in the group, but never both.
 
 import { WalrusError } from '../errors.js'
-import type { TopicOwner } from '../log/topic-store.js'
+import type { TopicOwner } from '../log/topics/topic-store.js'
 import { shown } from '../shown.js'
 import type { Cursors } from './consumer-group.js'
 import {

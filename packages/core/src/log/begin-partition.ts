@@ -5,9 +5,9 @@ import { basesWithSuffix, PRODUCERS_SUFFIX, producersFileName, segmentBases } fr
 import type { FileSystem } from '../storage/file-system.js'
 import { publishFile, removeIfThere } from '../storage/publish-file.js'
 import { removeSegments } from './cut-partition.js'
-import { ID_LOST, loadProducers } from './producer-file.js'
+import { ID_LOST, loadProducers } from './producers/producer-file.js'
 import { loadState, writeState } from './state-file.js'
-import { settleTicket } from './wal-replay.js'
+import { settleTicket } from './wal/wal-replay.js'
 
 /** Where a copy of a partition begins that lacks earlier records, and what it has to know of them. */
 export interface Beginning {

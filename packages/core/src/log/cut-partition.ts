@@ -12,7 +12,7 @@ import {
 } from '../segment/segment-name.js'
 import type { FileSystem } from '../storage/file-system.js'
 import type { KnownGood } from './known-good.js'
-import { settleTicket } from './wal-replay.js'
+import { settleTicket } from './wal/wal-replay.js'
 
 /**
  * Removes everything that a partition holds after `durable`, when a write or sync has failed. None of it was

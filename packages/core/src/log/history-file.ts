@@ -14,8 +14,8 @@ import {
   nextEpochId,
   withEpoch,
 } from './history.js'
-import { isName } from './names.js'
-import { CONFIG_FILE } from './topic-store.js'
+import { isName } from './topics/names.js'
+import { CONFIG_FILE } from './topics/topic-store.js'
 
 export const HISTORY_FILE = 'history.json'
 

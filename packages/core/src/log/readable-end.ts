@@ -10,10 +10,10 @@ import { loadIndex, readSegmentHeader } from '../segment/seal.js'
 import { openSegmentFile } from '../segment/segment-file.js'
 import { segmentBases, segmentFileName } from '../segment/segment-name.js'
 import type { FileSystem } from '../storage/file-system.js'
-import { corrupt, endsEarly, witnessBehind } from './recovered-segment.js'
+import { corrupt, endsEarly, witnessBehind } from './recovery/recovered-segment.js'
+import { requireFirst } from './recovery/trimmed-segments.js'
 import { loadState } from './state-file.js'
-import { requireFirst } from './trimmed-segments.js'
-import { WalCheck } from './wal-check.js'
+import { WalCheck } from './wal/wal-check.js'
 
 /** How much of a partition a process may read without holding its lock. */
 export interface ReadablePlace {

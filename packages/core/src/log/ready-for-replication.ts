@@ -6,7 +6,7 @@ import { basesWithSuffix, GAPS_SUFFIX, PRODUCERS_SUFFIX, producersFileName } fro
 import type { FileSystem } from '../storage/file-system.js'
 import { beginPartition } from './begin-partition.js'
 import { PartitionLog, type PartitionLogOptions } from './partition-log.js'
-import { loadProducersSince } from './producer-since.js'
+import { loadProducersSince } from './producers/producer-since.js'
 import { loadState, writeState } from './state-file.js'
 
 export type ReadyOptions = Pick<

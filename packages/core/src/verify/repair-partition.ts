@@ -1,10 +1,10 @@
 import path from 'node:path'
 import { isWalrusError } from '../errors.js'
-import { Aside } from '../log/aside.js'
-import { recoverPartition } from '../log/partition-recovery.js'
-import { giveUpProducers } from '../log/producer-since.js'
+import { giveUpProducers } from '../log/producers/producer-since.js'
+import { Aside } from '../log/recovery/aside.js'
+import { recoverPartition } from '../log/recovery/partition-recovery.js'
 import { loadState, publishState, STATE_FILE } from '../log/state-file.js'
-import { settleTicket } from '../log/wal-replay.js'
+import { settleTicket } from '../log/wal/wal-replay.js'
 import { inflateSegment } from '../segment/compress-segment.js'
 import {
   GAPS_SUFFIX,

@@ -1,5 +1,5 @@
 import { systemErrorCode } from '../errors.js'
-import { viewTopic } from '../log/view-topic.js'
+import { viewTopic } from '../log/topics/view-topic.js'
 import type { FileSystem } from '../storage/file-system.js'
 import type { PartitionPlace, PartitionReport } from './verify-partition.js'
 import { verifyPartition } from './verify-partition.js'

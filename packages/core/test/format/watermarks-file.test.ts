@@ -14,7 +14,7 @@ import {
   watermarkKey,
   watermarkPlaces,
 } from '#core/format/watermarks-file.js'
-import { loadWatermarks, openWatermarks } from '#core/log/watermarks.js'
+import { loadWatermarks, openWatermarks } from '#core/log/watermarks/watermarks.js'
 import { NodeFileSystem } from '#core/storage/node-file-system.js'
 import { temporaryDirectory } from '../support/temporary.js'
 

@@ -1,6 +1,13 @@
 import { describe, expect, test } from 'vitest'
 import { decodeProducers, encodeProducers } from '#core/format/producers-file.js'
-import { ADMIT, DUPLICATE, FENCED, OUT_OF_SEQUENCE, ProducerTable, UNKNOWN_PRODUCER } from '#core/log/idempotence.js'
+import {
+  ADMIT,
+  DUPLICATE,
+  FENCED,
+  OUT_OF_SEQUENCE,
+  ProducerTable,
+  UNKNOWN_PRODUCER,
+} from '#core/log/producers/idempotence.js'
 import {
   isKafkaProducerId,
   KAFKA_PRODUCER_IDLE_MS,
@@ -8,7 +15,7 @@ import {
   kafkaEpoch,
   kafkaSequenceAfter,
   newKafkaProducerId,
-} from '#core/log/kafka-producers.js'
+} from '#core/log/producers/kafka-producers.js'
 import { below, randomOf, SEED } from '../support/random.js'
 
 const HOUR_MS = 3600 * 1000

@@ -1,5 +1,12 @@
 import { describe, expect, test } from 'vitest'
-import { ADMIT, DUPLICATE, FENCED, OUT_OF_SEQUENCE, ProducerTable, RECENT_BATCHES } from '#core/log/idempotence.js'
+import {
+  ADMIT,
+  DUPLICATE,
+  FENCED,
+  OUT_OF_SEQUENCE,
+  ProducerTable,
+  RECENT_BATCHES,
+} from '#core/log/producers/idempotence.js'
 import { check, fc } from '../support/property.js'
 
 describe('a producer', () => {

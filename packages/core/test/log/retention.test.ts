@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { countForgotten, countRemovable, planRetention, type Retention } from '#core/log/retention.js'
+import { countForgotten, countRemovable, planRetention, type Retention } from '#core/log/retention/retention.js'
 import { check, fc } from '../support/property.js'
 
 interface Segment {

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { decideRetention } from '#core/log/trim.js'
+import { decideRetention } from '#core/log/retention/trim.js'
 import { NodeFileSystem } from '#core/storage/node-file-system.js'
 import { appendKeyed, compact } from '../support/keyed.js'
 import { openPartition, textBatch } from '../support/partition.js'

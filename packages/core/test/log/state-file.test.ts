@@ -8,8 +8,8 @@ import {
   STATE_BYTES,
   STATE_SLOT_BYTES,
 } from '#core/format/partition-state.js'
+import { removeForgotten } from '#core/log/retention/trim.js'
 import { ensureState, loadState, STATE_FILE, writeState } from '#core/log/state-file.js'
-import { removeForgotten } from '#core/log/trim.js'
 import { NodeFileSystem } from '#core/storage/node-file-system.js'
 import { append, appendSynced, openPartition, readValues, refusal } from '../support/partition.js'
 import { check, fc } from '../support/property.js'

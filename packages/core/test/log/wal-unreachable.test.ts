@@ -1,7 +1,7 @@
 import fs from 'node:fs'
 import path from 'node:path'
 import { expect, it } from 'vitest'
-import { replayWal } from '#core/log/wal-replay.js'
+import { replayWal } from '#core/log/wal/wal-replay.js'
 import { segmentFileName } from '#core/segment/segment-name.js'
 import { reopenedValues, START_MS } from '../support/partition.js'
 import { temporaryDirectory } from '../support/temporary.js'

@@ -1,5 +1,5 @@
 import { encodeBatch } from '#core/format/batch-encoder.js'
-import { ADMIT, DUPLICATE, FENCED, OUT_OF_SEQUENCE } from '#core/log/idempotence.js'
+import { ADMIT, DUPLICATE, FENCED, OUT_OF_SEQUENCE } from '#core/log/producers/idempotence.js'
 import type { RecoveryMode } from '#core/segment/recovery.js'
 import type { Fault } from '../support/simulated-disk.js'
 import { damageAndMend } from './damage.js'

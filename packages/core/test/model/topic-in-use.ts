@@ -1,4 +1,4 @@
-import type { TopicConfig } from '#core/log/topic-store.js'
+import type { TopicConfig } from '#core/log/topics/topic-store.js'
 import type { TopicModel } from './model.js'
 import type { PartitionInUse } from './partition-in-use.js'
 

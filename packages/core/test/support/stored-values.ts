@@ -1,7 +1,7 @@
 import { batchBaseOffset, batchLength } from '#core/format/batch.js'
 import { decodeRecords } from '#core/format/record.js'
 import { Region } from '#core/format/region.js'
-import { viewTopic } from '#core/log/view-topic.js'
+import { viewTopic } from '#core/log/topics/view-topic.js'
 import { SegmentReader } from '#core/segment/segment-reader.js'
 import { NodeFileSystem } from '#core/storage/node-file-system.js'
 

@@ -8,10 +8,10 @@ import {
   WATERMARKS_FILE,
   watermarkKey,
 } from '#core/format/watermarks-file.js'
-import { registerProducer } from '#core/log/producer-registry.js'
+import { registerProducer } from '#core/log/producers/producer-registry.js'
 import { writeState } from '#core/log/state-file.js'
-import { TopicStore } from '#core/log/topic-store.js'
-import { loadWatermarks, openWatermarks, watermarkEntries } from '#core/log/watermarks.js'
+import { TopicStore } from '#core/log/topics/topic-store.js'
+import { loadWatermarks, openWatermarks, watermarkEntries } from '#core/log/watermarks/watermarks.js'
 import { compressSegment } from '#core/segment/compress-segment.js'
 import { indexFileName, producersFileName, segmentFileName } from '#core/segment/segment-name.js'
 import { publishFile, readWholeFile } from '#core/storage/publish-file.js'

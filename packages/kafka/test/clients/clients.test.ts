@@ -1,7 +1,7 @@
 import { fileURLToPath } from 'node:url'
 import zlib from 'node:zlib'
 import { describe } from 'vitest'
-import { type Command, franzGo, java, python } from '../../../../scripts/kafka-clients.mjs'
+import { type Command, franzGo, java, python } from '../../../../scripts/tools/kafka-clients.mjs'
 import type { Client, Compression, GroupProtocol } from './client.js'
 import { atSuiteEnd, clusterHost, embeddedHost, type Host, lazy } from './hosts.js'
 import {

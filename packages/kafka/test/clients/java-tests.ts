@@ -1,7 +1,7 @@
 import fs from 'node:fs'
 import path from 'node:path'
 import { it } from 'vitest'
-import { java } from '../../../../scripts/kafka-clients.mjs'
+import { java } from '../../../../scripts/tools/kafka-clients.mjs'
 import { until } from '../../../cluster/test/nodes/node-processes.js'
 import { reservePort } from '../../../cluster/test/support/ports.js'
 import { type AtEnd, temporaryDirectory } from '../../../cluster/test/support/temporary.js'

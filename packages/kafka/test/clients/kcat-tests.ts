@@ -1,5 +1,5 @@
 import { it } from 'vitest'
-import { kcat } from '../../../../scripts/kafka-clients.mjs'
+import { kcat } from '../../../../scripts/tools/kafka-clients.mjs'
 import type { AtEnd } from '../../../cluster/test/support/temporary.js'
 import type { Host } from './hosts.js'
 import { run } from './processes.js'

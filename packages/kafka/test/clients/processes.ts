@@ -1,7 +1,7 @@
 import { type ChildProcessWithoutNullStreams, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { createInterface } from 'node:readline'
-import type { Command } from '../../../../scripts/kafka-clients.mjs'
+import type { Command } from '../../../../scripts/tools/kafka-clients.mjs'
 import type { AtEnd } from '../../../cluster/test/support/temporary.js'
 
 export interface Running {

@@ -1,5 +1,5 @@
 import { beforeAll, expect, it } from 'vitest'
-import { startKafkaBroker } from '../../../../scripts/kafka-broker.mjs'
+import { startKafkaBroker } from '../../../../scripts/tools/kafka-broker.mjs'
 import { atSuiteEnd, embeddedHost } from '../clients/hosts.js'
 import { Broker } from './broker.js'
 import { GROUP_STORIES } from './group-stories.js'

@@ -1,6 +1,6 @@
 import kafkajs from 'kafkajs'
 import { describe, expect, test } from 'vitest'
-import { kcat } from '../../../../scripts/kafka-clients.mjs'
+import { kcat } from '../../../../scripts/tools/kafka-clients.mjs'
 import { atSuiteEnd, clusterHost, embeddedHost } from '../clients/hosts.js'
 import { run } from '../clients/processes.js'
 

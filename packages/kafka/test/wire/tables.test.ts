@@ -7,7 +7,7 @@ import path from 'node:path'
 import { afterAll, beforeAll, expect, it } from 'vitest'
 import { API_NAMES, APIS, layoutsOf } from '#kafka/wire/index.js'
 import type { Layout } from '#kafka/wire/table.js'
-import { kafkaJars } from '../../../../scripts/kafka-clients.mjs'
+import { kafkaJars } from '../../../../scripts/tools/kafka-clients.mjs'
 import { versionsOf } from '../support/client.js'
 
 interface SchemaField {

@@ -1,5 +1,5 @@
 import { randomUUID } from 'node:crypto'
-import type { S3Access } from '../../../../scripts/s3-server.mjs'
+import type { S3Access } from '../../../../scripts/tools/s3-server.mjs'
 
 export interface TestStore extends S3Access {
   /** The `store` option, with a prefix that nothing else uses. */

@@ -1,5 +1,5 @@
 import type { GroupChange, GroupCursors, Holding, KafkaGroupCalls, MemberIdentity, Share } from '@walrus-log/core'
-import type { GroupDeliveries } from '../../runtime/system/snapshot.js'
+import type { GroupDeliveries } from '../../system/snapshot.js'
 import type { CursorEvent } from '../shared/events.js'
 import type { ConsumeFrom } from '../shared/options.js'
 import type { TopicPlace } from './place.js'

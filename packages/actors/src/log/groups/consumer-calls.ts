@@ -11,7 +11,7 @@ import { closedError, deletedTopicError } from '../shared/errors.js'
 import type { FilledConsumerOptions } from '../shared/options.js'
 import { SharedPartition } from '../shared/shared-partition.js'
 import { ConsumerSession } from './consumer-session.js'
-import { Each } from './each.js'
+import { Each } from './each/each.js'
 import type { GroupClient, OpenConsumer } from './group-client.js'
 import { PartitionWatch } from './partition-watch.js'
 

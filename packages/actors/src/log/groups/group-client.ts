@@ -7,8 +7,8 @@ import { queueMicrotask } from '../../runtime/timers.js'
 import type { HostPlace, Notice } from '../client/group-messages.js'
 import type { LogClient } from '../client/log-client.js'
 import { closedError } from '../shared/errors.js'
+import { GroupLinks } from './coordinator/group-links.js'
 import { CursorWriter } from './cursor-writer.js'
-import { GroupLinks } from './group-links.js'
 
 /** A consumer as its thread sees it, which has to end it. */
 export interface OpenConsumer {

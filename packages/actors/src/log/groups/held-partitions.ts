@@ -12,7 +12,7 @@ import { readFirstOffset } from '../shared/shared-partition.js'
 import { codecOf } from '../values/codec.js'
 import { AssignedPartition } from './assigned-partition.js'
 import { isForAnotherGroup } from './dead-letters.js'
-import { Prefetcher } from './prefetch.js'
+import { Prefetcher } from './each/prefetch.js'
 
 export interface HeldPartitionsOptions {
   client: LogClient

@@ -9,8 +9,8 @@ import {
 } from '@walrus-log/core'
 import { HEADER_FORWARDED_AT, HEADER_STATE_AT, STATE_CLOSED, STATE_CLOSING } from '../../runtime/memory/layout.js'
 import type { SharedMemory } from '../../runtime/memory/shared-memory.js'
-import { tellUser } from '../../runtime/system/events.js'
-import type { InspectedLog } from '../../runtime/system/snapshot.js'
+import { tellUser } from '../../system/events.js'
+import type { InspectedLog } from '../../system/snapshot.js'
 import { publishPartitions } from '../client/added-partitions.js'
 import type {
   FetchRequest,
@@ -25,8 +25,8 @@ import type { GroupChange, JoinRequest, Membership, Release } from '../client/gr
 import type { LogClient } from '../client/log-client.js'
 import type { PartitionPlace, TopicPlace } from '../client/place.js'
 import type { ForwardedPartition, ForwardingCalls } from '../forward/messages.js'
-import { ClusterGroups } from '../groups/cluster-groups.js'
-import { CURSOR_TOPIC, CURSOR_TOPIC_REQUEST, requireNotReserved } from '../groups/cursor-log.js'
+import { ClusterGroups } from '../groups/coordinator/cluster-groups.js'
+import { CURSOR_TOPIC, CURSOR_TOPIC_REQUEST, requireNotReserved } from '../groups/coordinator/cursor-log.js'
 import { encodeRefusal } from '../lanes/outcome.js'
 import { trimTopic } from '../maintenance/trimmable.js'
 import type { FillReply } from '../pool/tasks.js'

@@ -11,7 +11,7 @@ import {
 import type { SharedMemory } from '../../runtime/memory/shared-memory.js'
 import { bundleOf } from '../../runtime/threads/bundle.js'
 import { clearInterval, performance, setInterval } from '../../runtime/timers.js'
-import { CURSOR_TOPIC } from '../groups/cursor-log.js'
+import { CURSOR_TOPIC } from '../groups/coordinator/cursor-log.js'
 import { storeFencedError } from '../shared/errors.js'
 import { SharedPartition } from '../shared/shared-partition.js'
 import type { LinkPlace, LogNotice, OpenStore } from '../shared/store.js'

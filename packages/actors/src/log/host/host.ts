@@ -16,9 +16,9 @@ import {
 } from '@walrus-log/core'
 import { HEADER_STATE_AT, STATE_CLOSED, STATE_CLOSING } from '../../runtime/memory/layout.js'
 import type { SharedMemory } from '../../runtime/memory/shared-memory.js'
-import { tellUser } from '../../runtime/system/events.js'
-import type { InspectedLog } from '../../runtime/system/snapshot.js'
 import { performance } from '../../runtime/timers.js'
+import { tellUser } from '../../system/events.js'
+import type { InspectedLog } from '../../system/snapshot.js'
 import { publishPartitions } from '../client/added-partitions.js'
 import type {
   OpenedProducer,
@@ -31,8 +31,8 @@ import type {
 import type { GroupChange, JoinRequest, KafkaGroupRequest, Membership, Release } from '../client/group-messages.js'
 import type { LogClient } from '../client/log-client.js'
 import type { TopicPlace } from '../client/place.js'
-import { CURSOR_TOPIC, CURSOR_TOPIC_REQUEST, requireNotReserved } from '../groups/cursor-log.js'
-import { type GroupHost, GroupService } from '../groups/group-service.js'
+import { CURSOR_TOPIC, CURSOR_TOPIC_REQUEST, requireNotReserved } from '../groups/coordinator/cursor-log.js'
+import { type GroupHost, GroupService } from '../groups/coordinator/group-service.js'
 import { Maintenance } from '../maintenance/maintenance.js'
 import { keptRange, trimTopic } from '../maintenance/trimmable.js'
 import { ReaderPool } from '../pool/reader-pool.js'

@@ -1,6 +1,6 @@
 import { loadPart } from '../../runtime/load-part.js'
 import { SharedMemory } from '../../runtime/memory/shared-memory.js'
-import { SystemHost } from '../../runtime/system/system-host.js'
+import { SystemHost } from '../../system/system-host.js'
 import { claimClient, LogClient, openClient } from '../client/log-client.js'
 import { ForwardingThread } from '../forward/forwarding-thread.js'
 import { InlineTurns } from '../lanes/inline-turns.js'

@@ -1,5 +1,5 @@
 import type { SharedMemory } from '../../runtime/memory/shared-memory.js'
-import type { InspectedLog } from '../../runtime/system/snapshot.js'
+import type { InspectedLog } from '../../system/snapshot.js'
 import type { ControlCalls } from '../client/calls.js'
 import type { HostPlace } from '../client/group-messages.js'
 import type { WalrusStats } from './stats.js'

@@ -12,13 +12,7 @@ import {
   writerAt,
 } from '../../runtime/memory/layout.js'
 import type { SharedMemory } from '../../runtime/memory/shared-memory.js'
-import {
-  type ActorNode,
-  type GroupLag,
-  type InspectedLog,
-  LOG_PATH,
-  type WriterStats,
-} from '../../runtime/system/snapshot.js'
+import { type ActorNode, type GroupLag, type InspectedLog, LOG_PATH, type WriterStats } from '../../system/snapshot.js'
 import { openLanes } from '../lanes/lane-table.js'
 import type { ReaderPool } from '../pool/reader-pool.js'
 import { SharedPartition } from '../shared/shared-partition.js'

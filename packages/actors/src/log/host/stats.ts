@@ -1,4 +1,4 @@
-import type { LatencyStats, StoreStats, WriterStats } from '../../runtime/system/snapshot.js'
+import type { LatencyStats, StoreStats, WriterStats } from '../../system/snapshot.js'
 
 /** Counters of the threads that write a log, since it was opened. */
 export interface WalrusStats {

@@ -1,7 +1,7 @@
 import { existsSync } from 'node:fs'
 import path from 'node:path'
 import { STORE_NOTE } from '@walrus-log/core'
-import { tellUser } from '../../runtime/system/events.js'
+import { tellUser } from '../../system/events.js'
 import type { StoreEvent } from '../shared/events.js'
 import type { FilledOpenOptions } from '../shared/options.js'
 import type { LinkPlace, OpenStore, ScratchDirectory } from '../shared/store.js'

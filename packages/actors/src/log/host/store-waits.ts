@@ -1,5 +1,5 @@
 import { WalrusError } from '@walrus-log/core'
-import type { StoreStats } from '../../runtime/system/snapshot.js'
+import type { StoreStats } from '../../system/snapshot.js'
 
 interface Wait {
   sinceMs: number

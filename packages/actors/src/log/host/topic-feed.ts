@@ -8,7 +8,7 @@ import {
   type TopicNews,
   topicNewsChannel,
 } from '../client/topic-news.js'
-import { requireNotReserved } from '../groups/cursor-log.js'
+import { requireNotReserved } from '../groups/coordinator/cursor-log.js'
 import type { ReaderPool } from '../pool/reader-pool.js'
 import { openProducers, type ProducerHost } from './open-producers.js'
 

@@ -2,7 +2,7 @@ import { types } from 'node:util'
 import { WalrusError } from '@walrus-log/core'
 import { CONTROL_WORDS, HEADER_MAGIC_AT, MEMORY_MAGIC } from '../../runtime/memory/layout.js'
 import { type SharedBuffers, SharedMemory } from '../../runtime/memory/shared-memory.js'
-import { type ActorSystemHandle, takeSystemHandle } from '../../runtime/system/system-handle.js'
+import { type ActorSystemHandle, takeSystemHandle } from '../../system/system-handle.js'
 import type { HostPlace } from '../client/group-messages.js'
 
 /** Lets another thread attach to an open log. Pass it through `workerData` or `postMessage`. */

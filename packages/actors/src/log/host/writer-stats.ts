@@ -14,7 +14,7 @@ import {
   writerAt,
 } from '../../runtime/memory/layout.js'
 import type { SharedMemory } from '../../runtime/memory/shared-memory.js'
-import type { LatencyStats, WriterStats } from '../../runtime/system/snapshot.js'
+import type { LatencyStats, WriterStats } from '../../system/snapshot.js'
 import type { AssignedPartition } from '../write/messages.js'
 import type { SupervisedWriter } from '../write/supervised-writer.js'
 import type { WalrusStats } from './stats.js'

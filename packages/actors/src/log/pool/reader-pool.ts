@@ -10,8 +10,8 @@ import {
   threadNotStarted,
   usableCores,
 } from '@walrus-log/core'
-import type { ReaderPoolSnapshot } from '../../runtime/system/snapshot.js'
 import { bundleOf } from '../../runtime/threads/bundle.js'
+import type { ReaderPoolSnapshot } from '../../system/snapshot.js'
 import { closedError } from '../shared/errors.js'
 import type { BackupReply, BackupRequest } from './backup-task.js'
 import type { StoreCalls } from './store-calls.js'

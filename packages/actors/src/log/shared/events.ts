@@ -1,6 +1,6 @@
 import type { CursorMove, LossReason } from '@walrus-log/core'
-import type { ActorSystemEvent } from '../../runtime/system/events.js'
 import type { ThreadEnd } from '../../runtime/threads/start-thread.js'
+import type { ActorSystemEvent } from '../../system/events.js'
 
 interface OfWriter {
   /** Number of the thread that writes segments. */

@@ -20,7 +20,7 @@ import {
 import { check } from '../../runtime/check-options.js'
 import { ARENA_CHUNK_BYTES, ARENA_CHUNKS_MAX, WRITERS_MAX } from '../../runtime/memory/layout.js'
 import * as z from '../../runtime/schema.js'
-import { type LogActorsOptions, logActorsOptions } from '../../runtime/system/system-options.js'
+import { type LogActorsOptions, logActorsOptions } from '../../system/system-options.js'
 import type { WalrusEvent } from './events.js'
 
 /** Room for a few thousand lanes. Address space: what no lane was ever in is not touched. */

@@ -11,7 +11,6 @@ import {
   remoteOf,
   WalrusError,
 } from '@walrus-log/core'
-import { type FilledSupervision, judge, SUPERVISION_DEFAULTS } from '../../runtime/kernel/supervision.js'
 import { KeepAlive, ring } from '../../runtime/lanes/doorbell.js'
 import {
   ACK_NUMBERS,
@@ -35,6 +34,7 @@ import {
 } from '../../runtime/memory/layout.js'
 import type { SharedMemory } from '../../runtime/memory/shared-memory.js'
 import type { ThreadEnd } from '../../runtime/threads/start-thread.js'
+import { type FilledSupervision, judge, SUPERVISION_DEFAULTS } from '../../system/kernel/supervision.js'
 import { openLanes } from '../lanes/lane-table.js'
 import { LargeBatches } from '../lanes/large-batches.js'
 import { encodeRefusal } from '../lanes/outcome.js'

@@ -225,7 +225,7 @@ export const LANE_MOVING_AT = 2 * LINE_WORDS + 4
 export const LANE_SETTLED_AT = 3 * LINE_WORDS
 export const LANE_WORDS = 4 * LINE_WORDS
 
-// The image of the `watermarks` file, for writers and sync threads. Each block has a lock: see `core/log/watermark-writer.ts`.
+// The image of the `watermarks` file, for writers and sync threads. Each block has a lock: see `core/log/watermarks/watermark-writer.ts`.
 export const WATERMARK_IMAGE_AT = LANES_AT + LANES_MAX * LANE_WORDS
 /** 4 MiB: enough for nearly all slots of partitions. Further entries are written one at a time. */
 export const WATERMARK_IMAGE_WORDS = 1024 * 1024

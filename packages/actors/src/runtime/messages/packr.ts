@@ -2,7 +2,7 @@ import type * as msgpackr from 'msgpackr'
 import * as packing from 'msgpackr/pack'
 import * as unpacking from 'msgpackr/unpack'
 
-// A copy of msgpackr that is the log's own: the build puts it into this module's file (scripts/bundle.mjs). msgpackr has one list of
+// A copy of msgpackr that is the log's own: the build puts it into this module's file (scripts/build/bundle.mjs). msgpackr has one list of
 // extensions for the process, and an application that uses it too would lose the types of ours.
 
 type Extractor = (from: number, to: number, memory: ArrayBufferLike) => unknown

@@ -12,7 +12,7 @@ import {
   workerData,
 } from 'node:worker_threads'
 import { isError } from '@walrus-log/core'
-import type { End } from '../kernel/definition.js'
+import type { End } from '../../system/kernel/definition.js'
 import { type ThreadCode, threadFlags } from './thread-flags.js'
 
 /**

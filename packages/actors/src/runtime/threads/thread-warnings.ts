@@ -1,7 +1,7 @@
 // A worker's warnings reach no listener of the main thread, and are lost if the worker ends first. So a thread of the system can leave
 // them to the thread that started it.
 
-import type { End } from '../kernel/definition.js'
+import type { End } from '../../system/kernel/definition.js'
 import { type StartedThread, threadPort } from './start-thread.js'
 
 export interface Warning {

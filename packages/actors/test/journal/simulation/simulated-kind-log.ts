@@ -9,7 +9,7 @@ import type {
   SoleWriter,
   StoredBatch,
   StoredRecord,
-} from '#actors/entities/entity-log.js'
+} from '#actors/entities/storage/entity-log.js'
 import { CODECS, encodeHeaders } from '#actors/log/values/codec.js'
 import { unpack } from '#actors/log/values/msgpack.js'
 import { below, type Random } from '../../../../core/test/support/random.js'

@@ -2,7 +2,7 @@
 
 import { isError, isPromise, systemErrorCode, WalrusError } from '@walrus-log/core'
 import type { Machine } from '../../machine.js'
-import type { Batches } from '../../replication/replica-log.js'
+import type { Batches } from '../../replication/storage/replica-log.js'
 import type { Outcome } from '../../replication/submission.js'
 import type { StartedReplica } from '../replica-host.js'
 import { ClientAppends, refusal } from './appends.js'

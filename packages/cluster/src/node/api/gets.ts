@@ -2,7 +2,7 @@
 
 import { backoffMs, systemErrorCode, WalrusError } from '@walrus-log/core'
 import { type Machine, pause } from '../../machine.js'
-import type { Taken } from '../../net/node-calls.js'
+import type { Taken } from '../../net/calls/node-calls.js'
 
 /** Asks the member of `GET`, wherever that is now; rejects if no node answers. */
 export type Take = (request: number, count: number) => Promise<Taken>

@@ -2,7 +2,7 @@
 
 import { backoffMs, WalrusError } from '@walrus-log/core'
 import type { Machine, Timer } from '../../machine.js'
-import type { ClientBatch } from '../../net/node-calls.js'
+import type { ClientBatch } from '../../net/calls/node-calls.js'
 import { namelessProducer } from '../../replication/producer-ids.js'
 import { batchOf } from '../../replication/values.js'
 

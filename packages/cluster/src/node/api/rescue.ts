@@ -14,11 +14,11 @@ import {
   storedKey,
   trimmedKey,
 } from '../../metadata/catalog.js'
-import type { NodeCalls, Rescue } from '../../net/node-calls.js'
+import type { NodeCalls, Rescue } from '../../net/calls/node-calls.js'
 import { isCopiedForward } from '../../replication/copied-forward.js'
 import { isMajoritySilent } from '../../replication/lease.js'
 import type { ReplicaStatus } from '../../replication/replica-calls.js'
-import type { FailureDetector } from '../failure-detector.js'
+import type { FailureDetector } from '../membership/failure-detector.js'
 import { CURSORS_PARTITION, FORMER_CURSORS_TOPIC, isOwnTopic } from '../topics.js'
 import type { TextApi } from './text.js'
 

@@ -2,9 +2,9 @@
 
 import type { WalrusError } from '@walrus-log/core'
 import { isPromise } from '@walrus-log/core'
-import type { Incoming } from '../../net/admission.js'
-import { authorize } from '../../net/authorizer.js'
-import { nameOfPresented, presentedBy, reasonOfRefusal } from '../../net/client-authentication.js'
+import type { Incoming } from '../../net/access/admission.js'
+import { authorize } from '../../net/access/authorizer.js'
+import { nameOfPresented, presentedBy, reasonOfRefusal } from '../../net/access/client-authentication.js'
 import { type Caller, PLAIN_CALLER } from '../../security/access.js'
 import type { Authenticator, Presented } from '../../security/authenticator.js'
 

@@ -5,14 +5,14 @@ import type { AddressInfo, Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
 import { systemErrorCode, WalrusError } from '@walrus-log/core'
 import { thisMachine } from '../../machine.js'
-import { nameOf } from '../../net/addresses.js'
 import {
   Admission,
   type AdmissionOptions,
   type AdmissionReport,
   GREETING_BYTES_MAX,
   type Incoming,
-} from '../../net/admission.js'
+} from '../../net/access/admission.js'
+import { nameOf } from '../../net/addresses.js'
 import type { Authenticator } from '../../security/authenticator.js'
 import type { Metric } from '../metrics.js'
 import { firstRequestOf } from './first-request.js'

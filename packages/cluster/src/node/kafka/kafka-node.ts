@@ -10,10 +10,10 @@ import type { GroupApi } from '../api/groups.js'
 import type { ProduceApi } from '../api/produce.js'
 import type { TextApi } from '../api/text.js'
 import type { TopicAdminApi } from '../api/topic-admin.js'
-import type { FailureDetector } from '../failure-detector.js'
-import type { NodeSecurity } from '../node-security.js'
+import type { FailureDetector } from '../membership/failure-detector.js'
+import type { Quorum } from '../membership/quorum.js'
 import type { FilledNodeOptions } from '../options.js'
-import type { Quorum } from '../quorum.js'
+import type { NodeSecurity } from '../security/node-security.js'
 import type { Topics } from '../topics.js'
 
 /** What `listenKafka` calls `autoCreate`, `partitions` and `offsetsRetentionMs`. */

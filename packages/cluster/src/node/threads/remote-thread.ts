@@ -3,11 +3,11 @@
 import { type ActorRef, defineActor } from '@walrus-log/actors'
 import { freeBytes, WalrusError } from '@walrus-log/core'
 import { type Actors, type NodeMachine, pause } from '../../machine.js'
-import type { Address, Route } from '../../net/messages.js'
+import type { Address, Route } from '../../net/wire/messages.js'
 import type { ReplicaInlet, ReplicaProtocol, ReplicaStart } from '../../replication/replica-calls.js'
-import { replayWals } from '../../replication/replica-storage.js'
-import { type SecurityState, stateSender } from '../port-security.js'
+import { replayWals } from '../../replication/storage/replica-storage.js'
 import type { ReplicaHost, StartedReplica } from '../replica-host.js'
+import { type SecurityState, stateSender } from '../security/port-security.js'
 import {
   type DataThreadArgs,
   type DataThreadProtocol,

@@ -2,7 +2,7 @@
 
 import type { ActorRef } from '@walrus-log/actors'
 import type { WalCounts } from '@walrus-log/core'
-import type { Address, Hello, Places, Route } from '../../net/messages.js'
+import type { Address, Hello, Places, Route } from '../../net/wire/messages.js'
 import type { Fed } from '../../replication/messages.js'
 import type {
   MaintenanceUser,
@@ -11,9 +11,9 @@ import type {
   ReplicaStart,
   ReplicaUser,
 } from '../../replication/replica-calls.js'
-import type { Batches } from '../../replication/replica-log.js'
-import type { PortReports, SecurityState } from '../port-security.js'
+import type { Batches } from '../../replication/storage/replica-log.js'
 import type { Released } from '../replica-host.js'
+import type { PortReports, SecurityState } from '../security/port-security.js'
 import type { ThreadLoad } from './placement.js'
 
 export interface DataThreadArgs {

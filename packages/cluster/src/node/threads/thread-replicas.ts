@@ -11,7 +11,7 @@ import type {
   ReplicaStart,
   ReplicaThread,
 } from '../../replication/replica-calls.js'
-import { filesMaxOfThread, ReplicaStorage } from '../../replication/replica-storage.js'
+import { filesMaxOfThread, ReplicaStorage } from '../../replication/storage/replica-storage.js'
 import type { ReplicaHost, StartedReplica } from '../replica-host.js'
 import { releaseReplica } from './release.js'
 import { RestingReplicas } from './resting-replicas.js'

@@ -6,7 +6,7 @@ import { NodeFileSystem } from '@walrus-log/core'
 import { openStore } from '@walrus-log/store/internal/s3/s3-store.js'
 import { type StoreSettings, storeSettings } from '@walrus-log/store/internal/settings.js'
 import { TierTasks } from '@walrus-log/store/internal/tier/tier-tasks.js'
-import type { StoreNote } from '../identity.js'
+import type { StoreNote } from '../membership/identity.js'
 
 export interface OpenBucket {
   tasks: TierTasks

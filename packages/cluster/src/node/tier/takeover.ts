@@ -3,7 +3,7 @@
 import { isDeepEqual, WalrusError } from '@walrus-log/core'
 import { partitionOf, type StoredEntry, storedKey, trimmedKey } from '../../metadata/catalog.js'
 import type { Change } from '../../metadata/registers.js'
-import type { Takeover } from '../../net/node-calls.js'
+import type { Takeover } from '../../net/calls/node-calls.js'
 import type { Ownership } from './ownership.js'
 import { storedPartition, type TierParts } from './tier-parts.js'
 

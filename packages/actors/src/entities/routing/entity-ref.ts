@@ -1,0 +1,77 @@
+import type { EachOptions } from '../../log/groups/each/each-options.js'
+import type { SubscribeOptions } from '../../subscription/subscription-options.js'
+import type { AskOptions, Asks, Tells } from '../../system/kernel/ref.js'
+
+/** Options of `walrus.subscribe` for entities. */
+export type EntitySubscribeOptions = Omit<SubscribeOptions, 'batch' | 'inFlight'> & {
+  /** Limit on unanswered records. Each key has at most one in flight. Default: 1,000. */
+  inFlight?: number | undefined
+  /**
+   * The delays between a record's attempts, as in `consumer.each`. By default it is retried forever, with a backoff from 20 ms
+   * to 30 s.
+   */
+  retryMs?: EachOptions['retryMs'] | undefined
+  /**
+   * The topic that receives a record that has no key, or whose last attempt has failed. Without it, the subscription ends as
+   * failed.
+   */
+  deadLetters?: string | undefined
+  /** The time limit of an attempt, as in `consumer.each`. The entity may still handle a record that has timed out. Default: no limit. */
+  timeoutMs?: number | undefined
+  /** The maximum number of attempts that this subscription starts per second, as in `consumer.each`. Default: no limit. */
+  ratePerSecond?: number | undefined
+}
+
+/** Options of an entity's `ask.with`. */
+export interface EntityAskOptions extends AskOptions {
+  /**
+   * Makes the message idempotent: the entity handles it once, and returns the first answer to every repeat. At most 200
+   * characters.
+   */
+  id?: string | undefined
+}
+
+interface AskingWith<P> {
+  /** The same messages, with an id, a timeout or a signal. */
+  with(options: EntityAskOptions): Asks<P>
+}
+
+/**
+ * A reference to the entity of a key, whether it is active, passivated or new. It cannot be sent to another thread; send the
+ * key instead.
+ */
+export interface EntityRef<P> {
+  /** The entity sees it as `context.name`. */
+  readonly key: string
+  /**
+   * Sends a message and resolves to its handler's answer. Waits under backpressure, and while the partition moves to another
+   * shard. Rejects with `ASK_TIMEOUT`, `ACTOR_FAILED` (`cause` is the entity's error), `UNKNOWN_MESSAGE`, `ALREADY_DONE`, or
+   * the signal's reason.
+   */
+  readonly ask: Asks<P> & AskingWith<P>
+  /** Sends a message without waiting for an answer. Returns false, and sends nothing, if too many are in flight; see `ready`. */
+  readonly tell: Tells<P, boolean>
+  /** Resolves when `tell` may succeed again. */
+  ready(): Promise<void>
+}
+
+/** An entity type, as one thread uses it: one actor per key. */
+export interface Entities<P> {
+  /** The topic that stores the events of all its entities. */
+  readonly topic: string
+  /** Returns the entity of a key, which may be any string. Sends no message and activates nothing. */
+  get(key: string): EntityRef<P>
+  /**
+   * Forgets the entity's state, message ids and reminders, after this thread's earlier messages to it and before its later
+   * ones. Resolves when that is durable. The next message finds the initial state. The events stay in the topic, as
+   * `keepEvents` says. Rejects like an ask.
+   */
+  delete(key: string, options?: AskOptions): Promise<void>
+  /**
+   * Waits for the answers to this thread's messages, and stops what `walrus.entities` started. Other threads and processes
+   * that run this entity type take over the partitions.
+   */
+  close(): Promise<void>
+  /** The same as `close`. */
+  [Symbol.asyncDispose](): Promise<void>
+}

@@ -1,0 +1,215 @@
+import { isUtf8 } from 'node:buffer'
+import { backoffMs, isDenial, systemErrorCode, WalrusError, whenAborted } from '@walrus-log/core'
+import type { Consumer } from '../../log/groups/consumer.js'
+import { partitionSignalOf } from '../../log/groups/each/call-signals.js'
+import {
+  checkEach,
+  type DeliveryContext,
+  markAsRelay,
+  type RetryPause,
+  type StopOptions,
+  stopDeadlineOf,
+  withLongestPause,
+} from '../../log/groups/each/each-options.js'
+import type { LogRecord } from '../../log/read/batch.js'
+import { awaitEnd } from '../../log/shared/giving-up.js'
+import type { CallOptions } from '../../log/shared/options.js'
+import type { Topic } from '../../log/topic.js'
+import {
+  endOf,
+  reported,
+  type SubscribedRecord,
+  type Subscription,
+  type SubscriptionEnd,
+} from '../../subscription/subscription.js'
+import { checkSubscribeOptions } from '../../subscription/subscription-options.js'
+import { withinDeadline } from '../../system/deadline.js'
+import type { Asker } from '../../system/kernel/asks.js'
+import { checkNames } from '../../system/kernel/checks.js'
+import { toError } from '../../system/kernel/errors.js'
+import type { Kernel } from '../../system/kernel/kernel.js'
+import { ASK_TIMEOUT_MS } from '../../system/kernel/post-office.js'
+import type { SubscriptionSnapshot, SubscriptionStats } from '../../system/snapshot.js'
+import { CutOffRetries, cutOffBy } from '../cut-off.js'
+import { keyText } from '../entity-type.js'
+import type { EntitySubscribeOptions } from './entity-ref.js'
+import type { Mark } from './messages.js'
+import type { SendOptions } from './route.js'
+
+/** What a subscription needs of the entities. */
+export interface Fed {
+  readonly topic: string
+  readonly routes: { readonly kernel: Kernel }
+  get(key: string): { send(method: string, args: unknown[], mark: Mark, options: SendOptions, asker: Asker): void }
+}
+
+const OPTIONS = [
+  'group',
+  'method',
+  'inFlight',
+  'commitEvery',
+  'from',
+  'name',
+  'signal',
+  'retryMs',
+  'deadLetters',
+  'timeoutMs',
+  'ratePerSecond',
+]
+const IN_FLIGHT = 1_000
+/** About what the other fields of a record take in a message. */
+const RECORD_BYTES_BESIDE = 32
+/** Between the tries of a record where nothing is said; it doubles with each. */
+const PAUSE_MS = 20
+const PAUSE_MS_MAX = 30_000
+
+/** Gives each record of a consumer group to the entity of its key, one record of a key at a time. Owned by the thread that made it. */
+export class EntitySubscription<Value> implements Subscription<Value> {
+  readonly ended: Promise<SubscriptionEnd>
+  readonly group: string
+  readonly #topic: Topic<Value>
+  readonly #entities: Fed
+  readonly #method: string
+  readonly #consumer: Consumer<Value>
+  readonly #stopping = new AbortController()
+  /** By partition: what an entity knows its records by. Offsets of a topic that is made again count from 0. */
+  readonly #sources: string[] = []
+  /** By partition: the latest timestamp among the records that were delivered. */
+  readonly #latestMs: number[] = []
+  readonly #retries: CutOffRetries
+  readonly #hasTimeout: boolean
+  readonly #areValuesViews: boolean
+  #delivered = 0
+  #redelivered = 0
+
+  constructor(topic: Topic<Value>, entities: Fed, options: EntitySubscribeOptions) {
+    checkNames('subscribe', options, OPTIONS)
+    const { retryMs, deadLetters, timeoutMs, ratePerSecond, inFlight: parallel = IN_FLIGHT, ...others } = options
+    const {
+      group,
+      method,
+      from,
+      name = `entities ${entities.topic}`,
+      commitEvery,
+      signal,
+    } = checkSubscribeOptions({ ...others, inFlight: parallel })
+    const limits = { parallel, deadLetters, timeoutMs, ratePerSecond }
+    const { pauseMs, pauseMsMax } = checkEach(
+      this.#deliver,
+      { ...limits, retryMs: retryMs ?? withLongestPause(defaultPause(deadLetters !== undefined), PAUSE_MS_MAX) },
+      topic.name,
+    )
+    this.group = group
+    this.#topic = topic
+    this.#entities = entities
+    this.#method = method
+    this.#hasTimeout = timeoutMs !== undefined
+    this.#areValuesViews = topic.config.codec === 'bytes'
+    this.#retries = new CutOffRetries(entities.routes.kernel)
+    this.#consumer = topic.consumer(group, {
+      checkpoint: { every: commitEvery },
+      from,
+      name,
+      signal: this.#stopping.signal,
+    })
+    // In a cluster the entity's shard counts the crashes.
+    if (topic.parts.client.isForwarded) markAsRelay(this.#deliver)
+    const letGo = signal && whenAborted(signal, () => void this.stop())
+    this.ended = this.#consumer
+      .each(this.#deliver, { ...limits, order: 'key', retryMs: withLongestPause(ifWorthRetrying(pauseMs), pauseMsMax) })
+      .catch((error) => {
+        if (error !== this.#stopping.signal.reason) throw error
+      })
+      .then(
+        (): SubscriptionEnd => ({ reason: 'stopped' }),
+        (error) => reported(endOf(toError(error)), topic.name, group),
+      )
+      .finally(letGo)
+    if (signal?.aborted) void this.stop()
+  }
+
+  stats(): SubscriptionStats {
+    const { handled, running } = this.#consumer.stats()
+    return { delivered: this.#delivered, handled, redelivered: this.#redelivered, inFlight: running }
+  }
+
+  snapshot(): SubscriptionSnapshot {
+    const { running, waiting, retrying, lag } = this.#consumer.stats()
+    const { kernel } = this.#entities.routes
+    const inHand = running + waiting + retrying
+    return { topic: this.#topic.name, group: this.group, ...this.stats(), inHand, lag, ref: kernel.refOf(kernel.root) }
+  }
+
+  lag(options?: CallOptions): Promise<number> {
+    return this.#consumer.lag(options)
+  }
+
+  async stop(options?: StopOptions): Promise<SubscriptionEnd> {
+    return awaitEnd(this.#stop(stopDeadlineOf(options) ?? ASK_TIMEOUT_MS), options)
+  }
+
+  /** The entities may no longer be running, so the wait for answers is bounded. */
+  async #stop(deadlineMs: number): Promise<SubscriptionEnd> {
+    this.#stopping.abort()
+    if (!(await withinDeadline(this.ended, deadlineMs))) await this.#consumer.close().catch(() => {})
+    return this.ended
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.stop()
+  }
+
+  readonly #deliver = (record: LogRecord<Value>, context: DeliveryContext): Promise<unknown> => {
+    const { attempt } = context
+    const { partition, offset, timestamp, key } = record
+    if (key === null || !isUtf8(key)) throw noKey(this.#topic.name, record)
+    const signal = this.#hasTimeout ? context.signal : partitionSignalOf(context)
+    // Each sending decodes the record again, so the entity may keep it.
+    const ownBytes = this.#areValuesViews ? undefined : record.storedBytes + RECORD_BYTES_BESIDE
+    const patient = { timeout: Number.POSITIVE_INFINITY, signal, ownBytes }
+    // Filled as records come, because the topic may get more partitions.
+    this.#sources[partition] ??= `${this.group} ${this.#topic.name}/${partition} ${this.#topic.config.createdMs}`
+    this.#latestMs[partition] ??= 0
+    // Not beyond the present, so that one record that is dated ahead cannot hide new ones from all keys.
+    if (timestamp > this.#latestMs[partition]) this.#latestMs[partition] = Math.min(timestamp, Date.now())
+    const mark: Mark = [this.#sources[partition], offset, record.leaseEpoch, timestamp]
+    if (this.#latestMs[partition] > timestamp) mark.push(this.#latestMs[partition])
+    const entity = this.#entities.get(keyText(key))
+    return this.#retries.run((asker, isAgain) => {
+      const { headers, value } = record
+      const records: SubscribedRecord<Value>[] = [{ partition, offset, timestamp, key: key.slice(), headers, value }]
+      this.#delivered++
+      if (isAgain || attempt > 1) this.#redelivered++
+      entity.send(this.#method, [records], mark, patient, asker)
+    })
+  }
+}
+
+/** Retries forever, except a record that ends its process or thread, which would take the other keys down with it each time. */
+function defaultPause(hasDeadLetters: boolean): RetryPause {
+  return (attempt, error) => {
+    const endsThread = hasDeadLetters && attempt > 1 && cutOffBy(error) === 'thread'
+    if (endsThread || systemErrorCode(error) === 'HANDLER_CRASHED') return undefined
+    return backoffMs(attempt - 1, PAUSE_MS, PAUSE_MS_MAX)
+  }
+}
+
+function ifWorthRetrying(pauseMs: RetryPause): RetryPause {
+  return (attempt, error) => {
+    const { code, cause } = error as Partial<WalrusError>
+    // That is no fault of the record's, which stays for the group's next consumer.
+    if (code === 'CLOSED') throw error
+    if (isDenial(error)) throw error
+    if (code === 'UNKNOWN_OUTCOME' && isDenial(cause)) throw cause
+    const isHopeless = code === 'INVALID_ARGUMENT' || code === 'UNKNOWN_MESSAGE' || code === 'RECORD_TOO_LARGE'
+    return isHopeless ? undefined : pauseMs(attempt, error)
+  }
+}
+
+function noKey(topic: string, { partition, offset }: LogRecord<unknown>): WalrusError {
+  return new WalrusError(
+    'INVALID_ARGUMENT',
+    `the record at offset ${offset} of ${topic}/${partition} has no string key, so it belongs to no entity; set deadLetters to receive such records`,
+    { field: 'key', offset },
+  )
+}

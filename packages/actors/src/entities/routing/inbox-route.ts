@@ -1,0 +1,269 @@
+import { decodeError, deniedInDoubt, type EncodedError, isDenial, WalrusError } from '@walrus-log/core'
+import { isInEntity } from '../../journal/tracing.js'
+import type { Alarm } from '../../runtime/timer-queue.js'
+import type { Asker } from '../../system/kernel/asks.js'
+import { invalid } from '../../system/kernel/checks.js'
+import type { Kernel } from '../../system/kernel/kernel.js'
+import { isActorRef } from '../../system/kernel/ref.js'
+import { isOutage } from '../entity-errors.js'
+import { encodeInPool, warn } from '../entity-type.js'
+import type { EntityPartition, SharedWriter, StoredRecord } from '../storage/entity-log.js'
+import type { AnswerHeaders } from '../storage/entity-state.js'
+import { LocalInbox, type LocalRecord } from './local-inbox.js'
+import type { InboxHeaders, InboxValue, Mark } from './messages.js'
+import { Call, Route } from './route.js'
+
+class InboxCall extends Call implements LocalRecord {
+  keyBytes!: Uint8Array
+  value!: Uint8Array
+  isNested = false
+  /** By how many appends it may have been stored. */
+  appends = 0
+  /** The epoch of its last append, unless that has certainly failed. */
+  sentIn: number | undefined
+  /** It is a subscription's record. */
+  isRecord = false
+  /** The epoch in which it was given to a shard in this thread. */
+  handedIn: number | undefined
+
+  onStored(): void {
+    if (!this.isOver) this.route.kernel.asks.resolve(this.ask, undefined)
+  }
+}
+
+/** The answers are followed for so long after the last one that was waited for. That keeps the process alive. */
+const LINGER_MS = 500
+/** Delay before retrying a failed read of the answers, or a failed append. */
+const AGAIN_MS = 200
+
+/**
+ * To a shard in any process, through the log; `messages.ts` has the steps.
+ *
+ * Invariants: nothing is sent before `#isPlaced`; each open call was sent with `#epoch` in the present round, or waits for
+ * the next round, or was given to a shard in this thread; a round sends the open calls in their order, and each names the one before it.
+ */
+export class InboxRoute extends Route {
+  readonly #log: EntityPartition
+  readonly #id: string
+  /** By their numbers, in their order. */
+  readonly #calls = new Map<number, InboxCall>()
+  /** Counts the open calls that are no records. Only kept once a record could skip the inbox, because it slows asks down. */
+  #othersByKey: Map<string, number> | undefined
+  #writer: SharedWriter | undefined
+  #epoch = -1
+  #following: AbortController | undefined
+  /** It is known from where on the answers are read. */
+  #isPlaced = false
+  #lingering: Alarm | undefined
+  /** Tells its messages from those of other routes. */
+  readonly #sender: number
+  /** Number of the call that this round has appended last. */
+  #appendedLast: number | undefined
+  /** Appends that have not settled. */
+  #appending = 0
+  /** An append has failed. Nothing is sent until the next round. */
+  #isBroken = false
+  /** False while the shard is of an earlier release, which would do a message twice that is appended twice. */
+  #mayRepeat = true
+
+  /** `id`: see `partitionId`. */
+  constructor(kernel: Kernel, log: EntityPartition, id: string) {
+    super(kernel)
+    this.#id = id
+    this.#log = log
+    this.#sender = Math.floor(kernel.services.random() * 2 ** 52)
+  }
+
+  override onOver(call: InboxCall): void {
+    super.onOver(call)
+    if (this.#calls.delete(call.number)) this.#count(call, -1)
+    if (this.#calls.size > 0 || this.#lingering !== undefined) return
+    this.#lingering = this.kernel.setAlarm(LINGER_MS, () => {
+      this.#lingering = undefined
+      if (this.#calls.size === 0) this.#stopFollowing()
+    })
+  }
+
+  async close(error: Error): Promise<void> {
+    this.#refuseAll(error)
+    this.#lingering?.cancel()
+    await this.#writer?.close()
+  }
+
+  protected makeCall(key: string, method: string, args: unknown[], mark: Mark, asker: Asker): Call {
+    const ref = args.findIndex(isActorRef)
+    if (ref >= 0) throw invalid(method, `args[${ref}]`, args[ref], 'a value that another process can use (not a ref)')
+    const call = new InboxCall(this, asker)
+    call.keyBytes = Buffer.from(key)
+    call.isRecord = typeof mark === 'object'
+    call.isNested = isInEntity()
+    call.value = encodeInPool([method, args, mark] satisfies InboxValue, call.keyBytes.length)
+    return call
+  }
+
+  protected post(call: InboxCall): void {
+    this.#calls.set(call.number, call)
+    this.#count(call, 1)
+    if (this.#isPlaced) this.#append(call)
+    else if (this.#following === undefined) {
+      this.#following = new AbortController()
+      void this.#follow(this.#following.signal)
+    }
+  }
+
+  #append(call: InboxCall): void {
+    if (call.isRecord && this.#maybeHandOver(call)) return
+    const epoch = this.#epoch
+    if (this.#isBroken || (call.sentIn === epoch && !this.#mayRepeat)) return
+    const headers: InboxHeaders = { epoch, call: call.number, sender: this.#sender }
+    // Its predecessor no longer matters if no other call is open.
+    if (this.#appendedLast !== undefined && this.#calls.size > 1) headers.after = this.#appendedLast
+    if (call.isNested) headers.isNested = true
+    if (call.origin !== undefined) Object.assign(headers, call.origin)
+    this.#appendedLast = call.number
+    this.#appending++
+    call.appends++
+    call.sentIn = epoch
+    this.#writer!.append(call.keyBytes, headers, call.value, this.#onSettled, (error) => {
+      this.#isBroken = true
+      this.#onNotAppended(call, epoch, error)
+      this.#onSettled()
+    })
+  }
+
+  /** Returns whether the shard of the present epoch is in this thread, and has the record. */
+  #maybeHandOver(call: InboxCall): boolean {
+    const epoch = this.#epoch
+    if (call.handedIn === epoch) return true
+    const inbox = LocalInbox.find(this.kernel, this.#id)
+    if (inbox?.epoch !== epoch || call.sentIn === epoch || this.#hasOthers(call.key)) return false
+    call.handedIn = epoch
+    call.appends++
+    inbox.add(call)
+    return true
+  }
+
+  /** Whether the key has an open message that is no record. A record must not overtake that. */
+  #hasOthers(key: string): boolean {
+    if (this.#othersByKey === undefined) {
+      this.#othersByKey = new Map()
+      for (const call of this.#calls.values()) this.#count(call, 1)
+    }
+    return this.#othersByKey.has(key)
+  }
+
+  #count({ key, isRecord }: InboxCall, step: 1 | -1): void {
+    if (this.#othersByKey === undefined || isRecord) return
+    const count = (this.#othersByKey.get(key) ?? 0) + step
+    if (count === 0) this.#othersByKey.delete(key)
+    else this.#othersByKey.set(key, count)
+  }
+
+  /** Unless it is refused here, the call is sent again in the next round. */
+  #onNotAppended(call: InboxCall, epoch: number, error: unknown): void {
+    if (call.isOver) return
+    const { code } = error as Partial<WalrusError>
+    if (isDenial(error)) {
+      call.appends--
+      return this.#deny(call, error)
+    }
+    if (code === 'NO_QUORUM') {
+      if (call.sentIn === epoch) call.sentIn = undefined
+      // This code promises that nothing was done, so no other append of the call may have been stored.
+      if (--call.appends > 0 || call.isPatient) return
+    } else if (code === 'UNKNOWN_OUTCOME' && (this.#mayRepeat || epoch !== this.#epoch)) return
+    this.kernel.asks.reject(call.ask, error)
+  }
+
+  /** The next round begins when all appends of the broken one have settled. */
+  readonly #onSettled = (): void => {
+    if (--this.#appending > 0 || !this.#isBroken) return
+    this.kernel.setAlarm(AGAIN_MS, () => {
+      this.#isBroken = false
+      if (this.#isPlaced) this.#appendAll()
+    })
+  }
+
+  /** Begins a round. */
+  #appendAll(): void {
+    this.#appendedLast = undefined
+    for (const call of this.#calls.values()) this.#append(call)
+  }
+
+  async #follow(signal: AbortSignal): Promise<void> {
+    const { answers, inbox } = this.#log
+    let offset: number | undefined
+    let reported: string | undefined
+    while (!signal.aborted) {
+      try {
+        if (offset === undefined) {
+          offset = (await answers.ends()).next
+          if (signal.aborted) return
+          this.#writer ??= inbox.writer()
+          this.#isPlaced = true
+          this.#appendAll()
+        }
+        for await (const batch of answers.read(offset, signal)) {
+          for (const record of batch) {
+            offset = record.offset + 1
+            this.#take(record)
+          }
+        }
+      } catch (error) {
+        if (signal.aborted) return
+        const { code } = error as Partial<WalrusError>
+        if (isDenial(error)) {
+          this.#stopFollowing()
+          for (const call of [...this.#calls.values()]) this.#deny(call, error)
+          return
+        }
+        if (code === 'OFFSET_OUT_OF_RANGE') return this.#refuseAll(answersGone(error))
+        if (code === 'CLOSED' || code === 'UNKNOWN_TOPIC') return this.#refuseAll(error)
+        if (!isOutage(error) && String(error) !== reported) {
+          reported = String(error)
+          warn(`messages to entities wait, because the answers in ${answers.name} cannot be read`, error)
+        }
+        await new Promise<void>((resolve) => this.kernel.setAlarm(AGAIN_MS, resolve))
+      }
+    }
+  }
+
+  #take(record: StoredRecord): void {
+    const { epoch, call: number, isRefusal, dedups } = (record.headers ?? {}) as Partial<AnswerHeaders>
+    // Not only a higher one: epochs are offsets of the answers, and fall where a rescue has cut those.
+    if (epoch !== undefined && epoch !== this.#epoch) {
+      this.#epoch = epoch
+      this.#mayRepeat = dedups === true
+      this.#appendAll()
+    }
+    const call = number === undefined ? undefined : this.#calls.get(number)
+    if (call === undefined) return
+    if (isRefusal) this.kernel.asks.reject(call.ask, decodeError(record.value as EncodedError))
+    else this.kernel.asks.resolve(call.ask, record.value)
+  }
+
+  /** A denial promises that nothing was done, which does not hold for a message that may be in the inbox. */
+  #deny({ ask, appends }: InboxCall, denial: WalrusError): void {
+    this.kernel.asks.reject(ask, appends > 0 ? deniedInDoubt('the message', denial) : denial)
+  }
+
+  #refuseAll(error: unknown): void {
+    this.#stopFollowing()
+    for (const { ask } of [...this.#calls.values()]) this.kernel.asks.reject(ask, error)
+  }
+
+  #stopFollowing(): void {
+    this.#following?.abort()
+    this.#following = undefined
+    this.#isPlaced = false
+    this.#othersByKey = undefined
+  }
+}
+
+function answersGone(cause: unknown): WalrusError {
+  return new WalrusError(
+    'UNKNOWN_OUTCOME',
+    'answers were removed before this process had read them, so the message may or may not have been handled; send it again with the same id',
+    { cause },
+  )
+}

@@ -1,0 +1,62 @@
+// Returns a shard's answers to senders in the same process, in order. The answers to one batch are sent together, when the turn ends or
+// another batch is answered.
+
+import { queueMicrotask } from '../../runtime/timers.js'
+import type { Envelope } from '../../system/kernel/envelope.js'
+import { unsendableError } from '../../system/kernel/errors.js'
+import type { KernelParts } from '../../system/kernel/parts.js'
+import type { Message, Outcomes } from './messages.js'
+
+/** Invariant: `#outcomes` belong to `#envelope`, and no other code can modify them. */
+export class LocalAnswers {
+  readonly #kernel: KernelParts
+  #envelope: Envelope | undefined
+  #outcomes: Outcomes = []
+
+  constructor(kernel: KernelParts) {
+    this.#kernel = kernel
+  }
+
+  answer(message: Message, value: unknown): void {
+    const envelope = message.envelope!
+    if (isPrimitive(value)) return this.#add(envelope, message.place, value)
+    const { thread, outbox } = this.#kernel
+    try {
+      if (envelope.from === thread) return this.#add(envelope, message.place, outbox.copy([value]).args[0])
+      // At once and alone, because sending is what copies it, and may fail.
+      this.#send()
+      outbox.answer(envelope.from, envelope.ask, [message.place, value] satisfies Outcomes)
+    } catch (cause) {
+      this.refuse(message, unsendableError(message.method, cause))
+    }
+  }
+
+  refuse(message: Message, error: Error): void {
+    this.#add(message.envelope!, ~message.place, error)
+  }
+
+  #add(envelope: Envelope, place: number, outcome: unknown): void {
+    if (this.#envelope !== envelope) {
+      this.#send()
+      this.#envelope = envelope
+      queueMicrotask(this.#send)
+    }
+    this.#outcomes.push(place, outcome)
+  }
+
+  readonly #send = (): void => {
+    if (this.#envelope === undefined) return
+    const { thread, outbox, asks } = this.#kernel
+    const { from, ask } = this.#envelope
+    const outcomes = this.#outcomes
+    this.#envelope = undefined
+    this.#outcomes = []
+    if (from === thread) asks.resolve(ask, outcomes)
+    else outbox.answer(from, ask, outcomes)
+  }
+}
+
+function isPrimitive(value: unknown): boolean {
+  const type = typeof value
+  return type === 'number' || type === 'string' || type === 'boolean' || value === undefined || value === null
+}

@@ -1,0 +1,214 @@
+// Sends messages to a shard in the same process, which it finds by name. The messages of one turn are sent in batches. They wait here while
+// the partition has no shard, or the shard's mailbox is full.
+
+import type { WalrusError } from '@walrus-log/core'
+import { queueMicrotask } from '../../runtime/timers.js'
+import type { Asker } from '../../system/kernel/asks.js'
+import { bytesOfCopied, bytesUnlessCopied } from '../../system/kernel/envelope.js'
+import type { Kernel } from '../../system/kernel/kernel.js'
+import { isActorRef, type Ref } from '../../system/kernel/ref.js'
+import { areAllPlain } from '../../system/transport/sendable.js'
+import { cutOffError } from '../cut-off.js'
+import { addToBatch, BATCH_METHOD, type Mark, type Outcomes, type Sendable } from './messages.js'
+import { Call, Route } from './route.js'
+
+class LocalCall extends Call implements Sendable {
+  method = ''
+  args!: unknown[]
+  mark: Mark
+  bytes = 0
+}
+
+/** A batch is sent before the turn ends when it has this many messages, so that the shard works meanwhile. */
+const BATCH_MAX = 128
+/** An eighth of the shard's mailbox. A larger message goes alone. */
+const BATCH_BYTES_MAX = 32 * 1024
+
+/** One sending of a batch. Its ask is open until each call has its outcome. */
+class Sent implements Asker {
+  readonly takesMany = true
+  ask = 0
+  readonly #route: LocalRoute
+  /** Undefined: it has its outcome. */
+  readonly #calls: (LocalCall | undefined)[]
+  #left: number
+
+  constructor(route: LocalRoute, calls: LocalCall[]) {
+    this.#route = route
+    this.#calls = calls
+    this.#left = calls.length
+  }
+
+  resolve(value: unknown): void {
+    const outcomes = value as Outcomes
+    for (let at = 0; at < outcomes.length; at += 2) {
+      const signed = outcomes[at] as number
+      const place = signed < 0 ? ~signed : signed
+      const call = this.#calls[place]!
+      this.#calls[place] = undefined
+      if (signed < 0) this.#route.onRefusal(call, outcomes[at + 1])
+      else this.#route.onAnswer(call, outcomes[at + 1])
+    }
+    this.#left -= outcomes.length / 2
+    if (this.#left === 0) this.#route.onBatchOver(this.ask)
+  }
+
+  reject(error: unknown): void {
+    // The shard refuses messages one by one, so this is the end of its thread.
+    const { code, cause } = error as Partial<WalrusError>
+    for (const call of this.#calls) {
+      if (call === undefined) continue
+      this.#route.onRefusal(call, code === 'ACTOR_FAILED' ? cutOffError(call.method, 'thread', cause) : error)
+    }
+    this.#route.onBatchOver(this.ask)
+  }
+}
+
+/**
+ * Invariant: all `#inFlight` batches went to `#used`. Another shard gets none before their messages are answered or handed back, so that
+ * none overtakes an earlier one.
+ */
+export class LocalRoute extends Route {
+  readonly #unsubscribe: () => void
+  #shard: Ref | undefined
+  #used: Ref | undefined
+  #inFlight = 0
+  #waiting: LocalCall[] = []
+  /** What `#used` has not begun with. */
+  #handedBack: LocalCall[] = []
+  #waitsForRoom = false
+  #isSendDue = false
+
+  constructor(kernel: Kernel, name: string) {
+    super(kernel)
+    this.#unsubscribe = kernel.registry.subscribe(name, (shard) => {
+      this.#shard = shard
+      this.#waitsForRoom = false
+      this.#sendWaiting()
+    })
+  }
+
+  async close(error: Error): Promise<void> {
+    this.#unsubscribe()
+    this.#shard = undefined
+    for (const { ask } of [...this.#handedBack.splice(0), ...this.#waiting.splice(0)])
+      this.kernel.asks.reject(ask, error)
+  }
+
+  protected makeCall(
+    key: string,
+    method: string,
+    given: unknown[],
+    mark: Mark,
+    asker: Asker,
+    ownBytes: number | undefined,
+  ): Call {
+    const call = new LocalCall(this, asker)
+    // An argument that cannot be sent must fail here, and not with its whole batch.
+    const isOwn = ownBytes !== undefined && areAllPlain(given)
+    const bytes = isOwn ? bytesOfCopied(ownBytes) : bytesUnlessCopied(given, isActorRef)
+    const copied = bytes < 0 ? this.kernel.outbox.copy(given) : undefined
+    call.method = method
+    call.args = copied?.args ?? given
+    call.mark = mark
+    call.bytes = key.length + (copied === undefined ? bytes : bytesOfCopied(copied.bytes))
+    return call
+  }
+
+  protected post(call: LocalCall): void {
+    // Without a shard, messages that were given up would pile up.
+    if (this.#waiting.length > 2 * this.open) this.#waiting = this.#waiting.filter(({ isOver }) => !isOver)
+    this.#waiting.push(call)
+    if (this.#inFlight === 0 || this.#waiting.length >= BATCH_MAX) this.#sendWaiting()
+    else if (!this.#isSendDue) {
+      this.#isSendDue = true
+      queueMicrotask(this.#sendDue)
+    }
+  }
+
+  onAnswer(call: LocalCall, value: unknown): void {
+    if (!call.isOver) this.kernel.asks.resolve(call.ask, value)
+  }
+
+  onRefusal(call: LocalCall, error: unknown): void {
+    if ((error as Partial<WalrusError>).code === 'ACTOR_STOPPED') {
+      if (this.#shard === this.#used) this.#shard = undefined
+      this.#handedBack.push(call)
+    } else if (!call.isOver) this.kernel.asks.reject(call.ask, error)
+  }
+
+  onBatchOver(ask: number): void {
+    this.kernel.asks.drop(ask)
+    if (--this.#inFlight === 0) this.#sendWaiting()
+  }
+
+  readonly #sendDue = (): void => {
+    this.#isSendDue = false
+    this.#sendWaiting()
+  }
+
+  #sendWaiting(): void {
+    if (this.#handedBack.length > 0) {
+      if (this.#inFlight > 0) return
+      this.#waiting = [...this.#handedBack.sort((left, right) => left.number - right.number), ...this.#waiting]
+      this.#handedBack = []
+    }
+    const waiting = this.#waiting
+    if (waiting.length === 0 || !this.#maySend()) return
+    // A refusal may come within the sending, and finds nothing to send then.
+    this.#waiting = []
+    let sent = 0
+    while (sent < waiting.length && this.#maySend()) {
+      const end = endOfBatch(waiting, sent)
+      if (!this.#trySend(waiting.slice(sent, end).filter(({ isOver }) => !isOver))) break
+      sent = end
+    }
+    if (sent < waiting.length) this.#waiting = this.#waiting.concat(waiting.slice(sent))
+  }
+
+  #maySend(): boolean {
+    const shard = this.#shard
+    if (shard === undefined || this.#waitsForRoom || (shard !== this.#used && this.#inFlight > 0)) return false
+    return !this.kernel.post.isGone(shard) && !(shard.cell as { isClosed: boolean } | null)?.isClosed
+  }
+
+  /** False: the shard's mailbox is full. */
+  #trySend(calls: LocalCall[]): boolean {
+    if (calls.length === 0) return true
+    const shard = this.#shard!
+    const { post, asks } = this.kernel
+    const batch: unknown[] = []
+    let bytes = 0
+    for (let place = 0; place < calls.length; place++) {
+      addToBatch(batch, calls[place], place === 0 ? undefined : calls[place - 1].method)
+      bytes += calls[place].bytes
+    }
+    const sent = new Sent(this, calls)
+    this.#used = shard
+    this.#inFlight++
+    try {
+      sent.ask = post.request(shard, BATCH_METHOD, batch, bytes, sent)
+    } catch (error) {
+      this.#inFlight--
+      for (const { ask } of calls) asks.reject(ask, error)
+      return true
+    }
+    if (sent.ask !== 0) return true
+    this.#inFlight--
+    this.#waitsForRoom = true
+    post.whenReady(shard, () => {
+      this.#waitsForRoom = false
+      this.#sendWaiting()
+    })
+    return false
+  }
+}
+
+function endOfBatch(calls: readonly LocalCall[], from: number): number {
+  let end = from + 1
+  for (let bytes = calls[from].bytes; end < calls.length && end - from < BATCH_MAX; end++) {
+    bytes += calls[end].bytes
+    if (bytes > BATCH_BYTES_MAX) break
+  }
+  return end
+}

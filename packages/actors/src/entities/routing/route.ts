@@ -1,0 +1,161 @@
+import { activeTrace } from '../../runtime/tracing/active-context.js'
+import type { Address } from '../../system/kernel/address.js'
+import type { Asker } from '../../system/kernel/asks.js'
+import type { Kernel } from '../../system/kernel/kernel.js'
+import { ASK_TIMEOUT_MS } from '../../system/kernel/post-office.js'
+import type { AskOptions } from '../../system/kernel/ref.js'
+import type { Mark, Origin } from './messages.js'
+
+export interface SendOptions extends AskOptions {
+  /** Set if nothing else refers to the arguments, so that they need no copy: about how many bytes they take. */
+  ownBytes?: number | undefined
+}
+
+/** A message that its sender waits for. */
+export class Call implements Asker {
+  /** It was answered, refused, or given up. */
+  isOver = false
+  /** By which the kernel knows it, which has its deadline. */
+  ask = 0
+  /** Its place among the messages of its route. */
+  number = 0
+  key = ''
+  /** It has no deadline, like a tell or a subscription's record. */
+  isPatient = false
+  origin: Origin | undefined
+  readonly route: Route
+  readonly #asker: Asker
+
+  constructor(route: Route, asker: Asker) {
+    this.route = route
+    this.#asker = asker
+  }
+
+  resolve(value: unknown): void {
+    this.route.onOver(this)
+    this.#asker.resolve(value)
+  }
+
+  reject(error: unknown): void {
+    this.route.onOver(this)
+    this.#asker.reject(error)
+  }
+}
+
+/** Above this many open messages to its key, `tell` takes no more. */
+const KEY_OPEN_MAX = 10_000
+/** The same for all keys of the partition. It bounds the memory where many keys are slow, or no process runs the entity type. */
+const OPEN_MAX = 50_000
+/** A key without an open message has more room, so that a few slow keys cannot shut it out. */
+const IDLE_OPEN_MAX = 100_000
+
+/** One thread's route to one partition of an entity type, wherever its shard runs. Messages arrive in the order of `send`. */
+export abstract class Route {
+  /** Messages that are not over. */
+  open = 0
+  readonly kernel: Kernel
+  readonly #here: Address
+  #numberNext: number
+  /** Only kept while many messages are open, because it would take a tenth of an ask's time. */
+  #openByKey: Map<string, number> | undefined
+  /** Who waits for room, by key. */
+  readonly #waiters = new Map<string, (() => void)[]>()
+  readonly #idleWaiters: (() => void)[] = []
+
+  constructor(kernel: Kernel) {
+    const { services } = kernel
+    this.kernel = kernel
+    this.#here = kernel.addressOf(kernel.root)
+    // Numbers tell the messages of all senders apart.
+    this.#numberNext = Math.floor(services.random() * 2 ** 52)
+  }
+
+  /** Throws `INVALID_ARGUMENT` for arguments that cannot be sent; the asker is told all else. */
+  send(
+    key: string,
+    method: string,
+    args: unknown[],
+    mark: Mark,
+    asker: Asker,
+    { timeout: timeoutMs = ASK_TIMEOUT_MS, signal, ownBytes }: SendOptions,
+    waiter?: string,
+  ): void {
+    const { kernel } = this
+    const call = this.makeCall(key, method, args, mark, asker, ownBytes)
+    call.number = this.#numberNext++
+    call.key = key
+    call.origin = waiter === undefined ? activeTrace() : { ...activeTrace(), waiter }
+    call.isPatient = timeoutMs === Number.POSITIVE_INFINITY
+    const nowMs = call.isPatient ? 0 : kernel.services.nowMs()
+    this.#openByKey?.set(key, (this.#openByKey.get(key) ?? 0) + 1)
+    call.ask = kernel.asks.add(this.#here, method, call, nowMs, timeoutMs, signal)
+    kernel.wantRunAt(nowMs + timeoutMs)
+    this.open++
+    this.post(call)
+  }
+
+  hasRoom(key: string): boolean {
+    if (this.open < KEY_OPEN_MAX) return true
+    this.#openByKey ??= this.#countByKey()
+    const own = this.#openByKey.get(key)
+    return own === undefined ? this.open < IDLE_OPEN_MAX : own < KEY_OPEN_MAX && this.open < OPEN_MAX
+  }
+
+  #countByKey(): Map<string, number> {
+    const counts = new Map<string, number>()
+    for (const call of this.kernel.asks.askers)
+      if (call instanceof Call && call.route === this) counts.set(call.key, (counts.get(call.key) ?? 0) + 1)
+    return counts
+  }
+
+  whenRoom(key: string): Promise<void> {
+    if (this.hasRoom(key)) return Promise.resolve()
+    const waiters = this.#waiters.get(key) ?? []
+    this.#waiters.set(key, waiters)
+    return new Promise((resolve) => waiters.push(resolve))
+  }
+
+  /** Resolves when no message is open. */
+  whenIdle(): Promise<void> {
+    return this.open === 0 ? Promise.resolve() : new Promise((resolve) => this.#idleWaiters.push(resolve))
+  }
+
+  onOver(call: Call): void {
+    const { key } = call
+    call.isOver = true
+    this.open--
+    if (2 * this.open < KEY_OPEN_MAX) this.#openByKey = undefined
+    else if (this.#openByKey !== undefined) {
+      const left = this.#openByKey.get(key)! - 1
+      if (left === 0) this.#openByKey.delete(key)
+      else this.#openByKey.set(key, left)
+    }
+    if (this.#waiters.size > 0) {
+      if (this.open !== OPEN_MAX - 1 && this.open !== IDLE_OPEN_MAX - 1) this.#maybeWake(key)
+      else for (const waiting of this.#waiters.keys()) this.#maybeWake(waiting)
+    }
+    if (this.open === 0 && this.#idleWaiters.length > 0) for (const resolve of this.#idleWaiters.splice(0)) resolve()
+  }
+
+  #maybeWake(key: string): void {
+    const waiters = this.#waiters.get(key)
+    if (waiters === undefined || !this.hasRoom(key)) return
+    this.#waiters.delete(key)
+    for (const resolve of waiters) resolve()
+  }
+
+  /** Refuses the messages that are still open, and gives back what it has. */
+  abstract close(error: Error): Promise<void>
+
+  /** With a copy of the arguments, because the message may have to wait, or to be sent again. */
+  protected abstract makeCall(
+    key: string,
+    method: string,
+    args: unknown[],
+    mark: Mark,
+    asker: Asker,
+    ownBytes: number | undefined,
+  ): Call
+
+  protected abstract post(call: Call): void
+}

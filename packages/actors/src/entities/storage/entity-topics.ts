@@ -1,0 +1,244 @@
+// Implements `EntityLog` on real topics. It creates the four topics of an entity type, and provides their writers, their readers, and the
+// group that assigns partitions to runners.
+
+import { type TopicOwner, WalrusError } from '@walrus-log/core'
+import { offsetOf, type Receipt } from '../../log/append/ack.js'
+import type { OwnProducer } from '../../log/append/own-producer.js'
+import { encodedProducer } from '../../log/groups/dead-letters.js'
+import type { OpenConsumer } from '../../log/groups/group-client.js'
+import { openOwnedTopic } from '../../log/owned-topic.js'
+import { readStored } from '../../log/read/reader.js'
+import { lookUpRecords, type RecordLookup } from '../../log/read/record-lookup.js'
+import { checkReadOptions, type TopicOptions } from '../../log/shared/options.js'
+import type { Topic } from '../../log/topic.js'
+import { CODECS, EncodedHeaders } from '../../log/values/codec.js'
+import { queueMicrotask } from '../../runtime/timers.js'
+import type { ContextParts } from '../../system/kernel/context-types.js'
+import type { Settings } from '../entities-options.js'
+import type {
+  EntityLog,
+  LogPartition,
+  Member,
+  NewRecords,
+  SharedWriter,
+  SoleWriter,
+  StoredBatch,
+} from './entity-log.js'
+
+/** More of them cost syncs, and fewer leave cores idle. */
+const PARTITIONS = 4
+/** Of all topics but the events'. Compaction and trimming work on sealed segments, and an opening reads all states that they have left. */
+const SEGMENT_BYTES = 8 * 1024 * 1024
+/** To find one state its whole batch is read, and its checksum is computed. */
+const STATES_BATCH_BYTES = 2048
+/** The producer that writes a partition, and the group that assigns the partitions. */
+const NAME = 'entities'
+
+export { NAME as ENTITIES_GROUP }
+
+/** Opens the topics of an entity type, creating them if necessary. */
+export async function openEntityLog(
+  walrus: Pick<ContextParts['walrus'], 'topic' | 'topics'>,
+  settings: Settings,
+): Promise<EntityLog> {
+  const { topic: name, durability, segmentBytes, compression, copies } = settings
+  const known = (await walrus.topics()).find((config) => config.name === name)
+  const partitions = settings.partitions ?? known?.partitions ?? PARTITIONS
+  const open = (topic: string, owner: TopicOwner, options: TopicOptions): Promise<Topic<unknown>> =>
+    openOwnedTopic(walrus, topic, owner, { ...options, partitions, copies, codec: 'msgpack' })
+  const events = await open(name, 'events', { durability, segmentBytes, compression })
+  const small = {
+    segmentBytes: Math.min(events.config.segmentBytes, SEGMENT_BYTES),
+    durability: events.config.durability,
+  }
+  const [states, answers, inbox] = await Promise.all([
+    // Events are removed for what a state says of them, so no power failure may take the state.
+    open(`${name}.states`, 'states', { ...small, durability: 'disk', cleanup: 'compact' }),
+    open(`${name}.answers`, 'answers', small),
+    open(`${name}.inbox`, 'inbox', small),
+  ])
+  return {
+    name,
+    id: `${name} ${events.config.createdMs}`,
+    isShared: events.parts.client.isForwarded,
+    partitions: Array.from({ length: partitions }, (_, partition) => ({
+      events: new TopicPartition(events, partition),
+      states: new TopicPartition(states, partition, STATES_BATCH_BYTES),
+      answers: new TopicPartition(answers, partition),
+      inbox: new TopicPartition(inbox, partition),
+    })),
+    join: (onChange) => join(inbox, onChange),
+  }
+}
+
+/** As a consumer of the inbox whose shards read for themselves. */
+async function join(inbox: Topic<unknown>, onChange: () => void): Promise<Member> {
+  const { client, access, place } = inbox.parts
+  const { groups } = access
+  const { name: topic, createdMs } = place.config
+  await groups.link()
+  const cursorWriter = await groups.writer()
+  const request = { client: client.client, life: groups.life, group: NAME, topic, createdMs }
+  const member = await client.control.joinGroup({ ...request, from: 'start', ends: undefined })
+  const membership = { group: NAME, topic, member }
+  const leave = async (): Promise<void> => {
+    if (!groups.consumers.delete(consumer)) return
+    groups.unlisten(member)
+    await client.control.leaveGroup(membership).catch(ignore)
+  }
+  const consumer: OpenConsumer = { notice: onChange, end: leave }
+  groups.consumers.add(consumer)
+  groups.listen(member, consumer)
+  return {
+    share: () => client.control.groupShare(membership),
+    release: ({ partition, generation }) => client.control.releasePartitions(membership, [{ partition, generation }]),
+    commit: (cursors) => cursorWriter.write(cursors.map((cursor) => ({ ...cursor, group: NAME, topic, createdMs }))),
+    leave,
+  }
+}
+
+export class TopicPartition implements LogPartition {
+  readonly name: string
+  readonly #topic: Topic<unknown>
+  readonly #partition: number
+  readonly #batchBytes: number
+
+  constructor(topic: Topic<unknown>, partition: number, batchBytes = Number.POSITIVE_INFINITY) {
+    this.name = `${topic.name}/${partition}`
+    this.#topic = topic
+    this.#partition = partition
+    this.#batchBytes = batchBytes
+  }
+
+  async ends(): Promise<{ first: number; next: number }> {
+    const { client } = this.#topic.parts
+    if (client.hasOtherWriters) await client.control.refresh(this.#topic.name)
+    return this.#topic.offsets()[this.#partition]
+  }
+
+  async take(): Promise<SoleWriter> {
+    const producer = this.#producer(`${NAME}.${this.#partition}`)
+    try {
+      await producer.ready()
+      return new ProducerWriter(producer, this.#batchBytes)
+    } catch (error) {
+      await producer.close().catch(ignore)
+      throw error
+    }
+  }
+
+  writer(): SharedWriter {
+    const producer = this.#producer(undefined)
+    return {
+      append: (key, headers, value, onDurable, onFailed) =>
+        producer.appendThen(value, { key, headers }, onDurable, (error) => queueMicrotask(() => onFailed(error))),
+      close: () => producer.close().catch(ignore),
+    }
+  }
+
+  async *read(from: number, signal?: AbortSignal): AsyncGenerator<StoredBatch, void, undefined> {
+    const { client, access, place } = this.#topic.parts
+    const options = checkReadOptions({ from, partition: this.#partition, follow: signal !== undefined, signal })
+    client.requireTaking()
+    for await (const batch of readStored(client, place, access, options)) {
+      if (batch.gap !== undefined) throw lost(this.name, batch.from, batch.to)
+      yield batch
+    }
+  }
+
+  lookup(): RecordLookup {
+    const { client, access, place } = this.#topic.parts
+    return lookUpRecords(client, access.fs, place.partitions[this.#partition], CODECS.msgpack)
+  }
+
+  async trim(before: number): Promise<void> {
+    if (before > this.#topic.offsets()[this.#partition].first) await this.#topic.trimAsOwner(this.#partition, before)
+  }
+
+  /** It takes values that are encoded already, so that one which cannot be stored is refused before it has a sequence. */
+  #producer(producerId: string | undefined): OwnProducer<Uint8Array> {
+    const { client, place } = this.#topic.parts
+    return encodedProducer(client, place, this.#partition, producerId)
+  }
+}
+
+type Headers = Record<string, unknown>
+
+/** An idempotent producer is given each record's sequence, so that none is accepted if one before it is missing. */
+class ProducerWriter implements SoleWriter {
+  readonly producerId: number
+  readonly sequenceFirst: number
+  readonly #producer: OwnProducer<Uint8Array>
+  readonly #batchBytesMax: number
+  #sequenceNext: number
+  #batchBytes = 0
+  #lastHeaders: Headers | undefined
+  #lastEncoded: EncodedHeaders | undefined
+
+  constructor(producer: OwnProducer<Uint8Array>, batchBytesMax: number) {
+    this.producerId = producer.id
+    this.sequenceFirst = producer.lastSequence + 1
+    this.#producer = producer
+    this.#sequenceNext = this.sequenceFirst
+    this.#batchBytesMax = batchBytesMax
+  }
+
+  append(records: readonly NewRecords[]): Promise<number | undefined> {
+    const producer = this.#producer
+    let last: Promise<Receipt | Receipt[]> | undefined
+    try {
+      for (let index = 0; index < records.length; index++) {
+        const { key, headers, values } = records[index]
+        const options = { key, headers: headers && this.#encoded(headers), sequence: this.#sequenceNext }
+        const isLast = index === records.length - 1
+        this.#sequenceNext += values.length
+        // The last one's acknowledgement stands for all, because sequences tie them together.
+        if (values.length > 1) last = producer.appendBatch(values, options)
+        else if (isLast || !producer.sendWithoutYielding(values[0], options)) last = producer.append(values[0], options)
+        else last = undefined
+        if (!isLast) last?.catch(ignore)
+        this.#maybeEndBatch((values[0]?.length ?? 0) + (key?.length ?? 0))
+      }
+    } catch (error) {
+      return Promise.reject(error)
+    }
+    this.#endBatch()
+    return last!.then((receipts) => {
+      const offset = offsetOf(Array.isArray(receipts) ? receipts.at(-1)! : receipts)
+      return offset === undefined ? undefined : offset + 1
+    })
+  }
+
+  async close(): Promise<void> {
+    await this.#producer.close().catch(ignore)
+  }
+
+  #encoded(given: Headers): Headers {
+    if (this.#lastHeaders !== given) this.#lastEncoded = new EncodedHeaders(given)
+    this.#lastHeaders = given
+    return this.#lastEncoded as unknown as Headers
+  }
+
+  #maybeEndBatch(bytes: number): void {
+    this.#batchBytes += bytes + RECORD_BYTES_BESIDE
+    if (this.#batchBytes >= this.#batchBytesMax) this.#endBatch()
+  }
+
+  #endBatch(): void {
+    this.#batchBytes = 0
+    this.#producer.endBatch()
+  }
+}
+
+/** About what a record's own header, its headers and its padding take. */
+const RECORD_BYTES_BESIDE = 32
+
+function lost(name: string, from: number, to: number): WalrusError {
+  return new WalrusError(
+    'OFFSET_OUT_OF_RANGE',
+    `${name} has lost the records from offset ${from} to ${to - 1}, which its entities need; restore it from a backup`,
+    { offset: from },
+  )
+}
+
+function ignore(): void {}

@@ -1,0 +1,301 @@
+// The keys of one partition that are in memory. It loads their states, stores them again, and drops the entries that nothing needs.
+
+import { isPromise } from '@walrus-log/core'
+import { type VersionHeaders, versionHeaders } from '../../journal/versions.js'
+import type { FoundRecord, RecordLookup } from '../../log/read/record-lookup.js'
+import { thisClock } from '../../runtime/due-alarm.js'
+import { type EntityType, keyText, warn } from '../entity-type.js'
+import { Backlog } from './backlog.js'
+import type { DueKeys } from './due-keys.js'
+import { EntityLoader } from './entity-loader.js'
+import type { EntityPartition, StoredRecord } from './entity-log.js'
+import type { StateHeaders } from './entity-state.js'
+import { Entry, isUnsaved, markSaved } from './entry.js'
+import { dueMsOf, OVERDUE_MS } from './reminder-set.js'
+import type { StateIndex } from './state-index.js'
+import { type Checkpoint, type Position, stateRecord } from './states.js'
+import type { TurnWriter } from './turn-writer.js'
+
+/** How many entities a checkpoint loads and saves at once. Messages are handled between these steps. */
+const SAVES_AT_ONCE = 512
+/** Fewer where `replayMax` is small, so that small partitions take the same path as large ones. */
+const STEPS_MIN = 16
+
+/** Where the partition's store stands now. */
+export interface StoreProgress {
+  checkpoint(): Checkpoint
+  /** The end of the acknowledged events. */
+  eventsEnd(): number
+  /** Why nothing more is written. */
+  failure(): Error | undefined
+  /** See `CrashGuard.guardLoad`. */
+  guardLoad(key: string, load: () => Promise<void> | undefined): Promise<void> | undefined
+}
+
+/** Owned by a `PartitionStore`, whose invariants it keeps. */
+export class EntryTable {
+  readonly #kind: EntityType
+  readonly #log: EntityPartition
+  readonly #progress: StoreProgress
+  readonly #entries = new Map<string, Entry>()
+  /** By key, also of passivated entities: how many of its reminders are failing. An opening loads each such key. */
+  readonly #failing = new Map<string, number>()
+  readonly #lookup: RecordLookup<StoredRecord>
+  readonly #version: VersionHeaders | undefined
+  #states!: TurnWriter
+  #index!: StateIndex
+  #loader!: EntityLoader
+  /** The records that the opening found after the checkpoint. Kept until the next checkpoint. */
+  #backlog: Record<keyof Position, Backlog> | undefined
+  /** States that share the object are spared its encoding. */
+  #plainHeaders: StateHeaders | undefined
+
+  constructor(kind: EntityType, log: EntityPartition, progress: StoreProgress) {
+    this.#kind = kind
+    this.#log = log
+    this.#progress = progress
+    this.#version = versionHeaders(kind.options)
+    this.#lookup = log.states.lookup()
+  }
+
+  /** The store has read the states. */
+  open(states: TurnWriter, index: StateIndex, claimVersion: () => Promise<void> | undefined): void {
+    this.#states = states
+    this.#index = index
+    this.#loader = new EntityLoader(this.#kind, this.#log, index, this.#lookup, claimVersion)
+  }
+
+  /** For the opening to fill. */
+  backlog(random: () => number): Record<keyof Position, Backlog> {
+    this.#backlog ??= { events: new Backlog(random), answers: new Backlog(random) }
+    return this.#backlog
+  }
+
+  get hasEventsInBacklog(): boolean {
+    return Boolean(this.#backlog?.events.keyCount)
+  }
+
+  /** Whether a checkpoint would have to load only a few states. */
+  get isQuickToSave(): boolean {
+    let unloaded = [...this.#entries.values()].filter(({ memory }) => memory === undefined).length
+    for (const { keyCount } of Object.values(this.#backlog ?? {})) unloaded += keyCount
+    return unloaded <= SAVES_AT_ONCE
+  }
+
+  has(key: string): boolean {
+    return this.#entries.has(key)
+  }
+
+  /** Each entry has to be loaded again. */
+  unloadAll(): void {
+    for (const entry of this.#entries.values()) entry.memory = undefined
+  }
+
+  /** Closes the files that it has read states from, which compaction may have replaced. */
+  rest(): void {
+    this.#lookup.rest()
+  }
+
+  get due(): DueKeys {
+    return this.#index.due
+  }
+
+  /** The key of a state that `due` has named. Undefined if compaction has removed that state. */
+  keyOfState(number: number): string | undefined | Promise<string | undefined> {
+    const keyOf = (found: FoundRecord<StoredRecord> | undefined) => found && keyText(found.record.key!)
+    const found = this.#lookup.get(this.#index.locationOf(number).offset)
+    return isPromise(found) ? found.then(keyOf) : keyOf(found)
+  }
+
+  /** Brings the item of a loaded key up to date. */
+  trackReminders(entry: Entry): void {
+    const { key, memory, busyReminders } = entry
+    if (memory !== undefined && !this.#correctReminders(entry)) this.due.setKey(key, memory.dueMs(busyReminders))
+    this.#noteFailing(entry)
+  }
+
+  #noteFailing({ key, memory }: Entry): void {
+    if (memory?.reminders?.failing) this.#failing.set(key, memory.reminders.failing)
+    else if (memory !== undefined) this.#failing.delete(key)
+  }
+
+  /** For the metrics. A key that is not loaded counts as one overdue reminder, however many it has. */
+  countReminders(nowMs: number): { failing: number; overdue: number } {
+    const sinceMs = nowMs - OVERDUE_MS
+    let failing = 0
+    let overdue = this.due.countWaiting(sinceMs, (key) => this.#entries.get(key)?.memory !== undefined)
+    for (const count of this.#failing.values()) failing += count
+    for (const { memory } of this.#entries.values())
+      for (const reminder of memory?.reminders?.values() ?? []) if (dueMsOf(reminder) < sinceMs) overdue++
+    return { failing, overdue }
+  }
+
+  /** Returns whether it had times that were chosen while the clock was ahead. */
+  #correctReminders(entry: Entry): boolean {
+    const { key, memory, busyReminders } = entry
+    if (!memory?.reminders?.correct(thisClock.dateMs(), busyReminders)) return false
+    entry.isChanged = true
+    this.due.setKey(key, memory.dueMs(busyReminders))
+    return true
+  }
+
+  /** The key's entry, which stays until `unpin`. */
+  pin(key: string): Entry {
+    const entry = this.entryOf(key)
+    entry.pins++
+    return entry
+  }
+
+  unpin(entry: Entry): void {
+    if (--entry.pins === 0 && entry.holder === undefined) this.letGo(entry)
+  }
+
+  /** Nothing of the entity is in flight. Its entry is dropped once its state is stored; until then it is activated from memory. */
+  letGo(entry: Entry): void {
+    entry.holder = undefined
+    if (entry.busyReminders !== undefined) {
+      entry.busyReminders = undefined
+      this.trackReminders(entry)
+    }
+    if (entry.isChanged && entry.loading === undefined) this.#save(entry)
+    this.#maybeDrop(entry)
+  }
+
+  /** Gives the entry its `memory`. Throws, or rejects, where its state cannot be read or an event cannot be applied. */
+  load(entry: Entry): Promise<void> | undefined {
+    if (entry.memory !== undefined || entry.loading !== undefined) return entry.loading
+    this.takeBacklog(entry)
+    return this.#loader.load(entry)
+  }
+
+  /** The same for a load that no message has asked for, and that the next shard would repeat if it crashed. */
+  loadGuarded(entry: Entry): Promise<void> | undefined {
+    if (entry.memory !== undefined || entry.loading !== undefined) return entry.loading
+    return this.#progress.guardLoad(entry.key, () => this.load(entry))
+  }
+
+  /** The caller gives it a holder, or something that is unsaved. */
+  entryOf(key: string): Entry {
+    let entry = this.#entries.get(key)
+    if (entry === undefined) {
+      entry = new Entry(key)
+      this.#entries.set(key, entry)
+    }
+    return entry
+  }
+
+  takeBacklog(entry: Entry): void {
+    if (this.#backlog === undefined) return
+    for (const what of ['events', 'answers'] as const) {
+      const records = this.#backlog[what].take(entry.keyBytes)
+      if (records !== undefined) entry[what] = entry[what]?.concat(records) ?? records
+    }
+  }
+
+  #maybeDrop(entry: Entry): void {
+    if (entry.holder !== undefined || entry.saves > 0 || entry.pins > 0 || isUnsaved(entry)) return
+    if (this.#correctReminders(entry)) return this.#save(entry)
+    this.#entries.delete(entry.key)
+    if (entry.memory === undefined || !this.#progress.checkpoint().hasControl) return
+    this.#noteFailing(entry)
+    // Its state's item takes over.
+    this.#index.setDue(entry.keyBytes, entry.memory.dueMs())
+    this.due.setKey(entry.key, Number.POSITIVE_INFINITY)
+  }
+
+  /** A state that cannot be stored stays in memory, and its events in the log. */
+  #save(entry: Entry): void {
+    // An opening unloads the entries that it has left behind.
+    if (this.#progress.failure() !== undefined || entry.memory === undefined) return
+    const { keyBytes } = entry
+    const { keepDeletedMs } = this.#kind.settings
+    // An opening recognizes wrong times by the date of their state, which is about to be a right one.
+    this.#correctReminders(entry)
+    if (entry.memory.isDeleted && keepDeletedMs !== undefined)
+      entry.memory.expiresMs ??= thisClock.dateMs() + keepDeletedMs
+    const at = this.#progress.eventsEnd()
+    if (this.#plainHeaders?.at !== at) this.#plainHeaders = { at, ...this.#version }
+    let stored: ReturnType<typeof stateRecord>
+    try {
+      stored = stateRecord(entry.memory, this.#kind.options, keyBytes.length, this.#plainHeaders)
+    } catch (error) {
+      this.#leaveBehind(entry, error)
+      return
+    }
+    const { headers, value } = stored
+    markSaved(entry)
+    entry.saves++
+    this.#states.append({ key: keyBytes, headers, values: [value] }, (outcome) => {
+      if (typeof outcome !== 'number') return
+      entry.saves--
+      if (value === null) this.#index.noteTombstone(keyBytes)
+      else this.#index.noteWritten(keyBytes, outcome, headers.due)
+      this.#maybeDrop(entry)
+    })
+  }
+
+  #leaveBehind(entry: Entry, error: unknown): void {
+    if (entry.behindFrom !== undefined) return
+    const { events, answers } = this.#progress.checkpoint()
+    entry.behindFrom = { events, answers }
+    warn(
+      `no state of ${JSON.stringify(entry.key)} in ${this.#log.states.name} could be stored, its events are kept`,
+      error,
+    )
+  }
+
+  /** Stores every changed state. Throws where the store has failed. */
+  async saveChanged(): Promise<void> {
+    await this.#saveAll(this.#entriesOfBacklog())
+    this.#backlog = undefined
+    // Only now, because an entity that was activated meanwhile has taken its own records from the backlog.
+    await this.#saveAll([...this.#entries.values()].filter(isUnsaved))
+  }
+
+  /** The keys whose states could not be stored. */
+  behind(): Checkpoint['behind'] {
+    const behind: Checkpoint['behind'] = []
+    for (const { key, behindFrom } of this.#entries.values())
+      if (behindFrom !== undefined) behind.push([key, behindFrom])
+    return behind
+  }
+
+  *#entriesOfBacklog(): Generator<Entry, void, undefined> {
+    for (const backlog of Object.values(this.#backlog ?? {})) {
+      for (const key of backlog.keys()) {
+        const entry = this.entryOf(key)
+        this.takeBacklog(entry)
+        yield entry
+      }
+    }
+  }
+
+  /** Throws where the store has failed. */
+  async #saveAll(entries: Iterable<Entry>): Promise<void> {
+    const atOnce = Math.min(SAVES_AT_ONCE, Math.ceil(this.#kind.settings.replayMax / STEPS_MIN))
+    const saving: (Promise<void> | undefined)[] = []
+    const settle = async (): Promise<void> => {
+      await Promise.all(saving.splice(0).filter((loading) => loading !== undefined))
+      await this.#states.settled()
+      const failure = this.#progress.failure()
+      if (failure !== undefined) throw failure
+    }
+    for (const entry of entries) if (saving.push(this.#loadAndSave(entry)) === atOnce) await settle()
+    await settle()
+  }
+
+  #loadAndSave(entry: Entry): Promise<void> | undefined {
+    // Its state was stored meanwhile, and the key may have another entry by now; or it stays behind.
+    if (!isUnsaved(entry) || entry.unreadTo !== undefined) return undefined
+    const save = (): undefined => {
+      if (entry.isChanged) this.#save(entry)
+      else if (this.#entries.get(entry.key) === entry) this.#maybeDrop(entry)
+    }
+    try {
+      return this.loadGuarded(entry)?.then(save, (error) => this.#leaveBehind(entry, error)) ?? save()
+    } catch (error) {
+      this.#leaveBehind(entry, error)
+      return undefined
+    }
+  }
+}

@@ -1,0 +1,390 @@
+// The durable side of one partition of an entity type. It opens the partition, appends events and answers, and moves the
+// checkpoint. `entry-table.ts` loads and stores states, and `trimming.ts` deletes what a checkpoint has made unnecessary.
+
+import { WalrusError } from '@walrus-log/core'
+import type { Decision } from '../../journal/journal-store.js'
+import { requireKnownVersion, type VersionHeaders, versionHeaders, versionOf } from '../../journal/versions.js'
+import { CONTROL_HEADER } from '../../log/read/control-records.js'
+import { toError } from '../../system/kernel/errors.js'
+import { type EntityType, keyText } from '../entity-type.js'
+import { isForgotten } from './deleted.js'
+import { initialState, noteAnswer } from './entity-loader.js'
+import type { EntityPartition, LogPartition, NewRecords, SoleWriter, StoredRecord } from './entity-log.js'
+import type { AnswerHeaders, EventHeaders } from './entity-state.js'
+import type { Entry } from './entry.js'
+import { EntryTable, type StoreProgress } from './entry-table.js'
+import { earliestOf, SKEW_MS_MAX } from './reminder-set.js'
+import { CHECKPOINT_KEY, type Checkpoint, type CrashMarks, encodeCheckpoint, isRedriven, readStates } from './states.js'
+import { Trimmer } from './trimming.js'
+import { TurnWriter } from './turn-writer.js'
+
+/** What a store needs of its thread. */
+export interface ClockAndChance {
+  nowMs(): number
+  random(): number
+}
+
+/** What a store needs of its shard's `CrashGuard`. */
+interface Guard extends Pick<StoreProgress, 'guardLoad'> {
+  open(marks: CrashMarks | undefined): void
+}
+
+/** A class for the reason that `PromiseAsker` gives. */
+class NewEvents implements NewRecords {
+  readonly key: Uint8Array
+  readonly headers: EventHeaders | undefined
+  readonly values: Uint8Array[]
+  readonly entry: Entry
+  readonly decision: Pick<Decision, 'state' | 'settle'>
+
+  constructor(entry: Entry, values: Uint8Array[], headers: EventHeaders | undefined, decision: NewEvents['decision']) {
+    this.key = entry.keyBytes
+    this.headers = headers
+    this.values = values
+    this.entry = entry
+    this.decision = decision
+  }
+}
+
+const NO_HEADERS: EventHeaders = {}
+
+/**
+ * Knows no actor. Owned by the partition's shard.
+ *
+ * Invariants: every event below `#checkpoint.events` is in its key's stored state, or the key is in `#checkpoint.behind`; a key without
+ * an entry has all its events in its stored state and in the backlog; an entry's `memory` has all its events below `#eventsEnd`, and no
+ * others; so a state is written only of acknowledged events.
+ */
+export class PartitionStore {
+  epoch = 0
+  /** How far the shard has read the inbox. */
+  inboxEnd = 0
+  readonly entries: EntryTable
+  #guard: Guard | undefined
+  readonly #kind: EntityType
+  readonly #log: EntityPartition
+  readonly #services: ClockAndChance
+  readonly #onFailure: (error: Error) => void
+  readonly #trimmer: Trimmer
+  /** What `close` releases, even if `open` has failed. */
+  #writers: (SoleWriter | TurnWriter)[] = []
+  #events!: TurnWriter
+  #states!: TurnWriter
+  #answers!: TurnWriter
+  #checkpoint!: Checkpoint
+  #eventsEnd = 0
+  #answersEnd = 0
+  readonly #version: VersionHeaders | undefined
+  #claiming: Promise<void> | undefined
+  #moving: Promise<void> | undefined
+  #failure: Error | undefined
+
+  /** `onFailure`: an append has failed, and nothing more is written. */
+  constructor(kind: EntityType, partition: number, services: ClockAndChance, onFailure: (error: Error) => void) {
+    this.#kind = kind
+    this.#log = kind.log.partitions[partition]
+    this.#services = services
+    this.#version = versionHeaders(kind.options)
+    this.#onFailure = onFailure
+    this.entries = new EntryTable(kind, this.#log, {
+      checkpoint: () => this.#checkpoint,
+      eventsEnd: () => this.#eventsEnd,
+      failure: () => this.#failure,
+      guardLoad: (key, load) => (this.#guard === undefined ? load() : this.#guard.guardLoad(key, load)),
+    })
+    this.#trimmer = new Trimmer(kind, this.#log)
+  }
+
+  /** Fences the previous shard, and only then reads what that shard has written. */
+  async open(guard?: Guard): Promise<void> {
+    const { events, states, answers } = this.#log
+    // Answers first: the previous shard is silent from then on, so it shows no state that this one changes.
+    const taken: SoleWriter[] = []
+    this.#writers = taken
+    for (const partition of [answers, events, states]) taken.push(await partition.take())
+    const [answersEnds, eventsEnds, statesEnds] = await Promise.all([answers.ends(), events.ends(), states.ends()])
+    const gathering = (partition: LogPartition, writer: SoleWriter, end: number): TurnWriter =>
+      new TurnWriter(partition, writer, end, (error) => this.#fail(error))
+    this.#answers = gathering(answers, taken[0], answersEnds.next)
+    this.#events = gathering(events, taken[1], eventsEnds.next)
+    this.#states = gathering(states, taken[2], statesEnds.next)
+    this.#writers = [this.#answers, this.#events, this.#states]
+    const found = await readStates(
+      states,
+      this.#states,
+      eventsEnds.next,
+      answersEnds,
+      this.#services.random,
+      this.#kind.options,
+    )
+    this.epoch = answersEnds.next
+    this.entries.open(this.#states, found.index, () => this.#claimVersion())
+    this.#checkpoint = found.checkpoint
+    this.#eventsEnd = found.checkpoint.events
+    this.#answersEnd = found.checkpoint.answers
+    this.#guard = guard
+    guard?.open(found.checkpoint.marks)
+    for (const [key, from] of found.checkpoint.behind) {
+      Object.assign(this.entries.entryOf(key), { behindFrom: from, unreadTo: found.checkpoint })
+      // Only its unread events tell whether it has reminders.
+      if (found.checkpoint.hasControl) this.entries.due.lowerKey(key, 0)
+    }
+    const forgotten = new Map<string, number>()
+    await this.#replay('events', eventsEnds.next, forgotten)
+    await this.#replay('answers', answersEnds.next, forgotten)
+    await Promise.all([...found.deleted].map((key) => this.#deleteAgain(this.entries.entryOf(key))))
+  }
+
+  /** The log has lost events that the key's tombstone knew. The new tombstone keeps the next opening from doing this again. */
+  async #deleteAgain(entry: Entry): Promise<void> {
+    const error = await this.appendDeletion(entry, undefined)
+    if (error !== undefined) throw error
+    await this.#states.appendAndWait({ key: entry.keyBytes, headers: { at: this.#eventsEnd }, values: [null] })
+  }
+
+  /**
+   * Groups the records after the checkpoint by key. They are applied when an entity is activated, or at the next checkpoint. `forgotten` has
+   * for each deleted key where its forgotten answers end.
+   */
+  async #replay(what: 'events' | 'answers', end: number, forgotten: Map<string, number>): Promise<void> {
+    const moveTo = (offset: number): void => {
+      if (what === 'events') this.#eventsEnd = offset
+      else this.#answersEnd = offset
+    }
+    for await (const batch of this.#log[what].read(this.#checkpoint[what])) {
+      const backlog = this.entries.backlog(this.#services.random)
+      for (const record of batch) {
+        const { key, offset } = record
+        // A shard that took the partition since is writing.
+        if (offset >= end) return moveTo(end)
+        moveTo(offset + 1)
+        if (what === 'answers') this.#trimmer.answers.add(key, record.bytes, offset + 1)
+        if (key === null || isRedriven(record)) continue
+        if (what === 'events') this.#noteReplayed(key, record, forgotten)
+        else if (forgotten.size > 0 && isForgotten(record, forgotten.get(keyText(key)))) continue
+        // An answer without an id only ends what the key's events have begun.
+        const isWanted =
+          what === 'events' ||
+          record.headers?.['id'] !== undefined ||
+          backlog.events.has(key) ||
+          this.entries.has(keyText(key))
+        if (isWanted) backlog[what].add(key, record)
+      }
+      // Only where the states were lost is there more than memory should hold.
+      if (this.#recordsToReplay() <= 2 * this.#kind.settings.replayMax) continue
+      await this.#moveCheckpoint()
+      // These were left behind, and further records of theirs may follow.
+      this.entries.unloadAll()
+    }
+    moveTo(end)
+  }
+
+  #noteReplayed(key: Uint8Array, record: StoredRecord, forgotten: Map<string, number>): void {
+    const headers: EventHeaders | null = record.headers
+    // The states know the version, unless they were deleted, or are older than the events as in a backup.
+    requireKnownVersion(this.#kind.options, versionOf(headers), this.#log.events.name)
+    if (headers?.reminders === undefined && headers?.deleted === undefined) return
+    this.#claimControl()
+    if (headers.deleted === undefined) {
+      const isDatedAhead = record.timestamp > Date.now() + SKEW_MS_MAX
+      this.entries.due.lowerKey(keyText(key), isDatedAhead ? 0 : earliestOf(headers.reminders!))
+    } else if (headers.deleted > this.#checkpoint.answers) forgotten.set(keyText(key), headers.deleted)
+  }
+
+  #claimVersion(): Promise<void> | undefined {
+    const version = this.#version?.v
+    if (this.#checkpoint.version !== version) {
+      this.#checkpoint = { ...this.#checkpoint, version }
+      // If the append fails, so does the store.
+      this.#claiming = this.#appendCheckpoint()
+        .catch(ignore)
+        .then(() => {
+          this.#claiming = undefined
+        })
+    }
+    return this.#claiming
+  }
+
+  /** Earlier releases would lose reminders and deletions. So no such record is appended before a checkpoint keeps those releases out. */
+  #claimControl(): void {
+    if (this.#checkpoint.hasControl) return
+    this.#checkpoint = { ...this.#checkpoint, hasControl: true }
+    this.#events.holdUntil(this.#appendCheckpoint())
+  }
+
+  /** Resolves when they are durable. */
+  storeMarks(marks: CrashMarks | undefined): Promise<void> {
+    const { marks: _earlier, ...checkpoint } = this.#checkpoint
+    this.#checkpoint = marks === undefined ? checkpoint : { ...checkpoint, marks }
+    return this.#appendCheckpoint()
+  }
+
+  /** The decision is settled when its events, which `values` has, are durable and in the entry's memory; or with why they may not be. */
+  appendEvents(
+    entry: Entry,
+    values: Uint8Array[],
+    headers: EventHeaders | undefined,
+    decision: NewEvents['decision'],
+  ): void {
+    if (headers?.reminders !== undefined) this.#claimControl()
+    entry.appends++
+    const version = this.#version
+    const stored = headers && version ? { ...headers, ...version } : (headers ?? version)
+    this.#events.append(new NewEvents(entry, values, stored, decision), this.#onEventsAppended)
+  }
+
+  readonly #onEventsAppended = (outcome: number | Error, { headers, values, entry, decision }: NewEvents): void => {
+    entry.appends--
+    if (typeof outcome === 'number') {
+      entry.memory!.noteEvents(headers ?? NO_HEADERS, values, decision.state)
+      entry.isChanged = true
+      this.#eventsEnd = this.#events.offsetOf(outcome) + 1
+      this.#maybeMoveCheckpoint()
+    }
+    decision.settle(errorOf(outcome))
+  }
+
+  /** The same for a control record. Only a deletion may be for an entry that could not be loaded. */
+  appendControl(entry: Entry, given: EventHeaders, done: (error: Error | undefined) => void): void {
+    const headers = { [CONTROL_HEADER]: true, ...given, ...this.#version }
+    const { keyBytes: key } = entry
+    this.#claimControl()
+    entry.appends++
+    this.#events.append({ key, headers, values: [null] }, (outcome) => {
+      entry.appends--
+      if (typeof outcome !== 'number') return done(outcome)
+      const [offset, timestamp] = [this.#events.offsetOf(outcome), Date.now()]
+      if (entry.memory === undefined) {
+        this.entries.takeBacklog(entry)
+        entry.events = [...(entry.events ?? []), { offset, timestamp, key, headers, value: null, bytes: null }]
+      } else {
+        if (headers.deleted !== undefined)
+          entry.memory.forget(initialState(this.#kind), this.#kind.log.isShared ? timestamp : undefined)
+        entry.memory.noteEvents(headers, [], entry.memory.state, timestamp)
+        entry.isChanged = true
+      }
+      this.#eventsEnd = offset + 1
+      this.#maybeMoveCheckpoint()
+      done(undefined)
+    })
+  }
+
+  /** The key has no entity, and no answer on its way. `call` is the number of the message in the inbox. Resolves to why it has failed. */
+  appendDeletion(entry: Entry, call: number | undefined): Promise<Error | undefined> {
+    const headers = { deleted: this.#answersEnd, ...(call !== undefined && { id: call }) }
+    return new Promise((resolve) => this.appendControl(entry, headers, resolve))
+  }
+
+  /** The same for an answer. Without an entry it only tells senders the epoch. */
+  appendAnswer(
+    entry: Entry | undefined,
+    value: Uint8Array,
+    headers: AnswerHeaders,
+    done: (error: Error | undefined) => void,
+  ): void {
+    if (this.#kind.log.isShared) headers.dedups = true
+    this.#answers.append({ key: entry?.keyBytes, headers, values: [value] }, (outcome) => {
+      if (typeof outcome === 'number') {
+        const { settings } = this.#kind
+        if (entry?.memory !== undefined && noteAnswer(entry.memory, headers, value, settings, Date.now()))
+          entry.isChanged = true
+        this.#answersEnd = this.#answers.offsetOf(outcome) + 1
+        this.#trimmer.answers.add(entry?.keyBytes, value, this.#answersEnd)
+        this.#maybeMoveCheckpoint()
+      }
+      done(errorOf(outcome))
+    })
+  }
+
+  /** The shard has read this record of the inbox. Its answer, or the greeting in its place, starts a checkpoint if one is due. */
+  noteMessage(offset: number, key: Uint8Array | null, bytes: Uint8Array | null): void {
+    this.inboxEnd = offset + 1
+    this.#trimmer.inbox.add(key, bytes, this.inboxEnd)
+  }
+
+  /** Resolves when all events that were appended so far are durable, or have failed. */
+  eventsSettled(): Promise<void> {
+    return this.#events.settled()
+  }
+
+  /** The same for the answers too. */
+  async settled(): Promise<void> {
+    await this.#events.settled()
+    await this.#answers.settled()
+  }
+
+  /** With `isOrderly`, after all entries were let go: leaves a checkpoint, unless that would take long. Does not reject. */
+  async close(isOrderly: boolean): Promise<void> {
+    if (!isOrderly) this.#failure ??= new WalrusError('CLOSED', 'the partition is closed; send the message again')
+    // In this order, because the last answers may start a checkpoint.
+    if (this.#answers !== undefined) await this.settled()
+    await this.#moving
+    if (this.#failure === undefined && this.#recordsToReplay() > 0 && this.entries.isQuickToSave)
+      await this.#moveCheckpoint().catch(ignore)
+    await Promise.all(this.#writers.map((writer) => writer.close()))
+    this.entries.rest()
+  }
+
+  #recordsToReplay(): number {
+    return this.#eventsEnd - this.#checkpoint.events + this.#answersEnd - this.#checkpoint.answers
+  }
+
+  /** At half of what may be replayed, because more comes while the states are written; or earlier, so that large records are trimmed. */
+  #maybeMoveCheckpoint(): void {
+    if (2 * this.#recordsToReplay() >= this.#kind.settings.replayMax || this.#trimmer.wantsCheckpoint)
+      this.#moveCheckpointSoon()
+  }
+
+  /** Stores the states of the keys whose events the opening has found after the checkpoint, so that the states list these keys too. False: there are none. */
+  storeBacklog(): boolean {
+    const hasAny = this.entries.hasEventsInBacklog && this.#failure === undefined
+    if (hasAny) this.#moveCheckpointSoon()
+    return hasAny
+  }
+
+  #moveCheckpointSoon(): void {
+    if (this.#moving !== undefined) return
+    // Not at once: the records that were acknowledged together with this one are not in their entries yet.
+    this.#moving = Promise.resolve()
+      .then(async () => {
+        // A burst during a checkpoint must not stay on the disk until the next message.
+        do await this.#moveCheckpoint()
+        while (this.#trimmer.wantsCheckpoint)
+      })
+      .catch((error) => this.#fail(toError(error)))
+      .finally(() => {
+        this.#moving = undefined
+      })
+  }
+
+  /** Stores every changed state, and then appends the checkpoint record after them. */
+  async #moveCheckpoint(): Promise<void> {
+    const [events, answers] = [this.#eventsEnd, this.#answersEnd]
+    const mark = this.#trimmer.mark(this.inboxEnd)
+    await this.entries.saveChanged()
+    // From now on, because a key that is left behind while the record is in flight has all before it in its state.
+    this.#checkpoint = { ...this.#checkpoint, events, answers, behind: this.entries.behind() }
+    await this.#appendCheckpoint()
+    this.#trimmer.trim(this.#checkpoint, mark, this.#services.nowMs())
+  }
+
+  #appendCheckpoint(): Promise<void> {
+    return this.#states.appendAndWait({
+      key: CHECKPOINT_KEY,
+      headers: { at: this.#eventsEnd },
+      values: [encodeCheckpoint(this.#checkpoint)],
+    })
+  }
+
+  #fail(error: Error): void {
+    if (this.#failure !== undefined) return
+    this.#failure = error
+    this.#onFailure(error)
+  }
+}
+
+function errorOf(outcome: number | Error): Error | undefined {
+  return typeof outcome === 'number' ? undefined : outcome
+}
+
+function ignore(): void {}

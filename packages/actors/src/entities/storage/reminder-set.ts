@@ -1,0 +1,235 @@
+// The durable reminders of one entity, and their stored form. Pure.
+
+import { backoffMs } from '@walrus-log/core'
+import type { ReminderTime } from '../../journal/journal-store.js'
+import { unpack } from '../../log/values/msgpack.js'
+import { encodeValue } from '../entity-type.js'
+
+/**
+ * As it is stored. `everyMs` is 0 unless it is repeated. `failures`, `retryMs` and `error` are set once its handler has failed, and `retryMs`
+ * also by `runReminder`. Earlier releases ignore `flags` and `error`.
+ */
+export type Reminder = readonly [
+  name: string,
+  atMs: number,
+  everyMs: number,
+  method: string,
+  packedArgs: Uint8Array,
+  failures?: number | undefined,
+  retryMs?: number | undefined,
+  flags?: number,
+  error?: string | undefined,
+]
+
+/** `atMs` was at most one period away when it was chosen. */
+const WITHIN_PERIOD = 1
+/** Its handler has ended the thread. */
+const CRASHED = 2
+
+/** A clock that goes back by less than this only delays reminders. The clocks of a cluster's processes may differ by as much. */
+export const SKEW_MS_MAX = 60_000
+
+/** A reminder is overdue once its next try is further in the past than this. */
+export const OVERDUE_MS = 60_000
+
+/** The method of the message that makes a reminder due. Like `DELETE_METHOD`, it is no identifier. */
+export const RUN_METHOD = 'walrus:run-reminder'
+
+/** Sets a reminder, or removes the one of that name. Applying a command's changes twice is harmless, so each of its events has them all. */
+export type ReminderChange = Reminder | readonly [name: string]
+
+/** A reminder as it is shown to users. */
+export interface PendingReminder {
+  /** As given to `remind`. */
+  name: string
+  /** When it is next tried, in milliseconds since 1970. */
+  at: number
+  /** When it was originally due. Present only while that differs from `at`: after a failure, or after `runReminder`. */
+  dueAt?: number
+  /** Its period, if it is repeated. */
+  everyMs?: number
+  /** The handler that it calls. */
+  method: string
+  /** The handler's arguments. */
+  args: unknown[]
+  /** How often its handler has failed in a row. */
+  failures?: number
+  /** The last failure and its cause, limited to 500 bytes. */
+  error?: string
+}
+
+/** The pause after a handler's first failure. It doubles with each further one. */
+const RETRY_MS = 1_000
+const RETRY_MS_MAX = 60_000
+/** The pause after a crash. Each attempt may cost all entities of the thread a restart. */
+const CRASHED_RETRY_MS = 3_600_000
+
+export const isReminder = (change: ReminderChange): change is Reminder => change.length > 1
+
+export const dueMsOf = (reminder: Reminder): number => reminder[6] ?? reminder[1]
+
+export const isFailing = (reminder: Reminder | undefined): boolean => reminder?.[5] != null
+
+export const hasCrashed = (reminder: Reminder): boolean => ((reminder[7] ?? 0) & CRASHED) !== 0
+
+export const retryPauseMs = (failures: number): number => backoffMs(failures - 1, RETRY_MS, RETRY_MS_MAX)
+
+/** About what it takes in a record. Its error is left out, so that a failure cannot make a later `remind` throw. */
+export function bytesOf(change: ReminderChange | undefined): number {
+  return change !== undefined && isReminder(change) ? 32 + change[0].length + change[3].length + change[4].length : 0
+}
+
+export function newReminder(
+  name: string,
+  { atMs, everyMs }: ReminderTime,
+  method: string,
+  args: Uint8Array,
+  nowMs: number,
+): Reminder {
+  if (everyMs === 0 || atMs > nowMs + everyMs) return [name, atMs, everyMs, method, args]
+  return [name, atMs, everyMs, method, args, undefined, undefined, WITHIN_PERIOD]
+}
+
+/** What a handled reminder leaves: nothing, or its first period after now. So missed periods become one, and none is handled twice. */
+export function afterSuccess(reminder: Reminder, nowMs: number): ReminderChange {
+  const [name, atMs, everyMs, method, args] = reminder
+  if (everyMs === 0) return [name]
+  // It was run ahead of its time, so the next call is more than a period away, and must not be corrected.
+  if (dueMsOf(reminder) < atMs && nowMs < atMs) return [name, atMs + everyMs, everyMs, method, args]
+  const periods = Math.max(Math.floor((nowMs - atMs) / everyMs), 0) + 1
+  return [name, atMs + periods * everyMs, everyMs, method, args, undefined, undefined, WITHIN_PERIOD]
+}
+
+export function afterFailure(reminder: Reminder, nowMs: number, isCrash = false, error?: string): Reminder {
+  const [name, atMs, everyMs, method, args, before, , flags = 0] = reminder
+  const failures = (before ?? 0) + 1
+  const retryMs =
+    Math.max(nowMs, Math.min(atMs, dueMsOf(reminder))) + (isCrash ? CRASHED_RETRY_MS : retryPauseMs(failures))
+  return [name, atMs, everyMs, method, args, failures, retryMs, isCrash ? flags | CRASHED : flags & ~CRASHED, error]
+}
+
+/** Brings the next try forward. `atMs` stays, so a period keeps its rhythm. Undefined: it is due already. */
+export function madeDue(reminder: Reminder, nowMs: number): Reminder | undefined {
+  const [name, atMs, everyMs, method, args, failures, , flags = 0, error] = reminder
+  return dueMsOf(reminder) <= nowMs ? undefined : [name, atMs, everyMs, method, args, failures, nowMs, flags, error]
+}
+
+export function pendingOf(reminder: Reminder): PendingReminder {
+  const [name, atMs, everyMs, method, args, failures, , , error] = reminder
+  const at = dueMsOf(reminder)
+  return {
+    name,
+    at,
+    ...(atMs !== at && { dueAt: atMs }),
+    method,
+    args: unpack(args) as unknown[],
+    ...(everyMs > 0 && { everyMs }),
+    ...(failures != null && { failures }),
+    ...(error != null && { error }),
+  }
+}
+
+/** The same reminder, unless its next period or its retry is further away than it can have been chosen. A period keeps its rhythm. */
+function corrected(reminder: Reminder, nowMs: number): Reminder {
+  if (reminder.length <= 5) return reminder
+  const [name, atMs, everyMs, method, args, failures, retryMs, flags = 0, error] = reminder
+  const isAhead = (flags & WITHIN_PERIOD) !== 0 && atMs > nowMs + everyMs + SKEW_MS_MAX
+  const rightMs = isAhead ? atMs - (Math.ceil((atMs - nowMs) / everyMs) - 1) * everyMs : atMs
+  const pauseMsMax = hasCrashed(reminder) ? CRASHED_RETRY_MS : RETRY_MS_MAX
+  const isRetryAhead = retryMs != null && retryMs > Math.max(nowMs, rightMs) + pauseMsMax + SKEW_MS_MAX
+  if (!isAhead && !isRetryAhead) return reminder
+  return [
+    name,
+    rightMs,
+    everyMs,
+    method,
+    args,
+    failures,
+    isRetryAhead ? Math.max(nowMs, rightMs) : retryMs,
+    flags,
+    error,
+  ]
+}
+
+export const packChanges = (changes: readonly ReminderChange[]): Uint8Array => encodeValue(changes)
+
+const unpackChanges = (packed: Uint8Array): ReminderChange[] => unpack(packed) as ReminderChange[]
+
+/**
+ * When the first reminder that these changes set is due, even if a later change removes it; infinite if they set none. A failing one counts
+ * as due at once, so that an opening loads its key, and counts it.
+ */
+export function earliestOf(packed: Uint8Array): number {
+  let earliestMs = Number.POSITIVE_INFINITY
+  for (const change of unpackChanges(packed))
+    if (isReminder(change)) earliestMs = Math.min(earliestMs, isFailing(change) ? 0 : dueMsOf(change))
+  return earliestMs
+}
+
+/** Invariants: `#byName` is in the order in which they were set; `bytes` is the sum of their `bytesOf`; `failing` counts those that are. */
+export class ReminderSet {
+  bytes = 0
+  failing = 0
+  readonly #byName = new Map<string, Reminder>()
+
+  /** From the header `reminders` of a state. */
+  static restore(packed: Uint8Array | undefined): ReminderSet {
+    const set = new ReminderSet()
+    set.apply(packed)
+    return set
+  }
+
+  get size(): number {
+    return this.#byName.size
+  }
+
+  /** The same object for as long as the reminder is unchanged. */
+  get(name: string): Reminder | undefined {
+    return this.#byName.get(name)
+  }
+
+  values(): Iterable<Reminder> {
+    return this.#byName.values()
+  }
+
+  /** Applies the header `reminders` of an event. */
+  apply(packed: Uint8Array | undefined): void {
+    if (packed === undefined) return
+    for (const change of unpackChanges(packed)) {
+      const before = this.#byName.get(change[0])
+      this.bytes += bytesOf(change) - bytesOf(before)
+      this.failing += Number(isReminder(change) && isFailing(change)) - Number(isFailing(before))
+      this.#byName.delete(change[0])
+      if (isReminder(change)) this.#byName.set(change[0], change)
+    }
+  }
+
+  /** The one that is due first, among those that are not busy. */
+  next(busy?: { has(name: string): boolean }): { reminder: Reminder; dueMs: number } | undefined {
+    let first: Reminder | undefined
+    for (const reminder of this.#byName.values())
+      if ((first === undefined || dueMsOf(reminder) < dueMsOf(first)) && !busy?.has(reminder[0])) first = reminder
+    return first && { reminder: first, dueMs: dueMsOf(first) }
+  }
+
+  /** Corrects the times that were chosen while the clock was ahead, except of busy reminders. Returns whether there were any. */
+  correct(nowMs: number, busy?: { has(name: string): boolean }): boolean {
+    let isChanged = false
+    for (const reminder of this.#byName.values()) {
+      const right = corrected(reminder, nowMs)
+      if (right === reminder || busy?.has(reminder[0])) continue
+      this.#byName.set(reminder[0], right)
+      isChanged = true
+    }
+    return isChanged
+  }
+
+  pack(): Uint8Array {
+    return packChanges([...this.#byName.values()])
+  }
+
+  /** In the order in which they are due. */
+  list(): PendingReminder[] {
+    return [...this.#byName.values()].map(pendingOf).sort((one, other) => one.at - other.at)
+  }
+}

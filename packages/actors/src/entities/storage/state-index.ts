@@ -1,0 +1,96 @@
+import type { KeyVisitor } from '../../log/read/batch.js'
+import type { FoundRecord } from '../../log/read/record-lookup.js'
+import { DueKeys } from './due-keys.js'
+import { DueStates, dueMsIn } from './due-states.js'
+import type { StoredRecord } from './entity-log.js'
+import { KeyTable } from './key-table.js'
+import type { TurnWriter } from './turn-writer.js'
+
+/** Where a key's newest state is expected. */
+export interface StateLocation {
+  readonly offset: number
+  /** Undefined if the offset was read from the record itself, when the partition was opened. */
+  readonly sequence: number | undefined
+}
+
+/** Added to a sequence in the table, to tell it from an offset. */
+const WRITTEN = 2 ** 52
+
+/**
+ * Finds each key's newest state. A state that was written since the partition was opened is remembered by its sequence, which the
+ * writer chose. So a wrong offset cannot pass off an older state of the key as the newest.
+ */
+export class StateIndex {
+  /** Its items for states follow each key's newest one. */
+  readonly due = new DueKeys()
+  #dueStates: DueStates | undefined
+  readonly #table: KeyTable
+  readonly #writer: TurnWriter
+
+  constructor(writer: TurnWriter, random: () => number) {
+    this.#table = KeyTable.by(random)
+    this.#writer = writer
+  }
+
+  /** For each record of the opening, in order. */
+  readonly noteRead: KeyVisitor = (bytes, at, length, offset, headersLength, hasValue) => {
+    if (!hasValue) return this.#table.delete(bytes, at, length)
+    this.#table.set(bytes, offset, at, length)
+    const dueMs = dueMsIn(bytes, at + length, headersLength)
+    if (dueMs === Number.POSITIVE_INFINITY) return
+    this.#dueStates ??= new DueStates()
+    this.#dueStates.add(offset, dueMs)
+  }
+
+  /** `isDatedAhead`: the batch was written while the clock was ahead, so its states are looked at without delay. */
+  endBatch(isDatedAhead: boolean): void {
+    this.#dueStates?.endBatch(isDatedAhead)
+  }
+
+  /** The opening has read all records. */
+  endReading(): void {
+    if (this.#dueStates !== undefined) this.due.loadStates(this.#dueStates.keep(this.#table))
+    this.#dueStates = undefined
+  }
+
+  /** `dueMs` is the state's header `due`. */
+  noteWritten(key: Uint8Array, sequence: number, dueMs?: number): void {
+    this.setDue(key, Number.POSITIVE_INFINITY)
+    this.#table.set(key, WRITTEN + sequence)
+    if (dueMs !== undefined) this.due.setState(WRITTEN + sequence, dueMs)
+  }
+
+  noteTombstone(key: Uint8Array): void {
+    this.setDue(key, Number.POSITIVE_INFINITY)
+    this.#table.delete(key)
+  }
+
+  /** Sets the item of the key's newest state, if it has a state. */
+  setDue(key: Uint8Array, dueMs: number): void {
+    if (dueMs === Number.POSITIVE_INFINITY && this.due.isEmpty) return
+    const number = this.#table.get(key)
+    if (number >= 0) this.due.setState(number, dueMs)
+  }
+
+  /** Undefined: the key has no state. */
+  locate(key: Uint8Array): StateLocation | undefined {
+    const number = this.#table.get(key)
+    return number < 0 ? undefined : this.locationOf(number)
+  }
+
+  /** Of a state that `due` has named. */
+  locationOf(number: number): StateLocation {
+    if (number < WRITTEN) return { offset: number, sequence: undefined }
+    const sequence = number - WRITTEN
+    return { offset: this.#writer.offsetOf(sequence), sequence }
+  }
+}
+
+/** Whether the record that was found at a location is the state that was expected there. */
+export function isExpected(
+  { record, sequence }: FoundRecord<StoredRecord>,
+  key: Uint8Array,
+  location: StateLocation,
+): boolean {
+  return record.key !== null && Buffer.compare(record.key, key) === 0 && sequence === (location.sequence ?? sequence)
+}

@@ -1,0 +1,176 @@
+import { requireKnownVersion, type Versioned } from '../../journal/versions.js'
+import { type KeyVisitor, REDRIVEN_HEADER } from '../../log/read/batch.js'
+import { thisClock } from '../../runtime/due-alarm.js'
+import { type EntityType, encodeValue, keyText } from '../entity-type.js'
+import type { LogPartition, StoredRecord } from './entity-log.js'
+import type { EntityState, StateHeaders } from './entity-state.js'
+import { SKEW_MS_MAX } from './reminder-set.js'
+import { StateIndex } from './state-index.js'
+import type { TurnWriter } from './turn-writer.js'
+
+/** An offset in each of the two topics that states are made of. */
+export interface Position {
+  events: number
+  answers: number
+}
+
+/** Where an opening begins to read: all before it is in the states. It is a record among the states, so it is never newer than they are. */
+export interface Checkpoint extends Position {
+  /** But for these keys, whose states could not be written since that earlier checkpoint. */
+  behind: [key: string, from: Position][]
+  /** The newest version of the definition that may have written to the partition. Undefined for the first. */
+  version?: number | undefined
+  /** The partition may have reminders or deletions. */
+  hasControl?: true
+  /** Set while a shard watches for a crash. Earlier releases keep it, and ignore it. */
+  marks?: CrashMarks
+}
+
+/** See `crash-guard.ts`. The numbers identify messages. */
+export interface CrashMarks {
+  running: number[]
+  /** The one of them that was started alone. */
+  alone?: number | undefined
+  /** How many crashes each suspect has been part of. */
+  crashes: [token: number, count: number][]
+}
+
+/** Earlier releases would misread a partition that has a version, reminders or deletions. They fail to open it, because `behind` has another name then. */
+export function encodeCheckpoint({ behind, version, ...rest }: Checkpoint): Uint8Array {
+  if (version !== undefined) return encodeValue({ ...rest, version, left: behind })
+  return encodeValue(rest.hasControl ? { ...rest, left: behind } : { ...rest, behind })
+}
+
+export function checkpointOf({ value }: StoredRecord): Checkpoint {
+  const { left, ...checkpoint } = value as Checkpoint & { left?: Checkpoint['behind'] }
+  return { ...checkpoint, behind: left ?? checkpoint.behind }
+}
+
+/** No text has this byte. */
+export const CHECKPOINT_KEY = Uint8Array.of(0xff)
+
+/** Reads a partition of states, which the caller has taken: where each key's newest one is, and the newest checkpoint. */
+export async function readStates(
+  states: LogPartition,
+  writer: TurnWriter,
+  eventsEnd: number,
+  answers: { first: number; next: number },
+  random: () => number,
+  options: Versioned,
+): Promise<{ index: StateIndex; checkpoint: Checkpoint; deleted: Set<string> }> {
+  const index = new StateIndex(writer, random)
+  let found: Checkpoint = { events: 0, answers: 0, behind: [] }
+  let isAhead = false
+  let checkpointAt = -1
+  const futureMs = Date.now() + SKEW_MS_MAX
+  const visit: KeyVisitor = (bytes, at, length, offset, headersLength, hasValue) => {
+    if (length > 0 && bytes[at] === CHECKPOINT_KEY[0]) checkpointAt = offset
+    else index.noteRead(bytes, at, length, offset, headersLength, hasValue)
+  }
+  // From 0, so that it throws if states were trimmed away.
+  for await (const batch of states.read(0)) {
+    checkpointAt = -1
+    const last = batch.visitKeys(visit)
+    index.endBatch(last !== undefined && last.timestamp > futureMs)
+    if (checkpointAt >= 0) found = checkpointOf([...batch].find(({ offset }) => offset === checkpointAt)!)
+    // `at` grows within a batch.
+    if (last !== undefined && atOf(last) > eventsEnd) isAhead = true
+  }
+  index.endReading()
+  requireKnownVersion(options, found.version ?? 1, states.name)
+  const within = (position: Position): Position => ({
+    events: Math.min(position.events, eventsEnd),
+    answers: Math.max(answers.first, Math.min(position.answers, answers.next)),
+  })
+  const checkpoint: Checkpoint = {
+    ...found,
+    ...within(found),
+    behind: found.behind.map(([key, from]) => [key, within(from)]),
+  }
+  const deleted = isAhead ? await pullBack(states, writer, index, eventsEnd) : new Set<string>()
+  if (isAhead || checkpoint.answers < found.answers)
+    await writer.appendAndWait({
+      key: CHECKPOINT_KEY,
+      headers: { at: eventsEnd },
+      values: [encodeCheckpoint(checkpoint)],
+    })
+  return { index, checkpoint, deleted }
+}
+
+/**
+ * States may know events that the log has lost: by a power failure with `'os'`, or in a backup, which copies one topic after the other.
+ * New events get those offsets, and would be taken for old ones. So these states are written again, with the present end.
+ * Returns the keys that have such a tombstone: the log may have lost their deletion, and kept their earlier events.
+ */
+async function pullBack(
+  states: LogPartition,
+  writer: TurnWriter,
+  index: StateIndex,
+  eventsEnd: number,
+): Promise<Set<string>> {
+  const deleted = new Set<string>()
+  for await (const batch of states.read(0)) {
+    for (const record of batch.copy()) {
+      const { key, offset } = record
+      if (key === null) continue
+      const isAhead = atOf(record) > eventsEnd
+      if (isAhead && record.bytes === null) deleted.add(keyText(key))
+      else if (deleted.size > 0) deleted.delete(keyText(key))
+      if (!isAhead || index.locate(key)?.offset !== offset) continue
+      writer.append({ key, headers: { ...record.headers, at: eventsEnd }, values: [record.bytes!] }, (outcome) => {
+        if (typeof outcome === 'number') index.noteWritten(key, outcome, record.headers?.['due'] as number | undefined)
+      })
+    }
+  }
+  return deleted
+}
+
+/**
+ * The record of a state. A deleted key that has nothing to remember gets a tombstone. `plain`: the headers that every state has. Throws what
+ * `EntityState.store` throws.
+ */
+export function stateRecord(
+  memory: EntityState,
+  options: EntityType['options'],
+  keyBytes: number,
+  plain: StateHeaders,
+): { headers: StateHeaders; value: Uint8Array | null } {
+  const nextMs = memory.reminders?.next()?.dueMs
+  // So an opening loads the key at once, and counts its failing reminders.
+  const due = memory.reminders?.failing ? Math.min(nextMs!, thisClock.dateMs()) : nextMs
+  const reminders = due === undefined ? undefined : memory.reminders!.pack()
+  const { value, done } = memory.store(options, keyBytes + (reminders?.length ?? 0), Date.now())
+  const headers = done === undefined ? plain : { ...plain, done }
+  if (due !== undefined) return { headers: { due, ...headers, reminders: reminders! }, value }
+  if (!memory.isDeleted) return { headers, value }
+  if (done === undefined) return { headers, value: null }
+  const { expiresMs } = memory
+  return { headers: { ...(expiresMs !== undefined && { due: expiresMs }), ...headers, deleted: true }, value }
+}
+
+/** One key's records between two offsets, in memory of their own. */
+export async function recordsOf(
+  partition: LogPartition,
+  key: Uint8Array,
+  from: number,
+  to: number,
+): Promise<StoredRecord[]> {
+  const isOwn = (record: StoredRecord): boolean =>
+    record.offset < to && record.key !== null && Buffer.compare(record.key, key) === 0 && !isRedriven(record)
+  const found: StoredRecord[] = []
+  for await (const batch of partition.read(from)) {
+    const records = [...batch]
+    if (records.some(isOwn)) found.push(...[...batch.copy()].filter(isOwn))
+    if (records.some(({ offset }) => offset >= to)) break
+  }
+  return found
+}
+
+/** A copy of an event, which a consumer of the events gave up and got back. The entity has had it already. */
+export function isRedriven({ headers }: StoredRecord): boolean {
+  return headers?.[REDRIVEN_HEADER] !== undefined
+}
+
+function atOf({ headers }: StoredRecord): number {
+  return (headers as StateHeaders | null)?.at ?? 0
+}

@@ -1,0 +1,131 @@
+// Deletes entities and makes reminders due without their code. A partition that has a shard is changed by that shard. In a directory where
+// no thread runs the entity type, the caller appends the shard's control record itself.
+
+import { unlessAborted, WalrusError } from '@walrus-log/core'
+import { versionHeaders } from '../../journal/versions.js'
+import { CONTROL_HEADER } from '../../log/read/control-records.js'
+import { thisClock } from '../../runtime/due-alarm.js'
+import type { ContextParts } from '../../system/kernel/context-types.js'
+import { ASK_TIMEOUT_MS } from '../../system/kernel/post-office.js'
+import { keeperName } from '../entity-type.js'
+import type { Senders } from '../routing/senders.js'
+import type { EntityLog, EntityPartition, SoleWriter } from './entity-log.js'
+import type { EventHeaders } from './entity-state.js'
+import { ENTITIES_GROUP } from './entity-topics.js'
+import { madeDue, packChanges } from './reminder-set.js'
+import { CHECKPOINT_KEY, encodeCheckpoint, readStates } from './states.js'
+import { type EntityChange, readKey } from './stored-entities.js'
+import { TurnWriter } from './turn-writer.js'
+
+/** The pause while a partition has no shard and is not free either. */
+const AGAIN_MS = 20
+/** No state is restored, so no version is too new. */
+const ANY_VERSION = { version: Number.POSITIVE_INFINITY }
+
+export async function changeEntity(
+  walrus: Pick<ContextParts['walrus'], 'topic'>,
+  senders: Senders,
+  change: EntityChange,
+): Promise<boolean> {
+  const { key, partition, reminder, signal, timeout = ASK_TIMEOUT_MS } = change
+  const { kernel, log } = senders.routes
+  const inbox = await walrus.topic(`${log.name}.inbox`, { signal })
+  const untilMs = kernel.services.nowMs() + timeout
+  for (;;) {
+    const hasMembers = (await inbox.groups({ signal })).some(
+      ({ group, members }) => group === ENTITIES_GROUP && members.length > 0,
+    )
+    if (log.isShared && !hasMembers) {
+      const message = `no process runs the entities of ${log.name}, so nothing was changed; start the application, and try again`
+      throw new WalrusError('ACTOR_STOPPED', message)
+    }
+    if (log.isShared || (await kernel.registry.find(keeperName(log.name, partition))) !== undefined) {
+      if (reminder !== undefined) return senders.runReminder(key, reminder, { timeout, signal })
+      return senders.delete(key, { timeout, signal }).then(() => true)
+    }
+    // Joining beside a runner would take partitions from it.
+    const outcome = hasMembers
+      ? undefined
+      : await unlessAborted(
+          signal,
+          changeAlone(log, change, () => kernel.services.random()),
+        )
+    if (outcome !== undefined) return outcome
+    if (kernel.services.nowMs() >= untilMs) {
+      const message = `partition ${partition} of ${log.name} was not opened within ${timeout} ms, so nothing was changed; raise the timeout, or see the process's warnings`
+      throw new WalrusError('ASK_TIMEOUT', message)
+    }
+    // The pause varies, so that callers who have joined together do not meet again.
+    await new Promise<void>((resolve) => kernel.setAlarm(AGAIN_MS * (1 + kernel.services.random()), resolve))
+  }
+}
+
+/**
+ * Holds the partition as a member of the runners' group, so a runner that starts meanwhile opens it only afterwards, and finds the record.
+ * Undefined: another member has the partition, and nothing was changed.
+ */
+export async function changeAlone(
+  log: EntityLog,
+  change: EntityChange,
+  random: () => number,
+): Promise<boolean | undefined> {
+  const partition = log.partitions[change.partition]
+  const member = await log.join(() => {})
+  const isHeld = async (): Promise<boolean> =>
+    (await member.share()).some((held) => held.partition === change.partition)
+  const writers: SoleWriter[] = []
+  try {
+    if (!(await isHeld())) return undefined
+    // As in an opening, this fences a shard that was killed with appends on their way.
+    for (const topic of [partition.answers, partition.events, partition.states]) writers.push(await topic.take())
+    return (await isHeld()) ? await appendChange(partition, writers, change, random) : undefined
+  } finally {
+    await Promise.all(writers.map((writer) => writer.close()))
+    await member.leave()
+  }
+}
+
+async function appendChange(
+  log: EntityPartition,
+  [, eventsWriter, statesWriter]: SoleWriter[],
+  { key, reminder, signal }: EntityChange,
+  random: () => number,
+): Promise<boolean> {
+  const [answers, { next: eventsEnd }, { next: statesEnd }] = await Promise.all([
+    log.answers.ends(),
+    log.events.ends(),
+    log.states.ends(),
+  ])
+  const events = new TurnWriter(log.events, eventsWriter, eventsEnd, () => {})
+  const states = new TurnWriter(log.states, statesWriter, statesEnd, () => {})
+  // This repairs states that are ahead of the events, as after a restore. They would hide the new record.
+  let { checkpoint, deleted } = await readStates(log.states, states, eventsEnd, answers, random, ANY_VERSION)
+  /** The steps of `PartitionStore.appendControl`. */
+  const appendControl = async (of: string, given: EventHeaders, version: number | undefined): Promise<void> => {
+    if (!checkpoint.hasControl) {
+      checkpoint = { ...checkpoint, hasControl: true }
+      await states.appendAndWait({
+        key: CHECKPOINT_KEY,
+        headers: { at: eventsEnd },
+        values: [encodeCheckpoint(checkpoint)],
+      })
+    }
+    const headers = { [CONTROL_HEADER]: true, ...given, ...versionHeaders({ version }) }
+    await events.appendAndWait({ key: Buffer.from(of), headers, values: [null] })
+  }
+  for (const lost of deleted) {
+    await appendControl(lost, { deleted: answers.next }, checkpoint.version)
+    await states.appendAndWait({
+      key: Buffer.from(lost),
+      headers: { at: (await log.events.ends()).next },
+      values: [null],
+    })
+  }
+  const found = await readKey(log, key, 'counts', signal)
+  if (found === undefined) return false
+  if (reminder === undefined) return appendControl(key, { deleted: answers.next }, found.version).then(() => true)
+  const pending = found.reminders?.get(reminder)
+  const due = pending && madeDue(pending, thisClock.dateMs())
+  if (due !== undefined) await appendControl(key, { reminders: packChanges([due]) }, found.version)
+  return pending !== undefined
+}

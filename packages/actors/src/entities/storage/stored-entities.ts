@@ -1,0 +1,325 @@
+// Reads entities from their topics without their code, and without disturbing the shards that write them. `stored-changes.ts` changes them.
+
+import { checkName, systemErrorCode, unlessAborted, WalrusError } from '@walrus-log/core'
+import { versionOf } from '../../journal/versions.js'
+import { partitionOfKey } from '../../log/append/partitioner.js'
+import { unknownTopicError } from '../../log/shared/errors.js'
+import { signalOf } from '../../log/shared/giving-up.js'
+import { unpack } from '../../log/values/msgpack.js'
+import { thisClock } from '../../runtime/due-alarm.js'
+import { checkDelay, checkNames, invalid } from '../../system/kernel/checks.js'
+import type { ContextParts } from '../../system/kernel/context-types.js'
+import type { AskOptions } from '../../system/kernel/ref.js'
+import { keyText } from '../entity-type.js'
+import { isDeletedState, isDeletion } from './deleted.js'
+import { dueMsIn } from './due-states.js'
+import type { EntityPartition, StoredBatch, StoredRecord } from './entity-log.js'
+import type { StateHeaders } from './entity-state.js'
+import { TopicPartition } from './entity-topics.js'
+import { dueMsOf, isFailing, OVERDUE_MS, pendingOf, type Reminder, ReminderSet } from './reminder-set.js'
+import { CHECKPOINT_KEY, checkpointOf, isRedriven } from './states.js'
+import type {
+  ListedEntity,
+  ListedReminders,
+  ListRemindersOptions,
+  StoredEntities,
+  StoredEntity,
+  StoredValue,
+} from './stored-entity.js'
+
+type Partition = Pick<EntityPartition, 'events' | 'states'>
+
+/** Makes a reminder due, or deletes the entity if there is no `reminder`. */
+export interface EntityChange extends AskOptions {
+  readonly key: string
+  readonly partition: number
+  readonly reminder: string | undefined
+}
+
+/** Resolves to false if the entity or its reminder does not exist any more. */
+type Change = (change: EntityChange) => Promise<boolean>
+
+/** What a read wants of a partition. */
+interface Query {
+  isWanted(key: string): boolean
+  /** `reminders` skips the states that have none, and so finds only the keys' reminders. */
+  detail: 'reminders' | 'counts' | 'values'
+  signal: AbortSignal | undefined
+}
+
+const REMINDERS_LIMIT = 100
+/** A read starts over this often if a newer checkpoint has let its events be trimmed meanwhile. */
+const ATTEMPTS_MAX = 3
+/** Compaction may remove a state before it is read, for a newer one beyond the end of the read. Each further pass is much shorter. */
+const PASSES_MAX = 4
+
+/** See `Walrus.storedEntities`. */
+export async function openStoredEntities(
+  walrus: Pick<ContextParts['walrus'], 'topic' | 'topics'>,
+  name: string,
+  change: Change,
+): Promise<StoredEntities> {
+  checkName('topic', name)
+  const names = new Set((await walrus.topics()).map((config) => config.name))
+  if (!names.has(name)) throw unknownTopicError(name)
+  if (!names.has(`${name}.states`))
+    throw new WalrusError(
+      'INVALID_ARGUMENT',
+      `topic ${name} has no entities, because there is no topic ${name}.states; name the topic that is passed to walrus.entities. On a secured cluster, the token needs rights to both topics`,
+      { field: 'topic' },
+    )
+  const [events, states] = await Promise.all([name, `${name}.states`].map((topic) => walrus.topic<unknown>(topic)))
+  const partitions = Array.from({ length: events.config.partitions }, (_, partition) => ({
+    events: new TopicPartition(events, partition),
+    states: new TopicPartition(states, partition),
+  }))
+  return storedEntitiesOf(name, partitions, change, (what) => {
+    events.parts.client.requireWritable(what)
+    // A change opens the topics as those of entities. Earlier releases recorded no owner.
+    if (events.config.owner === 'events' || names.has(`${name}.inbox`)) return
+    const message = `topic ${name} has no entities, because there is no topic ${name}.inbox; name the topic that is passed to walrus.entities`
+    throw new WalrusError('INVALID_ARGUMENT', message, { field: 'topic' })
+  })
+}
+
+export function storedEntitiesOf(
+  topic: string,
+  partitions: readonly Partition[],
+  change: Change,
+  requireWritable: (what: string) => void,
+): StoredEntities {
+  const partitionOf = (what: string, key: string): number => {
+    if (typeof key !== 'string' || !key.isWellFormed())
+      throw invalid(what, 'key', key, 'a string without lone surrogates')
+    return partitions.length === 1 ? 0 : partitionOfKey(Buffer.from(key), partitions.length)
+  }
+  const checkedChange = (
+    what: string,
+    key: string,
+    reminder: string | undefined,
+    options: AskOptions,
+  ): EntityChange => {
+    checkNames(what, options, ['timeout', 'signal'])
+    const { timeout } = options
+    if (timeout !== undefined) checkDelay(what, 'timeout', timeout, Number.POSITIVE_INFINITY)
+    requireWritable(what)
+    return { key, partition: partitionOf(what, key), reminder, timeout, signal: signalOf(options) }
+  }
+  return {
+    topic,
+    async *list(options = {}): AsyncGenerator<ListedEntity, void, undefined> {
+      checkNames('list', options, ['prefix', 'signal'])
+      const signal = signalOf(options)
+      const { prefix = '' } = options
+      if (typeof prefix !== 'string') throw invalid('list', 'prefix', prefix, 'a string')
+      for (const [partition, log] of partitions.entries()) {
+        const found = await readKeys(log, { isWanted: (key) => key.startsWith(prefix), detail: 'counts', signal })
+        for (const key of [...found.keys()].sort()) {
+          signal?.throwIfAborted()
+          const { exists, version, eventCount, reminders } = found.get(key)!
+          if (exists) yield { key, partition, version, eventsAfterState: eventCount, reminders: reminders?.size ?? 0 }
+        }
+      }
+    },
+    async get(key, options = {}): Promise<StoredEntity | undefined> {
+      checkNames('get', options, ['signal'])
+      const partition = partitionOf('get', key)
+      const found = await readKey(partitions[partition], key, 'values', signalOf(options))
+      if (found === undefined) return undefined
+      const { state = null, events = [], reminders } = found
+      const isCurrent = state !== null && events.length === 0
+      return { key, partition, isCurrent, state, events, reminders: reminders?.list() ?? [] }
+    },
+    reminders: (options = {}) => listReminders(partitions, options),
+    async runReminder(key, name, options = {}): Promise<boolean> {
+      if (typeof name !== 'string' || !name.isWellFormed())
+        throw invalid('runReminder', 'name', name, 'a string without lone surrogates')
+      return change(checkedChange('runReminder', key, name, options))
+    },
+    async delete(key, options = {}): Promise<boolean> {
+      const deletion = checkedChange('delete', key, undefined, options)
+      // A shard cannot tell a new key from one whose state is the initial one.
+      const found = await readKey(partitions[deletion.partition], key, 'counts', deletion.signal)
+      return found !== undefined && change(deletion)
+    },
+  }
+}
+
+async function listReminders(
+  partitions: readonly Partition[],
+  options: ListRemindersOptions,
+): Promise<ListedReminders> {
+  checkNames('reminders', options, ['only', 'limit', 'signal'])
+  const { only, limit = REMINDERS_LIMIT } = options
+  if (only !== undefined && only !== 'failing' && only !== 'overdue')
+    throw invalid('reminders', 'only', only, "'failing' or 'overdue'")
+  if (!Number.isSafeInteger(limit) || limit < 0) throw invalid('reminders', 'limit', limit, 'a whole number from 0 on')
+  const signal = signalOf(options)
+  const counts = { pending: 0, failing: 0, overdue: 0 }
+  let listed: KeyedReminder[] = []
+  for (const log of partitions) {
+    // Before the read, so that a slow read makes no reminder overdue.
+    const overdueMs = thisClock.dateMs() - OVERDUE_MS
+    for (const [key, { reminders }] of await readKeys(log, { isWanted: () => true, detail: 'reminders', signal })) {
+      for (const reminder of reminders?.values() ?? []) {
+        const is = { failing: isFailing(reminder), overdue: dueMsOf(reminder) < overdueMs }
+        counts.pending++
+        counts.failing += Number(is.failing)
+        counts.overdue += Number(is.overdue)
+        if (only === undefined || is[only]) listed.push([key, reminder])
+      }
+      if (listed.length > 2 * limit) listed = listed.sort(byUrgency).slice(0, limit)
+    }
+  }
+  const first = listed.sort(byUrgency).slice(0, limit)
+  return { ...counts, reminders: first.map(([key, reminder]) => ({ key, ...pendingOf(reminder) })) }
+}
+
+type KeyedReminder = [key: string, reminder: Reminder]
+
+function byUrgency([key, one]: KeyedReminder, [otherKey, other]: KeyedReminder): number {
+  const sinceMs = (reminder: Reminder): number => Math.min(reminder[1], dueMsOf(reminder))
+  const isBefore = key === otherKey ? one[0] < other[0] : key < otherKey
+  return Number(isFailing(other)) - Number(isFailing(one)) || sinceMs(one) - sinceMs(other) || (isBefore ? -1 : 1)
+}
+
+/** What the records of one key add up to. */
+class Found {
+  exists = false
+  version = 1
+  /** Its state has the events below this offset. */
+  at = 0
+  eventCount = 0
+  state: StoredValue | undefined
+  events: StoredValue[] | undefined
+  /** Packed, which takes a fraction of the memory. */
+  #changes: Uint8Array[] | undefined
+
+  /** Decodes them with each call. */
+  get reminders(): ReminderSet | undefined {
+    if (this.#changes === undefined) return undefined
+    const reminders = new ReminderSet()
+    for (const packed of this.#changes) reminders.apply(packed)
+    return reminders
+  }
+
+  note({ headers }: StoredRecord): void {
+    this.exists = true
+    this.version = versionOf(headers)
+    if (headers?.['reminders'] === undefined) return
+    this.#changes ??= []
+    this.#changes.push(Buffer.from(headers['reminders'] as Uint8Array))
+  }
+}
+
+/** Undefined: nothing is stored for the key. */
+export async function readKey(
+  log: Partition,
+  key: string,
+  detail: Query['detail'],
+  signal: Query['signal'],
+): Promise<Found | undefined> {
+  const found = (await readKeys(log, { isWanted: (other) => other === key, detail, signal })).get(key)
+  return found?.exists ? found : undefined
+}
+
+async function readKeys(log: Partition, query: Query): Promise<Map<string, Found>> {
+  for (let attempt = 1; ; attempt++) {
+    const found = new Map<string, Found>()
+    try {
+      // States first, so that the events that are read reach at least as far as every state.
+      const from = await unlessAborted(query.signal, readStatesOf(log, found, query))
+      await unlessAborted(query.signal, readEventsOf(log, from, found, query))
+      return found
+    } catch (error) {
+      if (attempt === ATTEMPTS_MAX || systemErrorCode(error) !== 'OFFSET_OUT_OF_RANGE') throw error
+    }
+  }
+}
+
+/** Returns the offset of the first event that the wanted keys' states may lack. */
+async function readStatesOf(
+  { states }: Partition,
+  found: Map<string, Found>,
+  { isWanted, detail, signal }: Query,
+): Promise<number> {
+  let eventsFrom = 0
+  for (let pass = 0, from = 0; pass < PASSES_MAX; pass++) {
+    const { next } = await states.ends()
+    if (next <= from) break
+    for await (const batch of states.read(from)) {
+      signal?.throwIfAborted()
+      const due = detail === 'reminders' ? dueOffsetsOf(batch) : undefined
+      for (const record of batch) {
+        if (record.key === null) continue
+        if (record.key[0] === CHECKPOINT_KEY[0]) {
+          const { events, behind } = checkpointOf(record)
+          eventsFrom = behind.reduce(
+            (lowest, [key, at]) => (isWanted(key) ? Math.min(lowest, at.events) : lowest),
+            events,
+          )
+          continue
+        }
+        if (due?.has(record.offset) === false) {
+          // Its `at` is not needed: changes of reminders that are applied again, in their order, lead to the same set.
+          if (found.size > 0) found.delete(keyText(record.key))
+          continue
+        }
+        const key = keyText(record.key)
+        if (!isWanted(key)) continue
+        const entity = new Found()
+        found.set(key, entity)
+        entity.at = (record.headers as StateHeaders | null)?.at ?? 0
+        if (isDeletedState(record)) continue
+        entity.note(record)
+        if (detail === 'values') entity.state = storedValue(record)
+      }
+    }
+    from = next
+  }
+  return eventsFrom
+}
+
+/** The offsets of the states that may have reminders. */
+function dueOffsetsOf(batch: StoredBatch): Set<number> {
+  const offsets = new Set<number>()
+  batch.visitKeys((bytes, at, length, offset, headersLength) => {
+    if (dueMsIn(bytes, at + length, headersLength) !== Number.POSITIVE_INFINITY) offsets.add(offset)
+  })
+  return offsets
+}
+
+async function readEventsOf(
+  { events }: Partition,
+  from: number,
+  found: Map<string, Found>,
+  { isWanted, detail, signal }: Query,
+): Promise<void> {
+  if ((await events.ends()).next <= from) return
+  for await (const batch of events.read(from)) {
+    signal?.throwIfAborted()
+    for (const record of batch) {
+      const key = record.key === null ? undefined : keyText(record.key)
+      if (key === undefined || !isWanted(key) || isRedriven(record)) continue
+      const entity = found.get(key) ?? new Found()
+      if (record.offset < entity.at) continue
+      if (isDeletion(record)) {
+        found.delete(key)
+        continue
+      }
+      found.set(key, entity)
+      entity.note(record)
+      // It only changes reminders.
+      if (record.bytes === null) continue
+      entity.eventCount++
+      if (detail !== 'values') continue
+      entity.events ??= []
+      entity.events.push(storedValue(record))
+    }
+  }
+}
+
+/** From a copy, because the reader reuses its memory. */
+function storedValue({ bytes, headers, offset, timestamp }: StoredRecord): StoredValue {
+  return { value: unpack(Uint8Array.from(bytes!)), version: versionOf(headers), offset, timestamp }
+}

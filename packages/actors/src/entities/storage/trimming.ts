@@ -1,0 +1,117 @@
+// Decides which events, answers and inbox messages of a partition are deleted after a checkpoint.
+
+import { systemErrorCode } from '@walrus-log/core'
+import { isOutage } from '../entity-errors.js'
+import { type EntityType, warn } from '../entity-type.js'
+import type { EntityPartition } from './entity-log.js'
+import type { Checkpoint, Position } from './states.js'
+
+/** Answers and messages are kept this long, for senders that read slowly, unless `keepBytes` of newer ones follow sooner. */
+const KEEP_MS = 60_000
+/** Large records bring this many checkpoints for each `keepBytes`. More would trim closer to it, and write the states more often. */
+const CHECKPOINTS_PER_KEEP = 8
+
+/** Since `timeMs`, the records below `offset` are no longer needed. `bytes` were counted up to there. */
+interface Release {
+  readonly offset: number
+  readonly timeMs: number
+  readonly bytes: number
+}
+
+/** Holds back the trimming of the inbox or of the answers. Pure. */
+export class TrimDelay {
+  readonly #keepBytes: number
+  /** Oldest first. */
+  readonly #releases: Release[] = []
+  /** Offsets that no release has passed yet, oldest first. A trim may end at any of them, however far apart slow checkpoints are. */
+  readonly #steps: Omit<Release, 'timeMs'>[] = []
+  #releasedBytes = 0
+  #steppedBytes = 0
+  /** Of all records that were counted. */
+  bytes = 0
+
+  constructor(keepBytes: number) {
+    this.#keepBytes = keepBytes
+  }
+
+  /** Counts a record that the shard has written or read. `end` is the offset after it. */
+  add(key: Uint8Array | null | undefined, value: Uint8Array | null, end: number): void {
+    this.bytes += (key?.length ?? 0) + (value?.length ?? 0)
+    if (this.bytes - this.#steppedBytes < this.#keepBytes / CHECKPOINTS_PER_KEEP) return
+    this.#steppedBytes = this.bytes
+    this.#steps.push({ offset: end, bytes: this.bytes })
+  }
+
+  /** Whether so many bytes follow the last release that the next one should not wait. */
+  get isDue(): boolean {
+    return this.bytes - this.#releasedBytes >= this.#keepBytes / CHECKPOINTS_PER_KEEP
+  }
+
+  /** Returns the offset of this or an earlier release to trim to, or 0. */
+  release(release: Release): number {
+    const isOver = ({ timeMs, bytes }: Release): boolean =>
+      release.timeMs - timeMs >= KEEP_MS || this.bytes - bytes >= this.#keepBytes
+    this.#releasedBytes = release.bytes
+    const passed = this.#steps.splice(0, this.#steps.findLastIndex(({ offset }) => offset <= release.offset) + 1)
+    for (const step of passed) this.#releases.push({ ...step, timeMs: release.timeMs })
+    this.#releases.push(release)
+    const over = this.#releases.splice(0, this.#releases.findLastIndex(isOver) + 1)
+    return over.at(-1)?.offset ?? 0
+  }
+}
+
+interface TrimMark {
+  readonly inboxEnd: number
+  readonly inboxBytes: number
+  readonly answersBytes: number
+}
+
+export class Trimmer {
+  readonly answers: TrimDelay
+  readonly inbox: TrimDelay
+  readonly #kind: EntityType
+  readonly #log: EntityPartition
+  /** The code of the last failure that was reported. */
+  #reported: string | undefined
+
+  constructor(kind: EntityType, log: EntityPartition) {
+    this.#kind = kind
+    this.#log = log
+    this.answers = new TrimDelay(kind.settings.keepBytes)
+    this.inbox = new TrimDelay(kind.settings.keepBytes)
+  }
+
+  /**
+   * The inbox waits for a checkpoint too, although no opening reads it. The checkpoint proves that no later shard has the partition,
+   * whose unread messages these could be.
+   */
+  get wantsCheckpoint(): boolean {
+    return this.answers.isDue || this.inbox.isDue
+  }
+
+  /** Call it when a checkpoint begins, and pass the result to `trim`. */
+  mark(inboxEnd: number): TrimMark {
+    return { inboxEnd, inboxBytes: this.inbox.bytes, answersBytes: this.answers.bytes }
+  }
+
+  /** Call it once `checkpoint` is durable. A trim that fails is made up for after a later checkpoint. */
+  trim(checkpoint: Checkpoint, { inboxEnd, inboxBytes, answersBytes }: TrimMark, timeMs: number): void {
+    const lowest = (what: keyof Position): number =>
+      checkpoint.behind.reduce((offset, [, from]) => Math.min(offset, from[what]), checkpoint[what])
+    const { keepEvents = true } = this.#kind.options
+    const befores = {
+      events: keepEvents === true ? 0 : lowest('events') - Number(keepEvents),
+      answers: this.answers.release({ offset: lowest('answers'), bytes: answersBytes, timeMs }),
+      inbox: this.inbox.release({ offset: inboxEnd, bytes: inboxBytes, timeMs }),
+    }
+    for (const what of ['events', 'answers', 'inbox'] as const)
+      if (befores[what] > 0) this.#log[what].trim(befores[what]).catch(this.#onFailed)
+  }
+
+  readonly #onFailed = (error: unknown): void => {
+    const code = systemErrorCode(error)
+    if (isOutage(error) || code === 'CLOSED' || code === 'UNKNOWN_TOPIC' || code === this.#reported) return
+    this.#reported = code
+    warn(`the topics of the entities of ${this.#kind.log.name} keep growing, because they cannot be trimmed`, error)
+  }
+}

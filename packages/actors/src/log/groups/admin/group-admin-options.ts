@@ -1,0 +1,129 @@
+// What the calls that administer groups take and return.
+
+import type { MemberIdentity } from '@walrus-log/core'
+import { check } from '../../../runtime/check-options.js'
+import * as z from '../../../runtime/schema.js'
+import type { GroupDeliveries } from '../../../system/snapshot.js'
+import type { GroupPartitionStats } from '../../client/group-messages.js'
+import { abortSignal, type ConsumeFrom } from '../../shared/options.js'
+
+/** Options of `topic.resetGroup`. */
+export interface ResetGroupOptions {
+  /**
+   * Where the group continues: at `'start'`, at `'end'`, at an offset, or at the first record of a time or later (the end, if there is none).
+   * An object such as `{ 0: 120, 2: 75 }` gives offsets by partition, and leaves the other partitions as they are.
+   */
+  to: ConsumeFrom | Readonly<Record<number, number>>
+  /** Resets only this partition. Default: all. */
+  partition?: number | undefined
+  /** Returns the plan, and changes nothing. That also works while the group has members, and with `readOnly`. Default: false. */
+  dryRun?: boolean | undefined
+  /** Ends the wait. A reset that has begun may still complete. */
+  signal?: AbortSignal | undefined
+}
+
+/** Options of `topic.deleteGroup`. */
+export interface DeleteGroupOptions {
+  /** Returns what would be deleted, and changes nothing. That also works while the group has members, and with `readOnly`. Default: false. */
+  dryRun?: boolean | undefined
+  /** Ends the wait. A deletion that has begun may still complete. */
+  signal?: AbortSignal | undefined
+}
+
+/** What `topic.resetGroup` has done, or would do. */
+export interface GroupReset {
+  /** The topic's name. */
+  topic: string
+  /** The group's name. */
+  group: string
+  /** Whether this is only a plan. */
+  dryRun: boolean
+  /** In a dry run, the number of consumers that have to stop, or be paused, before the reset. Otherwise 0. */
+  members: number
+  /** The partitions that are reset. */
+  partitions: PartitionReset[]
+}
+
+/** The reset of one cursor. */
+export interface PartitionReset {
+  /** The partition's number, starting at 0. */
+  partition: number
+  /** The cursor before the reset, or null if the group had none in this partition. */
+  from: number | null
+  /** The cursor after the reset. */
+  to: number
+  /** The lag after the reset. */
+  lag: number
+}
+
+/** A consumer group in one topic. */
+export interface GroupDescription {
+  /** The topic's name. */
+  topic: string
+  /** The group's name. */
+  group: string
+  /** Its consumers: in this process, or in all clients of a cluster. A read-only log sees none. */
+  members: GroupMember[]
+  /** Acknowledged records that the group has not committed, in all partitions. */
+  lag: number
+  /** The age of the oldest of these records, by its timestamp. Left out if the caller may not read it, or it cannot be read within 5 s. */
+  lagSeconds?: number | undefined
+  /** Set while the group is paused. */
+  isPaused?: true | undefined
+  /** The sum over all partitions, if any has deliveries. */
+  deliveries?: GroupDeliveries | undefined
+  /** The figures of each partition. */
+  partitions: GroupPartition[]
+}
+
+/** A consumer in its group. */
+export interface GroupMember extends MemberIdentity {
+  /** Identifies the consumer until it leaves. */
+  id: number
+  /** The partitions that are assigned to it. */
+  partitions: number[]
+}
+
+/** A group's progress in one partition, and who reads it. */
+export interface GroupPartition extends GroupPartitionStats {
+  /** First offset that exists. */
+  first: number
+  /** One past the last acknowledged offset. */
+  next: number
+  /** The id of the member to which the partition is assigned, or null. */
+  member: number | null
+}
+
+function isOffsetsByPartition(value: unknown): boolean {
+  const entries = typeof value === 'object' && value !== null ? Object.entries(value) : []
+  const isEntry = ([key, offset]: [string, number]): boolean =>
+    /^(0|[1-9]\d*)$/.test(key) && Number.isSafeInteger(offset) && offset >= 0
+  return entries.length > 0 && entries.every(isEntry)
+}
+
+const resetGroupOptions = z.later(() =>
+  z.optionsOf<ResetGroupOptions>()({
+    to: z.union([
+      z.enum(['start', 'end']),
+      z.whole(0),
+      z.date(),
+      z.pipe(
+        z.known<Record<number, number>>(isOffsetsByPartition, 'offsets by partition'),
+        z.transform((offsets) => ({ ...offsets })),
+      ),
+    ]),
+    partition: z.optional(z.whole(0)),
+    dryRun: z.optional(z.boolean()),
+    signal: z.optional(abortSignal()),
+  }),
+)
+
+const deleteGroupOptions = z.later(() =>
+  z.optionsOf<DeleteGroupOptions>()({ dryRun: z.optional(z.boolean()), signal: z.optional(abortSignal()) }),
+)
+
+export const checkResetGroupOptions = (options: ResetGroupOptions | undefined): ResetGroupOptions =>
+  check(resetGroupOptions, options ?? ({} as ResetGroupOptions))
+
+export const checkDeleteGroupOptions = (options: DeleteGroupOptions): DeleteGroupOptions =>
+  check(deleteGroupOptions, options)

@@ -1,0 +1,279 @@
+// Lists, describes, resets, pauses and deletes a topic's groups. It runs in the caller's thread, and plans alike on one host and in a cluster. Only
+// the change itself is left to the group's coordinator (core/cursor/group-change.ts).
+
+import {
+  checkName,
+  type GroupChange,
+  type GroupCursors,
+  isDate,
+  isGroupId,
+  mayBeOfEntities,
+  ownerBySettings,
+  requireNotOfEntities,
+  requireOffset,
+  requirePausable,
+  shown,
+  unknownGroup,
+  unlessAborted,
+  WalrusError,
+} from '@walrus-log/core'
+import { clearTimeout, setImmediate, setTimeout } from '../../../runtime/timers.js'
+import { currentPartitions } from '../../client/added-partitions.js'
+import type { LogClient } from '../../client/log-client.js'
+import { isOutage } from '../../client/outages.js'
+import type { TopicPlace } from '../../client/place.js'
+import { choosePartitions, highWatermark, offsetOfTime, type ReadAccess, readStored } from '../../read/reader.js'
+import { signalOf } from '../../shared/giving-up.js'
+import type { CallOptions, ConsumeFrom } from '../../shared/options.js'
+import { readFirstOffset } from '../../shared/shared-partition.js'
+import { groupStats } from '../coordinator/group-stats.js'
+import {
+  checkDeleteGroupOptions,
+  checkResetGroupOptions,
+  type DeleteGroupOptions,
+  type GroupDescription,
+  type GroupReset,
+  type ResetGroupOptions,
+} from './group-admin-options.js'
+
+/** How long a pause and a reset wait for the records that are in flight. */
+const RELEASE_MS = 5000
+const LOOK_MS = 25
+/** Idle members release within a few turns. These first looks wait for no timer, because the test kit's clock stands still. */
+const QUICK_LOOKS = 16
+const LAG_READ_MS = 5000
+
+export interface AdministeredTopic {
+  client: LogClient
+  place: TopicPlace
+  access: ReadAccess
+}
+
+/** See `Topic.groups`. */
+export async function listGroups(topic: AdministeredTopic, options?: CallOptions): Promise<GroupDescription[]> {
+  const signal = signalOf(options)
+  const groups = await unlessAborted(signal, readGroups(topic))
+  const descriptions = groups.map((cursors) => describe(topic, cursors))
+  return unlessAborted(signal, withLagSeconds(topic, descriptions))
+}
+
+/** See `Topic.describeGroup`. */
+export async function describeGroup(
+  topic: AdministeredTopic,
+  group: string,
+  options?: CallOptions,
+): Promise<GroupDescription> {
+  const signal = signalOf(options)
+  const description = describe(topic, await unlessAborted(signal, readGroup(topic, group)))
+  return (await unlessAborted(signal, withLagSeconds(topic, [description])))[0]
+}
+
+/** See `Topic.pauseGroup` and `Topic.resumeGroup`. */
+export async function setGroupPaused(
+  topic: AdministeredTopic,
+  group: string,
+  isPaused: boolean,
+  options?: CallOptions,
+): Promise<GroupDescription> {
+  const signal = signalOf(options)
+  topic.client.requireWritable(isPaused ? 'pausing a group' : 'resuming a group')
+  const known = await unlessAborted(signal, readChangeable(topic, group))
+  if (isPaused) requirePausable(known)
+  if (isPaused && known.isKafka) {
+    const message = `Kafka's clients read topic ${known.topic} in group ${shown(group)}, and cannot be paused from here; stop them instead`
+    throw new WalrusError('INVALID_ARGUMENT', message, { field: 'group' })
+  }
+  const pause = { isPaused, generation: known.pauseGeneration ?? 0 }
+  await change(topic, known, { cursors: [], isWhole: false, pause }, signal)
+  try {
+    return describe(topic, await untilReleased(topic, await unlessAborted(signal, readGroup(topic, group)), signal))
+  } catch (error) {
+    // The change is durable, and the error of an outage would say that nothing was done.
+    if (!isOutage(topic.client, error)) throw error
+    return describe(topic, { ...known, isPaused })
+  }
+}
+
+/** Waits, for `RELEASE_MS` at most, until the members of a paused group have released their partitions. */
+async function untilReleased(
+  topic: AdministeredTopic,
+  known: GroupCursors,
+  signal: AbortSignal | undefined,
+): Promise<GroupCursors> {
+  let cursors = known
+  for (let look = 0; look < QUICK_LOOKS + RELEASE_MS / LOOK_MS; look++) {
+    if (!cursors.isPaused || !cursors.assignments?.some(({ partitions }) => partitions.length > 0)) break
+    const turn = new Promise((resolve) => (look < QUICK_LOOKS ? setImmediate(resolve) : setTimeout(resolve, LOOK_MS)))
+    await unlessAborted(signal, turn)
+    cursors = await unlessAborted(signal, readGroup(topic, known.group))
+  }
+  return cursors
+}
+
+/** Looks at the record at each cursor, which is the oldest that its group has not handled. */
+async function withLagSeconds(topic: AdministeredTopic, groups: GroupDescription[]): Promise<GroupDescription[]> {
+  if (groups.every(({ lag }) => lag === 0)) return groups.map((group) => ({ ...group, lagSeconds: 0 }))
+  const { client, place, access } = topic
+  const late = new AbortController()
+  const timer = setTimeout(() => late.abort(), LAG_READ_MS)
+  const timestampAt = async (partition: number, from: number): Promise<number> => {
+    const options = { partition, from, follow: false, signal: late.signal }
+    for await (const batch of readStored(client, place, access, options))
+      for (const { timestamp } of batch) return timestamp
+    return Number.POSITIVE_INFINITY
+  }
+  const described: GroupDescription[] = []
+  for (const group of groups) {
+    try {
+      let oldestMs = Number.POSITIVE_INFINITY
+      for (const { partition, cursor, first, lag } of group.partitions)
+        if (lag > 0) oldestMs = Math.min(oldestMs, await timestampAt(partition, Math.max(cursor, first)))
+      described.push({ ...group, lagSeconds: Math.max(Date.now() - oldestMs, 0) / 1000 })
+    } catch {
+      described.push(group)
+    }
+  }
+  clearTimeout(timer)
+  return described
+}
+
+/** See `Topic.resetGroup`. */
+export async function resetGroup(
+  topic: AdministeredTopic,
+  group: string,
+  options: ResetGroupOptions,
+): Promise<GroupReset> {
+  const { to, partition, dryRun = false, signal } = checkResetGroupOptions(options)
+  if (!dryRun) topic.client.requireWritable('resetting a group')
+  signal?.throwIfAborted()
+  const read = await unlessAborted(signal, readChangeable(topic, group))
+  const known = dryRun ? read : await untilReleased(topic, read, signal)
+  const planned = targetsOf(topic.place, to, partition).map(async ([partition, target]) => {
+    const cursor = known.cursors.find((cursor) => cursor.partition === partition)
+    const offset = await offsetOf(topic, partition, target)
+    return { partition, from: cursor?.offset ?? null, generation: cursor?.generation ?? null, offset }
+  })
+  const moves = await unlessAborted(signal, Promise.all(planned))
+  if (!dryRun) {
+    const cursors = moves.map(({ from: _from, ...cursor }) => cursor)
+    await change(topic, known, { cursors, isWhole: partition === undefined && isPosition(to) }, signal)
+  }
+  return {
+    topic: known.topic,
+    group,
+    dryRun,
+    members: dryRun && !known.isPaused ? known.members : 0,
+    partitions: moves.map(({ partition, from, offset }) => ({
+      partition,
+      from,
+      to: offset,
+      lag: endsOf(topic, partition).next - offset,
+    })),
+  }
+}
+
+/** See `Topic.deleteGroup`. */
+export async function deleteGroup(
+  topic: AdministeredTopic,
+  group: string,
+  options: DeleteGroupOptions = {},
+): Promise<GroupDescription> {
+  const { dryRun = false, signal } = checkDeleteGroupOptions(options)
+  if (!dryRun) topic.client.requireWritable('deleting a group')
+  signal?.throwIfAborted()
+  const known = await unlessAborted(signal, readChangeable(topic, group))
+  const description = describe(topic, known)
+  const cursors = known.cursors.map(({ partition, generation }) => ({ partition, generation, offset: null }))
+  if (!dryRun) await change(topic, known, { cursors, isWhole: true }, signal)
+  return description
+}
+
+/** Afterwards this thread knows the partitions and their ends as of the cursors, or later. */
+async function readGroups({ client, place }: AdministeredTopic): Promise<GroupCursors[]> {
+  client.requireTaking()
+  const groups = await client.control.groupCursors(place.config.name, place.config.createdMs)
+  currentPartitions(client.memory, place)
+  return groups
+}
+
+async function readGroup(topic: AdministeredTopic, group: string): Promise<GroupCursors> {
+  // Kafka's clients may give a group any name.
+  if (!isGroupId(group)) checkName('group', group)
+  const known = (await readGroups(topic)).find((cursors) => cursors.group === group)
+  if (known !== undefined) return known
+  checkName('group', group)
+  throw unknownGroup({ group, topic: topic.place.config.name })
+}
+
+async function readChangeable(topic: AdministeredTopic, group: string): Promise<GroupCursors> {
+  const known = await readGroup(topic, group)
+  if (!mayBeOfEntities(group)) return known
+  const configs = await topic.client.control.topics()
+  const configOf = (name: string) => configs.find((config) => config.name === name)
+  requireNotOfEntities(known, ownerBySettings(configOf(known.topic) ?? topic.place.config, configOf))
+  return known
+}
+
+function change(
+  { client }: AdministeredTopic,
+  { group, topic, createdMs }: GroupCursors,
+  what: Pick<GroupChange, 'cursors' | 'isWhole' | 'pause'>,
+  signal: AbortSignal | undefined,
+): Promise<void> {
+  signal?.throwIfAborted()
+  return unlessAborted(signal, client.control.changeGroup({ group, topic, createdMs, ...what }))
+}
+
+const isPosition = (to: ResetGroupOptions['to']): to is ConsumeFrom => typeof to !== 'object' || isDate(to)
+
+function targetsOf(
+  place: TopicPlace,
+  to: ResetGroupOptions['to'],
+  partition: number | undefined,
+): [partition: number, target: ConsumeFrom][] {
+  if (isPosition(to)) return choosePartitions(place, partition).map((chosen) => [chosen.partition, to])
+  if (partition === undefined)
+    return Object.entries(to).map(([key, offset]) => [choosePartitions(place, Number(key))[0].partition, offset])
+  throw new WalrusError('INVALID_ARGUMENT', 'option to names its partitions itself; leave out option partition', {
+    field: 'partition',
+  })
+}
+
+async function offsetOf(topic: AdministeredTopic, partition: number, target: ConsumeFrom): Promise<number> {
+  const { client, place, access } = topic
+  if (isDate(target))
+    return offsetOfTime(client, place, { partition, timestampMs: target.getTime(), fileSystem: access.fileSystem })
+  const { first, next } = endsOf(topic, partition)
+  if (typeof target === 'string') return target === 'start' ? first : next
+  requireOffset(target, place.config.name, partition, first, next)
+  return target
+}
+
+function endsOf({ client, place }: AdministeredTopic, partition: number): { first: number; next: number } {
+  const at = place.partitions[partition]
+  return { first: readFirstOffset(client.memory, at.slot), next: highWatermark(client, at) }
+}
+
+function describe(topic: AdministeredTopic, cursors: GroupCursors): GroupDescription {
+  const { assignments = [] } = cursors
+  if (assignments.length < cursors.members)
+    throw new WalrusError(
+      'UNKNOWN_MESSAGE',
+      "the group coordinator's version cannot name a group's members; use topic.stats() until all nodes are upgraded",
+    )
+  const [{ group, lag, deliveries, partitions }] = groupStats(topic.client, topic.place, [cursors])
+  const owners = new Map(assignments.flatMap(({ id, partitions }) => partitions.map((partition) => [partition, id])))
+  return {
+    topic: cursors.topic,
+    group,
+    members: assignments,
+    lag,
+    ...(cursors.isPaused && { isPaused: true }),
+    ...(deliveries && { deliveries }),
+    partitions: partitions.map((stats) => ({
+      ...stats,
+      ...endsOf(topic, stats.partition),
+      member: owners.get(stats.partition) ?? null,
+    })),
+  }
+}

@@ -1,0 +1,148 @@
+// Reads the dead letters that are pending. The cursors of `REDRIVE_GROUP` say which: like those of `each`, they list the spans of offsets
+// that are still open, so letters can be redriven or discarded in any order.
+
+import { type Cursor, REDRIVE_GROUP, unhandledSpans, unlessAborted, WalrusError } from '@walrus-log/core'
+import { currentPartitions } from '../../client/added-partitions.js'
+import type { LogRecord } from '../../read/batch.js'
+import { choosePartitions, highWatermark, readTopic } from '../../read/reader.js'
+import { readFirstOffset } from '../../shared/shared-partition.js'
+import { DEAD_LETTER_HEADER, type DeadLetter } from '../dead-letters.js'
+import type { AdministeredTopic } from './group-admin.js'
+import {
+  type DeadLetterError,
+  type DeadLetterFilter,
+  type DeadLetterList,
+  type DeadLetterOptions,
+  errorPattern,
+  letterMatcher,
+} from './letter-options.js'
+
+/** To skip more records than this, a new read is faster. */
+const SEEK_RECORDS_MIN = 4096
+const ERRORS_MAX = 1000
+const LETTERS_BYTES_MAX = 32 * 1024 * 1024
+
+/** The offsets of one partition that a call looks at. */
+export interface LetterRange {
+  partition: number
+  from: number
+  to: number
+}
+
+/** The cursors by partition, and the ranges that the filter leaves. Letters that come later are in none of them. */
+export async function planLetters(
+  { client, place }: AdministeredTopic,
+  { partition, offset, ends }: DeadLetterFilter,
+): Promise<{ cursors: Map<number, Cursor>; ranges: LetterRange[]; nexts: number[] }> {
+  client.requireTaking()
+  const { name, createdMs } = place.config
+  const groups = await client.control.groupCursors(name, createdMs)
+  const nexts = currentPartitions(client.memory, place).map((at) => highWatermark(client, at))
+  const places = choosePartitions(place, partition)
+  if (offset !== undefined && places.length > 1) {
+    const message = `topic ${name} has ${places.length} partitions with offsets of their own; name the partition too`
+    throw new WalrusError('INVALID_ARGUMENT', message, { field: 'partition' })
+  }
+  const ranges = places.map(({ partition }) => {
+    const end = Math.min(nexts[partition], ends === undefined ? Number.POSITIVE_INFINITY : (ends[partition] ?? 0))
+    return { partition, from: offset ?? 0, to: Math.min(end, offset === undefined ? end : offset + 1) }
+  })
+  const cursors = groups.find(({ group }) => group === REDRIVE_GROUP)?.cursors ?? []
+  return { cursors: new Map(cursors.map((cursor) => [cursor.partition, cursor])), ranges, nexts }
+}
+
+/** Pairs `from, to` of the pending offsets below `next`. */
+export function pendingSpans(
+  { client, place }: AdministeredTopic,
+  partition: number,
+  cursor: Cursor | undefined,
+  next: number,
+): number[] {
+  return unhandledSpans(cursor ?? { offset: 0 }, readFirstOffset(client.memory, place.partitions[partition].slot), next)
+}
+
+/** The part of the spans from `from` to before `to`. */
+export function spansWithin(spans: readonly number[], from: number, to: number): number[] {
+  const within: number[] = []
+  for (let index = 0; index < spans.length; index += 2) {
+    const span = [Math.max(spans[index], from), Math.min(spans[index + 1], to)]
+    if (span[0] < span[1]) within.push(...span)
+  }
+  return within
+}
+
+/** The records in the spans, batch by batch. They are views, valid until the next pull. */
+export async function* readSpans(
+  { client, place, access }: AdministeredTopic,
+  partition: number,
+  spans: readonly number[],
+  signal: AbortSignal | undefined,
+): AsyncGenerator<LogRecord<unknown>[], void, undefined> {
+  for (let span = 0; span < spans.length; ) {
+    const from = Math.max(spans[span], readFirstOffset(client.memory, place.partitions[partition].slot))
+    let isAtEnd = true
+    for await (const batch of readTopic(client, place, access, { partition, from, follow: false, signal })) {
+      const records: LogRecord<unknown>[] = []
+      let next = batch.baseOffset
+      for (const record of batch) {
+        // The rest of a span may be compacted away, or lost.
+        while (record.offset >= spans[span + 1]) span += 2
+        if (record.offset >= spans[span]) records.push(record)
+        next = record.offset + 1
+        while (next >= spans[span + 1]) span += 2
+      }
+      yield records
+      isAtEnd = span < spans.length && spans[span] - next < SEEK_RECORDS_MIN
+      if (!isAtEnd) break
+    }
+    if (isAtEnd) return
+  }
+}
+
+/** Undefined for a record that is no dead letter. */
+export function letterOf(record: LogRecord<unknown>): DeadLetter | undefined {
+  const letter = record.headers?.[DEAD_LETTER_HEADER] as Partial<DeadLetter> | null | undefined
+  const { topic, partition, group } = letter ?? {}
+  const isLetter = typeof topic === 'string' && typeof group === 'string' && Number.isSafeInteger(partition)
+  return isLetter && partition! >= 0 ? (letter as DeadLetter) : undefined
+}
+
+/** See `Topic.deadLetters`. */
+export async function listLetters(topic: AdministeredTopic, options: DeadLetterOptions): Promise<DeadLetterList> {
+  const { limit = 100, examineMax = Number.POSITIVE_INFINITY, signal } = options
+  signal?.throwIfAborted()
+  const { cursors, ranges, nexts } = await unlessAborted(signal, planLetters(topic, options))
+  const spans = nexts.map((next, partition) => pendingSpans(topic, partition, cursors.get(partition), next))
+  const pending = spans.flat().reduce((sum, offset, index) => sum + (index % 2 === 0 ? -offset : offset), 0)
+  const list: DeadLetterList = { count: 0, pending, isComplete: true, errors: [], letters: [], ends: nexts }
+  const errors = new Map<string, DeadLetterError>()
+  const matches = letterMatcher(options)
+  let [examined, bytes] = [0, 0]
+  const examine = (record: LogRecord<unknown>): void => {
+    list.isComplete = ++examined <= examineMax
+    const cause = list.isComplete ? letterOf(record) : undefined
+    if (cause === undefined || !matches(record, cause)) return
+    countError(errors, cause, record.timestamp)
+    bytes += record.storedBytes
+    if (list.count++ < limit && bytes <= LETTERS_BYTES_MAX) list.letters.push({ record: record.alone(), cause })
+  }
+  for (const { partition, from, to } of ranges) {
+    if (!list.isComplete) break
+    for await (const records of readSpans(topic, partition, spansWithin(spans[partition], from, to), signal)) {
+      for (const record of records) examine(record)
+      if (!list.isComplete) break
+    }
+  }
+  return { ...list, errors: [...errors.values()].sort((one, other) => other.count - one.count) }
+}
+
+function countError(errors: Map<string, DeadLetterError>, { topic, group, error }: DeadLetter, timeMs: number): void {
+  const example = String(error)
+  const pattern = errorPattern(example)
+  const key = JSON.stringify([topic, group, pattern])
+  const known = errors.get(key)
+  if (known !== undefined)
+    Object.assign(known, { example, count: known.count + 1, lastMs: Math.max(known.lastMs, timeMs) })
+  else if (errors.size < ERRORS_MAX)
+    errors.set(key, { pattern, example, topic, group, count: 1, firstMs: timeMs, lastMs: timeMs })
+}

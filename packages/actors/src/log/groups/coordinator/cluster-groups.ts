@@ -1,0 +1,230 @@
+// The client side of consumer groups in a cluster: joins this process's consumers to their group coordinator, sends their
+// heartbeats, and caches their assignments.
+
+import { consumerFenced, type GroupChange, type GroupCursors, type Holding, isDate, type Share } from '@walrus-log/core'
+import type { GroupLag } from '../../../system/snapshot.js'
+import type {
+  CursorLogPlace,
+  GroupAdminCalls,
+  GroupCalls,
+  GroupStats,
+  HostPlace,
+  JoinRequest,
+  Membership,
+} from '../../client/group-messages.js'
+import type { LogClient } from '../../client/log-client.js'
+import type { TopicPlace } from '../../client/place.js'
+import { offsetOfTime } from '../../read/reader.js'
+import type { Attendance, Destination, DistantMember } from '../../shared/destination.js'
+import { deletedTopicError } from '../../shared/errors.js'
+import type { CursorEvent } from '../../shared/events.js'
+import { randomId } from '../../shared/machine.js'
+import { type ConsumerThread, GroupLinks } from './group-links.js'
+import { groupLags, groupStats } from './group-stats.js'
+import { lanesSettled } from './lanes-settled.js'
+
+export interface ClusterGroupsOptions {
+  client: LogClient
+  /** A pending call keeps the process alive. */
+  destination: Pick<Destination, 'attend' | 'leave' | 'groups' | 'changeGroup' | 'shortenCursors'>
+  /** The heartbeat call, which does not keep the process alive. */
+  listen: Destination['attend']
+  openCursorTopic: () => Promise<TopicPlace>
+  /** An open topic. */
+  placeOf: (topic: string) => TopicPlace | undefined
+  refresh: (topic: string) => Promise<void>
+  /** Opens the partitions that the topic lacks here to have this many. */
+  grow: (topic: string, createdMs: number, partitions: number) => Promise<void>
+  onEvent: (event: CursorEvent) => void
+}
+
+interface Member {
+  thread: ConsumerThread
+  state: DistantMember
+  /** Why the member is no longer in its group. */
+  failure?: unknown
+}
+
+/**
+ * Consumers call it like a `GroupService`, and it answers from the coordinator's last reply. Owned by the host's
+ * thread.
+ *
+ * Invariant: each member without a `failure` has one `attend` in flight that names its current `state`. Replies to
+ * earlier ones are dropped.
+ */
+export class ClusterGroups implements GroupCalls, GroupAdminCalls {
+  readonly #links: GroupLinks<ClusterGroups> = new GroupLinks(this, (thread) => this.#ended(thread))
+  readonly place: HostPlace = this.#links.place
+  readonly #options: ClusterGroupsOptions
+  readonly #members = new Map<number, Member>()
+  #cursors: TopicPlace | undefined
+
+  constructor(options: ClusterGroupsOptions) {
+    this.#options = options
+  }
+
+  async cursorLog(): Promise<CursorLogPlace> {
+    this.#cursors ??= await this.#options.openCursorTopic()
+    // The first commit asks when to shorten the cursor log.
+    return { place: this.#cursors, compactAt: 0 }
+  }
+
+  compactCursors(): Promise<number> {
+    return this.#options.destination.shortenCursors()
+  }
+
+  async joinGroup(request: JoinRequest): Promise<number> {
+    const { client, destination, placeOf } = this.#options
+    const { group, topic, createdMs } = request
+    const place = placeOf(topic)
+    if (place?.config.createdMs !== createdMs) throw deletedTopicError(topic)
+    const start = await this.#startOf(place, request)
+    const id = randomId(client.machine)
+    const state = {
+      id,
+      group,
+      topic,
+      createdMs,
+      ...start,
+      shares: null,
+      released: [],
+      partitions: place.partitions.length,
+      ...(request.identity && { identity: request.identity }),
+    }
+    const member = { thread: request, state }
+    this.#members.set(id, member)
+    try {
+      this.#take(member, await destination.attend(member.state))
+    } catch (error) {
+      this.#members.delete(id)
+      throw error
+    }
+    // The thread may have ended during the join, and that would not be reported again.
+    if (request.client !== client.client && !this.#links.has(request)) await this.#leave(id)
+    return id
+  }
+
+  /** A timestamp is resolved to an offset here, because this process has the readers. */
+  async #startOf(place: TopicPlace, { from, ends }: JoinRequest): Promise<Pick<DistantMember, 'from' | 'ends'>> {
+    if (!isDate(from)) return { from, ends: ends ?? null }
+    const { client, refresh } = this.#options
+    await refresh(place.config.name)
+    const found = place.partitions.map(({ partition }) =>
+      offsetOfTime(client, place, { partition, timestampMs: from.getTime(), fileSystem: undefined }),
+    )
+    return { from: 'end', ends: await Promise.all(found) }
+  }
+
+  #take(member: Member, attendance: Attendance | undefined): void {
+    const { id, group, topic } = member.state
+    if (attendance === undefined || !this.#members.has(id)) return
+    for (const move of attendance.moves) this.#options.onEvent({ type: 'cursor-moved', topic, group, ...move })
+    this.#attend(member, { shares: attendance.shares, isAssigned: attendance.isAssigned })
+    this.#links.notify(member.thread, id)
+  }
+
+  #attend(member: Member, change: Partial<DistantMember>): void {
+    const state = { ...member.state, ...change }
+    member.state = state
+    // The coordinator has the marks of the cursors, which may be large.
+    const shares = state.shares?.map(({ marks: _marks, ...share }) => share) ?? null
+    this.#options.listen({ ...state, shares }).then(
+      (attendance) => {
+        if (member.state === state) this.#take(member, attendance)
+      },
+      (error) => {
+        member.failure = error
+        this.#links.notify(member.thread, state.id)
+      },
+    )
+  }
+
+  async groupShare({ group, member: id }: Membership): Promise<Share[]> {
+    const member = this.#members.get(id)
+    if (member === undefined) throw consumerFenced(group)
+    if (member.failure !== undefined) throw member.failure
+    const { topic, createdMs, shares } = member.state
+    // The coordinator may be the first to tell this process of added partitions.
+    await this.#options.grow(topic, createdMs, Math.max(0, ...(shares ?? []).map(({ partition }) => partition + 1)))
+    return [...(shares ?? [])]
+  }
+
+  /** Tells the coordinator at once, so that a consumer that stops at the end of the topic waits for the added partitions. */
+  topicGrown({ config, partitions }: TopicPlace): void {
+    for (const member of this.#members.values()) {
+      const { topic, shares, isAssigned } = member.state
+      if (topic !== config.name || member.failure !== undefined) continue
+      // A member that is still joining has a call in flight.
+      if (shares !== null) this.#attend(member, { partitions: partitions.length, isAssigned: isAssigned && false })
+    }
+  }
+
+  async isAssigned({ member: id }: Membership): Promise<boolean> {
+    return this.#members.get(id)?.state.isAssigned !== false
+  }
+
+  async releasePartitions({ member: id }: Membership, releases: Holding[]): Promise<void> {
+    const member = this.#members.get(id)
+    if (member === undefined || member.failure !== undefined) return
+    const { shares, released } = member.state
+    const isKept = (share: Holding): boolean =>
+      !releases.some(({ partition, generation }) => partition === share.partition && generation === share.generation)
+    const earlier = released.filter(({ partition }) => !releases.some((release) => release.partition === partition))
+    // A new coordinator may grant the partitions to this member again.
+    const isAssigned = member.state.isAssigned === undefined ? undefined : false
+    this.#attend(member, { shares: shares?.filter(isKept) ?? null, released: [...earlier, ...releases], isAssigned })
+  }
+
+  leaveGroup({ member }: Membership): Promise<void> {
+    return this.#leave(member)
+  }
+
+  async #leave(id: number): Promise<void> {
+    // If this call is lost, the session timeout has the same effect.
+    if (this.#members.delete(id)) await this.#options.destination.leave(id).catch(() => {})
+  }
+
+  async cursorMoved(event: CursorEvent): Promise<void> {
+    this.#options.onEvent(event)
+  }
+
+  async groupCursors(topic: string, createdMs: number): Promise<GroupCursors[]> {
+    const { destination, refresh, placeOf } = this.#options
+    const groups = await destination.groups(topic)
+    await refresh(topic)
+    if (placeOf(topic)?.config.createdMs !== createdMs) throw deletedTopicError(topic)
+    return groups.filter((group) => group.createdMs === createdMs)
+  }
+
+  changeGroup(change: GroupChange): Promise<void> {
+    return this.#options.destination.changeGroup(change)
+  }
+
+  /** Every group that has a cursor in the topic. */
+  async stats(place: TopicPlace): Promise<GroupStats[]> {
+    const { client, destination, refresh } = this.#options
+    const groups = await destination.groups(place.config.name)
+    await refresh(place.config.name)
+    return groupStats(client, place, groups)
+  }
+
+  /** Every group that has a cursor in an open topic. */
+  async lags(): Promise<GroupLag[]> {
+    const { client, destination, refresh, placeOf } = this.#options
+    const groups = await destination.groups(null)
+    await Promise.all([...new Set(groups.map(({ topic }) => topic))].map(refresh))
+    return groupLags(client, groups, placeOf)
+  }
+
+  /** A thread has ended. Its commits in flight still count, and then its partitions are reassigned. */
+  async #ended({ client, life }: ConsumerThread): Promise<void> {
+    const dead = [...this.#members].filter(([, { thread }]) => thread.client === client && thread.life === life)
+    if (dead.length === 0 || this.#cursors === undefined) return
+    await lanesSettled(this.#options.client.memory, client, this.#cursors.partitions[0])
+    await Promise.all(dead.map(([id]) => this.#leave(id)))
+  }
+
+  close(): void {
+    this.#links.close()
+  }
+}

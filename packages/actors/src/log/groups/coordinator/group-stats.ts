@@ -1,0 +1,59 @@
+import { addDeliveries, type Cursor, cursorDeliveries, cursorLag, type GroupCursors } from '@walrus-log/core'
+import type { GroupLag } from '../../../system/snapshot.js'
+import type { GroupStats } from '../../client/group-messages.js'
+import type { LogClient } from '../../client/log-client.js'
+import type { TopicPlace } from '../../client/place.js'
+import { highWatermark } from '../../read/reader.js'
+import { readFirstOffset } from '../../shared/shared-partition.js'
+
+/** A cluster's group for the text protocol's `GET`, which reads only the first partition. */
+const GET_GROUP = '__get'
+
+/** How far these groups are in the topic, by what is committed. Those of an earlier topic of its name are left out. */
+export function groupStats(client: LogClient, place: TopicPlace, groups: readonly GroupCursors[]): GroupStats[] {
+  return groups
+    .filter(({ createdMs }) => createdMs === place.config.createdMs)
+    .map(({ group, members, cursors }) => {
+      const stats: GroupStats = { group, members, lag: 0, partitions: [] }
+      const known = new Map(cursors.map((cursor) => [cursor.partition, cursor]))
+      for (const at of place.partitions) {
+        const first = readFirstOffset(client.memory, at.slot)
+        // In a partition that was added since its last member left, the group begins at the first record.
+        const cursor = known.get(at.partition) ?? (group === GET_GROUP ? undefined : { offset: first })
+        if (cursor !== undefined) addCursor(stats, at.partition, cursor, first, highWatermark(client, at))
+      }
+      return stats
+    })
+}
+
+/** The lags of those groups whose topics are open. */
+export async function groupLags(
+  client: LogClient,
+  groups: readonly GroupCursors[],
+  placeOf: (topic: string) => Promise<TopicPlace> | TopicPlace | undefined,
+): Promise<GroupLag[]> {
+  const lags = groups.map(async (cursors) => {
+    const { topic } = cursors
+    const place = await placeOf(topic)
+    return place === undefined
+      ? []
+      : groupStats(client, place, [cursors]).map(({ group, lag, deliveries }) => ({
+          group,
+          topic,
+          lag,
+          ...(deliveries && { deliveries }),
+        }))
+  })
+  return (await Promise.all(lags)).flat()
+}
+
+/** Adds what a committed cursor says of a partition that has the offsets [first, next). */
+function addCursor(stats: GroupStats, partition: number, cursor: Cursor, first: number, next: number): void {
+  const lag = cursorLag(cursor, first, next)
+  const deliveries = cursorDeliveries(cursor, first, next)
+  stats.partitions.push({ partition, cursor: cursor.offset, lag, ...(deliveries && { deliveries }) })
+  stats.lag += lag
+  if (deliveries === undefined) return
+  stats.deliveries ??= { waiting: 0, retrying: 0, failed: 0, deadLetters: 0 }
+  addDeliveries(stats.deliveries, deliveries)
+}

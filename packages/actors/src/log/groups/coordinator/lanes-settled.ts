@@ -1,0 +1,44 @@
+import { ring } from '../../../runtime/lanes/doorbell.js'
+import {
+  LANE_CLIENT_AT,
+  LANE_HEAD_AT,
+  LANE_PARTITION_AT,
+  LANE_SETTLED_AT,
+  LANE_TAIL_AT,
+  LANE_WRITTEN_AT,
+  laneAt,
+  WRITER_DOORBELL_AT,
+  WRITER_READY_AT,
+  writerAt,
+} from '../../../runtime/memory/layout.js'
+import type { SharedMemory } from '../../../runtime/memory/shared-memory.js'
+import { setTimeout } from '../../../runtime/timers.js'
+import type { PartitionPlace } from '../../client/place.js'
+import { openLanes } from '../../lanes/lane-table.js'
+
+/** A thread hardly ever dies with something on its way, and a sync is over in milliseconds. */
+const LOOK_MS = 2
+
+/**
+ * Resolves when all records that a thread has published to a partition's writer are settled. The thread has ended,
+ * perhaps before it set the ready bit. Its lanes do not move any more, so this waits for their present ends.
+ */
+export async function lanesSettled(memory: SharedMemory, client: number, place: PartitionPlace): Promise<void> {
+  const { words } = memory
+  for (const lane of openLanes(memory, place.writer)) {
+    const at = laneAt(lane)
+    if (words[at + LANE_CLIENT_AT] !== client || words[at + LANE_PARTITION_AT] !== place.slot) continue
+    const tail = Atomics.load(words, at + LANE_TAIL_AT)
+    const isTaken = (): boolean => ((Atomics.load(words, at + LANE_HEAD_AT) - tail) | 0) >= 0
+    if (!isTaken()) {
+      Atomics.or(words, writerAt(place.writer) + WRITER_READY_AT + (lane >>> 5), 1 << (lane & 31))
+      ring(words, writerAt(place.writer) + WRITER_DOORBELL_AT)
+    }
+    while (!isTaken() && memory.isOpen) await pause()
+    const written = Atomics.load(words, at + LANE_WRITTEN_AT)
+    const isSettled = (): boolean => ((Atomics.load(words, at + LANE_SETTLED_AT) - written) | 0) >= 0
+    while (!isSettled() && memory.isOpen) await pause()
+  }
+}
+
+const pause = (): Promise<void> => new Promise((resolve) => void setTimeout(resolve, LOOK_MS))

@@ -1,0 +1,135 @@
+import { threadId } from 'node:worker_threads'
+import {
+  cursorWithin,
+  type GroupCursors,
+  groupsOf,
+  isDate,
+  isWalrusError,
+  offsetInAll,
+  requireOffset,
+} from '@walrus-log/core'
+import type { GroupStats, HostPlace, JoinRequest, Membership, Share } from '../../client/group-messages.js'
+import type { LogClient } from '../../client/log-client.js'
+import type { TopicPlace } from '../../client/place.js'
+import { highWatermark, highWatermarks, offsetOfTime } from '../../read/reader.js'
+import type { ConsumeFrom } from '../../shared/options.js'
+import { readFirstOffset } from '../../shared/shared-partition.js'
+import { type CursorFiles, CursorLog } from './cursor-log.js'
+import { groupStats } from './group-stats.js'
+
+export interface ReadOnlyGroupHost extends CursorFiles {
+  readonly fileSystem: string | undefined
+  /** Looks at what the process that writes has published by now. */
+  refresh(): Promise<void>
+  /** The cursor log's topic; undefined if it does not exist. */
+  openCursorTopic(): Promise<TopicPlace | undefined>
+}
+
+/**
+ * Consumer groups as a read-only log sees them: where they have got to. A consumer here takes no part in its
+ * group: it has all partitions, begins at the cursors, and moves none.
+ */
+export class ReadOnlyGroups {
+  readonly place: HostPlace = { thread: threadId, log: 0 }
+  readonly #host: ReadOnlyGroupHost
+  readonly #client: LogClient
+  readonly #shares = new Map<number, { place: TopicPlace; shares: Share[] }>()
+  #log: CursorLog | undefined
+  #members = 0
+
+  constructor(host: ReadOnlyGroupHost, client: LogClient) {
+    this.#host = host
+    this.#client = client
+  }
+
+  async join({ group, from }: JoinRequest, place: TopicPlace): Promise<number> {
+    const log = await this.#caughtUp()
+    const { name, createdMs } = place.config
+    // A group that has begun reads partitions that were added since from their first record.
+    const hasBegun = place.partitions.some(({ partition }) =>
+      log?.table.get({ group, topic: name, createdMs, partition }),
+    )
+    const start = hasBegun ? 'start' : from
+    const shares: Share[] = []
+    for (const { partition, slot } of place.partitions) {
+      const first = readFirstOffset(this.#client.memory, slot)
+      const next = highWatermark(this.#client, place.partitions[partition])
+      const known = log?.table.get({ group, topic: name, createdMs, partition })
+      const cursor = known ?? { offset: await this.#startOf(place, partition, start, first, next) }
+      shares.push({ partition, generation: 1, ...cursorWithin(cursor, first, next), isRevoked: false })
+    }
+    const member = ++this.#members
+    this.#shares.set(member, { place, shares })
+    return member
+  }
+
+  share({ member }: Membership): Share[] {
+    const joined = this.#shares.get(member)
+    if (joined === undefined) return []
+    const { place, shares } = joined
+    for (const { partition, slot } of place.partitions.slice(shares.length))
+      shares.push({ partition, generation: 1, offset: readFirstOffset(this.#client.memory, slot), isRevoked: false })
+    return [...shares]
+  }
+
+  leave({ member }: Membership): void {
+    this.#shares.delete(member)
+  }
+
+  async stats(place: TopicPlace): Promise<GroupStats[]> {
+    return groupStats(this.#client, place, await this.cursors(place))
+  }
+
+  async cursors({ config }: TopicPlace): Promise<GroupCursors[]> {
+    const log = await this.#caughtUp()
+    const groups = log === undefined ? [] : groupsOf(log.table, config.name)
+    return groups.filter(({ createdMs }) => createdMs === config.createdMs)
+  }
+
+  close(): void {
+    this.#shares.clear()
+  }
+
+  async #startOf(
+    place: TopicPlace,
+    partition: number,
+    from: ConsumeFrom,
+    first: number,
+    next: number,
+  ): Promise<number> {
+    if (from === 'start') return first
+    if (from === 'end') return next
+    if (isDate(from)) {
+      const { fileSystem } = this.#host
+      return offsetOfTime(this.#client, place, { partition, timestampMs: from.getTime(), fileSystem })
+    }
+    const nexts = highWatermarks(this.#client, place.partitions)
+    const offset = offsetInAll(from, next, nexts)
+    requireOffset(offset, place.config.name, partition, first, next)
+    return offset
+  }
+
+  async #open(): Promise<CursorLog | undefined> {
+    const place = await this.#host.openCursorTopic()
+    return place && new CursorLog(this.#client, this.#host, place)
+  }
+
+  async #caughtUp(): Promise<CursorLog | undefined> {
+    for (;;) {
+      const isNew = this.#log === undefined
+      // Others may ask at the same time: each continues with the one that it has caught up with itself.
+      const log = this.#log ?? (await this.#open())
+      // Cursors that were committed before this call are seen.
+      await this.#host.refresh()
+      try {
+        await log?.catchUp()
+        this.#log = log
+        return log
+      } catch (error) {
+        // Its writer has made it shorter: what it says now begins further on, and says everything.
+        if (this.#log === log) this.#log = undefined
+        if (isNew || !(isWalrusError(error) && error.code === 'OFFSET_OUT_OF_RANGE')) throw error
+      }
+    }
+  }
+}

@@ -1,0 +1,78 @@
+// A crash ends all consumers of a thread. So while one runs a record that is suspected of a crash, the others start no calls.
+
+import { clearTimeout, setTimeout } from '../../../runtime/timers.js'
+import type { LogClient } from '../../client/log-client.js'
+
+/** One call of `each`. */
+export interface Contender {
+  readonly running: number
+  /** It may have been excluded or admitted, or its exclusion has ended. */
+  onExclusion(): void
+}
+
+/** The longest wait for the others' calls, and then for the suspect's. A call may be waiting for another consumer's work. */
+export const EXCLUSION_MS_MAX = 30_000
+
+const exclusions = new WeakMap<LogClient, Exclusion>()
+
+/** Shared by the calls of `each` that one thread makes on one log. */
+export class Exclusion {
+  readonly #contenders = new Set<Contender>()
+  #owner: Contender | undefined
+  /** Undefined once the owner is admitted. */
+  #admit: (() => void) | undefined
+  #timer: NodeJS.Timeout | undefined
+
+  static of(client: LogClient): Exclusion {
+    const exclusion = exclusions.get(client) ?? new Exclusion()
+    exclusions.set(client, exclusion)
+    return exclusion
+  }
+
+  join(contender: Contender): void {
+    this.#contenders.add(contender)
+    contender.onExclusion()
+  }
+
+  leave(contender: Contender): void {
+    this.#contenders.delete(contender)
+    this.release(contender)
+    this.maybeAdmit()
+  }
+
+  excludes(contender: Contender): boolean {
+    return this.#owner !== undefined && this.#owner !== contender
+  }
+
+  /** Excludes all others, and calls `admit` when their calls have ended. `owner` is not excluded itself. */
+  acquire(owner: Contender, admit: () => void): void {
+    this.#owner = owner
+    this.#admit = admit
+    this.#change(() => this.#admitOwner())
+    this.maybeAdmit()
+  }
+
+  /** To be called when calls have ended. */
+  maybeAdmit(): void {
+    if (this.#admit !== undefined && [...this.#contenders].every(({ running }) => running === 0)) this.#admitOwner()
+  }
+
+  release(owner: Contender): void {
+    if (this.#owner !== owner) return
+    this.#owner = undefined
+    this.#admit = undefined
+    this.#change(undefined)
+  }
+
+  #admitOwner(): void {
+    this.#admit!()
+    this.#admit = undefined
+    this.#change(() => this.release(this.#owner!))
+  }
+
+  #change(onTimeout: (() => void) | undefined): void {
+    clearTimeout(this.#timer)
+    this.#timer = onTimeout && setTimeout(onTimeout, EXCLUSION_MS_MAX)
+    for (const contender of this.#contenders) contender.onExclusion()
+  }
+}

@@ -1,0 +1,161 @@
+import { checkName, type DeliveryOrder, OPEN_RECORDS_MAX, shown, WalrusError } from '@walrus-log/core'
+import { check } from '../../../runtime/check-options.js'
+import * as z from '../../../runtime/schema.js'
+import type { LogRecord } from '../../read/batch.js'
+import type { CallOptions } from '../../shared/options.js'
+
+/** The second argument of the function passed to `each`. */
+export interface DeliveryContext {
+  /** The number of this attempt, starting at 1. Failed attempts before a restart count too. */
+  readonly attempt: number
+  /** Aborts if the call times out, or if the consumer is closed or loses the partition while it runs. */
+  readonly signal: AbortSignal
+}
+
+/** Handles a record. The attempt succeeds if the function returns or resolves, and fails if it throws or rejects. */
+export type Deliver<Value> = (record: LogRecord<Value>, context: DeliveryContext) => unknown
+
+/**
+ * Returns the delay in milliseconds before the next attempt, after attempt number `attempt` threw `error`, or undefined
+ * to stop retrying.
+ */
+export type RetryPause = (attempt: number, error: unknown) => number | undefined
+
+/** Options of `consumer.each`. */
+export type EachOptions = {
+  /** The maximum number of concurrent calls. Default: 1. */
+  parallel?: number | undefined
+  /**
+   * Whether a record waits for earlier records with its key (`'key'`, the default), in its partition (`'partition'`),
+   * or not at all (`'none'`).
+   */
+  order?: DeliveryOrder | undefined
+  /** The delays between attempts in milliseconds, or a function that returns them. Default: no retries. */
+  retryMs?: readonly number[] | RetryPause | undefined
+  /**
+   * The topic for records whose last attempt has failed, or that keep crashing the process. Without one, `each` rejects
+   * with that attempt's error, and crashes are not counted.
+   */
+  deadLetters?: string | undefined
+  /**
+   * The time limit of a call. After it, the call's signal aborts and the attempt fails with `HANDLER_TIMEOUT`. A call that
+   * ignores its signal may then overlap with the next one of its key. Default: no limit.
+   */
+  timeoutMs?: number | undefined
+  /** The maximum number of calls that this consumer starts per second, retries included. May be a fraction. Default: no limit. */
+  ratePerSecond?: number | undefined
+}
+
+/** Options of `consumer.close` and `subscription.stop`. */
+export type StopOptions = CallOptions & {
+  /** How long running calls may take to finish. The rest are cut off and redelivered, and do not count as failed. */
+  deadlineMs?: number | undefined
+}
+
+/** What `setTimeout` takes. */
+export const TIMER_MS_MAX = 2 ** 31 - 1
+/** A year. */
+const PAUSE_MS_MAX = 365 * 24 * 3_600_000
+const PAUSE_WORDS = `a number of milliseconds from 0 to ${PAUSE_MS_MAX}`
+
+const isPause = (ms: unknown): ms is number => typeof ms === 'number' && ms >= 0 && ms <= PAUSE_MS_MAX
+
+const eachOptions = z.later(() =>
+  z.optionsOf<EachOptions>()({
+    parallel: z._default(z.whole(1, OPEN_RECORDS_MAX), 1),
+    order: z._default(z.enum(['key', 'partition', 'none']), 'key'),
+    retryMs: z.optional(
+      z.known<readonly number[] | RetryPause>(
+        (given) => typeof given === 'function' || (Array.isArray(given) && Array.from(given).every(isPause)),
+        `a function, or an array in which each is ${PAUSE_WORDS}`,
+      ),
+    ),
+    deadLetters: z.optional(z.string()),
+    timeoutMs: z.optional(
+      z.known<number>((ms) => isPause(ms) && ms > 0, `a number of milliseconds above 0 and up to ${PAUSE_MS_MAX}`),
+    ),
+    ratePerSecond: z.optional(
+      z.known<number>(
+        (rate) => typeof rate === 'number' && Number.isFinite(rate) && isPause(1000 / rate),
+        'a finite number above 0 (at least one call a year)',
+      ),
+    ),
+  }),
+)
+
+const deadline = z.later(() =>
+  z.known<number>((ms) => typeof ms === 'number' && ms >= 0, 'a number of milliseconds from 0 on'),
+)
+
+/** The deadline among the options of a stop, whatever else they have. Throws `INVALID_ARGUMENT`. */
+export function stopDeadlineOf(options: StopOptions | undefined): number | undefined {
+  let given: number | undefined
+  try {
+    given = options?.deadlineMs
+  } catch {
+    // The stop goes ahead, and `signalOf` reports options that cannot be read.
+  }
+  return given === undefined ? undefined : Math.min(check(deadline, given, 'deadlineMs'), TIMER_MS_MAX)
+}
+
+const relays = new WeakSet<object>()
+
+/**
+ * Declares that `deliver` only passes its records on to a durable queue. A bad record there crashes the process again whatever `each`
+ * runs, so a crash must not count against the running record.
+ */
+export function markAsRelay(deliver: Deliver<never>): void {
+  relays.add(deliver)
+}
+
+const longestPauses = new WeakMap<RetryPause, number>()
+
+/** Declares that the function gives no pause longer than `pauseMsMax`. */
+export function withLongestPause(pauseMs: RetryPause, pauseMsMax: number): RetryPause {
+  longestPauses.set(pauseMs, pauseMsMax)
+  return pauseMs
+}
+
+export interface FilledEachOptions {
+  parallel: number
+  order: DeliveryOrder
+  /** Throws what the user's function throws, and `INVALID_ARGUMENT` where that gives no pause. */
+  pauseMs: RetryPause
+  /** The longest pause that it can give. */
+  pauseMsMax: number
+  deadLetters: string | undefined
+  timeoutMs: number | undefined
+  ratePerSecond: number | undefined
+  countsCrashes: boolean
+}
+
+/** `topic`: the one that is consumed. */
+export function checkEach(deliver: unknown, options: EachOptions, topic: string): FilledEachOptions {
+  if (typeof deliver !== 'function') {
+    throw invalid('deliver', `each takes a function, but ${shown(deliver)} was given; pass one that handles a record`)
+  }
+  const { parallel, order, retryMs = [], deadLetters, timeoutMs, ratePerSecond } = check(eachOptions, options)
+  if (deadLetters !== undefined) checkName('topic', deadLetters)
+  if (deadLetters === topic) {
+    throw invalid('deadLetters', `dead letters in ${topic} itself would be redelivered forever; name another topic`)
+  }
+  const countsCrashes = deadLetters !== undefined && !relays.has(deliver)
+  const filled = { parallel, order, deadLetters, timeoutMs, ratePerSecond, countsCrashes }
+  if (typeof retryMs === 'function')
+    return { ...filled, pauseMs: checkedPause(retryMs), pauseMsMax: longestPauses.get(retryMs) ?? PAUSE_MS_MAX }
+  const pauses = [...retryMs]
+  const pauseMsMax = pauses.length === 0 ? PAUSE_MS_MAX : pauses.reduce((one, other) => Math.max(one, other))
+  return { ...filled, pauseMs: (attempt) => pauses[attempt - 1], pauseMsMax }
+}
+
+function checkedPause(pauseMs: RetryPause): RetryPause {
+  return (attempt, error) => {
+    const ms: unknown = pauseMs(attempt, error)
+    if (ms === undefined || isPause(ms)) return ms
+    throw invalid('retryMs', `retryMs returned ${shown(ms)}; return ${PAUSE_WORDS}, or undefined to stop retrying`)
+  }
+}
+
+function invalid(field: string, message: string): WalrusError {
+  return new WalrusError('INVALID_ARGUMENT', message, { field })
+}

@@ -1,0 +1,356 @@
+import { CallDeadlines, type Delivery, RetryScheduler, WalrusError } from '@walrus-log/core'
+import { clearImmediate, clearTimeout, performance, setImmediate, setTimeout } from '../../../runtime/timers.js'
+import { tracedHandler } from '../../../runtime/tracing/records.js'
+import type { LogClient } from '../../client/log-client.js'
+import { isOutage, outlast } from '../../client/outages.js'
+import type { TopicPlace } from '../../client/place.js'
+import { isReadTurnOver } from '../../client/turn.js'
+import type { LogRecord } from '../../read/batch.js'
+import type { FilledConsumerOptions } from '../../shared/options.js'
+import type { ConsumerSession } from '../consumer-session.js'
+import { DeadLetters } from '../dead-letters.js'
+import type { PartitionWatch } from '../partition-watch.js'
+import { Call, CallSignals } from './call-signals.js'
+import { type Contender, Exclusion } from './each-exclusion.js'
+import { type Deliver, type FilledEachOptions, TIMER_MS_MAX } from './each-options.js'
+
+/** What `each` needs of its consumer. */
+export interface EachParts {
+  client: LogClient
+  topic: TopicPlace
+  group: string
+  options: FilledConsumerOptions
+  session: ConsumerSession<unknown>
+  watch: PartitionWatch
+  /** Runs `action` when no other call uses the session. Rejects where the consumer is over. */
+  use: (action: () => Promise<void>) => Promise<void>
+}
+
+/** A look at the clock costs a third of a delivery. */
+const CALLS_BETWEEN_LOOKS = 16
+
+/**
+ * One call of `consumer.each`. `RetryScheduler` decides; this reads for it, calls the user's function, commits, and keeps
+ * its time. Reading is one loop (`run`), each call that runs is in another (`#callInTurn`), and `#turn` does the rest once
+ * in a turn of the event loop, so that one commit does for all calls that have ended in it.
+ */
+export class EachRun implements Contender {
+  readonly deliveries: RetryScheduler<LogRecord>
+  readonly #parts: EachParts
+  readonly #deliver: Deliver<unknown>
+  readonly #options: FilledEachOptions
+  readonly #signals = new CallSignals()
+  readonly #deadlines: CallDeadlines<Call<LogRecord>> | undefined
+  readonly #exclusion: Exclusion
+  /** The record for which the thread's other consumers were excluded. */
+  #suspect: Delivery<LogRecord> | undefined
+  #isPaused = false
+  /** No call begins any more, and `each` resolves when those that run have ended. */
+  #isFinishing = false
+  /** The generation of the consumer's partitions at the last look for lost ones. */
+  #generation = 0
+  /** Tries are due at dates, which outlast the process. Within it, the clock neither jumps nor is a test's. */
+  readonly #originMs = Date.now() - performance.now()
+  #deadLetters: DeadLetters | undefined
+  /** No call begins any more, and `each` rejects with this when those that run have ended. */
+  #failure: { error: unknown } | undefined
+  /** Nothing more can be read, and `each` rejects with this when the records before are done. */
+  #unreadable: { error: unknown } | undefined
+  #isStopped = false
+  #isDrained = false
+  /** Without `follow`: its partitions are done, but it may get more. */
+  #awaitsAssignment = false
+  #isCommitting = false
+  #isYielding = false
+  #calls = 0
+  #immediate: NodeJS.Immediate | undefined
+  #timer: NodeJS.Timeout | undefined
+  #timerMs = Number.POSITIVE_INFINITY
+
+  constructor(parts: EachParts, deliver: Deliver<unknown>, options: FilledEachOptions) {
+    const { parallel, order, ratePerSecond, timeoutMs, countsCrashes } = options
+    const { checkpoint } = parts.options
+    const dueMsMax = (): number => Math.ceil(this.#nowMs + options.pauseMsMax)
+    this.deliveries = new RetryScheduler({ parallel, order, checkpoint, ratePerSecond, countsCrashes, dueMsMax })
+    this.#deadlines = timeoutMs === undefined ? undefined : new CallDeadlines(timeoutMs)
+    this.#exclusion = Exclusion.of(parts.client)
+    this.#parts = parts
+    this.#deliver = tracedHandler(
+      { topic: parts.topic.config.name, group: parts.group },
+      deliver,
+      timeoutMs === undefined ? undefined : ({ signal }) => signal,
+    )
+    this.#options = options
+  }
+
+  /** Resolves when there is nothing more to do, or at `stop`. The caller closes the consumer, which commits. */
+  async run(): Promise<void> {
+    const { client, topic, session, watch, use, options } = this.#parts
+    this.#exclusion.join(this)
+    try {
+      const { deadLetters } = this.#options
+      const insist = <Result>(attempt: () => Promise<Result>) => outlast(client, () => this.#isPatient, attempt)
+      if (deadLetters !== undefined)
+        this.#deadLetters = await insist(() => DeadLetters.open(client, deadLetters, topic.config.codec))
+      await insist(() => use(() => session.deliverTo(this.deliveries, this.#options.order === 'key')))
+      while (!this.#isStopped) {
+        const generation = watch.look()
+        await insist(() => use(() => this.#read()))
+        this.#proceed()
+        this.#turnSoon()
+        if (this.#isExhausted && !this.#isOver) {
+          await use(async () => {
+            this.#awaitsAssignment = !(await session.isAssigned())
+          })
+          if (!this.#awaitsAssignment && this.#isExhausted) break
+        }
+        if (this.#isOver) break
+        if (generation !== session.held.generation || session.isNoticed || this.#hasWork) continue
+        await (this.#awaitsAssignment ? watch.waitForAssignment() : watch.wait())
+      }
+      if (!this.#isStopped) options.signal?.throwIfAborted()
+    } catch (error) {
+      this.stop({ error })
+    }
+    this.stop()
+    await this.#deadLetters?.close()
+    const end = this.#failure ?? this.#unreadable
+    if (end !== undefined) throw end.error
+  }
+
+  /** At once: no call begins any more, and those that run are told. Only the first call's `reason` counts. */
+  stop(reason?: { error: unknown }): void {
+    if (this.#isStopped) return
+    this.#failure ??= reason
+    this.#isStopped = true
+    clearImmediate(this.#immediate)
+    clearTimeout(this.#timer)
+    this.deliveries.stop()
+    this.#exclusion.leave(this)
+    this.#signals.stop()
+  }
+
+  /** No call begins any more, and `run` ends when those that run have ended. */
+  finish(): void {
+    this.#isFinishing = true
+    this.#turnSoon()
+  }
+
+  setPaused(isPaused: boolean): void {
+    this.#isPaused = isPaused
+    this.onExclusion()
+    // A pause takes back a suspect that has not started, which then has to be admitted again.
+    this.#excludeOthers()
+  }
+
+  get running(): number {
+    return this.deliveries.running
+  }
+
+  onExclusion(): void {
+    this.deliveries.isPaused = this.#isPaused || this.#exclusion.excludes(this)
+    this.#turnSoon()
+  }
+
+  async #read(): Promise<void> {
+    const { client, session, options } = this.#parts
+    this.#isDrained = false
+    this.#awaitsAssignment = false
+    // Without `follow`, the end is where the partitions end for everybody.
+    if ((!options.follow || client.isReadOnly) && !session.held.hasMore) await session.refresh()
+    await session.maybeRebalance()
+    if (!this.#wantsRecords) return
+    try {
+      await session.held.offer()
+    } catch (error) {
+      if (this.#isFatal(error)) this.#unreadable = { error }
+    }
+  }
+
+  #isEnding(): boolean {
+    if (this.#isStopped || this.#isFinishing) return true
+    return this.#failure !== undefined || this.#parts.options.signal?.aborted === true
+  }
+
+  /** Whether it waits through an outage. */
+  get #isPatient(): boolean {
+    return this.#parts.options.follow && !this.#isEnding()
+  }
+
+  /** Of a read, a commit or a dead letter. A consumer that is closed gives these no answer. */
+  #isFatal(error: unknown): boolean {
+    return !this.#isStopped && !(this.#isPatient && isOutage(this.#parts.client, error))
+  }
+
+  get #wantsRecords(): boolean {
+    return this.deliveries.isLow && this.#unreadable === undefined && !this.#isEnding()
+  }
+
+  /** Whether the loop that reads has something to do of which no watermark tells. */
+  get #hasWork(): boolean {
+    return this.#isDrained || (this.#wantsRecords && this.#parts.session.held.canOffer)
+  }
+
+  get #isOver(): boolean {
+    const { deliveries } = this
+    if (this.#isStopped) return true
+    if (this.#isEnding()) return deliveries.running === 0
+    return this.#unreadable !== undefined && deliveries.isIdle
+  }
+
+  /** Without `follow`: whether all records of the partitions that it has now are handled. */
+  get #isExhausted(): boolean {
+    return !this.#parts.options.follow && this.deliveries.isEmpty && !this.#parts.session.held.hasMore
+  }
+
+  /** Begins as many calls as may run. */
+  #proceed(): void {
+    for (let delivery = this.#next(); delivery !== undefined; delivery = this.#next()) void this.#callInTurn(delivery)
+  }
+
+  #next(): Delivery<LogRecord> | undefined {
+    if (this.#isYielding || this.#isEnding()) return undefined
+    // Calls that wait for nothing would never let the event loop go round.
+    this.#isYielding = ++this.#calls % CALLS_BETWEEN_LOOKS === 0 && isReadTurnOver()
+    if (this.#isYielding) this.#turnSoon()
+    if (this.#options.ratePerSecond !== undefined) this.deliveries.wake(this.#nowMs)
+    return this.deliveries.start()
+  }
+
+  /** Calls the function with one record after the other, as long as there is one. Never rejects. */
+  async #callInTurn(first: Delivery<LogRecord>): Promise<void> {
+    const deliver = this.#deliver
+    for (let delivery: typeof first | undefined = first; delivery !== undefined; delivery = this.#next()) {
+      let failure: { error: unknown } | undefined
+      const call = new Call(this.#signals, delivery)
+      this.#deadlines?.start(call, this.#nowMs)
+      try {
+        if (delivery.isInterrupted) throw crashError()
+        const result = deliver(delivery.item!, Call.contextOf(call))
+        if (result !== undefined) await result
+      } catch (error) {
+        failure = { error }
+      }
+      Call.end(call)
+      if (this.#isStopped || this.#deadlines?.end(call) === false) return
+      if (failure === undefined) this.deliveries.handled(delivery)
+      else await this.#failed(delivery, failure.error)
+      this.#ended(delivery)
+    }
+  }
+
+  /** Fails the attempt without waiting for the call, whose outcome is ignored. Never rejects. */
+  async #timeOut(call: Call<LogRecord>): Promise<void> {
+    const delivery = Call.deliveryOf(call)
+    const error = timeoutError(this.#options.timeoutMs!)
+    Call.abort(call, error)
+    Call.end(call)
+    // A listener of the signal may have closed the consumer.
+    if (this.#isStopped) return
+    await this.#failed(delivery, error)
+    this.#ended(delivery)
+  }
+
+  #ended({ of }: Delivery<LogRecord>): void {
+    if (of.drain !== undefined && of.running === 0) this.#isDrained = true
+    this.#turnSoon()
+  }
+
+  async #failed(delivery: Delivery<LogRecord>, error: unknown): Promise<void> {
+    const { deliveries } = this
+    if (delivery.of.isGone) return deliveries.failed(delivery, 0)
+    const attempts = delivery.tries + 1
+    try {
+      const pauseMs = this.#options.pauseMs(attempts, error)
+      if (pauseMs !== undefined) return deliveries.failed(delivery, Math.max(Math.ceil(this.#nowMs + pauseMs), 0))
+      if (this.#deadLetters === undefined) throw error
+      const { topic, group } = this.#parts
+      await this.#deadLetters.put(delivery.item!, { topic: topic.config.name, group, attempts }, error)
+      deliveries.buried(delivery)
+    } catch (fatal) {
+      if (this.#isFatal(fatal)) this.#failure ??= { error: fatal }
+      // It is tried at once: by the group's next consumer, or behind an outage.
+      deliveries.failed(delivery, 0)
+    }
+  }
+
+  get #nowMs(): number {
+    return this.#originMs + performance.now()
+  }
+
+  #turnSoon(): void {
+    if (!this.#isStopped) this.#immediate ??= setImmediate(this.#turn)
+  }
+
+  readonly #turn = (): void => {
+    const { deliveries } = this
+    this.#immediate = undefined
+    this.#isYielding = false
+    const { generation } = this.#parts.session.held
+    if (generation !== this.#generation) this.#signals.abortLost()
+    this.#generation = generation
+    if (this.#deadlines) for (const call of this.#deadlines.takeExpired(this.#nowMs)) void this.#timeOut(call)
+    deliveries.wake(this.#nowMs)
+    this.#maybeCommit()
+    this.#proceed()
+    // The next record may be waiting for its mark.
+    this.#maybeCommit()
+    this.#excludeOthers()
+    this.#setTimer()
+    if (this.#hasWork || this.#isOver || (this.#isExhausted && !this.#awaitsAssignment)) this.#parts.watch.wake()
+  }
+
+  /** Keeps the thread's other consumers from running beside a suspect. */
+  #excludeOthers(): void {
+    const { suspect } = this.deliveries
+    this.#exclusion.maybeAdmit()
+    if (suspect === this.#suspect || this.#isStopped) return
+    this.#suspect = suspect
+    this.#exclusion.release(this)
+    if (suspect !== undefined) this.#exclusion.acquire(this, () => this.deliveries.admitSuspect(suspect))
+  }
+
+  #maybeCommit(): void {
+    if (this.#isCommitting || this.#isStopped || this.#failure !== undefined) return
+    if (this.deliveries.isCommitDue) void this.#commit()
+  }
+
+  async #commit(): Promise<void> {
+    this.#isCommitting = true
+    try {
+      await this.#parts.session.commitNext()
+    } catch (error) {
+      if (this.#isFatal(error)) this.#failure ??= { error }
+    }
+    this.#isCommitting = false
+    this.#proceed()
+    this.#turnSoon()
+  }
+
+  #setTimer(): void {
+    const wakeMs = Math.min(this.deliveries.wakeMs, this.#deadlines?.expiresMs ?? Number.POSITIVE_INFINITY)
+    if (wakeMs === this.#timerMs || this.#isStopped) return
+    clearTimeout(this.#timer)
+    this.#timerMs = wakeMs
+    if (wakeMs === Number.POSITIVE_INFINITY) return
+    const ring = (): void => {
+      this.#timerMs = Number.POSITIVE_INFINITY
+      this.#turnSoon()
+    }
+    this.#timer = setTimeout(ring, Math.min(Math.max(Math.ceil(wakeMs - this.#nowMs), 1), TIMER_MS_MAX))
+  }
+}
+
+function timeoutError(timeoutMs: number): WalrusError {
+  return new WalrusError(
+    'HANDLER_TIMEOUT',
+    `the call did not finish within ${timeoutMs} ms; raise timeoutMs, or check what the handler is waiting for`,
+  )
+}
+
+function crashError(): WalrusError {
+  return new WalrusError(
+    'HANDLER_CRASHED',
+    "the process or thread ended repeatedly while only this record was being handled; see that process's output for the cause",
+  )
+}

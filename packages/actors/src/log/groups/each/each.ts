@@ -1,0 +1,63 @@
+import type { DeliveryCounts } from '@walrus-log/core'
+import { withinDeadline } from '../../../system/deadline.js'
+import { usedByEach } from '../consumer-session.js'
+import { checkEach, type Deliver, type EachOptions } from './each-options.js'
+import { type EachParts, EachRun } from './each-run.js'
+
+/** The progress of one consumer's deliveries in its partitions. */
+export interface DeliveryStats extends DeliveryCounts {
+  /** Acknowledged records that are not handled yet: running, waiting or unread. */
+  lag: number
+  /** Whether the consumer is paused. */
+  isPaused: boolean
+}
+
+/** A consumer's `each`: before it is called, while it runs, and after it has ended. */
+export class Each {
+  readonly #parts: EachParts
+  #run: EachRun | undefined
+  #running: Promise<void> | undefined
+  #isPaused = false
+
+  constructor(parts: EachParts) {
+    this.#parts = parts
+  }
+
+  /** However it ends, it calls `close`, because the caller may have no other hold of the consumer. */
+  async run(deliver: Deliver<unknown>, options: EachOptions, close: () => Promise<void>): Promise<void> {
+    if (this.#run !== undefined) throw usedByEach()
+    try {
+      this.#run = new EachRun(this.#parts, deliver, checkEach(deliver, options, this.#parts.topic.config.name))
+      this.#run.setPaused(this.#isPaused)
+      this.#running = this.#run.run()
+      await this.#running
+    } catch (error) {
+      await close().catch(() => {})
+      throw error
+    }
+    await close()
+  }
+
+  /** The consumer is over: by its user's `close`, or for a `reason` with which `each` rejects. */
+  stop(reason?: { error: unknown }): void {
+    this.#run?.stop(reason)
+  }
+
+  /** Starts no more calls. Resolves when the running ones have ended, or after `deadlineMs`. */
+  async finish(deadlineMs: number): Promise<void> {
+    if (this.#running === undefined) return
+    this.#run!.finish()
+    // `each` reports its own failure.
+    await withinDeadline(this.#running, deadlineMs).catch(() => {})
+  }
+
+  setPaused(isPaused: boolean): void {
+    this.#isPaused = isPaused
+    this.#run?.setPaused(isPaused)
+  }
+
+  get stats(): DeliveryStats {
+    const none = { running: 0, waiting: 0, retrying: 0, handled: 0, failed: 0, deadLetters: 0, fullPartitions: [] }
+    return { ...(this.#run?.deliveries.counts ?? none), lag: this.#parts.session.held.lag, isPaused: this.#isPaused }
+  }
+}

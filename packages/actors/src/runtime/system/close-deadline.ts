@@ -1,7 +1,0 @@
-import { check } from '../check-options.js'
-import { TIMER_MS_MAX } from '../threads/evented-loop.js'
-import { type CloseOptions, closeOptions } from './system-options.js'
-
-/** Throws `INVALID_ARGUMENT`. A longer one than timers have is theirs: some 25 days. */
-export const deadlineOf = (options: CloseOptions): number =>
-  Math.min(check(closeOptions, options).deadlineMs, TIMER_MS_MAX)

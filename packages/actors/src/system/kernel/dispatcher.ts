@@ -1,0 +1,342 @@
+import { WalrusError } from '@walrus-log/core'
+import { inContext } from '../../runtime/tracing/active-context.js'
+import { beginHandling } from '../../runtime/tracing/messages.js'
+import type { Operation } from '../../runtime/tracing/operation.js'
+import type { Asker } from './asks.js'
+import { type Cell, type Extras, type Overlap, RUNNING, SUSPENDED } from './cell.js'
+import { type Due, type Envelope, STOP, TIMER } from './envelope.js'
+import { failedError, toError } from './errors.js'
+import { LaterAnswer } from './later-answer.js'
+import { isThenable } from './lifecycle.js'
+import type { KernelParts } from './parts.js'
+
+/** Messages of one actor in its turn, before the next actor has one. */
+const TURN_MESSAGES = 64
+
+/** First turns of new actors in a row, before one of another actor. */
+const FIRST_TURNS = 16
+/** Where more others wait than this, first turns and theirs alternate: else what is to be summed up would pile up. */
+const WAITING_FEW = 16
+
+const HOOKS: ReadonlySet<string> = new Set(['onStart', 'onRestart', 'onStop', 'onEnded', 'onReceiveTimeout'])
+
+type Handler = (...args: unknown[]) => unknown
+
+/** Which actor has its turn, and what it does in it. */
+export class Dispatcher {
+  readonly #kernel: KernelParts
+  #first: Cell | null = null
+  #last: Cell | null = null
+  /** How many there are from `#first` to `#last`. */
+  #waiting = 0
+  /** The handler that was looked up last, and for what: a run of equal messages looks it up once. */
+  #lastTable: object | null = null
+  #lastMethod = ''
+  #lastHandler: Handler | null = null
+
+  constructor(kernel: KernelParts) {
+    this.#kernel = kernel
+  }
+
+  /** Actors that wait for their first turn. */
+  #firstNew: Cell | null = null
+  /** The one that was spawned last in this turn. */
+  #lastNew: Cell | null = null
+  /** How many first turns there were in a row. */
+  #firstTurns = 0
+  /** The actor has more to do than one turn is long. */
+  #isMore = false
+
+  get hasWork(): boolean {
+    return this.#first !== null || this.#firstNew !== null
+  }
+
+  /** The actor gets a turn behind those that wait for theirs. */
+  schedule(cell: Cell): void {
+    if (cell.isQueued) return
+    cell.isQueued = true
+    if (this.#last === null) this.#first = cell
+    else this.#last.nextInQueue = cell
+    this.#last = cell
+    this.#waiting++
+  }
+
+  /**
+   * New actors get their first turn before all others, the youngest first, and those of one parent in the order of
+   * spawning. So trees of short-lived actors grow in depth and not in breadth, and few of them are alive at a time.
+   */
+  scheduleNew(cell: Cell): void {
+    cell.isQueued = true
+    const before = this.#lastNew
+    if (before === null) {
+      cell.nextInQueue = this.#firstNew
+      this.#firstNew = cell
+    } else {
+      cell.nextInQueue = before.nextInQueue
+      before.nextInQueue = cell
+    }
+    this.#lastNew = cell
+  }
+
+  next(): Cell | null {
+    this.#lastNew = null
+    const firstTurnsMax = this.#waiting > WAITING_FEW ? 1 : FIRST_TURNS
+    const isNewNext = this.#firstNew !== null && (this.#first === null || this.#firstTurns < firstTurnsMax)
+    const cell = isNewNext ? this.#firstNew : this.#first
+    if (cell === null) return null
+    if (isNewNext) {
+      this.#firstTurns++
+      this.#firstNew = cell.nextInQueue
+    } else {
+      this.#firstTurns = 0
+      this.#waiting--
+      this.#first = cell.nextInQueue
+      if (this.#first === null) this.#last = null
+    }
+    cell.nextInQueue = null
+    return cell
+  }
+
+  /** One turn of the actor that `next` gave, up to that time. Returns how many messages were handled. */
+  turn(cell: Cell, messagesMax: number, untilMs: number): number {
+    this.#isMore = false
+    const handled = this.#work(cell, Math.min(messagesMax, TURN_MESSAGES), untilMs)
+    // Until now it counts as queued: what it has scheduled for itself meanwhile it has come to.
+    cell.isQueued = false
+    if (this.#isMore) this.schedule(cell)
+    return handled
+  }
+
+  #work(cell: Cell, messagesMax: number, untilMs: number): number {
+    const { lifecycle, services } = this.#kernel
+    const handledBefore = cell.handled
+    let handled = 0
+    // The clock is looked at behind the first message, the second, the fourth …: seldom where they are quick, soon where they are slow.
+    let looksAt = 1
+    this.#lastTable = null
+    while (!cell.isBusy) {
+      if (cell.state !== RUNNING) {
+        if (lifecycle.advance(cell)) continue
+        break
+      }
+      const { extras } = cell
+      if (extras !== null) {
+        const { system } = extras
+        if (system !== undefined && system.length > 0) {
+          this.#runSystem(cell, system.shift()!)
+          continue
+        }
+        if (extras.isPaused) break
+      }
+      if (cell.head === null) break
+      if (handled >= looksAt) {
+        // A router counts each message of a batch. Its children then handle those while they are still in the processor's cache.
+        if (Math.max(handled, cell.handled - handledBefore) >= messagesMax || services.nowMs() >= untilMs) {
+          this.#isMore = true
+          break
+        }
+        looksAt = Math.min(2 * looksAt, messagesMax)
+      }
+      if (!this.#handleNext(cell)) break
+      handled++
+    }
+    return handled
+  }
+
+  #runSystem(cell: Cell, work: () => unknown): void {
+    this.#kernel.lifecycle.runHook(cell, work, (error) => {
+      if (error !== undefined) this.#kernel.lifecycle.fail(cell, error)
+    })
+  }
+
+  /** False: the next one has to wait. */
+  #handleNext(cell: Cell): boolean {
+    const envelope = cell.head!
+    if (envelope.receipt === STOP) {
+      if (cell.inFlight > 0) return false
+      cell.take()
+      this.#kernel.lifecycle.onStopReached(cell)
+      return true
+    }
+    const router = cell.extras?.router
+    if (router !== undefined) return this.#route(cell, envelope, router)
+    if (cell.inFlight >= cell.definition.overlapMax) return false
+    cell.take()
+    if (envelope.receipt === TIMER) this.#handleDue(cell, envelope)
+    else if (envelope.trace === undefined) this.#handle(cell, envelope, undefined)
+    else this.#handleInTrace(cell, envelope)
+    return true
+  }
+
+  #route(cell: Cell, envelope: Envelope, router: NonNullable<Extras['router']>): boolean {
+    const { lifecycle, deadLetters } = this.#kernel
+    try {
+      return router.route(cell, envelope)
+    } catch (error) {
+      // A user's function for the key.
+      cell.take()
+      deadLetters.bury('no-routee', envelope, cell)
+      lifecycle.fail(cell, toError(error))
+      return true
+    }
+  }
+
+  #handleDue(cell: Cell, envelope: Envelope): void {
+    const due = envelope.args[0] as Due
+    const { call } = due
+    if (call === undefined) return
+    this.#kernel.lifecycle.runHook(cell, call, (error) => {
+      if (error !== undefined) this.#kernel.lifecycle.fail(cell, error)
+    })
+  }
+
+  #handleInTrace(cell: Cell, envelope: Envelope): void {
+    const operation = beginHandling(
+      envelope.method,
+      envelope.trace!,
+      cell.parent?.extras?.router?.describeChild?.(cell),
+    )
+    inContext(operation.context, () => this.#handle(cell, envelope, operation))
+  }
+
+  #handle(cell: Cell, envelope: Envelope, operation: Operation | undefined): void {
+    const kernel = this.#kernel
+    kernel.post.begin(cell, envelope)
+    cell.handled++
+    const handler = this.#handlerOf(cell.table!, envelope.method)
+    if (handler === null) {
+      operation?.fail(new WalrusError('UNKNOWN_MESSAGE', `the actor has no handler for '${envelope.method}'`))
+      kernel.deadLetters.unknownMessage(envelope, cell)
+      return
+    }
+    cell.current = envelope
+    const { generation } = cell
+    let result: unknown
+    try {
+      result = call(handler, cell.table, envelope.args)
+    } catch (error) {
+      operation?.fail(error)
+      this.#onThrown(cell, generation, envelope, error)
+      return
+    }
+    if (result !== null && typeof result === 'object' && isThenable(result)) {
+      this.#handleAsync(cell, generation, envelope, result, operation)
+      return
+    }
+    operation?.end()
+    // Taken by `stash` or `forward`, or given up with the life that it was handled in.
+    if (cell.current !== envelope) return
+    cell.current = null
+    if (envelope.ask !== 0) kernel.post.answer(envelope, result)
+  }
+
+  #onThrown(cell: Cell, generation: number, envelope: Envelope, thrown: unknown): void {
+    if (cell.generation !== generation) return
+    const error = toError(thrown)
+    const isInHand = cell.current === envelope
+    cell.current = null
+    if (isInHand) this.#kernel.post.refuse(envelope, failedError(envelope.method, error))
+    this.#kernel.lifecycle.fail(cell, error, undefined, isInHand && envelope.ask !== 0)
+  }
+
+  #handleAsync(
+    cell: Cell,
+    generation: number,
+    envelope: Envelope,
+    result: PromiseLike<unknown>,
+    operation: Operation | undefined,
+  ): void {
+    if (cell.generation !== generation) {
+      operation?.end()
+      result.then(undefined, ignore)
+      return
+    }
+    const open = new OpenHandler(this.#kernel, cell, envelope, operation)
+    cell.inFlight++
+    if (!cell.definition.isReentrant) cell.isBusy = true
+    else {
+      if (cell.current === envelope) cell.addOverlap(open)
+      cell.current = null
+    }
+    LaterAnswer.tell(result, open)
+  }
+
+  /** Handlers are own properties; what the prototypes have, and the hooks, are no messages. */
+  #handlerOf(table: object, method: string): Handler | null {
+    if (table === this.#lastTable && method === this.#lastMethod) return this.#lastHandler
+    const own = Object.hasOwn(table, method) && !HOOKS.has(method) ? (table as Record<string, unknown>)[method] : null
+    const handler = typeof own === 'function' ? (own as Handler) : null
+    this.#lastTable = table
+    this.#lastMethod = method
+    this.#lastHandler = handler
+    return handler
+  }
+}
+
+/** A handler whose promise has not settled. */
+class OpenHandler implements Asker, Overlap {
+  earlier: Overlap | null = null
+  later: Overlap | null = null
+  readonly envelope: Envelope
+  readonly #kernel: KernelParts
+  readonly #cell: Cell
+  readonly #generation: number
+  readonly #operation: Operation | undefined
+
+  constructor(kernel: KernelParts, cell: Cell, envelope: Envelope, operation: Operation | undefined) {
+    this.#operation = operation
+    this.envelope = envelope
+    this.#kernel = kernel
+    this.#cell = cell
+    this.#generation = cell.generation
+  }
+
+  resolve(value: unknown): void {
+    this.#operation?.end()
+    this.#settle(value, undefined)
+  }
+
+  reject(error: unknown): void {
+    this.#operation?.fail(error)
+    this.#settle(undefined, toError(error))
+  }
+
+  #settle(value: unknown, error: Error | undefined): void {
+    const cell = this.#cell
+    if (cell.generation !== this.#generation) return
+    const kernel = this.#kernel
+    const { envelope } = this
+    const { isReentrant } = cell.definition
+    cell.inFlight--
+    let isInHand: boolean
+    if (isReentrant) isInHand = cell.removeOverlap(this)
+    else {
+      isInHand = cell.current === envelope
+      cell.current = null
+      cell.isBusy = false
+    }
+    if (isInHand && envelope.ask !== 0) {
+      if (error === undefined) kernel.post.answer(envelope, value)
+      else kernel.post.refuse(envelope, failedError(envelope.method, error))
+    }
+    if (error !== undefined) kernel.lifecycle.fail(cell, error, undefined, isInHand && envelope.ask !== 0)
+    // In a reentrant actor that runs, only messages wait for a handler.
+    if (isReentrant && cell.state === RUNNING && cell.head === null) return
+    if (cell.state !== SUSPENDED) kernel.schedule(cell)
+  }
+}
+
+function call(handler: Handler, table: object | null, args: unknown[]): unknown {
+  switch (args.length) {
+    case 0:
+      return handler.call(table)
+    case 1:
+      return handler.call(table, args[0])
+    case 2:
+      return handler.call(table, args[0], args[1])
+    default:
+      return handler.apply(table, args)
+  }
+}
+
+function ignore(): void {}

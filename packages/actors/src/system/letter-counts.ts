@@ -1,0 +1,49 @@
+import { DEAD_LETTER_REASONS, type DeadLetterReason } from './kernel/events.js'
+import type { ActorMemory } from './transport/actor-memory.js'
+import { HEADER_THREADS_AT, THREAD_LETTERS_AT, threadAt } from './transport/layout.js'
+
+/** Dead letters of a whole system. */
+export interface SystemLetters {
+  /** How many messages were not handled. */
+  total: number
+  /** How many for each reason. */
+  byReason: Record<DeadLetterReason, number>
+}
+
+/** Counts a dead letter where it outlives the thread: in the thread's own words of shared memory. */
+export function countLetters(memory: ActorMemory, thread: number, reason: DeadLetterReason, count: number): void {
+  memory.words[threadAt(thread) + THREAD_LETTERS_AT + DEAD_LETTER_REASONS.indexOf(reason)] += count
+}
+
+/** Thread 0's sum of what all threads have counted, those that have ended too, however they did. */
+export class LetterCounts {
+  readonly #memory: ActorMemory
+  /** Of threads that have ended. */
+  readonly #ended = DEAD_LETTER_REASONS.map(() => 0)
+
+  constructor(memory: ActorMemory) {
+    this.#memory = memory
+  }
+
+  /** The thread has ended, and its number is not reused yet. */
+  takeOver(thread: number): void {
+    const { words } = this.#memory
+    const at = threadAt(thread) + THREAD_LETTERS_AT
+    for (const index of DEAD_LETTER_REASONS.keys()) {
+      this.#ended[index] += words[at + index] >>> 0
+      words[at + index] = 0
+    }
+  }
+
+  all(): SystemLetters {
+    const { words } = this.#memory
+    const counts = [...this.#ended]
+    for (let thread = 0; thread < words[HEADER_THREADS_AT]; thread++) {
+      const at = threadAt(thread) + THREAD_LETTERS_AT
+      for (const index of counts.keys()) counts[index] += Atomics.load(words, at + index) >>> 0
+    }
+    const byReason = Object.fromEntries(DEAD_LETTER_REASONS.map((reason, index) => [reason, counts[index]]))
+    const total = counts.reduce((sum, count) => sum + count, 0)
+    return { total, byReason: byReason as SystemLetters['byReason'] }
+  }
+}

@@ -1,0 +1,204 @@
+import { type MessagePort, threadId } from 'node:worker_threads'
+import { FailureWarnings } from '@walrus-log/core'
+import { newPortName, type PortOffer, takePorts } from '../runtime/threads/offered-ports.js'
+import type { ThreadCode } from '../runtime/threads/thread-flags.js'
+import { emitWarning } from '../runtime/threads/thread-warnings.js'
+import { performance } from '../runtime/timers.js'
+import { deadlineOf } from './close-deadline.js'
+import { stopTimeout, withinDeadline } from './deadline.js'
+import { type ActorSystemEvent, tellUser } from './events.js'
+import { LetterCounts } from './letter-counts.js'
+import { makePart } from './part-wiring.js'
+import {
+  type ActorSystemSnapshot,
+  everyActor,
+  type InspectedLog,
+  type PartSnapshot,
+  systemSnapshot,
+  type ThreadAnswer,
+} from './snapshot.js'
+import type { ActorSystemHandle, SystemThreadData, ThreadsLog } from './system-handle.js'
+import type { CloseOptions, FilledSystemOptions } from './system-options.js'
+import type { SystemPart } from './system-part.js'
+import { wireThread } from './threads/actor-thread.js'
+import type { ThreadEvent } from './threads/thread-events.js'
+import { ThreadHost } from './threads/thread-host.js'
+import { ActorMemory } from './transport/actor-memory.js'
+
+/** How long a thread has to answer what is in it, before it is shown as silent. */
+const INSPECT_MS = 1_000
+/** The same, where the system is being closed and some did not stop. */
+const INSPECT_LATE_MS = 200
+/** How long threads without actors have to end by themselves, at least. */
+const THREAD_END_MS = 1_000
+
+const THREAD_ENTRY = new URL('../walrus/system-thread.js', import.meta.url)
+
+/**
+ * What the thread that starts a system has beside its own part: the memory, the other threads, and the event listener.
+ */
+export class SystemHost {
+  readonly part: SystemPart
+  readonly handle: ActorSystemHandle
+  /** What a log beside the system says of its own threads. */
+  inspectLog: (() => Promise<InspectedLog>) | undefined
+  readonly #threads: ThreadHost
+  readonly #attached = new Map<number, MessagePort>()
+  readonly #letters: LetterCounts
+  readonly #stopTaking: () => void
+  #log: unknown
+  /** What actors in the opener's own thread get: theirs stays open while they stop. */
+  #walrus: ThreadsLog | undefined
+  readonly #onEvent: ((event: ActorSystemEvent) => void) | undefined
+  #closing: Promise<void> | undefined
+
+  constructor(options: FilledSystemOptions, code?: ThreadCode) {
+    const { onEvent } = options
+    // The kernels' own roots are not the application's actors.
+    this.#onEvent =
+      onEvent && ((event) => ('path' in event && event.path === '' ? undefined : tellUser(onEvent, event)))
+    const system = newPortName()
+    const memory = ActorMemory.allocate(options.memoryBytes, options.polling)
+    this.#letters = new LetterCounts(memory)
+    this.handle = {
+      kind: 'walrus-actor-system-handle',
+      system,
+      opener: threadId,
+      buffers: memory.buffers,
+      tellsEvents: onEvent !== undefined,
+    }
+    const dataOf = (): SystemThreadData => ({
+      system: this.handle,
+      log: this.#log,
+    })
+    const warnings = new FailureWarnings({ emit: emitWarning })
+    const onThreadEvent = (event: ThreadEvent): void => {
+      if (event.type === 'thread-ended') {
+        this.#letters.takeOver(event.thread)
+        const { reason, error } = event.end
+        if (onEvent === undefined && reason !== 'stopped' && reason !== 'killed')
+          warnings.warn(event.type, `actor thread ${event.name} has ended unexpectedly`, error ?? reason)
+      }
+      this.#onEvent?.(event)
+    }
+    let threads!: ThreadHost
+    const { part } = makePart(
+      system,
+      (makeKernel) =>
+        wireThread(memory, 0, makeKernel, {
+          threads(transport) {
+            threads = new ThreadHost(memory, transport, {
+              entry: THREAD_ENTRY,
+              code,
+              get data() {
+                return dataOf()
+              },
+              sharedThreadsMax: options.sharedThreadsMax,
+              resourceLimits: options.resourceLimits,
+              blockedMs: options.blockedMs,
+              onEvent: onThreadEvent,
+            })
+            return threads
+          },
+          walrus: () => this.#walrus,
+        }),
+      { onEvent: this.#onEvent, methods: { inspect: () => this.inspect() } },
+    )
+    this.part = part
+    this.#threads = threads
+    this.#stopTaking = takePorts(system, (offer, port) => this.#attach(offer, port))
+  }
+
+  /** The log that actors get as `context.walrus`; `walrus`: those of this thread. Before any is spawned. */
+  setLog(log: unknown, walrus: ThreadsLog): void {
+    this.#log = log
+    this.#walrus = walrus
+  }
+
+  get isClosing(): boolean {
+    return this.#closing !== undefined
+  }
+
+  /** A thread of the user's own takes part; its end is the port's. */
+  #attach({ thread, life }: PortOffer, port: MessagePort): void {
+    if (this.isClosing) return port.close()
+    this.#attached.set(thread, port)
+    port.once('close', () => {
+      if (this.#attached.get(thread) === port) this.#attached.delete(thread)
+      this.#threads.detached(thread, life)
+    })
+  }
+
+  async inspect(): Promise<ActorSystemSnapshot> {
+    const snapshot = await this.#inspectThreads(INSPECT_MS)
+    const inspected = await this.inspectLog?.()
+    if (inspected === undefined) return snapshot
+    return { ...snapshot, actors: [...snapshot.actors, inspected.root], log: inspected.log }
+  }
+
+  /** Without the log. */
+  async #inspectThreads(timeoutMs: number): Promise<ActorSystemSnapshot> {
+    const opener: ThreadAnswer = {
+      thread: 0,
+      name: 'opener',
+      kind: 'opener',
+      loop: 'evented',
+      answer: this.part.snapshot(),
+    }
+    const others = this.#threads.list().map(async ({ thread, name, kind, loop }): Promise<ThreadAnswer> => {
+      const answer = await this.#ask(thread, timeoutMs)
+      return { thread, name, kind, loop, answer }
+    })
+    const answers = [opener, ...(await Promise.all(others))]
+    return systemSnapshot(answers, this.#letters.all(), Date.now())
+  }
+
+  /**
+   * Stops all actors, children first, then ends all threads. Rejects with `STOP_TIMEOUT` where some did not stop in time, and
+   * where the log has refused what actors of this thread had sent: all is closed nevertheless.
+   */
+  async close(options: CloseOptions): Promise<void> {
+    const deadlineMs = deadlineOf(options)
+    this.#closing ??= this.part.kept(this.#close(deadlineMs))
+    await this.#closing
+  }
+
+  async #close(deadlineMs: number): Promise<void> {
+    const untilMs = performance.now() + deadlineMs
+    const hasStopped = await withinDeadline(this.part.kernel.stopAll(), deadlineMs)
+    const late = hasStopped ? [] : await this.#living()
+    // What actors of this thread have sent may have been refused: all is ended nevertheless.
+    let refusal: unknown
+    if (hasStopped) {
+      await this.#walrus?.end().catch((error) => {
+        refusal = error
+      })
+    }
+    const leftMs = hasStopped ? Math.max(untilMs - performance.now(), THREAD_END_MS) : 0
+    const lateThreads = await this.#threads.close(leftMs)
+    for (const port of this.#attached.values()) port.close()
+    this.#stopTaking()
+    this.part.close()
+    if (late.length > 0) throw stopTimeout(late, deadlineMs)
+    if (hasStopped && lateThreads.length > 0) {
+      throw stopTimeout(
+        lateThreads.map((name) => `thread ${name}`),
+        deadlineMs,
+      )
+    }
+    if (refusal !== undefined) throw refusal
+  }
+
+  /** Paths of actors that have not ended. */
+  async #living(): Promise<string[]> {
+    const { actors } = await this.#inspectThreads(INSPECT_LATE_MS)
+    // Those in threads that do not answer are known by their parents here.
+    const paths = [...everyActor(actors)].map(({ path }) => path)
+    return [...new Set([...paths, ...this.part.kernel.livingPaths()])].sort()
+  }
+
+  async #ask(thread: number, timeoutMs: number): Promise<PartSnapshot | undefined> {
+    const asked = this.part.transport.calls.ask(thread, 'inspectThread').catch(() => undefined)
+    return (await withinDeadline(asked, timeoutMs)) ? asked : undefined
+  }
+}

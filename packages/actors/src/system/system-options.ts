@@ -1,0 +1,81 @@
+import { ARENA_CHUNK_BYTES, ARENA_CHUNKS_MAX } from '../runtime/memory/layout.js'
+import * as z from '../runtime/schema.js'
+import type { OnActorSystemEvent } from './events.js'
+import { ARENA_BYTES_DEFAULT } from './transport/actor-memory.js'
+import { THREADS_MAX } from './transport/layout.js'
+
+const MEMORY_BYTES_MIN = 32 * ARENA_CHUNK_BYTES
+const megabytes = z.later(() => z.number().check(z.minimum(1)))
+
+/** Options for the threads and memory of actors. */
+export type LogActorsOptions = {
+  /** Limit on shared threads, which start on demand. Default: the number of cores minus one, at least 1. */
+  sharedThreadsMax?: number | undefined
+  /** Bytes of memory for messages in flight between threads. Pages are touched only when used. Default: 512 MiB. */
+  memoryBytes?: number | undefined
+  /** Heap limits of a pinned thread, as in `worker_threads`. */
+  resourceLimits?: HeapLimits | undefined
+  /**
+   * A thread that has work, but has not returned to its loop for this many milliseconds, is reported as blocked. Default:
+   * 5,000.
+   */
+  blockedMs?: number | undefined
+  /**
+   * Whether threads poll briefly before they sleep. This lowers latency, but uses cores that other processes may need.
+   * Default: true.
+   */
+  polling?: boolean | undefined
+}
+
+type HeapLimits = {
+  /** Limit on the main heap, in MB. */
+  maxOldGenerationSizeMb?: number | undefined
+  /** Limit on the heap for recently created objects, in MB. */
+  maxYoungGenerationSizeMb?: number | undefined
+  /** Size of the memory for generated code, in MB. */
+  codeRangeSizeMb?: number | undefined
+  /** Limit on the thread's stack, in MB. */
+  stackSizeMb?: number | undefined
+}
+
+export const logActorsOptions = z.later(() =>
+  z.optionsOf<LogActorsOptions>()({
+    sharedThreadsMax: z.optional(z.whole(1, THREADS_MAX - 1)),
+    memoryBytes: z._default(z.whole(MEMORY_BYTES_MIN, ARENA_CHUNKS_MAX * ARENA_CHUNK_BYTES), ARENA_BYTES_DEFAULT),
+    resourceLimits: z.optional(
+      z.optionsOf<HeapLimits>()({
+        maxOldGenerationSizeMb: z.optional(megabytes()),
+        maxYoungGenerationSizeMb: z.optional(megabytes()),
+        codeRangeSizeMb: z.optional(megabytes()),
+        stackSizeMb: z.optional(megabytes()),
+      }),
+    ),
+    blockedMs: z._default(z.number().check(z.minimum(10)), 5_000),
+    polling: z._default(z.boolean(), true),
+  }),
+)
+
+/** Options of `ActorSystem.start`. */
+export type ActorSystemOptions = LogActorsOptions & {
+  /** Called when actors are spawned, fail, restart or end, and for dead letters and thread events. */
+  onEvent?: OnActorSystemEvent | undefined
+}
+
+export const systemOptions = z.later(() =>
+  z.optionsOf<ActorSystemOptions>()({
+    ...logActorsOptions().shape,
+    onEvent: z.optional(z.callback<OnActorSystemEvent>()),
+  }),
+)
+
+export type FilledSystemOptions = z.Filled<typeof systemOptions>
+
+/** Options of `close`. */
+export type CloseOptions = {
+  /** How long actors have to stop before their threads are terminated, in milliseconds. Default: 10,000. */
+  deadlineMs?: number | undefined
+}
+
+export const closeOptions = z.later(() =>
+  z.optionsOf<CloseOptions>()({ deadlineMs: z._default(z.number().check(z.minimum(0)), 10_000) }),
+)

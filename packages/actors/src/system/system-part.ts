@@ -1,0 +1,160 @@
+import { FailureWarnings, systemErrorCode, WalrusError } from '@walrus-log/core'
+import { simulation } from '../runtime/simulation.js'
+import { emitWarning, reportedErrors } from '../runtime/threads/thread-warnings.js'
+import type { ActorEvent } from './kernel/events.js'
+import { Kernel } from './kernel/kernel.js'
+import { isActorRef } from './kernel/ref.js'
+import { countLetters } from './letter-counts.js'
+import type { ActorSystemSnapshot, PartSnapshot, SubscriptionSnapshot } from './snapshot.js'
+import type { MakeKernel, ThreadRuntime } from './threads/actor-thread.js'
+import type { Loop } from './threads/loop.js'
+import type { LaneTransport } from './transport/lane-transport.js'
+import type { SystemCalls } from './transport/system-messages.js'
+
+declare module './transport/system-messages.js' {
+  interface SystemCalls {
+    /** Of thread 0. */
+    inspect(): Promise<ActorSystemSnapshot>
+    /** Of any thread. */
+    inspectThread(): PartSnapshot
+  }
+}
+
+/** What thread 0's part adds to that of every thread. */
+export interface PartOptions {
+  methods?: Partial<SystemCalls>
+  /** Undefined: there is no listener. */
+  onEvent: ((event: ActorEvent) => void) | undefined
+}
+
+/** What a part shows of itself, beside its actors. */
+export interface Shown {
+  snapshot(): SubscriptionSnapshot
+  readonly ended: Promise<unknown>
+}
+
+/** Parts of this thread, by the number of their system: a thread takes part in a system once, however often it attaches. */
+const parts = new Map<number, SystemPart>()
+
+/**
+ * One thread's part in an actor system: its kernel, between its transport and its loop. Used by its thread alone.
+ */
+export class SystemPart {
+  readonly system: number
+  readonly kernel: Kernel
+  readonly transport: LaneTransport
+  readonly loop: Loop
+  readonly #subscriptions = new Set<Shown>()
+  /** What rejects the promises that a caller waits for. */
+  readonly #waiting = new Set<(error: Error) => void>()
+  #isClosed = false
+
+  constructor(system: number, kernel: Kernel, runtime: ThreadRuntime, options: PartOptions) {
+    const { transport } = runtime
+    kernel.deadLetters.onCount = (reason, count) => countLetters(transport.memory, transport.thread, reason, count)
+    this.system = system
+    this.kernel = kernel
+    this.transport = runtime.transport
+    this.loop = runtime.loop
+    Object.assign(transport.methods, { inspectThread: () => this.snapshot(), ...options.methods })
+    this.transport.onDeadLetter = (method) => kernel.deadLetters.add('thread-ended', method)
+    const others = this.transport.onSystemMessage
+    this.transport.onSystemMessage = (from, message) => {
+      if (message[0] === 'event') options.onEvent?.(message[1])
+      else others(from, message)
+    }
+    parts.set(system, this)
+    simulation.onKill(() => parts.delete(system))
+  }
+
+  static of(system: number): SystemPart | undefined {
+    return parts.get(system)
+  }
+
+  get isClosed(): boolean {
+    return this.#isClosed
+  }
+
+  snapshot(): PartSnapshot {
+    const subscriptions = [...this.#subscriptions].map((subscription) => subscription.snapshot())
+    return { ...this.kernel.snapshot(), subscriptions }
+  }
+
+  /** Shows a subscription among this thread's, until its end. */
+  show(subscription: Shown): void {
+    this.#subscriptions.add(subscription)
+    void subscription.ended.finally(() => this.#subscriptions.delete(subscription))
+  }
+
+  /**
+   * Keeps the process alive until the promise is settled: a caller waits for it. Rejects with `CLOSED` when this part is
+   * closed before.
+   */
+  held<Value>(promise: Promise<Value>): Promise<Value> {
+    return this.kept(
+      new Promise<Value>((resolve, reject) => {
+        this.#waiting.add(reject)
+        const done = (): void => void this.#waiting.delete(reject)
+        promise.then(resolve, reject).finally(done)
+      }),
+    )
+  }
+
+  /** The same, for what goes on beyond the closing. */
+  async kept<Value>(promise: Promise<Value>): Promise<Value> {
+    this.loop.ref()
+    try {
+      return await promise
+    } finally {
+      this.loop.unref()
+    }
+  }
+
+  /** Nothing is sent or received any more; who still waits for an answer is told. */
+  close(): void {
+    if (this.#isClosed) return
+    this.#isClosed = true
+    parts.delete(this.system)
+    this.kernel.lifecycle.abandonAll()
+    this.loop.close()
+    this.transport.close()
+    // Its words may be another thread's soon.
+    this.kernel.deadLetters.onCount = undefined
+    const error = systemClosed()
+    this.kernel.asks.close(error)
+    this.transport.calls.rejectAll(error)
+    for (const reject of this.#waiting) reject(error)
+  }
+}
+
+export function systemClosed(): WalrusError {
+  return new WalrusError('CLOSED', 'the actor system is closed; start another one')
+}
+
+/** Makes a thread's kernel as `wireThread` wants it; `hooks.onMade` is given it. */
+export function kernelMaker(hooks: {
+  onEvent: ((event: ActorEvent) => void) | undefined
+  onMade: (kernel: Kernel) => void
+}): MakeKernel {
+  return (services) => {
+    const warnings = new FailureWarnings({ emit: emitWarning })
+    const kernel = new Kernel(services, {
+      onEvent: hooks.onEvent,
+      onUnnoticed(what, path, error) {
+        const words = what === 'failed' ? 'has failed' : 'has stopped after a failure'
+        // An entity that is active when its log closes fails with it.
+        if (path.startsWith('/entities:') && systemErrorCode(error) === 'CLOSED') return
+        if (path !== '' && !(error && reportedErrors.has(error))) warnings.warn(what, `actor ${path} ${words}`, error)
+      },
+    })
+    hooks.onMade(kernel)
+    return {
+      onMessage: (message, slot, life) => kernel.onMessage(message, slot, life),
+      onControl: (from, message) => kernel.onControl(from, message),
+      onThreadEnded: (thread, end, deadLetters) => kernel.onThreadEnded(thread, end, deadLetters),
+      addressOf: (value) => (isActorRef(value) ? value.address : undefined),
+      refTo: (address) => kernel.refTo(address),
+      run: () => kernel.run(),
+    }
+  }
+}

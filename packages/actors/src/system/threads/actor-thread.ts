@@ -1,0 +1,155 @@
+import { WalrusError } from '@walrus-log/core'
+import { threadData } from '../../runtime/threads/start-thread.js'
+import { setTimeout } from '../../runtime/timers.js'
+import { findSdk } from '../../runtime/tracing/open-telemetry.js'
+import type { Inbox, KernelServices } from '../kernel/contract.js'
+import { type ActorBuffers, ActorMemory } from '../transport/actor-memory.js'
+import { LaneTransport } from '../transport/lane-transport.js'
+import {
+  LOOP_BLOCKING,
+  THREAD_DONE,
+  THREAD_LOOP_AT,
+  THREAD_RUNNING,
+  THREAD_STATE_AT,
+  threadAt,
+} from '../transport/layout.js'
+import type { RefCodec } from '../transport/sendable.js'
+import { BlockingLoop } from './blocking-loop.js'
+import { EventedLoop } from './evented-loop.js'
+import type { Loop } from './loop.js'
+import { takeThreadNumber } from './thread-numbers.js'
+import { ThreadServices, type Threads } from './thread-services.js'
+
+/** What a thread of the system starts with. */
+export interface ActorThreadData {
+  buffers: ActorBuffers
+  thread: number
+  /** Whatever the system's opener gives to all of its threads. */
+  data: unknown
+}
+
+/** One thread's kernel, as its thread drives it. */
+export interface ThreadKernel extends Inbox, RefCodec {
+  run(): void
+}
+
+/** Makes the kernel of a thread. */
+export type MakeKernel = (services: KernelServices) => ThreadKernel
+
+/** One thread's share of a system: its kernel, between its transport and its loop. */
+export interface ThreadRuntime {
+  kernel: ThreadKernel
+  transport: LaneTransport
+  loop: Loop
+}
+
+/** Wires a thread together. `threads` is made of the transport, since all threads but 0 ask over it. */
+export function wireThread(
+  memory: ActorMemory,
+  thread: number,
+  makeKernel: MakeKernel,
+  parts: {
+    threads: (transport: LaneTransport) => Threads
+    walrus?: () => unknown
+  },
+): ThreadRuntime {
+  // Each knows the others; what is called before the kernel is there is nothing.
+  let kernel: ThreadKernel | undefined
+  const transport = new LaneTransport(
+    memory,
+    thread,
+    {
+      onMessage: (message, slot, life) => kernel!.onMessage(message, slot, life),
+      onControl: (from, message) => kernel!.onControl(from, message),
+      onThreadEnded: (ended, end, deadLetters) => kernel!.onThreadEnded(ended, end, deadLetters),
+    },
+    { addressOf: (value) => kernel!.addressOf(value), refTo: (address) => kernel!.refTo(address) },
+  )
+  const isBlocking = memory.words[threadAt(thread) + THREAD_LOOP_AT] === LOOP_BLOCKING
+  const loop: Loop = new (isBlocking ? BlockingLoop : EventedLoop)(memory, transport, () => kernel!.run())
+  kernel = makeKernel(new ThreadServices(transport, loop, parts.threads(transport), parts.walrus))
+  return { kernel, transport, loop }
+}
+
+/** Has thread 0 make and end threads, for any other thread. */
+function remoteThreads(transport: LaneTransport): Threads {
+  transport.onSystemMessage = (_from, message) => transport.receiveSystem(message)
+  return {
+    place: (options) => transport.calls.ask(0, 'place', options),
+    release: (thread, isNow) => transport.sendSystem(0, ['release', thread, isNow]),
+    replace: (thread) => transport.calls.ask(0, 'replace', thread),
+  }
+}
+
+/** An exporter that cannot reach its collector delays the end of a thread by at most this much. */
+const FLUSH_MS_MAX = 2_000
+
+/** The application cannot reach this thread's OpenTelemetry SDK, whose processor may still hold spans. */
+function exitAfterFlush(): void {
+  const exit = (): never => process.exit(0)
+  const provider = findSdk()?.trace.getDelegate?.()
+  if (provider?.forceFlush === undefined) exit()
+  setTimeout(exit, FLUSH_MS_MAX)
+  // The SDK reports its own failures.
+  Promise.resolve()
+    .then(() => provider?.forceFlush?.())
+    .then(exit, exit)
+}
+
+/** Runs in each thread that a `ThreadHost` starts: the whole of its entry. */
+export function runActorThread(makeKernel: MakeKernel, walrus?: () => unknown): ThreadRuntime {
+  const { buffers, thread } = threadData<ActorThreadData>()
+  const memory = new ActorMemory(buffers)
+  const runtime = wireThread(memory, thread, makeKernel, { threads: remoteThreads, walrus })
+  const { transport, loop } = runtime
+  const others = transport.onSystemMessage
+  transport.onSystemMessage = (from, message) => {
+    if (message[0] !== 'stop') return others(from, message)
+    // What it has sent goes first.
+    transport.whenSent(() => {
+      transport.endTurn()
+      loop.close()
+      Atomics.store(memory.words, threadAt(thread) + THREAD_STATE_AT, THREAD_DONE)
+      exitAfterFlush()
+    })
+  }
+  loop.ref()
+  Atomics.store(memory.words, threadAt(thread) + THREAD_STATE_AT, THREAD_RUNNING)
+  transport.sendSystem(0, ['ready', transport.life])
+  return runtime
+}
+
+/**
+ * Makes a thread of the user's own one of the system's, until it ends or `detach` is called, which is told whether its
+ * actors have ended. `buffers`: as another thread of the system has them.
+ */
+export function attachThread(
+  buffers: ActorBuffers,
+  makeKernel: MakeKernel,
+  walrus?: () => unknown,
+): ThreadRuntime & { detach(hasStopped: boolean): void } {
+  const memory = new ActorMemory(buffers)
+  const thread = memory.isClosed ? -1 : takeThreadNumber(memory)
+  if (thread < 0) {
+    throw new WalrusError(
+      memory.isClosed ? 'CLOSED' : 'SPAWN_FAILED',
+      memory.isClosed
+        ? 'the actor system was closed; start another one'
+        : 'the system has reached its limit on threads; end one',
+    )
+  }
+  const runtime = wireThread(memory, thread, makeKernel, { threads: remoteThreads, walrus })
+  const { transport, loop } = runtime
+  const onExit = (): void => detach(false)
+  const detach = (hasStopped: boolean): void => {
+    process.off('exit', onExit)
+    if (hasStopped) Atomics.store(memory.words, threadAt(thread) + THREAD_STATE_AT, THREAD_DONE)
+    transport.sendSystem(0, ['detached', transport.life])
+    transport.endTurn()
+    loop.close()
+  }
+  process.on('exit', onExit)
+  Atomics.store(memory.words, threadAt(thread) + THREAD_STATE_AT, THREAD_RUNNING)
+  transport.sendSystem(0, ['attached', transport.life])
+  return { ...runtime, detach }
+}

@@ -1,0 +1,194 @@
+import { inNoContext } from '../../runtime/async-context.js'
+import { KeepAlive, notifyAll, waitWhile } from '../../runtime/lanes/doorbell.js'
+import { DOORBELL_AWAKE, DOORBELL_SLEEPING } from '../../runtime/memory/layout.js'
+import { asMicrotask } from '../../runtime/microtask.js'
+import { clearImmediate, clearTimeout, performance, setImmediate, setTimeout } from '../../runtime/timers.js'
+import type { ActorMemory } from '../transport/actor-memory.js'
+import type { LaneTransport } from '../transport/lane-transport.js'
+import { THREAD_DOORBELL_AT, THREAD_HEARTBEAT_AT, threadAt } from '../transport/layout.js'
+import type { Loop } from './loop.js'
+import { PollCredit } from './poll-credit.js'
+
+/** After so long, the event loop gets its turn: its timers, sockets and whatever else waits there. */
+const TURN_MS_MAX = 1
+/** Some 20 µs: then the event loop has its turn, before it polls on. */
+const POLL_STEPS = 1500
+/** Node takes a longer timeout for one of a millisecond. */
+export const TIMER_MS_MAX = 2 ** 31 - 1
+
+/**
+ * A thread's turns where its event loop goes on too: woken by the doorbell without blocking. Turns follow each other as
+ * microtasks, so that handlers' promises settle in between, until there is nothing to do or the time is up.
+ */
+export class EventedLoop implements Loop {
+  readonly #memory: ActorMemory
+  readonly #transport: LaneTransport
+  readonly #run: () => void
+  readonly #bellAt: number
+  readonly #heartbeatAt: number
+  readonly #keepAlive = new KeepAlive()
+  #timer: NodeJS.Timeout | undefined
+  #isRunWanted = false
+  #isTurnDue = false
+  #isArmed = false
+  /** A wait on the bell is under way, which any ring ends. */
+  #isWaiting = false
+  #isClosed = false
+  /** When turns began to follow each other; 0: they have not yet. */
+  #turnsFromMs = 0
+  /** Undefined: it never polls. */
+  readonly #credit: PollCredit | undefined
+  #immediate: NodeJS.Immediate | undefined
+  readonly #turnSoon = asMicrotask(() => this.#turn())
+  readonly #sleepSoon = asMicrotask(() => this.#sleep())
+  readonly #turnBound = () => this.#takeTurn()
+  readonly #freshTurnBound = () => this.#freshTurn()
+  readonly #pollBound = () => this.#poll()
+
+  /** `run`: what the thread does with what it was handed, see `KernelServices.wantRun`. */
+  constructor(memory: ActorMemory, transport: LaneTransport, run: () => void) {
+    this.#memory = memory
+    this.#transport = transport
+    this.#run = run
+    this.#bellAt = threadAt(transport.thread) + THREAD_DOORBELL_AT
+    this.#heartbeatAt = threadAt(transport.thread) + THREAD_HEARTBEAT_AT
+    if (memory.isPolling) this.#credit = new PollCredit()
+    this.#soon()
+  }
+
+  wantRun(): void {
+    this.#isRunWanted = true
+    if (!this.#isTurnDue) this.#soon()
+  }
+
+  /** `inMs`: from now; undefined: at no time. */
+  wantRunIn(inMs: number | undefined): void {
+    clearTimeout(this.#timer)
+    if (inMs === undefined) return
+    const restMs = inMs - TIMER_MS_MAX
+    // Node cuts off what is less than a millisecond.
+    this.#timer =
+      restMs > 0
+        ? setTimeout(() => this.wantRunIn(restMs), TIMER_MS_MAX)
+        : setTimeout(() => this.wantRun(), Math.ceil(inMs))
+    this.#timer.unref()
+  }
+
+  /** Keeps the process alive, once more; until as many `unref`. */
+  ref(): void {
+    if (!this.#isClosed) this.#keepAlive.hold()
+  }
+
+  unref(): void {
+    if (!this.#isClosed) this.#keepAlive.release()
+  }
+
+  stayOpen(): void {}
+
+  close(): void {
+    this.#isClosed = true
+    clearTimeout(this.#timer)
+    clearImmediate(this.#immediate)
+    this.#keepAlive.close()
+    Atomics.store(this.#memory.words, this.#bellAt, DOORBELL_AWAKE)
+    notifyAll(this.#memory.words, this.#bellAt)
+  }
+
+  #soon(): void {
+    this.#isTurnDue = true
+    this.#turnSoon()
+  }
+
+  /** It was requested by a sender, and is for all. */
+  #turn(): void {
+    inNoContext(this.#turnBound)
+  }
+
+  #takeTurn(): void {
+    this.#isTurnDue = false
+    if (this.#isClosed) return
+    if (this.#isArmed) {
+      this.#isArmed = false
+      Atomics.store(this.#memory.words, this.#bellAt, DOORBELL_AWAKE)
+      this.#turnsFromMs = 0
+      this.#credit?.wakes(performance.now())
+    }
+    this.#memory.words[this.#heartbeatAt]++
+    let isAgainDue = false
+    // Who wants a run meanwhile gets it by the turn behind this one, which may have to wait for the event loop's own.
+    this.#isTurnDue = true
+    try {
+      isAgainDue = this.#transport.receive()
+      if (this.#isRunWanted) {
+        this.#isRunWanted = false
+        isAgainDue = true
+        this.#run()
+      }
+      this.#transport.endTurn()
+    } finally {
+      this.#isTurnDue = false
+    }
+    if (this.#isClosed) return
+    if (isAgainDue || this.#isRunWanted || this.#transport.hasWork()) this.#again()
+    else this.#idle()
+  }
+
+  /** One more turn: at once, unless they have followed each other for so long that the event loop is to have its own. */
+  #again(): void {
+    this.#isTurnDue = true
+    // The clock is looked at only where turns follow each other.
+    const nowMs = performance.now()
+    if (this.#turnsFromMs === 0) this.#turnsFromMs = nowMs
+    if (nowMs - this.#turnsFromMs < TURN_MS_MAX) this.#turnSoon()
+    else this.#immediate = setImmediate(this.#freshTurnBound)
+  }
+
+  #freshTurn(): void {
+    this.#turnsFromMs = 0
+    this.#turn()
+  }
+
+  /**
+   * There is nothing to do for now, but whoever was answered in this turn goes on behind it, and may ask again: nobody need
+   * ring a thread that is at that.
+   */
+  #idle(): void {
+    this.#isTurnDue = true
+    if (this.#credit?.mayPoll(performance.now())) this.#pollSoon()
+    else this.#sleepSoon()
+  }
+
+  #pollSoon(): void {
+    this.#immediate = setImmediate(this.#pollBound)
+  }
+
+  #poll(): void {
+    this.#turnsFromMs = 0
+    for (let step = 0; step < POLL_STEPS; step++) {
+      if (!this.#isRunWanted && !this.#transport.hasWork()) continue
+      this.#credit!.found(step, performance.now())
+      return this.#turn()
+    }
+    if (this.#credit!.mayGoOn(POLL_STEPS)) this.#pollSoon()
+    else this.#sleep()
+  }
+
+  #sleep(): void {
+    this.#isTurnDue = false
+    if (this.#isClosed) return
+    const { words } = this.#memory
+    Atomics.store(words, this.#bellAt, DOORBELL_SLEEPING)
+    if (this.#transport.hasWork() || this.#isRunWanted) {
+      Atomics.store(words, this.#bellAt, DOORBELL_AWAKE)
+      return this.#again()
+    }
+    this.#isArmed = true
+    this.#credit?.sleeps(performance.now())
+    if (this.#isWaiting) return
+    this.#isWaiting = true
+    void waitWhile(words, this.#bellAt, DOORBELL_SLEEPING).then(() => {
+      this.#isWaiting = false
+      if (!this.#isTurnDue) this.#turn()
+    })
+  }
+}

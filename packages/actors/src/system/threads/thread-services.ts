@@ -1,0 +1,74 @@
+import { sharedNowMs } from '../../runtime/memory/clock.js'
+import { loadModule } from '../../runtime/threads/module-loader.js'
+import type { KernelServices } from '../kernel/contract.js'
+import type { LaneTransport } from '../transport/lane-transport.js'
+import type { PlaceOptions } from '../transport/system-messages.js'
+import type { Loop } from './loop.js'
+
+/** What does for threads what thread 0 alone can do; in other threads, by asking it. */
+export interface Threads {
+  place(options: PlaceOptions): Promise<number>
+  release(thread: number, isNow: boolean): void
+  replace(thread: number): Promise<void>
+}
+
+/** What a real thread does for its kernel. */
+export class ThreadServices implements KernelServices {
+  readonly outbox: LaneTransport
+  readonly #loop: Loop
+  readonly #threads: Threads
+  readonly #walrus: (() => unknown) | undefined
+
+  constructor(transport: LaneTransport, loop: Loop, threads: Threads, walrus?: () => unknown) {
+    this.outbox = transport
+    this.#loop = loop
+    this.#threads = threads
+    this.#walrus = walrus
+  }
+
+  nowMs(): number {
+    return sharedNowMs()
+  }
+
+  random(): number {
+    return Math.random()
+  }
+
+  wantRun(): void {
+    this.#loop.wantRun()
+  }
+
+  wantRunAt(timeMs: number | undefined): void {
+    this.#loop.wantRunIn(timeMs === undefined ? undefined : Math.max(timeMs - sharedNowMs(), 0))
+  }
+
+  keepAlive(isNeeded: boolean): void {
+    if (isNeeded) this.#loop.ref()
+    else this.#loop.unref()
+  }
+
+  async load(url: string): Promise<unknown> {
+    this.#loop.stayOpen(true)
+    try {
+      return await loadModule(url)
+    } finally {
+      this.#loop.stayOpen(false)
+    }
+  }
+
+  place(options: PlaceOptions): Promise<number> {
+    return this.#threads.place(options)
+  }
+
+  releaseThread(thread: number, isNow: boolean): void {
+    this.#threads.release(thread, isNow)
+  }
+
+  replaceThread(thread: number): Promise<void> {
+    return this.#threads.replace(thread)
+  }
+
+  walrus(): unknown {
+    return this.#walrus?.()
+  }
+}

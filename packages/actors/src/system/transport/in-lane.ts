@@ -1,0 +1,245 @@
+import { Region } from '@walrus-log/core'
+import { LaneReader } from '../../runtime/lanes/lane-reader.js'
+import { AtomicWords, type LanePlace } from '../../runtime/lanes/layout.js'
+import { MESSAGE_FRAMING } from '../../runtime/messages/message-lane.js'
+import { Envelope } from '../kernel/envelope.js'
+import type { ActorMemory } from './actor-memory.js'
+import { aligned, readName } from './entry.js'
+import { movedPlace, readingPlace } from './lane-rings.js'
+import {
+  BEGUN_COUNT_MASK,
+  ENTRY_ASK,
+  ENTRY_BIG_AT,
+  ENTRY_HEADER_BYTES,
+  ENTRY_KIND,
+  ENTRY_LENGTH,
+  ENTRY_LIFE,
+  ENTRY_PAYLOAD,
+  ENTRY_RECEIPT,
+  ENTRY_SLOT,
+  FLAG_BIG,
+  FLAG_NAMED,
+  KIND_ANSWER,
+  KIND_CONTROL,
+  KIND_FRESH,
+  KIND_MOVED,
+  KIND_PART,
+  KIND_SHIFT,
+  KIND_STRUCTURES,
+  KIND_SYSTEM,
+  KIND_TELL,
+  LANE_BEGUN_AT,
+  LANE_RECEIVER_LIFE_AT,
+  LIFE_TAG_MASK,
+  LIFE_TAG_SHIFT,
+  laneAt,
+  METHOD_MASK,
+  METHOD_UNNUMBERED,
+  RECEIPT_CELL_BITS,
+  THREAD_ROOM_AT,
+} from './layout.js'
+import { MessageDecoder } from './message-decoder.js'
+import { isHeadWanted } from './room.js'
+import type { RefCodec } from './sendable.js'
+
+/** What comes out of a lane. */
+export interface LaneSink {
+  onTell(message: Envelope, slot: number, life: number): void
+  onAnswer(from: number, ask: number, value: unknown): void
+  onControl(from: number, message: unknown[]): void
+  onSystem(from: number, message: unknown[]): void
+}
+
+/** The receiving end of the lane from one thread. */
+export class InLane {
+  readonly from: number
+  /** Which thread of that number sends; 0: none has yet. */
+  senderLife = 0
+  readonly #memory: ActorMemory
+  readonly #at: number
+  #lane: LaneReader
+  readonly #decoder: MessageDecoder
+  readonly #to: number
+  readonly #sink: LaneSink
+  #methods: string[] = []
+  #parts: Uint8Array[] = []
+  #begun = 0
+  /** Runs of large messages to be given back when the head has passed them. */
+  #runs: { at: number; bytes: number }[] = []
+  /** The first entry of a sender whose predecessor's end is not known here yet; -1: there is none. */
+  #heldAt = -1
+  #endedLife = 0
+
+  private constructor(memory: ActorMemory, from: number, to: number, sink: LaneSink, refs: RefCodec) {
+    this.#memory = memory
+    this.from = from
+    this.#to = to
+    this.#sink = sink
+    this.#at = laneAt(from, to)
+    this.#lane = this.#readerAt(readingPlace(memory, this.#at))
+    this.#decoder = new MessageDecoder(refs)
+  }
+
+  /** The lane, if its sender means this life of the receiving thread; a ready bit may have been another one's. */
+  static open(
+    memory: ActorMemory,
+    from: number,
+    to: number,
+    life: number,
+    sink: LaneSink,
+    refs: RefCodec,
+  ): InLane | undefined {
+    if (Atomics.load(memory.words, laneAt(from, to) + LANE_RECEIVER_LIFE_AT) !== life) return undefined
+    return new InLane(memory, from, to, sink, refs)
+  }
+
+  /** Hands over what is there, up to about this many bytes. Returns whether there is more. */
+  receive(bytesMax: number): boolean {
+    const { u32 } = this.#memory.region
+    if (!this.#lane.look() && this.#heldAt < 0) return false
+    let left = bytesMax
+    let at = this.#heldAt < 0 ? this.#lane.next() : this.#heldAt
+    for (; at >= 0; at = this.#lane.next()) {
+      const word = at >>> 2
+      // Before it is taken: the last entry of a ring is the sender's again after that.
+      left -= u32[word + ENTRY_LENGTH]
+      if (!this.#take(at, word)) break
+      if (left <= 0) break
+    }
+    // One that is held stays in the lane: nothing is given back before it is taken.
+    if (this.#heldAt < 0) this.#release()
+    return left <= 0
+  }
+
+  /** The next entries are in another ring; the sender gives this one back when it sees that the head has passed. */
+  #move(ring: number): boolean {
+    this.#release()
+    this.#lane = this.#readerAt(movedPlace(this.#at, ring))
+    this.#lane.look()
+    return true
+  }
+
+  #readerAt(place: LanePlace): LaneReader {
+    return new LaneReader(this.#memory.region, new AtomicWords(this.#memory.words), place, MESSAGE_FRAMING)
+  }
+
+  #release(): void {
+    const { words, chunks } = this.#memory
+    this.#lane.release()
+    for (const { at, bytes } of this.#runs) chunks.give(at, bytes)
+    if (this.#runs.length > 0) this.#runs = []
+    if (isHeadWanted(words, this.#at, this.#lane.cursor)) this.#memory.show(this.from, THREAD_ROOM_AT, this.#to)
+  }
+
+  /** Returns false where the entry has to wait. */
+  #take(at: number, word: number): boolean {
+    const { u32, u8 } = this.#memory.region
+    const kind = u32[word + ENTRY_KIND]
+    let payloadBytes = u32[word + ENTRY_PAYLOAD]
+    let payloadAt = at + ENTRY_HEADER_BYTES
+    if (kind >>> KIND_SHIFT === KIND_TELL && (kind & FLAG_BIG) === 0 && this.#parts.length === 0) {
+      this.#tell(this.#memory.region, word, kind, payloadAt, payloadBytes)
+      return true
+    }
+    if (kind >>> KIND_SHIFT === KIND_MOVED) return this.#move(u32[word + ENTRY_SLOT])
+    if (kind >>> KIND_SHIFT === KIND_FRESH) return this.#beginAnew(at, u32[word + ENTRY_LIFE])
+    let region = this.#memory.region
+    if (kind >>> KIND_SHIFT === KIND_PART) {
+      this.#parts.push(u8.slice(payloadAt, payloadAt + payloadBytes))
+      return true
+    }
+    if ((kind & FLAG_BIG) !== 0) {
+      payloadAt = u32[word + ENTRY_BIG_AT]
+      this.#runs.push({ at: payloadAt, bytes: aligned(payloadBytes) })
+    } else if (this.#parts.length > 0) {
+      this.#parts.push(u8.slice(payloadAt, payloadAt + payloadBytes))
+      region = joined(this.#parts)
+      payloadAt = 0
+      payloadBytes = region.byteLength
+      this.#parts = []
+    }
+    this.#hand(region, word, kind, payloadAt, payloadBytes)
+    return true
+  }
+
+  #hand(region: Region, word: number, kind: number, payloadAt: number, payloadBytes: number): void {
+    switch (kind >>> KIND_SHIFT) {
+      case KIND_TELL:
+        return this.#tell(region, word, kind, payloadAt, payloadBytes)
+      case KIND_ANSWER: {
+        const ask = this.#memory.region.u32[word + ENTRY_ASK]
+        return this.#sink.onAnswer(this.from, ask, this.#decoder.decode(region, payloadAt, payloadBytes, kind)[0])
+      }
+      case KIND_CONTROL:
+        return this.#sink.onControl(this.from, this.#decoder.decode(region, payloadAt, payloadBytes, kind))
+      case KIND_SYSTEM:
+        return this.#sink.onSystem(this.from, this.#decoder.decode(region, payloadAt, payloadBytes, kind))
+      case KIND_STRUCTURES:
+        this.#decoder.decode(region, payloadAt, payloadBytes, kind)
+        return
+      default:
+        throw new Error(`lane: there is no entry of kind ${kind >>> KIND_SHIFT}`)
+    }
+  }
+
+  #tell(region: Region, word: number, kind: number, payloadAt: number, payloadBytes: number): void {
+    const { u32 } = this.#memory.region
+    const number = kind & METHOD_MASK
+    let argsAt = payloadAt
+    let argsBytes = payloadBytes
+    let method = this.#methods[number]
+    if ((kind & FLAG_NAMED) !== 0) {
+      const { name, bytes } = readName(region, payloadAt)
+      method = name
+      argsAt += bytes
+      argsBytes -= bytes
+      if (number !== METHOD_UNNUMBERED) this.#methods[number] = method
+    }
+    const args = this.#decoder.decode(region, argsAt, argsBytes, kind)
+    const bytes = ENTRY_HEADER_BYTES + aligned(argsBytes)
+    const message = new Envelope(method, args, this.from, u32[word + ENTRY_ASK], u32[word + ENTRY_RECEIPT], bytes)
+    this.#sink.onTell(message, u32[word + ENTRY_SLOT], u32[word + ENTRY_LIFE])
+  }
+
+  /** An actor has begun with a message of that receipt. */
+  begun(receipt: number): void {
+    const tag = receipt >>> RECEIPT_CELL_BITS
+    if (tag !== (this.senderLife & LIFE_TAG_MASK)) return
+    this.#begun = (this.#begun + 1) & BEGUN_COUNT_MASK
+    this.#memory.words[this.#at + LANE_BEGUN_AT] = (tag << LIFE_TAG_SHIFT) | this.#begun
+  }
+
+  #beginAnew(at: number, life: number): boolean {
+    // A life between them may have ended without a word on this lane.
+    const isEnded = ((this.#endedLife - this.senderLife) | 0) >= 0
+    if (this.senderLife !== 0 && this.senderLife !== life && !isEnded) {
+      this.#heldAt = at
+      return false
+    }
+    this.#heldAt = -1
+    if (this.senderLife !== life) this.#begun = 0
+    this.senderLife = life
+    this.#methods = []
+    this.#parts = []
+    this.#decoder.reset()
+    return true
+  }
+
+  /** Its sender has ended: hands over everything that it published, and then lets the next one's messages in. */
+  endSender(life: number): void {
+    this.receive(Number.POSITIVE_INFINITY)
+    this.#endedLife = life
+  }
+}
+
+function joined(parts: readonly Uint8Array[]): Region {
+  const bytes = parts.reduce((sum, part) => sum + part.length, 0)
+  const region = Region.allocate(bytes)
+  const whole = new Region(region.u8.buffer, 0, bytes)
+  let at = 0
+  for (const part of parts) {
+    whole.u8.set(part, at)
+    at += part.length
+  }
+  return whole
+}

@@ -1,0 +1,172 @@
+// Backpressure between threads: decides whether a mailbox in another thread has room. The sender counts the bytes that it has sent, and
+// the receiver counts, in a cell of shared memory, the bytes that the actor has started to handle. The difference is what is waiting.
+
+import { WalrusError } from '@walrus-log/core'
+import { ARENA_CHUNK_BYTES } from '../../runtime/memory/layout.js'
+import type { ActorMemory } from './actor-memory.js'
+import {
+  CELL_BEGUN_AT,
+  CELL_CHUNKS_MAX,
+  CELL_WANTED_AT,
+  CELL_WORDS,
+  LIFE_TAG_MASK,
+  RECEIPT_CELL_BITS,
+  RECEIPT_CELL_MASK,
+  THREAD_CELLS_AT,
+  threadAt,
+} from './layout.js'
+
+const CHUNK_CELLS = ARENA_CHUNK_BYTES / (CELL_WORDS * 4)
+/** Cells that are handed out together, to one receiving thread: a pair of cache lines. */
+const BLOCK_CELLS = 128 / (CELL_WORDS * 4)
+
+/** Word of a cell in the arena, for any thread that was given its receipt. */
+export function cellAt(memory: ActorMemory, thread: number, receipt: number): number {
+  const cell = receipt & RECEIPT_CELL_MASK
+  const chunk = Atomics.load(memory.words, threadAt(thread) + THREAD_CELLS_AT + Math.floor(cell / CHUNK_CELLS)) - 1
+  return (chunk >>> 2) + (cell % CHUNK_CELLS) * CELL_WORDS
+}
+
+/** What one thread may still send to one actor. Bytes are counted modulo 2^32. */
+export class Credit {
+  readonly slot: number
+  readonly life: number
+  readonly bytesMax: number
+  readonly receipt: number
+  /** Word of its cell. */
+  readonly at: number
+  /** All bytes ever sent under this cell, including those of its earlier users. */
+  sent: number
+  /** Bytes of the last message that it did not take, or that the lane had no room for. */
+  refusedBytes = 0
+  #begunSeen: number
+  readonly #cells: Int32Array
+
+  constructor(slot: number, life: number, bytesMax: number, receipt: number, at: number, cells: Int32Array) {
+    this.slot = slot
+    this.life = life
+    this.bytesMax = bytesMax
+    this.receipt = receipt
+    this.at = at
+    this.#cells = cells
+    this.sent = Atomics.load(cells, at + CELL_BEGUN_AT)
+    this.#begunSeen = this.sent
+    Atomics.store(cells, at + CELL_WANTED_AT, 0)
+  }
+
+  /** Whether the mailbox has room for this many more bytes. An empty one accepts any message. */
+  takes(bytes: number): boolean {
+    if (((this.sent - this.#begunSeen) | 0) + bytes <= this.bytesMax) return true
+    this.#begunSeen = Atomics.load(this.#cells, this.at + CELL_BEGUN_AT)
+    const open = (this.sent - this.#begunSeen) | 0
+    return open <= 0 || open + bytes <= this.bytesMax
+  }
+
+  /** Bytes that are on their way, or in the mailbox. */
+  get open(): number {
+    return Math.max((this.sent - Atomics.load(this.#cells, this.at + CELL_BEGUN_AT)) | 0, 0)
+  }
+
+  /** Nothing of what was sent is on its way or in the mailbox. */
+  get isSettled(): boolean {
+    return ((this.sent - Atomics.load(this.#cells, this.at + CELL_BEGUN_AT)) | 0) <= 0
+  }
+
+  /** Asks for a ring when half of the mailbox is free, and what was refused has room. Look again after that. */
+  want(): void {
+    const openMax = Math.max(Math.min(this.bytesMax >>> 1, this.bytesMax - this.refusedBytes), 0)
+    Atomics.store(this.#cells, this.at + CELL_WANTED_AT, (this.sent - openMax) | 0 | 1)
+  }
+
+  wantNoMore(): void {
+    if (Atomics.load(this.#cells, this.at + CELL_WANTED_AT) !== 0)
+      Atomics.store(this.#cells, this.at + CELL_WANTED_AT, 0)
+  }
+}
+
+/** Adds to the bytes that an actor has started to handle. Returns whether the sender was waiting for that total. */
+export function addBegun(cells: Int32Array, at: number, bytes: number): boolean {
+  const begun = (Atomics.add(cells, at + CELL_BEGUN_AT, bytes) + bytes) | 0
+  const wanted = Atomics.load(cells, at + CELL_WANTED_AT)
+  return wanted !== 0 && ((begun - (wanted & ~1)) | 0) >= 0
+}
+
+/**
+ * The cells of one sending thread. They are stored in chunks of the arena that belong to the thread's number: a thread that takes
+ * the number later continues with them, since what an earlier one sent may still be counted there.
+ */
+export class CreditCells {
+  readonly #memory: ActorMemory
+  readonly #thread: number
+  readonly #lifeTag: number
+  #next = 0
+  /** Free cells, by receiving thread. */
+  readonly #free = new Map<number, number[]>()
+  /** Credits of actors that have ended, whose last messages are still to be counted. */
+  #leaving: { to: number; credit: Credit }[] = []
+
+  constructor(memory: ActorMemory, thread: number, life: number) {
+    this.#memory = memory
+    this.#thread = thread
+    this.#lifeTag = (life & LIFE_TAG_MASK) << RECEIPT_CELL_BITS
+  }
+
+  take(to: number, slot: number, life: number, bytesMax: number): Credit {
+    const free = this.#free.get(to) ?? []
+    this.#free.set(to, free)
+    if (free.length === 0) this.#sweep()
+    if (free.length === 0) this.#takeBlock(free)
+    const cell = free.pop()!
+    const at = cellAt(this.#memory, this.#thread, cell)
+    return new Credit(slot, life, bytesMax, this.#lifeTag | cell, at, this.#memory.cells)
+  }
+
+  /** The actor has ended; the cell is used again when all that was sent is counted. */
+  give(to: number, credit: Credit): void {
+    this.#leaving.push({ to, credit })
+  }
+
+  /** The receiving thread has ended: its counts no longer change. */
+  giveNow(to: number, credit: Credit): void {
+    this.#free.get(to)?.push(credit.receipt & RECEIPT_CELL_MASK)
+  }
+
+  /** The same, for those of its actors that had ended before. */
+  giveAllLeaving(to: number): void {
+    this.#leaving = this.#leaving.filter((leaving) => {
+      if (leaving.to !== to) return true
+      this.giveNow(to, leaving.credit)
+      return false
+    })
+  }
+
+  #sweep(): void {
+    this.#leaving = this.#leaving.filter(({ to, credit }) => {
+      if (!credit.isSettled) return true
+      this.giveNow(to, credit)
+      return false
+    })
+  }
+
+  #takeBlock(free: number[]): void {
+    const { words, chunks } = this.#memory
+    const chunk = Math.floor(this.#next / CHUNK_CELLS)
+    const chunkAt = threadAt(this.#thread) + THREAD_CELLS_AT + chunk
+    if (chunk >= CELL_CHUNKS_MAX) throw noRoom(`${chunk * CHUNK_CELLS} actors in other threads`)
+    if (words[chunkAt] === 0) {
+      const at = chunks.take(ARENA_CHUNK_BYTES)
+      if (at < 0) throw noRoom('another chunk of credit cells')
+      Atomics.store(words, chunkAt, at + 1)
+    }
+    for (let cell = this.#next + BLOCK_CELLS - 1; cell >= this.#next; cell--) free.push(cell)
+    this.#next += BLOCK_CELLS
+  }
+}
+
+/** The system's memory is taken. */
+export function noRoom(what: string): WalrusError {
+  return new WalrusError(
+    'MAILBOX_FULL',
+    `the actor system's memory has no room for ${what}; send less at a time, or open the system with more memory`,
+  )
+}

@@ -1,0 +1,145 @@
+import { decodeError, type Region } from '@walrus-log/core'
+import { bodyOf } from '../../runtime/messages/body-classes.js'
+import { unpackNatively } from '../../runtime/messages/native-unpacking.js'
+import { Unpackr } from '../../runtime/messages/packr.js'
+import type { Address } from '../kernel/address.js'
+import { aligned } from './entry.js'
+import {
+  ENCODING_BYTES,
+  ENCODING_EMPTY,
+  ENCODING_MASK,
+  ENCODING_NUMBERS,
+  ENCODING_OBJECT,
+  ENCODING_PACKED,
+  FLAG_BUFFER,
+} from './layout.js'
+import { readNumbers } from './number-codec.js'
+import { ObjectDecoder } from './object-codec.js'
+import { bodiesHeadBytes, LOOP_BYTES_MAX, packingOptions, reviveWith } from './packing.js'
+import {
+  type RefCodec,
+  SPECIAL_BODY,
+  SPECIAL_DATE,
+  SPECIAL_ENTRIES,
+  SPECIAL_ERROR,
+  SPECIAL_NEGATIVE_ZERO,
+  SPECIAL_REF,
+} from './sendable.js'
+
+const SCRATCH_BYTES = 64 * 1024
+
+/** One thread's private copy of what it decodes: short strings of short buffers are decoded without a call to the system. */
+const scratch = Buffer.from(new ArrayBuffer(SCRATCH_BYTES))
+const scratchWords = new Uint32Array(scratch.buffer)
+
+/** The receiving end of a lane's messages. */
+export class MessageDecoder {
+  #unpackr = new Unpackr({ ...packingOptions(), structures: [] })
+  readonly #objects = new ObjectDecoder()
+  readonly #refs: RefCodec
+  #bodies: ArrayBuffer[] = []
+  readonly #reviveBound = (payload: unknown[]): unknown => this.#revive(payload)
+
+  constructor(refs: RefCodec) {
+    unpackNatively()
+    this.#refs = refs
+  }
+
+  /** Values of their own memory. `encoding`: the kind word. */
+  decode(region: Region, at: number, bytes: number, encoding: number): unknown[] {
+    switch (encoding & ENCODING_MASK) {
+      case ENCODING_EMPTY:
+        return []
+      case ENCODING_NUMBERS:
+        return readNumbers(region, at, bytes)
+      case ENCODING_OBJECT:
+        return [this.#objects.decode(region, at)]
+      case ENCODING_BYTES:
+        return [copyOut(region, at, bytes, encoding)]
+      case ENCODING_PACKED:
+        return this.#unpack(region, at, bytes)
+      default:
+        return this.#decodeBodies(region, at)
+    }
+  }
+
+  #unpack(region: Region, at: number, bytes: number): unknown[] {
+    reviveWith(this.#reviveBound)
+    if (bytes <= LOOP_BYTES_MAX) {
+      const from = at >>> 2
+      const source = region.u32
+      for (let word = 0; word < (bytes + 3) >>> 2; word++) scratchWords[word] = source[from + word]
+      return this.#unpackr.unpack(scratch, bytes as never) as unknown[]
+    }
+    if (bytes <= SCRATCH_BYTES) {
+      scratch.set(region.view(at, bytes), 0)
+      return this.#unpackr.unpack(scratch, bytes as never) as unknown[]
+    }
+    return this.#unpackr.unpack(Buffer.from(region.view(at, bytes))) as unknown[]
+  }
+
+  #decodeBodies(region: Region, at: number): unknown[] {
+    const packedBytes = region.u32[at >>> 2]
+    const count = region.u32[(at >>> 2) + 1]
+    const packedAt = at + bodiesHeadBytes(count)
+    let from = packedAt + aligned(packedBytes)
+    this.#bodies = []
+    for (let index = 0; index < count; index++) {
+      const bytes = region.u32[(at >>> 2) + 2 + index]
+      const body = new Uint8Array(bytes)
+      body.set(region.view(from, bytes))
+      this.#bodies.push(body.buffer)
+      from += aligned(bytes)
+    }
+    try {
+      return this.#unpack(region, packedAt, packedBytes)
+    } finally {
+      this.#bodies = []
+    }
+  }
+
+  /** What a `Special` stands for. */
+  #revive(payload: unknown[]): unknown {
+    switch (payload[0]) {
+      case SPECIAL_REF: {
+        const [, thread, slot, life, mailboxBytes, parentThread] = payload as number[]
+        return this.#refs.refTo({ thread, slot, life, mailboxBytes, parentThread } satisfies Address)
+      }
+      case SPECIAL_ERROR:
+        return decodeError(payload[1] as never)
+      case SPECIAL_BODY:
+        return bodyOf(this.#bodies[payload[1] as number], payload[2] as number)
+      case SPECIAL_ENTRIES:
+        return objectOf(payload[1] as unknown[])
+      case SPECIAL_NEGATIVE_ZERO:
+        return -0
+      case SPECIAL_DATE:
+        return new Date(payload[1] as number)
+      default:
+        throw new Error(`message: there is no special value of kind ${payload[0]}`)
+    }
+  }
+
+  reset(): void {
+    this.#unpackr = new Unpackr({ ...packingOptions(), structures: [] })
+    this.#objects.reset()
+  }
+}
+
+function copyOut(region: Region, at: number, bytes: number, encoding: number): Uint8Array {
+  const copy = region.u8.slice(at, at + bytes)
+  return (encoding & FLAG_BUFFER) === 0 ? copy : Buffer.from(copy.buffer)
+}
+
+function objectOf(entries: unknown[]): object {
+  const object = {}
+  for (let index = 0; index < entries.length; index += 2) {
+    Object.defineProperty(object, entries[index] as string, {
+      value: entries[index + 1],
+      enumerable: true,
+      configurable: true,
+      writable: true,
+    })
+  }
+  return object
+}

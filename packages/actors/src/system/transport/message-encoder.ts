@@ -1,0 +1,232 @@
+import { type Region, WalrusError } from '@walrus-log/core'
+import { Packr } from '../../runtime/messages/packr.js'
+import { aligned } from './entry.js'
+import {
+  ENCODING_BODIES,
+  ENCODING_BYTES,
+  ENCODING_EMPTY,
+  ENCODING_MASK,
+  ENCODING_NUMBERS,
+  ENCODING_OBJECT,
+  ENCODING_PACKED,
+  FLAG_BUFFER,
+} from './layout.js'
+import { areNumbers, writeNumbers } from './number-codec.js'
+import { ObjectEncoder } from './object-codec.js'
+import { bodiesHeadBytes, LOOP_BYTES_MAX, packingOptions, STRUCTURES_FROM } from './packing.js'
+import { areAllPlain, bufferPrototype, Preparation, type RefCodec, uint8Prototype } from './sendable.js'
+
+/** msgpackr's options: give the buffer itself with `start` and `end`, and pack the next value in the same place. */
+const REUSE_BUFFER = 512
+const RESET_BUFFER = 1024
+
+interface PackedBuffer extends Buffer {
+  start: number
+  end: number
+}
+
+const EMPTY = new Uint8Array(0)
+const EMPTY_WORDS = new Uint32Array(0)
+
+/** The sending end of a lane's messages. */
+export class MessageEncoder {
+  /** What the last `encode` gave: bytes, and the bits of the kind word that say how to read them. */
+  bytes = 0
+  encoding = 0
+  /** The last message defines structures that later ones refer to. */
+  hasNewStructures = false
+  #packr = new Packr(packingOptions())
+  #nextStructure = STRUCTURES_FROM
+  #lastStructure: unknown
+  /** The decoder has to start over before it sees the next message. Taken back by who tells it so. */
+  isFresh = true
+  readonly #refs: RefCodec
+  readonly #root: string
+  #isPacking = false
+  /** Where the packed values are. */
+  #packed: Uint8Array = EMPTY
+  #packedWords: Uint32Array = EMPTY_WORDS
+  #start = 0
+  #packedBytes = 0
+  #binary: Uint8Array = EMPTY
+  #numbers: readonly unknown[] = []
+  readonly #objects = new ObjectEncoder()
+  #bodies: readonly Uint8Array[] = []
+
+  constructor(refs: RefCodec, root: string) {
+    this.#refs = refs
+    this.#root = root
+  }
+
+  /**
+   * Packs values; the bytes are there to be written until the next call. Throws `INVALID_ARGUMENT` for what cannot be
+   * sent. Runs what code the values have (getters), so never while room in a lane is reserved.
+   */
+  encode(values: readonly unknown[]): void {
+    this.hasNewStructures = false
+    if (values.length === 0) {
+      this.encoding = ENCODING_EMPTY
+      this.bytes = 0
+      return
+    }
+    if (areNumbers(values)) {
+      this.encoding = ENCODING_NUMBERS
+      this.bytes = values.length * 8
+      this.#numbers = values
+      return
+    }
+    if (values.length === 1) {
+      const value = values[0]
+      if (value instanceof Uint8Array) {
+        if (this.#encodeBytes(value)) return
+      } else if (typeof value === 'object' && value !== null && this.#encodeObject(value)) return
+    }
+    if (areAllPlain(values)) {
+      // A getter may send what needs no packing meanwhile, by this same object.
+      this.#pack(values)
+      this.encoding = ENCODING_PACKED
+      this.bytes = this.#packedBytes
+      return
+    }
+    this.#encodePrepared(values)
+  }
+
+  #encodeBytes(value: Uint8Array): boolean {
+    // Before the prototype, which is a constant where a member was read just before, and else a call into V8's runtime.
+    // Not `byteLength`: compiled code calls a function for that one, and takes five times as long here.
+    const { length } = value
+    const prototype = Object.getPrototypeOf(value)
+    const isBuffer = prototype === bufferPrototype
+    // One without bytes may be one whose memory is gone.
+    if ((!isBuffer && prototype !== uint8Prototype) || length === 0) return false
+    this.encoding = isBuffer ? ENCODING_BYTES | FLAG_BUFFER : ENCODING_BYTES
+    this.bytes = length
+    this.#binary = value
+    return true
+  }
+
+  #encodeObject(value: object): boolean {
+    if (this.#isPacking) return false
+    // A getter may send what needs no packing meanwhile, by this same object.
+    this.#isPacking = true
+    try {
+      if (!this.#objects.encode(value)) return false
+    } finally {
+      this.#isPacking = false
+    }
+    this.encoding = ENCODING_OBJECT
+    this.bytes = this.#objects.bytes
+    this.hasNewStructures = this.#objects.isNew
+    return true
+  }
+
+  #encodePrepared(values: readonly unknown[]): void {
+    const preparation = new Preparation(this.#refs, this.#root)
+    this.#pack(preparation.prepareAll(values))
+    const { bodies } = preparation
+    if (bodies.length === 0) {
+      this.encoding = ENCODING_PACKED
+      this.bytes = this.#packedBytes
+      return
+    }
+    this.encoding = ENCODING_BODIES
+    this.#bodies = bodies
+    let bytes = bodiesHeadBytes(bodies.length) + aligned(this.#packedBytes)
+    for (const body of bodies) bytes += aligned(body.byteLength)
+    this.bytes = bytes
+  }
+
+  #pack(values: readonly unknown[]): void {
+    if (this.#isPacking) {
+      throw new WalrusError('INVALID_ARGUMENT', 'a getter of an argument sends a message itself; pass plain data', {
+        field: this.#root,
+      })
+    }
+    this.#isPacking = true
+    let packed: PackedBuffer
+    try {
+      packed = this.#packr.pack(values, REUSE_BUFFER | RESET_BUFFER) as PackedBuffer
+    } catch (cause) {
+      // What it had defined by then is not known to the other side.
+      this.reset()
+      throw new WalrusError('INVALID_ARGUMENT', 'an argument cannot be packed; see the cause', {
+        field: this.#root,
+        cause,
+      })
+    } finally {
+      this.#isPacking = false
+    }
+    if (packed !== this.#packed) {
+      this.#packed = packed
+      this.#packedWords =
+        (packed.byteOffset & 3) === 0
+          ? new Uint32Array(packed.buffer, packed.byteOffset, packed.byteLength >>> 2)
+          : EMPTY_WORDS
+    }
+    this.#start = packed.start
+    this.#packedBytes = packed.end - packed.start
+    const { structures } = this.#packr as unknown as { structures: unknown[] & { nextId: number } }
+    // Numbers go round: so many new ones that the next is the same again have replaced the last one.
+    const last = structures[structures.nextId - STRUCTURES_FROM - 1]
+    this.hasNewStructures = structures.nextId !== this.#nextStructure || last !== this.#lastStructure
+    this.#nextStructure = structures.nextId
+    this.#lastStructure = last
+  }
+
+  /** Writes what `encode` gave to [at, at + bytes) of a region; `at` is 8-aligned, and up to 7 bytes behind are free too. */
+  write(region: Region, at: number): void {
+    switch (this.encoding & ENCODING_MASK) {
+      case ENCODING_PACKED:
+        return this.#writePacked(region, at)
+      case ENCODING_NUMBERS:
+        return writeNumbers(region, at, this.#numbers)
+      case ENCODING_OBJECT:
+        return this.#objects.write(region, at)
+      case ENCODING_BYTES:
+        region.put(at, this.#binary)
+        this.#binary = EMPTY
+        return
+      case ENCODING_BODIES:
+        return this.#writeBodies(region, at)
+    }
+  }
+
+  #writePacked(region: Region, at: number): void {
+    const bytes = this.#packedBytes
+    const start = this.#start
+    if (bytes <= LOOP_BYTES_MAX && (start & 3) === 0 && this.#packedWords !== EMPTY_WORDS) {
+      const from = start >>> 2
+      const to = at >>> 2
+      const source = this.#packedWords
+      const target = region.u32
+      for (let word = 0; word < (bytes + 3) >>> 2; word++) target[to + word] = source[from + word]
+      return
+    }
+    region.put(at, this.#packed.subarray(start, start + bytes))
+  }
+
+  #writeBodies(region: Region, at: number): void {
+    const bodies = this.#bodies
+    const head = at >>> 2
+    region.u32[head] = this.#packedBytes
+    region.u32[head + 1] = bodies.length
+    for (let index = 0; index < bodies.length; index++) region.u32[head + 2 + index] = bodies[index].byteLength
+    let to = at + bodiesHeadBytes(bodies.length)
+    this.#writePacked(region, to)
+    to += aligned(this.#packedBytes)
+    for (const body of bodies) {
+      region.put(to, body)
+      to += aligned(body.byteLength)
+    }
+    this.#bodies = []
+  }
+
+  /** Starts over; the decoder has to, too, before the next message. */
+  reset(): void {
+    this.#packr = new Packr(packingOptions())
+    this.#nextStructure = STRUCTURES_FROM
+    this.#lastStructure = undefined
+    this.#objects.forget()
+    this.isFresh = true
+  }
+}

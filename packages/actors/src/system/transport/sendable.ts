@@ -1,0 +1,188 @@
+import { encodeError, isError, isPlainObject, WalrusError } from '@walrus-log/core'
+import { BODY_ARRAY_BUFFER, bodyKindOf, bodyOf } from '../../runtime/messages/body-classes.js'
+import { builtInClass, isDetached } from '../../runtime/messages/kinds.js'
+import { described, stepTo } from '../../runtime/messages/naming.js'
+import type { Address } from '../kernel/address.js'
+
+/** How refs travel: the kernel knows what they are. */
+export interface RefCodec {
+  /** The address of a ref, or undefined where the value is none. */
+  addressOf(value: object): Address | undefined
+  /** A ref to that address, in this thread. */
+  refTo(address: Address): unknown
+}
+
+/** What msgpack has no form for, as it is packed in a message. */
+export class Special {
+  readonly payload: readonly unknown[]
+
+  constructor(payload: readonly unknown[]) {
+    this.payload = payload
+  }
+}
+
+export const SPECIAL_REF = 0
+export const SPECIAL_ERROR = 1
+/** A body that follows the packed values: its number, and of which class it is. */
+export const SPECIAL_BODY = 2
+/** An object with a key that an object literal cannot have: its entries. */
+export const SPECIAL_ENTRIES = 3
+export const SPECIAL_NEGATIVE_ZERO = 4
+export const SPECIAL_DATE = 5
+
+/** Bodies of fewer bytes are packed with the rest: below it, the second copy costs less than to set it apart. */
+export const BODY_BYTES_MIN = 4096
+
+/** Of the way to what is refused. */
+const STEPS_SHOWN_MAX = 20
+/** Deeper, a value is taken for one that contains itself. */
+const DEPTH_MAX = 500
+
+const objectPrototype = Object.prototype
+const arrayPrototype = Array.prototype
+export const uint8Prototype: Uint8Array = Uint8Array.prototype
+/** Node's `Buffer` is a getter of the global object. */
+export const bufferPrototype = Buffer.prototype
+
+/** Whether msgpack takes the value as it is. Makes nothing; where it says no, `prepare` says what becomes of it. */
+export function isPlain(value: unknown, depth = 0): boolean {
+  switch (typeof value) {
+    case 'string':
+    case 'boolean':
+    case 'undefined':
+    case 'bigint':
+      return true
+    case 'number':
+      return value !== 0 || 1 / value > 0
+    case 'object': {
+      if (value === null) return true
+      const prototype = Object.getPrototypeOf(value)
+      if (prototype === objectPrototype) {
+        if (depth > DEPTH_MAX) return false
+        for (const key in value) {
+          if (key === '__proto__' || !isPlain((value as Record<string, unknown>)[key], depth + 1)) return false
+        }
+        return true
+      }
+      if (prototype === arrayPrototype) return depth <= DEPTH_MAX && areAllPlain(value as unknown[], depth + 1)
+      if (prototype === uint8Prototype || prototype === bufferPrototype) {
+        const { byteLength } = value as Uint8Array
+        return byteLength > 0 && byteLength < BODY_BYTES_MIN
+      }
+      return false
+    }
+    default:
+      return false
+  }
+}
+
+export function areAllPlain(values: readonly unknown[], depth = 0): boolean {
+  for (let index = 0; index < values.length; index++) if (!isPlain(values[index], depth)) return false
+  return true
+}
+
+/**
+ * A copy of what a message is made of, in which everything is something that msgpack takes. Large binary values are put
+ * into `bodies`, uncopied. Throws `INVALID_ARGUMENT`, whose `field` names the argument and the path in it.
+ */
+export class Preparation {
+  readonly bodies: Uint8Array[] = []
+  readonly #refs: RefCodec
+  readonly #root: string
+  readonly #path: string[] = []
+
+  /** `root`: what the values are called in messages of errors. */
+  constructor(refs: RefCodec, root: string) {
+    this.#refs = refs
+    this.#root = root
+  }
+
+  prepareAll(values: readonly unknown[]): unknown[] {
+    return values.map((value, index) => this.#at(`[${index}]`, value))
+  }
+
+  #at(step: string, value: unknown): unknown {
+    this.#path.push(step)
+    const prepared = this.#prepare(value)
+    this.#path.pop()
+    return prepared
+  }
+
+  #prepare(value: unknown): unknown {
+    if (typeof value === 'function') throw this.#refuse(described(value))
+    if (typeof value === 'symbol') throw this.#refuse('a symbol')
+    if (typeof value === 'number') return Object.is(value, -0) ? new Special([SPECIAL_NEGATIVE_ZERO]) : value
+    if (typeof value !== 'object' || value === null) return value
+    if (this.#path.length > DEPTH_MAX) {
+      throw this.#refuse(`a value that contains itself, or is nested more than ${DEPTH_MAX} levels deep`)
+    }
+    return isPlainObject(value) ? this.#prepareObject(value as Record<string, unknown>) : this.#prepareOther(value)
+  }
+
+  #prepareObject(value: Record<string, unknown>): unknown {
+    const entries = Object.entries(value).map(([key, member]) => [key, this.#at(stepTo(key), member)] as const)
+    if (Object.hasOwn(value, '__proto__')) return new Special([SPECIAL_ENTRIES, entries.flat()])
+    return Object.fromEntries(entries)
+  }
+
+  #prepareOther(value: object): unknown {
+    const address = this.#refs.addressOf(value)
+    if (address !== undefined) {
+      const { thread, slot, life, mailboxBytes, parentThread } = address
+      return new Special([SPECIAL_REF, thread, slot, life, mailboxBytes, parentThread])
+    }
+    switch (builtInClass(value)) {
+      case 'Array':
+        return Array.from(value as unknown[], (member, index) => this.#at(`[${index}]`, member))
+      case 'Date':
+        return new Special([SPECIAL_DATE, Date.prototype.getTime.call(value)])
+      case 'RegExp':
+        return new RegExp(value as RegExp)
+      case 'Map':
+        return new Map(
+          [...(value as Map<unknown, unknown>)].map(([key, member]) => [
+            this.#at('.keys()', key),
+            this.#at(`.get(${shownKey(key)})`, member),
+          ]),
+        )
+      case 'Set':
+        return new Set([...(value as Set<unknown>)].map((member) => this.#at('.values()', member)))
+      case 'ArrayBuffer':
+        return this.#prepareBytes(BODY_ARRAY_BUFFER, value as ArrayBuffer, 0, (value as ArrayBuffer).byteLength)
+    }
+    const kind = bodyKindOf(value)
+    if (kind >= 0) {
+      const { buffer, byteOffset, byteLength } = value as ArrayBufferView
+      return this.#prepareBytes(kind, buffer, byteOffset, byteLength)
+    }
+    // All that an actor throws is told on.
+    if (isError(value)) return new Special([SPECIAL_ERROR, encodeError(value)])
+    throw this.#refuse(described(value))
+  }
+
+  #prepareBytes(kind: number, memory: ArrayBufferLike, from: number, length: number): unknown {
+    if (length === 0 && isDetached(memory)) throw this.#refuse('binary data whose memory was transferred away')
+    const bytes = new Uint8Array(memory, from, length)
+    if (length >= BODY_BYTES_MIN) return this.#addBody(kind, bytes)
+    // Of this realm's classes, by which the packer tells them apart.
+    return bodyOf(bytes.slice().buffer, kind)
+  }
+
+  #addBody(kind: number, bytes: Uint8Array): Special {
+    return new Special([SPECIAL_BODY, this.bodies.push(bytes) - 1, kind])
+  }
+
+  #refuse(what: string): WalrusError {
+    const steps = this.#path.slice(0, STEPS_SHOWN_MAX).join('')
+    const field = `${this.#root}${steps}${this.#path.length > STEPS_SHOWN_MAX ? '…' : ''}`
+    return new WalrusError(
+      'INVALID_ARGUMENT',
+      `${field} is ${what}, which cannot be sent to another actor; send plain data, or a ref to an actor that holds it`,
+      { field },
+    )
+  }
+}
+
+function shownKey(key: unknown): string {
+  return typeof key === 'string' ? JSON.stringify(key) : typeof key === 'object' ? '…' : String(key)
+}

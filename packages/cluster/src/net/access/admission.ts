@@ -1,0 +1,348 @@
+// What every listener does with a connection until it is authenticated: tells TLS from plain, and bounds what the connection may cost.
+
+import type { Socket } from 'node:net'
+import type { NodeMachine, Timer } from '../../machine.js'
+import { PLAIN_HOSTS_MAX } from '../../security/status.js'
+import { mayBeTls, type TlsPeer, type TlsServerSettings } from '../../tls.js'
+import { FairQueue } from './fair-queue.js'
+import { noRefusals, type RefusalCounts, type RefusalNotice, type RefusalReason, Refusals } from './refusals.js'
+
+/** Time limit for authentication. The wait for a turn to handshake does not count. */
+export const AUTHENTICATE_MS = 10_000
+/** Limit on the frame or the headers by which a connection authenticates. Its protocol enforces it. */
+export const GREETING_BYTES_MAX = 4096
+/** A post-quantum key share and a chain of client certificates fit several times. */
+export const HANDSHAKE_BYTES_MAX = 32 * 1024
+/**
+ * A handshake takes about 2 ms of the thread that also serves records. At half this rate, the programs that fill a port do not all get in
+ * before their calls time out. As many may start at once after a quiet second.
+ */
+export const HANDSHAKES_PER_SECOND = 100
+const HANDSHAKE_MS = 1000 / HANDSHAKES_PER_SECOND
+/** Covers the requests that a paused socket reads ahead while its token is being checked. */
+const READ_BYTES_MAX = 256 * 1024
+/** TLS and HTTP consume bytes without an event, so the socket's counter is checked at this interval. */
+const CHECK_MS = 250
+/** Enough to tell the protocols apart. Each begins with a longer message from the side that dials. */
+const HEAD_BYTES = 4
+/** How long a refused connection has to read why, and how many may be doing so. */
+const FAREWELL_MS = 1000
+const FAREWELLS_MAX = 100
+
+export interface AdmissionOptions {
+  machine: Pick<NodeMachine, 'nowMs' | 'after' | 'soon' | 'tls'>
+  connectionsMax: number
+  /** Serves a connection whose first bytes have arrived, and calls `admit` or `refuse` on it. The socket flows when this returns. */
+  serve: (incoming: Incoming) => void
+  /** The current settings. Without any, every connection is served as plain. */
+  tls?: (() => TlsServerSettings | undefined) | undefined
+  /** Whether a connection may stay silent for any time, as the text protocol allows where it needs no `AUTH`. */
+  maySilentStay?: () => boolean
+  /** What a plain connection is told when there is no room for it. */
+  fullFarewell?: Uint8Array
+  /** There are as many connections as there may be, or fewer again. */
+  onFull?: ((isFull: boolean) => void) | undefined
+  /** At most once a minute for each reason, address and name. */
+  onRefusal?: ((notice: RefusalNotice) => void) | undefined
+}
+
+/** A connection, as its protocol gets it. */
+export interface Incoming {
+  /** Carries the protocol. No byte has been taken from it. */
+  readonly socket: Socket
+  /** Undefined: the connection is plain. */
+  readonly peer: TlsPeer | undefined
+  readonly address: string
+  /** The first four bytes that `socket` will deliver. */
+  readonly head: Buffer
+  /** It is authenticated: its bounds are lifted, and it keeps its slot. */
+  admit(): void
+  /** Counts a refusal, sends `farewell` and closes. Also for a connection that was admitted. `name` is that of its token. */
+  refuse(reason: RefusalReason, farewell?: Uint8Array, name?: string): void
+  /** Counts a refusal that leaves the closing, if any, to the protocol. */
+  count(reason: RefusalReason, name?: string): void
+}
+
+/** Can be cloned to another thread. */
+export interface AdmissionReport {
+  /** Admitted connections, with and without TLS. */
+  secure: number
+  plain: number
+  /** The plain ones by remote address, for at most `PLAIN_HOSTS_MAX` addresses. */
+  plainHosts: Record<string, number>
+  refusals: RefusalCounts
+}
+
+interface Connection {
+  readonly tcp: Socket
+  readonly address: string
+  socket: Socket
+  peer: TlsPeer | undefined
+  stage: 'silent' | 'queued' | 'handshake' | 'unauthenticated' | 'admitted' | 'leaving' | 'closed'
+  /** What has been read from `socket`, and will be put back. */
+  early: Buffer
+  /** Stops reading into `early`, and puts it back. */
+  release: () => void
+  untilMs: number
+  /** So that a handshake which this side has cut short is not counted as failed. */
+  isEndedHere: boolean
+  timer: Timer | undefined
+}
+
+const NO_BYTES = Buffer.alloc(0)
+
+/**
+ * One for each port. At the limit, the address with the most unauthenticated connections loses its oldest one, which may be the newcomer.
+ *
+ * Invariants: `#queued` ⊆ `#unauthenticated` ⊆ `#connections`, and `#connections.size <= connectionsMax` between two events. `#leaving`
+ * shares nothing with them.
+ */
+export class Admission {
+  readonly #options: AdmissionOptions
+  readonly #refusals: Refusals
+  readonly #connections = new Set<Connection>()
+  readonly #unauthenticated = new FairQueue<Connection>()
+  readonly #queued = new FairQueue<Connection>()
+  readonly #leaving = new Set<Connection>()
+  /** The time up to which the handshakes so far have used the allowance. */
+  #usedUntilMs = Number.NEGATIVE_INFINITY
+  #nextTurn: Timer | undefined
+  #isFull = false
+
+  constructor(options: AdmissionOptions) {
+    this.#options = options
+    this.#refusals = new Refusals(options.machine, options.onRefusal)
+  }
+
+  /** Takes a socket that a server has accepted. */
+  accept(tcp: Socket): void {
+    const connection: Connection = {
+      tcp,
+      socket: tcp,
+      peer: undefined,
+      address: tcp.remoteAddress?.replace(/^::ffff:/, '') ?? 'an unknown address',
+      stage: 'silent',
+      early: NO_BYTES,
+      release() {},
+      untilMs: this.#options.machine.nowMs() + AUTHENTICATE_MS,
+      isEndedHere: false,
+      timer: undefined,
+    }
+    tcp.on('error', () => {})
+    tcp.on('close', () => this.#destroy(connection))
+    this.#connections.add(connection)
+    this.#unauthenticated.add(connection)
+    this.#checkAfter(connection, AUTHENTICATE_MS)
+    this.#readEarly(connection, () => this.#onFirstBytes(connection))
+    if (this.#connections.size > this.#options.connectionsMax) this.#evict(this.#unauthenticated.oldestOfLongest()!)
+    this.#reportFull()
+  }
+
+  report(): AdmissionReport {
+    const report = { ...noConnections(), refusals: { ...this.#refusals.counts } }
+    for (const { stage, peer, address } of this.#connections) {
+      if (stage !== 'admitted') continue
+      report[peer === undefined ? 'plain' : 'secure']++
+      if (peer === undefined) addPlainHost(report, address, 1)
+    }
+    return report
+  }
+
+  /** Ends all connections but the admitted ones, which their protocols end. */
+  close(): void {
+    this.#nextTurn?.cancel()
+    for (const connection of [...this.#connections, ...this.#leaving]) {
+      connection.isEndedHere = true
+      if (connection.stage !== 'admitted') this.#destroy(connection)
+    }
+  }
+
+  /** Calls `onHead` for each chunk from the one that completes the head. Reading goes on, so that a client that gives up is noticed. */
+  #readEarly(connection: Connection, onHead: () => void): void {
+    const { socket } = connection
+    const onData = (chunk: Buffer): void => {
+      connection.early = connection.early.length === 0 ? chunk : Buffer.concat([connection.early, chunk])
+      if (connection.early.length >= HEAD_BYTES) onHead()
+    }
+    const onEnd = (): void => this.#destroy(connection)
+    socket.on('data', onData).on('end', onEnd)
+    connection.release = () => {
+      socket.off('data', onData).off('end', onEnd).pause()
+      if (connection.early.length > 0) socket.unshift(connection.early)
+      connection.early = NO_BYTES
+      connection.release = () => {}
+    }
+  }
+
+  #onFirstBytes(connection: Connection): void {
+    const { tls, fullFarewell } = this.#options
+    const wantsTls = mayBeTls(connection.early) && tls?.() !== undefined
+    if (connection.stage === 'closed') return
+    if (connection.stage === 'leaving') this.#sayFarewell(connection, wantsTls ? undefined : fullFarewell)
+    else if (!wantsTls) this.#serve(connection)
+    else if (connection.early.length > HANDSHAKE_BYTES_MAX) this.#refuse(connection, 'oversized')
+    else if (connection.stage === 'silent') {
+      connection.stage = 'queued'
+      connection.timer?.cancel()
+      this.#queued.add(connection)
+      if (this.#nextTurn === undefined) this.#startHandshakes()
+    }
+  }
+
+  #startHandshakes(): void {
+    const { machine } = this.#options
+    this.#nextTurn = undefined
+    while (!this.#queued.isEmpty) {
+      const nowMs = machine.nowMs()
+      const usedUntilMs = Math.max(this.#usedUntilMs, nowMs - 1000) + HANDSHAKE_MS
+      if (usedUntilMs > nowMs) {
+        this.#nextTurn = machine.after(Math.ceil(usedUntilMs - nowMs), () => this.#startHandshakes())
+        return
+      }
+      this.#usedUntilMs = usedUntilMs
+      this.#handshake(this.#queued.shift()!)
+    }
+  }
+
+  #handshake(connection: Connection): void {
+    const { machine, tls } = this.#options
+    connection.stage = 'handshake'
+    connection.untilMs = machine.nowMs() + AUTHENTICATE_MS
+    connection.release()
+    this.#checkAfter(connection, CHECK_MS)
+    machine.tls.accept(connection.tcp, tls!()!, (result) => {
+      if (result.failure !== undefined) {
+        if (!connection.isEndedHere) this.#refusals.add('handshake', connection.address)
+        return this.#destroy(connection)
+      }
+      if (connection.stage !== 'handshake') return void result.socket.destroy()
+      connection.socket = result.socket
+      connection.peer = result.peer
+      connection.stage = 'unauthenticated'
+      this.#readEarly(connection, () => this.#serve(connection))
+    })
+  }
+
+  #serve(connection: Connection): void {
+    const { machine, serve } = this.#options
+    const { socket, peer, address } = connection
+    const head = Buffer.from(connection.early.subarray(0, HEAD_BYTES))
+    if (peer === undefined) connection.untilMs = machine.nowMs() + AUTHENTICATE_MS
+    connection.stage = 'unauthenticated'
+    connection.release()
+    this.#checkAfter(connection, CHECK_MS)
+    serve({
+      socket,
+      peer,
+      address,
+      head,
+      admit: () => {
+        if (connection.stage !== 'unauthenticated') return
+        connection.stage = 'admitted'
+        connection.timer?.cancel()
+        this.#unauthenticated.delete(connection)
+      },
+      refuse: (reason, farewell, name) => this.#refuse(connection, reason, farewell, name),
+      count: (reason, name) => this.#refusals.add(reason, address, name),
+    })
+    socket.resume()
+  }
+
+  #checkAfter(connection: Connection, ms: number): void {
+    connection.timer?.cancel()
+    connection.timer = this.#options.machine.after(ms, () => this.#check(connection))
+  }
+
+  #check(connection: Connection): void {
+    const { machine, maySilentStay } = this.#options
+    const { stage, tcp, untilMs } = connection
+    if (stage === 'silent' && maySilentStay?.()) this.#checkAfter(connection, AUTHENTICATE_MS)
+    else if (tcp.bytesRead > (stage === 'handshake' ? HANDSHAKE_BYTES_MAX : READ_BYTES_MAX))
+      this.#refuse(connection, 'oversized')
+    else if (stage === 'silent' || machine.nowMs() >= untilMs) this.#refuse(connection, 'timeout')
+    else this.#checkAfter(connection, CHECK_MS)
+  }
+
+  #evict(connection: Connection): void {
+    const { tls, fullFarewell } = this.#options
+    if (connection.stage !== 'silent' || fullFarewell === undefined) return this.#refuse(connection, 'full')
+    if (tls?.() === undefined) return this.#refuse(connection, 'full', fullFarewell)
+    // A TLS client would take plain text for a node without a secret, so the farewell waits for the first bytes.
+    this.#refusals.add('full', connection.address)
+    this.#leave(connection)
+  }
+
+  #refuse(connection: Connection, reason: RefusalReason, farewell?: Uint8Array, name?: string): void {
+    if (!this.#connections.has(connection)) return
+    connection.isEndedHere = true
+    this.#refusals.add(reason, connection.address, name)
+    if (farewell !== undefined) this.#leave(connection)
+    this.#sayFarewell(connection, farewell)
+  }
+
+  #leave(connection: Connection): void {
+    this.#vacate(connection)
+    connection.stage = 'leaving'
+    connection.timer = this.#options.machine.after(FAREWELL_MS, () => this.#destroy(connection))
+    this.#leaving.add(connection)
+    if (this.#leaving.size > FAREWELLS_MAX) this.#destroy(this.#leaving.values().next().value!)
+  }
+
+  #sayFarewell(connection: Connection, farewell: Uint8Array | undefined): void {
+    if (farewell === undefined) return this.#destroy(connection)
+    const { socket } = connection
+    connection.release()
+    // What still comes is read and dropped. Were it left, the system would reset the connection, and the farewell could be lost.
+    let droppedBytes = 0
+    socket.removeAllListeners('data').on('data', (chunk: Buffer) => {
+      droppedBytes += chunk.length
+      if (droppedBytes > READ_BYTES_MAX) socket.pause()
+    })
+    if (socket.writable) socket.end(farewell)
+    socket.resume()
+  }
+
+  #destroy(connection: Connection): void {
+    this.#vacate(connection)
+    this.#leaving.delete(connection)
+    connection.stage = 'closed'
+    connection.socket.destroy()
+    connection.tcp.destroy()
+  }
+
+  #vacate(connection: Connection): void {
+    connection.timer?.cancel()
+    if (!this.#connections.delete(connection)) return
+    this.#unauthenticated.delete(connection)
+    this.#queued.delete(connection)
+    if (this.#isFull) this.#options.machine.soon(() => this.#reportFull())
+  }
+
+  #reportFull(): void {
+    const { connectionsMax, onFull } = this.#options
+    const { size } = this.#connections
+    // A few that come and go are no news.
+    if (this.#isFull ? size > connectionsMax * 0.9 : size < connectionsMax) return
+    this.#isFull = !this.#isFull
+    onFull?.(this.#isFull)
+  }
+}
+
+export const noConnections = (): AdmissionReport => ({ secure: 0, plain: 0, plainHosts: {}, refusals: noRefusals() })
+
+/** The sum for several ports. */
+export function sumOfReports(reports: readonly AdmissionReport[]): AdmissionReport {
+  const sum = noConnections()
+  for (const { secure, plain, plainHosts, refusals } of reports) {
+    sum.secure += secure
+    sum.plain += plain
+    for (const [address, count] of Object.entries(plainHosts)) addPlainHost(sum, address, count)
+    for (const reason of Object.keys(refusals) as RefusalReason[]) sum.refusals[reason] += refusals[reason]
+  }
+  return sum
+}
+
+function addPlainHost({ plainHosts }: AdmissionReport, address: string, count: number): void {
+  if (address in plainHosts) plainHosts[address] += count
+  else if (Object.keys(plainHosts).length < PLAIN_HOSTS_MAX) plainHosts[address] = count
+}

@@ -1,0 +1,85 @@
+// Judges a caller's calls, text requests and HTTP requests by `RIGHTS_TABLE`. It runs on the thread that received the request, before
+// anything is looked up, queued or forwarded: node links carry no identity, and a refusal must not tell which topics exist.
+
+import { CURSOR_TOPIC, SCHEDULE_TOPIC, WalrusError } from '@walrus-log/core'
+import type { Caller } from '../../security/access.js'
+import {
+  askOnlyType,
+  hasTopicRight,
+  requireAnyGroup,
+  requireClusterRight,
+  requireGroupRight,
+  requireTopicRight,
+} from '../../security/rights.js'
+import { methodOf, type NodeMethods } from '../calls/node-calls.js'
+import { checkCommits } from './commits.js'
+import { checkMessages } from './inbox-messages.js'
+import { type Line, type Need, RIGHTS_TABLE, type TextOperation } from './rights-table.js'
+
+type AnyLine = Line<readonly unknown[], unknown> & { takesCaller?: true }
+
+const LINES = new Map(Object.entries(RIGHTS_TABLE) as [string, AnyLine][])
+
+/** Runs a call of the binary protocol. Throws `FORBIDDEN` if the caller lacks a right, and else as `runNodeCall` does. */
+export function runCall(
+  caller: Caller,
+  methods: Partial<NodeMethods>,
+  name: string,
+  args: readonly unknown[],
+): unknown {
+  const line = LINES.get(name)
+  if (caller.kind === 'node' || line === undefined) return methodOf(methods, name, args)(...args)
+  if (!('topic' in line)) requireNeed(caller, line.needs, name)
+  const method = methodOf(methods, name, args)
+  if ('topic' in line) requireOnTopic(caller, line, name, args)
+  const answer = line.takesCaller ? method(...args, caller) : method(...args)
+  const filter = 'topic' in line ? undefined : line.filter
+  if (filter === undefined || caller.kind !== 'token') return answer
+  return Promise.resolve(answer).then((all) => filter(all, caller.rights, args))
+}
+
+/** Throws `FORBIDDEN` if the caller lacks a right for a request of the text protocol, or for a page. */
+export function authorize(caller: Caller, request: { operation: TextOperation | '/metrics'; topic?: string }): void {
+  const { operation, topic = '' } = request
+  const line = LINES.get(operation)!
+  if ('topic' in line) requireOnTopic(caller, line, operation, [topic])
+  else requireNeed(caller, line.needs, operation)
+}
+
+function requireOnTopic(
+  caller: Caller,
+  line: Extract<AnyLine, { topic: unknown }>,
+  name: string,
+  args: readonly unknown[],
+): void {
+  if (caller.kind !== 'token') return
+  const topic = line.topic(args)
+  const { onCursors } = line
+  if (topic === CURSOR_TOPIC && onCursors !== undefined) {
+    if (typeof onCursors === 'string') requireNeed(caller, onCursors, name)
+    else checkCommits(caller, onCursors.commit(args))
+    return
+  }
+  // A backup reads it. No token may write it.
+  if (topic === SCHEDULE_TOPIC && /^(whereIs|ends|read|histories)$/.test(name)) {
+    requireClusterRight(caller, 'backup')
+    return
+  }
+  const type = askOnlyType(caller.rights, topic, 'inbox')
+  if (type !== undefined && !hasTopicRight(caller.rights, 'produce', topic) && typeof onCursors === 'object') {
+    checkMessages(caller, type, onCursors.commit(args))
+    return
+  }
+  requireTopicRight(caller, line.needs, topic, '', line.owner?.(args))
+  if (line.group !== undefined) requireGroupRight(caller, line.group(args))
+}
+
+function requireNeed(caller: Caller, need: Need, name: string): void {
+  if (need === 'any' || caller.kind === 'node') return
+  if (need === 'node')
+    throw new WalrusError('FORBIDDEN', `only nodes may call '${name}', and not at the client port; use the Raft port`)
+  if (need === 'group') requireAnyGroup(caller)
+  else if (need !== 'secret') requireClusterRight(caller, need)
+  else if (caller.kind !== 'secret')
+    throw new WalrusError('FORBIDDEN', `'${name}' needs the cluster's secret, and no token will do; pass --secret-file`)
+}

@@ -1,0 +1,91 @@
+// Authenticates a client's connection, whichever protocol it speaks, and ends it when its credentials stop being valid.
+
+import { CURSOR_TOPIC, isPromise, WalrusError } from '@walrus-log/core'
+import { type Caller, PLAIN_CALLER } from '../../security/access.js'
+import type { Authenticator, Presented } from '../../security/authenticator.js'
+import { hasTopicRight, topicOfPartition } from '../../security/rights.js'
+import { parseToken } from '../../security/token.js'
+import type { TlsPeer } from '../../tls.js'
+import type { Incoming } from './admission.js'
+import type { RefusalReason } from './refusals.js'
+
+export interface ClientEvents {
+  /** Called before `authenticateClient` returns, unless the metadata has to be refreshed first. */
+  onAccepted(caller: Caller): void
+  /**
+   * The connection is about to be closed, maybe long after it was accepted. Returns what the client is told. Only `UNAUTHENTICATED` is final.
+   */
+  onRefused(error: WalrusError): Uint8Array | undefined
+}
+
+export const TOKEN_WITHOUT_TLS = 'a token is accepted only over TLS; revoke this one, which others may have read'
+
+/** A node's certificate proves nothing at a client's port. */
+export const presentedBy = (peer: TlsPeer | undefined, token?: unknown): Presented => ({
+  isTls: peer !== undefined,
+  token,
+  certificateName: peer?.kind === 'certificate' ? peer.name : undefined,
+  certificateFault: peer?.kind === 'rejected' ? peer.fault : undefined,
+})
+
+/** For the log. */
+export function nameOfPresented({ token, certificateName }: Presented): string | undefined {
+  return token === undefined ? certificateName && JSON.stringify(certificateName).slice(1, -1) : parseToken(token)?.name
+}
+
+export const nameOfCaller = (caller: Caller | undefined): string | undefined =>
+  caller?.kind === 'token' ? caller.name : undefined
+
+export const reasonOfRefusal = ({ isTls }: Presented, { code }: WalrusError): RefusalReason =>
+  code !== 'UNAUTHENTICATED' ? 'unavailable' : isTls ? 'unauthenticated' : 'plain'
+
+/** Admits or refuses the connection. Without an authenticator the node has no secret. */
+export function authenticateClient(
+  authenticator: Authenticator | undefined,
+  incoming: Omit<Incoming, 'head' | 'address'>,
+  token: unknown,
+  { onAccepted, onRefused }: ClientEvents,
+): void {
+  const { socket, peer } = incoming
+  const presented = presentedBy(peer, token)
+  const refuse = (error: WalrusError, reason = reasonOfRefusal(presented, error)): void =>
+    incoming.refuse(reason, onRefused(error), nameOfPresented(presented))
+  const accept = (caller: Caller): void => {
+    if (!socket.writable) return
+    const unwatch = authenticator?.watch(caller, (error) => refuse(error, 'revoked'))
+    if (unwatch !== undefined) socket.once('close', unwatch)
+    // The watch has ended it already if the token was revoked since the verdict.
+    if (!socket.writable) return
+    incoming.admit()
+    onAccepted(caller)
+  }
+  if (authenticator === undefined)
+    return token === undefined ? accept(PLAIN_CALLER) : refuse(new WalrusError('UNAUTHENTICATED', TOKEN_WITHOUT_TLS))
+  let caller: Caller | Promise<Caller>
+  try {
+    caller = authenticator.authenticate(presented)
+  } catch (error) {
+    return refuse(error as WalrusError)
+  }
+  // `onAccepted` reads the rest of the greeting, which may be anything.
+  if (isPromise(caller)) caller.then(accept, refuse).catch(() => socket.destroy())
+  else accept(caller)
+}
+
+/** Whether such a client may get in without a token. While the node cannot know that yet, it may. */
+export function acceptsWithoutToken(authenticator: Authenticator | undefined, peer: TlsPeer | undefined): boolean {
+  try {
+    const caller = authenticator?.authenticate(presentedBy(peer))
+    if (isPromise(caller)) caller.catch(() => {})
+    return true
+  } catch {
+    return false
+  }
+}
+
+/** Whether a route or a receipt may tell the caller of this partition. */
+export function mayKnowPartition(caller: Caller, partition: string): boolean {
+  if (caller.kind !== 'token') return true
+  const topic = topicOfPartition(partition)
+  return topic === CURSOR_TOPIC ? caller.rights.group.length > 0 : hasTopicRight(caller.rights, 'describe', topic)
+}

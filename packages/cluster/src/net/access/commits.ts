@@ -1,0 +1,68 @@
+// Judges the batches that a token appends to `__cursors`. All groups share that partition, so the right is checked for each record.
+
+import {
+  batchLength,
+  batchProducerEpoch,
+  batchProducerId,
+  type CursorEntry,
+  decodeCursor,
+  decodeRecords,
+  isBatchThinned,
+  isName,
+  isWalrusError,
+  PARTITIONS_MAX,
+  UNNAMED_PRODUCER_ID_MIN,
+  WalrusError,
+} from '@walrus-log/core'
+import { submittedBatches } from '../../replication/checked-batches.js'
+import type { TokenCaller } from '../../security/access.js'
+import { GET_GROUP, requireAnyGroup, requireGroupRight, requireTopicRight } from '../../security/rights.js'
+
+/** No record has this offset, so only a cursor without a copied version is decoded to it. */
+const NO_OFFSET = -1
+/** Leaves the coordinator room to count on from any number that is committed. */
+const NUMBER_MAX = 2 ** 52
+
+/** Throws `FORBIDDEN` unless all records are plain commits, for groups and topics that the caller may consume with. */
+export function checkCommits(caller: TokenCaller, batches: Uint8Array): void {
+  requireAnyGroup(caller)
+  const region = submittedBatches(batches)
+  if (region === undefined) throw notCommits('a batch is malformed')
+  for (let at = 0; at < batches.length; at += batchLength(region, at)) {
+    // Any other id or epoch could fence a producer, such as the coordinator.
+    if (batchProducerId(region, at) < UNNAMED_PRODUCER_ID_MIN || batchProducerEpoch(region, at) !== 0)
+      throw notCommits('its producer has a name')
+    if (isBatchThinned(region, at)) throw notCommits('a batch skips offsets')
+    for (const { key, headers, value } of decodeRecords(region, at)) {
+      // A key is a receipt of `GET`.
+      if (key !== null || headers !== null) throw notCommits('a record has a key or headers')
+      const cursor = commitOf(value)
+      requireTopicRight(caller, 'consume', cursor.topic)
+      requireGroupRight(caller, cursor.group)
+      if (isOfKafka(cursor)) throw notCommits("a record is one that only Kafka's coordinator writes")
+    }
+  }
+}
+
+function commitOf(value: Uint8Array | null): CursorEntry {
+  let cursor: CursorEntry
+  try {
+    cursor = decodeCursor(value, NO_OFFSET)
+  } catch (error) {
+    throw isWalrusError(error) ? notCommits('a record is not a cursor') : error
+  }
+  const { group, version, partition, createdMs, offset, generation, marks } = cursor
+  if (version !== NO_OFFSET) throw notCommits('a cursor has a copied version')
+  if (cursor.isDeleted) throw notCommits('a record deletes a cursor')
+  if (group === GET_GROUP) throw notCommits(`only nodes commit for the group ${GET_GROUP}`)
+  const isCount = (number: number): boolean => Number.isInteger(number) && number >= 0 && number < NUMBER_MAX
+  if (![partition, createdMs, offset, generation, marks?.end ?? 0].every(isCount) || partition >= PARTITIONS_MAX)
+    throw notCommits('a number of a cursor is out of range')
+  return cursor
+}
+
+const isOfKafka = ({ group, topic, metadata, negativeOffset }: CursorEntry): boolean =>
+  !isName(group) || !isName(topic) || metadata !== undefined || negativeOffset !== undefined
+
+const notCommits = (reason: string): WalrusError =>
+  new WalrusError('FORBIDDEN', `a token may append only commits to __cursors, but ${reason}; commit with a consumer`)

@@ -1,0 +1,44 @@
+// Judges the batches that a token with `--ask-only` appends to an inbox of entities. A deletion is a message like the others, so the
+// method of each record is checked.
+
+import { batchLength, decodeRecords, isBatchThinned, WalrusError } from '@walrus-log/core'
+import { submittedBatches } from '../../replication/checked-batches.js'
+import type { TokenCaller } from '../../security/access.js'
+import { deletionForbidden } from '../../security/rights.js'
+
+/** Methods of the framework, such as `walrus:delete`. No handler has such a name. */
+const RESERVED_PREFIX = 'walrus:'
+// MessagePack's type bytes.
+const ARRAY_OF_THREE = 0x93
+const FIXSTR = 0xa0
+const FIXSTR_BYTES_MAX = 31
+const STR8 = 0xd9
+const STR16 = 0xda
+
+/** Throws `FORBIDDEN` unless each record is a message to one of the entities' own handlers. */
+export function checkMessages(caller: TokenCaller, type: string, batches: Uint8Array): void {
+  const region = submittedBatches(batches)
+  if (region === undefined) throw notMessages(type)
+  for (let at = 0; at < batches.length; at += batchLength(region, at)) {
+    if (isBatchThinned(region, at)) throw notMessages(type)
+    for (const { value } of decodeRecords(region, at)) {
+      const method = value === null ? undefined : methodOf(Buffer.from(value.buffer, value.byteOffset, value.length))
+      if (method === undefined) throw notMessages(type)
+      if (method.startsWith(RESERVED_PREFIX)) throw deletionForbidden(caller, type)
+    }
+  }
+}
+
+/** A message is `[method, args, mark]`. Only the form that senders write is accepted, so that no decoder can read another method. */
+function methodOf(value: Buffer): string | undefined {
+  if (value.length < 4 || value[0] !== ARRAY_OF_THREE) return undefined
+  const kind = value[1]
+  const [start, length] =
+    kind === STR16 ? [4, value.readUInt16BE(2)] : kind === STR8 ? [3, value[2]] : [2, kind - FIXSTR]
+  if (start === 2 && (length < 0 || length > FIXSTR_BYTES_MAX)) return undefined
+  const method = value.toString('utf8', start, start + length)
+  return method.includes('\uFFFD') ? undefined : method
+}
+
+const notMessages = (type: string): WalrusError =>
+  new WalrusError('FORBIDDEN', `this token may append only messages to ${type}.inbox; send them with walrus.entities`)

@@ -1,0 +1,140 @@
+// The right that each call, text request and HTTP page needs. A call without a line does not compile. `authorizer.ts` applies the table.
+
+import { CURSOR_TOPIC, type TopicOwner } from '@walrus-log/core'
+import type { Rights } from '../../security/access.js'
+import {
+  type ClusterRight,
+  GET_GROUP,
+  hasTopicRight,
+  type TopicRight,
+  topicOfPartition,
+} from '../../security/rights.js'
+import type { CallWithCaller, NodeCalls } from '../calls/node-calls.js'
+
+export type TextOperation = 'REGISTER' | 'PUT' | 'GET' | 'FETCH' | 'STATE' | 'METRICS'
+
+/**
+ * What a call needs that names no topic. `any`: any client that is authenticated. `group`: the right to some group. `secret`: the
+ * secret. `node`: a node link, which no client has.
+ */
+export type Need = ClusterRight | 'any' | 'group' | 'secret' | 'node'
+
+interface TopicLine<Args> {
+  needs: TopicRight
+  topic: (args: Args) => string
+  /** Lets a refusal name the right for a whole kind of entities. */
+  owner?: (args: Args) => TopicOwner | null | undefined
+  group?: (args: Args) => string
+  /** What it needs on `__cursors` instead; no token may, if this is left out. `commit` finds the batches for `checkCommits`. */
+  onCursors?: Need | { commit: (args: Args) => Uint8Array }
+}
+
+interface OtherLine<Args, Answer> {
+  needs: Need
+  /** Removes from the answer what concerns topics without a right. */
+  filter?: (answer: Answer, rights: Rights, args: Args) => Answer
+}
+
+export type Line<Args = never, Answer = never> = TopicLine<Args> | OtherLine<Args, Answer>
+
+type Table = {
+  [Name in keyof NodeCalls]: Line<Parameters<NodeCalls[Name]>, ReturnType<NodeCalls[Name]>> &
+    (Name extends CallWithCaller ? { takesCaller: true } : { takesCaller?: never })
+} & Record<TextOperation | '/metrics', Line<[topic: string]>>
+
+const topic = (args: readonly [string, ...unknown[]]): string => args[0]
+const partition = (args: readonly [string, ...unknown[]]): string => topicOfPartition(args[0])
+const sees = (rights: Rights, name: string): boolean => hasTopicRight(rights, 'describe', name)
+
+export const RIGHTS_TABLE: Table = {
+  probe: { needs: 'any' },
+  nodes: { needs: 'any' },
+  METRICS: { needs: 'any' },
+  topicConfigs: { needs: 'any', filter: (configs, rights) => configs.filter(({ name }) => sees(rights, name)) },
+  groups: { needs: 'any', filter: (groups, rights) => groups.filter((group) => sees(rights, group.topic)) },
+  leaders: {
+    needs: 'any',
+    filter: (leaders, rights, [keys]) =>
+      leaders.map((leader, index) => {
+        const name = topicOfPartition(keys[index])
+        return name === CURSOR_TOPIC || sees(rights, name) ? leader : null
+      }),
+  },
+
+  // Any token may find the coordinator: `groups` needs that, and a consumer's refusal should come from `attend`, which knows the group.
+  whereIs: { needs: 'describe', topic, onCursors: 'any' },
+  ends: { needs: 'describe', topic: partition, onCursors: 'any' },
+  sizeOf: { needs: 'describe', topic: partition },
+  scheduledCount: { needs: 'describe', topic },
+  histories: { needs: 'describe', topic },
+  STATE: { needs: 'describe', topic },
+  // Also `produce` to create the topic, and `admin` to change a setting: see `requireEffectRight`.
+  openTopic: { needs: 'describe', topic, owner: ([, request]) => request.owner, onCursors: 'any', takesCaller: true },
+  openExistingTopic: { needs: 'describe', topic, takesCaller: true },
+  REGISTER: { needs: 'describe', topic },
+
+  append: { needs: 'produce', topic: partition, onCursors: { commit: ([, { batch }]) => batch } },
+  appendAll: { needs: 'produce', topic: partition, onCursors: { commit: ([, , batches]) => batches } },
+  // Each of its parts is judged as an `appendAll`.
+  appendMany: { needs: 'any' },
+  openProducer: { needs: 'produce', topic: partition },
+  resumeProducer: { needs: 'produce', topic: partition },
+  schedule: { needs: 'produce', topic: ([request]) => request.topic },
+  PUT: { needs: 'produce', topic },
+
+  read: { needs: 'consume', topic: partition, onCursors: 'backup' },
+  follow: { needs: 'consume', topic: partition, onCursors: 'backup' },
+  offsetOfTime: { needs: 'consume', topic: partition },
+  scheduledRecords: { needs: 'consume', topic: ([query]) => query.topic },
+  FETCH: { needs: 'consume', topic },
+  GET: { needs: 'consume', topic, group: () => GET_GROUP },
+  // The coordinator also refuses both for a member of another token.
+  attend: { needs: 'consume', topic: ([member]) => member.topic, group: ([member]) => member.group, takesCaller: true },
+  leave: { needs: 'any', takesCaller: true },
+  // As for a consumer, which can commit any offset too.
+  changeGroup: { needs: 'consume', topic: ([change]) => change.topic, group: ([change]) => change.group },
+  shortenCursors: { needs: 'group' },
+
+  trim: { needs: 'admin', topic: partition },
+  trimAs: { needs: 'admin', topic: partition },
+  alterTopic: { needs: 'admin', topic },
+  deleteTopic: { needs: 'admin', topic },
+
+  status: { needs: 'monitor' },
+  threads: { needs: 'monitor' },
+  balance: { needs: 'monitor' },
+  '/metrics': { needs: 'monitor' },
+
+  drain: { needs: 'operate' },
+  undoDrain: { needs: 'operate' },
+  remove: { needs: 'operate' },
+  setBalancing: { needs: 'operate' },
+  rescue: { needs: 'operate' },
+  takeOverStore: { needs: 'operate' },
+
+  holdWrites: { needs: 'backup' },
+  producersAt: { needs: 'backup' },
+  purged: { needs: 'backup' },
+
+  createToken: { needs: 'secret' },
+  listTokens: { needs: 'secret' },
+  grantRights: { needs: 'secret' },
+  revokeToken: { needs: 'secret' },
+  secure: { needs: 'secret' },
+
+  join: { needs: 'node' },
+  places: { needs: 'node' },
+  propose: { needs: 'node' },
+  readIndex: { needs: 'node' },
+  changeMembers: { needs: 'node' },
+  copyStatus: { needs: 'node' },
+  kafkaOffsets: { needs: 'node' },
+  copyHere: { needs: 'node' },
+  take: { needs: 'node' },
+  scheduleHere: { needs: 'node' },
+  scheduledCountHere: { needs: 'node' },
+  scheduledRecordsHere: { needs: 'node' },
+  rewindGroups: { needs: 'node' },
+  security: { needs: 'node' },
+  refreshTokens: { needs: 'node' },
+}

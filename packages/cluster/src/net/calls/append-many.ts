@@ -1,0 +1,67 @@
+// A node's side of the call `appendMany`: runs one `appendAll` for each partition, and answers each as soon as it is done.
+
+import { type AnswerMessage, answerCall, isUint8Array, WalrusError } from '@walrus-log/core'
+import type { Machine } from '../../machine.js'
+import type { NodeCalls } from './node-calls.js'
+
+/** Of one call. */
+export const PARTS_MAX = 1024
+
+export type AppendManyArguments = Parameters<NodeCalls['appendMany']>
+
+/** Throws unless the arguments fit one another, so that a malformed call appends nothing. */
+export function checkAppendMany(args: readonly unknown[]): AppendManyArguments {
+  if (isAppendMany(args)) return args as AppendManyArguments
+  throw new WalrusError(
+    'INVALID_ARGUMENT',
+    `invalid arguments for 'appendMany' (1 to ${PARTS_MAX} partitions, a list of booleans and a length for each, and batches of the total length are expected); see docs/internals/protocol.md`,
+  )
+}
+
+function isAppendMany(args: readonly unknown[]): boolean {
+  const [partitions, firsts, lengths, batches] = args
+  if (args.length !== 4 || !isUint8Array(batches)) return false
+  if (!Array.isArray(partitions) || !Array.isArray(firsts) || !Array.isArray(lengths)) return false
+  const count = partitions.length
+  if (count === 0 || count > PARTS_MAX || firsts.length !== count || lengths.length !== count) return false
+  let total = 0
+  for (let part = 0; part < count; part++) {
+    if (typeof partitions[part] !== 'string' || !Number.isSafeInteger(lengths[part]) || lengths[part] < 0) return false
+    if (!Array.isArray(firsts[part]) || !firsts[part].every(isBoolean)) return false
+    total += lengths[part]
+  }
+  return total === batches.length
+}
+
+const isBoolean = (value: unknown): boolean => typeof value === 'boolean'
+
+export interface AppendManyOptions {
+  machine: Pick<Machine, 'soon'>
+  appendAll: (partition: string, firsts: boolean[], batches: Uint8Array) => unknown
+  /** Sends the results of some parts. Each has the number of its part as its id. */
+  send: (answers: AnswerMessage[], isLast: boolean) => void
+}
+
+/** The results of one turn of the event loop share a message. */
+export function runAppendMany(
+  [partitions, firsts, lengths, batches]: AppendManyArguments,
+  options: AppendManyOptions,
+): void {
+  let done: AnswerMessage[] = []
+  let open = partitions.length
+  const sendDone = (): void => {
+    const answers = done
+    done = []
+    if (answers.length > 0) options.send(answers, open === 0)
+  }
+  const onAnswer = (answer: AnswerMessage): void => {
+    done.push(answer)
+    if (--open === 0) sendDone()
+    else if (done.length === 1) options.machine.soon(sendDone)
+  }
+  for (let part = 0, at = 0; part < partitions.length; at += lengths[part++]) {
+    // A copy, because a replica may free its batches, and a slow one would keep the whole frame alive.
+    const own = Buffer.from(batches.subarray(at, at + lengths[part]))
+    answerCall(options, ['call', part, 'appendAll', [partitions[part], firsts[part], own]], onAnswer)
+  }
+}

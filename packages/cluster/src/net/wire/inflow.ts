@@ -1,0 +1,30 @@
+import type { Machine } from '../../machine.js'
+
+/** A connection that has been inside a frame for this long is slow, and its progress is reported at this interval. */
+export const REPORT_MS = 250
+
+/** Counts the bytes that a connection receives, and notices when the line is what its frames wait for. */
+export class Inflow {
+  /** Received so far, from the greeting on. */
+  bytes = 0
+  readonly #machine: Pick<Machine, 'nowMs'>
+  /** Undefined while the last chunk ended with a whole frame. */
+  #reportAtMs: number | undefined
+
+  constructor(machine: Pick<Machine, 'nowMs'>) {
+    this.#machine = machine
+  }
+
+  /** Counts a chunk. Returns whether a report of progress is due. */
+  add(bytes: number, endsInsideFrame: boolean): boolean {
+    this.bytes += bytes
+    if (!endsInsideFrame) {
+      this.#reportAtMs = undefined
+      return false
+    }
+    const nowMs = this.#machine.nowMs()
+    const isDue = nowMs >= (this.#reportAtMs ?? Number.POSITIVE_INFINITY)
+    if (isDue || this.#reportAtMs === undefined) this.#reportAtMs = nowMs + REPORT_MS
+    return isDue
+  }
+}

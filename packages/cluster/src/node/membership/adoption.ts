@@ -1,0 +1,283 @@
+import path from 'node:path'
+import { crc32 } from 'node:zlib'
+import {
+  batchBaseOffset,
+  batchLength,
+  CLUSTER_BATCH_BYTES_MAX,
+  CURSOR_TOPIC,
+  type CursorKey,
+  dropStage,
+  type FileSystem,
+  finishStagedBackup,
+  HISTORY_FILE,
+  isDamage,
+  leaderEpochAfterLoss,
+  loadHistory,
+  markComplete,
+  maybeNoteRestore,
+  openSegmentFile,
+  openWatermarks,
+  publishFile,
+  REGISTRY_FILE,
+  readWholeFile,
+  readyForReplication,
+  requireWholeBackup,
+  STORE_NOTE,
+  segmentBases,
+  segmentFileName,
+  systemErrorCode,
+  type TopicConfig,
+  type TopicHistory,
+  TopicStore,
+  verifyLog,
+  WalrusError,
+  WatermarkPlaces,
+  walkHeaders,
+  withOpening,
+} from '@walrus-log/core'
+import { dropIncoming, finishBackup, isClusterBackup, warningOf } from '../../backup/backup-folder.js'
+import type { NodeMachine } from '../../machine.js'
+import {
+  historyKey,
+  type LeaseEntry,
+  leaseKey,
+  partitionKey,
+  type TopicEntry,
+  topicKey,
+  trimmedKey,
+} from '../../metadata/catalog.js'
+import { rewindCursors } from '../rewind-cursors.js'
+import { COPIES_WANTED, FORMER_CURSORS_TOPIC } from '../topics.js'
+
+// How a log on one host becomes the first node of a cluster:
+//
+// 1. `adopt` checks the log, and writes the metadata that its topics need into a file there. The log is still what it was.
+// 2. One rename makes its folder the node's. A note takes the folder's place, so that no application opens an empty log there.
+// 3. The node founds its cluster with that metadata. The log's epochs are one lease, of an earlier incarnation of the node, which it recovers
+//    as after any restart.
+// 4. `finishAdoption` removes the file.
+
+const ADOPTED_FILE = '.adopted'
+/** A node's own files and topics have these names. */
+const TAKEN_NAMES = ['raft', 'node.json', 'node.json.tmp', FORMER_CURSORS_TOPIC]
+
+type Register = [key: string, value: unknown]
+
+export interface AdoptOptions {
+  dataDir: string
+  namespace: string
+  node: number
+  /** Take a backup that is not one consistent cut, or lacks partitions, which then begin empty. */
+  partial?: boolean | undefined
+  onWarning?: (warning: string) => void
+}
+
+/** Makes the namespace's log the node's, or finishes that. Returns its topics. Throws `LOCKED` while an application has it open. */
+export function adopt(machine: Pick<NodeMachine, 'fs' | 'lock' | 'dateMs'>, options: AdoptOptions): TopicConfig[] {
+  const { fs } = machine
+  const { dataDir, namespace, node } = options
+  const [source, target] = [path.join(dataDir, namespace), path.join(dataDir, `node-${node}`)]
+  if (!isAdopted(fs, target) || isLog(fs, source)) {
+    if (fs.exists(target))
+      throw refused(
+        `${target} already exists; start that node, or choose another id with --node-id. If it was started before the adoption by mistake, it lacks the log: stop it, and move its folder away`,
+      )
+    if (!isLog(fs, source)) throw refused(`there is no log in ${source}; select one with --dir and --namespace`)
+    if (fs.exists(path.join(source, 'raft', 'partition.state')) || hasStarted(fs, source))
+      throw refused(
+        `${source} already belongs to a node; start that node, or adopt a copy that 'walrus backup' has made of it`,
+      )
+    if (fs.exists(path.join(source, STORE_NOTE)))
+      throw refused(
+        `${source} is mirrored to an object store, which may have its older records; copy the whole log with 'walrus backup', and adopt that copy`,
+      )
+    const lock = machine.lock(source)
+    try {
+      finishBackup(machine, source)
+      finishStagedBackup(fs, source)
+      const warning = warningOf(fs, source, options.partial ? undefined : requireWholeBackup(fs, source))
+      if (warning !== undefined) options.onWarning?.(warning)
+      const registers = JSON.stringify(prepare(machine, source, node))
+      dropIncoming(fs, source)
+      dropStage(fs, source)
+      markComplete(fs, source)
+      publishFile(fs, source, ADOPTED_FILE, Buffer.from(`${crc32(registers)} ${registers}`))
+    } finally {
+      lock.release()
+    }
+    moveUnlessOpened(machine, source, target)
+  }
+  fs.syncDirectory(dataDir)
+  const note = `This log is node ${node} of a cluster now, in the folder node-${node}. Programs use it by Cluster.connect.\n`
+  // A backup has the name of a node's folder, which a node of the new cluster may need.
+  if (!fs.exists(source) && !/^node-\d+$/.test(namespace)) publishFile(fs, dataDir, namespace, Buffer.from(note))
+  return new TopicStore(fs, target).list()
+}
+
+/** Windows renames no folder with an open file in it, so the lock is not held here. Throws `LOCKED` if an application has taken it since. */
+function moveUnlessOpened(machine: Pick<NodeMachine, 'fs' | 'lock'>, source: string, target: string): void {
+  machine.fs.rename(source, target)
+  try {
+    machine.lock(target).release()
+  } catch (error) {
+    if (systemErrorCode(error) === 'LOCKED') machine.fs.rename(target, source)
+    throw error
+  }
+}
+
+/** A log on one host may have a topic of this name. */
+const hasStarted = (fs: FileSystem, directory: string): boolean =>
+  fs.exists(path.join(directory, 'node.json')) && !isLog(fs, path.join(directory, 'node.json'))
+
+function isLog(fs: FileSystem, directory: string): boolean {
+  try {
+    fs.list(directory)
+    return true
+  } catch (error) {
+    if (['ENOENT', 'ENOTDIR'].includes(systemErrorCode(error))) return false
+    throw error
+  }
+}
+
+/** Returns what the metadata has to say of the log's topics. */
+function prepare({ fs, dateMs }: Pick<NodeMachine, 'fs' | 'dateMs'>, directory: string, node: number): Register[] {
+  const store = new TopicStore(fs, directory)
+  const topics = store.list()
+  const taken = topics.find(({ name }) => TAKEN_NAMES.includes(name.toLowerCase()))
+  if (taken !== undefined) throw refused(`the name ${taken.name} is reserved on a node; rename that topic's folder`)
+  store.finishDeletions()
+  maybeNoteRestore(fs, directory)
+  const entries = openWatermarks(fs, directory, { opening: 1, pid: process.pid, openedMs: dateMs() })
+  const watermarks = new WatermarkPlaces(directory, 1, entries)
+  const ready = ({ name, createdMs, segmentBytes, partitions }: TopicConfig) =>
+    Array.from({ length: partitions }, (_, partition) =>
+      readyForReplication({
+        fs,
+        directory: store.partitionDirectory(name, partition),
+        partition,
+        segmentBytes,
+        now: dateMs,
+        acknowledged: watermarks.take(name, createdMs, partition).synced,
+      }),
+    )
+  const readied = new Map(topics.map((config) => [config.name, { config, ends: ready(config) }]))
+  const cursors = readied.get(CURSOR_TOPIC)
+  if (cursors !== undefined) {
+    const endOf = ({ topic, createdMs, partition }: CursorKey): number | undefined => {
+      const found = readied.get(topic)
+      return found?.config.createdMs === createdMs ? found.ends[partition]?.offsetNext : undefined
+    }
+    rewindCursors(fs, directory, endOf, dateMs)
+    cursors.ends = ready(cursors.config)
+  }
+  const registers = [...readied.values()].flatMap(({ config, ends }) =>
+    registersOf(config, ends, loadHistory(fs, path.join(directory, config.name)), node, dateMs()),
+  )
+  requireSound(fs, directory, dateMs())
+  for (const { config, ends } of readied.values())
+    for (const [partition, range] of ends.entries())
+      requireReplicable(fs, store.partitionDirectory(config.name, partition), range)
+  return registers
+}
+
+function registersOf(
+  config: TopicConfig,
+  ends: ReturnType<typeof readyForReplication>[],
+  known: TopicHistory,
+  node: number,
+  nowMs: number,
+): Register[] {
+  const { name, partitions, createdMs, ...settings } = config
+  const epochLast = Math.max(1, known.leaderEpoch, ...ends.map((end) => end.epochLast))
+  const leaseFirst = known.loss === undefined ? epochLast : leaderEpochAfterLoss(epochLast, nowMs)
+  const opening = { createdMs, ends: ends.map(({ offsetNext }) => offsetNext), leaderEpoch: leaseFirst, nowMs }
+  const histories = withOpening(known, opening).partitions
+  if (settings.durability === 'none') settings.durability = 'os'
+  if (settings.durability === 'store') settings.durability = 'disk'
+  const entry: TopicEntry = { partitions, copies: settings.copies ?? COPIES_WANTED, createdMs, settings, leaseFirst }
+  const lease: LeaseEntry = { holder: node, generation: 0, first: 0, copies: [node] }
+  const registers: Register[] = [[topicKey(name), entry]]
+  for (const [partition, { offsetFirst }] of ends.entries()) {
+    registers.push([leaseKey(partitionKey(name, partition), leaseFirst), lease])
+    registers.push([historyKey(partitionKey(name, partition)), histories[partition]])
+    if (offsetFirst > 0) registers.push([trimmedKey(partitionKey(name, partition)), offsetFirst])
+  }
+  return registers
+}
+
+/** No other node could get a copy of what is damaged. */
+function requireSound(fs: FileSystem, directory: string, nowMs: number): void {
+  for (const report of verifyLog({ fs, directory, nowMs })) {
+    const finding = [report, ...report.partitions].flatMap(({ findings }) => findings).find(isDamage)
+    if (finding === undefined) continue
+    const { file, what, position } = finding
+    throw new WalrusError(
+      'SEGMENT_CORRUPT',
+      `${file}: ${what}; 'walrus verify' says how to fix it, then adopt the log again`,
+      { file, position },
+    )
+  }
+}
+
+/** A log on one host takes batches that fit no message between nodes. A new replica is sent the whole segment with the first offset. */
+function requireReplicable(
+  fs: FileSystem,
+  directory: string,
+  range: { offsetFirst: number; offsetNext: number },
+): void {
+  const bases = segmentBases(fs.list(directory))
+  for (const [index, base] of bases.entries()) {
+    const end = bases[index + 1] ?? range.offsetNext
+    if (index + 1 < bases.length && end <= range.offsetFirst) continue
+    const file = openSegmentFile(fs, path.join(directory, segmentFileName(base)), 'read')
+    try {
+      if (file.size() <= CLUSTER_BATCH_BYTES_MAX) continue
+      walkHeaders(file, base, end, (region, at) => {
+        if (batchLength(region, at) <= CLUSTER_BATCH_BYTES_MAX) return
+        throw refused(
+          `${directory} has a batch of ${batchLength(region, at)} bytes at offset ${batchBaseOffset(region, at)}, and a cluster replicates at most ${CLUSTER_BATCH_BYTES_MAX}; trim the topic until the segment ${base} is removed, or copy its records into another topic in smaller batches and delete it`,
+        )
+      })
+    } finally {
+      file.close()
+    }
+  }
+}
+
+/** A new node beside a backup would serve an empty cluster, and its folder would then be in the way of `adopt`. */
+export function refuseBackupAsDataDir(fs: FileSystem, directory: string): void {
+  const dataDir = path.dirname(directory)
+  const backup = path.join(dataDir, 'default')
+  if (fs.exists(directory) || !isLog(fs, backup) || !isClusterBackup(fs, backup)) return
+  const message = `${dataDir} is a backup of a cluster, and a new node there would have none of its topics; run 'walrus cluster adopt' on a copy of it first, or start the node with an empty directory`
+  throw new WalrusError('INVALID_ARGUMENT', message, { field: 'dataDir' })
+}
+
+/** Whether the node's folder is an adopted log, with which no cluster has begun yet. */
+export const isAdopted = (fs: FileSystem, directory: string): boolean => fs.exists(path.join(directory, ADOPTED_FILE))
+
+/** What the node's cluster begins with. */
+export function adoptedRegisters(fs: FileSystem, directory: string): Register[] {
+  if (!isAdopted(fs, directory)) return []
+  const file = path.join(directory, ADOPTED_FILE)
+  const text = Buffer.from(readWholeFile(fs, file)).toString()
+  const registers = text.slice(text.indexOf(' ') + 1)
+  if (text.startsWith(`${crc32(registers)} `)) return JSON.parse(registers) as Register[]
+  const message = `${file} is damaged; remove it and node.json, rename the folder back, and run 'walrus cluster adopt' again`
+  throw new WalrusError('SEGMENT_CORRUPT', message, { file })
+}
+
+/** To be called once the cluster has decided anything, because its beginning is on the disk then. */
+export function finishAdoption(fs: FileSystem, directory: string): void {
+  if (!isAdopted(fs, directory)) return
+  // From now on the partitions know the producers' names and epochs, and the metadata has the histories.
+  for (const { name } of new TopicStore(fs, directory).list()) {
+    const folder = path.join(directory, name)
+    for (const file of [REGISTRY_FILE, HISTORY_FILE])
+      if (fs.exists(path.join(folder, file))) fs.remove(path.join(folder, file))
+    fs.syncDirectory(folder)
+  }
+  fs.remove(path.join(directory, ADOPTED_FILE))
+}
+
+const refused = (message: string): WalrusError => new WalrusError('INVALID_ARGUMENT', message, { field: 'dir' })

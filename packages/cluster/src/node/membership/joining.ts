@@ -1,0 +1,258 @@
+import { isError, isWalrusError, systemErrorCode, WalrusError } from '@walrus-log/core'
+import { Metadata } from '../../controller/metadata.js'
+import { type Machine, pause } from '../../machine.js'
+import { type NodeEntry, nodeKey, SECURITY_KEY, STORE_KEY } from '../../metadata/catalog.js'
+import { STARTS_KEY } from '../../metadata/cluster-starts.js'
+import { isLoopback, isWildcard, nameOf } from '../../net/addresses.js'
+import type { Joined } from '../../net/calls/node-calls.js'
+import { type Links, reasonOf } from '../../net/links.js'
+import type { Address, Hello } from '../../net/wire/messages.js'
+import type { NodeParts } from '../node-parts.js'
+import { type FilledNodeOptions, isTlsOnly } from '../options.js'
+import { CURSORS_PARTITION } from '../topics.js'
+import { adoptedRegisters, isAdopted } from './adoption.js'
+import type { NodeMembership } from './membership.js'
+import { OTHER_CLUSTER, otherDisk, storeMismatch } from './node-admission.js'
+
+/** So long an empty node without `join` listens whether a cluster knows it. */
+const FOUNDING_MS = 1000
+const AGAIN_MS = 200
+/** Before a node that did not answer an announcement is asked again. */
+const ANNOUNCE_AGAIN_MS = 2000
+
+/** Sees to it that the node, which others reach at `own`, belongs to a cluster: that of `join`, or one that it begins. */
+export async function belong(
+  machine: Machine,
+  own: Address,
+  options: FilledNodeOptions,
+  standing: NodeMembership,
+  links: Links,
+): Promise<void> {
+  const { nodeId, join, peers, onEvent } = options
+  requireReachable(own.host, join)
+  if (standing.identity.isContested) {
+    // The other cluster's nodes end this one again, before it serves.
+    await Promise.race([
+      Promise.all([pause(machine, FOUNDING_MS), requireOwnPeers(peers, standing, links)]),
+      standing.excluded,
+    ])
+    standing.remember({ isContested: false })
+  }
+  // A node that knows others is in its cluster. The one that it names may be astray, with its disk not mounted.
+  if (standing.identity.cluster !== '') return standing.isAlone ? requireSameCluster(join, standing, links) : undefined
+  if (join.length > 0) {
+    if (isAdopted(machine.fs, standing.directory)) {
+      const message = `${standing.directory} has an adopted log, which begins a cluster of its own; start this node without --join, and have the others join it`
+      throw new WalrusError('INVALID_ARGUMENT', message, { field: 'join' })
+    }
+    const joined = await joinCluster({
+      machine,
+      links,
+      addresses: join,
+      own: { ...standing.hello(), ...own },
+      onWaiting: (reason) => onEvent?.({ type: 'joining', reason }),
+    })
+    standing.remember(joined)
+    return
+  }
+  // The members may not know this address. Their greetings tell whether they have a cluster.
+  await Promise.allSettled([pause(machine, FOUNDING_MS), ...peers.map((peer) => links.at(peer).places({}))])
+  if (standing.isKnownElsewhere) {
+    const message = `${standing.directory} is empty, but the cluster already has a node ${nodeId} with another disk; mount that disk, or start a node with a new id and --join, then 'walrus cluster remove ${nodeId}'`
+    throw new WalrusError('INVALID_ARGUMENT', message, { field: 'dataDir' })
+  }
+  const security = isTlsOnly(options) && { security: { isSecure: true, version: 0 } }
+  standing.remember({ cluster: machine.randomBytes(8).toString('hex'), isFounder: true, ...security })
+}
+
+/** The members of the cluster that the node is to join have to get to it. */
+function requireReachable(host: string, [member]: readonly Address[]): void {
+  if (member === undefined || !(isWildcard(host) || (isLoopback(host) && !isLoopback(member.host)))) return
+  const message = `other nodes cannot reach this one at ${host}; listen at an address of this host with --raft-host, or name one with --raft-advertise-host`
+  throw new WalrusError('INVALID_ARGUMENT', message, { field: 'raftAdvertiseHost' })
+}
+
+/** A node that was started without `join` the first time has begun a cluster of its own, and would stay there alone. */
+async function requireSameCluster(
+  join: readonly Address[],
+  { directory }: NodeMembership,
+  links: Links,
+): Promise<void> {
+  for (const address of join) {
+    const places = links.at(address).places({})
+    const error = await places.catch((error: Error) => error)
+    const astray = astrayError(directory, address, error)
+    if (astray !== undefined) throw astray
+  }
+}
+
+async function requireOwnPeers(peers: readonly Address[], standing: NodeMembership, links: Links): Promise<void> {
+  const ask = async (peer: Address): Promise<void> => {
+    const answer = await links
+      .at(peer)
+      .places({})
+      .catch((error: Error) => error)
+    if (astrayError(standing.directory, peer, answer) !== undefined) standing.contest(peer)
+  }
+  await Promise.all(peers.map(ask))
+}
+
+/** What ends the node, if the member at that address has answered that it belongs to another cluster. */
+function astrayError(directory: string, address: Address, answer: unknown): WalrusError | undefined {
+  if (!isError(answer) || !answer.message.includes(OTHER_CLUSTER)) return undefined
+  const message = `${directory} belongs to another cluster than ${nameOf(address)}, because the node was started without --join, or joined a different cluster; start it with an empty directory and --join, and keep this one if clients have written to it`
+  return new WalrusError('INVALID_ARGUMENT', message, { field: 'join' })
+}
+
+export interface JoiningOptions {
+  machine: Machine
+  links: Links
+  /** Of members. */
+  addresses: readonly Address[]
+  own: Hello & Address
+  /** Why the node is not taken in yet; told again where the reason changes. */
+  onWaiting: (reason: string) => void
+}
+
+/** Asks the members, one after the other, to take the node in, until one has. Rejects where they refuse. */
+export async function joinCluster({ machine, links, addresses, own, onWaiting }: JoiningOptions): Promise<Joined> {
+  let told: string | undefined
+  for (let attempt = 0; ; attempt++) {
+    try {
+      return await links.at(addresses[attempt % addresses.length]).join(own)
+    } catch (error) {
+      // No node answers yet, or there is no Raft leader.
+      if (!isWalrusError(error) || (error.code !== 'ASK_TIMEOUT' && error.code !== 'NOT_CONNECTED')) throw error
+      const reason = reasonOf(error)
+      if (reason !== told) onWaiting(reason)
+      told = reason
+      await pause(machine, AGAIN_MS)
+    }
+  }
+}
+
+/** On a member: takes another node into its cluster. Rejects if that node is not the one that had its id, or is unreachable. */
+export async function takeIn(
+  joining: Hello & Address,
+  { identity }: NodeMembership,
+  { neighbours, metadata, catalog, peerGroup }: NodeParts,
+): Promise<Joined> {
+  const { node, disk, host, port } = joining
+  // A member that has just started does not know yet which disk that id had.
+  await metadata.refresh()
+  const mismatch = storeMismatch(joining, identity, catalog)
+  if (mismatch !== undefined) throw new WalrusError('INVALID_ARGUMENT', mismatch, { field: 'store' })
+  const own = neighbours.places[identity.node].host
+  if (isWildcard(own) || isWildcard(host)) {
+    const [id, where] = isWildcard(own) ? [identity.node, own] : [node, host]
+    const message = `other nodes cannot reach node ${id} at ${where}; start it with --raft-advertise-host`
+    throw new WalrusError('INVALID_ARGUMENT', message, { field: 'raftAdvertiseHost' })
+  }
+  const known = catalog.nodes.get(node)
+  if (known !== undefined && known.disk !== disk) throw new WalrusError('INVALID_ARGUMENT', otherDisk(node))
+  await peerGroup.add(node, { host, port })
+  return { cluster: identity.cluster, places: neighbours.places }
+}
+
+/** Where all nodes have moved, they find one another by `join`. */
+export async function announce(
+  machine: Machine,
+  address: Address,
+  { nodeId, join, onEvent }: FilledNodeOptions,
+  standing: NodeMembership,
+  { neighbours, links }: NodeParts,
+  isClosing: () => boolean,
+): Promise<void> {
+  const places = { [nodeId]: { generation: standing.identity.generation, ...standing.at! } }
+  for (let isTold = false; !isClosing(); await pause(machine, ANNOUNCE_AGAIN_MS)) {
+    try {
+      return neighbours.learn(await links.at(address).places(places))
+    } catch (error) {
+      // The member was silent at the start. A node that knows others is in its cluster, whichever node has that address by now.
+      const astray = astrayError(standing.directory, address, error)
+      const isDoubtful = Object.keys(neighbours.places).length === 1 && join.includes(address)
+      if (astray !== undefined && isDoubtful) return standing.end(astray)
+      if (astray !== undefined) standing.contest(address)
+      const reason = `${reasonOf(error as WalrusError)}, and this node serves a cluster of its own`
+      if (isDoubtful && !isTold) onEvent?.({ type: 'joining', reason })
+      else if (astray !== undefined && !isTold)
+        onEvent?.({ type: 'refused', reason: `${nameOf(address)} ${OTHER_CLUSTER}` })
+      isTold ||= isDoubtful || astray !== undefined
+    }
+  }
+}
+
+/** Tells the cluster where this incarnation of the node is, and gets a vote for it. `listener`: where it listens for clients. */
+export async function register(
+  machine: Machine,
+  options: FilledNodeOptions,
+  standing: NodeMembership,
+  { metadata, catalog, copies, peerGroup, security, securing, kafka, stamp, starts }: NodeParts,
+  listener: Address,
+): Promise<void> {
+  const key = nodeKey(options.nodeId)
+  const own = standing.at!
+  const { disk, generation, store } = standing.identity
+  // A wildcard address cannot be connected to.
+  const reachable = { host: isWildcard(listener.host) ? own.host : listener.host, port: listener.port }
+  const { host: clientHost, port: clientPort } = options.clientAdvertise ?? reachable
+  const entry: NodeEntry = { ...own, clientHost, clientPort, disk, generation, isLeaving: false, isDraining: false }
+  entry.canBalance = true
+  entry.canSchedule = true
+  entry.canAddPartitions = true
+  if (options.zone !== undefined) entry.zone = options.zone
+  if (store !== undefined) entry.store = store.id
+  entry.canDeleteGroups = true
+  entry.canServeKafka = true
+  entry.canRaiseEpochs = true
+  entry.canPauseGroups = true
+  if (kafka !== undefined) entry.kafka = options.kafkaAdvertise ?? { host: clientHost, port: kafka.address.port }
+  await security.refresh()
+  if (standing.storeError !== undefined) throw standing.storeError
+  if (standing.isExcluded()) return standing.excluded
+  copies.open()
+  const raised = stamp.raiseOnDisk()
+  if (raised !== undefined) entry.stamp = raised
+  entry.start = standing.hello().start!
+  for (let isDone = false; !isDone; ) {
+    await metadata.refresh()
+    if (standing.storeError !== undefined) throw standing.storeError
+    // Two may have joined by one id at the same time.
+    if (standing.isExcluded()) return
+    const before = catalog.nodes.get(options.nodeId)
+    const isDraining = before?.isDraining ?? false
+    entry.canPruneSinceMs = before === undefined ? 0 : (before.canPruneSinceMs ?? machine.dateMs())
+    const { fields, expected } = securing.registration()
+    const cursorsLease = catalog.chains.get(CURSORS_PARTITION)?.at(-1)?.number
+    // A change whose answer was lost may have registered this incarnation already.
+    const isFirst = !standing.hasMetRegistered && before?.generation !== generation
+    const started = starts.registration(options.nodeId, isFirst, machine.dateMs(), cursorsLease)
+    isDone = await metadata.change({
+      expected: [
+        [key, metadata.registers.versionOf(key)],
+        expected,
+        [STORE_KEY, metadata.registers.versionOf(STORE_KEY)],
+        [STARTS_KEY, metadata.registers.versionOf(STARTS_KEY)],
+      ],
+      set: [[key, { ...entry, ...fields, isDraining }], ...started],
+    })
+  }
+  await securing.registered()
+  await peerGroup.becomeVoter()
+}
+
+/** What the node's cluster begins with. Only used by a peer whose log is empty. */
+export function founding({ fs }: Machine, { directory, identity }: NodeMembership, { host, port }: Address) {
+  const members = [{ id: identity.node, isVoter: true, context: `${host}:${port}` }]
+  const secure = identity.security?.isSecure ? [[SECURITY_KEY, { isSecure: true }] satisfies [string, unknown]] : []
+  return { members, data: Metadata.founding([...adoptedRegisters(fs, directory), ...secure]) }
+}
+
+export const isStoreLost = (error: unknown): boolean => systemErrorCode(error) === 'SEGMENT_CORRUPT'
+
+/** Without it the node could vote against what it has promised, and a founder would begin its cluster once more. */
+export function storeLost(node: number, cause: Error): WalrusError {
+  const [damage] = cause.message.replace('SEGMENT_CORRUPT: ', '').split(/ \(if it was restored|; /)
+  const message = `the folder raft of node ${node} is lost or damaged (${damage}), and its votes and promises cannot be recovered from other nodes; start a node with a new id, an empty directory and --join, then 'walrus cluster remove ${node}'`
+  return new WalrusError('INVALID_ARGUMENT', message, { cause, field: 'dataDir' })
+}

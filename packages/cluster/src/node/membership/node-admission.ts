@@ -1,0 +1,60 @@
+import type { Catalog } from '../../metadata/catalog.js'
+import type { Hello, Refusal } from '../../net/wire/messages.js'
+import type { Identity } from './identity.js'
+
+/**
+ * Why a node is not to be talked to, if it is not. `catalog` is what this node knows of the cluster; undefined: nothing yet.
+ *
+ * A node asks this about itself too, with its own greeting. What is final stays so, because nodes never come back after a removal, and the
+ * number of a node's starts never falls.
+ */
+export function refusalOf(hello: Hello, own: Identity, catalog: Catalog | undefined): Refusal | undefined {
+  const { node, generation, disk, cluster, at, start, stamp } = hello
+  const forNow = (reason: string): Refusal => ({ reason, isFinal: false })
+  const forEver = (reason: string): Refusal => ({ reason, isFinal: true })
+  if (own.cluster !== '' && cluster !== '' && cluster !== own.cluster)
+    return forNow(`node ${own.node} ${OTHER_CLUSTER}`)
+  // 0 is a command.
+  if (catalog === undefined || node === 0) return undefined
+  if (catalog.isRemoved(node))
+    return forEver(`node ${node} was removed from this cluster; start it with a new id and an empty directory`)
+  // A node that joins is told by the answer to that.
+  const mismatch = cluster === '' ? undefined : storeMismatch(hello, own, catalog)
+  if (mismatch !== undefined) return forNow(mismatch)
+  if (catalog.isPruned && hello.canPrune !== true)
+    return forNow(`this cluster has pruned its metadata, which the release of node ${node} cannot read; upgrade it`)
+  const known = catalog.nodes.get(node)
+  if (known === undefined) return undefined
+  if (known.disk !== disk) return forEver(otherDisk(node))
+  const isOtherStart = start !== undefined && known.start !== undefined && start !== known.start
+  if (isOtherStart && stamp !== undefined && stamp < (known.stamp ?? 0))
+    return forEver(
+      `node ${node} ${OLDER_COPY}, and has run since at ${known.host}:${known.port}; use that node's current directory. If it is lost, start a node with a new id and an empty directory, then 'walrus cluster remove ${node}'. To restore a backup, stop all nodes and restore them all`,
+    )
+  const isElsewhere = isOtherStart || (at !== undefined && (at.host !== known.host || at.port !== known.port))
+  if (known.generation < generation || (known.generation === generation && !isElsewhere)) return undefined
+  return forEver(
+    `node ${node} was started from another copy of this directory, at ${known.host}:${known.port}, and may have newer records there; use that copy, and start any further node with a new id and an empty directory`,
+  )
+}
+
+/** A node that cannot read the cluster's store would take the records there for lost. An earlier release names no store. */
+export function storeMismatch({ node, store }: Hello, own: Identity, catalog: Catalog): string | undefined {
+  const active = catalog.store ?? (own.store?.isActive ? own.store : undefined)
+  if (active !== undefined) return store === active.id ? undefined : storeNeeded(node, active.url)
+  if (store === undefined || isStoreOf(String(store), own.cluster)) return undefined
+  return `the store of node ${node} is another cluster's; start it with the same --store as this cluster's nodes`
+}
+
+/** A store's id is that of its cluster and a random part. */
+export const isStoreOf = (store: string, cluster: string): boolean => store.startsWith(`${cluster}.`)
+
+export const storeNeeded = (node: number, url: string): string =>
+  `this cluster keeps records in the object store ${url}; start node ${node} with that store (--store, or the option store), and with a release that supports it`
+
+export const OLDER_COPY = 'was started from an older copy of its directory'
+
+export const OTHER_CLUSTER = 'belongs to another cluster'
+
+export const otherDisk = (node: number): string =>
+  `node ${node} has another disk in this cluster; mount that disk, or start it with a new id and an empty directory, then 'walrus cluster remove ${node}'`

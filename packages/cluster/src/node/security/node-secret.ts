@@ -1,0 +1,103 @@
+// A node's secret: checks the options that go with it, reads it, and follows changes of its file.
+
+import { statSync } from 'node:fs'
+import { WalrusError } from '@walrus-log/core'
+import type { Machine, Timer } from '../../machine.js'
+import { isLoopback } from '../../net/addresses.js'
+import { checkTlsNames } from '../../security/certificates.js'
+import { bothNames, flagOf } from '../../security/option-names.js'
+import { caKeyOf, keyIdOf, parseSecrets, readSecrets } from '../../security/secret.js'
+import { shownPath } from '../../security/small-file.js'
+import { type FilledNodeOptions, hasSecret, type SecurityOptions } from '../options.js'
+
+const CHECK_MS = 10_000
+
+export class NodeSecret {
+  readonly #machine: Machine
+  readonly #file: string | undefined
+  /** None without a secret. Never becomes empty. */
+  lines: readonly string[]
+  #problem: string | undefined
+  #timer: Timer | undefined
+
+  /** Throws `INVALID_ARGUMENT` if the options do not fit together, or the secret cannot be read. */
+  constructor(machine: Machine, options: SecurityOptions) {
+    checkOptions(options)
+    const { secret, secretFile } = options
+    this.#machine = machine
+    this.#file = secretFile
+    if (secretFile !== undefined) this.lines = readSecrets(machine.fs, secretFile)
+    else this.lines = secret === undefined ? [] : parseSecrets(secret)
+  }
+
+  get keyIds(): string[] {
+    return this.lines.map((line) => keyIdOf(caKeyOf(line)))
+  }
+
+  /** Opens the file by its path each time, so a replaced file or symbolic link counts as a change. */
+  watch(onChange: () => void, log: (message: string, level: 'info' | 'warn') => void): void {
+    const file = this.#file
+    if (file === undefined) return
+    this.#timer = this.#machine.after(CHECK_MS, () => {
+      this.watch(onChange, log)
+      let lines: string[]
+      try {
+        lines = readSecrets(this.#machine.fs, file)
+      } catch (error) {
+        const problem = (error as Error).message.replace('INVALID_ARGUMENT: ', '')
+        if (problem !== this.#problem) log(`the previous secret stays in use: ${problem}`, 'warn')
+        this.#problem = problem
+        return
+      }
+      const isNew = lines.join() !== this.lines.join()
+      if (!isNew && this.#problem === undefined) return
+      this.#problem = undefined
+      this.lines = lines
+      log(`the secret file ${isNew ? 'has changed' : 'can be read again'}; key ids: ${this.keyIds.join(', ')}`, 'info')
+      if (isNew) onChange()
+    })
+  }
+
+  close(): void {
+    this.#timer?.cancel()
+  }
+}
+
+function checkOptions(options: SecurityOptions): void {
+  const { secret, secretFile, allowPlain, tlsNames = [], tlsCert, tlsKey, tlsClientCa } = options
+  if (secret !== undefined && secretFile !== undefined)
+    throw new WalrusError('INVALID_ARGUMENT', 'secret and secretFile are both set; keep one of them', {
+      field: 'secret',
+    })
+  checkTlsNames(tlsNames)
+  if (hasSecret(options)) return
+  const given = Object.entries({ allowPlain, tlsName: tlsNames[0], tlsCert, tlsKey, tlsClientCa })
+  const [field] = given.find(([, value]) => value !== undefined && value !== false) ?? []
+  if (field === undefined) return
+  const message = `${bothNames(field)} needs a secret; make one with 'walrus secret create PATH' and pass it as ${bothNames('secretFile')}, or leave the option out`
+  throw new WalrusError('INVALID_ARGUMENT', message, { field })
+}
+
+/** What a node says at each start about a missing or unprotected secret. */
+export function startWarnings(options: SecurityOptions & Pick<FilledNodeOptions, 'clientHost' | 'raftHost'>): string[] {
+  const { secretFile } = options
+  if (secretFile !== undefined && isReadableByAll(secretFile))
+    return [`every user of this host can read the secret file ${shownPath(secretFile)}; restrict it with 'chmod 600'`]
+  if (hasSecret(options)) return []
+  const danger = 'anyone who can reach this address can read, write and delete everything'
+  return (['clientHost', 'raftHost'] as const)
+    .filter((field) => !isLoopback(options[field]))
+    .map(
+      (field) =>
+        `${flagOf(field)} ${options[field]}: ${danger}; secure the cluster with 'walrus secret create' and ${bothNames('secretFile')}`,
+    )
+}
+
+/** The file's group may read it, because that is how Kubernetes shares a secret with a container. */
+function isReadableByAll(file: string): boolean {
+  try {
+    return process.platform !== 'win32' && (statSync(file).mode & 0o004) !== 0
+  } catch {
+    return false
+  }
+}

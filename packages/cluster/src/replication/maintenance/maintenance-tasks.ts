@@ -1,0 +1,114 @@
+// The file work of maintenance, such as sealing, compacting and compressing a replica's full segments. maintenance.ts decides when it runs.
+
+import {
+  type CompactionPass,
+  type Compression,
+  compactPartition,
+  compressNext,
+  decideRetention,
+  type EncodedError,
+  encodeError,
+  type FileSystem,
+  type KnownTimes,
+  loadState,
+  type OpenPlace,
+  offsetOfTime,
+  type PartitionSize,
+  partitionSize,
+  producersAt,
+  type Retention,
+  type RetentionPlan,
+  type RolledSegment,
+  removeForgotten,
+  type StoredProducer,
+  sealUnlessForgotten,
+  segmentAgeMs,
+  TopicStore,
+} from '@walrus-log/core'
+import { type RemovalRequest, removeReplica } from '../storage/remove-replica.js'
+
+/** What takes long with a node's files, and is therefore done in other threads than those of its replicas. `directory` is a partition's. */
+export interface MaintenanceTasks {
+  /** Seals full segments, removes forgotten ones, and finds out what retention lets go. */
+  tidy(directory: string, request: CleanupRequest): CleanupResult
+  /** A pass of compaction, or else one segment compressed. */
+  rewrite(directory: string, request: RewriteRequest): Rewritten
+  size(directory: string, open: OpenPlace): PartitionSize
+  offsetOfTime(directory: string, end: number, timestampMs: number): number
+  producersAt(directory: string, offset: number): StoredProducer[] | undefined
+  removeReplica(directory: string, request: RemovalRequest): void
+  /** Removes a topic's files from the node's log, and what is left of earlier removals. */
+  removeTopic(log: string, topic: string | null, nowMs: number): void
+}
+
+export interface CleanupRequest {
+  /** Their records are synced. */
+  rolled: readonly RolledSegment[]
+  open: OpenPlace
+  retention: Retention | undefined
+  times: KnownTimes
+}
+
+export interface CleanupResult {
+  /** How many of `rolled` need nothing more. */
+  sealed: number
+  plan: RetentionPlan | undefined
+  /** See `segmentAgeMs`. */
+  openAgeMs: number | undefined
+}
+
+export interface RewriteRequest {
+  openBase: number
+  times: KnownTimes
+  compaction: { deleteGraceMs: number; tombstonesBelow: number } | undefined
+  /** Segments below `done` were looked at. */
+  compression: { method: Compression; done: number } | undefined
+}
+
+export interface Rewritten extends Omit<CompactionPass, 'rewritten'> {
+  /** Goes into the next request. */
+  done: number
+  /** Why a segment was not compressed. */
+  error?: EncodedError | undefined
+}
+
+/** `isStopped` ends a rewrite early. */
+export function maintenanceTasksOn(fs: FileSystem, isStopped: () => boolean): MaintenanceTasks {
+  return {
+    tidy: (directory, request) => tidy(fs, directory, request),
+    rewrite: (directory, request) => rewrite(fs, directory, request, isStopped),
+    size: (directory, { baseOffset, position }) => partitionSize(fs, directory, baseOffset, position),
+    offsetOfTime: (directory, end, timestampMs) => offsetOfTime(fs, directory, end, timestampMs),
+    producersAt: (directory, offset) => producersAt(fs, directory, offset),
+    removeReplica: (directory, request) => removeReplica(fs, directory, request),
+    removeTopic(log, topic, nowMs) {
+      const store = new TopicStore(fs, log)
+      store.finishDeletions()
+      if (topic !== null) store.delete(topic, nowMs)
+    },
+  }
+}
+
+function tidy(fs: FileSystem, directory: string, { rolled, open, retention, times }: CleanupRequest): CleanupResult {
+  const { offsetFirst, producersSince } = loadState(fs, directory)
+  const unsealed = rolled.findIndex((full) => !sealUnlessForgotten(fs, directory, full, times.nowMs, () => offsetFirst))
+  removeForgotten(fs, directory, open.baseOffset, producersSince)
+  return {
+    sealed: unsealed === -1 ? rolled.length : unsealed,
+    plan: retention && decideRetention(fs, directory, open, retention, times),
+    openAgeMs: segmentAgeMs(fs, directory, open.baseOffset, times),
+  }
+}
+
+function rewrite(fs: FileSystem, directory: string, request: RewriteRequest, isStopped: () => boolean): Rewritten {
+  const { openBase, times, compaction, compression } = request
+  const { rewritten, ...pass } = compaction
+    ? compactPartition({ fs, directory, openBase, ...times, ...compaction, isStopped })
+    : { rewritten: 0, isMore: false, dueMs: Number.POSITIVE_INFINITY }
+  if (compression === undefined) return { ...pass, done: 0 }
+  // What compaction has written is raw.
+  const from = rewritten > 0 ? 0 : compression.done
+  if (pass.isMore) return { ...pass, done: from }
+  const { done, isMore, error } = compressNext(fs, directory, openBase, from, compression.method, isStopped)
+  return { ...pass, isMore, done, error: error && encodeError(error) }
+}

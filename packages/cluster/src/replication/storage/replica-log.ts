@@ -1,0 +1,437 @@
+// One replica's files. Unlike a single-host log, batches keep the offset and epoch that their partition leader gave them,
+// the tail can be truncated at any batch, and everything written is readable, committed or not.
+
+import path from 'node:path'
+import {
+  assert,
+  type Beginning,
+  batchBaseOffset,
+  batchEpoch,
+  batchRecordCount,
+  beginPartition,
+  cutPartition,
+  type KnownGood,
+  loadState,
+  type OpenPlace,
+  type PartitionLog,
+  type ProducerTable,
+  producersFileName,
+  putAside,
+  type Region,
+  type RolledSegment,
+  removeForgotten,
+  SEGMENT_HEADER_BYTES,
+  type StoredProducer,
+  WalrusError,
+  writeState,
+} from '@walrus-log/core'
+import { type ForeignTail, foreignTailWith } from '../foreign-tail.js'
+import { MaintenanceLock } from '../maintenance/maintenance-lock.js'
+import { ReplicaAppender } from './replica-appender.js'
+import type { ReplicaLogOptions } from './replica-log-options.js'
+import { type Batches, epochOfLast, PIECE_BYTES, placeOf, ReplicaReader } from './replica-reader.js'
+import { producersFrom, recoverReplica } from './replica-recovery.js'
+import { ReplicaSyncer } from './replica-syncer.js'
+import { SyncedOffset } from './synced-offset.js'
+
+export { type Batches, PIECE_BYTES } from './replica-reader.js'
+
+const PROBE_FILE = 'room.tmp'
+
+/** Totals for a replica's files since its actor started. */
+export interface ReplicaCounts {
+  records: number
+  bytes: number
+  syncs: number
+  syncMs: number
+}
+
+/**
+ * Synchronous except for `sync`; owned by one thread.
+ *
+ * Invariants: `first <= synced <= next`; epochs never fall from one record to the next.
+ * Call `open` first. After any call but `read` has thrown, call only `fail`, and later `makeRoom`, `repair` or `replace`.
+ */
+export class ReplicaLog {
+  readonly counted: ReplicaCounts = { records: 0, bytes: 0, syncs: 0, syncMs: 0 }
+  /** The files are not truncated, reset, repaired or replaced while maintenance holds this lock. */
+  readonly loan = new MaintenanceLock()
+  /** Full segments that are not sealed, oldest first. */
+  readonly rolled: RolledSegment[] = []
+  /** How long the last attempt to open the files took. */
+  openingMs = 0
+  /** Size of the last append, also if that has failed. */
+  appendBytesLast = 0
+  /** As of the last `open`. */
+  foreignTail: ForeignTail | undefined
+  /** Called when a sync fails that no caller of `sync` waits for, such as a checkpoint's. Treat it as a failed `sync`. */
+  onFailure: (error: unknown) => void = () => {}
+  readonly #options: ReplicaLogOptions
+  readonly #mark: SyncedOffset | undefined
+  /** Undefined until the files could be opened. */
+  #log!: PartitionLog
+  readonly #reader: ReplicaReader
+  readonly #appender: ReplicaAppender
+  readonly #syncer: ReplicaSyncer
+  #first = 0
+  #startedOverAt: number | undefined
+  #purged = 0
+  #epochFenced = 0
+  #hasSyncFailed = false
+  /** Where an empty log will begin, while it is being created. */
+  #beginning: Beginning | undefined
+
+  constructor(options: ReplicaLogOptions) {
+    this.#options = options
+    if (options.markFile !== undefined) this.#mark = new SyncedOffset(options.fs, options.markFile)
+    this.#reader = new ReplicaReader(options.fs, options.directory)
+    this.#appender = new ReplicaAppender(options, this.#reader, this.rolled)
+    this.#syncer = new ReplicaSyncer(options, {
+      mark: this.#mark,
+      rolled: this.rolled,
+      counted: this.counted,
+      onFailure: (error) => this.onFailure(error),
+    })
+  }
+
+  open(): void {
+    const { now } = this.#options
+    const begunMs = now()
+    try {
+      this.#open()
+    } finally {
+      this.openingMs = Math.max(now() - begunMs, 0)
+    }
+  }
+
+  #open(): void {
+    const { fs, directory } = this.#options
+    const acknowledged = this.#mark?.load()
+    this.#syncer.invalidate()
+    this.rolled.length = 0
+    this.#appender.dropStaged()
+    this.foreignTail = undefined
+    // The open segment may be large, and is read here anyway.
+    const last = { epoch: 0, offsetEnd: -1 }
+    this.#log = recoverReplica(this.#options, {
+      acknowledged,
+      hasSyncFailed: this.#hasSyncFailed,
+      rolled: this.rolled,
+      walOwner: this.#syncer,
+      onRecovered: (region, at) => {
+        this.foreignTail = foreignTailWith(this.foreignTail, region, at, acknowledged ?? 0)
+        last.epoch = batchEpoch(region, at)
+        last.offsetEnd = batchBaseOffset(region, at) + batchRecordCount(region, at)
+      },
+    })
+    // The files are from before there was a mark, or have records that only the WAL had synced.
+    if (this.next > (acknowledged ?? 0) && this.foreignTail === undefined) this.#mark?.raise(this.next)
+    this.#hasSyncFailed = false
+    this.#appender.restartAt(this.#syncer.start(this.#log))
+    const state = loadState(fs, directory)
+    this.#epochFenced = state.epochFenced
+    this.#first = Math.max(this.#log.offsetFirst, state.offsetFirst)
+    // See `beginPartition`. A trim leaves a file of that name only after a segment of one record.
+    const hasStartedOver = this.#first > 0 && fs.exists(path.join(directory, producersFileName(this.#first - 1)))
+    this.#startedOverAt = hasStartedOver ? this.#first : undefined
+    this.#purged = state.offsetPurged ?? 0
+    this.#appender.epochLast = last.offsetEnd === this.next ? last.epoch : epochOfLast(fs, directory, this.#log)
+    this.#beginning = undefined
+  }
+
+  /** First offset that exists. */
+  get first(): number {
+    return this.#first
+  }
+
+  /** Whether `first` comes from `beginAt`, and not from `forget`. In doubt, it is true. */
+  get hasStartedOver(): boolean {
+    return this.#first === this.#startedOverAt
+  }
+
+  /** Base offset of the segment that contains `first`. Replication to an empty replica starts there. */
+  get base(): number {
+    return this.#baseOf(this.#first)
+  }
+
+  #baseOf(offset: number): number {
+    return this.#log.bases.findLast((base) => base <= offset) ?? offset
+  }
+
+  /** Compaction may have removed tombstones below it, and has removed all older records of their keys; durable. */
+  get purged(): number {
+    return this.#purged
+  }
+
+  /** Offset of the next record. */
+  get next(): number {
+    return this.#log?.offsetNext ?? 0
+  }
+
+  /** Everything below it is on the disk, in the segments or in the thread's write-ahead log. */
+  get synced(): number {
+    return this.#syncer.synced
+  }
+
+  /** Epoch of the last record; 0: there is none. */
+  get epochLast(): number {
+    return this.#appender.epochLast
+  }
+
+  /** The replica refuses writers of a lower epoch; durable. */
+  get epochFenced(): number {
+    return this.#epochFenced
+  }
+
+  /** The sequences of idempotent producers, up to `next`. */
+  get producers(): ProducerTable {
+    return this.#log.producers
+  }
+
+  get dateMs(): number {
+    return this.#options.now()
+  }
+
+  /** Durably refuses writers of a lower epoch from now on. */
+  fence(epoch: number): void {
+    if (epoch <= this.#epochFenced) return
+    writeState(this.#options.fs, this.#options.directory, { epochFenced: epoch })
+    this.#epochFenced = epoch
+  }
+
+  /**
+   * Appends `bytes` of checked batches from the region, and stamps them in place. They all get `epoch`; without it, each keeps its own.
+   */
+  append(region: Region, bytes: number, epoch?: number, from = 0): void {
+    const first = this.next
+    this.appendBytesLast = bytes
+    this.#appender.stage(this.#log, region, bytes, epoch, from)
+    this.counted.records += this.next - first
+    this.counted.bytes += bytes
+    this.#appender.maybeWrite(this.#log)
+  }
+
+  /** Combines the appends that `appends` makes into one write; it may call nothing but `append`. Returns views of the batches. */
+  writeTogether(appends: () => void): Batches[] {
+    return this.#appender.writeTogether(this.#log, appends)
+  }
+
+  /** The last end of a write at or before `offset`, if any. Earlier ends are forgotten. */
+  pointBelow(offset: number): KnownGood | undefined {
+    return this.#appender.pointBelow(offset)
+  }
+
+  /** Whether `done` of the last `sync` is still to be called. */
+  get isSyncing(): boolean {
+    return this.#syncer.isWaiting()
+  }
+
+  /** Whether that sync is waiting for other replicas of this thread, and not for the disk. */
+  get isSyncQueued(): boolean {
+    return this.#syncer.isQueued
+  }
+
+  /**
+   * Starts a sync of everything written so far, and calls `done` when it ends, with the error if it failed.
+   * `done` is never called if the files failed or were reopened meanwhile.
+   */
+  sync(done: (error?: unknown) => void): void {
+    this.#syncer.sync(this.#log, done)
+  }
+
+  /** How many of those syncs the write-ahead log has served. */
+  get sharedSyncs(): number {
+    return this.#syncer.sharedSyncs
+  }
+
+  /** Whether a full segment still depends on the write-ahead log. Replay skips sealed segments, so maintenance must wait. */
+  get hasUnsyncedRoll(): boolean {
+    return this.rolled.some(({ offsetEnd }) => offsetEnd > this.#syncer.inSegments && offsetEnd <= this.synced)
+  }
+
+  /** Makes the segments independent of the write-ahead log, blocking for a few syncs if they are not. */
+  leaveWal(): void {
+    this.#syncer.leaveWal()
+  }
+
+  /**
+   * Call as soon as anything here throws or a sync fails. A sync in flight then proves nothing: the kernel reports lost pages
+   * once, and treats the file as clean afterwards.
+   */
+  fail(): void {
+    this.#syncer.invalidate()
+    this.#hasSyncFailed = true
+  }
+
+  /** After `fail`: truncates what was not synced, and reopens the files. If that throws too, it is retried later. */
+  repair(): void {
+    const { fs, directory, now } = this.#options
+    this.#release()
+    if (this.#beginning !== undefined) this.#begin(this.#beginning)
+    else if (this.#syncer.durable !== undefined) {
+      this.#mark?.lower(this.#syncer.durable.offset)
+      cutPartition(fs, directory, this.#syncer.durable, now(), this.#hasSyncFailed)
+    }
+    this.open()
+  }
+
+  /** After `fail`: moves the files aside and starts empty, refusing writers below that epoch. */
+  replace(epochFenced: number): void {
+    const { fs, directory, now } = this.#options
+    this.#release()
+    this.#syncer.durable = undefined
+    this.#beginning = undefined
+    putAside(fs, directory, epochFenced, now())
+    this.#mark?.lower(0)
+    this.open()
+  }
+
+  #release(): void {
+    assert(!this.loan.isOut, 'files that are lent stay as they are')
+    // Otherwise a truncation would have to read the whole write-ahead log.
+    this.#syncer.leaveWal()
+    this.#syncer.invalidate()
+    if (this.#syncer.durable === undefined) return
+    this.#reader.close()
+    this.#log.abandon()
+  }
+
+  /** Truncates the log at `offset`, which must be the start of a batch. */
+  cut(offset: number): void {
+    if (offset >= this.next) return
+    const { fs, directory, now } = this.#options
+    const place = offset < this.first ? undefined : placeOf(fs, directory, this.#baseOf(offset), offset)
+    // Trims and compaction have gone by records that an operator has given up since.
+    if (place?.offset !== offset || offset < this.#purged) {
+      const message = `${directory} cannot be cut at offset ${offset}, where the other replicas end; keep the files`
+      throw new WalrusError('SEGMENT_CORRUPT', message, { offset })
+    }
+    this.#release()
+    // Should this fail half-way, no more than that is there to go back to.
+    if (offset < this.synced) this.#syncer.durable = place
+    this.#mark?.lower(offset)
+    cutPartition(fs, directory, place, now())
+    this.open()
+    assert(this.next === offset, 'a cut ends where a batch began')
+  }
+
+  /** Resets the log to an empty one. */
+  beginAt(beginning: Beginning): void {
+    this.#release()
+    this.#beginning = beginning
+    this.#begin(beginning)
+    this.open()
+  }
+
+  #begin(beginning: Beginning): void {
+    this.#mark?.lower(0)
+    beginPartition(this.#options.fs, this.#options.directory, beginning)
+  }
+
+  /**
+   * The producer state at `base`, for a replica that starts there; undefined until the segment before it is sealed.
+   * If that state is lost, a later one will do, because no replica leads before it has everything that is `committed`.
+   */
+  producersAtBase(committed: number): readonly StoredProducer[] | undefined {
+    const { base } = this
+    if (this.rolled.some(({ offsetEnd }) => offsetEnd === base)) return undefined
+    const later = this.#log.bases.filter((offset) => offset > base && offset <= committed)
+    return producersFrom(this.#options, base, later)
+  }
+
+  /** Forgets the records before `offset`, of which a segment's worth may stay in the files. */
+  forget(offset: number): void {
+    if (offset <= this.first) return
+    assert(offset <= this.synced, 'only what is synced is forgotten')
+    const { fs, directory, hasUpkeep = false } = this.#options
+    writeState(fs, directory, { offsetFirst: offset })
+    this.#first = offset
+    // A file that is open keeps its space.
+    this.#reader.closeFile()
+    if (!hasUpkeep) removeForgotten(fs, directory, this.#log.openBaseOffset)
+  }
+
+  /** After `fail`: forgets, and removes the files at once, because a full disk may have no room for a repair before that. */
+  makeRoom(offset: number): void {
+    if (this.#syncer.durable === undefined || this.#beginning !== undefined) return
+    const { fs, directory } = this.#options
+    this.forget(offset)
+    removeForgotten(fs, directory, this.#syncer.durable.baseOffset, loadState(fs, directory).producersSince)
+  }
+
+  /** Whether the disk takes that many bytes now. It writes them, because free blocks say nothing about quotas and reserves. */
+  hasRoom(bytes: number): boolean {
+    const { fs, directory } = this.#options
+    const probe = path.join(directory, PROBE_FILE)
+    try {
+      if (fs.exists(probe)) fs.remove(probe)
+      const file = fs.open(probe, 'create')
+      try {
+        file.write(new Uint8Array(bytes), 0, bytes, 0)
+      } finally {
+        file.close()
+        fs.remove(probe)
+      }
+      return true
+    } catch {
+      return false
+    }
+  }
+
+  /** See `purged`. */
+  setPurged(offset: number): void {
+    writeState(this.#options.fs, this.#options.directory, { offsetPurged: offset })
+    this.#purged = offset
+    this.#reader.close()
+  }
+
+  /** Ends the segment that takes writes, if it has a record. */
+  roll(): void {
+    this.#log.roll()
+    if (this.hasUnsyncedRoll) this.#syncer.syncSegments()
+  }
+
+  /** The segment that contains `committed`. No earlier one is ever truncated. */
+  openPlace(committed: number): OpenPlace {
+    const baseOffset = this.#baseOf(committed)
+    const isOpen = baseOffset === this.#log.openBaseOffset
+    return { baseOffset, position: isOpen ? this.#log.positionWritten : SEGMENT_HEADER_BYTES, offset: committed }
+  }
+
+  /** Lets maintenance work on the full segments, until `loan.end`. */
+  lend(): void {
+    this.#reader.closeFile()
+    this.loan.begin()
+  }
+
+  /**
+   * Whole batches from the one that contains `offset` up to `end`: at most `bytesMax`, but at least one. Undefined if there are none.
+   */
+  read(offset: number, end = this.next, bytesMax = PIECE_BYTES): Batches | undefined {
+    const batches = this.look(offset, end, bytesMax)
+    return batches && { ...batches, bytes: batches.bytes.slice() }
+  }
+
+  /** The same without copying: the next read of any replica in this thread overwrites the bytes. */
+  look(offset: number, end: number, bytesMax: number): Batches | undefined {
+    const written = { baseOffset: this.#log.openBaseOffset, position: this.#log.positionWritten }
+    const batches = this.#reader.read(offset, end, bytesMax, written)
+    // A full segment may be replaced at any time, and a bounded file system opens files again by their names.
+    if (this.loan.isOut) this.#reader.closeFile()
+    return batches
+  }
+
+  /** Leaves the write-ahead log and closes the files; what is not synced may be lost with the power. Also allowed after `fail`. */
+  close(): void {
+    this.#reader.close()
+    try {
+      this.#syncer.leaveWal()
+      if (!this.#hasSyncFailed) this.#log?.close()
+    } catch {
+      // A disk that fails keeps the ticket, and what was reserved ahead, until the next open.
+    }
+    this.#syncer.invalidate()
+    this.#mark?.close()
+    this.#log?.abandon()
+  }
+}

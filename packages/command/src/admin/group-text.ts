@@ -1,0 +1,108 @@
+// What `walrus group` prints for people. The members of a directory's groups are only known through the console of the process that writes it.
+
+import type { GroupDescription, GroupReset } from '@walrus-log/actors'
+import type { ListedGroup } from '@walrus-log/console/internal/operations/groups.js'
+import type { CommonOptions } from '../context.js'
+import { placeOf } from '../log/open-log.js'
+import { count } from '../output/numbers.js'
+import type { Output } from '../output/output.js'
+import { printable } from '../output/record-text.js'
+import { renderTable } from '../output/table.js'
+
+const membersText = (members: number): string => (members === 1 ? '1 member' : `${count(members)} members`)
+
+export function listText(
+  groups: readonly ListedGroup[],
+  topic: string | undefined,
+  options: CommonOptions,
+  stdout: Output,
+): string {
+  if (groups.length === 0) return `There are no groups in ${topic === undefined ? placeOf(options) : `topic ${topic}`}`
+  const hasMembers = options.cluster !== undefined || groups.some(({ members }) => members.length > 0)
+  const ofMembers = (cell: string): string[] => (hasMembers ? [cell] : [])
+  const rows = groups.map((each) => [
+    each.topic,
+    // Kafka's clients may give a group any name.
+    printable(each.group) + (each.isPaused ? ' (paused)' : ''),
+    ...ofMembers(count(each.members.length)),
+    count(each.lag),
+    each.lagSeconds === undefined ? '-' : count(each.lagSeconds),
+    count(each.deliveries?.retrying ?? 0),
+    count((each.pendingDeadLetters ?? []).reduce((sum, letters) => sum + letters.count, 0)),
+  ])
+  const table = renderTable(
+    ['topic', 'group', ...ofMembers('members'), 'lag', 'lag in seconds', 'retrying', 'dead letters'],
+    rows,
+    stdout,
+    2,
+  )
+  return [table, ...lettersHints(groups)].join('\n')
+}
+
+export const lettersHints = (groups: readonly ListedGroup[]): string[] =>
+  [...new Set(groups.flatMap(({ pendingDeadLetters = [] }) => pendingDeadLetters.map(({ topic }) => topic)))].map(
+    (topic) => `Dead letters are pending in ${topic}; 'walrus dead-letters ${topic}' shows why`,
+  )
+
+export function descriptionText(description: ListedGroup, { cluster }: CommonOptions, stdout: Output): string {
+  const { topic, group, members, lag, lagSeconds = 0, isPaused, deliveries, partitions } = description
+  const facts = [
+    ...(isPaused ? ['paused'] : []),
+    `lag ${count(lag)}${lag > 0 && lagSeconds >= 1 ? ` (${count(lagSeconds)} s)` : ''}`,
+  ]
+  if (cluster !== undefined || members.length > 0) facts.push(membersText(members.length))
+  if (deliveries !== undefined)
+    facts.push(`${count(deliveries.retrying)} retrying`, `${count(deliveries.deadLetters)} dead letters so far`)
+  for (const letters of description.pendingDeadLetters ?? [])
+    facts.push(`${count(letters.count)} pending in ${letters.topic}`)
+  const ofMembers = (cell: string): string[] => (members.length === 0 ? [] : [cell])
+  const rows = partitions.map(({ partition, first, cursor, next, lag, member }) => [
+    ...[partition, first, cursor, next, lag].map(count),
+    ...ofMembers(String(member ?? '-')),
+  ])
+  const head = ['partition', 'first offset', 'cursor', 'next offset', 'lag', ...ofMembers('member')]
+  const named = members.map(({ id, name, host, pid }) =>
+    [id, name, host, pid].map((cell) => printable(String(cell ?? '-'))),
+  )
+  return [
+    `Group ${printable(group)} of topic ${topic}: ${facts.join(', ')}`,
+    renderTable(head, rows, stdout),
+    ...(members.some(({ host }) => host !== undefined)
+      ? [renderTable(['member', 'name', 'host', 'process'], named, stdout)]
+      : []),
+  ].join('\n')
+}
+
+export function pauseText({ topic, group, members, lag, isPaused }: GroupDescription): string {
+  const done = `${isPaused ? 'Paused' : 'Resumed'} group ${printable(group)} of topic ${topic}, with a lag of ${count(lag)}`
+  const busy = members.filter(({ partitions }) => isPaused && partitions.length > 0).length
+  return busy === 0 ? done : `${done}\nRecords are still in flight at ${membersText(busy)}`
+}
+
+export function resetText(
+  { topic, group, dryRun, members, partitions }: GroupReset,
+  date: string | undefined,
+  stdout: Output,
+): string {
+  const rows = partitions.map(({ partition, from, to, lag }) => [
+    count(partition),
+    from === null ? '-' : count(from),
+    count(to),
+    count(lag),
+  ])
+  const table = renderTable(['partition', 'old cursor', 'new cursor', 'new lag'], rows, stdout)
+  const name = `group ${printable(group)} of topic ${topic}${date === undefined ? '' : ` to ${date}`}`
+  return dryRun
+    ? `Would reset ${name}\n${table}\n${dryRunText(members, 'pause the group, or ')}`
+    : `Reset ${name}\n${table}`
+}
+
+export function deletionText({ topic, group, members, lag }: GroupDescription, dryRun: boolean): string {
+  const name = `group ${printable(group)} of topic ${topic}, with a lag of ${count(lag)}`
+  return dryRun ? `Would delete ${name}\n${dryRunText(members.length)}` : `Deleted ${name}`
+}
+
+function dryRunText(members: number, otherWay = ''): string {
+  const first = members === 0 ? '' : `${otherWay}stop the group's ${membersText(members)}, and `
+  return `Nothing was changed; ${first}run this again without --dry-run`
+}

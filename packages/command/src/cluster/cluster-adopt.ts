@@ -1,0 +1,37 @@
+// `walrus cluster adopt`: turns a single-host log into the first node of a cluster.
+
+import path from 'node:path'
+import { NODE_ID_MAX } from '@walrus-log/cluster/internal/node/options.js'
+import { CURSOR_TOPIC, checkName, SCHEDULE_TOPIC } from '@walrus-log/core'
+import type { Command } from 'commander'
+import type { CommandAction } from '../action.js'
+import type { CommandContext, CommonOptions } from '../context.js'
+import { EXIT_OK } from '../exit-code.js'
+import { refuseStore } from '../log/mirrored-log.js'
+import { countFrom } from '../options/option-values.js'
+
+export function addAdopt(cluster: Command, { stdout, stderr }: CommandContext, action: CommandAction): Command {
+  return cluster
+    .command('adopt')
+    .description('turn a single-host log, with all its data, into the first node of a cluster')
+    .option('--node-id <id>', 'id of that node', countFrom(1, NODE_ID_MAX), 1)
+    .option('--partial', 'accept a backup that is inconsistent or lacks partitions')
+    .action(({ dir, namespace = 'default', nodeId, partial }: CommonOptions & { nodeId: number; partial?: boolean }) =>
+      action(async () => {
+        checkName('namespace', namespace)
+        refuseStore({ dir, namespace }, 'cluster adopt')
+        const [{ adopt }, { thisMachine }] = await Promise.all([
+          import('@walrus-log/cluster/internal/node/membership/adoption.js'),
+          import('@walrus-log/cluster/internal/machine.js'),
+        ])
+        const onWarning = (warning: string): void => stderr.line(`warning: ${warning}`)
+        const topics = adopt(thisMachine, { dataDir: path.resolve(dir), namespace, node: nodeId, partial, onWarning })
+        const count = topics.filter(({ name }) => name !== CURSOR_TOPIC && name !== SCHEDULE_TOPIC).length
+        stdout.line(
+          `${path.join(dir, namespace)} is node ${nodeId} now, with ${count} ${count === 1 ? 'topic' : 'topics'}. Start it, and have other nodes join it:`,
+        )
+        stdout.line(`walrus serve --node-id ${nodeId} --data-dir ${dir}`)
+        return EXIT_OK
+      }),
+    )
+}

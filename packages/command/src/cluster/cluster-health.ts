@@ -1,0 +1,70 @@
+// Derives a cluster's health, and which nodes may be stopped, from its status. Pure.
+
+import type { ClusterStatus, PartitionStatus } from '@walrus-log/cluster/internal/net/calls/node-calls.js'
+import { isMajoritySilent } from '@walrus-log/cluster/internal/replication/lease.js'
+import { EXIT_FAILED, EXIT_NOT_WHOLE, EXIT_OK } from '../exit-code.js'
+import { counted } from '../output/numbers.js'
+
+/** A status, and what follows from it. */
+export interface ClusterHealth extends ClusterStatus {
+  /** `neededFor`: what would stop accepting writes without the node; if empty, the node may be stopped. */
+  nodes: (ClusterStatus['nodes'][number] & { neededFor: string[] })[]
+  /** What accepts no writes now. */
+  stopped: string[]
+  /** Why the cluster is degraded. Empty if all nodes are up and every topic has all its replicas. */
+  lacks: string[]
+}
+
+export function healthOf(status: ClusterStatus): ClusterHealth {
+  const { nodes } = status
+  const answering = nodes.filter(({ state }) => state !== 'gone').map(({ id }) => id)
+  return {
+    ...status,
+    nodes: nodes.map((node) => ({ ...node, neededFor: stoppedWithout(status, answering, node.id) })),
+    stopped: stoppedWithout(status, answering),
+    lacks: [...lacksOfNodes(status), ...lacksOfTopics(status)],
+  }
+}
+
+export function exitCodeOfHealth({ stopped, lacks }: ClusterHealth): number {
+  if (stopped.length > 0) return EXIT_FAILED
+  return lacks.length > 0 ? EXIT_NOT_WHOLE : EXIT_OK
+}
+
+function stoppedWithout({ nodes, topics }: ClusterStatus, answering: readonly number[], stopped?: number): string[] {
+  const there = new Set(answering.filter((id) => id !== stopped))
+  const isStopped = ({ copies, behind, next }: PartitionStatus): boolean => {
+    // The replicas' offsets are unknown.
+    if (next === null) return stopped === undefined || copies.includes(stopped)
+    return isMajoritySilent(copies, copies.filter((copy) => there.has(copy) && !behind.includes(copy)).length)
+  }
+  const voters = nodes.filter(({ isVoter }) => isVoter)
+  const hasMajority = voters.filter(({ id }) => there.has(id)).length > voters.length / 2
+  const partitions = topics.flatMap(({ name, partitions }) => {
+    return partitions.filter(isStopped).map(({ partition }) => `${name}/${partition}`)
+  })
+  return hasMajority ? partitions : ['the metadata', ...partitions]
+}
+
+function lacksOfNodes({ nodes, topics }: ClusterStatus): string[] {
+  // A node that has just started knows no other one yet.
+  if (nodes.length === 0) return ['no node is known yet']
+  const partitions = topics.flatMap(({ partitions }) => partitions)
+  return nodes.flatMap(({ id, state }) => {
+    if (state === 'up') return []
+    if (state !== 'draining') return [`node ${id} is ${state}`]
+    const kept = partitions.filter(({ copies }) => copies.includes(id)).length
+    return kept === 0 ? [] : [`node ${id} is drained, and still has copies of ${counted(kept, 'partition')}`]
+  })
+}
+
+function lacksOfTopics({ nodes, topics }: ClusterStatus): string[] {
+  const staying = nodes.filter(({ state }) => state !== 'draining').length
+  return topics.flatMap(({ name, copiesWanted, partitions }) => {
+    const wanted = Math.min(copiesWanted, staying)
+    return partitions.flatMap(({ partition, copies, next, holder }) => {
+      if (next === null) return [`${name}/${partition}: node ${holder}, which holds it, does not answer`]
+      return copies.length < wanted ? [`${name}/${partition} has ${copies.length} of ${wanted} copies`] : []
+    })
+  })
+}

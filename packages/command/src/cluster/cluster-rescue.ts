@@ -1,0 +1,94 @@
+// `walrus cluster rescue`: continues a partition that has lost a majority of its replicas.
+
+import type { Rescue } from '@walrus-log/cluster/internal/net/calls/node-calls.js'
+import { CURSOR_TOPIC } from '@walrus-log/core'
+import { Argument, type Command, Option } from 'commander'
+import type { CommandAction } from '../action.js'
+import type { CommandContext } from '../context.js'
+import { EXIT_OK, EXIT_USAGE } from '../exit-code.js'
+import { clusterFlags } from '../options/hints.js'
+import { parseCount, parseTopicWord } from '../options/option-values.js'
+import { count } from '../output/numbers.js'
+import {
+  ALIVE_S,
+  awaitAnswer,
+  type ClusterOptions,
+  chooseNode,
+  clusterOption,
+  nodeAt,
+  timeoutOption,
+} from '../text-protocol/ask.js'
+
+interface RescueOptions extends ClusterOptions {
+  partition: number
+  loseFrom?: number
+}
+
+export function addRescue(cluster: Command, context: CommandContext, action: CommandAction): void {
+  cluster
+    .command('rescue')
+    .description('continue a partition from its surviving replica, after the others are permanently lost')
+    .addArgument(new Argument('<topic>').argParser(parseTopicWord))
+    .option(
+      '--lose-from <offset>',
+      'rescue, and lose the records from this offset on (default: only show what would be lost)',
+      parseCount,
+    )
+    .addOption(new Option('--partition <number>', 'the partition').argParser(parseCount).default(0))
+    .addOption(timeoutOption().default(ALIVE_S))
+    .addOption(clusterOption())
+    .action((topic: string, { partition, loseFrom, ...given }: RescueOptions) =>
+      action(async () => {
+        const options = await chooseNode(given)
+        const node = await nodeAt(options)
+        const rescued = node.rescue(topic, partition, loseFrom ?? null)
+        const rescue = await awaitAnswer(rescued, { cluster: options.cluster }, context)
+        const flag = clusterFlags(options.cluster, context.givenCredentials)
+        if (loseFrom === undefined) {
+          for (const line of planLines(topic, partition, rescue, flag)) context.stdout.line(line)
+          return EXIT_USAGE
+        }
+        context.stdout.line(
+          `${topic}/${partition} goes on at offset ${rescue.end} on node ${rescue.node}; other nodes get copies now, which 'walrus cluster wait${flag}' waits for`,
+        )
+        return EXIT_OK
+      }),
+    )
+}
+
+function planLines(
+  topic: string,
+  partition: number,
+  { node, end, acknowledged, silent, damaged, mayLoseOlder, outdated = [] }: Rescue,
+  flag: string,
+): string[] {
+  const known =
+    acknowledged > end ? `${count(acknowledged - end)} acknowledged records, offsets ${end} to ${acknowledged - 1}` : ''
+  const unknown =
+    silent.length > 0 ? `whatever only ${nodesText(silent)} had from offset ${Math.max(end, acknowledged)} on` : ''
+  const lost = [known, unknown].filter((text) => text !== '').join(', and ') || 'nothing that any node knows of'
+  return [
+    `The longest copy of ${topic}/${partition} that answers is that of node ${node}, and ends at offset ${end}.`,
+    `To go on with it loses ${lost}.`,
+    ...(mayLoseOlder ? olderLossLines(topic, outdated) : []),
+    ...(silent.length > 0 ? [`If the disks of ${nodesText(silent)} are still there, start them instead.`] : []),
+    ...(damaged.length > 0 ? [`The files of ${nodesText(damaged)} cannot be used, and will be kept beside.`] : []),
+    `Nothing was done. To do it: walrus cluster rescue ${topic}${partition === 0 ? '' : ` --partition ${partition}`} --lose-from ${end}${flag}`,
+  ]
+}
+
+function olderLossLines(topic: string, outdated: readonly number[]): string[] {
+  const lines = [
+    `It may also lose older state: ${topic} was trimmed, and this replica may lack the records that replaced the trimmed ones.`,
+  ]
+  if (outdated.length > 0) lines.push(`That may be avoidable: upgrade ${nodesText(outdated)}, and check again.`)
+  if (topic === CURSOR_TOPIC)
+    lines.push(
+      "Groups may lose their cursors. For 7 days, a group without one begins at the start of its topic, even with from: 'end'.",
+      "Kafka's consumers follow their own auto.offset.reset: stop them first, and set lost cursors with 'walrus group reset'.",
+    )
+  return lines
+}
+
+const nodesText = (nodes: readonly number[]): string =>
+  `${nodes.length === 1 ? 'node' : 'nodes'} ${nodes.join(' and ')}`

@@ -1,0 +1,154 @@
+// `walrus cluster status` and `walrus cluster wait`.
+
+import type { PartitionStatus } from '@walrus-log/cluster/internal/net/calls/node-calls.js'
+import { isWalrusError } from '@walrus-log/core'
+import type { Command } from 'commander'
+import type { CommandAction } from '../action.js'
+import type { CommandContext } from '../context.js'
+import { EXIT_FAILED, EXIT_OK, isDenial } from '../exit-code.js'
+import { parseSeconds } from '../options/option-values.js'
+import { count } from '../output/numbers.js'
+import type { Output } from '../output/output.js'
+import { renderTable } from '../output/table.js'
+import { ALIVE_S, type ClusterOptions, clusterOption, isFinal, nodeAt, PATIENCE_MS } from '../text-protocol/ask.js'
+import { type ClusterHealth, exitCodeOfHealth, healthOf } from './cluster-health.js'
+import { securityLines } from './security-text.js'
+
+type Width = Pick<Output, 'colours' | 'columns'>
+
+const LOOK_MS = 500
+/** During a handover the partition has no leader, and the replicas' lag is unknown. */
+const HAND_OVER_S = 2
+/** The last look has a moment too, however little time is left. */
+const LOOK_S_MIN = 1
+
+export function addClusterStatus(cluster: Command, context: CommandContext, action: CommandAction): void {
+  cluster
+    .command('status')
+    .description(
+      'show nodes, partition leaders and replica lag; exit code 1 if part of the cluster accepts no writes, 3 if it is degraded',
+    )
+    .option('--json', 'print one JSON object')
+    .option('--wait <seconds>', 'wait up to this long for all nodes and replicas; exit code 1 on timeout', parseSeconds)
+    .addOption(clusterOption())
+    .action(({ json, wait, ...options }: ClusterOptions & { json?: boolean; wait?: number }) =>
+      action(async () => {
+        const health = wait === undefined ? await statusOf(options) : await waitFor(options, wait, context)
+        context.stdout.line(json ? JSON.stringify(health) : textOf(health, context.stdout))
+        if (wait === undefined) return exitCodeOfHealth(health)
+        return isWhole(health) ? EXIT_OK : EXIT_FAILED
+      }),
+    )
+  cluster
+    .command('wait')
+    .description('wait until all nodes are up and every topic has all its replicas')
+    .option('--timeout <seconds>', 'fail with exit code 1 after this time', parseSeconds)
+    .addOption(clusterOption())
+    .action(({ timeout, ...options }: ClusterOptions) =>
+      action(async () => {
+        const health = await waitFor(options, timeout, context)
+        if (isWhole(health)) return EXIT_OK
+        context.stderr.line(`not whole after ${timeout} s: ${someOf(health.lacks)}`)
+        return EXIT_FAILED
+      }),
+    )
+}
+
+const isWhole = ({ lacks }: ClusterHealth): boolean => lacks.length === 0
+const pause = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms))
+
+/** Asks the first of the nodes that answers. */
+async function look({ cluster: nodes, credentials }: ClusterOptions, timeout = ALIVE_S): Promise<ClusterHealth> {
+  let failure: unknown
+  for (const cluster of nodes) {
+    try {
+      return healthOf(await (await nodeAt({ cluster, credentials, timeout })).status())
+    } catch (error) {
+      if (isFinal(error) || !isWalrusError(error)) throw error
+      if (!isDenial(failure)) failure = error
+    }
+  }
+  throw failure
+}
+
+async function statusOf(options: ClusterOptions): Promise<ClusterHealth> {
+  for (const endMs = performance.now() + HAND_OVER_S * 1000; ; await pause(LOOK_MS)) {
+    const health = await look(options)
+    const isNews = health.nodes.some(({ state }) => state === 'gone')
+    if (isNews || isWhole(health) || performance.now() > endMs) return health
+  }
+}
+
+/** Looks until the cluster is whole, or the time is over, and says what it waits for. */
+async function waitFor(
+  options: ClusterOptions,
+  seconds = Number.POSITIVE_INFINITY,
+  { stderr }: CommandContext,
+): Promise<ClusterHealth> {
+  const beganMs = performance.now()
+  let told = ''
+  for (;;) {
+    const leftS = seconds - (performance.now() - beganMs) / 1000
+    const isLast = leftS * 1000 < LOOK_MS
+    // The node that is asked may be the one that is being started.
+    const seen = await look(options, Math.min(Math.max(leftS, LOOK_S_MIN), ALIVE_S)).catch((error: Error) => error)
+    if (seen instanceof Error) {
+      if (isLast || !isWalrusError(seen) || isDenial(seen)) throw seen
+    } else if (isLast || isWhole(seen)) return seen
+    const reason = seen instanceof Error ? seen.message : someOf(seen.lacks)
+    if (reason !== told && performance.now() - beganMs > PATIENCE_MS) {
+      stderr.line(`waiting: ${reason}`)
+      told = reason
+    }
+    await pause(LOOK_MS)
+  }
+}
+
+const SHOWN_MAX = 3
+
+function someOf(texts: readonly string[]): string {
+  const more = texts.length > SHOWN_MAX ? ` and ${count(texts.length - SHOWN_MAX)} more` : ''
+  return texts.slice(0, SHOWN_MAX).join(', ') + more
+}
+
+function textOf(health: ClusterHealth, output: Width): string {
+  const { hasMajority, nodes, topics } = health
+  const hasZones = nodes.some(({ zone }) => zone !== undefined)
+  const nodeRows = nodes.map(({ id, address, state, isLeader, neededFor, zone = '' }) => {
+    const mayStop = neededFor.length === 0 ? 'yes' : `no: ${someOf(neededFor)} would take nothing`
+    const row = [String(id), address, state, isLeader ? 'leads' : '', state === 'gone' ? '' : mayStop]
+    return hasZones ? [...row, zone] : row
+  })
+  const partitionRows = topics.flatMap(({ name, partitions }) =>
+    partitions.map((status) => {
+      const { partition, holder, lease, copies, first, next } = status
+      const offsets = [first, next].map((offset) => String(offset ?? 'no answer'))
+      return [name, ...[partition, holder, lease].map(String), copies.join(' '), behindText(status), ...offsets]
+    }),
+  )
+  const threadRows = nodes.flatMap(({ id, threads = [] }) =>
+    threads.map(({ thread, load, partitions }) => [
+      String(id),
+      String(thread),
+      `${Math.round(load * 100)} %`,
+      someOf(partitions) || 'none',
+    ]),
+  )
+  const nodeHead = ['node', 'clients at', 'state', 'metadata', 'may be stopped', ...(hasZones ? ['zone'] : [])]
+  const tables = [renderTable(nodeHead, nodeRows, output)]
+  if (threadRows.length > 0) tables.push(renderTable(['node', 'thread', 'load', 'partitions'], threadRows, output, 2))
+  if (partitionRows.length > 0) {
+    const head = ['topic', 'partition', 'holder', 'lease', 'copies', 'records behind', 'first offset', 'next offset']
+    tables.push(renderTable(head, partitionRows, output, 2))
+  }
+  if (!hasMajority) tables.unshift('no majority: nothing can be stored or changed until more nodes answer\n')
+  return [...tables, ...securityLines(health, Date.now(), output)].join('\n')
+}
+
+/** The lag of each follower, including nodes that are about to become replicas. */
+function behindText({ copies, holder, next, lags }: PartitionStatus): string {
+  if (next === null) return 'no answer'
+  const silent = copies.filter((copy) => copy !== holder && lags[copy] === undefined).map((copy) => `${copy}: unknown`)
+  const known = Object.entries(lags).filter(([, records]) => records > 0)
+  return [...known.map(([copy, records]) => `${copy}: ${count(records)}`), ...silent].join('; ') || 'none'
+}

@@ -1,0 +1,69 @@
+// `walrus cluster`, with its subcommands `drain` and `remove`.
+
+import type { Command } from 'commander'
+import type { CommandAction } from '../action.js'
+import type { CommandContext } from '../context.js'
+import { EXIT_OK } from '../exit-code.js'
+import { countFrom } from '../options/option-values.js'
+import {
+  ALIVE_S,
+  awaitAnswer,
+  type ClusterOptions,
+  chooseNode,
+  clusterOption,
+  type NodeOptions,
+  nodeAt,
+  timeoutOption,
+} from '../text-protocol/ask.js'
+import { addRebalance } from './cluster-rebalance.js'
+import { addRescue } from './cluster-rescue.js'
+import { addSecure } from './cluster-secure.js'
+import { addClusterStatus } from './cluster-status.js'
+import { addTakeover } from './cluster-takeover.js'
+
+export function addCluster(program: Command, context: CommandContext, action: CommandAction): Command {
+  const cluster = program.command('cluster').description('inspect and administer a cluster')
+  addClusterStatus(cluster, context, action)
+  const ofNode = (name: string, description: string) =>
+    cluster
+      .command(name)
+      .description(description)
+      .argument('<node>', 'id of the node', countFrom(1, Number.MAX_SAFE_INTEGER))
+      .addOption(timeoutOption().default(ALIVE_S))
+      .addOption(clusterOption())
+  /** Its time limit is that of the call, whose error says what may still happen. */
+  const patiently = <Answer>(answer: Promise<Answer>, { cluster }: NodeOptions): Promise<Answer> =>
+    awaitAnswer(answer, { cluster }, context)
+  ofNode('drain', "move a node's leases and replicas to other nodes")
+    .option('--undo', 'let the node accept leases and replicas again')
+    .action((node: number, { undo, ...given }: ClusterOptions & { undo?: boolean }) =>
+      action(async () => {
+        const options = await chooseNode(given)
+        const anyNode = await nodeAt(options)
+        const missing = await patiently<number | null>(undo ? anyNode.undoDrain(node) : anyNode.drain(node), options)
+        context.stdout.line(missing === null ? `node ${node} takes leases and copies again` : drainText(node, missing))
+        return EXIT_OK
+      }),
+    )
+  ofNode('remove', 'remove a node permanently, and rebuild its replicas on other nodes').action(
+    (node: number, given: ClusterOptions) =>
+      action(async () => {
+        const options = await chooseNode(given)
+        await patiently((await nodeAt(options)).remove(node), options)
+        context.stdout.line(`node ${node} is no part of the cluster any more`)
+        return EXIT_OK
+      }),
+  )
+  addRebalance(cluster, context, action)
+  addRescue(cluster, context, action)
+  addTakeover(cluster, context, action)
+  addSecure(cluster, context, action)
+  return cluster
+}
+
+/** `missing`: how many nodes must join before its replicas can move. */
+function drainText(node: number, missing: number): string {
+  if (missing === 0) return `node ${node} gives its leases away, and its copies as soon as other nodes have them`
+  const nodes = missing === 1 ? 'another node joins' : `${missing} more nodes join`
+  return `node ${node} gives its leases away, and keeps its copies until ${nodes}, because no other node can take them; start one, or take this back by --undo`
+}

@@ -1,0 +1,188 @@
+// `walrus verify`: checks a log's files for damage, and repairs them on request.
+
+import path from 'node:path'
+import {
+  type DirectoryLock,
+  type FileSystem,
+  type Finding,
+  isLockHeld,
+  isNodeFolder,
+  isWalrusError,
+  lockDirectory,
+  type RepairMode,
+  requireWholeBackup,
+  systemErrorCode,
+  type TopicReport,
+  verifyLog,
+} from '@walrus-log/core'
+import { type Command, Option } from 'commander'
+import type { CommandAction } from '../action.js'
+import type { CommandContext, CommonOptions } from '../context.js'
+import { EXIT_FAILED, EXIT_OK } from '../exit-code.js'
+import { existingLogDirectory, isUrl } from '../log/log-directory.js'
+import { hasStore, refuseStore, withFiles } from '../log/mirrored-log.js'
+import { withLog } from '../log/open-log.js'
+import { count } from '../output/numbers.js'
+import { ProgressReporter, transferShown } from '../output/progress-reporter.js'
+import { type ReadProgress, withProgress } from './verify-progress.js'
+
+interface VerifyCommandOptions extends CommonOptions {
+  repair?: RepairMode
+}
+
+export function addVerify(program: Command, context: CommandContext, action: CommandAction): Command {
+  return program
+    .command('verify')
+    .description('check every byte of a log and report damage; exit code 1 if there is any')
+    .argument('[topics...]', 'topics to check (default: all)')
+    .addOption(
+      new Option(
+        '--repair <how>',
+        'cut: truncate at the first damage; skip: keep all intact data, and show readers gaps. Each changed file is saved as <file>.damaged-<time>',
+      ).choices(['cut', 'skip']),
+    )
+    .option('--json', 'print one JSON object')
+    .action((topics: string[], options: VerifyCommandOptions) => action(() => verify(topics, options, context)))
+}
+
+async function verify(topics: string[], options: VerifyCommandOptions, context: CommandContext): Promise<number> {
+  const chosen = topics.length > 0 ? topics : undefined
+  if (options.repair !== undefined) refuseStore(options, 'verify --repair')
+  const check = (directory: string, beside: boolean): Promise<number> =>
+    withFiles(directory, (fs) => verifyFiles({ fs, directory, topics: chosen, beside }, options, context))
+  if (isUrl(options.dir)) {
+    // The scratch directory of stubs follows the bucket's commits meanwhile.
+    return withLog(options, ({ directory }) => check(directory, true), { readOnly: true, stderr: context.stderr })
+  }
+  const directory = existingLogDirectory(options)
+  const { lock, beside } = takeLock(directory, options.repair !== undefined)
+  return check(directory, beside).finally(() => lock?.release())
+}
+
+interface Files {
+  fs: FileSystem
+  directory: string
+  topics: string[] | undefined
+  /** They may change during the check. */
+  beside: boolean
+}
+
+function verifyFiles(files: Files, options: VerifyCommandOptions, { stdout, stderr }: CommandContext): number {
+  const { dir, repair, json } = options
+  const { directory, topics, beside } = files
+  const reporter = new ProgressReporter(stderr, { isBlocking: true })
+  const beganMs = performance.now()
+  const show = (progress: ReadProgress): void => reporter.update(transferShown('verify', progress, beganMs))
+  const fs = hasStore(options) ? withProgress(files.fs, directory, topics, show) : files.fs
+  const reports: TopicReport[] = []
+  try {
+    for (const report of verifyLog({ ...files, fs, repair, nowMs: Date.now() })) {
+      if (isUrl(dir)) for (const finding of findingsOf(report)) hideDirectory(finding, directory)
+      reports.push(report)
+      reporter.clear()
+      if (!json) for (const line of reportLines(report)) stdout.line(line)
+    }
+  } finally {
+    reporter.end()
+  }
+  const incomplete = beside ? undefined : whyIncomplete(fs, directory, topics)
+  if (json) stdout.line(JSON.stringify({ ...summaryOf(dir, reports), incomplete }))
+  else if (incomplete !== undefined) stdout.line(`PARTIAL ${incomplete}`)
+  else if (reports.length === 0) stdout.line(`There are no topics in ${dir}`)
+  // Damage was there, also where it has been repaired by now.
+  return reports.flatMap(findingsOf).length > 0 || incomplete !== undefined ? EXIT_FAILED : EXIT_OK
+}
+
+/** A scratch directory is gone when the command ends, so its files are named by topic and partition alone. */
+function hideDirectory(finding: Finding, directory: string): void {
+  finding.file = path.relative(directory, finding.file)
+  finding.what = finding.what.replaceAll(directory + path.sep, '')
+}
+
+/** Of a backup. A node needs no replica of every partition. */
+function whyIncomplete(fs: FileSystem, directory: string, topics: string[] | undefined): string | undefined {
+  if (isNodeFolder(fs, directory)) return undefined
+  try {
+    for (const topic of topics ?? [undefined]) requireWholeBackup(fs, directory, topic)
+  } catch (error) {
+    if (!isWalrusError(error)) throw error
+    // Settings that cannot be read are among the findings.
+    if (error.code === 'INVALID_ARGUMENT') return error.message
+  }
+  return undefined
+}
+
+const NOT_WRITABLE = ['EACCES', 'EPERM', 'EROFS']
+
+/**
+ * The lock keeps writers out. `beside`: another process is writing, so the log can be checked but not repaired.
+ * Where nothing may be written the lock cannot be taken either, and looking is all that there is to do.
+ */
+function takeLock(directory: string, isNeeded: boolean): { lock: DirectoryLock | undefined; beside: boolean } {
+  try {
+    return { lock: lockDirectory(directory), beside: false }
+  } catch (error) {
+    if (isNeeded) throw error
+    if (isWalrusError(error) && error.code === 'LOCKED') return { lock: undefined, beside: true }
+    if (!NOT_WRITABLE.includes(systemErrorCode(error))) throw error
+    return { lock: undefined, beside: isLockHeld(directory) }
+  }
+}
+
+function findingsOf({ findings, partitions }: TopicReport): Finding[] {
+  return [...findings, ...partitions.flatMap((partition) => partition.findings)]
+}
+
+interface Totals {
+  partitions: number
+  segments: number
+  batches: number
+  records: number
+  bytes: number
+}
+
+function totalsOf(reports: readonly TopicReport[]): Totals {
+  const totals: Totals = { partitions: 0, segments: 0, batches: 0, records: 0, bytes: 0 }
+  for (const { segments, batches, records, bytes } of reports.flatMap(({ partitions }) => partitions)) {
+    totals.partitions++
+    totals.segments += segments
+    totals.batches += batches
+    totals.records += records
+    totals.bytes += bytes
+  }
+  return totals
+}
+
+function summaryOf(dir: string, reports: readonly TopicReport[]): object {
+  return {
+    dir,
+    topics: reports.length,
+    ...totalsOf(reports),
+    damage: reports.flatMap(findingsOf),
+    gaps: reports.flatMap(({ partitions }) => {
+      return partitions.flatMap(({ topic, partition, gaps }) => gaps.map((gap) => ({ topic, partition, ...gap })))
+    }),
+    kept: reports.flatMap(({ kept }) => kept),
+    remaining: reports.flatMap(({ remaining }) => remaining),
+  }
+}
+
+function reportLines(report: TopicReport): string[] {
+  const { topic, partitions, kept, remaining } = report
+  const { segments, batches, records, bytes } = totalsOf([report])
+  const lines = findingsOf(report).map(findingLine)
+  for (const { partition, gaps } of partitions) {
+    for (const { from, to } of gaps)
+      lines.push(`gap     ${topic}/${partition}: offsets ${from} to ${to - 1} were given up`)
+  }
+  for (const file of kept) lines.push(`kept    ${file}`)
+  for (const finding of remaining) lines.push(`remains ${finding.file}: ${finding.what}; ${finding.advice}`)
+  const verdict = findingsOf(report).length === 0 ? 'sound ' : 'DAMAGE'
+  const extent = `${count(records)} records in ${count(batches)} batches, ${count(segments)} segments, ${count(bytes)} bytes`
+  return [...lines, `${verdict}  ${topic}: ${extent}`]
+}
+
+function findingLine({ file, position, positionTo, what, advice }: Finding): string {
+  const place = positionTo === undefined ? `byte ${position}` : `bytes ${position} to ${positionTo}`
+  return `damage  ${file}, ${place}: ${what}; ${advice}`
+}

@@ -1,0 +1,57 @@
+// Finds the existing log that `--dir` and `--namespace` name, without creating one.
+
+import { existsSync, readdirSync, statSync } from 'node:fs'
+import path from 'node:path'
+import { checkName, LOCK_FILE, WalrusError } from '@walrus-log/core'
+import type { CommonOptions } from '../context.js'
+
+const NAMESPACE_DEFAULT = 'default'
+
+/** Also a mistyped URL, which must not become a folder. One letter before the colon is a drive. */
+export const isUrl = (dir: string): boolean => /^(s3:|[a-z][a-z0-9+.-]+:\/\/)/i.test(dir)
+
+/** The message does not quote the URL, which may have a password in it. */
+export function refuseOtherUrl(dir: string): void {
+  if (!isUrl(dir) || /^s3:\/\//i.test(dir)) return
+  throw refused('dir', "--dir takes a directory or s3://bucket/prefix; put a store's address into AWS_ENDPOINT_URL")
+}
+
+/** The directory that `--dir` and `--namespace` name, whether or not it exists. */
+export function logDirectory({ dir, namespace = NAMESPACE_DEFAULT }: CommonOptions): string {
+  checkName('namespace', namespace)
+  return path.resolve(dir, namespace)
+}
+
+/**
+ * Where the log is that `--dir` and `--namespace` name, which must be there already: opening one that is not would make it.
+ * Throws `INVALID_ARGUMENT`, and names what is there instead.
+ */
+export function existingLogDirectory(options: CommonOptions): string {
+  const { dir, namespace = NAMESPACE_DEFAULT } = options
+  const directory = logDirectory(options)
+  if (isDirectory(directory)) return directory
+  if (isLog(dir)) {
+    const full = path.resolve(dir)
+    const flags = `--dir ${path.dirname(full)} --namespace ${path.basename(full)}`
+    throw refused('dir', `${dir} is a namespace itself; use its parent directory: ${flags}`)
+  }
+  const namespaces = isDirectory(dir) ? readdirSync(dir).filter((name) => isLog(path.join(dir, name))) : []
+  if (namespaces.length === 0) throw refused('dir', `there is no log in ${dir}; --dir names its directory`)
+  throw refused(
+    'namespace',
+    `there is no namespace ${JSON.stringify(namespace)} in ${dir}; --namespace names one, there are: ${namespaces.sort().join(', ')}`,
+  )
+}
+
+function isDirectory(file: string): boolean {
+  return existsSync(file) && statSync(file).isDirectory()
+}
+
+/** Opening a log creates its lock file first. */
+function isLog(directory: string): boolean {
+  return existsSync(path.join(directory, LOCK_FILE))
+}
+
+function refused(field: string, message: string): WalrusError {
+  return new WalrusError('INVALID_ARGUMENT', message, { field })
+}

@@ -1,0 +1,62 @@
+// What subcommands need for a log in an object store: `--dir s3://…`, or a directory that is mirrored to one. The store's package is loaded
+// only for such a log.
+
+import { existsSync } from 'node:fs'
+import path from 'node:path'
+import type { StoreOptions } from '@walrus-log/actors'
+import { type FileSystem, NodeFileSystem, STORE_NOTE, WalrusError } from '@walrus-log/core'
+import type { CommonOptions } from '../context.js'
+import { isUrl, logDirectory } from './log-directory.js'
+
+/** `directory` is a namespace's. */
+const isMirrored = (directory: string): boolean => existsSync(path.join(directory, STORE_NOTE))
+
+/** Whether some of the log's records may be in an object store. */
+export function hasStore(options: CommonOptions): boolean {
+  return options.cluster === undefined && (isUrl(options.dir) || isMirrored(logDirectory(options)))
+}
+
+/** For a subcommand that needs all files on the disk, or that would change them without the store. */
+export function refuseStore(options: CommonOptions, subcommand: string): void {
+  if (!hasStore(options)) return
+  const message = `${subcommand} does not work on a log in an object store; run it on a local copy, which 'walrus backup TARGET' makes with the same --dir`
+  throw new WalrusError('INVALID_ARGUMENT', message, { field: 'dir' })
+}
+
+/** The `store` option that the directory's application has given, so that a subcommand's changes reach the bucket too. */
+export async function storeOfDirectory(options: CommonOptions): Promise<StoreOptions | undefined> {
+  if (isUrl(options.dir) || !hasStore(options)) return undefined
+  const { optionOf, readStoreNote } = await import('@walrus-log/store/internal/opening/store-note.js')
+  const note = readStoreNote(new NodeFileSystem(), logDirectory(options))
+  return note && optionOf(note)
+}
+
+/** Refuses a mirrored directory whose restore has not finished. */
+export async function requireWholeLog(directory: string): Promise<void> {
+  const [{ readStoreNote }, { requireRestored }] = await Promise.all([
+    import('@walrus-log/store/internal/opening/store-note.js'),
+    import('@walrus-log/store/internal/opening/local-log.js'),
+  ])
+  requireRestored(directory, readStoreNote(new NodeFileSystem(), directory)!)
+}
+
+/** Lends `use` a file system for a namespace's directory. Reading a stub blocks this thread until the store has answered. */
+export async function withFiles<Result>(
+  directory: string,
+  use: (fs: FileSystem) => Result | Promise<Result>,
+): Promise<Result> {
+  const fs = new NodeFileSystem()
+  if (!isMirrored(directory)) return use(fs)
+  const [{ inNamespace, optionOf, readStoreNote }, { ColdReads }, { storeSettings }] = await Promise.all([
+    import('@walrus-log/store/internal/opening/store-note.js'),
+    import('@walrus-log/store/internal/cold/index.js'),
+    import('@walrus-log/store/internal/settings.js'),
+  ])
+  const note = readStoreNote(fs, directory)!
+  const cold = new ColdReads({ store: inNamespace(storeSettings(optionOf(note)), note.namespace) })
+  try {
+    return await use(await cold.blocking())
+  } finally {
+    await cold.close()
+  }
+}

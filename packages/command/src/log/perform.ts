@@ -1,0 +1,98 @@
+// Runs an operation of the console's table for a subcommand: on the log itself, or in the application that has it locked.
+
+import type { Walrus } from '@walrus-log/actors'
+import type { Call, InputOf, OperationName, OutputOf } from '@walrus-log/console/internal/operations/table.js'
+import { isWalrusError, systemErrorCode, WalrusError } from '@walrus-log/core'
+import type { CommonOptions } from '../context.js'
+import { isUrl, logDirectory } from './log-directory.js'
+import { type Opening, withLog } from './open-log.js'
+
+interface Performing extends Opening, Partial<Call> {
+  /** A read-only log that is open already. */
+  reader?: Walrus | undefined
+}
+
+/** How long an application may take to answer at all. What only looks has the files to fall back on. */
+const LOOK_WAIT_MS = 5000
+const ACTION_WAIT_MS = 30_000
+const NEVER = new AbortController().signal
+
+/** What only looks opens the log read-only. An action opens it for writing, just for as long as it takes. */
+export async function perform<Name extends OperationName>(
+  name: Name,
+  input: InputOf<Name>,
+  options: CommonOptions,
+  { reader, progress = () => {}, ...opening }: Performing = {},
+): Promise<OutputOf<Name>> {
+  const { operationOf } = await import('@walrus-log/console/internal/operations/table.js')
+  const { isAction, prefersWriter, run } = operationOf(name)
+  const call = { signal: opening.signal ?? NEVER, progress }
+  const here = (walrus: Walrus) => run({ ...call, walrus }, input) as Promise<OutputOf<Name>>
+  if (isAction)
+    return withLog(options, here, opening).catch<OutputOf<Name>>(
+      async (error): Promise<OutputOf<Name>> => (await besideLock(error, options, call.signal))(name, input, call),
+    )
+  const application = prefersWriter ? await applicationOf(options) : undefined
+  try {
+    if (application !== undefined) return await (await application.reach(LOOK_WAIT_MS, call.signal))(name, input, call)
+  } catch (error) {
+    // The files answer too. The application may be gone, or of another version.
+    if (!['NOT_CONNECTED', 'UNKNOWN_OUTCOME', 'UNKNOWN_MESSAGE', 'CLOSED'].includes(systemErrorCode(error))) throw error
+  }
+  return reader === undefined ? withLog(options, here, { ...opening, readOnly: true }) : here(reader)
+}
+
+/** Runs an operation in the application. */
+export type Beside = <Name extends OperationName>(
+  name: Name,
+  input: InputOf<Name>,
+  call?: Call,
+) => Promise<OutputOf<Name>>
+
+/** For an action that has failed with `error`. Throws that again, unless it is `LOCKED` and the console of the lock's holder answers. */
+export async function besideLock(error: unknown, options: CommonOptions, signal: AbortSignal): Promise<Beside> {
+  if (!isWalrusError(error) || error.code !== 'LOCKED' || options.cluster !== undefined) throw error
+  const application = await applicationOf(options)
+  const locked = (why: string): WalrusError => {
+    const holder = error.pid === undefined ? error.message : `process ${error.pid} writes the log`
+    return new WalrusError('LOCKED', `${holder}${why}`, { pid: error.pid, cause: error })
+  }
+  if (application === undefined || (error.pid ?? application.pid) !== application.pid)
+    throw locked('; stop it first, or call listenConsole(walrus) in that application, and run this as its user')
+  if (application.readOnly) throw locked(', and its console is read-only; stop it first, or leave out readOnly there')
+  try {
+    return await application.reach(ACTION_WAIT_MS, signal)
+  } catch (failure) {
+    if (systemErrorCode(failure) !== 'NOT_CONNECTED') throw failure
+    throw locked(
+      `, and ${(failure as Error).message}; stop it first, or run this where listenConsole listens, as in its container`,
+    )
+  }
+}
+
+interface Application {
+  pid: number
+  readOnly: boolean
+  /** Rejects with `NOT_CONNECTED` unless its console answers in that time. */
+  reach(withinMs: number, signal: AbortSignal): Promise<Beside>
+}
+
+async function applicationOf(options: CommonOptions): Promise<Application | undefined> {
+  if (options.cluster !== undefined) return undefined
+  const { callConsole, readNote, requireAnswering } = await import('@walrus-log/console/internal/server/remote.js')
+  for (const directory of isUrl(options.dir) ? await scratchDirectoriesOf(options) : [logDirectory(options)]) {
+    const note = await readNote(directory)
+    if (note === undefined) continue
+    const beside: Beside = (name, input, call = { signal: NEVER, progress: () => {} }) =>
+      callConsole(note, name, input, call) as never
+    return { ...note, reach: (withinMs, signal) => requireAnswering(note, withinMs, signal).then(() => beside) }
+  }
+  return undefined
+}
+
+async function scratchDirectoriesOf({ dir, namespace = 'default' }: CommonOptions): Promise<string[]> {
+  return (await import('@walrus-log/store/internal/opening/scratch.js')).scratchDirectoriesOf(dir, namespace)
+}
+
+/** A date travels as text. */
+export const timeAsText = <Other>(at: Date | Other): string | Other => (at instanceof Date ? at.toISOString() : at)

@@ -1,0 +1,87 @@
+// `walrus console`: serves the web console. It holds no lock on a directory, so the application can start and stop beside it.
+
+import { once } from 'node:events'
+import type { Walrus } from '@walrus-log/actors'
+import type { Perform } from '@walrus-log/console/internal/operations/table.js'
+import { inOrder } from '@walrus-log/core'
+import type { Command } from 'commander'
+import type { CommandAction } from '../action.js'
+import type { CommandContext, CommonOptions } from '../context.js'
+import { EXIT_OK } from '../exit-code.js'
+import { isUrl, logDirectory } from '../log/log-directory.js'
+import { openLog, placeOf } from '../log/open-log.js'
+import { perform } from '../log/perform.js'
+import { countFrom, repeatable } from '../options/option-values.js'
+
+interface ConsoleOptions extends CommonOptions {
+  port: number
+  host: string
+  allowHost?: string[]
+  readOnly?: boolean
+}
+
+export function addConsole(program: Command, context: CommandContext, action: CommandAction): Command {
+  return program
+    .command('console')
+    .description('serve the web console, and print its URL')
+    .option('--port <port>', 'port to listen on; 0 picks a free one', countFrom(0, 65_535), 0)
+    .option('--host <host>', 'address to listen on; there is no TLS, so prefer a tunnel', '127.0.0.1')
+    .option('--allow-host <name>', 'also answer to this host name; may be repeated', repeatable)
+    .option('--read-only', 'remove every action')
+    .option('--json', 'print the URL in a JSON object')
+    .action((options: ConsoleOptions) => action(() => serve(options, context)))
+}
+
+async function serve(options: ConsoleOptions, { stdout, interruptible }: CommandContext): Promise<number> {
+  const signal = interruptible('server')
+  const { port, host, allowHost: allowedHosts, readOnly, json } = options
+  const { serveConsole } = await import('@walrus-log/console/internal/server/listen.js')
+  const { operationOf, performOn } = await import('@walrus-log/console/internal/operations/table.js')
+  const reader = await openReader(options, signal)
+  // Two actions at once would find each other's lock.
+  const oneByOne = inOrder()
+  const performAnywhere: Perform = async (name, input, call) => {
+    const walrus = await reader.current()
+    if (options.cluster !== undefined) return performOn(walrus)(name, input, call)
+    const run = (): Promise<unknown> => perform(name, input as never, options, { ...call, reader: walrus })
+    return operationOf(name).isAction ? oneByOne(run) : run()
+  }
+  try {
+    const { server } = await serveConsole(performAnywhere, {
+      port,
+      host,
+      allowedHosts,
+      readOnly,
+      title: placeOf(options),
+    })
+    stdout.line(json ? JSON.stringify({ dir: placeOf(options), url: server.url }) : server.url)
+    if (!signal.aborted) await once(signal, 'abort')
+    await server.close()
+  } finally {
+    await reader.close()
+  }
+  return EXIT_OK
+}
+
+/** A restore puts another directory in the log's place, which is then opened instead. */
+async function openReader(
+  options: CommonOptions,
+  signal: AbortSignal,
+): Promise<{ current(): Promise<Walrus>; close(): Promise<void> }> {
+  const { lockOf } = await import('@walrus-log/console/internal/server/remote.js')
+  const identify = async (): Promise<string | undefined> =>
+    options.cluster === undefined && !isUrl(options.dir) ? lockOf(logDirectory(options)) : undefined
+  let identity = await identify()
+  let walrus = await openLog(options, { readOnly: true, signal })
+  const oneByOne = inOrder()
+  const current = async (): Promise<Walrus> => {
+    const now = await identify()
+    if (now === identity) return walrus
+    const former = walrus
+    walrus = await openLog(options, { readOnly: true, signal })
+    identity = now
+    await former.close()
+    return walrus
+  }
+  return { current: () => oneByOne(current), close: () => oneByOne(() => walrus.close()) }
+}

@@ -1,0 +1,137 @@
+// `walrus dead-letters`, `redrive` and `discard`: the pending dead letters of a topic, chosen by the same flags.
+
+import type { OutputOf } from '@walrus-log/console/internal/operations/table.js'
+import type { Command } from 'commander'
+import type { CommandAction } from '../action.js'
+import { lettersHints } from '../admin/group-text.js'
+import type { CommandContext, CommonOptions } from '../context.js'
+import { EXIT_FAILED, EXIT_OK } from '../exit-code.js'
+import { placeOf } from '../log/open-log.js'
+import { perform } from '../log/perform.js'
+import { parseCount } from '../options/option-values.js'
+import { count, counted } from '../output/numbers.js'
+import type { Output } from '../output/output.js'
+import { fitted, printable, shownText, timeText, WHOLE_LENGTH } from '../output/record-text.js'
+import { renderTable } from '../output/table.js'
+
+interface LetterOptions extends CommonOptions {
+  error?: string
+  key?: string
+  group?: string
+  partition?: number
+  offset?: number
+  limit?: number
+  dryRun?: boolean
+  all?: boolean
+}
+
+function letterCommand(program: Command, name: string, description: string): Command {
+  return program
+    .command(name)
+    .description(description)
+    .argument('<topic>', 'the dead-letter topic')
+    .option(
+      '--error <text>',
+      "only those whose error contains this, or has this pattern as 'walrus dead-letters' shows it",
+    )
+    .option('--key <key>', 'only those with this key')
+    .option('--group <name>', 'only those that this group has failed')
+    .option('--offset <number>', 'only the one at this offset of the dead-letter topic', parseCount)
+    .option('--partition <number>', 'only those in this partition of the dead-letter topic', parseCount)
+    .option('--json', 'print one JSON object')
+}
+
+const choiceOf = ({ error, key, group, partition, offset }: LetterOptions) => ({ error, key, group, partition, offset })
+const isChosen = (options: LetterOptions): boolean =>
+  Object.values(choiceOf(options)).some((given) => given !== undefined)
+
+export function addDeadLetters(program: Command, context: CommandContext, action: CommandAction): Command {
+  return letterCommand(program, 'dead-letters', 'show the pending dead letters of a topic, grouped by error')
+    .option('--limit <number>', 'list at most this many letters', parseCount, 20)
+    .action((topic: string, options: LetterOptions) =>
+      action(async () => {
+        const { stdout, stderr } = context
+        const input = { topic, ...choiceOf(options), limit: options.limit, lengthMax: WHOLE_LENGTH }
+        const list = await perform('deadLetters', input, options, { stderr, signal: context.interruptible() })
+        if (options.json) stdout.line(JSON.stringify({ dir: placeOf(options), topic, ...list }))
+        else showLetters(topic, list, stdout)
+        if (list.count === 0) await hintAtOtherTopics(topic, options, stderr)
+        return EXIT_OK
+      }),
+    )
+}
+
+/** People name the topic in which the records have failed. */
+async function hintAtOtherTopics(topic: string, options: CommonOptions, stderr: Output): Promise<void> {
+  for (const hint of lettersHints(await perform('groups', { topic }, options).catch(() => []))) stderr.line(hint)
+}
+
+function showLetters(topic: string, { count: chosen, errors, letters }: OutputOf<'deadLetters'>, stdout: Output): void {
+  stdout.line(`${counted(chosen, 'dead letter')} pending in ${topic}`)
+  const rows = errors.map((error) => [
+    ...[error.pattern, error.topic, error.group].map(printable),
+    count(error.count),
+    timeText(error.lastMs),
+  ])
+  if (rows.length > 0) stdout.line(renderTable(['error', 'topic', 'group', 'letters', 'last'], rows, stdout))
+  for (const { partition, offset, timestamp, key, value, deadLetter } of letters) {
+    stdout.line(
+      fitted(
+        `${partition}/${offset}  ${timeText(timestamp)}  ${key === null ? '' : `${shownText(key)}  `}${shownText(value)}`,
+        stdout,
+      ),
+    )
+    stdout.line(fitted(`  ${deadLetter?.error}`, stdout))
+  }
+  if (letters.length > 0 && chosen > letters.length)
+    stdout.line(`There are ${count(chosen - letters.length)} more; raise --limit`)
+}
+
+export function addRedrive(program: Command, context: CommandContext, action: CommandAction): Command {
+  return letterCommand(program, 'redrive', 'redeliver pending dead letters, each to the group that failed it')
+    .option('--limit <number>', 'redeliver at most this many', parseCount)
+    .option('--dry-run', 'show what would be redelivered, and change nothing')
+    .action((topic: string, options: LetterOptions) => action(() => change('redrive', topic, options, context)))
+}
+
+export function addDiscard(program: Command, context: CommandContext, action: CommandAction): Command {
+  return letterCommand(program, 'discard', 'give up pending dead letters, so that no redrive takes them')
+    .option('--all', 'discard all of them')
+    .option('--limit <number>', 'discard at most this many', parseCount)
+    .option('--dry-run', 'show what would be discarded, and change nothing')
+    .action((topic: string, options: LetterOptions, command: Command) => {
+      if (Boolean(options.all) === isChosen(options))
+        command.error('error: choose the letters either with --error, --key, --group or --offset, or with --all')
+      return action(() => change('discard', topic, options, context))
+    })
+}
+
+async function change(
+  how: 'redrive' | 'discard',
+  topic: string,
+  options: LetterOptions,
+  context: CommandContext,
+): Promise<number> {
+  const { stdout, stderr } = context
+  const { limit, dryRun, json } = options
+  const performing = { stderr, signal: context.interruptible() }
+  let [done, skipped] = [0, 0]
+  if (dryRun) {
+    const list = await perform('deadLetters', { topic, ...choiceOf(options), limit: 0 }, options, performing)
+    done = Math.min(list.count, limit ?? list.count)
+    if (!json) showLetters(topic, list, stdout)
+  } else {
+    const report = await perform(how, { topic, ...choiceOf(options), limit }, options, performing)
+    done = 'redriven' in report ? report.redriven : report.discarded
+    skipped = report.skipped
+  }
+  if (skipped > 0) stderr.line(`skipped ${counted(skipped, 'record')} without a dead-letter header`)
+  const [member, did, would] =
+    how === 'redrive' ? ['redriven', 'Put back', 'Would put back'] : ['discarded', 'Discarded', 'Would discard']
+  if (json) stdout.line(JSON.stringify({ dir: placeOf(options), topic, dryRun, [member]: done, skipped }))
+  else stdout.line(`${dryRun ? would : did} ${counted(done, 'dead letter')} of ${topic}`)
+  if (done === 0 && skipped > 0) await hintAtOtherTopics(topic, options, stderr)
+  if (done > 0 || !isChosen(options) || limit === 0) return EXIT_OK
+  stderr.line(`no pending dead letter matches; 'walrus dead-letters ${topic}' lists them`)
+  return EXIT_FAILED
+}

@@ -1,0 +1,45 @@
+// Adds the user's `--cluster` and credential flags to the commands that messages suggest.
+
+import { nameOf } from '@walrus-log/cluster/internal/net/addresses.js'
+import type { Address } from '@walrus-log/cluster/internal/net/wire/messages.js'
+import type { CredentialFlags } from './credential-options.js'
+
+/** The node that a command asks where it is not told. */
+export const CLUSTER_DEFAULT: Address = { host: '127.0.0.1', port: 8080 }
+
+/** What a command was told by `--cluster`: one address, or several. */
+export type GivenCluster = Address | readonly (Address | string)[] | undefined
+
+/** The flags of the running command. `hasSecretVariable`: the environment gives the secret to further commands too. */
+export type GivenCredentials = CredentialFlags & { hasSecretVariable?: boolean }
+
+/** A command that asks a node, as messages quote it. One that has "printed" something is mentioned, not suggested. */
+const QUOTED = /(?<=')walrus (?:cluster (?:status|wait|drain|remove|rescue|secure)|token)\b[^']*(?='(?! printed))/
+/** The command in a `FORBIDDEN`, which has no quotes around it. */
+const GRANT = /(?<=: )walrus token grant [\w.-]+(?: --monitor| --operate| --[a-z]+ (?:'\*'|[\w.-]+))+/
+const HINT = new RegExp(`${QUOTED.source}|${GRANT.source}`, 'g')
+const NEEDS_SECRET = /^walrus (?:token|cluster secure)/
+
+/** What a further command needs in order to reach the same cluster, with a space before it. */
+export function clusterFlags(cluster: GivenCluster, given: GivenCredentials = {}, needsSecret = false): string {
+  const list = [cluster ?? CLUSTER_DEFAULT]
+    .flat()
+    .map((node) => (typeof node === 'string' ? node : nameOf(node)))
+    .join(',')
+  const placeholder = needsSecret && !given.hasSecretVariable ? 'PATH' : undefined
+  return [
+    list === nameOf(CLUSTER_DEFAULT) ? '' : ` --cluster ${list}`,
+    pathFlag('--token-file', needsSecret ? undefined : given.tokenFile),
+    pathFlag('--secret-file', given.secretFile ?? placeholder),
+    pathFlag('--tls-ca', given.tlsCa),
+  ].join('')
+}
+
+function pathFlag(flag: string, path: string | undefined): string {
+  if (path === undefined) return ''
+  return ` ${flag} ${/^[\w./:@+-]+$/.test(path) ? path : `"${path.replace(/["$`]/g, '\\$&')}"`}`
+}
+
+/** Nodes and the library advise commands without an address or credentials, because they do not know which the user has given. */
+export const withCluster = (text: string, cluster: GivenCluster, given?: GivenCredentials): string =>
+  text.replace(HINT, (command) => command + clusterFlags(cluster, given, NEEDS_SECRET.test(command)))

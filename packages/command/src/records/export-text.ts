@@ -1,0 +1,109 @@
+// Formats records as an export that `walrus ingest` reads back. The format is specified in docs/reference/export.md.
+
+import { isUtf8 } from 'node:buffer'
+import { isDeepStrictEqual } from 'node:util'
+import type { Codec, LogRecord } from '@walrus-log/actors'
+import { toBase64, toJson, toUtf8 } from '@walrus-log/core'
+import {
+  EXPORT_FIELD,
+  guardCell,
+  HAS_JSON_VALUES,
+  headerEntries,
+  packJson,
+} from '@walrus-log/ingest/internal/export-parts.js'
+import { isRedriven, timeText, valueAsText } from '../output/record-text.js'
+
+/** A key, a value or headers. `base64` is set only if `text` does not give back the stored bytes. */
+interface Part {
+  text?: string | undefined
+  base64?: string | undefined
+}
+
+/** Whether a format can hold the text as it is. */
+type Fits = (text: string) => boolean
+
+function textPart(bytes: Uint8Array | null, fits: Fits): Part {
+  if (bytes === null) return {}
+  const text = isUtf8(bytes) ? toUtf8(bytes) : undefined
+  return text !== undefined && fits(text) ? { text } : { base64: toBase64(bytes) }
+}
+
+/** `describe` returns JSON and whether it is exact, and throws if the bytes cannot be decoded. */
+function jsonPart(bytes: Uint8Array | null, describe: (bytes: Uint8Array) => [string, boolean]): Part {
+  if (bytes === null) return {}
+  try {
+    const [text, isExact] = describe(bytes)
+    return isExact ? { text } : { text, base64: toBase64(bytes) }
+  } catch {
+    return { base64: toBase64(bytes) }
+  }
+}
+
+const VALUE_PARTS: Record<Codec, (record: LogRecord, fits: Fits) => Part> = {
+  bytes: ({ bytes }, fits) => textPart(bytes, fits),
+  utf8: ({ bytes }, fits) => textPart(bytes, fits),
+  json: (record) =>
+    jsonPart(record.bytes, (bytes) => {
+      const text = valueAsText(record, 'json').trim()
+      return [text, Buffer.from(text).equals(bytes)]
+    }),
+  msgpack: (record) =>
+    jsonPart(record.bytes, (bytes) => {
+      const text = toJson(record.value)
+      return [text, packJson(JSON.parse(text)).equals(bytes)]
+    }),
+}
+
+function partsOf(record: LogRecord, codec: Codec, fits: Fits): Record<'key' | 'value' | 'headers', Part> {
+  const headers = jsonPart(record.packedHeaders, (bytes) => {
+    const text = toJson(record.headers)
+    return [text, isDeepStrictEqual(Object.entries(JSON.parse(text)), headerEntries(bytes))]
+  })
+  return { key: textPart(record.key, fits), value: VALUE_PARTS[codec](record, fits), headers }
+}
+
+export function recordAsNdjson(record: LogRecord, codec: Codec): string {
+  const { key, value, headers } = partsOf(record, codec, () => true)
+  const quoted = (text: string | undefined) => (text === undefined ? undefined : JSON.stringify(text))
+  const fields = {
+    partition: record.partition,
+    offset: record.offset,
+    timestamp: record.timestamp,
+    key: quoted(key.text) ?? 'null',
+    value: (HAS_JSON_VALUES[codec] ? value.text : quoted(value.text)) ?? 'null',
+    headers: headers.text,
+    keyBase64: quoted(key.base64),
+    valueBase64: quoted(value.base64),
+    headersBase64: quoted(headers.base64),
+    tombstone: record.bytes === null || undefined,
+    redriven: isRedriven(record) || undefined,
+  }
+  let line = `{"${EXPORT_FIELD}":"${codec}"`
+  for (const [name, json] of Object.entries(fields)) if (json !== undefined) line += `,"${name}":${json}`
+  return `${line}}`
+}
+
+/** `redriven` is last because it is never empty: spreadsheets drop empty cells at the end of a row. */
+export const CSV_HEADER = `${EXPORT_FIELD},partition,offset,timestamp,key,value,headers,keyBase64,valueBase64,headersBase64,redriven`
+
+/** Spreadsheets drop these, and programs take a file that has them for binary. */
+// biome-ignore lint/suspicious/noControlCharactersInRegex: it looks for them.
+const CONTROL = /[\x00-\x08\x0b\x0c\x0e-\x1f]/
+
+export function recordAsCsv(record: LogRecord, codec: Codec): string {
+  const { key, value, headers } = partsOf(record, codec, (text) => !CONTROL.test(text))
+  const texts = [
+    timeText(record.timestamp),
+    key.text,
+    value.text,
+    headers.text,
+    key.base64,
+    value.base64,
+    headers.base64,
+  ]
+  const cells = texts.map((text) => {
+    const cell = guardCell(text ?? null)
+    return /[",;\t\r\n]|^\s|\s$/.test(cell) ? `"${cell.replaceAll('"', '""')}"` : cell
+  })
+  return [codec, record.partition, record.offset, ...cells, isRedriven(record)].join(',')
+}

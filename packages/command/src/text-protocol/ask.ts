@@ -1,0 +1,203 @@
+// The subcommands that send one text-protocol request to a node, and the options and timeouts that all cluster subcommands share.
+
+import { nameOf } from '@walrus-log/cluster/internal/net/addresses.js'
+import type { NodeCalls } from '@walrus-log/cluster/internal/net/calls/node-calls.js'
+import { REQUEST_BYTES_MAX } from '@walrus-log/cluster/internal/net/wire/frame-reader.js'
+import type { Credentials } from '@walrus-log/cluster/internal/security/access.js'
+import { type Address, TextClient } from '@walrus-log/cluster/internal/text/text-client.js'
+import { isWalrusError, type Remote, WalrusError } from '@walrus-log/core'
+import { Argument, type Command, Option } from 'commander'
+import type { CommandAction } from '../action.js'
+import type { CommandContext } from '../context.js'
+import { EXIT_OK, isDenial } from '../exit-code.js'
+import { CLUSTER_DEFAULT, clusterFlags } from '../options/hints.js'
+import { parseAddresses, parseSeconds, parseTopicWord } from '../options/option-values.js'
+
+export interface ClusterOptions {
+  /** Client addresses of some of its nodes. */
+  cluster: readonly Address[]
+  /** Seconds; without it, an answer is waited for as long as there is a connection. */
+  timeout?: number | undefined
+  credentials: Credentials
+}
+
+/** The same for the one node that a command has chosen. */
+export interface NodeOptions extends Omit<ClusterOptions, 'cluster'> {
+  cluster: Address
+}
+
+/** Any node answers within that time what it knows by itself. */
+export const ALIVE_S = 10
+/** After this time, the command says what it is waiting for. */
+export const PATIENCE_MS = 3000
+
+const JSON_OBJECT = /^\{/
+
+export function clusterOption(): Option {
+  return new Option('--cluster <host:port>', 'client address of any node, or several separated by commas')
+    .argParser(parseAddresses)
+    .default([CLUSTER_DEFAULT], nameOf(CLUSTER_DEFAULT))
+}
+
+export function timeoutOption(): Option {
+  return new Option('--timeout <seconds>', 'fail if there is no answer within this time').argParser(parseSeconds)
+}
+
+export function addRegister(program: Command, context: CommandContext, action: CommandAction): Command {
+  return ofTopic(program, 'register', 'create a topic in a cluster, unless it exists').action(
+    (topic: string, options: ClusterOptions) =>
+      action(() => printAnswer(`REGISTER ${topic}`, /^OK$/, options, context)),
+  )
+}
+
+export function addPut(program: Command, context: CommandContext, action: CommandAction): Command {
+  return ofTopic(program, 'put', 'append an entry to a topic of a cluster')
+    .argument('[payload]', 'the entry (default: standard input)')
+    .action((topic: string, payload: string | undefined, options: ClusterOptions) =>
+      action(async () => {
+        const bytes = payload === undefined ? await standardInput() : Buffer.from(payload)
+        return printAnswer(Buffer.concat([Buffer.from(`PUT ${topic} `), bytes]), /^OK$/, options, context)
+      }),
+    )
+}
+
+export function addGet(program: Command, context: CommandContext, action: CommandAction): Command {
+  return ofTopic(program, 'get', 'consume and print the next entry of a topic of a cluster')
+    .option('--json', 'print one JSON object, whose payload is null if there is no new entry')
+    .action((topic: string, options: ClusterOptions & { json?: boolean }) =>
+      action(async () => {
+        const answer = await askOnce(`GET ${topic}`, /^(OK |EMPTY$)/, await chooseNode(options), context)
+        const payload = answer === 'EMPTY' ? null : answer.slice('OK '.length)
+        const line = options.json ? JSON.stringify({ topic, payload }) : (payload ?? 'EMPTY')
+        await context.stdout.write(`${context.stdout.escaped(line)}\n`)
+        return EXIT_OK
+      }),
+    )
+}
+
+export function addState(program: Command, context: CommandContext, action: CommandAction): Command {
+  return ofTopic(program, 'state', 'print the segments of a topic of a cluster and their leaders, as JSON').action(
+    (topic: string, options: ClusterOptions) =>
+      action(() => printAnswer(`STATE ${topic}`, JSON_OBJECT, options, context)),
+  )
+}
+
+export function addMetrics(program: Command, context: CommandContext, action: CommandAction): Command {
+  return program
+    .command('metrics')
+    .description("print a node's view of its cluster's members, as JSON")
+    .action((options: ClusterOptions) => action(() => printAnswer('METRICS', JSON_OBJECT, options, context)))
+}
+
+function ofTopic(program: Command, name: string, description: string): Command {
+  return program.command(name).description(description).addArgument(new Argument('<topic>').argParser(parseTopicWord))
+}
+
+async function printAnswer(
+  request: string | Uint8Array,
+  right: RegExp,
+  options: ClusterOptions,
+  context: CommandContext,
+): Promise<number> {
+  context.stdout.line(context.stdout.escaped(await askOnce(request, right, await chooseNode(options), context)))
+  return EXIT_OK
+}
+
+/**
+ * The first of several nodes that answers. They are probed with a request that changes nothing, so that the real request is sent only
+ * once: repeating it at a second node could carry it out twice.
+ */
+export async function chooseNode(options: ClusterOptions): Promise<NodeOptions> {
+  if (options.cluster.length === 1) return { ...options, cluster: options.cluster[0] }
+  const reasons: string[] = []
+  let denial: unknown
+  for (const cluster of options.cluster) {
+    try {
+      await probe({ ...options, cluster })
+      return { ...options, cluster }
+    } catch (error) {
+      if (isFinal(error)) throw error
+      if (isDenial(error)) denial ??= error
+      const isSilent = isWalrusError(error) && error.code === 'UNKNOWN_OUTCOME'
+      const [reason] = (error as Error).message.replace(/^[A-Z_]+: /, '').split('; ')
+      reasons.push(isSilent ? `${nameOf(cluster)} is silent` : reason)
+    }
+  }
+  if (denial !== undefined) throw denial
+  const message = `none of these nodes answers, and nothing was done: ${reasons.join('; ')}; start one, or name others with --cluster`
+  throw new WalrusError('NOT_CONNECTED', message)
+}
+
+/** Whether the other nodes would refuse too. An untrusted node says nothing about them: its address may have gone to another cluster. */
+export const isFinal = (error: unknown): boolean =>
+  isDenial(error) && !(isWalrusError(error) && error.code === 'UNTRUSTED_NODE')
+
+function probe({ cluster, credentials, timeout = ALIVE_S }: NodeOptions): Promise<string> {
+  return askOnce('METRICS', JSON_OBJECT, { cluster, credentials, timeout: Math.min(timeout, ALIVE_S) })
+}
+
+/** Rejects with an `ERR …` answer, and with `NOT_CONNECTED` if the answer does not match `right`. */
+async function askOnce(
+  request: string | Uint8Array,
+  right: RegExp,
+  options: NodeOptions,
+  context?: CommandContext,
+): Promise<string> {
+  const client = await TextClient.connect(options.cluster, options.credentials)
+  try {
+    const answer = await awaitAnswer(client.request(request, right), options, context)
+    if (answer.startsWith('ERR ')) throw new Error(answer)
+    return answer
+  } finally {
+    client.close()
+  }
+}
+
+/** Prints a notice if the answer is slow, and rejects after `timeout`. */
+export async function awaitAnswer<Answer>(
+  answer: Promise<Answer>,
+  { cluster, timeout }: Omit<NodeOptions, 'credentials'>,
+  context?: CommandContext,
+): Promise<Answer> {
+  const told = setTimeout(() => {
+    context?.stderr.line(
+      `${nameOf(cluster)} has not answered yet; still waiting ('walrus cluster status${clusterFlags(cluster, context.givenCredentials)}' shows which nodes are down)`,
+    )
+  }, PATIENCE_MS)
+  let limit: NodeJS.Timeout | undefined
+  const late = new Promise<never>((_, reject) => {
+    if (timeout === undefined) return
+    const message = `${nameOf(cluster)} has not answered within ${timeout} s, so the outcome of the request is unknown; check it before you retry`
+    limit = setTimeout(() => reject(new WalrusError('UNKNOWN_OUTCOME', message)), timeout * 1000)
+  })
+  return Promise.race([answer, late]).finally(() => {
+    clearTimeout(told)
+    clearTimeout(limit)
+  })
+}
+
+/**
+ * Connects to a node with the binary protocol, which is loaded on demand. Probes the node first, because that protocol's errors would not
+ * say that nothing is listening.
+ */
+export async function nodeAt({ cluster, credentials, timeout = ALIVE_S }: NodeOptions): Promise<Remote<NodeCalls>> {
+  await probe({ cluster, credentials, timeout })
+  const { clusterAt } = await import('@walrus-log/cluster/internal/net/calls/ask-cluster.js')
+  return clusterAt(cluster, undefined, timeout * 1000, undefined, credentials)
+}
+
+async function standardInput(): Promise<Buffer> {
+  const chunks: Buffer[] = []
+  let bytes = 0
+  for await (const chunk of process.stdin as AsyncIterable<Buffer>) {
+    chunks.push(chunk)
+    bytes += chunk.length
+    if (bytes > REQUEST_BYTES_MAX) {
+      throw new WalrusError(
+        'RECORD_TOO_LARGE',
+        `standard input has more than ${REQUEST_BYTES_MAX} bytes, the limit of a request; split it into several entries`,
+      )
+    }
+  }
+  return Buffer.concat(chunks)
+}

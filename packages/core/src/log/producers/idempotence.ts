@@ -1,0 +1,238 @@
+// Deduplication and fencing of idempotent producers: decides by epoch and sequence whether a batch is written, is a
+// duplicate, or is rejected.
+
+import { assert } from '../../errors.js'
+import type { StoredProducer } from '../../format/producers-file.js'
+import { isKafkaProducer, isRecentKafkaProducer, KAFKA_PRODUCERS_MAX, kafkaSequenceAfter } from './kafka-producers.js'
+
+/**
+ * One idempotent producer's state in a partition. `sequenceNext` is one past the last sequence that was accepted, 0 before
+ * the first.
+ */
+interface ProducerEntry {
+  epoch: number
+  sequenceNext: number
+  /** Batches accepted last, oldest first, `RECENT_NUMBERS` numbers each: first sequence, records, base offset. */
+  recent: number[]
+}
+
+/** The minimum number of recent batches remembered per producer, so that a retry learns its original offset. */
+export const RECENT_BATCHES = 16
+
+const RECENT_NUMBERS = 3
+/** Half of the sequences of a Kafka producer, so that a gap ahead is never taken for a repeat. */
+const MERGED_RECORDS_MAX = 2 ** 30
+
+/**
+ * The answer of `check` for a batch. From 0 on, the batch is a duplicate. A whole number is its offset. A number
+ * and a half means that its records are not together, and the last of them are in the batch at that offset.
+ */
+export const ADMIT = -1
+/** The batch is an acknowledged duplicate whose offset is no longer known. */
+export const DUPLICATE = 0.5
+/** A newer epoch of the producer is known. */
+export const FENCED = -3
+/** It does not begin where the last one ended. */
+export const OUT_OF_SEQUENCE = -4
+/** The first batch of a Kafka producer is missing. */
+export const UNKNOWN_PRODUCER = -5
+
+/**
+ * The idempotent producers of one partition. A batch is rejected if a newer epoch of its producer is known or its
+ * sequence leaves a gap. A duplicate is not written again. Pure; owned by the partition's writer, which asks once for
+ * each batch.
+ *
+ * Invariants: an entry's epoch and sequence only grow; its recent batches ascend without a gap and end at
+ * `sequenceNext`; they include every unacknowledged batch. The sequence of a Kafka producer wraps, and begins at 0 in each epoch.
+ */
+export class ProducerTable {
+  readonly #entries = new Map<number, ProducerEntry>()
+  readonly #hasBeenUsed: boolean
+  /** How many entries are of Kafka producers. */
+  #kafkaCount = 0
+
+  /** `hasBeenUsed`: a `producerId` was opened here at some time, even if it never wrote. */
+  constructor(hasBeenUsed = false) {
+    this.#hasBeenUsed = hasBeenUsed
+  }
+
+  /** Batches of an older epoch than this are refused from now on. */
+  fence(id: number, epoch: number): void {
+    const entry = this.#entry(id)
+    if (epoch > entry.epoch) entry.epoch = epoch
+  }
+
+  epochOf(id: number): number {
+    return this.#entries.get(id)?.epoch ?? 0
+  }
+
+  /** Last sequence that was accepted of the producer; -1 where none was. */
+  lastSequence(id: number): number {
+    return (this.#entries.get(id)?.sequenceNext ?? 0) - 1
+  }
+
+  /**
+   * Classifies a batch. Changes nothing: call `add` once an admitted batch is staged. Without `dateMs`, no Kafka producer is
+   * taken for a forgotten one.
+   */
+  check(id: number, epoch: number, sequenceFirst: number, recordCount: number, dateMs?: number): number {
+    const entry = this.#entries.get(id)
+    if (isKafkaProducer(id, epoch)) {
+      if (entry !== undefined) return checkKafka(entry, epoch, sequenceFirst, recordCount)
+      // A recent producer's first batch has been overtaken. An older one may have been forgotten, and continues, as in Kafka.
+      const mayBeForgotten = dateMs !== undefined && !isRecentKafkaProducer(id, dateMs)
+      return sequenceFirst === 0 || mayBeForgotten ? ADMIT : UNKNOWN_PRODUCER
+    }
+    if (entry === undefined) return sequenceFirst === 0 ? ADMIT : OUT_OF_SEQUENCE
+    if (epoch < entry.epoch) return FENCED
+    if (sequenceFirst === entry.sequenceNext) return ADMIT
+    if (sequenceFirst + recordCount > entry.sequenceNext) return OUT_OF_SEQUENCE
+    return offsetOf(entry.recent, sequenceFirst, recordCount)
+  }
+
+  /**
+   * Notes a batch that was staged, or found in a file. Of batches below `acknowledgedOffset` only the latest are
+   * remembered. All later ones are, so that no duplicate is acknowledged before the batch that it repeats.
+   */
+  add(
+    id: number,
+    epoch: number,
+    sequenceFirst: number,
+    recordCount: number,
+    baseOffset: number,
+    acknowledgedOffset: number,
+  ): void {
+    const isKafka = isKafkaProducer(id, epoch)
+    if (isKafka && !this.#entries.has(id)) this.#makeRoomForKafka(acknowledgedOffset)
+    const entry = this.#entry(id)
+    if (isKafka && epoch > entry.epoch) entry.recent.length = 0
+    if (epoch > entry.epoch) entry.epoch = epoch
+    const { recent } = entry
+    // Out of order only where recovery skipped damaged records.
+    if (sequenceFirst !== entry.sequenceNext) recent.length = 0
+    recent.push(sequenceFirst, recordCount, baseOffset)
+    if (isKafka) entry.sequenceNext = kafkaSequenceAfter(sequenceFirst, recordCount)
+    else entry.sequenceNext = Math.max(entry.sequenceNext, sequenceFirst + recordCount)
+    if (recent.length <= 2 * RECENT_BATCHES * RECENT_NUMBERS) return
+    // Cut back now and then, not with each batch.
+    let gone = 0
+    while (
+      recent.length - gone > RECENT_BATCHES * RECENT_NUMBERS &&
+      recent[gone + 2] + recent[gone + 1] <= acknowledgedOffset
+    ) {
+      gone += RECENT_NUMBERS
+    }
+    dropOldest(recent, gone, isKafka)
+  }
+
+  /** Forgets the producers without a name (Kafka's, and those whose epoch is 0) that have no batch from `offset` on. */
+  forgetNameless(offset: number): void {
+    this.#forgetKafka(offset)
+    for (const [id, { epoch, recent }] of this.#entries) {
+      if (epoch === 0 && (recent.at(-1) ?? 0) < offset) this.#entries.delete(id)
+    }
+  }
+
+  #forgetKafka(offset: number): void {
+    for (const [id, { epoch, recent }] of this.#entries) {
+      if (!isKafkaProducer(id, epoch) || recent.at(-1)! >= offset) continue
+      this.#entries.delete(id)
+      this.#kafkaCount--
+    }
+  }
+
+  /** Counts a new Kafka producer. At the limit, first forgets the quarter that has been idle longest. */
+  #makeRoomForKafka(acknowledgedOffset: number): void {
+    if (this.#kafkaCount >= KAFKA_PRODUCERS_MAX) {
+      const kafka = [...this.#entries].filter(([id, { epoch }]) => isKafkaProducer(id, epoch))
+      const lastOffsets = Float64Array.from(kafka, ([, { recent }]) => recent.at(-1)!).sort()
+      this.#forgetKafka(Math.min(lastOffsets[lastOffsets.length >> 2], acknowledgedOffset))
+    }
+    this.#kafkaCount++
+  }
+
+  /** Whether any `producerId` was opened here. If so, the table is persisted even if no producer has written. */
+  get isUsed(): boolean {
+    return this.#hasBeenUsed || this.#entries.size > 0
+  }
+
+  /** The producers that have written here, for a snapshot. */
+  states(): StoredProducer[] {
+    const states: StoredProducer[] = []
+    for (const [id, { epoch, sequenceNext, recent }] of this.#entries) {
+      if (sequenceNext === 0 && recent.length === 0) continue
+      const batches: { sequenceFirst: number; recordCount: number; baseOffset: number }[] = []
+      const kept = [...recent]
+      dropOldest(kept, recent.length - RECENT_BATCHES * RECENT_NUMBERS, isKafkaProducer(id, epoch))
+      for (let at = 0; at < kept.length; at += RECENT_NUMBERS) {
+        batches.push({ sequenceFirst: kept[at], recordCount: kept[at + 1], baseOffset: kept[at + 2] })
+      }
+      states.push({ id, epoch, sequenceNext, recent: batches })
+    }
+    return states
+  }
+
+  /** Restores the table from a snapshot. */
+  restore(states: readonly StoredProducer[]): void {
+    for (const { id, epoch, sequenceNext, recent } of states) {
+      assert(!this.#entries.has(id), 'a snapshot is taken over before anything else')
+      const numbers = recent.flatMap((batch) => [batch.sequenceFirst, batch.recordCount, batch.baseOffset])
+      this.#entries.set(id, { epoch, sequenceNext, recent: numbers })
+      if (isKafkaProducer(id, epoch)) this.#kafkaCount++
+    }
+  }
+
+  #entry(id: number): ProducerEntry {
+    let entry = this.#entries.get(id)
+    if (entry === undefined) {
+      entry = { epoch: 0, sequenceNext: 0, recent: [] }
+      this.#entries.set(id, entry)
+    }
+    return entry
+  }
+}
+
+/**
+ * Removes that many numbers. A Kafka producer's are merged into one entry instead, which says only that these sequences are stored: the
+ * listener may split one of its batches into any number of ours, and it repeats them all.
+ */
+function dropOldest(recent: number[], numbers: number, isKafka: boolean): void {
+  if (numbers <= 0) return
+  if (!isKafka) return void recent.splice(0, numbers)
+  let count = 0
+  for (let at = 0; at < numbers; at += RECENT_NUMBERS) count += recent[at + 1]
+  const skipped = Math.max(count - MERGED_RECORDS_MAX, 0)
+  recent.splice(0, numbers, kafkaSequenceAfter(recent[0], skipped), count - skipped, recent[2])
+}
+
+/** Kafka's rule: of the recent batches, only an exact repeat is a duplicate. */
+function checkKafka(entry: ProducerEntry, epoch: number, sequenceFirst: number, recordCount: number): number {
+  if (entry.epoch > epoch) return FENCED
+  if (entry.epoch < epoch) return sequenceFirst === 0 ? ADMIT : OUT_OF_SEQUENCE
+  if (entry.sequenceNext === sequenceFirst) return ADMIT
+  const { recent } = entry
+  for (let at = recent.length - RECENT_NUMBERS; at >= 0; at -= RECENT_NUMBERS) {
+    if (recent[at] === sequenceFirst && recent[at + 1] === recordCount) return recent[at + 2]
+  }
+  const isMerged = recent.length > RECENT_BATCHES * RECENT_NUMBERS
+  // The difference wraps as sequences do.
+  return isMerged && ((sequenceFirst - recent[0]) & 0x7fff_ffff) + recordCount <= recent[1]
+    ? DUPLICATE
+    : OUT_OF_SEQUENCE
+}
+
+/** Where the records of these sequences are, as `check` says it. */
+function offsetOf(recent: readonly number[], sequenceFirst: number, recordCount: number): number {
+  let at = recent.length - RECENT_NUMBERS
+  while (at >= 0 && recent[at] > sequenceFirst) at -= RECENT_NUMBERS
+  if (at < 0) return DUPLICATE
+  const offset = recent[at + 2] + sequenceFirst - recent[at]
+  let isTogether = true
+  for (let covered = recent[at] + recent[at + 1] - sequenceFirst; covered < recordCount; ) {
+    const next = at + RECENT_NUMBERS
+    if (recent[next + 2] !== recent[at + 2] + recent[at + 1]) isTogether = false
+    at = next
+    covered += recent[at + 1]
+  }
+  return isTogether ? offset : recent[at + 2] + 0.5
+}

@@ -1,0 +1,42 @@
+// How the idempotent producers of Kafka's clients appear in batch headers. `ProducerTable` applies Kafka's rule to them.
+//
+//   id     UNNAMED_PRODUCER_ID_MIN + (the hour in which it was issued, modulo 256) * 2^42 + 42 random bits
+//   epoch  2^31 + Kafka's epoch. The top bit selects the rule, because a name's id may lie in any range.
+
+import { UNNAMED_PRODUCER_ID_MIN } from '../../format/layout.js'
+
+const HOUR_MS = 3600 * 1000
+const HOURS = 256
+const RANDOM_IDS = 2 ** 42
+const EPOCH_MIN = 2 ** 31
+const SEQUENCES = 2 ** 31
+
+/** A producer may be forgotten so long after its last batch. */
+export const KAFKA_PRODUCER_IDLE_MS = 3 * HOUR_MS
+/** A partition remembers at most so many, beside those with unacknowledged batches. */
+export const KAFKA_PRODUCERS_MAX = 10_000
+
+/** `random` has 6 bytes. */
+export function newKafkaProducerId(dateMs: number, random: Buffer): number {
+  const hour = Math.floor(dateMs / HOUR_MS) % HOURS
+  return UNNAMED_PRODUCER_ID_MIN + hour * RANDOM_IDS + (random.readUIntBE(0, 6) % RANDOM_IDS)
+}
+
+export const isKafkaProducerId = (id: number): boolean => Number.isSafeInteger(id) && id >= UNNAMED_PRODUCER_ID_MIN
+
+/** The epoch of a batch header, for the epoch that a Kafka client has sent. */
+export const kafkaEpoch = (epoch: number): number => EPOCH_MIN + epoch
+
+/** `epoch` is that of a batch header. */
+export const isKafkaProducer = (id: number, epoch: number): boolean =>
+  epoch >= EPOCH_MIN && id >= UNNAMED_PRODUCER_ID_MIN
+
+export const kafkaSequenceAfter = (sequenceFirst: number, recordCount: number): number =>
+  (sequenceFirst + recordCount) % SEQUENCES
+
+/** Whether the id was issued too recently for its producer to have been forgotten as idle. The issuer's clock may be an hour ahead. */
+export function isRecentKafkaProducer(id: number, dateMs: number): boolean {
+  const issuedHour = Math.floor((id - UNNAMED_PRODUCER_ID_MIN) / RANDOM_IDS)
+  const ageHours = (Math.floor(dateMs / HOUR_MS) - issuedHour + HOURS) % HOURS
+  return ageHours * HOUR_MS < KAFKA_PRODUCER_IDLE_MS || ageHours === HOURS - 1
+}

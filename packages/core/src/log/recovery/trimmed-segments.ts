@@ -1,0 +1,90 @@
+// How recovery treats trimmed segments: those below the first offset count as removed, even if their files still exist.
+
+import path from 'node:path'
+import { WalrusError } from '../../errors.js'
+import { type PartitionBegin, STATE_NONE } from '../../format/partition-state.js'
+import { segmentFileName } from '../../segment/segment-name.js'
+import type { FileSystem } from '../../storage/file-system.js'
+import { countDispensable } from '../producers/producer-file.js'
+import { countForgettable, countForgotten } from '../retention/retention.js'
+import { removeOldest } from '../retention/trim.js'
+import { loadState, STATE_FILE, writeState } from '../state-file.js'
+import { corrupt, type RecoveredPartition } from './recovered-segment.js'
+
+interface Place {
+  fs: FileSystem
+  directory: string
+  mode: 'strict' | 'tail' | 'skip'
+  tidy?: boolean
+  suspects?: ReadonlySet<number>
+}
+
+/** Removes trimmed segments from `bases` and `sealed`. Which files may be deleted is decided when producers are recovered. */
+export function forgetBefore(
+  place: Place,
+  bases: number[],
+  sealed: Set<number>,
+): PartitionBegin & { forgotten: number[] } {
+  const { offsetFirst, producersSince } = soundState(place)
+  const last = bases.at(-1)
+  const isLastOpen = last !== undefined && !sealed.has(last)
+  const forgettable = countForgettable(bases, isLastOpen ? last : Number.POSITIVE_INFINITY)
+  // A segment that needs repair is read even if its records are trimmed.
+  const suspect = bases.findIndex((base) => place.suspects?.has(base))
+  const count = countForgotten(bases, suspect === -1 ? forgettable : Math.min(forgettable, suspect), offsetFirst)
+  const forgotten = bases.splice(0, count)
+  // An index below the first segment is being removed, perhaps by another thread right now.
+  for (const base of sealed)
+    if (forgotten.includes(base) || (!place.tidy && base < (bases[0] ?? 0))) sealed.delete(base)
+  return { offsetFirst, producersSince, forgotten }
+}
+
+/**
+ * The new first offset is in the state file before earlier segments are removed. So a log that begins later has lost
+ * its first segments. If it is opened anyway, its actual start becomes the first offset.
+ */
+export function requireFirst({ fs, directory, mode }: Place, base: number | undefined, offsetFirst: number): void {
+  if (base === undefined || base <= offsetFirst || !fs.exists(path.join(directory, STATE_FILE))) return
+  if (mode !== 'strict') return writeState(fs, directory, { offsetFirst: base })
+  const name = path.join(directory, segmentFileName(base))
+  throw corrupt(
+    name,
+    0,
+    offsetFirst,
+    `begins with offset ${base}, and the records from ${offsetFirst} up to it are missing`,
+  )
+}
+
+/**
+ * After a loss of power, a log that was not synced may end before its first offset. Then the first offset moves back,
+ * durably, because the next open would otherwise trim the records that are appended now.
+ */
+export function settleFirst(place: Place, result: PartitionBegin & { offsetNext: number }): void {
+  if (result.offsetFirst <= result.offsetNext) return
+  result.offsetFirst = result.offsetNext
+  result.producersSince = Math.min(result.producersSince, result.offsetFirst)
+  if (!place.tidy) return
+  writeState(place.fs, place.directory, { offsetFirst: result.offsetFirst })
+}
+
+/** Removes segments trimmed before this open, unless they are the only source of the idempotent producers' sequences. */
+export function finishForgetting(
+  fs: FileSystem,
+  directory: string,
+  { bases, forgotten }: RecoveredPartition,
+  producersSince: number | undefined,
+): void {
+  if (forgotten.length === 0) return
+  const count = countDispensable(fs, directory, [...forgotten, ...bases], forgotten.length, producersSince)
+  removeOldest(fs, directory, forgotten.slice(0, count))
+}
+
+function soundState({ fs, directory, mode, tidy }: Place): PartitionBegin {
+  try {
+    return loadState(fs, directory)
+  } catch (error) {
+    if (mode === 'strict' || !(error instanceof WalrusError && error.code === 'SEGMENT_CORRUPT')) throw error
+    if (tidy) fs.remove(path.join(directory, STATE_FILE))
+    return STATE_NONE
+  }
+}

@@ -1,0 +1,157 @@
+// Removes a partition's oldest segments, for a trim or for retention. A crash may come between any two steps: `writeState`
+// makes the new first offset durable, readers are notified, and `removeForgotten` removes the files. The next open ignores
+// and removes any that remain. While a writer runs, `countRemovable` says which segments only the writer may touch.
+
+import path from 'node:path'
+import { systemErrorCode, WalrusError } from '../../errors.js'
+import { loadIndex, type RolledSegment, sealIfRoom } from '../../segment/seal.js'
+import {
+  basesWithSuffix,
+  gapsFileName,
+  growingIndexFileName,
+  INDEX_SUFFIX,
+  indexFileName,
+  indexToComeFileName,
+  PRODUCERS_SUFFIX,
+  producersFileName,
+  segmentBases,
+  segmentFileName,
+} from '../../segment/segment-name.js'
+import type { FileSystem } from '../../storage/file-system.js'
+import { fileBytes, removeIfThere } from '../../storage/publish-file.js'
+import { countDispensable } from '../producers/producer-file.js'
+import { loadProducersSince } from '../producers/producer-since.js'
+import { loadState } from '../state-file.js'
+import {
+  countForgettable,
+  countForgotten,
+  countRemovable,
+  planRetention,
+  type Retention,
+  type RetentionPlan,
+} from './retention.js'
+import { type KnownTimes, SegmentTimes } from './segment-times.js'
+
+/**
+ * Removes the files of `bases`, oldest first, and each segment before its index (an orphaned index is harmless). The
+ * last `.producers` file stays, because it holds the producers' sequences at the new start of the log.
+ */
+export function removeOldest(fs: FileSystem, directory: string, bases: readonly number[]): void {
+  if (bases.length === 0) return
+  for (const base of bases) {
+    removeIfThere(fs, path.join(directory, segmentFileName(base)))
+    removeIfThere(fs, path.join(directory, indexFileName(base)))
+    // Of one that is not sealed yet.
+    removeIfThere(fs, path.join(directory, growingIndexFileName(base)))
+    removeIfThere(fs, path.join(directory, gapsFileName(base)))
+    removeIfThere(fs, path.join(directory, indexToComeFileName(base)))
+  }
+  fs.syncDirectory(directory)
+  // Only now: before the sync, a power loss may bring back segments that need an earlier `.producers` file.
+  for (const base of basesWithSuffix(fs.list(directory), PRODUCERS_SUFFIX)) {
+    if (base < bases[bases.length - 1]) removeIfThere(fs, path.join(directory, producersFileName(base)))
+  }
+}
+
+/**
+ * Removes the segments below the partition's first offset, unless they are the only source of the idempotent producers'
+ * sequences. Some may not be sealed yet; the sealing thread then finds them gone. Returns the number removed. No
+ * idempotent producer has written below `since`, which defaults to the value in the topic's `producers.json`.
+ */
+export function removeForgotten(fs: FileSystem, directory: string, openBase: number, since?: number): number {
+  const { offsetFirst } = loadState(fs, directory)
+  const bases = segmentBases(fs.list(directory))
+  const forgotten = countForgotten(bases, countForgettable(bases, openBase), offsetFirst)
+  if (forgotten === 0) return 0
+  const count = countDispensable(fs, directory, bases, forgotten, since ?? loadProducersSince(fs, directory))
+  removeOldest(fs, directory, bases.slice(0, count))
+  return count
+}
+
+/** The acknowledged point of an open partition. */
+export interface OpenPlace {
+  /** The base offset of its segment, and its byte position there. */
+  baseOffset: number
+  position: number
+  /** The high watermark. */
+  offset: number
+}
+
+/** Decides from the directory's contents which segments `retention` allows to be removed. Changes nothing. */
+export function decideRetention(
+  fs: FileSystem,
+  directory: string,
+  open: OpenPlace,
+  retention: Retention,
+  known: KnownTimes,
+): RetentionPlan {
+  const { bases, removable, isSealed } = look(fs, directory, open.baseOffset)
+  const times = new SegmentTimes(fs, directory, bases, known)
+  const bytesOf = (place: number): number => fileBytes(fs, path.join(directory, segmentFileName(bases[place])))
+  return planRetention(
+    {
+      bases,
+      removable,
+      offsetNext: open.offset,
+      bytesOf,
+      bytesTotal: () => {
+        let bytes = open.position
+        // An unsealed segment still has preallocated space after its data, so it is counted only once it is sealed.
+        for (const [place, base] of bases.entries()) if (isSealed(base)) bytes += bytesOf(place)
+        return bytes
+      },
+      lastMsOf: (place) => lastMsOf(fs, directory, bases[place], times),
+    },
+    retention,
+    known.nowMs,
+  )
+}
+
+export function lastMsOf(fs: FileSystem, directory: string, base: number, times: SegmentTimes): number | undefined {
+  try {
+    const index = loadIndex(fs, directory, base)
+    return index && times.latestMs(index)
+  } catch (error) {
+    // A segment of unknown age is not expired; the other limits, and `verify`, still deal with the segment.
+    if (error instanceof WalrusError) return undefined
+    throw error
+  }
+}
+
+/** Base offsets of the segments that may be rewritten while the partition is in use: see `countRemovable`. */
+export function rewritableBases(fs: FileSystem, directory: string, openBase: number): number[] {
+  const { bases, removable } = look(fs, directory, openBase)
+  return bases.slice(0, removable)
+}
+
+export function look(fs: FileSystem, directory: string, openBase: number) {
+  const names = fs.list(directory)
+  const bases = segmentBases(names)
+  const sealed = new Set(basesWithSuffix(names, INDEX_SUFFIX))
+  const isSealed = (base: number): boolean => base < openBase && sealed.has(base)
+  return { bases, isSealed, removable: countRemovable(bases, isSealed, openBase) }
+}
+
+/**
+ * Seals a segment that may be trimmed meanwhile, because `removeForgotten` removes segments wholly below
+ * `offsetFirst`. Returns whether nothing is left to do for it.
+ */
+export function sealUnlessForgotten(
+  fs: FileSystem,
+  directory: string,
+  rolled: RolledSegment,
+  nowMs: number,
+  offsetFirst: () => number,
+): boolean {
+  const isForgotten = (): boolean => rolled.offsetEnd <= offsetFirst()
+  let isSealed = false
+  try {
+    isSealed = sealIfRoom(fs, directory, rolled, nowMs)
+  } catch (error) {
+    if (systemErrorCode(error) !== 'ENOENT' || !isForgotten()) throw error
+  }
+  if (!isForgotten() || fs.exists(path.join(directory, segmentFileName(rolled.baseOffset)))) return isSealed
+  // It may have been removed before its index was written.
+  removeOldest(fs, directory, [rolled.baseOffset])
+  return true
+}

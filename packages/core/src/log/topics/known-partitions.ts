@@ -1,0 +1,163 @@
+// Tells a partition whose disk is not mounted, or whose folder was moved away, from one that was deleted or never existed.
+//
+// `.partitions` has an empty file `<topic>.<partition>` for each partition that has had a folder, and only a deletion removes it.
+// Earlier releases delete topics without knowing that. So the files count only if `.partitions` also has `.opening-<number>` for the
+// log's last opening, which the header of `watermarks` names.
+
+import path from 'node:path'
+import { isDiskFull, systemErrorCode, WalrusError } from '../../errors.js'
+import { decodeWatermarksHeader } from '../../format/watermarks-file.js'
+import type { FileSystem } from '../../storage/file-system.js'
+import { listIfDirectory, readWholeFile, removeIfThere } from '../../storage/publish-file.js'
+import { STATE_FILE } from '../state-file.js'
+import { listWalFiles, namespaceOf } from '../wal/wal-folder.js'
+import { loadWatermarks } from '../watermarks/watermarks.js'
+import { isName } from './names.js'
+import { CONFIG_FILE, SETTINGS_BYTES_MAX } from './topic-file.js'
+
+const FOLDER = '.partitions'
+const ENTRY = /^([^.].*)\.(\d+)$/
+
+const openingFile = (opening: number): string => `.opening-${opening}`
+
+/** Names in a directory, but for what an empty file system has. None if it is not there, or is a link that leads nowhere. */
+function namesIn(fs: FileSystem, directory: string): string[] {
+  return (listIfDirectory(fs, directory) ?? []).filter((name) => name !== 'lost+found')
+}
+
+function lastOpeningFile(fs: FileSystem, namespace: string): string | undefined {
+  const region = loadWatermarks(fs, namespace)
+  const header = region && decodeWatermarksHeader(region)
+  return header && openingFile(header.opening)
+}
+
+/** A full disk must still open, so that it can be trimmed. Returns whether the file was created. */
+function createIfRoom(fs: FileSystem, file: string): boolean {
+  try {
+    fs.open(file, 'create').close()
+    return true
+  } catch (error) {
+    if (isDiskFull(error)) return false
+    throw error
+  }
+}
+
+export interface MissingPartition {
+  directory: string
+  /** Its file in `.partitions`. */
+  entry: string
+}
+
+/** The known partitions whose folders are absent or empty. It may run beside a writer. */
+export function findMissingPartitions(fs: FileSystem, namespace: string): MissingPartition[] {
+  const folder = path.join(namespace, FOLDER)
+  const names = namesIn(fs, folder)
+  if (names.length === 0 || !names.includes(lastOpeningFile(fs, namespace) ?? '')) return []
+  const missing: MissingPartition[] = []
+  let renamed: Set<unknown> | undefined
+  for (const name of names.sort()) {
+    const [, topic, partition] = ENTRY.exec(name) ?? []
+    if (topic === undefined) continue
+    const [directory, entry] = [path.join(namespace, topic, partition), path.join(folder, name)]
+    if (isThere(fs, directory) || !fs.exists(entry)) continue
+    renamed ??= formerNames(fs, namespace, names)
+    if (!renamed.has(topic)) missing.push({ directory, entry })
+  }
+  return missing
+}
+
+/** A folder that may not be read is reported by the code that needs it. */
+function isThere(fs: FileSystem, directory: string): boolean {
+  try {
+    return fs.exists(path.join(directory, STATE_FILE)) || namesIn(fs, directory).length > 0
+  } catch (error) {
+    if (systemErrorCode(error) === 'EACCES') return true
+    throw error
+  }
+}
+
+/** A topic's folder may be renamed while the log is closed. Then it has no entries yet, and its settings have the old name. */
+function formerNames(fs: FileSystem, namespace: string, entries: readonly string[]): Set<unknown> {
+  const known = new Set(entries.map((name) => ENTRY.exec(name)?.[1]))
+  const names = new Set<unknown>()
+  for (const topic of fs.list(namespace)) {
+    const file = path.join(namespace, topic, CONFIG_FILE)
+    if (!isName(topic) || known.has(topic) || !fs.exists(file)) continue
+    names.add(/"name": ?"([^"]+)"/.exec(Buffer.from(readWholeFile(fs, file, SETTINGS_BYTES_MAX)).toString())?.[1])
+  }
+  return names
+}
+
+/**
+ * Throws `SEGMENT_CORRUPT` if a known partition is missing, whatever the recovery mode. Call it before anything is written.
+ * `hasOtherCopies`: a bucket or other nodes can refill a folder that is gone, unless a write-ahead log may have records that they lack.
+ * An empty folder is refused even then, because a later mount would hide what is written to it.
+ */
+export function requireKnownPartitions(fs: FileSystem, namespace: string, hasOtherCopies = false): void {
+  let missing = findMissingPartitions(fs, namespace)
+  if (missing.length > 0 && hasOtherCopies && listWalFiles(fs, namespace).length === 0)
+    missing = missing.filter(({ directory }) => !isGone(fs, directory))
+  if (missing.length > 0) throw missingError(missing)
+}
+
+function isGone(fs: FileSystem, directory: string): boolean {
+  const topic = path.dirname(directory)
+  const names = namesIn(fs, topic)
+  if (names.length > 0) return !names.includes(path.basename(directory))
+  return !fs.list(path.dirname(topic)).includes(path.basename(topic))
+}
+
+export function missingError([{ directory, entry }, ...others]: readonly MissingPartition[]): WalrusError {
+  const more = others.length === 0 ? '' : `, as are ${others.length} more partitions,`
+  return new WalrusError(
+    'SEGMENT_CORRUPT',
+    `${directory} is missing or empty${more} although its topic was not deleted; mount its disk or move the folder back. If its records are lost for good, remove ${entry}${more && ', and the files of the others beside it,'} to accept that`,
+    { file: directory },
+  )
+}
+
+/** Makes the entries those of the folders that exist. Call it after `requireKnownPartitions`, and before `openWatermarks`. */
+export function openKnownPartitions(fs: FileSystem, namespace: string, opening: number): void {
+  const folder = path.join(namespace, FOLDER)
+  try {
+    if (!fs.exists(folder)) fs.makeDirectory(folder)
+  } catch (error) {
+    if (isDiskFull(error)) return
+    throw error
+  }
+  const names = new Set(fs.list(folder))
+  const wanted = new Set<string>()
+  for (const topic of fs.list(namespace).filter(isName)) {
+    const place = path.join(namespace, topic)
+    if (!fs.exists(path.join(place, CONFIG_FILE))) continue
+    for (const name of fs.list(place))
+      if (/^\d+$/.test(name) && isThere(fs, path.join(place, name))) wanted.add(`${topic}.${name}`)
+  }
+  // The new header is not synced, so a power failure may bring back the previous one.
+  const previous = lastOpeningFile(fs, namespace)
+  const stale = [...names].filter((name) => !wanted.has(name) && name !== previous)
+  for (const name of stale) fs.remove(path.join(folder, name))
+  if (stale.some((name) => ENTRY.test(name))) fs.syncDirectory(folder)
+  for (const name of wanted) if (!names.has(name)) createIfRoom(fs, path.join(folder, name))
+  if (previous !== openingFile(opening) || !names.has(previous))
+    createIfRoom(fs, path.join(folder, openingFile(opening)))
+  fs.syncDirectory(folder)
+}
+
+/** Call it once the partition's folder durably has a file. The entry is not synced unless `isDurable`. */
+export function notePartition(fs: FileSystem, directory: string, isDurable = false): void {
+  const folder = path.join(namespaceOf(directory), FOLDER)
+  if (!fs.exists(folder)) return
+  const entry = path.join(folder, `${path.basename(path.dirname(directory))}.${path.basename(directory)}`)
+  if (!fs.exists(entry) && isThere(fs, directory)) createIfRoom(fs, entry)
+  if (isDurable) fs.syncDirectory(folder)
+}
+
+/** Records that a topic is deleted. Call it before its folder goes. */
+export function forgetPartitions(fs: FileSystem, namespace: string, topic: string, partitions: number): void {
+  const folder = path.join(namespace, FOLDER)
+  if (!fs.exists(folder)) return
+  for (let partition = 0; partition < partitions; partition++)
+    removeIfThere(fs, path.join(folder, `${topic}.${partition}`))
+  fs.syncDirectory(folder)
+}

@@ -1,0 +1,392 @@
+import path from 'node:path'
+import { isDiskFull, WalrusError } from '../../errors.js'
+import { FORMAT_VERSION } from '../../format/layout.js'
+import {
+  COPIES_MAX,
+  PARTITIONS_MAX,
+  SEGMENT_BYTES_DEFAULT,
+  SEGMENT_BYTES_MAX,
+  SEGMENT_BYTES_MIN,
+  SEGMENT_ENTRIES_DEFAULT,
+} from '../../limits.js'
+import { isPlainObject } from '../../realms.js'
+import { shown } from '../../shown.js'
+import type { FileSystem } from '../../storage/file-system.js'
+import { publishFile, readWholeFile } from '../../storage/publish-file.js'
+import { type CleanupConfig, wrongKeepingField } from './cleanup-config.js'
+import { forgetPartitions } from './known-partitions.js'
+import { checkName, isName, isNodeFileName, topicNameError } from './names.js'
+import { deletionMark, STORE_NOTE } from './store-note.js'
+import {
+  CONFIG_FILE,
+  checkSettings,
+  encodeSettings,
+  mendSettings,
+  SETTINGS_BYTES_MAX,
+  settingsVersion,
+} from './topic-file.js'
+
+/** How a topic's values are encoded. */
+export type Codec = 'bytes' | 'utf8' | 'json' | 'msgpack'
+
+interface DurableEvery {
+  /** Records are acknowledged as with `'os'`, and are on the disk after at most this many milliseconds. */
+  everyMs: number
+}
+
+/** What an acknowledgement guarantees, weakest first. See `docs/guide/durability.md`. */
+export type Durability = 'none' | 'os' | 'disk' | 'store' | DurableEvery
+
+/** What keeps its state in a topic: a journaled actor, or a kind of entities, with one of its four topics. */
+export type TopicOwner = 'journal' | 'events' | 'states' | 'answers' | 'inbox'
+
+/** A topic's settings, as stored in its `topic.json`. */
+export interface TopicConfig extends CleanupConfig {
+  /** The topic's name. */
+  name: string
+  /** The number of partitions. */
+  partitions: number
+  /** The number of partitions that the topic was created with, if more were added since. */
+  initialPartitions?: number
+  /** How values are encoded. */
+  codec: Codec
+  /** What an acknowledgement guarantees. */
+  durability: Durability
+  /** A segment is rolled at this size. */
+  segmentBytes: number
+  /** A segment is rolled after this number of records. */
+  segmentEntries: number
+  /** The number of replicas in a cluster, if it was set. */
+  copies?: number
+  /** Set by a journal or by entities, which alone may remove its records. `null`: it was declared an ordinary topic. */
+  owner?: TopicOwner | null
+  /** The settings that Kafka's clients have given the topic, by Kafka's names. Where one has an equivalent here, that equivalent applies. */
+  kafka?: Record<string, string>
+  /** When the topic was created, in milliseconds since 1970. */
+  createdMs: number
+}
+
+/** What a caller asks of a topic; what it leaves out is kept, or the default for a new topic. */
+export type TopicRequest = Partial<Omit<TopicConfig, 'name' | 'createdMs' | 'initialPartitions'>>
+
+/** The defaults that depend on how the log was opened. */
+type TopicDefaults = Pick<TopicConfig, 'durability'> & Pick<TopicRequest, 'segmentBytes'>
+
+export { CONFIG_FILE }
+export const DELETED_PREFIX = '.deleted-'
+
+/** What the process that writes has counted, for others to look at. */
+export const STATS_FILE = 'stats.json'
+
+/** The topics of one namespace: a directory each, with its settings. Synchronous; owned by the holder of the lock. */
+export class TopicStore {
+  readonly #fs: FileSystem
+  readonly #directory: string
+
+  /** `directory` is the namespace's. */
+  constructor(fs: FileSystem, directory: string) {
+    this.#fs = fs
+    this.#directory = directory
+  }
+
+  list(): TopicConfig[] {
+    if (!this.#fs.exists(this.#directory)) return []
+    const topics: TopicConfig[] = []
+    for (const name of this.#fs.list(this.#directory).sort()) {
+      // What no topic can be called, such as the rest of a deletion, is none.
+      if (this.has(name)) topics.push(this.get(name))
+    }
+    return topics
+  }
+
+  has(name: string): boolean {
+    return isName(name) && this.#fs.exists(path.join(this.#directory, name, CONFIG_FILE))
+  }
+
+  /** Throws `UNKNOWN_TOPIC` where there is none of that name. */
+  get(name: string): TopicConfig {
+    return this.#read(name, false)
+  }
+
+  /**
+   * Mends settings whose checksum does not hold, if one byte is wrong. Otherwise it accepts them with a new checksum,
+   * if they can be a topic's.
+   */
+  accept(name: string): void {
+    const directory = path.join(this.#directory, name)
+    const mended = mendSettings(readWholeFile(this.#fs, path.join(directory, CONFIG_FILE), SETTINGS_BYTES_MAX))
+    if (mended === undefined) this.#write(directory, this.#read(name, true))
+    else publishFile(this.#fs, directory, CONFIG_FILE, mended)
+  }
+
+  #read(name: string, isAccepted: boolean): TopicConfig {
+    checkName('topic', name)
+    const file = path.join(this.#directory, name, CONFIG_FILE)
+    if (!this.#fs.exists(file)) {
+      throw new WalrusError(
+        'UNKNOWN_TOPIC',
+        `there is no topic ${JSON.stringify(name)} in ${this.#directory}; create it, or check the list of topics`,
+      )
+    }
+    const config = parseConfig(file, readWholeFile(this.#fs, file, SETTINGS_BYTES_MAX), isAccepted)
+    if (config.name !== undefined && config.name !== name) this.#requireOwn(name, config.name)
+    return { ...config, name }
+  }
+
+  /**
+   * If a topic's directory was renamed, the topic has the new name. But on file systems that ignore the case of
+   * letters, as most Macs do, one directory answers to several names, and two writers would have the same files.
+   */
+  #requireOwn(name: string, other: string): void {
+    if (this.#fs.list(this.#directory).includes(name)) return
+    throw new WalrusError(
+      'INVALID_ARGUMENT',
+      `topic name ${shown(name)} cannot be used: this file system does not distinguish it from ${shown(other)}; open that one, or choose another name`,
+      { field: 'topic' },
+    )
+  }
+
+  /** Opens or creates. Throws `INVALID_ARGUMENT` for settings that cannot be. A different partition count or codec is `TOPIC_MISMATCH`; other settings that are given are kept. */
+  open(name: string, request: TopicRequest, defaults: TopicDefaults, nowMs: number): TopicConfig {
+    checkName('topic', name)
+    const directory = path.join(this.#directory, name)
+    if (!this.#fs.exists(path.join(directory, CONFIG_FILE))) {
+      const config = newTopicConfig(name, request, { ...defaults, createdMs: nowMs })
+      checkFree(name)
+      this.#fs.makeDirectory(directory)
+      this.#write(directory, config)
+      return config
+    }
+    const existing = this.get(name)
+    const config = mergedTopicConfig(existing, request)
+    if (JSON.stringify(config) !== JSON.stringify(existing)) this.#write(directory, config)
+    return config
+  }
+
+  /** Replaces the settings of a topic that exists. */
+  replace(config: TopicConfig): void {
+    this.#write(path.join(this.#directory, config.name), config)
+  }
+
+  /** Creates or changes the topic as a cluster has decided. A replica that is behind never takes partitions away. */
+  follow(config: TopicConfig): TopicConfig {
+    const { name, createdMs, ...request } = config
+    const known = this.has(name) ? this.get(name) : undefined
+    if (known !== undefined && known.partitions < config.partitions && acceptsPartitions(config, known.partitions))
+      this.replace({ ...known, partitions: config.partitions, initialPartitions: config.initialPartitions })
+    return this.open(name, request, config, createdMs)
+  }
+
+  /**
+   * Removes the topic with all its records. Returns its `createdMs`, by which cursors know it: the next topic of that name
+   * has to have a later one.
+   */
+  delete(name: string, nowMs: number): number {
+    const { createdMs, partitions } = this.get(name)
+    const doomed = path.join(this.#directory, `${DELETED_PREFIX}${name}.${nowMs}`)
+    if (this.#fs.exists(path.join(this.#directory, STORE_NOTE))) this.#markDeleted(name, createdMs)
+    forgetPartitions(this.#fs, this.#directory, name, partitions)
+    // Under its new name, which no topic can have, it is gone at once and whole; the space follows.
+    this.#fs.rename(path.join(this.#directory, name), doomed)
+    this.#fs.syncDirectory(this.#directory)
+    removeTopic(this.#fs, doomed)
+    return createdMs
+  }
+
+  #markDeleted(name: string, createdMs: number): void {
+    const mark = path.join(this.#directory, deletionMark(name, createdMs))
+    try {
+      if (!this.#fs.exists(mark)) this.#fs.open(mark, 'create').close()
+    } catch (error) {
+      // Deleting a topic must be able to empty a full disk.
+      if (!isDiskFull(error)) throw error
+    }
+  }
+
+  /** Frees the space of topics whose deletion was interrupted. */
+  finishDeletions(): void {
+    if (!this.#fs.exists(this.#directory)) return
+    const deleted = this.#fs.list(this.#directory).filter((name) => name.startsWith(DELETED_PREFIX))
+    // Or a loss of power could bring a topic back under its own name, without its files.
+    if (deleted.length > 0) this.#fs.syncDirectory(this.#directory)
+    for (const name of deleted) removeTopic(this.#fs, path.join(this.#directory, name))
+  }
+
+  partitionDirectory(name: string, partition: number): string {
+    return path.join(this.#directory, name, String(partition))
+  }
+
+  #write(directory: string, config: TopicConfig): void {
+    publishFile(this.#fs, directory, CONFIG_FILE, encodeSettings(config))
+  }
+}
+
+/** Frees the space of a topic that has no topic's name any more. */
+export function removeTopic(fs: FileSystem, directory: string): void {
+  // A link to a disk that is not there now: the next open tries again.
+  if (!fs.exists(directory)) return
+  // Each partition's directory may be a link to another disk, as the topic's own may.
+  for (const name of fs.list(directory)) if (/^\d+$/.test(name)) fs.removeTree(path.join(directory, name))
+  fs.removeTree(directory)
+}
+
+function checkFree(name: string): void {
+  if (isNodeFileName(name)) throw topicNameError(name, 'it is reserved for a file of the log')
+}
+
+function parseConfig(file: string, bytes: Uint8Array, isAccepted: boolean): TopicConfig {
+  const corrupt = (cause?: unknown): WalrusError =>
+    new WalrusError(
+      'SEGMENT_CORRUPT',
+      `${file} is damaged or was edited; restore it from a backup, or run 'walrus verify --repair'`,
+      {
+        cause,
+        file,
+        position: 0,
+      },
+    )
+  let parsed: Partial<TopicConfig> & { version?: number; check?: string }
+  try {
+    parsed = JSON.parse(new TextDecoder('utf-8', { fatal: true }).decode(bytes))
+  } catch (cause) {
+    throw corrupt(cause)
+  }
+  if (typeof parsed !== 'object' || parsed === null) throw corrupt()
+  const { version, check: _check, ...config } = parsed
+  if (version !== settingsVersion(config)) {
+    // It may be the version's own byte that went bad.
+    if (version === undefined || mendSettings(bytes) !== undefined) throw corrupt()
+    throw new WalrusError(
+      'FORMAT_VERSION',
+      `${file} has version ${version}, this version reads ${FORMAT_VERSION}; open it with the version that wrote it`,
+      { file },
+    )
+  }
+  if (wrongField(config) !== undefined || (!isAccepted && checkSettings(bytes) === 'damaged')) throw corrupt()
+  return config as TopicConfig
+}
+
+const CODECS: readonly unknown[] = ['bytes', 'utf8', 'json', 'msgpack'] satisfies Codec[]
+
+/** Name of the first setting that no topic can have. */
+function wrongField(config: Partial<TopicConfig>): keyof TopicConfig | undefined {
+  const { partitions, codec, durability, segmentBytes, segmentEntries } = config
+  if (!isWithin(partitions, 1, PARTITIONS_MAX)) return 'partitions'
+  if (!isWithin(config.initialPartitions ?? 1, 1, partitions!)) return 'initialPartitions'
+  if (!CODECS.includes(codec)) return 'codec'
+  if (!isDurability(durability)) return 'durability'
+  if (!isWithin(segmentBytes, SEGMENT_BYTES_MIN, SEGMENT_BYTES_MAX)) return 'segmentBytes'
+  if (!isWithin(segmentEntries, 1, Number.MAX_SAFE_INTEGER)) return 'segmentEntries'
+  if (config.copies !== undefined && !isWithin(config.copies, 1, COPIES_MAX)) return 'copies'
+  if (config.kafka !== undefined && !isKafkaSettings(config.kafka)) return 'kafka'
+  return wrongKeepingField(config)
+}
+
+/** Leaves room for the other settings in `SETTINGS_BYTES_MAX`, even if the file indents thousands of short entries. */
+const KAFKA_SETTINGS_BYTES_MAX = 8 * 1024
+
+function isKafkaSettings(value: unknown): boolean {
+  return (
+    typeof value === 'object' &&
+    value !== null &&
+    isPlainObject(value) &&
+    Object.values(value).every((setting) => typeof setting === 'string') &&
+    Buffer.byteLength(JSON.stringify(value)) <= KAFKA_SETTINGS_BYTES_MAX
+  )
+}
+
+function isWithin(value: unknown, min: number, max: number): boolean {
+  return Number.isSafeInteger(value) && (value as number) >= min && (value as number) <= max
+}
+
+function isDurability(value: unknown): boolean {
+  if (value === 'none' || value === 'os' || value === 'disk' || value === 'store') return true
+  const everyMs = (value as { everyMs?: unknown } | null | undefined)?.everyMs
+  return typeof everyMs === 'number' && everyMs > 0 && Number.isFinite(everyMs)
+}
+
+/** Settings of a topic that is made. Throws `INVALID_ARGUMENT` for those that cannot be. Does not check the name. */
+export function newTopicConfig(
+  name: string,
+  request: TopicRequest,
+  defaults: TopicDefaults & { createdMs: number },
+): TopicConfig {
+  const config: TopicConfig = {
+    name,
+    partitions: 1,
+    codec: 'bytes',
+    durability: defaults.durability,
+    segmentBytes: defaults.segmentBytes ?? SEGMENT_BYTES_DEFAULT,
+    segmentEntries: SEGMENT_ENTRIES_DEFAULT,
+    createdMs: defaults.createdMs,
+    ...givenOf(request),
+  }
+  checkConfig(config)
+  return config
+}
+
+/** The settings after a caller's request. See `TopicStore.open`. */
+export function changedTopicConfig(existing: TopicConfig, request: TopicRequest): TopicConfig {
+  const config = mergedTopicConfig(existing, request)
+  const { name, partitions, initialPartitions = partitions } = existing
+  // Compaction works within a partition, so no later record or tombstone would ever remove a moved key's old value.
+  if (config.cleanup === 'compact' && existing.cleanup !== 'compact' && initialPartitions < partitions) {
+    throw new WalrusError(
+      'INVALID_ARGUMENT',
+      `topic ${JSON.stringify(name)} cannot be compacted: it has grown from ${initialPartitions} to ${partitions} partitions, and keys that moved would keep their old values, even after a tombstone; copy its records into a new compacted topic`,
+      { field: 'cleanup' },
+    )
+  }
+  return config
+}
+
+function mergedTopicConfig(existing: TopicConfig, request: TopicRequest): TopicConfig {
+  const given = givenOf(request)
+  if (given.partitions !== undefined && acceptsPartitions(existing, given.partitions)) delete given.partitions
+  for (const field of ['partitions', 'codec'] as const) {
+    const asked = given[field]
+    if (asked === undefined || asked === existing[field]) continue
+    throw new WalrusError(
+      'TOPIC_MISMATCH',
+      `topic ${JSON.stringify(existing.name)} has ${field} ${JSON.stringify(existing[field])}, but ${JSON.stringify(asked)} was asked for; open it without ${field}, ${field === 'partitions' ? 'add partitions with alter(), ' : ''}choose another name, or delete it first if nothing in it is needed`,
+      { field },
+    )
+  }
+  const config = { ...existing, ...given }
+  checkConfig(config)
+  return config
+}
+
+/** A program that was written before partitions were added still names an earlier number, and must keep starting. */
+export function acceptsPartitions({ partitions, initialPartitions = partitions }: TopicConfig, asked: number): boolean {
+  return isWithin(asked, initialPartitions, partitions)
+}
+
+function givenOf(request: TopicRequest): TopicRequest {
+  return Object.fromEntries(Object.entries(copyOf(request)).filter(([, value]) => value !== undefined))
+}
+
+/** The request as plain values, which are the same whenever they are looked at. Only such can be written into the file. */
+function copyOf(request: TopicRequest): TopicRequest {
+  let cause: unknown
+  try {
+    if (typeof request === 'object' && request !== null) return structuredClone(request)
+  } catch (error) {
+    cause = error
+  }
+  throw new WalrusError(
+    'INVALID_ARGUMENT',
+    `a topic's settings must be an object of plain values, but ${shown(request)} was given; see TopicConfig for the allowed values`,
+    { field: 'options', cause },
+  )
+}
+
+function checkConfig(config: TopicConfig): void {
+  const field = wrongField(config)
+  if (field === undefined) return
+  throw new WalrusError(
+    'INVALID_ARGUMENT',
+    `topic ${JSON.stringify(config.name)} cannot have ${field} ${shown(config[field])}; see TopicConfig for the allowed values`,
+    { field },
+  )
+}

@@ -1,0 +1,70 @@
+import path from 'node:path'
+import type { Region } from '../../format/region.js'
+import {
+  decodeWatermark,
+  decodeWatermarksHeader,
+  type Watermark,
+  watermarkKey,
+  watermarkPlaces,
+} from '../../format/watermarks-file.js'
+import type { FileSystem } from '../../storage/file-system.js'
+import { lockHolder } from '../../storage/lock-holder.js'
+import { findReadable, type ReadablePlace } from '../readable-end.js'
+import { WalCheck } from '../wal/wal-check.js'
+import { loadWatermarks } from '../watermarks/watermarks.js'
+import { type TopicConfig, TopicStore } from './topic-store.js'
+
+/** The `pid` of watermarks that were copied from a store's commit. They hold without a writer. */
+export const PID_OF_STORE = 0
+
+/** How much of a partition may be read, and by which word of its writer. */
+export interface PartitionView {
+  partition: number
+  directory: string
+  readable: ReadablePlace
+  watermark: Watermark | undefined
+}
+
+export interface TopicView {
+  config: TopicConfig
+  partitions: PartitionView[]
+}
+
+/**
+ * How much of a topic may be read without the lock, beside its writer or without one. Changes nothing. `directory` is
+ * the namespace's. Throws `UNKNOWN_TOPIC`, `SEGMENT_CORRUPT`.
+ */
+export function viewTopic(fs: FileSystem, directory: string, name: string, skip = false): TopicView {
+  const config = new TopicStore(fs, directory).get(name)
+  const { of } = publishedWatermarks(lockHolder(directory), loadWatermarks(fs, directory))
+  const partitions: PartitionView[] = []
+  const walCheck = new WalCheck(fs)
+  for (let partition = 0; partition < config.partitions; partition++) {
+    const { watermark, isLive } = of(config, partition)
+    const partitionDirectory = path.join(directory, name, String(partition))
+    const readable = findReadable({ fs, directory: partitionDirectory, partition, watermark, isLive, skip, walCheck })
+    partitions.push({ partition, directory: partitionDirectory, readable, watermark })
+  }
+  return { config, partitions }
+}
+
+/** What the writers of a log have said of their partitions. */
+export interface PublishedWatermarks {
+  /** `isLive`: the writer that said so still runs. */
+  of(config: TopicConfig, partition: number): { watermark: Watermark | undefined; isLive: boolean }
+}
+
+/** `holder` of the lock is read before the watermarks: a writer that comes later has said nothing yet of what it is going to change. */
+export function publishedWatermarks(holder: number | undefined, region: Region | undefined): PublishedWatermarks {
+  const header = region && decodeWatermarksHeader(region)
+  // The lock may be held by a process that does not write, such as `walrus verify`.
+  const isHeld = header !== undefined && (header.pid === holder || header.pid === PID_OF_STORE)
+  const places = region && watermarkPlaces(region)
+  return {
+    of({ name, createdMs }, partition) {
+      const at = places?.get(watermarkKey(name, createdMs, partition))
+      const watermark = at === undefined ? undefined : decodeWatermark(region!, at)
+      return { watermark, isLive: isHeld && watermark !== undefined && watermark.opening === header?.opening }
+    },
+  }
+}

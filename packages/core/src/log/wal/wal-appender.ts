@@ -1,0 +1,114 @@
+import { randomInt } from 'node:crypto'
+import path from 'node:path'
+import { FrameBuilder } from '../../format/wal-file.js'
+import type { FileSystem, OpenFile } from '../../storage/file-system.js'
+import { removeIfThere } from '../../storage/publish-file.js'
+import { WAL_FOLDER, walFilePath } from './wal-folder.js'
+
+/** Replay reads all of a writer's files into memory. */
+const KEPT_FILES_MAX = 8
+
+/**
+ * One writer's WAL files: the current one, which takes frames, and retired ones, which wait for their checkpoint.
+ *
+ * Invariant: a frame is written only after the previous one in its file was synced. So retire the file after any failure.
+ */
+export class WalAppender {
+  frame = new FrameBuilder()
+  /** Length of the current file. */
+  bytes = 0
+  readonly #fs: FileSystem
+  readonly #namespace: string
+  readonly #writer: number
+  readonly #retired: string[] = []
+  /** By partition that cannot leave: the files that may have its entries. */
+  readonly #pins = new Map<object, string[]>()
+  /** Retired files that only those need. */
+  readonly #kept = new Set<string>()
+  #current: { file: OpenFile; name: string } | undefined
+  /** Random, so that no record can contain a valid frame of its own file. */
+  #id = randomInt(2 ** 32)
+
+  constructor(fs: FileSystem, namespace: string, writer: number) {
+    this.#fs = fs
+    this.#namespace = namespace
+    this.#writer = writer
+  }
+
+  get hasCurrent(): boolean {
+    return this.#current !== undefined
+  }
+
+  get hasRetired(): boolean {
+    return this.#retired.length > 0
+  }
+
+  /** Writes the frame and syncs it. Calls `done` once, at once if `isBlocking`, with the error if it failed. */
+  commit(isBlocking: boolean, done: (error?: unknown) => void): void {
+    try {
+      const file = this.#current?.file ?? this.#create()
+      const frame = this.frame.finish(this.#id, this.bytes)
+      file.write(frame, 0, frame.length, this.bytes)
+      this.bytes += frame.length
+      if (!isBlocking && file.startSync !== undefined) return file.startSync(done)
+      file.sync()
+    } catch (error) {
+      return done(error)
+    }
+    done()
+  }
+
+  #create(): OpenFile {
+    const folder = path.join(this.#namespace, WAL_FOLDER)
+    this.#fs.makeDirectory(folder)
+    this.#id = (this.#id + 1) >>> 0
+    const name = walFilePath(this.#namespace, this.#writer, this.#id)
+    const file = this.#fs.open(name, 'create')
+    this.#current = { file, name }
+    this.#fs.syncDirectory(folder)
+    return file
+  }
+
+  /** Drops the entries that are not written, and frees their memory. */
+  discardFrame(): void {
+    this.frame = new FrameBuilder()
+  }
+
+  /** Closes the current file. The next frame begins a new one. */
+  retire(): void {
+    const current = this.#current
+    if (current === undefined) return
+    this.#current = undefined
+    this.bytes = 0
+    this.#retired.push(current.name)
+    try {
+      current.file.close()
+    } catch {
+      // Every frame that anything relies on was synced.
+    }
+  }
+
+  /** Keeps the present files until `unpin`, so that no checkpoint has to wait for `owner`. Returns false if too many are kept. */
+  pin(owner: object): boolean {
+    if (this.#pins.has(owner)) return true
+    if (this.#kept.size >= KEPT_FILES_MAX) return false
+    this.#pins.set(owner, this.#current === undefined ? [...this.#retired] : [...this.#retired, this.#current.name])
+    return true
+  }
+
+  unpin(owner: object): void {
+    if (!this.#pins.delete(owner)) return
+    this.#retired.push(...this.#kept)
+    this.#kept.clear()
+  }
+
+  /** The removal is not synced: a file that comes back has only void entries, and bytes that their segments have too. */
+  removeRetired(): void {
+    while (this.hasRetired) {
+      const [name] = this.#retired
+      if ([...this.#pins.values()].some((names) => names.includes(name))) this.#kept.add(name)
+      else removeIfThere(this.#fs, name)
+      this.#retired.shift()
+    }
+  }
+}

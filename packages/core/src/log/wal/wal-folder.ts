@@ -1,0 +1,94 @@
+// Where the WAL's files are, which writer a ticket belongs to, and what a writer's files contain.
+
+import path from 'node:path'
+import { systemErrorCode } from '../../errors.js'
+import { Region } from '../../format/region.js'
+import { decodeWalFile, WAL_FILE_BYTES_MAX, type WalEntry } from '../../format/wal-file.js'
+import type { FileSystem } from '../../storage/file-system.js'
+
+/** In the namespace's directory. No topic's name begins with a dot, in any version. */
+export const WAL_FOLDER = '.wal'
+
+/** A ticket is `writer * TICKETS_PER_WRITER + serial`, so it names the files that have its entries. */
+export const TICKETS_PER_WRITER = 2 ** 40
+export const WAL_WRITERS_MAX = 2 ** 12
+
+export const writerOf = (ticket: number): number => Math.floor(ticket / TICKETS_PER_WRITER)
+
+/** The namespace's directory, given a partition's. */
+export const namespaceOf = (partitionDirectory: string): string => path.join(partitionDirectory, '..', '..')
+
+export interface WalFileName {
+  file: string
+  writer: number
+  id: number
+}
+
+export const walFilePath = (namespace: string, writer: number, id: number): string =>
+  path.join(namespace, WAL_FOLDER, `${writer}-${id}`)
+
+/** The WAL files of all writers. */
+export function listWalFiles(fs: FileSystem, namespace: string): WalFileName[] {
+  const folder = path.join(namespace, WAL_FOLDER)
+  if (!fs.exists(folder)) return []
+  const files: WalFileName[] = []
+  for (const name of fs.list(folder).sort()) {
+    const match = /^(\d{1,4})-(\d{1,10})$/.exec(name)
+    if (match !== null) files.push({ file: path.join(folder, name), writer: Number(match[1]), id: Number(match[2]) })
+  }
+  return files
+}
+
+/** What one writer's files contain. */
+export interface WalContents {
+  files: string[]
+  /** The writes of each listed ticket. Their order does not matter: under one ticket, no byte of a segment is written twice. */
+  writes: Map<number, WalEntry[]>
+  /** Frames that were synced and are no longer intact. Any of the writer's tickets may have had entries in them. */
+  damage: { file: string; position: number }[]
+}
+
+/** A live writer may replace a file between the listing and the read. */
+const ATTEMPTS_MAX = 8
+
+/** Reads a writer's files. With `ticket`, keeps only that ticket's writes. Throws `FORMAT_VERSION`. */
+export function readWal(fs: FileSystem, namespace: string, writer: number, ticket?: number): WalContents {
+  for (let attempt = 1; ; attempt++) {
+    try {
+      return readOnce(fs, namespace, writer, ticket)
+    } catch (error) {
+      if (systemErrorCode(error) !== 'ENOENT' || attempt === ATTEMPTS_MAX) throw error
+    }
+  }
+}
+
+function readOnce(fs: FileSystem, namespace: string, writer: number, ticket: number | undefined): WalContents {
+  const contents: WalContents = { files: [], writes: new Map(), damage: [] }
+  const keep = (entry: WalEntry): void => {
+    if (ticket !== undefined && entry.ticket !== ticket) return
+    let writes = contents.writes.get(entry.ticket)
+    if (writes === undefined) {
+      writes = []
+      contents.writes.set(entry.ticket, writes)
+    }
+    if (entry.bytes.length > 0) writes.push(entry)
+  }
+  for (const { file, id } of listWalFiles(fs, namespace).filter((name) => name.writer === writer)) {
+    const position = decodeWalFile(readFile(fs, file), id, file, keep)
+    contents.files.push(file)
+    if (position !== undefined) contents.damage.push({ file, position })
+  }
+  return contents
+}
+
+function readFile(fs: FileSystem, file: string): Region {
+  const handle = fs.open(file, 'read')
+  try {
+    const bytes = Math.min(handle.size(), WAL_FILE_BYTES_MAX)
+    const region = Region.allocate(bytes)
+    handle.read(region.u8, 0, bytes, 0)
+    return region
+  } finally {
+    handle.close()
+  }
+}

@@ -1,0 +1,196 @@
+// Writes what the WAL has back into segments. It needs nothing but the files, so it serves after a power loss, after a thread's
+// death and after a failed sync alike. The order is always: write, sync, clear the ticket, and only then remove WAL files.
+
+import path from 'node:path'
+import { isWalrusError, systemErrorCode, WalrusError } from '../../errors.js'
+import { FORMAT_VERSION, SEGMENT_HEADER_BYTES } from '../../format/layout.js'
+import { Region } from '../../format/region.js'
+import { decodeSegmentHeader, segmentVersion } from '../../format/segment-header.js'
+import type { WalEntry } from '../../format/wal-file.js'
+import { decideRecovery, type RecoveryMode } from '../../segment/recovery.js'
+import { indexFileName, segmentFileName } from '../../segment/segment-name.js'
+import type { FileSystem, OpenFile } from '../../storage/file-system.js'
+import { removeIfThere } from '../../storage/publish-file.js'
+import { Aside } from '../recovery/aside.js'
+import { clearTicket, loadTicket, STATE_FILE } from '../state-file.js'
+import { findMissingPartitions, missingError } from '../topics/known-partitions.js'
+import { isName } from '../topics/names.js'
+import { listWalFiles, namespaceOf, readWal, WAL_FOLDER, type WalContents, writerOf } from './wal-folder.js'
+
+export interface WalReplay {
+  /** Partitions that were brought up to date. */
+  partitions: number
+  /** Damaged WAL files, under their new names. Their partitions keep their tickets, and the recovery mode decides. */
+  kept: string[]
+  /** Partitions, or topics, that could not be replayed. Their WAL files stay, and each tries again when it is opened. */
+  failures: { directory: string; error: unknown }[]
+}
+
+/**
+ * Replays and removes the WAL files in a namespace's directory: those of `writer`, or all. Call it before their partitions
+ * are opened. Other writers may be running. It can be interrupted and run again.
+ */
+export function replayWal(fs: FileSystem, namespace: string, nowMs: number, writer?: number): WalReplay {
+  const replay: WalReplay = { partitions: 0, kept: [], failures: [] }
+  const writers = new Set(listWalFiles(fs, namespace).map((name) => name.writer))
+  for (const each of writers)
+    if (writer === undefined || each === writer) replayWriter(fs, namespace, each, nowMs, replay)
+  return replay
+}
+
+function replayWriter(fs: FileSystem, namespace: string, writer: number, nowMs: number, replay: WalReplay): void {
+  const contents = readWal(fs, namespace, writer)
+  const failuresBefore = replay.failures.length
+  for (const missing of findMissingPartitions(fs, namespace))
+    replay.failures.push({ directory: missing.directory, error: missingError([missing]) })
+  for (const directory of partitionDirectories(fs, namespace, replay)) {
+    try {
+      const held = ticketIfReadable(fs, directory)
+      // A state file that is out of reach looks like none.
+      if (held === undefined && !fs.exists(path.join(directory, STATE_FILE))) listIfDirectory(fs, directory)
+      if (held === undefined || writerOf(held.ticket) !== writer) continue
+      if (held.isCurrent && !restore(fs, directory, held.ticket, contents)) continue
+      clearTicket(fs, directory)
+      replay.partitions++
+    } catch (error) {
+      replay.failures.push({ directory, error })
+    }
+  }
+  if (replay.failures.length > failuresBefore) return
+  // Otherwise a power loss could bring back a deleted topic, with its tickets.
+  fs.syncDirectory(namespace)
+  const folder = path.join(namespace, WAL_FOLDER)
+  const damaged = contents.damage.map(({ file }) => file)
+  for (const file of contents.files) if (!damaged.includes(file)) removeIfThere(fs, file)
+  // The damaged files go last: without them, the others would look complete.
+  fs.syncDirectory(folder)
+  if (damaged.length === 0) return
+  const aside = new Aside(fs, folder, nowMs)
+  for (const file of damaged) aside.move(path.basename(file))
+  fs.syncDirectory(folder)
+  replay.kept.push(...aside.files)
+}
+
+/** Partitions are found by their tickets, so a topic's folder may have been renamed, and the WAL contains no path. */
+function* partitionDirectories(fs: FileSystem, namespace: string, { failures }: WalReplay): Generator<string> {
+  for (const topic of fs.list(namespace)) {
+    if (topic.startsWith('.')) continue
+    const directory = path.join(namespace, topic)
+    try {
+      for (const name of listIfDirectory(fs, directory)) if (/^\d+$/.test(name)) yield path.join(directory, name)
+    } catch (error) {
+      // Not for a folder of the system's, such as `lost+found`.
+      if (isName(topic)) failures.push({ directory, error })
+    }
+  }
+}
+
+/**
+ * Empty for a file, and for what has just been deleted. Throws for a directory that may not be read, and for a link to a disk
+ * that is not mounted: their partitions may have tickets.
+ */
+function listIfDirectory(fs: FileSystem, directory: string): string[] {
+  try {
+    return fs.list(directory)
+  } catch (error) {
+    const code = systemErrorCode(error)
+    if (code === 'ENOTDIR') return []
+    if (code === 'ENOENT' && !listIfDirectory(fs, path.dirname(directory)).includes(path.basename(directory))) return []
+    throw error
+  }
+}
+
+/**
+ * Takes a partition out of the WAL, if it has a ticket: replays its entries and clears the ticket, which voids them.
+ * If the WAL is missing or damaged, acknowledged records may be lost, and `mode` decides: `strict` throws `SEGMENT_CORRUPT`.
+ */
+export function settleTicket(fs: FileSystem, directory: string, mode: RecoveryMode): void {
+  const held = ticketIfReadable(fs, directory)
+  if (held === undefined) return
+  const { ticket, isCurrent } = held
+  if (isCurrent) {
+    const contents = readWal(fs, namespaceOf(directory), writerOf(ticket), ticket)
+    const isComplete = restore(fs, directory, ticket, contents)
+    if (!isComplete && decideRecovery(mode, 'acknowledged') === 'refuse')
+      throw walLost(directory, lossOf(directory, contents))
+  }
+  clearTicket(fs, directory)
+}
+
+/** A damaged state file is reported by the code that needs the rest of it. */
+export function ticketIfReadable(fs: FileSystem, directory: string): ReturnType<typeof loadTicket> {
+  try {
+    return loadTicket(fs, directory)
+  } catch (error) {
+    if (isWalrusError(error) && error.code === 'SEGMENT_CORRUPT') return undefined
+    throw error
+  }
+}
+
+/** Whether the files have every write that was made under the ticket and is not synced in its segment. */
+export const isCompleteFor = (ticket: number, { writes, damage }: WalContents): boolean =>
+  writes.has(ticket) && damage.length === 0
+
+/** Writes even bytes that seem to be there: after a failed sync they can be read, but will never reach the disk. */
+function restore(fs: FileSystem, directory: string, ticket: number, contents: WalContents): boolean {
+  visitSegments(fs, directory, contents.writes.get(ticket) ?? [], 'write', (file, writes) => {
+    for (let first = 0, next = 1; first < writes.length; first = next++) {
+      while (writes[next]?.position === writes[next - 1].position + writes[next - 1].bytes.length) next++
+      const views = writes.slice(first, next).map(({ bytes }) => bytes)
+      file.writeMany(views, writes[first].position)
+    }
+    file.sync()
+  })
+  return isCompleteFor(ticket, contents)
+}
+
+/** Calls `visit` for each segment that still needs some of the writes: not for one that is gone, sealed or replaced. */
+export function visitSegments(
+  fs: FileSystem,
+  directory: string,
+  writes: readonly WalEntry[],
+  mode: 'read' | 'write',
+  visit: (file: OpenFile, writes: WalEntry[], name: string) => void,
+): void {
+  for (const base of new Set(writes.map(({ baseOffset }) => baseOffset))) {
+    const name = path.join(directory, segmentFileName(base))
+    if (!fs.exists(name) || fs.exists(path.join(directory, indexFileName(base)))) continue
+    const file = fs.open(name, mode)
+    try {
+      const region = Region.allocate(SEGMENT_HEADER_BYTES)
+      const available = file.read(region.u8, 0, SEGMENT_HEADER_BYTES, 0)
+      // Without a header it was never synced, so nothing in it was acknowledged. With another version it is compressed.
+      if (segmentVersion(region, 0, available) !== FORMAT_VERSION) continue
+      const { segmentId, generation = 0 } = decodeSegmentHeader(region, 0, available, name)!
+      const own = writes.filter(
+        (write) => write.baseOffset === base && write.segmentId === segmentId && write.generation === generation,
+      )
+      if (own.length > 0) visit(file, own, name)
+    } finally {
+      file.close()
+    }
+  }
+}
+
+/** `what` continues a sentence that begins with the file. */
+export interface WalProblem {
+  file: string
+  position: number
+  what: string
+}
+
+/** Why the files are not complete for a partition's ticket. */
+export function lossOf(directory: string, { damage: [first] }: WalContents): WalProblem {
+  if (first !== undefined) return { ...first, what: `is damaged at byte ${first.position}` }
+  const folder = path.join(namespaceOf(directory), WAL_FOLDER)
+  const what = `refers to a write-ahead log that is missing from ${folder}, or was found damaged there`
+  return { file: path.join(directory, STATE_FILE), position: 0, what }
+}
+
+export function walLost(directory: string, { file, position, what }: WalProblem): WalrusError {
+  return new WalrusError(
+    'SEGMENT_CORRUPT',
+    `${file} ${what}, so ${directory} may have lost acknowledged records; restore the log from a backup, or accept what is left with 'walrus verify --repair skip', or with recovery: 'skip' or 'tail'`,
+    { file, position },
+  )
+}

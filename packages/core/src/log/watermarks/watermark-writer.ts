@@ -1,0 +1,152 @@
+// Writes entries of the `watermarks` file, many with one call. The entries of different threads alternate in the file, so a
+// write also covers entries that are not the caller's. It takes those from an image of the file that all threads share.
+//
+// The image is a row of blocks: a lock, a flag, and the bytes of one part of the file. A block is read from the file when it is
+// first used, and is only touched under its lock. See `docs/internals/memory-model.md`.
+
+import { Region } from '../../format/region.js'
+import { encodeWatermark, encodeWatermarkKey, WATERMARK_BYTES, type Watermark } from '../../format/watermarks-file.js'
+import type { FileSystem, OpenFile } from '../../storage/file-system.js'
+import type { WatermarkPlace } from './watermark-places.js'
+
+/** One write covers at most this much of the file: 256 partitions. */
+const BLOCK_DATA_BYTES = 16 * 1024
+const BLOCK_CONTROL_BYTES = 64
+const BLOCK_BYTES = BLOCK_CONTROL_BYTES + BLOCK_DATA_BYTES
+const LOCK_AT = 0
+const IS_LOADED_AT = 1
+
+const FREE = 0
+const HELD = 1
+const CONTENDED = 2
+/** A lock is held for one write into the page cache. After this long its holder is presumed dead, and the lock is taken over. */
+const LOCK_WAIT_MS_MAX = 250
+
+/** Size of an image for this many partitions. Entries beyond an image are written one at a time. */
+export const watermarkImageBytes = (partitions: number): number =>
+  Math.ceil(((partitions + 1) * WATERMARK_BYTES) / BLOCK_DATA_BYTES) * BLOCK_BYTES
+
+/** One partition's entry, as `WatermarkWriter.set` last encoded it. */
+export class WatermarkSlot {
+  readonly at: number
+  readonly region = Region.allocate(WATERMARK_BYTES)
+  isPending = false
+
+  constructor(place: Pick<WatermarkPlace, 'at' | 'key'>) {
+    this.at = place.at
+    encodeWatermarkKey(this.region, place.key)
+  }
+}
+
+/** One thread's writer of the file. Invariant: the first `#pendingCount` of `#pending` are the slots with `isPending`. */
+export class WatermarkWriter {
+  /** Why the last `flush` that returned false has failed. */
+  failure: unknown
+  readonly #fs: Pick<FileSystem, 'open'>
+  readonly #path: string
+  readonly #image: Uint8Array
+  readonly #words: Int32Array
+  readonly #blockCount: number
+  /** Never emptied, because that would free its memory. */
+  readonly #pending: WatermarkSlot[] = []
+  #pendingCount = 0
+  #file: OpenFile | undefined
+
+  /** `image`: shared memory, aligned to 4 bytes and all zeros when the log is opened. Every writer of the file gets the same. */
+  constructor(fs: Pick<FileSystem, 'open'>, path: string, image: Uint8Array) {
+    this.#fs = fs
+    this.#path = path
+    this.#image = image
+    this.#words = new Int32Array(image.buffer, image.byteOffset, image.length >>> 2)
+    this.#blockCount = Math.floor(image.length / BLOCK_BYTES)
+  }
+
+  /** Notes a watermark for the next `flush`. */
+  set(slot: WatermarkSlot, watermark: Watermark): void {
+    encodeWatermark(slot.region, watermark)
+    if (slot.isPending) return
+    slot.isPending = true
+    this.#pending[this.#pendingCount++] = slot
+  }
+
+  /** Writes what was set, with one call for each block. If a write fails, returns false and drops what is not written: set it again. */
+  flush(): boolean {
+    try {
+      while (this.#pendingCount > 0) {
+        this.#file ??= this.#fs.open(this.#path, 'write')
+        const block = blockOf(this.#pending[this.#pendingCount - 1])
+        if (block < this.#blockCount) this.#writeBlock(this.#file, block)
+        else this.#writeLast(this.#file)
+      }
+      return true
+    } catch (error) {
+      this.failure = error
+      while (this.#pendingCount > 0) this.#pending[--this.#pendingCount].isPending = false
+      return false
+    }
+  }
+
+  /** Makes what was flushed durable. */
+  sync(): void {
+    this.#file?.sync()
+  }
+
+  close(): void {
+    this.#file?.close()
+    this.#file = undefined
+  }
+
+  #writeLast(file: OpenFile): void {
+    const slot = this.#pending[--this.#pendingCount]
+    slot.isPending = false
+    file.write(slot.region.u8, 0, WATERMARK_BYTES, slot.at)
+  }
+
+  #writeBlock(file: OpenFile, block: number): void {
+    const words = this.#words
+    const controlAt = (block * BLOCK_BYTES) >>> 2
+    const fileAt = block * BLOCK_DATA_BYTES
+    // Byte `at` of the file is byte `shift + at` of the image.
+    const shift = block * BLOCK_BYTES + BLOCK_CONTROL_BYTES - fileAt
+    lock(words, controlAt + LOCK_AT)
+    try {
+      if (words[controlAt + IS_LOADED_AT] === 0) {
+        file.read(this.#image, shift + fileAt, BLOCK_DATA_BYTES, fileAt)
+        words[controlAt + IS_LOADED_AT] = 1
+      }
+      let from = fileAt + BLOCK_DATA_BYTES
+      let to = fileAt
+      let kept = 0
+      for (let index = 0; index < this.#pendingCount; index++) {
+        const slot = this.#pending[index]
+        if (blockOf(slot) !== block) {
+          this.#pending[kept++] = slot
+          continue
+        }
+        slot.isPending = false
+        const { i32 } = slot.region
+        const at = (shift + slot.at) >>> 2
+        for (let word = 0; word < i32.length; word++) words[at + word] = i32[word]
+        from = Math.min(from, slot.at)
+        to = Math.max(to, slot.at + WATERMARK_BYTES)
+      }
+      this.#pendingCount = kept
+      file.write(this.#image, shift + from, to - from, from)
+    } finally {
+      unlock(words, controlAt + LOCK_AT)
+    }
+  }
+}
+
+const blockOf = ({ at }: WatermarkSlot): number => Math.floor(at / BLOCK_DATA_BYTES)
+
+function lock(words: Int32Array, at: number): void {
+  if (Atomics.compareExchange(words, at, FREE, HELD) === FREE) return
+  while (Atomics.exchange(words, at, CONTENDED) !== FREE) {
+    if (Atomics.wait(words, at, CONTENDED, LOCK_WAIT_MS_MAX) === 'timed-out') return
+  }
+}
+
+function unlock(words: Int32Array, at: number): void {
+  if (Atomics.exchange(words, at, FREE) === CONTENDED) Atomics.notify(words, at, 1)
+}

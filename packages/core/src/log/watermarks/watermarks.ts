@@ -1,0 +1,81 @@
+import path from 'node:path'
+import { Region } from '../../format/region.js'
+import {
+  decodeWatermark,
+  decodeWatermarksHeader,
+  encodeWatermarksHeader,
+  WATERMARK_BYTES,
+  WATERMARKS_FILE,
+  type WatermarksHeader,
+  watermarkPlaces,
+} from '../../format/watermarks-file.js'
+import type { FileSystem } from '../../storage/file-system.js'
+import { publishFile, readWholeFile } from '../../storage/publish-file.js'
+
+/** A new file has this much at once, so that a disk that has filled up since still takes what is said of its partitions. */
+const FILE_BYTES_MIN = 4096
+
+/** The bytes of a namespace's watermarks; undefined where there is no such file. */
+export function loadWatermarks(fs: FileSystem, directory: string): Region | undefined {
+  const file = path.join(directory, WATERMARKS_FILE)
+  if (!fs.exists(file)) return undefined
+  const bytes = readWholeFile(fs, file)
+  const region = Region.allocate(bytes.length)
+  region.u8.set(bytes)
+  return region
+}
+
+/** Where a partition's entry stands, and below which offset its records are known to have been synced. */
+export interface WatermarkEntry {
+  at: number
+  synced: number
+  /** Set if records were acknowledged before they were synced. */
+  acknowledged?: number
+}
+
+/** The entries of a file, by key. */
+export function watermarkEntries(region: Region): Map<string, WatermarkEntry> {
+  const entries = new Map<string, WatermarkEntry>()
+  for (const [key, at] of watermarkPlaces(region)) {
+    const watermark = decodeWatermark(region, at)
+    if (watermark?.isSynced === false) entries.set(key, { at, synced: 0, acknowledged: watermark.offset })
+    else entries.set(key, { at, synced: watermark?.offset ?? 0 })
+  }
+  return entries
+}
+
+/** Takes a partition's entry away, durably: what it says of the partition is not so any more. */
+export function forgetWatermark(fs: FileSystem, directory: string, { at }: WatermarkEntry): void {
+  const file = fs.open(path.join(directory, WATERMARKS_FILE), 'write')
+  try {
+    file.write(new Uint8Array(WATERMARK_BYTES), 0, WATERMARK_BYTES, at)
+    file.sync()
+  } finally {
+    file.close()
+  }
+}
+
+/**
+ * Notes in the file that the log is open for writing, before anything is written. Makes the file if there is no sound
+ * one. Returns its partitions' entries. Entries of partitions that are not opened stay as they are.
+ */
+export function openWatermarks(
+  fs: FileSystem,
+  directory: string,
+  header: WatermarksHeader,
+): Map<string, WatermarkEntry> {
+  const known = loadWatermarks(fs, directory)
+  if (known === undefined || decodeWatermarksHeader(known) === undefined) {
+    const bytes = new Uint8Array(FILE_BYTES_MIN)
+    bytes.set(encodeWatermarksHeader(header))
+    publishFile(fs, directory, WATERMARKS_FILE, bytes)
+    return new Map()
+  }
+  const file = fs.open(path.join(directory, WATERMARKS_FILE), 'write')
+  try {
+    file.write(encodeWatermarksHeader(header), 0, WATERMARK_BYTES, 0)
+  } finally {
+    file.close()
+  }
+  return watermarkEntries(known)
+}

@@ -1,0 +1,190 @@
+// Counts what one operation of each hot path costs in a build, and prints that as JSON: `node hot-path-costs.mjs BUILD WORKLOAD`.
+//
+// No count depends on the machine's speed. The log is written by this thread, so no other one decides where a batch ends. The monotonic
+// clock advances by a fixed step whenever it is read. And hot-path-budgets.mjs turns off the optimizing compilers, which remove allocations.
+
+import fs from 'node:fs'
+import { Session } from 'node:inspector/promises'
+import { syncBuiltinESMExports } from 'node:module'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import timers from 'node:timers'
+import { pathToFileURL } from 'node:url'
+import { GCProfiler, getHeapSpaceStatistics, promiseHooks } from 'node:v8'
+import { MessagePort } from 'node:worker_threads'
+
+const OPERATIONS = 20_000
+const KEYS = 1_000
+const CALLERS = 500
+const VALUE = new Uint8Array(100)
+const CLOCK_STEP_MS = 0.005
+/** Timers from this delay on are periodic work, such as publishing statistics. They would count only on a slow machine, so they never fire. */
+const PERIODIC_MS = 100
+const NEVER_MS = 2 ** 30
+
+const [build, name] = process.argv.slice(2)
+const buildUrl = pathToFileURL(fs.realpathSync(build)).href
+const directory = fs.mkdtempSync(join(tmpdir(), 'walrus-costs-'))
+process.on('exit', () => fs.rmSync(directory, { recursive: true, force: true }))
+
+let clockMs = performance.now()
+performance.now = () => {
+  counts.clockReads++
+  clockMs += CLOCK_STEP_MS
+  return clockMs
+}
+
+const counts = { promises: 0, lookups: 0, clockReads: 0, messages: 0, fileCalls: 0 }
+
+/** @param {any} owner @param {string} method @param {keyof typeof counts} count */
+function countCalls(owner, method, count) {
+  owner[method] = new Proxy(owner[method], {
+    apply(target, self, args) {
+      counts[count]++
+      return Reflect.apply(target, self, args)
+    },
+  })
+}
+
+countCalls(MessagePort.prototype, 'postMessage', 'messages')
+countCalls(Atomics, 'notify', 'messages')
+for (const [method, value] of Object.entries(fs))
+  if (typeof value === 'function' && method.endsWith('Sync')) countCalls(fs, method, 'fileCalls')
+for (const method of ['setTimeout', 'setInterval']) {
+  const start = Reflect.get(timers, method)
+  /** @param {Function} call @param {number} ms @param {unknown[]} args */
+  const unlessPeriodic = (call, ms, ...args) => start(call, ms >= PERIODIC_MS ? NEVER_MS : ms, ...args)
+  Reflect.set(timers, method, unlessPeriodic)
+}
+syncBuiltinESMExports()
+
+const session = new Session()
+session.connect()
+await session.post('Profiler.enable')
+await session.post('Profiler.startPreciseCoverage', { callCount: true })
+
+/** @type {typeof import('../../dist/index.js')} */
+const { Walrus, defineJournaledActor } = await import(`${buildUrl}/dist/index.js`)
+const walrus = await Walrus.open(directory, { writers: 'inline' })
+
+/** @param {(operation: number) => Promise<unknown>} call */
+const awaited = (call) => async () => {
+  let started = 0
+  const run = async () => {
+    while (started < OPERATIONS) await call(started++)
+  }
+  await Promise.all(Array.from({ length: CALLERS }, run))
+}
+
+const source = await walrus.topic('source', { codec: 'json' })
+async function fill() {
+  const producer = source.producer()
+  for (let n = 0; n < OPERATIONS; n++) while (!producer.send(n, { key: `k${n % KEYS}` })) await producer.ready()
+  await producer.close()
+}
+
+let onApplied = () => {}
+/** @type {import('../../dist/index.js').JournaledOptions<{ add(): Promise<number>, onRecords(): Promise<void> }, number, number, undefined>} */
+const counter = {
+  initial: 0,
+  apply(count, added) {
+    onApplied()
+    return count + added
+  },
+  commands: (_context, { persist }) => ({ add: () => persist(1, (count) => count), onRecords: () => persist(1) }),
+}
+const openCounters = () => walrus.entities(defineJournaledActor(counter), { topic: 'counters', partitions: 1 })
+let groups = 0
+
+/** Each prepares its workload, and returns what performs `OPERATIONS` operations. @type {Record<string, () => Promise<() => Promise<unknown>>>} */
+const workloads = {
+  async send() {
+    const producer = (await walrus.topic('sink')).producer()
+    return async () => {
+      for (let n = 0; n < OPERATIONS; n++) while (!producer.send(VALUE)) await producer.ready()
+      await producer.flush()
+    }
+  },
+  async append() {
+    const producer = (await walrus.topic('sink')).producer()
+    return awaited(() => producer.append(VALUE))
+  },
+  async read() {
+    await fill()
+    return async () => {
+      for await (const batch of source.read({ readAhead: false })) for (const record of batch) void record.value
+    }
+  },
+  async each() {
+    await fill()
+    const options = { follow: false, checkpoint: { every: 10_000 } }
+    return () => source.consumer(`group-${groups++}`, options).each(async () => {}, { parallel: 32 })
+  },
+  async ask() {
+    const counters = await openCounters()
+    return awaited((operation) => counters.get(`k${operation % KEYS}`).ask.add())
+  },
+  async subscription() {
+    await fill()
+    const counters = await openCounters()
+    return async () => {
+      // Polling the statistics would count too, and more often on a slow disk.
+      const delivered = new Promise((resolve) => {
+        let left = OPERATIONS
+        onApplied = () => --left === 0 && resolve(undefined)
+      })
+      const subscription = await walrus.subscribe(source, counters, { group: `group-${groups++}` })
+      await delivered
+      await subscription.stop()
+    }
+  },
+}
+
+/** Calls of the build's functions since the last time. */
+async function takeCalls() {
+  const { result } = await session.post('Profiler.takePreciseCoverage')
+  const own = result.filter(({ url }) => url.startsWith(`${buildUrl}/`) && url !== import.meta.url)
+  return own.flatMap(({ functions }) => functions).reduce((sum, { ranges }) => sum + ranges[0].count, 0)
+}
+
+/** Unoptimized code allocates only here. The other spaces hold compiled code too, and report their use in steps of up to a page. */
+const YOUNG_SPACES = ['new_space', 'new_large_object_space']
+
+/** @param {{ spaceName: string, spaceUsedSize: number }[]} spaces */
+const youngBytes = (spaces) =>
+  spaces.reduce((sum, { spaceName, spaceUsedSize }) => sum + (YOUNG_SPACES.includes(spaceName) ? spaceUsedSize : 0), 0)
+
+const youngBytesNow = () =>
+  youngBytes(
+    getHeapSpaceStatistics().map((space) => ({ spaceName: space.space_name, spaceUsedSize: space.space_used_size })),
+  )
+
+/** What the young generation has gained between the collections. @param {() => Promise<unknown>} run */
+async function allocatedBytes(run) {
+  const profiler = new GCProfiler()
+  profiler.start()
+  let bytes = -youngBytesNow()
+  await run()
+  bytes += youngBytesNow()
+  for (const { beforeGC, afterGC } of profiler.stop().statistics)
+    bytes += youngBytes(beforeGC.heapSpaceStatistics) - youngBytes(afterGC.heapSpaceStatistics)
+  return bytes
+}
+
+const run = await workloads[name]()
+// The first run loads code, and activates the entities.
+await run()
+await takeCalls()
+const bytes = await allocatedBytes(run)
+const calls = await takeCalls()
+// Only now, because counting allocates.
+for (const method of ['get', 'has', 'set', 'delete']) countCalls(Map.prototype, method, 'lookups')
+for (const method of ['has', 'add', 'delete']) countCalls(Set.prototype, method, 'lookups')
+countCalls(Date, 'now', 'clockReads')
+Object.assign(counts, { clockReads: 0, messages: 0, fileCalls: 0 })
+const stopCounting = promiseHooks.onInit(() => counts.promises++)
+await run()
+stopCounting()
+const costs = Object.entries({ calls, bytes, ...counts }).map(([quantity, sum]) => [quantity, sum / OPERATIONS])
+process.stdout.write(JSON.stringify(Object.fromEntries(costs)))
+await walrus.close()

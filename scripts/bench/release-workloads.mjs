@@ -1,0 +1,174 @@
+// One build's side of bench-release.mjs. It sends the names of its workloads, and then answers each name with a rate.
+
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { mkdtempSync, rmSync } from 'node:fs'
+import { connect } from 'node:net'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { setTimeout as pause } from 'node:timers/promises'
+import { pathToFileURL } from 'node:url'
+import { readJson } from '../prepare.mjs'
+
+const [build, place] = process.argv.slice(2)
+// The first release was a workspace without a package of its own, and without nodes.
+const { main = 'packages/actors/dist/index.js', bin } = readJson(join(build, 'package.json'))
+/** @type {typeof import('../../dist/index.js')} */
+const { Cluster, Walrus, defineJournaledActor } = await import(pathToFileURL(join(build, main)).href)
+
+const RUN_MS = 1000
+const VALUE = new Uint8Array(727)
+const KEYS = 2000
+/** Records of the workloads with a fixed size, which take about `RUN_MS` too. */
+const RECORDS = place === 'host' ? 300_000 : 100_000
+const SUBSCRIBED = RECORDS / 10
+
+const directory = mkdtempSync(join(tmpdir(), 'walrus-release-'))
+/** @type {import('node:child_process').ChildProcess[]} */
+const nodes = []
+process.on('disconnect', () => process.exit(0))
+process.on('exit', () => {
+  for (const node of nodes) node.kill('SIGKILL')
+  rmSync(directory, { recursive: true, force: true, maxRetries: 5 })
+})
+
+/** Resolves to the client ports of three nodes. */
+async function startNodes() {
+  const command = join(build, bin.walrus)
+  /** @type {string[][]} */
+  const ports = []
+  for (const id of ['1', '2', '3']) {
+    const flags = ['--node-id', id, '--data-dir', directory, '--client-port', '0', '--raft-port', '0']
+    if (id !== '1') flags.push('--join', `127.0.0.1:${ports[0][1]}`)
+    const node = spawn(process.execPath, [command, 'serve', ...flags], { stdio: ['ignore', 'pipe', 'ignore'] })
+    nodes.push(node)
+    const [line] = await once(node.stdout, 'data')
+    ports.push([...String(line).matchAll(/:(\d+)/g)].map(([, port]) => port))
+  }
+  await once(spawn(process.execPath, [command, 'cluster', 'wait', '--cluster', `127.0.0.1:${ports[0][0]}`]), 'exit')
+  return ports.map(([client]) => Number(client))
+}
+
+/** @param {() => Promise<number>} run resolves to how much it has done */
+async function rateOf(run) {
+  const startMs = performance.now()
+  return (await run()) / (performance.now() - startMs)
+}
+
+/** Each client awaits one call after the other. @param {number} clients @param {(client: number, calls: number) => Promise<unknown>} call */
+const awaited = (clients, call) => async () => {
+  const endMs = performance.now() + RUN_MS
+  let calls = 0
+  const run = async (/** @type {number} */ client) => {
+    for (; performance.now() < endMs; calls++) await call(client, calls)
+  }
+  await Promise.all(Array.from({ length: clients }, (_, client) => run(client)))
+  return calls
+}
+
+/** @typedef {Pick<import('../../dist/index.js').Walrus, 'topic' | 'entities' | 'subscribe'>} Log */
+/** @type {Record<string, () => Promise<number>>} */
+const workloads = {}
+let names = 0
+
+/** @param {Log} walrus @param {string} name @param {number} records @param {number} partitions */
+async function filledTopic(walrus, name, records, partitions) {
+  const topic = await walrus.topic(name, { codec: 'json', partitions })
+  const producer = topic.producer()
+  for (let n = 0; n < records; n++) while (!producer.send(n, { key: `k${n % KEYS}` })) await producer.ready()
+  await producer.close()
+  return topic
+}
+
+/** @param {Log} walrus */
+async function addLogWorkloads(walrus) {
+  const sink = await walrus.topic('sink', { retention: { bytes: 2e8 }, segmentBytes: 64 << 20 })
+  const producers = Array.from({ length: 100 }, () => sink.producer())
+  const source = await filledTopic(walrus, 'source', RECORDS, 2)
+  const append = (/** @type {number} */ client) => producers[client].append(VALUE)
+  for (const clients of [1, 16, 100]) workloads[`append-${clients}`] = () => rateOf(awaited(clients, append))
+  workloads['send'] = () =>
+    rateOf(async () => {
+      for (let n = 0; n < RECORDS; n++) while (!producers[0].send(VALUE)) await producers[0].ready()
+      await producers[0].flush()
+      return RECORDS
+    })
+  workloads['read'] = () =>
+    rateOf(async () => {
+      let records = 0
+      for (let pass = 0; pass < 4; pass++)
+        for await (const batch of source.read()) for (const { value } of batch) if (value >= 0) records++
+      return records
+    })
+  // One release brought both `each` and entities.
+  if (!('entities' in walrus)) return
+  workloads['each'] = () =>
+    rateOf(async () => {
+      const consumer = source.consumer(`group-${names++}`, { follow: false, checkpoint: { every: 10_000 } })
+      await consumer.each(() => {}, { parallel: 32 })
+      return RECORDS
+    })
+  await addEntityWorkloads(walrus)
+}
+
+/** @param {Log} walrus */
+async function addEntityWorkloads(walrus) {
+  const payments = await filledTopic(walrus, 'payments', SUBSCRIBED, 1)
+  /** @type {import('../../dist/index.js').JournaledOptions<{ add(): Promise<number>, onRecords(): Promise<void> }, number, number, undefined>} */
+  const counter = {
+    initial: 0,
+    apply: (count, added) => count + added,
+    commands: (_context, { persist }) => ({ add: () => persist(1, (count) => count), onRecords: () => persist(1) }),
+  }
+  const openCounters = () =>
+    walrus.entities(defineJournaledActor(counter), { topic: `counters-${names++}`, partitions: 1 })
+  const counters = await openCounters()
+  workloads['ask'] = () =>
+    rateOf(
+      awaited(1000, (_, calls) =>
+        counters
+          .get(`k${calls % KEYS}`)
+          .ask.with({ timeout: 60_000 })
+          .add(),
+      ),
+    )
+  workloads['subscription'] = async () => {
+    const subscribers = await openCounters()
+    const subscription = await walrus.subscribe(payments, subscribers, { group: `group-${names++}` })
+    const rate = await rateOf(async () => {
+      while (subscription.stats().handled < SUBSCRIBED) await pause(5)
+      return SUBSCRIBED
+    })
+    await subscription.stop()
+    await subscribers.close()
+    return rate
+  }
+}
+
+/** @param {number[]} ports */
+async function addTextWorkload(ports) {
+  const sockets = Array.from({ length: 16 }, (_, n) =>
+    connect({ host: '127.0.0.1', port: ports[n % 3], noDelay: true }),
+  )
+  /** @param {number} client @param {string} text */
+  const request = async (client, text) => {
+    const frame = Buffer.from(`size${text}`)
+    frame.writeUInt32LE(text.length)
+    sockets[client].write(frame)
+    const [answer] = await once(sockets[client], 'data')
+    if (answer.toString('utf8', 4) !== 'OK') throw new Error(answer.toString('utf8', 4))
+  }
+  await request(0, 'REGISTER text')
+  const put = `PUT text ${'x'.repeat(VALUE.length)}`
+  workloads['put-16'] = () => rateOf(awaited(16, (client) => request(client, put)))
+}
+
+if (place === 'host') await addLogWorkloads(await Walrus.open(directory))
+else if (bin !== undefined) {
+  const ports = await startNodes()
+  if (Cluster !== undefined) await addLogWorkloads(await Cluster.connect(ports.map((port) => `127.0.0.1:${port}`)))
+  await addTextWorkload(ports)
+}
+
+process.on('message', async (name) => process.send?.(await workloads[String(name)]()))
+process.send?.(Object.keys(workloads))

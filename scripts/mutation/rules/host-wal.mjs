@@ -1,0 +1,97 @@
+// The rules of the write-ahead log on one host, for scripts/mutation/world-mutants.mjs.
+
+import { inTest, rule } from './world-rule.mjs'
+
+/** @param {string} name @param {string} test @param {string} file @param {string} place @param {string} instead */
+const hostRule = (name, test, file, place, instead) =>
+  inTest('@actors/writer/shared-syncs', test, rule(`on one host, ${name}`, [`@actors/log/${file}`, place, instead]))
+
+/** @type {import('./world-rule.mjs').WorldRule[]} */
+export const HOST_WAL_RULES = [
+  hostRule(
+    'a round that the WAL has not synced gets real syncs',
+    'sync their own segments if',
+    'write/partition-wal',
+    'if («this.#isRequested») {',
+    '(this.#isRequested && (this.onDurable(), true))',
+  ),
+  hostRule(
+    'watermarks are written before records are acknowledged',
+    'publish their watermarks',
+    'write/acknowledgements',
+    '«this.#watermarks.flush()»',
+    'void 0',
+  ),
+  hostRule(
+    "the sync thread's syncs are reported to the WAL",
+    'share it again after',
+    'write/partition-wal',
+    '«this.#files.log?.wal?.synced(offset)»',
+    'void 0',
+  ),
+  hostRule(
+    'what the WAL has acknowledged does not count as synced',
+    'keeps the old file until',
+    'write/partition-progress',
+    '«this.#wal.noteAcknowledged(point.offset)»',
+    'void 0',
+  ),
+  hostRule(
+    'a checkpoint waits for the sync thread',
+    'keeps the old file until',
+    'write/checkpoint-syncs',
+    '«done !== this.#id»',
+    'false',
+  ),
+  hostRule(
+    'a checkpoint syncs the segments',
+    'of an idle log',
+    'commit/sync-loop',
+    '«checkpoint.slots.pop()»',
+    'undefined',
+  ),
+  hostRule('an idle writer checkpoints', 'of an idle log', 'write/writer-loop', '«this.#wal.dueInMs > 0»', 'true'),
+  hostRule(
+    'a sync beside a failed one proves nothing',
+    'does not trust a sync',
+    'write/partition-wal',
+    '«this.#shared.hasNotedFailedSync»',
+    'false',
+  ),
+  hostRule(
+    'a close after a failed sync replays',
+    'is replayed at a close',
+    'write/partition-writer',
+    '«this.#files.abandonIfInDoubt()»',
+    'void 0',
+  ),
+  hostRule('a clean close removes the WAL', 'is gone after', 'write/writer-loop', '«this.#wal.close()»', 'void 0'),
+  hostRule(
+    "a successor replays its predecessor's WAL",
+    'is replayed and removed',
+    'write/writer-loop',
+    '«this.#wal.resume(assignments)»',
+    'void 0',
+  ),
+  hostRule(
+    'a partition whose replay fails is cut',
+    'whose sync fails in a replay',
+    'write/writer-wal',
+    '«failure !== undefined»',
+    'false',
+  ),
+  hostRule(
+    'nothing is refused before its partition has left the WAL',
+    'makes an outcome unknown',
+    'write/write-failures',
+    '«!failure.isUntouched»',
+    'true',
+  ),
+  hostRule(
+    'tickets stay below the limit of open files',
+    'get no more tickets',
+    'write/partition-wal',
+    '«this.#wal.hasRoom»',
+    'true',
+  ),
+]

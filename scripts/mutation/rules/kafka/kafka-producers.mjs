@@ -1,0 +1,52 @@
+// The rules of the Kafka listener's idempotent producers and embedded log, for scripts/mutation/world-mutants.mjs.
+
+import { foundIn } from '../world-rule.mjs'
+
+const PREFIX = "Kafka's producers: "
+const inTable = foundIn('@core/log/kafka-producers', PREFIX)
+const inListener = foundIn('@kafka/embedded/listener', PREFIX)
+const inPartitions = foundIn('@kafka/embedded/partitions', PREFIX)
+const TABLE = '@core/log/producers/idempotence'
+const MODEL = 'stored once, in order'
+
+/** @type {import('../world-rule.mjs').WorldRule[]} */
+export const KAFKA_PRODUCERS_RULES = [
+  inTable('fences the old one', 'an old epoch is fenced', [TABLE, 'if («entry.epoch > epoch»)', 'false']),
+  inTable(MODEL, 'a new epoch begins at sequence 0', [
+    TABLE,
+    'if (entry.epoch < epoch)\n        return «sequenceFirst === 0»',
+    'true',
+  ]),
+  inTable(MODEL, "a repeat gets the original's offset", [TABLE, 'return «recent[at + 2]»;', 'ADMIT']),
+  inTable('its sequence wrap', 'sequences wrap', [
+    '@core/log/producers/kafka-producers',
+    '«(sequenceFirst + recordCount) % SEQUENCES»',
+    '(sequenceFirst + recordCount) % (SEQUENCES + 1)',
+  ]),
+  inTable(MODEL, 'a first batch is not overtaken', [TABLE, 'sequenceFirst === 0 || «mayBeForgotten»', 'true']),
+  inTable('no batch of an old epoch', 'a new epoch has no recent batches', [
+    TABLE,
+    'if («isKafka && epoch > entry.epoch»)',
+    'false',
+  ]),
+  inTable('its sequence wrap', 'a sequence that has wrapped to 0 is stored', [
+    TABLE,
+    'sequenceNext === 0 && «recent.length === 0»',
+    'true',
+  ]),
+  inTable('longest idle', 'none with an unacknowledged batch is forgotten', [
+    TABLE,
+    '>> 2], «acknowledgedOffset»)',
+    'Infinity',
+  ]),
+  inListener('after kill -9', 'an embedded log recovers them', [
+    '@actors/log/host/topic-feed',
+    '«await this.#register(place)»',
+    'true',
+  ]),
+  inPartitions('writer dies', 'a restarted writer looks past their batches', [
+    '@actors/log/lanes/writer-lane',
+    'if («offset !== undefined»)',
+    'offset !== undefined && !offsets.includes(undefined)',
+  ]),
+]

@@ -1,0 +1,41 @@
+// The rules of securing a running cluster, for scripts/mutation/world-mutants.mjs.
+
+import { foundIn, rule } from './world-rule.mjs'
+
+const scripted = foundIn('world/token-changes', 'securing: ')
+/** @param {string} name @param {...import('./world-rule.mjs').Place} places @returns {import('./world-rule.mjs').WorldRule} */
+const seeded = (name, ...places) => ({ ...rule(`securing: ${name}`, ...places), story: 'securing' })
+
+/** @type {import('./world-rule.mjs').WorldRule[]} */
+export const SECURING_RULES = [
+  scripted('has missed a new token', 'a node refreshes before it refuses a token', [
+    'node/security/node-security',
+    'this.state, () => «this.refresh()»',
+    'Promise.resolve()',
+  ]),
+  scripted('starts from a snapshot', 'a starting node waits for the newest tokens', [
+    'node/security/node-security',
+    'const isCurrent = «this.#isCurrent»',
+    'true',
+  ]),
+  seeded('a change of a token ends its connections', [
+    'security/authenticator',
+    'this.#state = state;\n        «this.#review()»',
+    'undefined',
+  ]),
+  seeded("a change reaches the data threads' ports", [
+    'node/security/node-security',
+    '«threads.secure(this.state)»',
+    'undefined',
+  ]),
+  seeded('plain links end with the migration', ['node/cluster-node', '«parts.links.recheck()»;', 'undefined']),
+  seeded('a secured node takes no plain peer', ['net/link-guard', '|| «allowPlain»', 'true']),
+  seeded('a plain peer retires no node', ['net/link-guard', '«!hasSecret»', 'true']),
+  seeded('a node with a secret reaches one without', ['net/dialler', '&& «proofs.allowPlain»', 'false']),
+  seeded('a changed secret takes effect', ['node/security/node-secret', 'if («isNew»)', 'false']),
+  seeded('the log names keys and not secrets', [
+    'node/security/node-security',
+    '«this.secret.keyIds».join',
+    'this.secret.lines',
+  ]),
+]

@@ -1,0 +1,103 @@
+// The rules of opening a log in a bucket, for scripts/mutation/world-mutants.mjs.
+
+import { foundIn } from '../world-rule.mjs'
+
+const inTable = foundIn('@store/simulation/opening-table', 'opening: ')
+const inCrashes = foundIn('@store/simulation/opening-crashes', 'opening: ')
+const inFollowing = foundIn('@store/simulation/following', 'opening: ')
+const inSnapshots = foundIn('@store/simulation/disk-snapshots', 'opening: ')
+const TAKE_OVER = '@store/opening/take-over'
+const DECISION = '@store/opening/decision'
+const CATCH_UP = '@store/opening/catch-up'
+const DOWNLOADS = '@store/opening/downloads'
+const STUBS = '@store/opening/stub-directory'
+
+/** @type {import('../world-rule.mjs').WorldRule[]} */
+export const STORE_OPENING_RULES = [
+  inTable('directory: a former host; prefix: this log', 'a former host puts its directory aside', [
+    DECISION,
+    "'later fence': «'replace'»",
+    "'resume'",
+  ]),
+  inTable('directory: this log; prefix: another log', 'a prefix of another log is refused', [
+    DECISION,
+    "return «'another log'»",
+    "'later fence'",
+  ]),
+  inTable('directory: empty; prefix: foreign', 'foreign objects are refused', [
+    TAKE_OVER,
+    '«objects.find(isForeign)»',
+    'undefined',
+  ]),
+  inTable('whose conditions are', 'a new log checks its store', [
+    TAKE_OVER,
+    "«action === 'create' || hasMoved»",
+    'false',
+  ]),
+  inTable('keeps others out', 'a copy of a directory waits for the lease', [TAKE_OVER, '«ownerHost === host»', 'true']),
+  inTable('answer was lost', 'a stale directory is marked before its fence', [DECISION, '«!note?.isStale»', 'true']),
+  inTable('answer was lost', 'an unconfirmed fence is recognized', [
+    DECISION,
+    '«tenure.owner === note?.ownerNext»',
+    'false',
+  ]),
+  inTable('followed after one lease', 'a silent host is outlasted', [TAKE_OVER, '«commit !== commitFirst»', 'true']),
+  inCrashes('power failure has taken', 'lost ends are fetched before recovery', [
+    CATCH_UP,
+    '«this.#tails.push(comparison)»',
+    'undefined',
+  ]),
+  inCrashes('other records at stored', 'another history is not overwritten', [
+    DOWNLOADS,
+    '«tail?.wholeBytes ?? 0»',
+    '0',
+  ]),
+  inCrashes('an empty directory: power', 'a download is synced before it gets its name', [
+    DOWNLOADS,
+    '«file.sync()»',
+    'undefined',
+  ]),
+  inCrashes('an empty directory: power', 'torn stubs are written again', [
+    '@store/opening/compare-segment',
+    "if (own === undefined || stored === undefined)\n        return «'lost'»",
+    "'same'",
+  ]),
+  inCrashes('extents that move', 'a download follows extents that move', [
+    DOWNLOADS,
+    '«current(file) === file»',
+    'true',
+  ]),
+  inCrashes('settled segments only', 'compacted topics are downloaded', [CATCH_UP, '«!topic.staysLocal»', 'true']),
+  inCrashes('earlier copy', 'a topic that the directory never had is not deleted', [
+    CATCH_UP,
+    '«!names.has(deletionMark(name, createdMs))»',
+    'false',
+  ]),
+  inCrashes('earlier copy', 'producer epochs never go back', [CATCH_UP, '«isBehind(fs, folder, registry)»', 'false']),
+  inCrashes('keeps a trim', 'a deleted topic stays deleted', [
+    CATCH_UP,
+    '«!names.has(deletionMark(name, createdMs))»',
+    'true',
+  ]),
+  inSnapshots('does not undo', 'an earlier copy of the disk is put aside', [
+    TAKE_OVER,
+    "'resume' && «isCurrent»",
+    'true',
+  ]),
+  inSnapshots('restored directory', 'a restore takes the revision', [TAKE_OVER, 'revision: «revisionStored» }', '0']),
+  inSnapshots('full disk', 'a full disk holds no commit back', [
+    '@store/mirror/mirror',
+    '«isDiskFull(error)»',
+    'false',
+  ]),
+  inFollowing('one cut', 'a trim is shown after its watermarks', [
+    STUBS,
+    '«this.#writeWatermarks(topics)»',
+    '(pairs.map(([local, stored]) => this.#writeBegin(local, stored.range)), this.#writeWatermarks(topics))',
+  ]),
+  inFollowing('does not share', 'a refresh sends a request of its own', [
+    '@store/opening/following',
+    '«this.#next = undefined»',
+    'this.#next.finally(() => { this.#next = undefined })',
+  ]),
+]

@@ -1,0 +1,43 @@
+// The rules of altering topics, for scripts/mutation/world-mutants.mjs.
+
+import { foundIn } from './world-rule.mjs'
+
+const inCluster = foundIn('programs/added-partitions', 'added partitions: ')
+const onHost = foundIn('@actors/log/added-partitions', 'added partitions: ')
+
+/** @type {import('./world-rule.mjs').WorldRule[]} */
+export const TOPIC_ADMIN_RULES = [
+  inCluster('was fenced before', 'a producer is resumed only if it is not fenced', [
+    'log/host/forwarding-host',
+    '«distant.slice(0, 1)»',
+    '[]',
+  ]),
+  inCluster('knows too few', 'a name is opened in all partitions', [
+    'log/host/forwarding-host',
+    '«place.partitions.length > partitions.length»',
+    'false',
+  ]),
+  inCluster('only appends', 'a producer asks', ['log/forward/forwarding-loop', '«!partition.place.isFixed»', 'false']),
+  inCluster('began at the end', 'a group reads them from their first record', [
+    'cursor/consumer-group',
+    'isAdded = «hasBegun»',
+    'false',
+  ]),
+  inCluster('old handle', 'a read includes them', ['log/host/forwarding-host', '«count <= ends.length»', 'true']),
+  inCluster('older client', 'an older member gets none', [
+    'groups/coordinator',
+    '«partitions > member.partitions»',
+    'false',
+  ]),
+  inCluster('older node', 'all nodes are upgraded', ['node/topics', '«older.length === 0»', 'true']),
+  foundIn('world/adoption', 'added partitions: ')('nodes that join', 'an adopted topic keeps its first lease number', [
+    'node/topics',
+    '«entry.leaseFirst ?? 1»',
+    '1',
+  ]),
+  onHost('the next backup', 'running producers are registered in them', [
+    'log/topics/topic-alter',
+    '«config.partitions > existing.partitions»',
+    'false',
+  ]),
+]

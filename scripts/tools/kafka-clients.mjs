@@ -1,0 +1,128 @@
+// Finds the real Kafka clients that tests and benchmarks run, and installs or compiles each at its first use. They are kept in the
+// user's cache, under the hash of what they were made from, so that all clones share them.
+
+import { spawnSync } from 'node:child_process'
+import { createHash } from 'node:crypto'
+import fs from 'node:fs'
+import os from 'node:os'
+import path from 'node:path'
+import { fileURLToPath } from 'node:url'
+
+const SOURCES = fileURLToPath(new URL('../../packages/kafka/test/clients', import.meta.url))
+const CACHE = path.join(process.env['XDG_CACHE_HOME'] || path.join(os.homedir(), '.cache'), 'walrus-log/kafka-clients')
+
+/** For short runs: the optimizing compiler and a parallel collector cost more than they save. */
+const CHEAP_JVM = ['-XX:TieredStopAtLevel=1', '-XX:+UseSerialGC', '-XX:-UsePerfData', '-Xshare:auto', '-Xmx256m']
+
+/** @typedef {{ file: string, args: string[], env?: Record<string, string> }} Command `env` adds to the caller's variables. */
+
+/** Runs a step of an installation, and returns what it printed. @param {string} file @param {string[]} args */
+function run(file, args, cwd = SOURCES) {
+  const shell = process.platform === 'win32' && file === 'mvn'
+  const { error, status, stdout, stderr } = spawnSync(file, args, { cwd, encoding: 'utf8', shell })
+  if (error) throw new Error(`the tests with Kafka's clients need ${file} on the PATH (docs/internals/testing.md)`)
+  if (status !== 0) throw new Error(`${file} ${args.join(' ')} failed:\n${stdout}${stderr}`)
+  return stdout
+}
+
+/**
+ * The folder that `fill` has made from these inputs. It appears whole or not at all, even if several processes fill one at once.
+ *
+ * @param {string} name @param {(string | Buffer)[]} inputs @param {(folder: string) => void} fill
+ */
+function cached(name, inputs, fill) {
+  const hash = inputs.reduce((sum, input) => sum.update(input), createHash('sha256')).digest('hex')
+  const folder = path.join(CACHE, `${name}-${hash.slice(0, 12)}`)
+  if (fs.existsSync(folder)) return folder
+  fs.mkdirSync(CACHE, { recursive: true })
+  const partial = fs.mkdtempSync(`${folder}.partial-`)
+  try {
+    fill(partial)
+    fs.renameSync(partial, folder)
+  } catch (error) {
+    if (!fs.existsSync(folder)) throw error
+  } finally {
+    fs.rmSync(partial, { recursive: true, force: true })
+  }
+  return folder
+}
+
+/** @param {string} folder @param {RegExp} pattern */
+function sourcesIn(folder, pattern) {
+  const names = fs.readdirSync(path.join(SOURCES, folder)).filter((name) => pattern.test(name))
+  return names.sort().map((name) => path.join(SOURCES, folder, name))
+}
+
+/** kcat comes from the system's packages. @param {string[]} args @returns {Command} */
+export function kcat(args) {
+  run('kcat', ['-V'])
+  // Without a file of its own it reads the user's, which may name other brokers.
+  return { file: 'kcat', args, env: { KCAT_CONFIG: os.devNull } }
+}
+
+/** Python with confluent-kafka. @param {string[]} args @returns {Command} */
+export function python(args) {
+  const requirements = path.join(SOURCES, 'python/requirements.txt')
+  const folder = cached('python', [fs.readFileSync(requirements), run('python3', ['-V'])], (target) =>
+    run('python3', ['-m', 'pip', 'install', '--quiet', '--target', target, '-r', requirements]),
+  )
+  return { file: 'python3', args, env: { PYTHONPATH: folder } }
+}
+
+/** The folder with Kafka's jars and their dependencies. */
+export function kafkaJars() {
+  const pom = path.join(SOURCES, 'java/pom.xml')
+  return cached('jars', [fs.readFileSync(pom)], (target) =>
+    run('mvn', ['-q', '-B', '-f', pom, 'dependency:copy-dependencies', `-DoutputDirectory=${target}`]),
+  )
+}
+
+/**
+ * Runs a class of Kafka, such as `org.apache.kafka.tools.TopicCommand`, or one in packages/kafka/test/clients/java. Warnings and errors
+ * go to stderr. A benchmark passes its own `jvm` flags.
+ *
+ * @param {string} mainClass @param {string[]} args @returns {Command}
+ */
+export function java(mainClass, args, { jvm = CHEAP_JVM, logLevel = 'warn' } = {}) {
+  const jars = path.join(kafkaJars(), '*')
+  const classPath = mainClass.includes('.') ? jars : [jars, ownClasses(jars)].join(path.delimiter)
+  const logging = `-Dorg.slf4j.simpleLogger.defaultLogLevel=${logLevel}`
+  return { file: 'java', args: [...jvm, logging, '-cp', classPath, mainClass, ...args] }
+}
+
+/** @param {string} jars */
+function ownClasses(jars) {
+  const files = sourcesIn('java', /\.java$/)
+  const flags = [...CHEAP_JVM.map((flag) => `-J${flag}`), '-proc:none', '-encoding', 'UTF-8', '--release', '17']
+  return cached('classes', [jars, ...files.map((file) => fs.readFileSync(file))], (target) =>
+    run('javac', [...flags, '-cp', jars, '-d', target, ...files]),
+  )
+}
+
+/** @param {string} name @param {(file: string) => string[]} argsFor */
+function goBinary(name, argsFor) {
+  const fileName = process.platform === 'win32' ? `${name}.exe` : name
+  const inputs = sourcesIn('go', /^go\.|\.go$/).map((file) => fs.readFileSync(file))
+  const folder = cached(name, inputs, (target) =>
+    run('go', argsFor(path.join(target, fileName)), path.join(SOURCES, 'go')),
+  )
+  return path.join(folder, fileName)
+}
+
+/** Our program in packages/kafka/test/clients/go, which uses franz-go. @param {string[]} args @returns {Command} */
+export function franzGo(args) {
+  return { file: goBinary('franz-go', (file) => ['build', '-buildvcs=false', '-o', file, '.']), args }
+}
+
+/** The tests of franz-go itself. @param {string[]} args @returns {Command} */
+export function franzGoTests(args) {
+  const build = (/** @type {string} */ file) => [
+    'test',
+    '-c',
+    '-vet=off',
+    '-o',
+    file,
+    'github.com/twmb/franz-go/pkg/kgo',
+  ]
+  return { file: goBinary('franz-go-tests', build), args }
+}
