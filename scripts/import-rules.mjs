@@ -21,12 +21,14 @@ export const IMPORT_RULES = {
     'index.ts': '**',
   },
   actors: {
+    // Threads and memory.
     runtime: '',
     'runtime/memory': 'runtime',
     'runtime/lanes': 'runtime runtime/memory',
     'runtime/messages': 'runtime runtime/{memory,lanes}',
     'runtime/tracing': '',
     'runtime/threads': 'runtime runtime/{memory,lanes}',
+    // The log.
     'log/shared': 'runtime/**',
     'log/values': 'runtime/**',
     'log/lanes': 'runtime/** log/shared',
@@ -45,17 +47,17 @@ export const IMPORT_RULES = {
       'runtime/** log/{shared,values,lanes,pool,write,client,forward,append,read,maintenance,groups/**,schedule}',
     'log/raw': 'runtime/** log/{shared,values,lanes,pool,client,read,host}',
     log: 'runtime/** log/**',
-    // The kernel is pure: threads, clocks and transports are passed to it.
+    // The actor system. Its kernel is pure: threads, clocks and transports are passed to it.
     'system/kernel': 'runtime runtime/tracing',
     'system/remote': 'runtime system/kernel',
     'system/transport': 'runtime runtime/{memory,lanes,messages} system/kernel',
     'system/threads': 'runtime runtime/{tracing,memory,lanes,threads} system/{kernel,transport}',
-    system: 'runtime runtime/{memory,threads} system/{kernel,transport,threads}',
+    system: 'runtime runtime/{memory,threads} log/shared system/{kernel,transport,threads}',
     journal: 'runtime/** log/** system/**',
     subscription: 'runtime/** log/** system/**',
     'entities entities/{routing,storage}': 'runtime/** log/** system/** journal subscription entities/**',
     walrus: 'runtime/** log/** system/** journal subscription entities/**',
-    views: 'runtime/** system/**',
+    views: 'runtime/** log/shared system/**',
     testkit: 'runtime/** log/** system/** entities/** walrus',
     'index.ts': '**',
   },

@@ -23,6 +23,7 @@ const SHARING = [
   'log/schedule/scheduler.js',
   'log/host/unheard-events.js',
   'log/record-parts.js',
+  'runtime/schema.js',
   'log/raw/raw-log.js',
   'log/groups/kafka-group-client.js',
 ]

@@ -68,8 +68,6 @@ export type {
   StopOptions,
 } from './log/groups/each/each-options.js'
 export type { PublishedStats, PublishedWriter } from './log/host/published-stats.js'
-export type { WalrusStats } from './log/host/stats.js'
-export type { WalrusHandle } from './log/host/walrus-handle.js'
 export type { BackupOptions } from './log/maintenance/backup.js'
 export type { Batch, LogRecord } from './log/read/batch.js'
 export type { Gap } from './log/read/gap.js'
@@ -100,7 +98,7 @@ export type {
   PartitionEnds,
   ProducedBatch,
 } from './log/shared/destination.js'
-export type { CursorEvent, DivergenceEvent, StoreEvent, WalrusEvent, WriterEvent } from './log/shared/events.js'
+export type { CursorEvent, DivergenceEvent, StoreEvent, WriterEvent } from './log/shared/events.js'
 export type {
   AlterOptions,
   CallOptions,
@@ -109,7 +107,6 @@ export type {
   ConsumerOptions,
   ConsumeTo,
   ConsumeWait,
-  OpenOptions,
   ProducerOptions,
   ReadOptions,
   RecordOptions,
@@ -119,6 +116,17 @@ export type {
   TopicOptions,
   TrimOptions,
 } from './log/shared/options.js'
+export type {
+  GroupDeliveries,
+  GroupLag,
+  LatencyStats,
+  LogSnapshot,
+  ReaderPoolSnapshot,
+  StoreRequests,
+  StoreStats,
+  WalrusStats,
+  WriterStats,
+} from './log/shared/stats.js'
 export type {
   LinkPlace,
   LogLink,
@@ -131,6 +139,7 @@ export type {
 } from './log/shared/store.js'
 export type { Topic } from './log/topic.js'
 export type { CodecValues } from './log/values/codec.js'
+export type { ChildrenStrategy, OnFailure, SupervisionOptions } from './runtime/supervision.js'
 export { inTraceOf } from './runtime/tracing/records.js'
 export type { Subscriber } from './subscription/subscribe.js'
 export type { SubscribedRecord, Subscription, SubscriptionEnd } from './subscription/subscription.js'
@@ -149,16 +158,7 @@ export type {
   Timers,
 } from './system/kernel/context-types.js'
 export { type ActorOptions, defineActor } from './system/kernel/define-actor.js'
-export type {
-  ActorDefinition,
-  ChildrenStrategy,
-  End,
-  Handlers,
-  Hooks,
-  OnFailure,
-  SpawnOptions,
-  SupervisionOptions,
-} from './system/kernel/definition.js'
+export type { ActorDefinition, End, Handlers, Hooks, SpawnOptions } from './system/kernel/definition.js'
 export type { ActorEvent, DeadLetterReason } from './system/kernel/events.js'
 export {
   type ActorRef,
@@ -181,17 +181,9 @@ export {
 export type {
   ActorNode,
   ActorSystemSnapshot,
-  GroupDeliveries,
-  GroupLag,
-  LatencyStats,
-  LogSnapshot,
-  ReaderPoolSnapshot,
-  StoreRequests,
-  StoreStats,
   SubscriptionNode,
   SubscriptionStats,
   ThreadSnapshot,
-  WriterStats,
 } from './system/snapshot.js'
 export type { ActorSystemHandle } from './system/system-handle.js'
 export type { ActorSystemOptions, CloseOptions } from './system/system-options.js'
@@ -203,4 +195,6 @@ export { withTestKit } from './testkit/with-test-kit.js'
 export type { Inspectable } from './views/measurements.js'
 export { type OpenTelemetryMeter, observeActors } from './views/opentelemetry.js'
 export { actorMetrics, type PrometheusRegistry } from './views/prometheus.js'
+export type { OpenOptions, WalrusEvent } from './walrus/open-options.js'
 export { Walrus } from './walrus/walrus.js'
+export type { WalrusHandle } from './walrus/walrus-handle.js'

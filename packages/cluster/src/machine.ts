@@ -6,6 +6,7 @@ import { threadFlags } from '@walrus-log/actors/internal/runtime/threads/thread-
 import {
   type AnswerMessage,
   type CallMessage,
+  type Clock,
   type DirectoryLock,
   type FileSystem,
   lockDirectory,
@@ -16,24 +17,10 @@ import { opensslTls } from './openssl-tls.js'
 import type { Tls } from './tls.js'
 
 /** Time, chance and the disk, as a node and its actors have them. Simulations hand in their own. */
-export interface Machine {
+export interface Machine extends Clock {
   readonly fs: FileSystem
-  /** Milliseconds that never go back. */
-  nowMs(): number
-  /** The date, as records have it. */
-  dateMs(): number
-  random(): number
-  randomBytes(count: number): Buffer
-  /** Runs the action after that time. Keeps no process alive. */
-  after(ms: number, action: () => void): Timer
-  /** Runs the action in the next turn of the event loop. */
-  soon(action: () => void): void
   /** A smaller number in place of one that says how rarely something is done, so that a short story has it too. */
   sooner?(count: number): number
-}
-
-export interface Timer {
-  cancel(): void
 }
 
 /** What the node's own thread needs beside that. */

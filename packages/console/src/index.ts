@@ -1,7 +1,8 @@
 // Every thread that uses walrus-log loads this module, so each function loads its code only when it is called.
 
 import type { IncomingMessage, ServerResponse } from 'node:http'
-import { type Topic, type Walrus, WalrusError } from '@walrus-log/actors'
+import type { Topic, Walrus } from '@walrus-log/actors'
+import { invalidOption, unknownOption } from '@walrus-log/core'
 import type { FindOptions, FoundKey } from './records/find.js'
 import type { SearchOptions, SearchResult } from './records/search.js'
 import type { ConsoleHandler, ConsoleHandlerOptions } from './server/handler.js'
@@ -48,18 +49,14 @@ export function consoleHandler<Request extends object = IncomingMessage, Respons
 ): ConsoleHandler {
   // By hand, because it has to throw at once, and the schemas are not loaded.
   const { authorize, readOnly = false, allowedHosts = [], title = '', ...others } = options ?? {}
-  const refuse = (field: string, message: string): never => {
-    throw new WalrusError('INVALID_ARGUMENT', message, { field })
-  }
-  if (typeof walrus?.handle !== 'function')
-    refuse('walrus', 'the console needs a log; pass what Walrus.open resolves to')
+  if (typeof walrus?.handle !== 'function') throw invalidOption('walrus', 'the result of Walrus.open', walrus)
   if (typeof authorize !== 'function')
-    refuse('authorize', 'option authorize must be a function that decides who may see and change the log')
-  if (typeof readOnly !== 'boolean') refuse('readOnly', 'option readOnly must be true or false')
-  if (typeof title !== 'string') refuse('title', 'option title must be text')
+    throw invalidOption('authorize', 'a function that decides who may see and change the log', authorize)
+  if (typeof readOnly !== 'boolean') throw invalidOption('readOnly', 'true or false', readOnly)
+  if (typeof title !== 'string') throw invalidOption('title', 'a string', title)
   if (!Array.isArray(allowedHosts) || allowedHosts.some((host) => typeof host !== 'string'))
-    refuse('allowedHosts', 'option allowedHosts must be an array of host names')
-  for (const name of Object.keys(others)) refuse(name, `there is no option ${name}`)
+    throw invalidOption('allowedHosts', 'an array of host names', allowedHosts)
+  for (const name of Object.keys(others)) throw unknownOption(name, ['authorize', 'readOnly', 'allowedHosts', 'title'])
   const checked = { ...options }
   let loading: Promise<ConsoleHandler> | undefined
   return async (request, response) => {

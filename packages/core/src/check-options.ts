@@ -1,3 +1,6 @@
+// Checks the options of every public call against a zod schema, and words all errors about options. The caller brings the schema, so this
+// package loads no zod. Checks that run per message, or before any schema is loaded, are written by hand and throw the same errors.
+
 import { WalrusError } from './errors.js'
 import { looksSecret, shown } from './shown.js'
 
@@ -5,32 +8,120 @@ interface Issue {
   code: string
   path: PropertyKey[]
   keys?: string[]
+  errors?: Issue[][]
 }
 
-/** As much of a zod object as is needed. An option's description says what it accepts, and goes into the error message. */
-interface Described<Filled> {
+/** The parts of a zod schema that say what it accepts. A description overrides them. */
+interface Schema {
+  description?: string | undefined
+  _zod: { def: Definition }
+}
+
+interface Definition {
+  type: string
+  innerType?: Schema
+  in?: Schema
+  shape?: Record<PropertyKey, Schema>
+  options?: Schema[]
+  entries?: Record<string, unknown>
+  values?: unknown[]
+  format?: string
+  checks?: { _zod: { def: { check: string; value?: number; format?: string } } }[]
+  params?: { wanted?: string }
+}
+
+interface Parser<Filled> {
   safeParse(value: unknown): { success: true; data: Filled } | { success: false; error: { issues: Issue[] } }
-  shape: Record<string, { description?: string | undefined }>
 }
 
-/** Fills in the defaults. Throws `INVALID_ARGUMENT` with the name of the option that is wrong, and its value unless it is `confidential`. */
-export function checkOptions<Filled>(
-  schema: Described<Filled>,
-  options: unknown,
-  confidential: readonly string[] = [],
-): Filled {
-  const parsed = schema.safeParse(options)
-  if (parsed.success) return parsed.data
-  const [issue] = parsed.error.issues
-  if (issue.code === 'unrecognized_keys') {
-    const unknown = [...issue.path, looksSecret(issue.keys![0]) ? 'of that name' : issue.keys![0]].join('.')
-    throw invalid(unknown, `there is no option ${unknown}`)
+interface Wording {
+  /** What to call the value, if it is a single argument instead of an object of options. */
+  name?: string
+  /** Options whose values no message may quote. */
+  confidential?: readonly string[]
+}
+
+/** Returns the options with their defaults. Throws `INVALID_ARGUMENT`, whose `field` names the wrong option. */
+export function checkOptions<Filled>(schema: Parser<Filled>, options: unknown, wording: Wording = {}): Filled {
+  let error: WalrusError
+  try {
+    const parsed = schema.safeParse(options)
+    if (parsed.success) return parsed.data
+    error = errorOf(innermost(parsed.error.issues[0]), schema as unknown as Schema, options, wording)
+  } catch (cause) {
+    // A getter or a proxy's trap has thrown.
+    throw unreadableOptions(cause, wording.name)
   }
-  const field = String(issue.path[0] ?? 'options')
-  const allowed = schema.shape[field]?.description ?? 'an object'
-  if (confidential.includes(field)) throw invalid(field, `option ${field} must be ${allowed}`)
-  const given = issue.path.reduce<unknown>((value, name) => (value as Record<PropertyKey, unknown>)[name], options)
-  throw invalid(field, `option ${field}: ${shown(given)} was given, ${allowed} is wanted`)
+  throw error
 }
 
-const invalid = (field: string, message: string): WalrusError => new WalrusError('INVALID_ARGUMENT', message, { field })
+/** `call` is the name of the function, where the option alone would not identify it. */
+export function invalidOption(field: string, wanted: string, value: unknown, call?: string): WalrusError {
+  return invalid(field, `${field} must be ${wanted}; got ${shown(value)}`, call)
+}
+
+export function unknownOption(name: string, known: readonly string[], call?: string, field = name): WalrusError {
+  const which = /^[\w.-]{1,80}$/.test(name) && !looksSecret(name) ? name : 'of that name'
+  const message = `there is no option ${which}; the options are ${known.join(', ')}`
+  return invalid(looksSecret(field) ? which : field, message, call)
+}
+
+export function unreadableOptions(cause: unknown, field = 'options'): WalrusError {
+  return new WalrusError('INVALID_ARGUMENT', `${field} cannot be read; pass a plain value`, { field, cause })
+}
+
+const invalid = (field: string, message: string, call?: string): WalrusError =>
+  new WalrusError('INVALID_ARGUMENT', call === undefined ? message : `${call}: ${message}`, { field })
+
+/** If a union takes objects and got one, reports the wrong option inside it. */
+function innermost(issue: Issue): Issue {
+  const inner = issue.errors?.flat().find(({ path }) => path.length > 0)
+  return inner === undefined ? issue : { ...inner, path: [...issue.path, ...inner.path] }
+}
+
+function errorOf(issue: Issue, root: Schema, options: unknown, { name, confidential }: Wording): WalrusError {
+  const path: string[] = []
+  let schema = root
+  for (const key of issue.path) {
+    const inner = schema.description === undefined ? shapeOf(schema)?.[key] : undefined
+    if (inner === undefined) break
+    path.push(String(key))
+    schema = inner
+  }
+  if (issue.code === 'unrecognized_keys' && issue.path.length === path.length) {
+    const unknown = [...path, issue.keys![0]].join('.')
+    const field = (schema.description === undefined && path.join('.')) || unknown
+    return unknownOption(unknown, Object.keys(shapeOf(schema) ?? {}), undefined, field)
+  }
+  const field = path.join('.') || (name ?? 'options')
+  if (confidential?.includes(path[0])) return invalid(field, `${field} must be ${wantedBy(schema)}`)
+  const value = issue.path.reduce((outer, key) => (outer as Record<PropertyKey, unknown>)[key], options)
+  return invalidOption(field, wantedBy(schema), value)
+}
+
+function shapeOf(schema: Schema): Definition['shape'] {
+  const { shape, innerType, options = [] } = schema._zod.def
+  return shape ?? (innerType ? shapeOf(innerType) : options.map(shapeOf).find(Boolean))
+}
+
+const wantedBy = (schema: Schema): string =>
+  choicesOf(schema).reduce((text, choice, at, all) => `${text}${at < all.length - 1 ? ', ' : ' or '}${choice}`)
+
+function choicesOf({ description, _zod: { def } }: Schema): string[] {
+  const stated = description ?? def.params?.wanted
+  if (stated !== undefined) return [stated]
+  const inner = def.innerType ?? def.in
+  if (inner !== undefined) return [...choicesOf(inner), ...(def.type === 'nullable' ? ['null'] : [])]
+  if (def.options !== undefined) return def.options.flatMap(choicesOf)
+  const values = def.values ?? (def.entries && Object.values(def.entries))
+  if (values !== undefined) return values.map(shown)
+  const checks = (def.checks ?? []).map((check) => check._zod.def)
+  const find = (name: string) => checks.find(({ check }) => check === name)
+  if (def.type === 'boolean') return ['true', 'false']
+  if (def.type === 'string') return [find('min_length') ? 'a non-empty string' : 'a string']
+  if (def.type !== 'number') return [def.type === 'array' ? 'an array' : def.type === 'null' ? 'null' : 'an object']
+  const kind = (def.format ?? find('number_format')) ? 'an integer' : 'a number'
+  const [min, max = Number.MAX_SAFE_INTEGER] = [find('greater_than')?.value, find('less_than')?.value]
+  if (max < Number.MAX_SAFE_INTEGER) return [`${kind} ${min === undefined ? 'up' : `from ${min}`} to ${max}`]
+  return [min === undefined ? kind : `${kind} of at least ${min}`]
+}

@@ -31,7 +31,8 @@ export {
   type Remote,
   remoteOf,
 } from './calls.js'
-export { checkOptions } from './check-options.js'
+export { checkOptions, invalidOption, unknownOption, unreadableOptions } from './check-options.js'
+export type { Clock, Timer } from './clock.js'
 export {
   type CompactionOptions,
   type CompactionPass,

@@ -85,7 +85,6 @@ export type IngestOptions = {
   verify?: boolean | undefined
 }
 
-/** A description is what people are told who gave something else. */
 const ingestOptions = z.strictObject({
   files: z.array(z.string().min(1)).default([]).describe('the names of files'),
   dir: z.string().min(1).default('./data').describe('the path of a directory'),
@@ -97,18 +96,15 @@ const ingestOptions = z.strictObject({
   store: z.custom<IngestOptions['store']>().optional(),
   namespace: z.string().optional().describe('a name'),
   cluster: z.array(z.string()).min(1).optional().describe("a list of addresses such as ['127.0.0.1:8080']"),
-  timeoutMs: z.number().int().min(1).optional().describe('a whole number of milliseconds'),
-  token: z.string().optional().describe('a string'),
+  timeoutMs: z.number().int().min(1).optional().describe('a number of milliseconds, at least 1'),
+  token: z.string().optional(),
   tokenFile: z.string().optional().describe('the path of a file'),
-  secret: z.string().optional().describe('a string'),
+  secret: z.string().optional(),
   secretFile: z.string().optional().describe('the path of a file'),
   // Checked by `Cluster.connect`.
   tls: z.custom<IngestOptions['tls']>().optional(),
   topic: z.string().optional().describe('a name'),
-  format: z
-    .enum(FORMATS)
-    .optional()
-    .describe(`one of ${FORMATS.join(', ')}`),
+  format: z.enum(FORMATS).optional(),
   encoding: z
     .string()
     .refine(isEncoding)
@@ -119,44 +115,26 @@ const ingestOptions = z.strictObject({
     .regex(/^[\t\x20\x21\x23-\x7e]$/)
     .optional()
     .describe('one ASCII character that is not the quote'),
-  quote: z.enum(['double', 'none']).optional().describe('double or none'),
+  quote: z.enum(['double', 'none']).optional(),
   columns: z
     .array(z.string())
     .min(1)
     .refine((names) => new Set(names).size === names.length)
     .optional()
     .describe('names of columns, each once'),
-  skipLines: z
-    .number()
-    .int()
-    .min(0)
-    .max(SKIP_LINES_MAX)
-    .optional()
-    .describe(`a whole number from 0 to ${SKIP_LINES_MAX}`),
+  skipLines: z.number().int().min(0).max(SKIP_LINES_MAX).optional(),
   records: z.string().min(1).optional().describe('the name of a list'),
-  partitions: z
-    .number()
-    .int()
-    .min(1)
-    .max(PARTITIONS_MAX)
-    .optional()
-    .describe(`a whole number from 1 to ${PARTITIONS_MAX}`),
+  partitions: z.number().int().min(1).max(PARTITIONS_MAX).optional(),
   durability: durability
     .optional()
     .describe(`disk, os, none, store, or 1 to ${EVERY_MS_MAX} milliseconds between two syncs`),
-  compression: z.enum(['none', 'lz4', 'zstd']).optional().describe('none, lz4 or zstd'),
-  cleanup: z.enum(['delete', 'compact']).optional().describe('delete or compact'),
-  producers: z
-    .number()
-    .int()
-    .min(1)
-    .max(PRODUCERS_MAX)
-    .optional()
-    .describe(`a whole number from 1 to ${PRODUCERS_MAX}`),
+  compression: z.enum(['none', 'lz4', 'zstd']).optional(),
+  cleanup: z.enum(['delete', 'compact']).optional(),
+  producers: z.number().int().min(1).max(PRODUCERS_MAX).optional(),
   key: z.string().min(1).optional().describe('the name of a field'),
-  strict: z.boolean().default(false).describe('true or false'),
-  resume: z.boolean().default(false).describe('true or false'),
-  verify: z.boolean().default(true).describe('true or false'),
+  strict: z.boolean().default(false),
+  resume: z.boolean().default(false),
+  verify: z.boolean().default(true),
 } satisfies { [Name in keyof IngestOptions]-?: z.ZodType<unknown, IngestOptions[Name]> })
 
 export type FilledIngestOptions = Readonly<z.output<typeof ingestOptions>>
@@ -167,7 +145,7 @@ const OPENING = ['dir', 'namespace', 'store', 'cluster', 'timeoutMs', ...CREDENT
 
 /** Fills in the defaults. Throws `INVALID_ARGUMENT`. */
 export function fillOptions(options: IngestOptions): FilledIngestOptions {
-  const filled = checkOptions(ingestOptions, options, CREDENTIALS)
+  const filled = checkOptions(ingestOptions, options, { confidential: CREDENTIALS })
   if (filled.key !== undefined && filled.format === 'lines') {
     throw invalid('key', 'option key: plain lines have no fields; take another format, or leave the key out')
   }

@@ -2,21 +2,7 @@
 //
 // Every method that fails throws or rejects with a `BackendError`. Any other error is a bug, and its outcome is unknown.
 
-import type { Divergence, FileSystem, Region, TopicConfig, TopicRequest } from '@walrus-log/core'
-
-/** Time and randomness. A node's `Machine` is one, and so is a simulated one. */
-export interface Clock {
-  /** Milliseconds that never go back. */
-  nowMs(): number
-  /** The date, as records have it. */
-  dateMs(): number
-  random(): number
-  randomBytes(count: number): Buffer
-  /** Runs the action after that time. Keeps no process alive. */
-  after(ms: number, action: () => void): { cancel(): void }
-  /** Runs the action in the next turn of the event loop. */
-  soon(action: () => void): void
-}
+import type { Clock, Divergence, FileSystem, Region, TopicConfig, TopicRequest } from '@walrus-log/core'
 
 /** A listener, at the address that clients are told. */
 export interface Broker {

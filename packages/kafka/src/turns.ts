@@ -1,6 +1,6 @@
 // A request may name 200,000 items, and its handler shares a thread with all connections, and on a node with Raft's heartbeats.
 
-import type { Clock } from './backend.js'
+import type { Clock } from '@walrus-log/core'
 
 /** A few milliseconds of work. */
 const ITEMS_PER_TURN = 256

@@ -75,10 +75,10 @@ export const isStoreUrl = (value: unknown): value is string => typeof value === 
 /** `option` is `'s3://bucket/prefix'` or an object with the `OPTIONS`. Throws `INVALID_ARGUMENT`. */
 export function storeSettings(option: unknown, env: Environment = process.env): StoreSettings {
   const options = typeof option === 'string' ? { url: option } : option
-  if (!isRecord(options)) throw invalid("option store must be 's3://bucket/prefix', or an object with that url")
+  if (!isRecord(options)) throw invalid("store must be 's3://bucket/prefix', or an object with that url")
   requireKnown(options)
   const given = (name: string, ...variables: string[]): Given | undefined => {
-    if (options[name] !== undefined) return [options[name], `option store.${name}`]
+    if (options[name] !== undefined) return [options[name], `store.${name}`]
     const variable = variables.find((one) => env[one])
     return variable === undefined ? undefined : [env[variable], variable]
   }
@@ -183,7 +183,7 @@ function checkMs(given: Given | undefined, max: number): number | undefined {
   const [value, name] = given
   if (typeof value === 'number' && Number.isInteger(value) && value >= 1 && value <= max) return value
   throw invalid(
-    `${name} must be a whole number from 1 to ${max}${typeof value === 'number' ? `, not ${shown(value)}` : ''}`,
+    `${name} must be an integer from 1 to ${max}${typeof value === 'number' ? `; got ${shown(value)}` : ''}`,
   )
 }
 
@@ -195,9 +195,9 @@ function checkCredentials(option: unknown, env: Environment): Credentials | unde
   }
   if (!isRecord(option))
     throw invalid(
-      'option store.credentials must be { accessKeyId, secretAccessKey, sessionToken }, or a function that returns them; leave it out to use a role',
+      'store.credentials must be { accessKeyId, secretAccessKey, sessionToken }, or a function that returns them; leave it out to use a role',
     )
-  const given = (name: string): Given => [option[name], `option store.credentials.${name}`]
+  const given = (name: string): Given => [option[name], `store.credentials.${name}`]
   return checkKeys(given('accessKeyId'), given('secretAccessKey'), given('sessionToken'))
 }
 
@@ -227,7 +227,7 @@ function requireKnown(options: object): void {
   const unknown = Object.keys(options).find((name) => !OPTIONS.includes(name))
   if (unknown === undefined) return
   const which = /^[a-z][a-zA-Z]{0,19}$/.test(unknown) ? `store.${unknown}` : 'of that name in store'
-  throw invalid(`there is no option ${which}; there are ${OPTIONS.join(', ')}`)
+  throw invalid(`there is no option ${which}; the options are ${OPTIONS.join(', ')}`)
 }
 
 const isRecord = (value: unknown): value is Record<string, unknown> =>

@@ -1,8 +1,7 @@
-import { checkName, PARTITIONS_MAX, usableCores, WalrusError } from '@walrus-log/core'
+import { checkName, checkOptions, PARTITIONS_MAX, usableCores, WalrusError } from '@walrus-log/core'
 import { abortSignal, checkTopicOptions, type TopicOptions } from '../log/shared/options.js'
-import { check } from '../runtime/check-options.js'
 import * as z from '../runtime/schema.js'
-import type { SupervisionOptions } from '../system/kernel/definition.js'
+import type { SupervisionOptions } from '../runtime/supervision.js'
 import { checkSupervision } from '../system/kernel/options.js'
 
 /** Options of `walrus.entities`. */
@@ -93,7 +92,7 @@ type Defaulted = 'threads' | 'idleMs' | 'awakeMax' | 'idsMax' | 'idsMs' | 'repla
 export type Settings = Omit<EntitiesOptions, Defaulted | 'signal'> & Record<Defaulted, number>
 
 export function checkEntitiesOptions(options: EntitiesOptions): Settings {
-  const { signal: _, ...settings } = check(entitiesOptions, options)
+  const { signal: _, ...settings } = checkOptions(entitiesOptions(), options)
   const { topic, supervision, durability, segmentBytes, compression, copies } = settings
   checkName('topic', topic)
   if (checkTopicOptions({ durability, segmentBytes, compression, copies }).durability === 'none')

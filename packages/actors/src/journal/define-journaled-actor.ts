@@ -1,4 +1,5 @@
-import { checkBoolean, checkCount, checkFunction, checkObject, invalid } from '../system/kernel/checks.js'
+import { invalidOption } from '@walrus-log/core'
+import { checkBoolean, checkCount, checkFunction, checkObject } from '../system/kernel/checks.js'
 import { type ActorOptions, defineActor, isActorDefinition } from '../system/kernel/define-actor.js'
 import type { ActorDefinition } from '../system/kernel/definition.js'
 import { setUpJournaled } from './incarnation.js'
@@ -45,12 +46,12 @@ function check(options: unknown): void {
 /** A missing migration is refused here, before the new code can take a journal over from the old. */
 function checkVersion(what: string, version: unknown, migrate: unknown): void {
   if (!Number.isSafeInteger(version) || (version as number) < 1)
-    throw invalid(what, 'version', version, 'a whole number of at least 1')
+    throw invalidOption('version', 'a whole number of at least 1', version, what)
   if (version === 1 && migrate === undefined) return
   for (const name of ['state', 'event']) {
     const given = (migrate as Record<string, unknown> | null | undefined)?.[name]
     if (typeof given === 'function') continue
     const wanted = `a function (stored, from) that converts each older ${name}, or returns it if its form has not changed`
-    throw invalid(what, `migrate.${name}`, given, wanted)
+    throw invalidOption(`migrate.${name}`, wanted, given, what)
   }
 }

@@ -1,9 +1,9 @@
 // `remind` and `cancelReminder`, as commands call them: their types, and the checks of what they are given. The journal of an entity stores
 // the result (`entities/entity-reminders.ts`).
 
-import { isDate, WalrusError } from '@walrus-log/core'
+import { invalidOption, isDate, WalrusError } from '@walrus-log/core'
 import { thisClock } from '../runtime/due-alarm.js'
-import { checkNames, checkShortText, invalid } from '../system/kernel/checks.js'
+import { checkNames, checkShortText } from '../system/kernel/checks.js'
 import type { Tells } from '../system/kernel/ref.js'
 import { defineFace } from '../system/kernel/ref-methods.js'
 import type { Cause, ReminderStore, ReminderTime } from './journal-store.js'
@@ -84,7 +84,7 @@ function storeOf(scope: ReminderScope, what: string, name: string): ReminderStor
   if (scope.isOver)
     throw new WalrusError('ACTOR_STOPPED', `${what} was called after its entity had ended; call it in a command`)
   checkShortText(what, 'name', name)
-  if (!name.isWellFormed()) throw invalid(what, 'name', name, 'a string without lone surrogates')
+  if (!name.isWellFormed()) throw invalidOption('name', 'a string without lone surrogates', name, what)
   return store
 }
 
@@ -114,5 +114,5 @@ function wholeMs(field: string, value: unknown, min: number, max: number): numbe
   if (typeof value === 'number' && value >= min && value <= max) return Math.ceil(value)
   const wanted =
     field === 'at' ? 'a date, or milliseconds since 1970' : `a finite number of milliseconds from ${min} on`
-  throw invalid('remind', field, value, wanted)
+  throw invalidOption(field, wanted, value, 'remind')
 }

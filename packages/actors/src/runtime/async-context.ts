@@ -1,5 +1,6 @@
 import { AsyncResource } from 'node:async_hooks'
 import { simulation } from './simulation.js'
+import { queueMicrotask } from './timers.js'
 
 /**
  * A new resource takes over the stores of all `AsyncLocalStorage`s, perhaps while a request is served. Node keeps
@@ -18,4 +19,15 @@ for (const symbol of Object.getOwnPropertySymbols(nowhere)) {
  */
 export function inNoContext<Result>(call: () => Result): Result {
   return nowhere.runInAsyncScope(simulation.bind(call))
+}
+
+/** Calls the user's listener. An error that it throws is rethrown later, where it interrupts nothing. */
+export function tellUser<Event>(onEvent: (event: Event) => void, event: Event): void {
+  try {
+    inNoContext(() => onEvent(event))
+  } catch (error) {
+    queueMicrotask(() => {
+      throw error
+    })
+  }
 }

@@ -1,11 +1,7 @@
-import { clearTimeout, setTimeout } from './timers.js'
+import type { Clock, Timer } from '@walrus-log/core'
+import { after } from './timers.js'
 
-/** The wall clock and the timers of due items. A node's `Machine` is one. */
-export interface DueClock {
-  /** The date, which may jump either way. */
-  dateMs(): number
-  /** Runs the action after that time on the monotonic clock. Keeps no process alive. */
-  after(ms: number, action: () => void): { cancel(): void }
+export type DueClock = Pick<Clock, 'dateMs' | 'after'> & {
   /** The longest sleep while something is pending. A virtual clock that never jumps can make it infinite. */
   readonly recheckMs?: number | undefined
 }
@@ -13,13 +9,7 @@ export interface DueClock {
 /** Timers do not notice when the date jumps, so an item is late by up to this much after a jump. */
 export const RECHECK_MS = 500
 
-export const thisClock: DueClock = {
-  dateMs: () => Date.now(),
-  after: (ms, action) => {
-    const timer = setTimeout(action, ms).unref()
-    return { cancel: () => clearTimeout(timer) }
-  },
-}
+export const thisClock: DueClock = { dateMs: () => Date.now(), after }
 
 /**
  * Rings once when the wall clock has reached a time: never before, and never inside `set`. It has no timer while it is not set.
@@ -33,7 +23,7 @@ export class DueAlarm {
   #dueMs = Number.POSITIVE_INFINITY
   /** The latest date that it has seen since the last check. */
   #latestMs = Number.NEGATIVE_INFINITY
-  #timer: { cancel(): void } | undefined
+  #timer: Timer | undefined
 
   /** `onSetBack` is called, like `ring`, when the alarm is set and finds that the clock has gone back. */
   constructor(clock: DueClock, ring: (nowMs: number) => void, onSetBack?: (byMs: number) => void) {

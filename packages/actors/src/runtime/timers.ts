@@ -1,6 +1,6 @@
 import { performance as clock } from 'node:perf_hooks'
 import * as timers from 'node:timers'
-import { mainRealm } from '@walrus-log/core'
+import { mainRealm, type Timer } from '@walrus-log/core'
 
 // The thread's timers as they were when the package was imported. Tests replace the global ones by timers that stand
 // still, and the log would then never answer. But dates are the application's: records have the time of `Date.now()`.
@@ -13,6 +13,15 @@ export let performance = {
   /** When this thread started, on the system's monotonic clock. */
   startMs: Number(mainRealm.process.hrtime.bigint()) / 1e6 - clock.now(),
 }
+
+/** A timer that does not keep the process alive. */
+export function after(ms: number, action: () => void): Timer {
+  const timer = setTimeout(action, ms).unref()
+  return { cancel: () => clearTimeout(timer) }
+}
+
+/** Keeps the process alive meanwhile. */
+export const sleep = (ms: number): Promise<void> => new Promise((resolve) => void setTimeout(resolve, ms))
 
 const currentTimers = () => ({
   clearImmediate,

@@ -1,6 +1,6 @@
+import { checkOptions } from '@walrus-log/core'
 import type { ConsumeFrom } from '../log/shared/options.js'
 import { abortSignal, memberName, position } from '../log/shared/options.js'
-import { check } from '../runtime/check-options.js'
 import * as z from '../runtime/schema.js'
 
 /** Options of `walrus.subscribe`. */
@@ -42,4 +42,4 @@ const subscribeOptions = z.later(() =>
 export type FilledSubscribeOptions = z.Filled<typeof subscribeOptions>
 
 export const checkSubscribeOptions = (options: SubscribeOptions): FilledSubscribeOptions =>
-  check(subscribeOptions, options)
+  checkOptions(subscribeOptions(), options)

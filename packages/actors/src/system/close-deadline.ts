@@ -1,7 +1,7 @@
-import { check } from '../runtime/check-options.js'
+import { checkOptions } from '@walrus-log/core'
 import { type CloseOptions, closeOptions } from './system-options.js'
 import { TIMER_MS_MAX } from './threads/evented-loop.js'
 
 /** Throws `INVALID_ARGUMENT`. A longer one than timers have is theirs: some 25 days. */
 export const deadlineOf = (options: CloseOptions): number =>
-  Math.min(check(closeOptions, options).deadlineMs, TIMER_MS_MAX)
+  Math.min(checkOptions(closeOptions(), options).deadlineMs, TIMER_MS_MAX)

@@ -1,10 +1,8 @@
+import type { LogNode, LogSnapshot } from '../log/shared/stats.js'
 import { addressKey } from './kernel/address.js'
 import type { ActorRef } from './kernel/ref.js'
 import type { ActorSnapshot, KernelSnapshot } from './kernel/snapshot.js'
 import type { SystemLetters } from './letter-counts.js'
-
-/** The path of the system's log. It cannot clash, because actor names may not contain `$`. */
-export const LOG_PATH = '/$log'
 
 /** An actor with its children. */
 export interface ActorNode extends Omit<ActorSnapshot, 'children'> {
@@ -36,88 +34,6 @@ export interface ThreadSnapshot {
   busyMs: number
   /** Unanswered asks sent by this thread. */
   asksInFlight: number
-}
-
-/** Milliseconds from a batch's publication to its acknowledgement, counted once a batch. */
-export interface LatencyStats {
-  /** The median. */
-  p50: number
-  /** The 99th percentile. */
-  p99: number
-  /** The 99.9th percentile. */
-  p999: number
-}
-
-/** Counters of one segment-writer thread since the log was opened. */
-export interface WriterStats {
-  /** The writer's number, starting at 0. */
-  writer: number
-  /** The partitions that it writes, as `topic/partition`. */
-  partitions: string[]
-  /** Records that were written. */
-  records: number
-  /** Bytes written to segment files. */
-  bytes: number
-  /** Batches that were written. */
-  batches: number
-  /** Write system calls. */
-  writes: number
-  /** Syncs of segment files and of the write-ahead log. */
-  syncs: number
-  /** How long acknowledgements took. */
-  ackLatencyMs: LatencyStats
-}
-
-/** A log's own threads. */
-export interface LogSnapshot {
-  /** The threads that write segments. */
-  writers: WriterStats[]
-  /** The threads that read files for other threads. */
-  readerPool: ReaderPoolSnapshot
-  /** Consumer groups of the topics that are open. */
-  groups: GroupLag[]
-  /** Set if the log has an object store. */
-  store?: StoreStats | undefined
-}
-
-/** The lag of a consumer group in one topic. */
-export interface GroupLag {
-  /** The group's name. */
-  group: string
-  /** The topic's name. */
-  topic: string
-  /** Acknowledged records that the group has not committed, in all partitions. */
-  lag: number
-  /** Present only if `each` has handled records out of order, or an attempt has failed. */
-  deliveries?: GroupDeliveries | undefined
-}
-
-/** The progress of `consumer.each`, according to a group's committed cursors. */
-export interface GroupDeliveries {
-  /** Records that have failed, or are unhandled although a later record is handled. */
-  waiting: number
-  /** Waiting records that have failed and will be retried. */
-  retrying: number
-  /** Failed attempts so far. */
-  failed: number
-  /** Records sent to the dead-letter topic so far. */
-  deadLetters: number
-}
-
-/** What a log says of its own threads: in numbers, and as the root of a tree of actors. */
-export interface InspectedLog {
-  log: LogSnapshot
-  root: ActorNode
-}
-
-/** The threads for cold reads and for topic maintenance. */
-export interface ReaderPoolSnapshot {
-  /** The current number of threads. */
-  threads: number
-  /** Tasks that wait for a thread. */
-  waiting: number
-  /** Tasks done since the log was opened. */
-  done: number
 }
 
 /** Counts of records since the subscription began. */
@@ -246,32 +162,28 @@ function treeOf(answers: readonly ThreadAnswer[]): ActorNode[] {
   return roots
 }
 
+/** Shows a thread of the log as an actor. It has no address to send to. */
+export function actorNodeOf({ path, thread = -1, children = [], ...counters }: LogNode): ActorNode {
+  return {
+    path,
+    name: path.slice(path.lastIndexOf('/') + 1),
+    thread,
+    address: { thread, slot: -1, life: 0, mailboxBytes: 0, parentThread: 0 },
+    state: 'running',
+    mailbox: 0,
+    stashed: 0,
+    handled: 0,
+    restarts: 0,
+    busyMs: 0,
+    children: children.map(actorNodeOf),
+    ...counters,
+  }
+}
+
 /** Each actor of a tree, parents before their children. */
 export function* everyActor(actors: readonly ActorNode[]): Generator<ActorNode> {
   for (const actor of actors) {
     yield actor
     yield* everyActor(actor.children)
   }
-}
-
-/** How far a log's object store lags, and what the log has asked of it since it was opened. */
-export interface StoreStats {
-  /** The age of the oldest change that is not in the bucket yet. 0 if there is none. */
-  lagSeconds: number
-  /** Bytes that are not in the bucket yet. */
-  lagBytes: number
-  /** Requests by kind, including retries. */
-  requests: StoreRequests
-}
-
-/** Numbers of requests to an object store. */
-export interface StoreRequests {
-  /** Uploads and commits. */
-  put: number
-  /** Downloads. */
-  get: number
-  /** Pages of listings. */
-  list: number
-  /** Deletions. */
-  delete: number
 }

@@ -1,25 +1,27 @@
 import { type MessagePort, threadId } from 'node:worker_threads'
 import { FailureWarnings } from '@walrus-log/core'
+import type { InspectedLog } from '../log/shared/stats.js'
+import { tellUser } from '../runtime/async-context.js'
+import { withinDeadline } from '../runtime/deadline.js'
 import { newPortName, type PortOffer, takePorts } from '../runtime/threads/offered-ports.js'
 import type { ThreadCode } from '../runtime/threads/thread-flags.js'
 import { emitWarning } from '../runtime/threads/thread-warnings.js'
 import { performance } from '../runtime/timers.js'
 import { deadlineOf } from './close-deadline.js'
-import { stopTimeout, withinDeadline } from './deadline.js'
-import { type ActorSystemEvent, tellUser } from './events.js'
+import type { ActorSystemEvent } from './events.js'
 import { LetterCounts } from './letter-counts.js'
 import { makePart } from './part-wiring.js'
 import {
   type ActorSystemSnapshot,
+  actorNodeOf,
   everyActor,
-  type InspectedLog,
   type PartSnapshot,
   systemSnapshot,
   type ThreadAnswer,
 } from './snapshot.js'
 import type { ActorSystemHandle, SystemThreadData, ThreadsLog } from './system-handle.js'
 import type { CloseOptions, FilledSystemOptions } from './system-options.js'
-import type { SystemPart } from './system-part.js'
+import { type SystemPart, stopTimeout } from './system-part.js'
 import { wireThread } from './threads/actor-thread.js'
 import type { ThreadEvent } from './threads/thread-events.js'
 import { ThreadHost } from './threads/thread-host.js'
@@ -133,7 +135,7 @@ export class SystemHost {
     const snapshot = await this.#inspectThreads(INSPECT_MS)
     const inspected = await this.inspectLog?.()
     if (inspected === undefined) return snapshot
-    return { ...snapshot, actors: [...snapshot.actors, inspected.root], log: inspected.log }
+    return { ...snapshot, actors: [...snapshot.actors, actorNodeOf(inspected.root)], log: inspected.log }
   }
 
   /** Without the log. */

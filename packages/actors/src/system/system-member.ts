@@ -1,12 +1,12 @@
 import type { MessagePort } from 'node:worker_threads'
+import { withinDeadline } from '../runtime/deadline.js'
 import { loadPart } from '../runtime/load-part.js'
 import { offerPort } from '../runtime/threads/offered-ports.js'
-import { stopTimeout, withinDeadline } from './deadline.js'
 import { makePart } from './part-wiring.js'
 import type { ActorSystemSnapshot } from './snapshot.js'
 import { type ActorSystemHandle, systemMemory, type ThreadsLog } from './system-handle.js'
 import type { CloseOptions } from './system-options.js'
-import { SystemPart, systemClosed } from './system-part.js'
+import { SystemPart, stopTimeout, systemClosed } from './system-part.js'
 import { attachThread } from './threads/actor-thread.js'
 
 /** A thread that attached itself, once for all its users. */

@@ -1,4 +1,4 @@
-import type { OpenOptions } from '../log/shared/options.js'
+import type { OpenOptions } from '../walrus/open-options.js'
 import type { Walrus } from '../walrus/walrus.js'
 
 /** Options of `withTestKit`. */

@@ -1,5 +1,4 @@
-import { shown, WalrusError } from '@walrus-log/core'
-import { check } from '../runtime/check-options.js'
+import { checkOptions, shown, WalrusError } from '@walrus-log/core'
 import * as z from '../runtime/schema.js'
 import type { Walrus } from '../walrus/walrus.js'
 import { EventLoop } from './event-loop.js'
@@ -33,7 +32,7 @@ export async function runWithKit<Result>(
     const message = `withTestKit takes the test as a function, but ${shown(test)} was given; pass options after it`
     throw new WalrusError('INVALID_ARGUMENT', message, { field: 'test' })
   }
-  return new VirtualKit(check(kitOptions, options)).run(test)
+  return new VirtualKit(checkOptions(kitOptions(), options)).run(test)
 }
 
 /** Owns the clock, the log, and the process that currently uses them. Its public methods are bound, so a test may destructure them. */

@@ -1,16 +1,12 @@
 // Runs the package on a simulated clock. The test kit uses it, and so do the simulations of a cluster.
 
+import type { Clock } from '@walrus-log/core'
 import { endTurn } from '../log/client/turn.js'
 import { thisMachine } from '../log/shared/machine.js'
 import { replaceTimers, type Timers } from '../runtime/timers.js'
 
 /** The clock and the random numbers of one simulated thread. */
-export interface VirtualThread {
-  nowMs(): number
-  dateMs(): number
-  random(): number
-  after(ms: number, action: () => void): { cancel(): void }
-}
+export type VirtualThread = Pick<Clock, 'nowMs' | 'dateMs' | 'random' | 'after'>
 
 /** The simulated thread that the running code belongs to, if any. */
 type Running = () => VirtualThread | undefined

@@ -1,5 +1,6 @@
 import { WalrusError } from '@walrus-log/core'
-import { type ActorSystemSnapshot, everyActor, LOG_PATH } from '../system/snapshot.js'
+import { LOG_PATH } from '../log/shared/stats.js'
+import { type ActorSystemSnapshot, everyActor } from '../system/snapshot.js'
 
 /** What can be inspected: an `ActorSystem`, or a `Walrus` with its actors. */
 export interface Inspectable {

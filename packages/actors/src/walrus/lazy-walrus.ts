@@ -1,8 +1,8 @@
 import { WalrusError } from '@walrus-log/core'
-import type { WalrusHandle } from '../log/host/walrus-handle.js'
 import type { TopicOptions } from '../log/shared/options.js'
 // biome-ignore lint/suspicious/noImportCycles: only the dynamic import in walrus.ts closes the cycle
 import type { Walrus } from './walrus.js'
+import type { WalrusHandle } from './walrus-handle.js'
 
 /** What any `Walrus` can do. */
 type Face = Pick<Walrus, keyof Walrus>

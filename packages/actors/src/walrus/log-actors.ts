@@ -1,4 +1,3 @@
-import type { WalrusHandle } from '../log/host/walrus-handle.js'
 import { ActorSystem } from '../system/actor-system.js'
 import type { Kernel } from '../system/kernel/kernel.js'
 import type { ActorSystemHandle } from '../system/system-handle.js'
@@ -8,6 +7,7 @@ import type { CloseOptions } from '../system/system-options.js'
 import { type Shown, SystemPart } from '../system/system-part.js'
 // biome-ignore lint/suspicious/noImportCycles: only the dynamic import in walrus.ts closes the cycle
 import { type AttachLog, LazyWalrus } from './lazy-walrus.js'
+import type { WalrusHandle } from './walrus-handle.js'
 
 /** The actors beside a log, as one thread sees them: the opener's, or one that takes part when it first uses them. */
 export class LogActors {

@@ -18,10 +18,9 @@ import { unlessGivenUp } from '../log/client/outages.js'
 import { GroupClient } from '../log/groups/group-client.js'
 import { connectToHost, type HostConnection } from '../log/host/host-connection.js'
 import { loadLater } from '../log/host/load-later.js'
+import { takeHandle } from '../log/host/log-handle.js'
 import type { LogHost } from '../log/host/log-host.js'
 import { type PublishedStats, readPublishedStats } from '../log/host/published-stats.js'
-import type { WalrusStats } from '../log/host/stats.js'
-import { takeHandle, type WalrusHandle } from '../log/host/walrus-handle.js'
 import type { BackupOptions } from '../log/maintenance/backup.js'
 import type { ScanOptions } from '../log/read/scan.js'
 import type { ScanPools } from '../log/read/scan-pool.js'
@@ -29,13 +28,8 @@ import type { ClusterState } from '../log/shared/cluster-state.js'
 import { deletedTopicError, unknownTopicError } from '../log/shared/errors.js'
 import { loadFileSystem } from '../log/shared/file-system.js'
 import { signalOf } from '../log/shared/giving-up.js'
-import {
-  type CallOptions,
-  checkOpenOptions,
-  checkTopicOptions,
-  type OpenOptions,
-  type TopicOptions,
-} from '../log/shared/options.js'
+import { type CallOptions, checkTopicOptions, type TopicOptions } from '../log/shared/options.js'
+import type { WalrusStats } from '../log/shared/stats.js'
 import type { OpenStore } from '../log/shared/store.js'
 import { needsStore, notOnCluster } from '../log/shared/store-options.js'
 import type { EarlyThreads } from '../log/shared/thread-entries.js'
@@ -52,12 +46,15 @@ import type { ActorDefinition, End, WatchOptions } from '../system/kernel/defini
 import { ASK_TIMEOUT_MS } from '../system/kernel/post-office.js'
 import type { ActorRef, MessageName } from '../system/kernel/ref.js'
 import type { ActorSystemSnapshot } from '../system/snapshot.js'
+import { takeSystemHandle } from '../system/system-handle.js'
 import type { SystemHost } from '../system/system-host.js'
 import type { CloseOptions } from '../system/system-options.js'
 // biome-ignore lint/suspicious/noImportCycles: only the dynamic import in walrus.ts closes the cycle
 import { LogActors } from './log-actors.js'
+import { checkOpenOptions, type OpenOptions } from './open-options.js'
 // biome-ignore lint/suspicious/noImportCycles: that one loads this one when it is called
 import { Walrus } from './walrus.js'
+import type { WalrusHandle } from './walrus-handle.js'
 
 /** The directory of a log if none is given. */
 const DATA_DIRECTORY_DEFAULT = './data'
@@ -143,7 +140,7 @@ export class OpenWalrus extends Walrus {
     checkDirectory(root)
     checkName('namespace', filled.namespace)
     const [{ hostActors, hostLog }] = await Promise.all([
-      loadPart(() => import('../log/host/hosting.js')),
+      loadPart(() => import('./hosting.js')),
       loadWholeLog(() => loadPart(importWholeLog)),
     ])
     const { client, host, store, release } = await hostLog(root, filled, early)
@@ -174,7 +171,7 @@ export class OpenWalrus extends Walrus {
   }
 
   static override async attach(given: WalrusHandle): Promise<OpenWalrus> {
-    const handle = takeHandle(given)
+    const handle = takeHandle(given, () => ({ actors: takeSystemHandle(given.actors) }))
     const { client, connection } = connectToHost(handle)
     const { directory, fileSystem } = handle
     return new OpenWalrus({

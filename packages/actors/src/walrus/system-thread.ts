@@ -1,5 +1,4 @@
 import { WalrusError } from '@walrus-log/core'
-import type { WalrusHandle } from '../log/host/walrus-handle.js'
 import { threadData } from '../runtime/threads/start-thread.js'
 import { relayWarnings } from '../runtime/threads/thread-warnings.js'
 import { makePart } from '../system/part-wiring.js'
@@ -7,6 +6,7 @@ import type { SystemThreadData } from '../system/system-handle.js'
 import { type ActorThreadData, runActorThread } from '../system/threads/actor-thread.js'
 import { BlockingLoop } from '../system/threads/blocking-loop.js'
 import { LazyWalrus } from './lazy-walrus.js'
+import type { WalrusHandle } from './walrus-handle.js'
 
 relayWarnings()
 

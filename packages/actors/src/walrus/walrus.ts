@@ -4,12 +4,11 @@ import type { EntitiesOptions } from '../entities/entities-options.js'
 import type { Entities, EntitySubscribeOptions } from '../entities/routing/entity-ref.js'
 import type { StoredEntities } from '../entities/storage/stored-entity.js'
 import type { PublishedStats } from '../log/host/published-stats.js'
-import type { WalrusStats } from '../log/host/stats.js'
-import type { WalrusHandle } from '../log/host/walrus-handle.js'
 import type { BackupOptions } from '../log/maintenance/backup.js'
 import type { ScanOptions } from '../log/read/scan.js'
 import type { ClusterState } from '../log/shared/cluster-state.js'
-import type { CallOptions, OpenOptions, TopicOptions } from '../log/shared/options.js'
+import type { CallOptions, TopicOptions } from '../log/shared/options.js'
+import type { WalrusStats } from '../log/shared/stats.js'
 import { EarlyThreads } from '../log/shared/thread-entries.js'
 import type { Topic } from '../log/topic.js'
 import type { CodecValues } from '../log/values/codec.js'
@@ -22,6 +21,8 @@ import type { ActorDefinition, End, WatchOptions } from '../system/kernel/defini
 import type { ActorRef, MessageName } from '../system/kernel/ref.js'
 import type { ActorSystemSnapshot } from '../system/snapshot.js'
 import type { CloseOptions } from '../system/system-options.js'
+import type { OpenOptions } from './open-options.js'
+import type { WalrusHandle } from './walrus-handle.js'
 
 /** `before` runs once it is known that the package's files are there. */
 const loadOpenWalrus = (before?: () => void) =>

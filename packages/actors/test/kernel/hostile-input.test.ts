@@ -85,13 +85,13 @@ describe('whatever is no', () => {
     const refusals: [() => unknown, string][] = [
       [
         () => tell.with({ onFull: 'drop' } as never),
-        `tell.with: onFull is "drop", expected one of "wait", "block", "fail"`,
+        `tell.with: onFull must be one of "wait", "block", "fail"; got "drop"`,
       ],
-      [() => ask.with({ timeout: 0 }), 'ask.with: timeout is 0, expected a number of milliseconds above 0'],
-      [() => system.spawn(idle, { stashMax: 0.5 }), 'spawn: stashMax is 0.5, expected a whole number of at least 0'],
+      [() => ask.with({ timeout: 0 }), 'ask.with: timeout must be a number of milliseconds above 0; got 0'],
+      [() => system.spawn(idle, { stashMax: 0.5 }), 'spawn: stashMax must be an integer of at least 0; got 0.5'],
       [
         () => system.spawn(idle, { mailbox: { byte: 1 } } as never),
-        'spawn has no option mailbox.byte; its options are bytes',
+        'spawn: there is no option mailbox.byte; the options are bytes',
       ],
     ]
     for (const [call, words] of refusals) expect(call).toThrow(words)

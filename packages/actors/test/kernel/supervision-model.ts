@@ -1,4 +1,4 @@
-import type { ChildrenStrategy, OnFailure } from '#actors/system/kernel/definition.js'
+import type { ChildrenStrategy, OnFailure } from '#actors/runtime/supervision.js'
 
 /** An actor as a test wants it: with the children that it spawns whenever it is set up. */
 export interface Spec {

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { fillSupervision, judge, SUPERVISION_DEFAULTS, sharingFate } from '#actors/system/kernel/supervision.js'
+import { fillSupervision, judge, SUPERVISION_DEFAULTS, sharingFate } from '#actors/runtime/supervision.js'
 
 const failure = (given: Partial<Parameters<typeof judge>[0]> = {}) => ({
   options: SUPERVISION_DEFAULTS,

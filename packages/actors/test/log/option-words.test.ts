@@ -1,37 +1,42 @@
 import { describe, expect, it } from 'vitest'
 import { checkReadOptions, checkTopicOptions, checkTrimOptions } from '#actors/log/shared/options.js'
 
-describe('an option that cannot be', () => {
+describe('the error for an invalid option', () => {
   it.each([
-    [{ partitions: 0 }, 'partitions: expected at least 1, got 0'],
-    [{ partitions: 4097 }, 'partitions: expected at most 4096, got 4097'],
-    [{ partitions: 1.5 }, 'partitions: expected a whole number, got 1.5'],
-    [{ partitions: '2' }, 'partitions: expected a number, got "2"'],
-    [{ codec: 'xml' }, 'codec: expected "bytes" or "utf8" or "json" or "msgpack", got "xml"'],
-    [{ durability: 'soon' }, 'durability: expected "none" or "os" or "disk" or "store" or an object, got "soon"'],
-    [{ durability: { everyMs: 0 } }, 'durability.everyMs: expected at least 1, got 0'],
-    [{ retention: { ms: -1 } }, 'retention.ms: expected at least 0, got -1'],
-    [{ retention: { days: 1 } }, 'retention: there is no "days"'],
-    [{ partition: 1 }, 'partition: there is no "partition"'],
-  ])('is named with what was given and what is wanted: %j', (options, words) => {
+    [{ partitions: 0 }, 'partitions', 'partitions must be an integer from 1 to 4096; got 0'],
+    [{ partitions: 4097 }, 'partitions', 'partitions must be an integer from 1 to 4096; got 4097'],
+    [{ partitions: 1.5 }, 'partitions', 'partitions must be an integer from 1 to 4096; got 1.5'],
+    [{ partitions: '2' }, 'partitions', 'partitions must be an integer from 1 to 4096; got "2"'],
+    [{ codec: 'xml' }, 'codec', 'codec must be "bytes", "utf8", "json" or "msgpack"; got "xml"'],
+    [{ durability: 'soon' }, 'durability', 'durability must be "none", "os", "disk", "store" or an object; got "soon"'],
+    [
+      { durability: { everyMs: 0 } },
+      'durability.everyMs',
+      'durability.everyMs must be an integer from 1 to 3600000; got 0',
+    ],
+    [{ retention: { ms: -1 } }, 'retention.ms', 'retention.ms must be an integer of at least 0; got -1'],
+    [{ retention: { days: 1 } }, 'retention', 'there is no option retention.days; the options are ms, bytes, records'],
+    [{ partition: 1 }, 'partition', 'there is no option partition; the options are signal, partitions, '],
+    [{ 'wtk1.secret': 1 }, 'of that name', 'there is no option of that name; '],
+  ])('says what is allowed and what was given: %j', (options, field, words) => {
     expect(() => checkTopicOptions(options as object)).toThrow(
-      `INVALID_ARGUMENT: option ${words}; see docs/reference/options.md`,
+      expect.objectContaining({ field, message: expect.stringContaining(`INVALID_ARGUMENT: ${words}`) }),
     )
   })
 
-  it('is filled in alike where none are given and where one is undefined', () => {
-    expect(checkReadOptions({})).toEqual(checkReadOptions({ from: undefined }))
-    expect(checkTopicOptions({})).toEqual(checkTopicOptions({ codec: undefined }))
-  })
-
-  it('is named so where there are no options at all', () => {
-    expect(() => checkReadOptions(null as never)).toThrow('INVALID_ARGUMENT: options: expected an object, got null')
+  it('covers options that are missing altogether', () => {
+    expect(() => checkReadOptions(null as never)).toThrow('INVALID_ARGUMENT: options must be an object; got null')
     expect(() => checkTrimOptions(undefined)).toThrow(
-      'option before: expected "end" or a number or a date, got undefined',
+      'before must be "end", an integer of at least 0 or a date; got undefined',
     )
   })
 
-  it('is named so where it is a flag', () => {
-    expect(() => checkReadOptions({ follow: 1 as never })).toThrow('follow: expected true or false, got 1')
+  it('covers flags', () => {
+    expect(() => checkReadOptions({ follow: 1 as never })).toThrow('follow must be true or false; got 1')
   })
+})
+
+it('an undefined option is the same as an omitted one', () => {
+  expect(checkReadOptions({})).toEqual(checkReadOptions({ from: undefined }))
+  expect(checkTopicOptions({})).toEqual(checkTopicOptions({ codec: undefined }))
 })

@@ -1,6 +1,7 @@
 // Briefly delays writes at this node, so that a backup can find a moment at which the whole cluster stands still.
 
-import type { Machine, Timer } from '../machine.js'
+import type { Timer } from '@walrus-log/core'
+import type { Machine } from '../machine.js'
 
 /** No write waits longer, however many backups ask, and whatever becomes of them. */
 export const HOLD_MS_MAX = 4000

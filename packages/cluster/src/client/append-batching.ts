@@ -9,8 +9,9 @@ import {
   freeOwnBytes,
   isDenial,
   systemErrorCode,
+  type Timer,
 } from '@walrus-log/core'
-import type { Machine, Timer } from '../machine.js'
+import type { Machine } from '../machine.js'
 import { PARTS_MAX } from '../net/calls/append-many.js'
 import { notAnswered, type OpenCalls } from '../net/calls/open-calls.js'
 import { refusal } from '../node/api/appends.js'

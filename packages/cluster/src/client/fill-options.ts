@@ -23,8 +23,7 @@ const TIMEOUT_MS = 30_000
 /** What a timer can wait for. */
 const TIMEOUT_MS_MAX = 2 ** 31 - 1
 
-const whole = (min: number, max: number, given: number) =>
-  z.int().min(min).max(max).default(given).describe(`a whole number from ${min} to ${max}`)
+const whole = (min: number, max: number, given: number) => z.int().min(min).max(max).default(given)
 const callback = <Argument>() =>
   z
     .custom<(argument: Argument) => void>((value) => typeof value === 'function')
@@ -77,12 +76,12 @@ const joinOptions = connectOptions.extend({
   clientHost: host.default(NODE_DEFAULTS.clientHost).describe('a host'),
   clientPort: whole(0, 65_535, NODE_DEFAULTS.clientPort),
   clientAdvertise: address.optional().describe("an address such as '10.0.0.2:8080'"),
-  httpPort: z.int().min(0).max(65_535).optional().describe('a whole number from 0 to 65535'),
-  kafkaPort: z.int().min(0).max(65_535).optional().describe('a whole number from 0 to 65535'),
+  httpPort: z.int().min(0).max(65_535).optional(),
+  kafkaPort: z.int().min(0).max(65_535).optional(),
   kafkaAdvertise: address.optional().describe("an address such as '10.0.0.2:9092'"),
-  kafkaAutoCreate: z.boolean().optional().describe('true or false'),
-  kafkaPartitions: z.int().min(1).max(PARTITIONS_MAX).optional().describe(`a whole number from 1 to ${PARTITIONS_MAX}`),
-  kafkaOffsetsRetentionMs: z.int().min(1000).optional().describe('a whole number of at least 1000'),
+  kafkaAutoCreate: z.boolean().optional(),
+  kafkaPartitions: z.int().min(1).max(PARTITIONS_MAX).optional(),
+  kafkaOffsetsRetentionMs: z.int().min(1000).optional(),
   join: addresses,
   initialPeers: addresses,
   leaseEntries: whole(1, Number.MAX_SAFE_INTEGER, NODE_DEFAULTS.leaseEntries),
@@ -91,7 +90,7 @@ const joinOptions = connectOptions.extend({
   raftThreadPort: whole(0, 65_535, NODE_DEFAULTS.raftThreadPort),
   clientThreadPort: whole(0, 65_535, NODE_DEFAULTS.clientThreadPort),
   zone: quotable.regex(ZONE.pattern).optional().describe(ZONE.description),
-  allowPlain: z.boolean().optional().describe('true or false'),
+  allowPlain: z.boolean().optional(),
   tlsName: z.array(host).optional().describe("hosts such as ['walrus.example.com']"),
   tlsCert: file,
   tlsKey: file,
@@ -107,7 +106,9 @@ export interface FilledConnectOptions extends Pick<ConnectOptions, 'signal' | 'a
 }
 
 export function fillConnectOptions(options: ConnectOptions, env: Environment): FilledConnectOptions {
-  const { signal, timeoutMs, actors, onEvent, ...given } = checkOptions(connectOptions, options, CONFIDENTIAL)
+  const { signal, timeoutMs, actors, onEvent, ...given } = checkOptions(connectOptions, options, {
+    confidential: CONFIDENTIAL,
+  })
   checkClientTls(given.tls)
   return { signal, timeoutMs, actors, onEvent, credentials: credentialsOf(given, env, { mayUseSecret: false }) }
 }
@@ -116,7 +117,7 @@ export function fillJoinOptions(
   options: JoinOptions,
   env: Environment,
 ): { connect: FilledConnectOptions; settings: NodeSettings; onLog: JoinOptions['onLog'] } {
-  const filled = checkOptions(joinOptions, options, CONFIDENTIAL)
+  const filled = checkOptions(joinOptions, options, { confidential: CONFIDENTIAL })
   const { signal, timeoutMs, actors, onEvent, onLog, token, tokenFile, secret, secretFile, tls, ...node } = filled
   const { tlsName: tlsNames, ...settings } = node
   checkClientTls(tls)

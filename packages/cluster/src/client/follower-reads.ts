@@ -1,6 +1,7 @@
 // Spreads the reads of lagging readers over the followers, to relieve the partition leader.
 
-import type { Machine, Timer } from '../machine.js'
+import type { Timer } from '@walrus-log/core'
+import type { Machine } from '../machine.js'
 import type { Batches } from '../replication/storage/replica-log.js'
 
 /** A reader that lags by this many records reads from the followers, which learn the high watermark a moment later. */

@@ -1,5 +1,5 @@
-import { isDenial, type Remote, systemErrorCode, WalrusError } from '@walrus-log/core'
-import type { NodeMachine, Timer } from '../machine.js'
+import { isDenial, type Remote, systemErrorCode, type Timer, WalrusError } from '@walrus-log/core'
+import type { NodeMachine } from '../machine.js'
 import { nameOf } from '../net/addresses.js'
 import { askingLinks } from '../net/calls/ask-cluster.js'
 import type { KnownNode, NodeCalls } from '../net/calls/node-calls.js'

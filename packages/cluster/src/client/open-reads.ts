@@ -1,4 +1,5 @@
-import type { Machine, Timer } from '../machine.js'
+import type { Timer } from '@walrus-log/core'
+import type { Machine } from '../machine.js'
 import { notAnswered } from '../net/calls/open-calls.js'
 import type { LeaderCache, PartitionLeader, Place } from './leader-cache.js'
 

@@ -16,9 +16,10 @@ import {
   type KafkaGroups,
   type MemberIdentity,
   type Share,
+  type Timer,
   WalrusError,
 } from '@walrus-log/core'
-import type { Machine, Timer } from '../machine.js'
+import type { Machine } from '../machine.js'
 import { type Caller, NODE_CALLER } from '../security/access.js'
 import { isSameShares, SILENT_MS } from './session-timeout.js'
 

@@ -1,8 +1,16 @@
 // The binary protocol connections of clients and commands to this node, with their memory limits and backpressure.
 
 import type { Socket } from 'node:net'
-import { type AnswerMessage, answerCall, type CallMessage, encodeError, freeBytes, WalrusError } from '@walrus-log/core'
-import type { Machine, Timer } from '../machine.js'
+import {
+  type AnswerMessage,
+  answerCall,
+  type CallMessage,
+  encodeError,
+  freeBytes,
+  type Timer,
+  WalrusError,
+} from '@walrus-log/core'
+import type { Machine } from '../machine.js'
 import type { Batches } from '../replication/storage/replica-log.js'
 import { type Caller, PLAIN_CALLER } from '../security/access.js'
 import type { Authenticator } from '../security/authenticator.js'

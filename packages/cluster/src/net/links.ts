@@ -1,6 +1,5 @@
 import type { Socket } from 'node:net'
-import { answerCall, type CallMessage, type Remote, remoteOf, type WalrusError } from '@walrus-log/core'
-import type { Timer } from '../machine.js'
+import { answerCall, type CallMessage, type Remote, remoteOf, type Timer, type WalrusError } from '@walrus-log/core'
 import type { AdmissionReport } from './access/admission.js'
 import { nameOf } from './addresses.js'
 import type { NodeCalls } from './calls/node-calls.js'

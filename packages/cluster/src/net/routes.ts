@@ -1,8 +1,8 @@
 // Chooses the connection for a partition whose replica runs in a data thread of another node. Used by nodes and by clients.
 
 import { timingSafeEqual } from 'node:crypto'
-import { backoffMs } from '@walrus-log/core'
-import type { Machine, Timer } from '../machine.js'
+import { backoffMs, type Timer } from '@walrus-log/core'
+import type { Machine } from '../machine.js'
 import type { Link } from './link.js'
 import type { Route, RouteMessage } from './wire/messages.js'
 

@@ -6,12 +6,13 @@ import {
   openKnownPartitions,
   openWatermarks,
   requireKnownPartitions,
+  type Timer,
   WalrusError,
   WatermarkPlaces,
 } from '@walrus-log/core'
 import { Metadata } from '../controller/metadata.js'
 import type { RaftUser } from '../controller/raft.actor.js'
-import { type Actors, type NodeMachine, pause, type Timer, thisMachine } from '../machine.js'
+import { type Actors, type NodeMachine, pause, thisMachine } from '../machine.js'
 import { Catalog } from '../metadata/catalog.js'
 import { ClusterStarts } from '../metadata/cluster-starts.js'
 import { type AdmissionReport, noConnections, sumOfReports } from '../net/access/admission.js'

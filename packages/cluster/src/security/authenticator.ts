@@ -1,7 +1,7 @@
 // Turns what a client presents into a `Caller`, and reports when a caller is no longer valid. Each thread with a listener has one.
 
-import { WalrusError } from '@walrus-log/core'
-import type { Machine, Timer } from '../machine.js'
+import { type Timer, WalrusError } from '@walrus-log/core'
+import type { Machine } from '../machine.js'
 import { type AccessState, ANONYMOUS, type Caller, PLAIN_CALLER, type TokenHash } from './access.js'
 import { NO_RIGHTS } from './rights.js'
 import { hashToken, isCallerName, isSameHash, parseToken, SECRET_NAME } from './token.js'

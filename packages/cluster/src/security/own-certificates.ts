@@ -1,8 +1,8 @@
 // The operator's own certificate and client CA: checked at the start, and reloaded when their files change. Node links never use them.
 
 import { createPrivateKey, X509Certificate } from 'node:crypto'
-import { type FileSystem, WalrusError } from '@walrus-log/core'
-import type { Machine, Timer } from '../machine.js'
+import { type FileSystem, type Timer, WalrusError } from '@walrus-log/core'
+import type { Machine } from '../machine.js'
 import type { OwnCertificates } from '../tls.js'
 import type { ClientTls } from './access.js'
 import { bothNames } from './option-names.js'

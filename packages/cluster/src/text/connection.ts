@@ -3,8 +3,8 @@
 import { isUtf8 } from 'node:buffer'
 import { setMaxListeners } from 'node:events'
 import type { Socket } from 'node:net'
-import { encodeError, isWalrusError, WalrusError } from '@walrus-log/core'
-import type { Machine, Timer } from '../machine.js'
+import { encodeError, isWalrusError, type Timer, WalrusError } from '@walrus-log/core'
+import type { Machine } from '../machine.js'
 import { GREETING_BYTES_MAX, type Incoming } from '../net/access/admission.js'
 import { authorize } from '../net/access/authorizer.js'
 import {

@@ -39,7 +39,7 @@ describe('Cluster.connect', () => {
     [{ token, tokenFile: 'a' }, {}, 'option token and option tokenFile are both set'],
     [{ tokenFile: 'a', secret }, {}, 'option tokenFile and option secret are both set'],
     [{}, { WALRUS_TOKEN: token, WALRUS_TOKEN_FILE: 'a' }, 'WALRUS_TOKEN and WALRUS_TOKEN_FILE are both set'],
-    [{ token: '' }, {}, 'option token must be a string'],
+    [{ token: '' }, {}, 'token must be a string'],
     [{ tls: { ca: 'ca.pem' } }, {}, 'PEM rather than paths'],
     [{ tls: { cert: pem('CERTIFICATE') } }, {}, 'both or neither of cert and key'],
     [{ tls: { cert: key, key: cert } }, {}, 'INVALID_ARGUMENT: option tls.cert holds no certificate'],

@@ -1,4 +1,4 @@
-import type { Timer } from '#cluster/machine.js'
+import type { Timer } from '@walrus-log/core'
 import { FrameReader, frameOf } from '#cluster/net/wire/frame-reader.js'
 import type { Credentials } from '#cluster/security/access.js'
 import { parseToken, secretTokenOf } from '#cluster/security/token.js'

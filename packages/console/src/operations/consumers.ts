@@ -54,13 +54,9 @@ export const CONSUMER_OPERATIONS = {
   nextOffsets: operation(FOR_COMMANDS, { id: text, max: whole }, async (_context, { id, max }) =>
     (await consumerOf(id).read(max)).map(({ partition, offset }) => ({ partition, offset })),
   ),
-  closeConsumer: operation(
-    FOR_COMMANDS,
-    { id: text, commits: z.boolean().describe('true or false') },
-    async (_context, { id, commits }) => {
-      if (commits) await consumerOf(id).commit()
-      await consumerOf(id).close()
-      return null
-    },
-  ),
+  closeConsumer: operation(FOR_COMMANDS, { id: text, commits: z.boolean() }, async (_context, { id, commits }) => {
+    if (commits) await consumerOf(id).commit()
+    await consumerOf(id).close()
+    return null
+  }),
 }

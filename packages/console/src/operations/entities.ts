@@ -29,7 +29,7 @@ export const ENTITY_OPERATIONS = {
     {},
     {
       topic: text,
-      only: z.enum(['failing', 'overdue']).optional().describe("'failing' or 'overdue'"),
+      only: z.enum(['failing', 'overdue']).optional(),
       limit: wholeUpTo(1_000_000, 100),
     },
     async ({ walrus, signal }, { topic, ...options }) => {

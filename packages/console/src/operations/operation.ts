@@ -41,13 +41,12 @@ export function operation<Shape extends Record<string, z.ZodType>, Output>(
   }
 }
 
-export const text = z.string().describe('text')
-export const optionalText = z.string().optional().describe('text')
-export const whole = z.int().nonnegative().describe('a whole number')
-export const optionalWhole = whole.optional().describe('a whole number')
-export const flag = z.boolean().optional().describe('true or false')
-export const wholeUpTo = (most: number, otherwise: number) =>
-  z.int().min(0).max(most).default(otherwise).describe(`a whole number up to ${most}`)
+export const text = z.string()
+export const optionalText = z.string().optional()
+export const whole = z.int().nonnegative()
+export const optionalWhole = whole.optional()
+export const flag = z.boolean().optional()
+export const wholeUpTo = (most: number, otherwise: number) => z.int().min(0).max(most).default(otherwise)
 
 const ISO_TIME = /^((?:\d{4}|[+-]\d{6})-\d\d-\d\d)(?:T\d\d:\d\d(?::\d\d(?:\.\d+)?)?(?:Z|[+-]\d\d:\d\d))?$/
 

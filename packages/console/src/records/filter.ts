@@ -19,10 +19,10 @@ export type RecordFilter = {
 }
 
 export const FILTER_SHAPE = {
-  key: z.string().optional().describe('text'),
-  grep: z.string().min(1).optional().describe('text that is not empty'),
+  key: z.string().optional(),
+  grep: z.string().min(1).optional(),
   where: z.array(z.string()).max(100).optional().describe('an array of up to 100 conditions'),
-  redriven: z.boolean().optional().describe('true or false'),
+  redriven: z.boolean().optional(),
 }
 
 export interface Matcher {

@@ -126,8 +126,8 @@ interface Failure {
 }
 
 const findOptions = z.strictObject({
-  limit: z.int().min(1).default(100).describe('a whole number from 1'),
-  lengthMax: z.int().min(2).default(PREVIEW_LENGTH).describe('a whole number from 2'),
+  limit: z.int().min(1).default(100),
+  lengthMax: z.int().min(2).default(PREVIEW_LENGTH),
   onProgress: callbackOption<(found: FoundKey) => void>(),
   signal: signalOption,
 })

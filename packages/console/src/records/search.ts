@@ -67,12 +67,12 @@ const position = z
 
 const searchOptions = z.strictObject({
   ...FILTER_SHAPE,
-  partition: offset.optional().describe('a whole number'),
+  partition: offset.optional(),
   from: position,
   to: position,
-  limit: z.int().min(1).default(100).describe('a whole number from 1'),
-  newest: z.boolean().default(false).describe('true or false'),
-  lengthMax: z.int().min(2).default(PREVIEW_LENGTH).describe('a whole number from 2'),
+  limit: z.int().min(1).default(100),
+  newest: z.boolean().default(false),
+  lengthMax: z.int().min(2).default(PREVIEW_LENGTH),
   covered: RANGES.default([]).describe("an earlier result's ranges"),
   onProgress: callbackOption<(result: SearchResult) => void>(),
   signal: signalOption,

@@ -13,10 +13,10 @@ import { announce } from './remote.js'
 import { isKnownHost, Responder, refuse, UNKNOWN_HOST } from './respond.js'
 
 const consoleOptions = z.strictObject({
-  readOnly: z.boolean().default(false).describe('true or false'),
+  readOnly: z.boolean().default(false),
   allowedHosts: z.array(z.string()).optional().describe('an array of host names'),
-  title: z.string().optional().describe('text'),
-  port: z.int().min(0).max(65_535).default(0).describe('a port from 0 to 65535'),
+  title: z.string().optional(),
+  port: z.int().min(0).max(65_535).default(0),
   host: z.string().min(1).default('127.0.0.1').describe('an address'),
 })
 

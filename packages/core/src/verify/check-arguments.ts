@@ -1,17 +1,16 @@
-import { WalrusError } from '../errors.js'
-import { shown } from '../shown.js'
+import { invalidOption, unreadableOptions } from '../check-options.js'
 import type { FileSystem } from '../storage/file-system.js'
 
 /** Throws `INVALID_ARGUMENT` unless it is a file system's object. */
 export function checkFileSystem(fs: FileSystem): void {
   if (typeof readField(fs, 'open') === 'function' && typeof readField(fs, 'list') === 'function') return
-  throw refusal('fs', `a FileSystem is needed, but ${shown(fs)} was given; pass a NodeFileSystem`)
+  throw invalidOption('fs', 'a FileSystem, such as a NodeFileSystem', fs)
 }
 
 /** Throws `INVALID_ARGUMENT` unless it can be a path. */
 export function checkPath(field: string, name: unknown): asserts name is string {
   if (typeof name === 'string' && name !== '' && !name.includes('\0')) return
-  throw refusal(field, `${field} is a path, but ${shown(name)} was given; name what is to be read`)
+  throw invalidOption(field, 'a path', name)
 }
 
 /** Copies the fields of `options` by name, each read once. Throws `INVALID_ARGUMENT` where there are none to be read. */
@@ -24,13 +23,9 @@ export function takeFields<Options extends object>(
       return Object.fromEntries(names.map((name) => [name, options[name]])) as Options
     }
   } catch (cause) {
-    throw refusal('options', 'the options cannot be read; pass an object of plain fields', cause)
+    throw unreadableOptions(cause)
   }
-  throw refusal('options', `options are an object, but ${shown(options)} was given; pass one`)
-}
-
-export function refusal(field: string, message: string, cause?: unknown): WalrusError {
-  return new WalrusError('INVALID_ARGUMENT', message, { field, cause })
+  throw invalidOption('options', 'an object', options)
 }
 
 function readField(target: unknown, name: string): unknown {

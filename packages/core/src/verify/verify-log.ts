@@ -1,5 +1,6 @@
 import path from 'node:path'
 import { types } from 'node:util'
+import { invalidOption } from '../check-options.js'
 import { isWalrusError, WalrusError, withCode } from '../errors.js'
 import { watermarkKey } from '../format/watermarks-file.js'
 import { noteLoss } from '../log/history-file.js'
@@ -11,11 +12,10 @@ import { CONFIG_FILE, TopicStore } from '../log/topics/topic-store.js'
 import { WalCheck } from '../log/wal/wal-check.js'
 import { replayWal } from '../log/wal/wal-replay.js'
 import { forgetWatermark, loadWatermarks, type WatermarkEntry, watermarkEntries } from '../log/watermarks/watermarks.js'
-import { shown } from '../shown.js'
 import { copyFile } from '../storage/copy-file.js'
 import type { FileSystem } from '../storage/file-system.js'
 import { readWholeFile } from '../storage/publish-file.js'
-import { checkFileSystem, checkPath, refusal, takeFields } from './check-arguments.js'
+import { checkFileSystem, checkPath, takeFields } from './check-arguments.js'
 import { ADVICE, type Finding, type FindingKind } from './findings.js'
 import { REPAIR_MODES, type RepairMode, repairPartition } from './repair-partition.js'
 import { verifyBeside } from './verify-beside.js'
@@ -46,7 +46,7 @@ export interface TopicReport {
 
 /** Reads every byte of a log, topic by topic, and mends what it is told to. */
 export function* verifyLog(given: VerifyOptions): Generator<TopicReport, void, undefined> {
-  const options = checkOptions(given)
+  const options = takeOptions(given)
   const { fs, directory } = options
   const found = fs.list(directory).filter((name) => isTopic(fs, path.join(directory, name)))
   for (const topic of options.topics ?? []) {
@@ -76,26 +76,15 @@ function isNames(topics: unknown): boolean {
 const OPTIONS = ['fs', 'directory', 'beside', 'topics', 'repair', 'nowMs'] as const
 
 /** Whatever is to be mended: nothing has been touched when one of them is refused. */
-function checkOptions(given: VerifyOptions): VerifyOptions {
+function takeOptions(given: VerifyOptions): VerifyOptions {
   const options = takeFields(given, OPTIONS)
   const { fs, directory, topics, repair, nowMs } = options
   checkFileSystem(fs)
   checkPath('directory', directory)
-  if (topics !== undefined && !isNames(topics)) {
-    throw refusal('topics', `topics must be an array of names, but ${shown(topics)} was given; omit it for all topics`)
-  }
-  if (repair !== undefined && !REPAIR_MODES.includes(repair)) {
-    throw refusal(
-      'repair',
-      `repair is one of ${REPAIR_MODES.join(', ')}, but ${shown(repair)} was given; omit it to check without repairing`,
-    )
-  }
-  if (!(Number.isSafeInteger(nowMs) && nowMs >= 0)) {
-    throw refusal(
-      'nowMs',
-      `nowMs is a whole number of milliseconds since 1970, but ${shown(nowMs)} was given; pass Date.now()`,
-    )
-  }
+  if (topics !== undefined && !isNames(topics)) throw invalidOption('topics', 'an array of names', topics)
+  if (repair !== undefined && !REPAIR_MODES.includes(repair))
+    throw invalidOption('repair', `one of ${REPAIR_MODES.join(', ')}`, repair)
+  if (!(Number.isSafeInteger(nowMs) && nowMs >= 0)) throw invalidOption('nowMs', 'a time as by Date.now()', nowMs)
   return options
 }
 

@@ -1,4 +1,5 @@
 import path from 'node:path'
+import { invalidOption } from '../check-options.js'
 import { loadCompactionState } from '../compaction/compact-partition.js'
 import type { CompressedFile } from '../compression/compressed-file.js'
 import { isWalrusError, systemErrorCode } from '../errors.js'
@@ -30,10 +31,9 @@ import {
   segmentBases,
   segmentFileName,
 } from '../segment/segment-name.js'
-import { shown } from '../shown.js'
 import type { FileSystem, OpenFile } from '../storage/file-system.js'
 import { readWholeFile } from '../storage/publish-file.js'
-import { checkFileSystem, checkPath, refusal, takeFields } from './check-arguments.js'
+import { checkFileSystem, checkPath, takeFields } from './check-arguments.js'
 import { ADVICE, type Finding, type FindingKind } from './findings.js'
 
 export interface PartitionPlace {
@@ -69,16 +69,10 @@ export function verifyPartition(fs: FileSystem, place: PartitionPlace): Partitio
   checkPath('directory', directory)
   checkName('topic', topic)
   if (!(Number.isSafeInteger(partition) && partition >= 0 && partition < PARTITIONS_MAX)) {
-    throw refusal(
-      'partition',
-      `a partition must be a non-negative integer, but ${shown(partition)} was given; see the directory's name`,
-    )
+    throw invalidOption('partition', `an integer from 0 to ${PARTITIONS_MAX - 1}`, partition)
   }
   if (acknowledged !== undefined && !(Number.isSafeInteger(acknowledged) && acknowledged >= 0)) {
-    throw refusal(
-      'acknowledged',
-      `an offset must be a non-negative integer, but ${shown(acknowledged)} was given; omit it`,
-    )
+    throw invalidOption('acknowledged', 'an integer of at least 0', acknowledged)
   }
   return new PartitionCheck(fs, { topic, partition, directory, acknowledged }).run()
 }

@@ -1,13 +1,12 @@
 import { createHash, randomBytes } from 'node:crypto'
 import type { RawLog, RawPartition, RawTopic } from '@walrus-log/actors/internal/log/raw/raw-log.js'
-import { checkName, isWalrusError, type TopicRequest } from '@walrus-log/core'
+import { type Clock, checkName, isWalrusError, type TopicRequest } from '@walrus-log/core'
 import {
   type Backend,
   BackendError,
   type BackendPartition,
   type BackendTopic,
   type Broker,
-  type Clock,
   type Leadership,
   type PartitionFiles,
   type StoredBatches,

@@ -1,5 +1,6 @@
 import type { TlsOptions } from 'node:tls'
-import { PARTITIONS_MAX, shown, WalrusError } from '@walrus-log/core'
+import * as z from '@walrus-log/actors/internal/runtime/schema.js'
+import { checkOptions, PARTITIONS_MAX } from '@walrus-log/core'
 
 /** What a Kafka client wants to do with a topic or a group. */
 export type KafkaOperation = 'describe' | 'read' | 'write' | 'create' | 'alter' | 'delete'
@@ -82,47 +83,29 @@ const PORT_MAX = 65_535
 /** A name, an IPv4 address or an IPv6 address in brackets, and perhaps a port. */
 const ADDRESS = /^(?:([\w.-]+)|\[([\da-f:.]+)\])(?::(\d{1,5}))?$/i
 
-const isWithin = (value: unknown, min: number, max: number): boolean =>
-  Number.isInteger(value) && (value as number) >= min && (value as number) <= max
+const kafkaOptions = z.later(() =>
+  z.optionsOf<KafkaOptions>()({
+    port: z._default(z.whole(0, PORT_MAX), PORT_DEFAULT),
+    host: z._default(z.string().check(z.minLength(1)), '127.0.0.1'),
+    advertise: z.optional(
+      z.known<string>(
+        (value) => typeof value === 'string' && parseAddress(value) !== undefined,
+        "'host' or 'host:port'",
+      ),
+    ),
+    autoCreate: z._default(z.boolean(), true),
+    partitions: z._default(z.whole(1, PARTITIONS_MAX), 1),
+    offsetsRetentionMs: z.optional(z.whole(1000)),
+    tls: z.optional(z.known<TlsOptions>(isTlsOptions, 'an object with key and cert, or pfx, and without functions')),
+    authenticate: z.optional(z.callback<KafkaOptions['authenticate']>()),
+    authorize: z.optional(z.callback<KafkaOptions['authorize']>()),
+    onEvent: z.optional(z.callback<KafkaOptions['onEvent']>()),
+  }),
+)
 
-type Rule = [wanted: string, accepts: (value: unknown) => boolean]
-const A_FUNCTION: Rule = ['a function', (value) => typeof value === 'function']
-
-const RULES: Record<keyof KafkaOptions, Rule> = {
-  port: [`a whole number from 0 to ${PORT_MAX}`, (value) => isWithin(value, 0, PORT_MAX)],
-  host: ['a name or an IP address', (value) => typeof value === 'string' && value !== ''],
-  advertise: ["'host' or 'host:port'", (value) => typeof value === 'string' && parseAddress(value) !== undefined],
-  autoCreate: ['true or false', (value) => typeof value === 'boolean'],
-  partitions: [`a whole number from 1 to ${PARTITIONS_MAX}`, (value) => isWithin(value, 1, PARTITIONS_MAX)],
-  offsetsRetentionMs: ['a whole number of at least 1000', (value) => isWithin(value, 1000, Number.MAX_SAFE_INTEGER)],
-  tls: ['an object with key and cert, or pfx, and without functions', isTlsOptions],
-  authenticate: A_FUNCTION,
-  authorize: A_FUNCTION,
-  onEvent: A_FUNCTION,
-}
-
-/** Throws `INVALID_ARGUMENT` with the name of the option that is wrong. */
 export function checkKafkaOptions(options: KafkaOptions): { settings: ListenerSettings; hooks: Hooks } {
-  if (typeof options !== 'object' || options === null || Array.isArray(options))
-    throw invalid('options', `the options must be an object, but ${shown(options)} was given`)
-  const given = { ...options }
-  for (const [name, value] of Object.entries(given)) {
-    if (!Object.hasOwn(RULES, name)) throw invalid(name, `there is no option ${name}`)
-    const [wanted, accepts] = RULES[name as keyof KafkaOptions]
-    if (value === undefined || accepts(value)) continue
-    // The value of `tls` may hold a private key.
-    throw invalid(name, `option ${name} must be ${wanted}${name === 'tls' ? '' : `, but ${shown(value)} was given`}`)
-  }
-  const {
-    port = PORT_DEFAULT,
-    host = '127.0.0.1',
-    advertise,
-    autoCreate = true,
-    partitions = 1,
-    offsetsRetentionMs,
-    tls,
-    ...hooks
-  } = given
+  const filled = checkOptions(kafkaOptions(), options, { confidential: ['tls'] })
+  const { port, host, advertise, autoCreate, partitions, offsetsRetentionMs, tls, ...hooks } = filled
   const settings = {
     host,
     port,
@@ -141,7 +124,7 @@ function parseAddress(text: string): ListenerSettings['advertise'] {
   const [, name, ipv6, digits] = ADDRESS.exec(text) ?? []
   const host: string | undefined = name ?? ipv6
   const port = digits === undefined ? undefined : Number(digits)
-  return host === undefined || !isWithin(port ?? 1, 1, PORT_MAX) ? undefined : { host, port }
+  return host === undefined || port === 0 || (port ?? 1) > PORT_MAX ? undefined : { host, port }
 }
 
 function isTlsOptions(value: unknown): boolean {
@@ -150,5 +133,3 @@ function isTlsOptions(value: unknown): boolean {
   if (secureContext !== undefined || Object.values(value).some((option) => typeof option === 'function')) return false
   return Boolean((key && cert) || pfx)
 }
-
-const invalid = (field: string, message: string): WalrusError => new WalrusError('INVALID_ARGUMENT', message, { field })

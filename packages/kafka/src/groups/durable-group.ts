@@ -3,8 +3,8 @@
 // Requests run one at a time. Those that arrive during a write run together afterwards, and share the next write.
 // After any failure the group is dropped from memory, and the next request loads what was stored.
 
-import { GROUP_RECORD_BYTES_MAX, shown } from '@walrus-log/core'
-import { BackendError, type Clock } from '../backend.js'
+import { type Clock, GROUP_RECORD_BYTES_MAX, shown } from '@walrus-log/core'
+import { BackendError } from '../backend.js'
 import type { GroupRefusal, GroupTerm, KafkaCursor } from '../group-store.js'
 import { ErrorCode } from '../wire/index.js'
 import { ClassicGroup } from './classic-group.js'

@@ -1,6 +1,6 @@
 // Transcoding shares its thread with all connections, and on a node with Raft's heartbeats. So it works in turns of the event loop.
 
-import type { Clock } from '../backend.js'
+import type { Clock } from '@walrus-log/core'
 import { nextTurn } from '../turns.js'
 
 /** A few milliseconds of work at worst, such as checking JSON. */

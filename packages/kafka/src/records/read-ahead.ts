@@ -3,7 +3,8 @@
 //
 // Invariant: `#bytes` = the sum of `bytesMax` over `#entries` <= `READ_AHEAD_BYTES_MAX`.
 
-import type { BackendPartition, BackendTopic, Clock } from '../backend.js'
+import type { Clock } from '@walrus-log/core'
+import type { BackendPartition, BackendTopic } from '../backend.js'
 import { type KafkaBatches, type Selection, toKafka } from './to-kafka.js'
 
 /** For all consumers together. */

@@ -6,8 +6,7 @@
 
 import { Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
-import { freeBytes, isPromise } from '@walrus-log/core'
-import type { Clock } from '../backend.js'
+import { type Clock, freeBytes, isPromise } from '@walrus-log/core'
 import { LENGTH_BYTES, lengthOf } from '../wire/index.js'
 import type { Budget, UnreadAnswers } from './budget.js'
 import { Dispatcher, type DispatcherOptions, type Line, type Outcome } from './dispatcher.js'

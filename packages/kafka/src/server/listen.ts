@@ -3,7 +3,7 @@
 import { once } from 'node:events'
 import { type AddressInfo, createServer, type Socket } from 'node:net'
 import type { TLSSocket, TlsOptions } from 'node:tls'
-import type { Clock } from '../backend.js'
+import type { Clock } from '@walrus-log/core'
 import { type RefusalReason, type SecurityHooks, securityOf } from './security.js'
 import type { KafkaServer } from './server.js'
 

@@ -1,5 +1,5 @@
 import { createHmac } from 'node:crypto'
-import type { Clock } from '../backend.js'
+import type { Clock } from '@walrus-log/core'
 import type { Handlers } from '../wire/index.js'
 import { Budget, UnreadAnswers } from './budget.js'
 import { type ClientSocket, Connection, type ConnectionOptions } from './connection.js'

@@ -4,6 +4,7 @@ import {
   BATCH_HEADER_BYTES,
   batchBaseOffset,
   batchRecordCount,
+  type Clock,
   closeBatch,
   encodeBatch as encodeStored,
   type RawRecord,
@@ -12,7 +13,7 @@ import {
   stampBatch,
   type TopicConfig,
 } from '@walrus-log/core'
-import type { Backend, BackendPartition, BackendTopic, Clock, NewBatch, StoredBatches } from '#kafka/backend.js'
+import type { Backend, BackendPartition, BackendTopic, NewBatch, StoredBatches } from '#kafka/backend.js'
 import { BackendError } from '#kafka/backend.js'
 import { recordHandlers } from '#kafka/records/index.js'
 import {

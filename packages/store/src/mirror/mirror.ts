@@ -10,7 +10,7 @@ import {
   WalrusError,
   withCode,
 } from '@walrus-log/core'
-import type { Changes, Clock, Manifest, StoredFile, Update, Work, Writer } from '../protocol/index.js'
+import type { Changes, Manifest, StoreClock, StoredFile, Update, Work, Writer } from '../protocol/index.js'
 import { faultOf } from '../store-faults.js'
 import { isOutdated, outdated } from './cut-files.js'
 import { type Cut, Cutter } from './cutter.js'
@@ -39,7 +39,7 @@ export interface MirrorOptions {
   fs: FileSystem
   /** The namespace's. */
   directory: string
-  clock: Clock
+  clock: StoreClock
   everyMs: number
   link: Pick<LogLink, 'localPoint' | 'takeNotices' | 'onWaiting' | 'committed' | 'fence'>
   /** Raises the directory's revision durably, at least to `revisionMin`, and returns it. See `revisionOf`. */

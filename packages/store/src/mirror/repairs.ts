@@ -1,7 +1,7 @@
 // What a mirror does about objects that vanish from its bucket.
 
 import { PRODUCERS_SUFFIX, segmentBases, segmentFileName, WalrusError } from '@walrus-log/core'
-import type { Clock, StoredFile, Writer } from '../protocol/index.js'
+import type { StoreClock, StoredFile, Writer } from '../protocol/index.js'
 import type { Gap } from '../protocol/lost-objects.js'
 import { holdsBack } from './damaged-topics.js'
 import { LOST_KEY, offsetEndOf, parsePartitionPath } from './layout.js'
@@ -28,7 +28,7 @@ export class Repairs {
   /** By topic: why the bucket cannot restore it, as of the last repair. */
   errors: ReadonlyMap<string, WalrusError> = new Map()
   readonly #writer: Writer
-  readonly #clock: Clock
+  readonly #clock: StoreClock
   readonly #listener: RepairsListener
   readonly #checkedMs = new WeakMap<StoredFile, number>()
   /** Waiting for their check, or in it. */
@@ -36,7 +36,7 @@ export class Repairs {
   #isRetryDue = false
   #retryAtMs = 0
 
-  constructor(writer: Writer, clock: Clock, listener: RepairsListener) {
+  constructor(writer: Writer, clock: StoreClock, listener: RepairsListener) {
     this.#writer = writer
     this.#clock = clock
     this.#listener = listener

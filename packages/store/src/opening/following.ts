@@ -2,7 +2,7 @@
 
 import { type FileSystem, WalrusError } from '@walrus-log/core'
 import type { ObjectStore } from '../object-store.js'
-import { type Clock, Follower } from '../protocol/index.js'
+import { Follower, type StoreClock } from '../protocol/index.js'
 import { logUrl, type StorePlace, writeStoreNote } from './store-note.js'
 import { StubDirectory } from './stub-directory.js'
 
@@ -13,7 +13,7 @@ export interface FollowingOptions {
   directory: string
   store: ObjectStore
   place: StorePlace
-  clock: Clock
+  clock: StoreClock
   everyMs: number
   /** The directory is in use, and has what an earlier follower has left. */
   isRestart?: boolean | undefined

@@ -10,7 +10,7 @@ import { answerCall, type CallMessage, encodeError, type FileSystem, systemError
 import { innerFileSystem } from '../cold/inner-file-system.js'
 import { listen } from '../cold/messages.js'
 import { Mirror } from '../mirror/index.js'
-import type { Clock } from '../protocol/index.js'
+import type { StoreClock } from '../protocol/index.js'
 import { openStore } from '../s3/s3-store.js'
 import { Following } from './following.js'
 import {
@@ -37,7 +37,7 @@ const {
 } = threadData<StoreThreadData>()
 const { everyMs, graceMs, leaseMs, timeoutMs } = settings
 const store = openStore(settings, { timeoutMs, onRetry: (error) => send(['retry', encodeError(error)]) })
-const clock: Clock = {
+const clock: StoreClock = {
   nowMs: () => performance.now(),
   random: Math.random,
   after(ms, action) {

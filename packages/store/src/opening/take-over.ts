@@ -28,7 +28,7 @@ import {
 import { CHECKS_PREFIX, requireAtomicWrites } from '../check-store.js'
 import { DAMAGED_KEY, revisionOf, settingsRevisionOf } from '../mirror/layout.js'
 import type { ObjectStore } from '../object-store.js'
-import { type Clock, Follower, type Manifest, Writer, type WriterOptions } from '../protocol/index.js'
+import { Follower, type Manifest, type StoreClock, Writer, type WriterOptions } from '../protocol/index.js'
 import { faultOf } from '../store-faults.js'
 import { catchUp } from './catch-up.js'
 import {
@@ -59,7 +59,7 @@ export interface TakeOverOptions {
   directory: string
   store: ObjectStore
   place: StorePlace
-  clock: Clock
+  clock: StoreClock
   /** The time of day, for the names of what is put aside. */
   timeMs(): number
   /** Tells this directory from a copy of it, as far as that is possible. */
@@ -92,7 +92,7 @@ export const takeOver = (options: TakeOverOptions): Promise<Writer> => new TakeO
 export const rejoin = (options: TakeOverOptions): Promise<Writer> => new TakeOver(options).rejoin()
 
 /** Ends a writer that has committed no records. Frees the lease if the store answers soon. */
-export async function giveUp(writer: Writer, clock: Clock): Promise<void> {
+export async function giveUp(writer: Writer, clock: StoreClock): Promise<void> {
   const timer = clock.after(POLL_MS, () => writer.abort())
   await writer.close().catch(() => {})
   timer.cancel()

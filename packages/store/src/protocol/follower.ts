@@ -11,18 +11,18 @@ import { type Checkpoint, decodeCheckpoint, decodePage } from './formats.js'
 import { damaged } from './frame.js'
 import { checkpointKey, commitKey, pageKey } from './keys.js'
 import { ManifestState, newUpdate } from './manifest.js'
-import type { Clock, Manifest, Update } from './types.js'
+import type { Manifest, StoreClock, Update } from './types.js'
 
 export interface FollowerOptions {
   store: ObjectStore
-  clock: Clock
+  clock: StoreClock
   signal?: AbortSignal | undefined
 }
 
 /** What a writer takes over from the follower that found the end of the log. */
 export interface Handover {
   store: ObjectStore
-  clock: Clock
+  clock: StoreClock
   manifest: ManifestState
   /** The checkpoint that the follower loaded, if any. */
   base: Pick<Checkpoint, 'commit' | 'garbage'> & { keys: string[] }
@@ -35,7 +35,7 @@ export class Follower {
   /** For the writer's fence. */
   readonly bucket: Bucket
   readonly signal: AbortSignal | undefined
-  readonly clock: Clock
+  readonly clock: StoreClock
   readonly #inOrder = inOrder()
   #manifest = new ManifestState()
   #base: Handover['base'] = { commit: 0, garbage: [], keys: [] }

@@ -4,7 +4,7 @@ import { setMaxListeners } from 'node:events'
 import { backoffMs, systemErrorCode, type WalrusError } from '@walrus-log/core'
 import type { ObjectStore } from '../object-store.js'
 import { Bucket } from './bucket.js'
-import type { Clock } from './types.js'
+import type { StoreClock } from './types.js'
 
 const RETRY_MS_MIN = 100
 const RETRY_MS_MAX = 5000
@@ -27,7 +27,7 @@ export interface SessionListener {
 export class Session {
   readonly store: ObjectStore
   readonly bucket: Bucket
-  readonly clock: Clock
+  readonly clock: StoreClock
   readonly epoch: number
   readonly signal: AbortSignal
   /** Keys that are uploaded, or about to be, and wait for the commit or checkpoint that names them. */
@@ -42,7 +42,7 @@ export class Session {
   #retryingCount = 0
   #serial = 0
 
-  constructor(store: ObjectStore, clock: Clock, epoch: number, listener: SessionListener) {
+  constructor(store: ObjectStore, clock: StoreClock, epoch: number, listener: SessionListener) {
     this.store = store
     this.clock = clock
     this.epoch = epoch

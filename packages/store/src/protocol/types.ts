@@ -1,12 +1,8 @@
 // What the users of the protocol see: the manifest, its files, and the changes of a commit.
 
-/** Time and randomness. */
-export interface Clock {
-  /** Milliseconds that never go back. */
-  nowMs(): number
-  random(): number
-  after(ms: number, action: () => void): { cancel(): void }
-}
+import type { Clock } from '@walrus-log/core'
+
+export type StoreClock = Pick<Clock, 'nowMs' | 'random' | 'after'>
 
 /** A range of an object. A file is the concatenation of its extents. */
 export interface Extent {

@@ -8,7 +8,7 @@ import { type Lag, Mirror, type MirrorEvent } from '#store/mirror/index.js'
 import { catchUp } from '#store/opening/catch-up.js'
 import { raiseRevision } from '#store/opening/store-note.js'
 import { takeOver } from '#store/opening/take-over.js'
-import { type Clock, Follower, type Writer, type WriterOptions } from '#store/protocol/index.js'
+import { Follower, type StoreClock, type Writer, type WriterOptions } from '#store/protocol/index.js'
 import { type KeyedRecord, readKeyed } from '../../../core/test/support/keyed.js'
 import { type Random, randomOf } from '../../../core/test/support/random.js'
 import { SimulatedDisk } from '../../../core/test/support/simulated-disk.js'
@@ -23,7 +23,7 @@ const TUNING = { leaseMs: LEASE_MS, settleMs: 2000, checkpointCommits: 12, dataB
 export class World {
   readonly time = new SimulatedTime()
   readonly bucket: SimulatedBucket
-  readonly clock: Clock
+  readonly clock: StoreClock
   #ticks = 0
   readonly ticks = (): number => ++this.#ticks
 
@@ -158,7 +158,7 @@ export type Restored = Map<string, RestoredTopic>
 /** Restores the objects to an empty disk, recovers every partition, and reads it. Throws if `verify` finds anything. */
 export async function restore(
   objects: ReadonlyMap<string, Uint8Array>,
-  clock: Clock,
+  clock: StoreClock,
   expectedFindings: readonly string[] = [],
 ): Promise<Restored> {
   const bucket = new SimulatedBucket()

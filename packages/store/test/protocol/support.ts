@@ -1,10 +1,10 @@
 import {
   type Changes,
-  type Clock,
   download,
   type FileWrite,
   Follower,
   type Manifest,
+  type StoreClock,
   type StoredFile,
   Writer,
   type WriterOptions,
@@ -41,7 +41,7 @@ export const stored = (manifest: Manifest, name: string): StoredFile =>
 export class Bench {
   readonly time = new SimulatedTime()
   readonly bucket = new SimulatedBucket()
-  readonly clock: Clock = { nowMs: this.time.nowMs, after: this.time.after, random: randomOf(1) }
+  readonly clock: StoreClock = { nowMs: this.time.nowMs, after: this.time.after, random: randomOf(1) }
 
   follower(name = '', clock = this.clock): Follower {
     return new Follower({ store: this.bucket.open({ name }), clock })

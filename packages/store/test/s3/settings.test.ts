@@ -49,7 +49,7 @@ test('options come before variables, and an empty variable is not set', () => {
 })
 
 test.each<[unknown, string, Record<string, string>?]>([
-  [null, 'option store must be'],
+  [null, 'store must be'],
   [{}, 's3://bucket/prefix'],
   ['https://HIDDEN@host/bucket', 's3://bucket/prefix'],
   ['s3://id:HIDDEN@bucket/shop', 'without credentials'],
@@ -60,9 +60,9 @@ test.each<[unknown, string, Record<string, string>?]>([
   [`s3://bucket/${'é'.repeat(256)}`, '512 bytes'],
   [{ url, endPoint: 'HIDDEN' }, 'no option store.endPoint'],
   [{ url, 'secret/HIDDEN': 1 }, 'no option of that name'],
-  [{ url, endpoint: 'https://id:HIDDEN@host' }, 'option store.endpoint'],
+  [{ url, endpoint: 'https://id:HIDDEN@host' }, 'store.endpoint'],
   [url, 'AWS_ENDPOINT_URL must', { AWS_ENDPOINT_URL: 'host:9000' }],
-  [{ url, region: 'HIDDEN.example/' }, 'option store.region'],
+  [{ url, region: 'HIDDEN.example/' }, 'store.region'],
   [{ url, leaseMs: 0.5 }, 'store.leaseMs'],
   [{ url, timeoutMs: 2 ** 31 }, 'store.timeoutMs'],
   [{ url, everyMs: 0 }, 'store.everyMs'],

@@ -6,7 +6,7 @@
 
 import assert from 'node:assert/strict'
 import { systemErrorCode } from '@walrus-log/core'
-import { type Clock, download, Follower, type Tuning, type Update, Writer } from '#store/protocol/index.js'
+import { download, Follower, type StoreClock, type Tuning, type Update, Writer } from '#store/protocol/index.js'
 import type { Trace } from '../../../core/test/simulation/run-seeds.js'
 import { below, type Random, randomOf } from '../../../core/test/support/random.js'
 import { type Call, randomFaults, SimulatedBucket } from '../support/simulated-store.js'
@@ -20,7 +20,7 @@ const STORY_MS = 10 * GRACE_MS
 const LONG_MS_MAX = 4 * GRACE_MS
 const FILE_GONE = new Error('the file is gone')
 
-class Process implements Clock {
+class Process implements StoreClock {
   readonly name: string
   readonly nowMs: () => number
   readonly random: Random

@@ -16,7 +16,7 @@ import { Mirror } from '#store/mirror/index.js'
 import type { ObjectStore } from '#store/object-store.js'
 import { raiseRevision } from '#store/opening/store-note.js'
 import { takeOver } from '#store/opening/take-over.js'
-import type { Clock, Tuning } from '#store/protocol/index.js'
+import type { StoreClock, Tuning } from '#store/protocol/index.js'
 import { append, readRecords } from '../../../core/test/support/partition.js'
 import { type Random, randomOf } from '../../../core/test/support/random.js'
 import { SimulatedDisk } from '../../../core/test/support/simulated-disk.js'
@@ -41,7 +41,7 @@ export class OpeningWorld {
     this.bucket = new SimulatedBucket({ clock: this.time, random: this.random })
   }
 
-  get clock(): Clock {
+  get clock(): StoreClock {
     return { nowMs: this.time.nowMs, after: this.time.after, random: this.random }
   }
 
@@ -103,7 +103,7 @@ export class Host {
   /** The same, but the caller lets the time pass. */
   async opening(lockWaitMs = 0): Promise<Host> {
     const { time, random, bucket, tuning, graceMs } = this.world
-    const after: Clock['after'] = (ms, action) => time.after(ms, () => running.isDead || action())
+    const after: StoreClock['after'] = (ms, action) => time.after(ms, () => running.isDead || action())
     const clock = { nowMs: time.nowMs, random, after }
     const onEvent = (event: StoreEvent): void => void this.events.push(event)
     const link = {

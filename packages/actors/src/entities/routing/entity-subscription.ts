@@ -15,6 +15,7 @@ import type { LogRecord } from '../../log/read/batch.js'
 import { awaitEnd } from '../../log/shared/giving-up.js'
 import type { CallOptions } from '../../log/shared/options.js'
 import type { Topic } from '../../log/topic.js'
+import { withinDeadline } from '../../runtime/deadline.js'
 import {
   endOf,
   reported,
@@ -23,7 +24,6 @@ import {
   type SubscriptionEnd,
 } from '../../subscription/subscription.js'
 import { checkSubscribeOptions } from '../../subscription/subscription-options.js'
-import { withinDeadline } from '../../system/deadline.js'
 import type { Asker } from '../../system/kernel/asks.js'
 import { checkNames } from '../../system/kernel/checks.js'
 import { toError } from '../../system/kernel/errors.js'

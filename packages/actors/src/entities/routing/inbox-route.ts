@@ -1,8 +1,7 @@
-import { decodeError, deniedInDoubt, type EncodedError, isDenial, WalrusError } from '@walrus-log/core'
+import { decodeError, deniedInDoubt, type EncodedError, invalidOption, isDenial, WalrusError } from '@walrus-log/core'
 import { isInEntity } from '../../journal/tracing.js'
 import type { Alarm } from '../../runtime/timer-queue.js'
 import type { Asker } from '../../system/kernel/asks.js'
-import { invalid } from '../../system/kernel/checks.js'
 import type { Kernel } from '../../system/kernel/kernel.js'
 import { isActorRef } from '../../system/kernel/ref.js'
 import { isOutage } from '../entity-errors.js'
@@ -92,7 +91,8 @@ export class InboxRoute extends Route {
 
   protected makeCall(key: string, method: string, args: unknown[], mark: Mark, asker: Asker): Call {
     const ref = args.findIndex(isActorRef)
-    if (ref >= 0) throw invalid(method, `args[${ref}]`, args[ref], 'a value that another process can use (not a ref)')
+    if (ref >= 0)
+      throw invalidOption(`args[${ref}]`, 'a value that another process can use (not a ref)', args[ref], method)
     const call = new InboxCall(this, asker)
     call.keyBytes = Buffer.from(key)
     call.isRecord = typeof mark === 'object'

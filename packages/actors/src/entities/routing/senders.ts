@@ -1,4 +1,4 @@
-import { WalrusError } from '@walrus-log/core'
+import { invalidOption, WalrusError } from '@walrus-log/core'
 import { isInEntity } from '../../journal/tracing.js'
 import { partitionOfKey } from '../../log/append/partitioner.js'
 import type { Topic } from '../../log/topic.js'
@@ -6,7 +6,7 @@ import { isTracing } from '../../runtime/tracing/active-context.js'
 import { entityAttributes, traceAsk } from '../../runtime/tracing/messages.js'
 import type { Subscription } from '../../subscription/subscription.js'
 import { type Asker, PromiseAsker } from '../../system/kernel/asks.js'
-import { checkDelay, checkNames, checkShortText, checkSignal, invalid } from '../../system/kernel/checks.js'
+import { checkDelay, checkNames, checkShortText, checkSignal } from '../../system/kernel/checks.js'
 import { toError } from '../../system/kernel/errors.js'
 import type { Kernel } from '../../system/kernel/kernel.js'
 import { ASK_TIMEOUT_MS } from '../../system/kernel/post-office.js'
@@ -118,7 +118,7 @@ export class Senders implements Entities<object> {
   get(key: string): KeyRef {
     // Half of a surrogate pair has no bytes of its own: two keys would become one.
     if (typeof key !== 'string' || !key.isWellFormed())
-      throw invalid('get', 'key', key, 'a string without lone surrogates')
+      throw invalidOption('key', 'a string without lone surrogates', key, 'get')
     return new KeyRef(this, key)
   }
 
@@ -284,7 +284,7 @@ function checkAskOptions(options: unknown): EntityAskOptions {
   checkNames('ask.with', options, ASK_OPTIONS)
   const { id, timeout, signal } = options as EntityAskOptions
   if (id !== undefined) checkShortText('ask.with', 'id', id)
-  if (id?.isWellFormed() === false) throw invalid('ask.with', 'id', id, 'a string without lone surrogates')
+  if (id?.isWellFormed() === false) throw invalidOption('id', 'a string without lone surrogates', id, 'ask.with')
   if (timeout !== undefined) checkDelay('ask.with', 'timeout', timeout, Number.POSITIVE_INFINITY)
   checkSignal('ask.with', signal)
   return { id, timeout, signal }

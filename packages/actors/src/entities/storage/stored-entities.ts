@@ -1,13 +1,13 @@
 // Reads entities from their topics without their code, and without disturbing the shards that write them. `stored-changes.ts` changes them.
 
-import { checkName, systemErrorCode, unlessAborted, WalrusError } from '@walrus-log/core'
+import { checkName, invalidOption, systemErrorCode, unlessAborted, WalrusError } from '@walrus-log/core'
 import { versionOf } from '../../journal/versions.js'
 import { partitionOfKey } from '../../log/append/partitioner.js'
 import { unknownTopicError } from '../../log/shared/errors.js'
 import { signalOf } from '../../log/shared/giving-up.js'
 import { unpack } from '../../log/values/msgpack.js'
 import { thisClock } from '../../runtime/due-alarm.js'
-import { checkDelay, checkNames, invalid } from '../../system/kernel/checks.js'
+import { checkDelay, checkNames } from '../../system/kernel/checks.js'
 import type { ContextParts } from '../../system/kernel/context-types.js'
 import type { AskOptions } from '../../system/kernel/ref.js'
 import { keyText } from '../entity-type.js'
@@ -90,7 +90,7 @@ export function storedEntitiesOf(
 ): StoredEntities {
   const partitionOf = (what: string, key: string): number => {
     if (typeof key !== 'string' || !key.isWellFormed())
-      throw invalid(what, 'key', key, 'a string without lone surrogates')
+      throw invalidOption('key', 'a string without lone surrogates', key, what)
     return partitions.length === 1 ? 0 : partitionOfKey(Buffer.from(key), partitions.length)
   }
   const checkedChange = (
@@ -111,7 +111,7 @@ export function storedEntitiesOf(
       checkNames('list', options, ['prefix', 'signal'])
       const signal = signalOf(options)
       const { prefix = '' } = options
-      if (typeof prefix !== 'string') throw invalid('list', 'prefix', prefix, 'a string')
+      if (typeof prefix !== 'string') throw invalidOption('prefix', 'a string', prefix, 'list')
       for (const [partition, log] of partitions.entries()) {
         const found = await readKeys(log, { isWanted: (key) => key.startsWith(prefix), detail: 'counts', signal })
         for (const key of [...found.keys()].sort()) {
@@ -133,7 +133,7 @@ export function storedEntitiesOf(
     reminders: (options = {}) => listReminders(partitions, options),
     async runReminder(key, name, options = {}): Promise<boolean> {
       if (typeof name !== 'string' || !name.isWellFormed())
-        throw invalid('runReminder', 'name', name, 'a string without lone surrogates')
+        throw invalidOption('name', 'a string without lone surrogates', name, 'runReminder')
       return change(checkedChange('runReminder', key, name, options))
     },
     async delete(key, options = {}): Promise<boolean> {
@@ -152,8 +152,9 @@ async function listReminders(
   checkNames('reminders', options, ['only', 'limit', 'signal'])
   const { only, limit = REMINDERS_LIMIT } = options
   if (only !== undefined && only !== 'failing' && only !== 'overdue')
-    throw invalid('reminders', 'only', only, "'failing' or 'overdue'")
-  if (!Number.isSafeInteger(limit) || limit < 0) throw invalid('reminders', 'limit', limit, 'a whole number from 0 on')
+    throw invalidOption('only', "'failing' or 'overdue'", only, 'reminders')
+  if (!Number.isSafeInteger(limit) || limit < 0)
+    throw invalidOption('limit', 'a whole number from 0 on', limit, 'reminders')
   const signal = signalOf(options)
   const counts = { pending: 0, failing: 0, overdue: 0 }
   let listed: KeyedReminder[] = []

@@ -1,7 +1,7 @@
 import type { GroupChange, GroupCursors, Holding, KafkaGroupCalls, MemberIdentity, Share } from '@walrus-log/core'
-import type { GroupDeliveries } from '../../system/snapshot.js'
 import type { CursorEvent } from '../shared/events.js'
 import type { ConsumeFrom } from '../shared/options.js'
+import type { GroupDeliveries } from '../shared/stats.js'
 import type { TopicPlace } from './place.js'
 
 /*

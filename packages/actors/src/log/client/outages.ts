@@ -1,5 +1,5 @@
 import { systemErrorCode, unlessAborted } from '@walrus-log/core'
-import { setTimeout } from '../../runtime/timers.js'
+import { sleep } from '../../runtime/timers.js'
 import type { LogClient } from './log-client.js'
 
 // A log that is kept elsewhere may not answer for any length of time. A log of this process always does, unless it needs its object store.
@@ -15,7 +15,7 @@ export function isOutage({ isForwarded }: LogClient, error: unknown): boolean {
 const STORE_RETRY_MS = 250
 
 /** To be awaited before a reader asks a store again that has failed, because a store may refuse at once. */
-export const pauseForStore = (): Promise<void> => new Promise((resolve) => void setTimeout(resolve, STORE_RETRY_MS))
+export const pauseForStore = (): Promise<void> => sleep(STORE_RETRY_MS)
 
 /** Makes attempts until one is answered, as long as `isPatient`. Each one waits for the time limit, so they need no pause. */
 export async function outlast<Result>(

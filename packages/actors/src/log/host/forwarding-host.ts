@@ -7,10 +7,9 @@ import {
   type TopicRequest,
   WalrusError,
 } from '@walrus-log/core'
+import { tellUser } from '../../runtime/async-context.js'
 import { HEADER_FORWARDED_AT, HEADER_STATE_AT, STATE_CLOSED, STATE_CLOSING } from '../../runtime/memory/layout.js'
 import type { SharedMemory } from '../../runtime/memory/shared-memory.js'
-import { tellUser } from '../../system/events.js'
-import type { InspectedLog } from '../../system/snapshot.js'
 import { publishPartitions } from '../client/added-partitions.js'
 import type {
   FetchRequest,
@@ -32,10 +31,11 @@ import { trimTopic } from '../maintenance/trimmable.js'
 import type { FillReply } from '../pool/tasks.js'
 import type { PartitionEnds } from '../shared/destination.js'
 import { closedError, deletedTopicError } from '../shared/errors.js'
-import type { CursorEvent, WalrusEvent } from '../shared/events.js'
+import type { CursorEvent, LogEvent } from '../shared/events.js'
 import type { Machine } from '../shared/machine.js'
 import type { PendingQuery, ScheduleRequest } from '../shared/schedule.js'
 import { endReading, SharedPartition } from '../shared/shared-partition.js'
+import type { InspectedLog, WalrusStats } from '../shared/stats.js'
 import { notOnCluster } from '../shared/store-options.js'
 import { SupervisedWriter } from '../write/supervised-writer.js'
 import type { StartWriter } from '../write/writer-threads.js'
@@ -43,7 +43,6 @@ import { Changes } from './changes.js'
 import type { LogHost } from './log-host.js'
 import { inspectLog, writerNode } from './log-tree.js'
 import { PartitionSlots } from './partition-slots.js'
-import type { WalrusStats } from './stats.js'
 import { topicStatsOf } from './topic-stats.js'
 import { wakeAll } from './wake-all.js'
 import { readStats } from './writer-stats.js'
@@ -55,7 +54,7 @@ export interface ForwardingHostOptions {
   /** Starts the thread that forwards, and later its successors. */
   start: StartWriter<ForwardedPartition>
   machine: Machine
-  onEvent: ((event: WalrusEvent) => void) | undefined
+  onEvent: ((event: LogEvent) => void) | undefined
 }
 
 /** The one writer that such a log has. */
@@ -72,7 +71,7 @@ export class ForwardingHost implements LogHost {
   readonly memory: SharedMemory
   /** Set once, before anything is opened. */
   groups!: ClusterGroups
-  readonly #onEvent: (event: WalrusEvent) => void
+  readonly #onEvent: (event: LogEvent) => void
   readonly #writer: SupervisedWriter<ForwardedPartition>
   readonly #calls: Remote<ForwardingCalls>
   readonly #topics = new Map<string, TopicPlace>()

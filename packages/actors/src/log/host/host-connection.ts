@@ -17,7 +17,7 @@ import type { ReaderPool } from '../pool/reader-pool.js'
 import type { AheadRequest, FillRequest } from '../pool/tasks.js'
 import { closedError } from '../shared/errors.js'
 import { loadLater } from './load-later.js'
-import { memoryOf, type WalrusHandle } from './walrus-handle.js'
+import { type LogHandle, memoryOf } from './log-handle.js'
 
 /** An attached thread's control lanes to the host. */
 export interface HostConnection {
@@ -31,7 +31,7 @@ export interface HostConnection {
 type HostCalls = Required<Omit<ControlCalls, 'fill' | 'ahead'>>
 
 /** Gives this thread a place among the log's clients, and lanes to the host. Throws `CLOSED`, `MAILBOX_FULL`. */
-export function connectToHost(handle: WalrusHandle): { client: LogClient; connection: HostConnection } {
+export function connectToHost(handle: LogHandle): { client: LogClient; connection: HostConnection } {
   const memory = memoryOf(handle)
   if (!memory.isOpen) throw closedError()
   const number = claimClient(memory)

@@ -14,11 +14,10 @@ import {
   type TopicRequest,
   WatermarkPlaces,
 } from '@walrus-log/core'
+import { tellUser } from '../../runtime/async-context.js'
 import { HEADER_STATE_AT, STATE_CLOSED, STATE_CLOSING } from '../../runtime/memory/layout.js'
 import type { SharedMemory } from '../../runtime/memory/shared-memory.js'
 import { performance } from '../../runtime/timers.js'
-import { tellUser } from '../../system/events.js'
-import type { InspectedLog } from '../../system/snapshot.js'
 import { publishPartitions } from '../client/added-partitions.js'
 import type {
   OpenedProducer,
@@ -40,9 +39,10 @@ import type { AheadRequest, FillReply, FillRequest } from '../pool/tasks.js'
 import { closedError, deletedTopicError, storeFencedError } from '../shared/errors.js'
 import type { CursorEvent } from '../shared/events.js'
 import type { OpenedFiles, TopicFiles } from '../shared/opening-calls.js'
-import type { FilledOpenOptions } from '../shared/options.js'
+import type { FilledLogOptions } from '../shared/options.js'
 import type { PendingQuery, PendingReply, ScheduleReply, ScheduleRequest } from '../shared/schedule.js'
 import { endReading, SharedPartition } from '../shared/shared-partition.js'
+import type { InspectedLog, WalrusStats } from '../shared/stats.js'
 import type { OpenStore } from '../shared/store.js'
 import { requireNoStoreSettings } from '../shared/store-options.js'
 import type { SupervisedWriter } from '../write/supervised-writer.js'
@@ -58,7 +58,6 @@ import { OpenPartitions, startSupervisedWriter } from './open-partitions.js'
 import { openProducers, type ProducerHost } from './open-producers.js'
 import { ProducerOpenings } from './producer-openings.js'
 import { publishedWriters, StatsPublisher } from './published-stats.js'
-import type { WalrusStats } from './stats.js'
 import { directoryOf, hasStore, type LogLocation } from './store-opening.js'
 import { TopicFeed } from './topic-feed.js'
 import { TopicHistories } from './topic-histories.js'
@@ -81,7 +80,7 @@ export class Host implements LogHost, GroupHost {
   readonly maintenance: Maintenance
   /** Set once, before anything is opened. */
   groups!: GroupService
-  readonly #options: FilledOpenOptions
+  readonly #options: FilledLogOptions
   readonly #lock: DirectoryLock
   readonly #pool: ReaderPool
   readonly #partitions: OpenPartitions
@@ -101,7 +100,7 @@ export class Host implements LogHost, GroupHost {
   private constructor(
     directory: string,
     memory: SharedMemory,
-    options: FilledOpenOptions,
+    options: FilledLogOptions,
     lock: DirectoryLock,
     pool: ReaderPool,
     watermarks: WatermarkPlaces,
@@ -167,7 +166,7 @@ export class Host implements LogHost, GroupHost {
   ): Promise<Host> {
     const { onEvent } = location.options
     // An error in the user's listener must not interrupt the work that raised the event.
-    let options: FilledOpenOptions = { ...location.options, onEvent: onEvent && ((event) => tellUser(onEvent, event)) }
+    let options: FilledLogOptions = { ...location.options, onEvent: onEvent && ((event) => tellUser(onEvent, event)) }
     const directory = directoryOf(location)
     const untilMs = performance.now() + options.lockWaitMs
     const writer = startsWriter ? startSupervisedWriter(0, memory, options, startWriter) : undefined

@@ -1,11 +1,10 @@
 import { loadPart } from '../../runtime/load-part.js'
 import { SharedMemory } from '../../runtime/memory/shared-memory.js'
-import { SystemHost } from '../../system/system-host.js'
 import { claimClient, LogClient, openClient } from '../client/log-client.js'
 import { ForwardingThread } from '../forward/forwarding-thread.js'
 import { InlineTurns } from '../lanes/inline-turns.js'
 import { thisMachine } from '../shared/machine.js'
-import type { FilledOpenOptions } from '../shared/options.js'
+import type { FilledLogOptions } from '../shared/options.js'
 import type { OpenStore } from '../shared/store.js'
 import { notOnCluster } from '../shared/store-options.js'
 import type { EarlyThreads } from '../shared/thread-entries.js'
@@ -19,9 +18,6 @@ import { ReadOnlyHost } from './read-only-host.js'
 import { hasStore, type LogLocation, locateLog, openStore } from './store-opening.js'
 import { warnOfFailures } from './unheard-events.js'
 
-// Code that only the opener of a log needs. It is loaded when a log is opened, so that attached threads do not load
-// it. It is loaded as a whole, because Node never tries again to load a module that once found no free descriptor.
-
 export interface HostedLog {
   client: LogClient
   host: LogHost
@@ -31,7 +27,7 @@ export interface HostedLog {
 }
 
 /** Opens the log at a path or URL, and answers attached threads from then on. */
-export async function hostLog(root: string, given: FilledOpenOptions, early: EarlyThreads): Promise<HostedLog> {
+export async function hostLog(root: string, given: FilledLogOptions, early: EarlyThreads): Promise<HostedLog> {
   const options = { ...given, onEvent: given.onEvent ?? warnOfFailures(given.destination?.name ?? root) }
   const isLocal = options.destination === undefined
   if (!isLocal && options.store !== undefined) throw notOnCluster('option store', 'store')
@@ -98,15 +94,4 @@ async function startHost(
 async function startInline(turns: InlineTurns): Promise<StartWriter> {
   const { InlineWriter } = await loadPart(() => import('../write/inline-writer.js'))
   return (start) => new InlineWriter(start, turns)
-}
-
-/** The actors beside the log. No other thread is started before there is one. */
-export function hostActors(options: FilledOpenOptions, log: LogHost, store?: OpenStore): SystemHost {
-  const host = new SystemHost({ ...options.actors, onEvent: options.onEvent })
-  host.inspectLog = async () => {
-    const inspected = await log.inspect()
-    if (store !== undefined) inspected.log.store = store.stats()
-    return inspected
-  }
-  return host
 }

@@ -1,7 +1,7 @@
 // Takes a log's directory for writing: creates it, and waits for its lock.
 
 import { type DirectoryLock, isWalrusError, lockDirectory, systemErrorCode, WalrusError } from '@walrus-log/core'
-import { performance, setTimeout } from '../../runtime/timers.js'
+import { performance, sleep } from '../../runtime/timers.js'
 
 /** How often the lock is looked at while another opener has it: Node cannot wait for it without a thread of its own. */
 const LOCK_LOOK_MS = 25
@@ -15,7 +15,7 @@ export async function waitForLock(directory: string, waitMs: number): Promise<Di
     } catch (error) {
       const leftMs = untilMs - performance.now()
       if (leftMs <= 0 || !isWalrusError(error) || error.code !== 'LOCKED') throw error
-      await new Promise((resolve) => void setTimeout(resolve, Math.min(leftMs, LOCK_LOOK_MS)))
+      await sleep(Math.min(leftMs, LOCK_LOOK_MS))
     }
   }
 }

@@ -1,8 +1,7 @@
 import type { SharedMemory } from '../../runtime/memory/shared-memory.js'
-import type { InspectedLog } from '../../system/snapshot.js'
 import type { ControlCalls } from '../client/calls.js'
 import type { HostPlace } from '../client/group-messages.js'
-import type { WalrusStats } from './stats.js'
+import type { InspectedLog, WalrusStats } from '../shared/stats.js'
 
 /** What stands behind an open log in its opener's thread: one that writes, or one that only reads. */
 export interface LogHost extends ControlCalls {

@@ -12,10 +12,10 @@ import {
   writerAt,
 } from '../../runtime/memory/layout.js'
 import type { SharedMemory } from '../../runtime/memory/shared-memory.js'
-import { type ActorNode, type GroupLag, type InspectedLog, LOG_PATH, type WriterStats } from '../../system/snapshot.js'
 import { openLanes } from '../lanes/lane-table.js'
 import type { ReaderPool } from '../pool/reader-pool.js'
 import { SharedPartition } from '../shared/shared-partition.js'
+import { type GroupLag, type InspectedLog, LOG_PATH, type LogNode, type WriterStats } from '../shared/stats.js'
 import type { AssignedPartition } from '../write/messages.js'
 import type { SupervisedWriter } from '../write/supervised-writer.js'
 
@@ -24,13 +24,13 @@ export function inspectLog(
   /** Undefined where no thread of this process reads files. */
   pool: ReaderPool | undefined,
   writers: WriterStats[],
-  writerNodes: ActorNode[],
+  writerNodes: LogNode[],
   groups: GroupLag[],
 ): InspectedLog {
   const readerPool = pool?.snapshot() ?? { threads: 0, waiting: 0, done: 0 }
   const { waiting, done } = readerPool
-  const poolNode = nodeOf(`${LOG_PATH}/reader-pool`, { mailbox: waiting, handled: done, busyMs: pool?.busyMs ?? 0 })
-  const root = nodeOf(LOG_PATH, { thread: 0, children: [...writerNodes, poolNode] })
+  const poolNode = { path: `${LOG_PATH}/reader-pool`, mailbox: waiting, handled: done, busyMs: pool?.busyMs ?? 0 }
+  const root = { path: LOG_PATH, thread: 0, children: [...writerNodes, poolNode] }
   return { log: { writers, readerPool, groups }, root }
 }
 
@@ -43,22 +43,23 @@ type SupervisedNode = Pick<
  * A segment writer, whose messages are batches, above its sync threads, whose messages are partitions to be synced. All of
  * them are started again together. `thread`: of the system, if the writer runs in one.
  */
-export function writerNode(memory: SharedMemory, supervised: SupervisedNode, thread: number | undefined): ActorNode {
+export function writerNode(memory: SharedMemory, supervised: SupervisedNode, thread: number | undefined): LogNode {
   const { words, doubles } = memory
   const { writer, assignments, syncThreads, restarts, isRestarting } = supervised
   const path = `${LOG_PATH}/writer-${writer}`
   const life = { state: isRestarting ? 'restarting' : 'running', restarts } as const
-  const children = Array.from({ length: syncThreads }, (_none, number): ActorNode => {
+  const children = Array.from({ length: syncThreads }, (_none, number): LogNode => {
     const counters = (syncThreadAt(writer, number) + SYNC_COUNTERS_AT) >>> 1
     const waiting = [...assignments.values()].filter(
       ({ slot, syncThread }) => syncThread === number && new SharedPartition(memory, slot).isSyncWanted,
     )
-    return nodeOf(`${path}/sync-${number}`, {
+    return {
+      path: `${path}/sync-${number}`,
       ...life,
       mailbox: waiting.length,
       handled: doubles[counters + COUNTER_SYNCS],
       busyMs: doubles[counters + COUNTER_SYNC_BUSY_MS],
-    })
+    }
   })
   let mailbox = 0
   for (const lane of openLanes(memory, writer)) {
@@ -66,23 +67,5 @@ export function writerNode(memory: SharedMemory, supervised: SupervisedNode, thr
   }
   const counters = (writerAt(writer) + WRITER_COUNTERS_AT) >>> 1
   const handled = doubles[counters + COUNTER_BATCHES]
-  return nodeOf(path, { ...life, thread, mailbox, handled, busyMs: doubles[counters + COUNTER_BUSY_MS], children })
-}
-
-/** A node of which all that is not given is as it is at rest. It has no address to send to. */
-function nodeOf(path: string, { thread = -1, ...given }: Partial<ActorNode>): ActorNode {
-  return {
-    path,
-    name: path.slice(path.lastIndexOf('/') + 1),
-    thread,
-    address: { thread, slot: -1, life: 0, mailboxBytes: 0, parentThread: 0 },
-    state: 'running',
-    mailbox: 0,
-    stashed: 0,
-    handled: 0,
-    restarts: 0,
-    busyMs: 0,
-    children: [],
-    ...given,
-  }
+  return { path, ...life, thread, mailbox, handled, busyMs: doubles[counters + COUNTER_BUSY_MS], children }
 }

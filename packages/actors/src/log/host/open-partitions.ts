@@ -2,12 +2,12 @@ import path from 'node:path'
 import type { Durability, ProducerRegistry, TopicConfig, WatermarkPlaces } from '@walrus-log/core'
 import { SYNC_THREADS_MAX } from '../../runtime/memory/layout.js'
 import type { Point, SharedMemory } from '../../runtime/memory/shared-memory.js'
-import type { ActorNode } from '../../system/snapshot.js'
 import type { PartitionPlace, TopicPlace } from '../client/place.js'
 import { CURSOR_TOPIC } from '../groups/coordinator/cursor-log.js'
 import { encodeRefusal } from '../lanes/outcome.js'
-import type { FilledOpenOptions } from '../shared/options.js'
+import type { FilledLogOptions } from '../shared/options.js'
 import { SharedPartition } from '../shared/shared-partition.js'
+import type { LogNode, WalrusStats } from '../shared/stats.js'
 import { acknowledgeLastCommit } from '../write/last-acknowledgements.js'
 import type { PartitionAssignment, StateCalls } from '../write/messages.js'
 import { SupervisedWriter } from '../write/supervised-writer.js'
@@ -15,14 +15,13 @@ import type { StartWriter } from '../write/writer-threads.js'
 import type { HostStore } from './host-store.js'
 import { writerNode } from './log-tree.js'
 import { PartitionSlots } from './partition-slots.js'
-import type { WalrusStats } from './stats.js'
 import { readStats } from './writer-stats.js'
 
 /** The writers of an open log, and the slot and the writer of each open partition. Owned by the host. */
 export class OpenPartitions {
   readonly #directory: string
   readonly #memory: SharedMemory
-  readonly #options: FilledOpenOptions
+  readonly #options: FilledLogOptions
   readonly #watermarks: WatermarkPlaces
   readonly #startWriter: StartWriter
   readonly #store: HostStore | undefined
@@ -33,7 +32,7 @@ export class OpenPartitions {
   constructor(
     directory: string,
     memory: SharedMemory,
-    options: FilledOpenOptions,
+    options: FilledLogOptions,
     watermarks: WatermarkPlaces,
     startWriter: StartWriter,
     store: HostStore | undefined,
@@ -113,7 +112,7 @@ export class OpenPartitions {
   }
 
   /** The writers as `inspect()` shows them. Those that were given up have ended. */
-  actors(): ActorNode[] {
+  actors(): LogNode[] {
     const thread = this.#options.writers === 'inline' ? 0 : undefined
     return this.#writers.filter(({ hasFailed }) => !hasFailed).map((writer) => writerNode(this.#memory, writer, thread))
   }
@@ -184,7 +183,7 @@ export class OpenPartitions {
 export function startSupervisedWriter(
   writer: number,
   memory: SharedMemory,
-  options: FilledOpenOptions,
+  options: FilledLogOptions,
   start: StartWriter,
 ): SupervisedWriter {
   return new SupervisedWriter({

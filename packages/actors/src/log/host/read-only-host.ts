@@ -15,11 +15,10 @@ import {
   WalrusError,
   watermarkKey,
 } from '@walrus-log/core'
+import { tellUser } from '../../runtime/async-context.js'
 import { loadPart } from '../../runtime/load-part.js'
 import { HEADER_READ_ONLY_AT, HEADER_STATE_AT, STATE_CLOSED } from '../../runtime/memory/layout.js'
 import type { Point, SharedMemory } from '../../runtime/memory/shared-memory.js'
-import { tellUser } from '../../system/events.js'
-import type { InspectedLog } from '../../system/snapshot.js'
 import { publishPartitions } from '../client/added-partitions.js'
 import type { TopicSlot, TopicStats } from '../client/calls.js'
 import type { JoinRequest, Membership, Share } from '../client/group-messages.js'
@@ -31,15 +30,15 @@ import { ReaderPool } from '../pool/reader-pool.js'
 import type { AheadRequest, FillReply, FillRequest } from '../pool/tasks.js'
 import type { FollowedSchedule } from '../schedule/pending-records.js'
 import { closedError, deletedTopicError, readOnlyError } from '../shared/errors.js'
-import type { FilledOpenOptions } from '../shared/options.js'
+import type { FilledLogOptions } from '../shared/options.js'
 import type { PendingQuery, PendingReply } from '../shared/schedule.js'
 import { endReading, SharedPartition } from '../shared/shared-partition.js'
+import { emptyStats, type InspectedLog, type WalrusStats } from '../shared/stats.js'
 import type { OpenStore } from '../shared/store.js'
 import { scheduleReader } from './host-schedule.js'
 import type { LogHost } from './log-host.js'
 import { inspectLog } from './log-tree.js'
 import { PartitionSlots } from './partition-slots.js'
-import { emptyStats, type WalrusStats } from './stats.js'
 import { sizeByFiles, topicStatsOf } from './topic-stats.js'
 import { wakeAll } from './wake-all.js'
 import { WatermarkFollower } from './watermark-follower.js'
@@ -55,7 +54,7 @@ export class ReadOnlyHost implements LogHost {
   readonly memory: SharedMemory
   /** Set once, before anything is opened. */
   groups!: ReadOnlyGroups
-  readonly #options: FilledOpenOptions
+  readonly #options: FilledLogOptions
   readonly #store: OpenStore | undefined
   readonly #pool: ReaderPool
   readonly #follower: WatermarkFollower
@@ -72,7 +71,7 @@ export class ReadOnlyHost implements LogHost {
   private constructor(
     directory: string,
     memory: SharedMemory,
-    options: FilledOpenOptions,
+    options: FilledLogOptions,
     store: OpenStore | undefined,
   ) {
     this.directory = directory
@@ -94,7 +93,7 @@ export class ReadOnlyHost implements LogHost {
   static async open(
     root: string,
     memory: SharedMemory,
-    options: FilledOpenOptions,
+    options: FilledLogOptions,
     store?: OpenStore,
   ): Promise<ReadOnlyHost> {
     const directory = path.join(path.resolve(root), options.namespace)

@@ -1,9 +1,9 @@
 import { existsSync } from 'node:fs'
 import path from 'node:path'
 import { STORE_NOTE } from '@walrus-log/core'
-import { tellUser } from '../../system/events.js'
+import { tellUser } from '../../runtime/async-context.js'
 import type { StoreEvent } from '../shared/events.js'
-import type { FilledOpenOptions } from '../shared/options.js'
+import type { FilledLogOptions } from '../shared/options.js'
 import type { LinkPlace, OpenStore, ScratchDirectory } from '../shared/store.js'
 import { isUrl, needsStore, storeAt } from '../shared/store-options.js'
 import { loadStore } from './load-store.js'
@@ -11,13 +11,13 @@ import { loadStore } from './load-store.js'
 /** Where a log's files are, and its options with the defaults of that place. */
 export interface LogLocation {
   root: string
-  options: FilledOpenOptions
+  options: FilledLogOptions
   /** Of a log that is opened by its URL. The caller removes it. */
   scratch: ScratchDirectory | undefined
 }
 
 /** Checks the options that concern a store, before any directory is created. `given` is a path or a URL. */
-export async function locateLog(given: string, options: FilledOpenOptions): Promise<LogLocation> {
+export async function locateLog(given: string, options: FilledLogOptions): Promise<LogLocation> {
   const isScratch = isUrl(given)
   const store = isScratch ? storeAt(given, options.store) : options.store
   if (store === undefined) {

@@ -1,9 +1,9 @@
 import { FailureWarnings } from '@walrus-log/core'
 import { emitWarning } from '../../runtime/threads/thread-warnings.js'
-import type { WalrusEvent } from '../shared/events.js'
+import type { LogEvent } from '../shared/events.js'
 
 /** The events that report a failure. Any other event that has an `error` is named by its type. */
-const FAILURES: Partial<Record<WalrusEvent['type'], string>> = {
+const FAILURES: Partial<Record<LogEvent['type'], string>> = {
   'writer-ended': 'a writer thread has ended unexpectedly',
   'writer-failed': 'a writer thread has ended too often and is not restarted; reopen the log',
   'maintenance-failed': 'retention, compaction or compression has failed, and is retried',
@@ -14,9 +14,11 @@ const FAILURES: Partial<Record<WalrusEvent['type'], string>> = {
 }
 
 /** The listener of a log whose application has no `onEvent`. It turns failures into process warnings. */
-export function warnOfFailures(log: string): (event: WalrusEvent) => void {
+export function warnOfFailures(log: string): (event: { type: string }) => void {
   const warnings = new FailureWarnings({ emit: emitWarning })
-  return (event) => {
+  return (given) => {
+    // An actor's event has none of the types below, and is reported only for its `error`.
+    const event = given as LogEvent
     const error = 'error' in event ? event.error : undefined
     const kept = event.type === 'recovered' && event.kept.length > 0 ? event.kept.join(', ') : undefined
     const lost = kept && `acknowledged records were truncated at damage, and saved in ${kept}`

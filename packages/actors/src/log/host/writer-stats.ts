@@ -14,10 +14,9 @@ import {
   writerAt,
 } from '../../runtime/memory/layout.js'
 import type { SharedMemory } from '../../runtime/memory/shared-memory.js'
-import type { LatencyStats, WriterStats } from '../../system/snapshot.js'
+import type { LatencyStats, WalrusStats, WriterStats } from '../shared/stats.js'
 import type { AssignedPartition } from '../write/messages.js'
 import type { SupervisedWriter } from '../write/supervised-writer.js'
-import type { WalrusStats } from './stats.js'
 
 /** Reads what the writers' threads have counted. */
 export function readStats(

@@ -1,8 +1,7 @@
 import fs from 'node:fs'
 import path from 'node:path'
 import { MessageChannel } from 'node:worker_threads'
-import { type BackupProgress, type BackupReport, shown, WalrusError, whenAborted } from '@walrus-log/core'
-import { check } from '../../runtime/check-options.js'
+import { type BackupProgress, type BackupReport, checkOptions, shown, WalrusError, whenAborted } from '@walrus-log/core'
 import * as z from '../../runtime/schema.js'
 import type { BackupTask } from '../pool/backup-task.js'
 import { ReaderPool } from '../pool/reader-pool.js'
@@ -46,7 +45,7 @@ export async function runBackup(
   fileSystem: string | undefined,
   options: BackupOptions,
 ): Promise<BackupReport> {
-  const { verify, partial, signal, onProgress } = check(backupOptions, options)
+  const { verify, partial, signal, onProgress } = checkOptions(backupOptions(), options)
   if (typeof target !== 'string' || target === '' || target.includes('\0')) {
     throw new WalrusError('INVALID_ARGUMENT', `the directory of a backup must be a path, ${shown(target)} was given`, {
       field: 'target',

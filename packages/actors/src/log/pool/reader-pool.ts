@@ -11,8 +11,8 @@ import {
   usableCores,
 } from '@walrus-log/core'
 import { bundleOf } from '../../runtime/threads/bundle.js'
-import type { ReaderPoolSnapshot } from '../../system/snapshot.js'
 import { closedError } from '../shared/errors.js'
+import type { ReaderPoolSnapshot } from '../shared/stats.js'
 import type { BackupReply, BackupRequest } from './backup-task.js'
 import type { StoreCalls } from './store-calls.js'
 import { TaskPool } from './task-pool.js'

@@ -15,7 +15,7 @@ import {
   topicNewsChannel,
 } from '../client/topic-news.js'
 import { connectToHost, type HostConnection } from '../host/host-connection.js'
-import { memoryOf, takeHandle, type WalrusHandle } from '../host/walrus-handle.js'
+import { type LogHandle, memoryOf, takeHandle } from '../host/log-handle.js'
 import { readOnlyError, unknownTopicError } from '../shared/errors.js'
 import { loadFileSystem } from '../shared/file-system.js'
 import { requireNoStoreSettings } from '../shared/store-options.js'
@@ -50,7 +50,7 @@ export class RawLog {
   readonly #topics = new Map<string, RawTopic>()
   #sweep: NodeJS.Timeout | undefined
 
-  private constructor(handle: WalrusHandle, fs: FileSystem) {
+  private constructor(handle: LogHandle, fs: FileSystem) {
     this.fs = fs
     this.id = loadLogId(fs, handle.directory)
     const { client, connection } = connectToHost(handle)
@@ -76,7 +76,7 @@ export class RawLog {
   }
 
   /** Opens all topics. Rejects with `READ_ONLY`, or with `INVALID_ARGUMENT` if the log is kept elsewhere. `user` is for the messages. */
-  static async attach(given: WalrusHandle, user: string, remedy: string): Promise<RawLog> {
+  static async attach(given: LogHandle, user: string, remedy: string): Promise<RawLog> {
     const handle = takeHandle(given)
     const { words } = memoryOf(handle)
     if (words[HEADER_READ_ONLY_AT] === 1) throw readOnlyError(user)

@@ -1,5 +1,6 @@
 import { pathToFileURL } from 'node:url'
 import {
+  checkOptions,
   decodeError,
   isError,
   isUrlObject,
@@ -8,7 +9,6 @@ import {
   WalrusError,
   whenAborted,
 } from '@walrus-log/core'
-import { check } from '../../runtime/check-options.js'
 import * as z from '../../runtime/schema.js'
 import type { LogClient } from '../client/log-client.js'
 import { unlessGivenUp } from '../client/outages.js'
@@ -79,7 +79,7 @@ export async function scanTopic<Part>(
     to,
     threads,
     signal,
-  } = check(scanOptions, options as ScanOptions<unknown>)
+  } = checkOptions(scanOptions(), options as ScanOptions<unknown>)
   const url = moduleUrl(module)
   const places = choosePartitions(topic, partition)
   if (client.hasOtherWriters) await unlessGivenUp(client, signal, client.control.refresh(topic.config.name))

@@ -1,5 +1,4 @@
-import { SCHEDULE_LISTED_MAX, WalrusError } from '@walrus-log/core'
-import { check } from '../../runtime/check-options.js'
+import { checkOptions, SCHEDULE_LISTED_MAX, WalrusError } from '@walrus-log/core'
 import * as z from '../../runtime/schema.js'
 import { abortSignal, type CallOptions } from '../shared/options.js'
 import { noSuchPartition } from '../shared/schedule.js'
@@ -66,7 +65,8 @@ const listOptions = z.later(() =>
 )
 
 /** Throws `INVALID_ARGUMENT`. */
-export const checkListOptions = (options: ListScheduledOptions): ListScheduledOptions => check(listOptions, options)
+export const checkListOptions = (options: ListScheduledOptions): ListScheduledOptions =>
+  checkOptions(listOptions(), options)
 
 /** The latest time that a `Date` can have. */
 const DATE_MS_MAX = 8.64e15
@@ -91,7 +91,7 @@ export function checkScheduleOptions(
   topic: string,
   partitions: number,
 ): ScheduleOptions & { dueMs: number } {
-  const checked = check(scheduleOptions, options ?? {})
+  const checked = checkOptions(scheduleOptions(), options ?? {})
   const { at, afterMs, partition = 0 } = checked
   if ((at === undefined) === (afterMs === undefined)) {
     const message = 'a scheduled record needs one due time; pass either { at } or { afterMs }'

@@ -1,6 +1,5 @@
 import type { CursorMove, LossReason } from '@walrus-log/core'
 import type { ThreadEnd } from '../../runtime/threads/start-thread.js'
-import type { ActorSystemEvent } from '../../system/events.js'
 
 interface OfWriter {
   /** Number of the thread that writes segments. */
@@ -184,5 +183,5 @@ export type StoreEvent =
   | StorePutAside
   | StoreTakeover
 
-/** An event passed to `onEvent`. */
-export type WalrusEvent = WriterEvent | TaskFailed | CursorEvent | DivergenceEvent | StoreEvent | ActorSystemEvent
+/** An event of the log. */
+export type LogEvent = WriterEvent | TaskFailed | CursorEvent | DivergenceEvent | StoreEvent

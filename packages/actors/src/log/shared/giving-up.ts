@@ -1,5 +1,4 @@
-import { unlessAborted, WalrusError } from '@walrus-log/core'
-import { check } from '../../runtime/check-options.js'
+import { checkOptions, unlessAborted, unreadableOptions } from '@walrus-log/core'
 import { abortSignal, type CallOptions } from './options.js'
 
 /** The signal among a call's options, whatever else they have. Throws `INVALID_ARGUMENT`, and the reason of one that has aborted. */
@@ -8,13 +7,10 @@ export function signalOf(options: CallOptions | undefined): AbortSignal | undefi
   try {
     given = options?.signal
   } catch (cause) {
-    throw new WalrusError('INVALID_ARGUMENT', 'the options cannot be read; pass a plain object', {
-      field: 'options',
-      cause,
-    })
+    throw unreadableOptions(cause)
   }
   if (given === undefined) return undefined
-  const signal = check(abortSignal, given, 'signal')
+  const signal = checkOptions(abortSignal(), given, { name: 'signal' })
   signal.throwIfAborted()
   return signal
 }

@@ -1,15 +1,10 @@
 import { randomBytes } from 'node:crypto'
+import type { Clock } from '@walrus-log/core'
 import { waitWhile } from '../../runtime/lanes/doorbell.js'
-import { performance, setTimeout } from '../../runtime/timers.js'
+import { after, performance } from '../../runtime/timers.js'
 
-/** Time, chance and the wait for other threads, as one thread of a log has them. Simulations hand in their own. */
-export interface Machine {
-  /** Milliseconds that never go back. */
-  nowMs(): number
-  /** Runs the action after that time. Keeps no process alive. */
-  after(ms: number, action: () => void): unknown
-  /** From 0 to below 1. */
-  random(): number
+/** What a thread of a log needs of its host. Simulations pass their own. */
+export interface Machine extends Pick<Clock, 'nowMs' | 'after' | 'random'> {
   waitWhile: typeof waitWhile
 }
 
@@ -18,7 +13,7 @@ const RANDOM_VALUES = 2 ** 48
 
 export const thisMachine: Machine = {
   nowMs: () => performance.now(),
-  after: (ms, action) => setTimeout(action, ms).unref(),
+  after,
   random: () => randomBytes(6).readUIntBE(0, 6) / RANDOM_VALUES,
   waitWhile,
 }

@@ -3,6 +3,7 @@ import {
   type Cleanup,
   COPIES_MAX,
   type Codec,
+  checkOptions,
   type Durability,
   isUrlObject,
   MEMBER_NAME_MAX,
@@ -17,11 +18,9 @@ import {
   usableCores,
   WalrusError,
 } from '@walrus-log/core'
-import { check } from '../../runtime/check-options.js'
 import { ARENA_CHUNK_BYTES, ARENA_CHUNKS_MAX, WRITERS_MAX } from '../../runtime/memory/layout.js'
 import * as z from '../../runtime/schema.js'
-import { type LogActorsOptions, logActorsOptions } from '../../system/system-options.js'
-import type { WalrusEvent } from './events.js'
+import type { LogEvent } from './events.js'
 
 /** Room for a few thousand lanes. Address space: what no lane was ever in is not touched. */
 export const LANE_BYTES_MAX_DEFAULT = 512 * 1024 * 1024
@@ -37,8 +36,8 @@ const durability = z.later(() =>
 
 // What callers give are type aliases: unlike interfaces, these can be handed on as a `Record`.
 
-/** Options of `Walrus.open`. */
-export type OpenOptions = {
+/** The options of `Walrus.open` that concern the log. */
+export type LogOptions = {
   /** The durability of topics that do not set their own. Default: `'disk'`, or `'store'` for a log that is opened by its URL. */
   durability?: Durability | undefined
   /** Mirrors the log to an S3-compatible object store: `'s3://bucket/prefix'`, or the URL with further settings. */
@@ -70,19 +69,12 @@ export type OpenOptions = {
   openFilesMax?: number | undefined
   /** A module whose default export creates the `FileSystem` for the log's threads. Default: the host's file system. */
   fileSystem?: string | URL | undefined
-  /** Threads and memory for the log's actor system. */
-  actors?: LogActorsOptions | undefined
   /**
    * For a log that is kept elsewhere, such as in a cluster.
    *
    * @internal
    */
   destination?: DestinationPlace | undefined
-  /**
-   * Called when a writer ends or restarts, a sync or maintenance fails, or a cursor is moved. Also receives the events
-   * of actors and their threads.
-   */
-  onEvent?: ((event: WalrusEvent) => void) | undefined
 }
 
 /** The object store of a log. */
@@ -133,8 +125,8 @@ export interface DestinationPlace {
   name: string
 }
 
-const openOptions = z.later(() =>
-  z.optionsOf<OpenOptions>()({
+export const logOptions = z.later(() =>
+  z.optionsOf<LogOptions>()({
     durability: z._default(durability(), 'disk'),
     // The store's package checks it, and quotes no secret.
     store: z.optional(z.known<string | StoreOptions>(() => true, 'a store')),
@@ -155,13 +147,11 @@ const openOptions = z.later(() =>
         ),
       ]),
     ),
-    actors: z._default(logActorsOptions(), () => logActorsOptions().parse({})),
     destination: z.optional(z.known<DestinationPlace>(() => true, 'a destination')),
-    onEvent: z.optional(z.callback<(event: WalrusEvent) => void>()),
   }),
 )
 
-export type FilledOpenOptions = z.Filled<typeof openOptions>
+export type FilledLogOptions = z.Filled<typeof logOptions> & { onEvent?: ((event: LogEvent) => void) | undefined }
 
 /** Not what only has its prototype. */
 export const abortSignal = z.later(() =>
@@ -458,27 +448,28 @@ function isNothing(options: unknown): boolean {
   return Object.getPrototypeOf(options) === Object.prototype && Reflect.ownKeys(options).length === 0
 }
 
-export const checkOpenOptions = (options: OpenOptions): FilledOpenOptions => check(openOptions, options)
 export const checkTopicOptions = (
   options: TopicOptions & CallOptions,
-): TopicRequest & CallOptions & Pick<TopicOptions, 'create'> => (isNothing(options) ? {} : check(topicOptions, options))
-export const checkAlterOptions = (options: AlterOptions): TopicRequest & CallOptions => check(alterOptions, options)
+): TopicRequest & CallOptions & Pick<TopicOptions, 'create'> =>
+  isNothing(options) ? {} : checkOptions(topicOptions(), options)
+export const checkAlterOptions = (options: AlterOptions): TopicRequest & CallOptions =>
+  checkOptions(alterOptions(), options)
 export const checkProducerOptions = (options: ProducerOptions): ProducerOptions =>
-  isNothing(options) ? {} : check(producerOptions, options)
+  isNothing(options) ? {} : checkOptions(producerOptions(), options)
 /** None is as good as an empty one, where the refusal names the option that is missing. */
 export const checkTrimOptions = (options: TrimOptions | undefined): TrimOptions =>
-  check(trimOptions, options ?? ({} as TrimOptions))
+  checkOptions(trimOptions(), options ?? ({} as TrimOptions))
 
 export function checkReadOptions(options: ReadOptions): FilledReadOptions {
   if (isNothing(options)) return { from: 'start', follow: false }
-  const checked = check(readOptions, options)
+  const checked = checkOptions(readOptions(), options)
   if (checked.to !== undefined && checked.follow) throw notWithTo('follow')
   if (checked.to !== undefined && checked.positions !== undefined) throw notWithTo('positions')
   return checked
 }
 
 export function checkConsumerOptions(options: ConsumerOptions): FilledConsumerOptions {
-  const checked = check(consumerOptions, options)
+  const checked = checkOptions(consumerOptions(), options)
   if (checked.to !== undefined && checked.follow) throw notWithTo('follow')
   return { ...checked, follow: checked.follow ?? checked.to === undefined }
 }
@@ -486,15 +477,19 @@ export function checkConsumerOptions(options: ConsumerOptions): FilledConsumerOp
 const notWithTo = (field: string): WalrusError =>
   new WalrusError('INVALID_ARGUMENT', `option ${field} cannot be combined with option to; leave one out`, { field })
 
-export const checkConsumeWait = (options: ConsumeWait): z.Filled<typeof consumeWait> => check(consumeWait, options)
-export const checkConsumeLimits = (limits: ConsumeLimits): ConsumeLimits => check(consumeLimits, limits)
+export const checkConsumeWait = (options: ConsumeWait): z.Filled<typeof consumeWait> =>
+  checkOptions(consumeWait(), options)
+export const checkConsumeLimits = (limits: ConsumeLimits): ConsumeLimits => checkOptions(consumeLimits(), limits)
 
 export function checkSeek(
   to: ConsumeFrom,
   options: SeekOptions,
   partitions: number,
 ): { position: ConsumeFrom; partition?: number } {
-  const checked = { ...check(seekOptions, options), position: check(position, to, 'position') }
+  const checked = {
+    ...checkOptions(seekOptions(), options),
+    position: checkOptions(position(), to, { name: 'position' }),
+  }
   if (checked.partition === undefined || checked.partition < partitions) return checked
   throw new WalrusError(
     'INVALID_ARGUMENT',

@@ -1,7 +1,7 @@
 // What the options of a log and of its topics mean for its object store. Loads none of the store's code.
 
 import { type TopicRequest, WalrusError } from '@walrus-log/core'
-import type { OpenOptions, StoreOptions } from './options.js'
+import type { LogOptions, StoreOptions } from './options.js'
 
 /** Also what `path.join` makes of such a URL. */
 export const isStoreUrl = (directory: string): boolean => /^s3:/i.test(directory)
@@ -10,7 +10,7 @@ export const isStoreUrl = (directory: string): boolean => /^s3:/i.test(directory
 export const isUrl = (directory: string): boolean => isStoreUrl(directory) || /^[a-z][a-z0-9+.-]+:\/\//i.test(directory)
 
 /** The `store` option of a log that is opened by its URL. No message quotes the URL, which may hold a secret. */
-export function storeAt(url: string, store: OpenOptions['store']): StoreOptions {
+export function storeAt(url: string, store: LogOptions['store']): StoreOptions {
   if (!isStoreUrl(url))
     throw invalid(
       'directory',

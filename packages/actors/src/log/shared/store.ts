@@ -7,9 +7,9 @@
 import type { MessagePort } from 'node:worker_threads'
 import type { SettledSegment } from '@walrus-log/core'
 import type { Point } from '../../runtime/memory/shared-memory.js'
-import type { StoreStats } from '../../system/snapshot.js'
 import type { StoreEvent } from './events.js'
 import type { StoreOptions } from './options.js'
+import type { StoreStats } from './stats.js'
 
 /**
  * What the store's package exports.

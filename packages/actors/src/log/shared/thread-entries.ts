@@ -3,7 +3,7 @@
 import type { MessagePort } from 'node:worker_threads'
 import { bundleOf } from '../../runtime/threads/bundle.js'
 import { type StartedThread, startThread, threadData, threadPort } from '../../runtime/threads/start-thread.js'
-import type { OpenOptions } from './options.js'
+import type { LogOptions } from './options.js'
 
 type ThreadKind = 'writer' | 'sync'
 
@@ -22,7 +22,7 @@ export class EarlyThreads {
   readonly #waiting = new Map<ThreadKind, StartedThread>()
 
   /** Starts them if the options, which are not checked yet, ask for writer threads on a local directory. */
-  maybeStart(options: OpenOptions): void {
+  maybeStart(options: LogOptions): void {
     try {
       const { readOnly, writers, destination, store, fileSystem } = options
       if (readOnly || writers === 'inline' || destination || store || fileSystem) return

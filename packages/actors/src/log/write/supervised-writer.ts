@@ -33,8 +33,8 @@ import {
   writerAt,
 } from '../../runtime/memory/layout.js'
 import type { SharedMemory } from '../../runtime/memory/shared-memory.js'
+import { type FilledSupervision, judge, SUPERVISION_DEFAULTS } from '../../runtime/supervision.js'
 import type { ThreadEnd } from '../../runtime/threads/start-thread.js'
-import { type FilledSupervision, judge, SUPERVISION_DEFAULTS } from '../../system/kernel/supervision.js'
 import { openLanes } from '../lanes/lane-table.js'
 import { LargeBatches } from '../lanes/large-batches.js'
 import { encodeRefusal } from '../lanes/outcome.js'

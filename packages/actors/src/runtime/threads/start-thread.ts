@@ -12,7 +12,6 @@ import {
   workerData,
 } from 'node:worker_threads'
 import { isError } from '@walrus-log/core'
-import type { End } from '../../system/kernel/definition.js'
 import { type ThreadCode, threadFlags } from './thread-flags.js'
 
 /**
@@ -22,8 +21,9 @@ import { type ThreadCode, threadFlags } from './thread-flags.js'
 export const THREAD_STOPPED = 'walrus-thread-stopped'
 
 /** How a thread ended, as seen from outside: a kill cannot be seen from there. */
-export interface ThreadEnd extends End {
-  reason: Exclude<End['reason'], 'killed'>
+export interface ThreadEnd {
+  reason: 'stopped' | 'failed' | 'exited' | 'out-of-memory'
+  error?: Error | undefined
 }
 
 export interface ThreadOptions {

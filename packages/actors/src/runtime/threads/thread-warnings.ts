@@ -1,7 +1,6 @@
 // A worker's warnings reach no listener of the main thread, and are lost if the worker ends first. So a thread of the system can leave
 // them to the thread that started it.
 
-import type { End } from '../../system/kernel/definition.js'
 import { type StartedThread, threadPort } from './start-thread.js'
 
 export interface Warning {
@@ -38,7 +37,7 @@ function post(message: WarningMessage): void {
 }
 
 /** In the thread that started the worker. The result is to be called with the worker's end. */
-export function takeWarnings(thread: StartedThread): (end: End) => void {
+export function takeWarnings(thread: StartedThread): (end: { reason: string; error?: Error | undefined }) => void {
   let atFailure: Warning | undefined
   thread.onMessage((message: WarningMessage) => {
     if (message.kind === 'walrus-warning') emitWarning(message.warning)

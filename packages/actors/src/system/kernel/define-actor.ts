@@ -1,6 +1,7 @@
+import type { ChildrenStrategy } from '../../runtime/supervision.js'
 import { checkBoolean, checkChoice, checkCount, checkFunction, checkNames } from './checks.js'
 import type { ActorContext } from './context-types.js'
-import type { ActorDefinition, ChildrenStrategy, Handlers, Hooks } from './definition.js'
+import type { ActorDefinition, Handlers, Hooks } from './definition.js'
 
 const OVERLAP_MAX = 1_000
 const STRATEGIES: readonly ChildrenStrategy[] = ['one-for-one', 'all-for-one', 'rest-for-one']

@@ -1,3 +1,4 @@
+import type { ChildrenStrategy, SupervisionOptions } from '../../runtime/supervision.js'
 import type { ActorRef } from './ref.js'
 
 /**
@@ -21,26 +22,6 @@ export interface End {
   /** The error that it failed with. */
   error?: Error | undefined
 }
-
-/** What happens when an actor fails: it restarts, continues with its state, stops, or makes its parent fail. */
-export type OnFailure = 'restart' | 'resume' | 'stop' | 'escalate'
-
-/** What happens when an actor fails. */
-export interface SupervisionOptions {
-  /** Default: `'restart'`. */
-  onFailure?: OnFailure | undefined
-  /** Limit on restarts within `windowMs`. Beyond it the actor is stopped and its parent is notified. Default: 8. */
-  restartsMax?: number | undefined
-  /** The window in which restarts are counted, in milliseconds. Default: 60,000. */
-  windowMs?: number | undefined
-  /** Delay before the first restart in a window, in milliseconds. It doubles with each further restart; half of it is random. */
-  pauseMs?: number | undefined
-  /** The longest delay before a restart, in milliseconds. */
-  pauseMsMax?: number | undefined
-}
-
-/** Which children are affected when one of them fails. The parent chooses it for all its children. */
-export type ChildrenStrategy = 'one-for-one' | 'all-for-one' | 'rest-for-one'
 
 interface MailboxOptions {
   /** Limit on waiting bytes from each sending thread. */

@@ -1,7 +1,12 @@
 import { WalrusError } from '@walrus-log/core'
+import {
+  type FilledSupervision,
+  fillSupervision,
+  SUPERVISION_DEFAULTS,
+  type SupervisionOptions,
+} from '../../runtime/supervision.js'
 import { checkActorName, checkBoolean, checkChoice, checkCount, checkMs, checkNames, checkShortText } from './checks.js'
-import type { SpawnOptions, SupervisionOptions } from './definition.js'
-import { type FilledSupervision, fillSupervision, SUPERVISION_DEFAULTS } from './supervision.js'
+import type { SpawnOptions } from './definition.js'
 
 /** An actor's options once they are filled; one object for all actors that gave none. Packed as it is for other threads. */
 export interface FilledOptions {

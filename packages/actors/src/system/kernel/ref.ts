@@ -1,6 +1,7 @@
+import { invalidOption } from '@walrus-log/core'
 import type { Address } from './address.js'
 import { isSameAddress } from './address.js'
-import { checkChoice, checkDelay, checkNames, checkSignal, invalid } from './checks.js'
+import { checkChoice, checkDelay, checkNames, checkSignal } from './checks.js'
 import { defineFace } from './ref-methods.js'
 
 /** The names of a protocol that are messages: its methods. `with` and `then` cannot be sent by `tell` and `ask`. */
@@ -191,7 +192,7 @@ export function isActorRef(value: unknown): value is ActorRef<object> {
 }
 
 export function checkRef(what: string, value: unknown): asserts value is Ref {
-  if (!isActorRef(value)) throw invalid(what, 'ref', value, 'an actor ref from spawn')
+  if (!isActorRef(value)) throw invalidOption('ref', 'an actor ref from spawn', value, what)
 }
 
 export function addressOf(ref: ActorRef<object>): Address {

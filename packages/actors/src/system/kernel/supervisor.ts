@@ -1,11 +1,11 @@
 import { isWalrusError } from '@walrus-log/core'
+import { type FilledSupervision, judge, sharingFate } from '../../runtime/supervision.js'
 import { addressKey } from './address.js'
 import { type Cell, type Child, GIVING_UP, type RemoteChild, RUNNING, STARTING, SUSPENDED } from './cell.js'
 import { control, KILL_ACTOR, RESTART_ACTOR, RESUME_ACTOR, STOP_ACTOR, SUSPEND_ACTOR } from './control.js'
 import type { End } from './definition.js'
 import { errorToSend } from './errors.js'
 import type { KernelParts } from './parts.js'
-import { type FilledSupervision, judge, sharingFate } from './supervision.js'
 
 /** Carries out, for the parents of this thread, what the rules of supervision.ts say of their children. */
 export class Supervisor {

@@ -1,7 +1,8 @@
 // What every listener does with a connection until it is authenticated: tells TLS from plain, and bounds what the connection may cost.
 
 import type { Socket } from 'node:net'
-import type { NodeMachine, Timer } from '../../machine.js'
+import type { Timer } from '@walrus-log/core'
+import type { NodeMachine } from '../../machine.js'
 import { PLAIN_HOSTS_MAX } from '../../security/status.js'
 import { mayBeTls, type TlsPeer, type TlsServerSettings } from '../../tls.js'
 import { FairQueue } from './fair-queue.js'

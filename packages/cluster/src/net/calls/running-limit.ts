@@ -1,5 +1,5 @@
-import { TimeLimit } from '@walrus-log/core'
-import type { Machine, Timer } from '../../machine.js'
+import { TimeLimit, type Timer } from '@walrus-log/core'
+import type { Machine } from '../../machine.js'
 
 /** A `TimeLimit` with its timer. Calls `onExpired` once, unless it is cancelled. */
 export class RunningLimit implements Timer {

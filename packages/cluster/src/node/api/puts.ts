@@ -1,7 +1,7 @@
 // Turns the text protocol's `PUT`s for one partition into the batches of an idempotent producer, and retries them.
 
-import { backoffMs, WalrusError } from '@walrus-log/core'
-import type { Machine, Timer } from '../../machine.js'
+import { backoffMs, type Timer, WalrusError } from '@walrus-log/core'
+import type { Machine } from '../../machine.js'
 import type { ClientBatch } from '../../net/calls/node-calls.js'
 import { namelessProducer } from '../../replication/producer-ids.js'
 import { batchOf } from '../../replication/values.js'

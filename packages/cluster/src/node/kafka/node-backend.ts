@@ -1,6 +1,7 @@
 // The cluster's brokers, topics and leaders, as this node's catalog has them. A lease's holder is the leader, and its number the epoch.
 
 import {
+  type Clock,
   checkName,
   isKafkaProducer,
   loadProducers,
@@ -18,7 +19,6 @@ import {
   type BackendPartition,
   type BackendTopic,
   type Broker,
-  type Clock,
   type Leadership,
   type PartitionFiles,
   type PartitionOffsets,

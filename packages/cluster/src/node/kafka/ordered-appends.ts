@@ -10,9 +10,10 @@ import {
   Region,
   stampBatch,
   systemErrorCode,
+  type Timer,
 } from '@walrus-log/core'
 import { BackendError, type KafkaProducer, type NewBatch } from '@walrus-log/kafka/internal/backend.js'
-import type { Machine, Timer } from '../../machine.js'
+import type { Machine } from '../../machine.js'
 import { proxyProducer } from '../../replication/producer-ids.js'
 import type { Outcome } from '../../replication/submission.js'
 

@@ -1,11 +1,11 @@
 // Forwards proposals and reads of the metadata to the Raft leader, and changes the membership of the Raft group.
 
 import type { ActorRef } from '@walrus-log/actors'
-import { assert, OpenRequests, type Remote, WalrusError } from '@walrus-log/core'
+import { assert, OpenRequests, type Remote, type Timer, WalrusError } from '@walrus-log/core'
 import type { Group } from '../../controller/metadata.js'
 import type { RaftPeer } from '../../controller/raft.actor.js'
 import { requireProposal } from '../../controller/shapes.js'
-import { type Machine, pause, type Timer } from '../../machine.js'
+import { type Machine, pause } from '../../machine.js'
 import type { NodeCalls } from '../../net/calls/node-calls.js'
 import type { Address } from '../../net/link.js'
 import type { Links } from '../../net/links.js'

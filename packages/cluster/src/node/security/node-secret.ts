@@ -1,8 +1,8 @@
 // A node's secret: checks the options that go with it, reads it, and follows changes of its file.
 
 import { statSync } from 'node:fs'
-import { WalrusError } from '@walrus-log/core'
-import type { Machine, Timer } from '../../machine.js'
+import { type Timer, WalrusError } from '@walrus-log/core'
+import type { Machine } from '../../machine.js'
 import { isLoopback } from '../../net/addresses.js'
 import { checkTlsNames } from '../../security/certificates.js'
 import { bothNames, flagOf } from '../../security/option-names.js'

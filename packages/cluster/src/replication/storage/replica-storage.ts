@@ -6,13 +6,14 @@ import {
   BoundedFileSystem,
   type FileSystem,
   replayWal,
+  type Timer,
   WATERMARKS_FILE,
   Wal,
   type WalMember,
   type WalOptions,
   type WatermarkPlace,
 } from '@walrus-log/core'
-import type { Machine, Timer } from '../../machine.js'
+import type { Machine } from '../../machine.js'
 import { ReplicaWatermark, WatermarkFile } from './replica-watermark.js'
 
 /** After this much time in blocking syncs, the thread attends to its sockets again. */

@@ -1,11 +1,10 @@
 // What the calls that administer groups take and return.
 
-import type { MemberIdentity } from '@walrus-log/core'
-import { check } from '../../../runtime/check-options.js'
+import { checkOptions, type MemberIdentity } from '@walrus-log/core'
 import * as z from '../../../runtime/schema.js'
-import type { GroupDeliveries } from '../../../system/snapshot.js'
 import type { GroupPartitionStats } from '../../client/group-messages.js'
 import { abortSignal, type ConsumeFrom } from '../../shared/options.js'
+import type { GroupDeliveries } from '../../shared/stats.js'
 
 /** Options of `topic.resetGroup`. */
 export interface ResetGroupOptions {
@@ -123,7 +122,7 @@ const deleteGroupOptions = z.later(() =>
 )
 
 export const checkResetGroupOptions = (options: ResetGroupOptions | undefined): ResetGroupOptions =>
-  check(resetGroupOptions, options ?? ({} as ResetGroupOptions))
+  checkOptions(resetGroupOptions(), options ?? ({} as ResetGroupOptions))
 
 export const checkDeleteGroupOptions = (options: DeleteGroupOptions): DeleteGroupOptions =>
-  check(deleteGroupOptions, options)
+  checkOptions(deleteGroupOptions(), options)

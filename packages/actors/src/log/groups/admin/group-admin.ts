@@ -17,7 +17,7 @@ import {
   unlessAborted,
   WalrusError,
 } from '@walrus-log/core'
-import { clearTimeout, setImmediate, setTimeout } from '../../../runtime/timers.js'
+import { clearTimeout, setImmediate, setTimeout, sleep } from '../../../runtime/timers.js'
 import { currentPartitions } from '../../client/added-partitions.js'
 import type { LogClient } from '../../client/log-client.js'
 import { isOutage } from '../../client/outages.js'
@@ -103,7 +103,7 @@ async function untilReleased(
   let cursors = known
   for (let look = 0; look < QUICK_LOOKS + RELEASE_MS / LOOK_MS; look++) {
     if (!cursors.isPaused || !cursors.assignments?.some(({ partitions }) => partitions.length > 0)) break
-    const turn = new Promise((resolve) => (look < QUICK_LOOKS ? setImmediate(resolve) : setTimeout(resolve, LOOK_MS)))
+    const turn = look < QUICK_LOOKS ? new Promise((resolve) => setImmediate(resolve)) : sleep(LOOK_MS)
     await unlessAborted(signal, turn)
     cursors = await unlessAborted(signal, readGroup(topic, known.group))
   }

@@ -1,7 +1,6 @@
 // What the calls for dead letters take and return, and which letters a filter chooses.
 
-import { isUint8Array } from '@walrus-log/core'
-import { check } from '../../../runtime/check-options.js'
+import { checkOptions, isUint8Array } from '@walrus-log/core'
 import * as z from '../../../runtime/schema.js'
 import type { LogRecord } from '../../read/batch.js'
 import { abortSignal } from '../../shared/options.js'
@@ -128,9 +127,9 @@ const deadLetterOptions = z.later(() =>
   z.optionsOf<DeadLetterOptions>()({ ...redriveOptions().shape, examineMax: z.optional(z.whole(1)) }),
 )
 
-export const checkRedriveOptions = (options: RedriveOptions): RedriveOptions => check(redriveOptions, options)
+export const checkRedriveOptions = (options: RedriveOptions): RedriveOptions => checkOptions(redriveOptions(), options)
 export const checkDeadLetterOptions = (options: DeadLetterOptions): DeadLetterOptions =>
-  check(deadLetterOptions, options)
+  checkOptions(deadLetterOptions(), options)
 
 const PATTERN_LENGTH_MAX = 200
 /** A status code stays, because it tells errors apart. */

@@ -12,7 +12,7 @@ import {
   unlessAborted,
   WalrusError,
 } from '@walrus-log/core'
-import { setTimeout } from '../../../runtime/timers.js'
+import { sleep } from '../../../runtime/timers.js'
 import type { OwnProducer } from '../../append/own-producer.js'
 import type { Membership } from '../../client/group-messages.js'
 import type { LogClient } from '../../client/log-client.js'
@@ -66,7 +66,7 @@ export class LetterRun {
         if (left.length < before) continue
         if (waitedMs >= BUSY_MS) throw this.#busy()
         waitedMs += BUSY_PAUSE_MS
-        await unlessAborted(signal, new Promise((resolve) => setTimeout(resolve, BUSY_PAUSE_MS)))
+        await unlessAborted(signal, sleep(BUSY_PAUSE_MS))
       }
       return this
     } finally {

@@ -2,7 +2,6 @@
 // heartbeats, and caches their assignments.
 
 import { consumerFenced, type GroupChange, type GroupCursors, type Holding, isDate, type Share } from '@walrus-log/core'
-import type { GroupLag } from '../../../system/snapshot.js'
 import type {
   CursorLogPlace,
   GroupAdminCalls,
@@ -19,6 +18,7 @@ import type { Attendance, Destination, DistantMember } from '../../shared/destin
 import { deletedTopicError } from '../../shared/errors.js'
 import type { CursorEvent } from '../../shared/events.js'
 import { randomId } from '../../shared/machine.js'
+import type { GroupLag } from '../../shared/stats.js'
 import { type ConsumerThread, GroupLinks } from './group-links.js'
 import { groupLags, groupStats } from './group-stats.js'
 import { lanesSettled } from './lanes-settled.js'

@@ -16,7 +16,6 @@ import {
   type TopicOwner,
   WalrusError,
 } from '@walrus-log/core'
-import type { GroupLag } from '../../../system/snapshot.js'
 import type {
   CursorLogPlace,
   GroupAdminCalls,
@@ -35,6 +34,7 @@ import { highWatermark, offsetOfTime } from '../../read/reader.js'
 import { closedError, deletedTopicError } from '../../shared/errors.js'
 import type { CursorEvent, TaskFailed } from '../../shared/events.js'
 import { readFirstOffset, SharedPartition } from '../../shared/shared-partition.js'
+import type { GroupLag } from '../../shared/stats.js'
 import { CURSOR_TOPIC, type CursorFiles, CursorLog } from './cursor-log.js'
 import { type ConsumerThread, GroupLinks } from './group-links.js'
 import { groupLags, groupStats } from './group-stats.js'

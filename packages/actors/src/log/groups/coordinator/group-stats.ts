@@ -1,10 +1,10 @@
 import { addDeliveries, type Cursor, cursorDeliveries, cursorLag, type GroupCursors } from '@walrus-log/core'
-import type { GroupLag } from '../../../system/snapshot.js'
 import type { GroupStats } from '../../client/group-messages.js'
 import type { LogClient } from '../../client/log-client.js'
 import type { TopicPlace } from '../../client/place.js'
 import { highWatermark } from '../../read/reader.js'
 import { readFirstOffset } from '../../shared/shared-partition.js'
+import type { GroupLag } from '../../shared/stats.js'
 
 /** A cluster's group for the text protocol's `GET`, which reads only the first partition. */
 const GET_GROUP = '__get'

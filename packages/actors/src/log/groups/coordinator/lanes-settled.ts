@@ -12,7 +12,7 @@ import {
   writerAt,
 } from '../../../runtime/memory/layout.js'
 import type { SharedMemory } from '../../../runtime/memory/shared-memory.js'
-import { setTimeout } from '../../../runtime/timers.js'
+import { sleep } from '../../../runtime/timers.js'
 import type { PartitionPlace } from '../../client/place.js'
 import { openLanes } from '../../lanes/lane-table.js'
 
@@ -34,11 +34,9 @@ export async function lanesSettled(memory: SharedMemory, client: number, place: 
       Atomics.or(words, writerAt(place.writer) + WRITER_READY_AT + (lane >>> 5), 1 << (lane & 31))
       ring(words, writerAt(place.writer) + WRITER_DOORBELL_AT)
     }
-    while (!isTaken() && memory.isOpen) await pause()
+    while (!isTaken() && memory.isOpen) await sleep(LOOK_MS)
     const written = Atomics.load(words, at + LANE_WRITTEN_AT)
     const isSettled = (): boolean => ((Atomics.load(words, at + LANE_SETTLED_AT) - written) | 0) >= 0
-    while (!isSettled() && memory.isOpen) await pause()
+    while (!isSettled() && memory.isOpen) await sleep(LOOK_MS)
   }
 }
-
-const pause = (): Promise<void> => new Promise((resolve) => void setTimeout(resolve, LOOK_MS))

@@ -1,5 +1,4 @@
-import { checkName, type DeliveryOrder, OPEN_RECORDS_MAX, shown, WalrusError } from '@walrus-log/core'
-import { check } from '../../../runtime/check-options.js'
+import { checkName, checkOptions, type DeliveryOrder, OPEN_RECORDS_MAX, shown, WalrusError } from '@walrus-log/core'
 import * as z from '../../../runtime/schema.js'
 import type { LogRecord } from '../../read/batch.js'
 import type { CallOptions } from '../../shared/options.js'
@@ -95,7 +94,9 @@ export function stopDeadlineOf(options: StopOptions | undefined): number | undef
   } catch {
     // The stop goes ahead, and `signalOf` reports options that cannot be read.
   }
-  return given === undefined ? undefined : Math.min(check(deadline, given, 'deadlineMs'), TIMER_MS_MAX)
+  return given === undefined
+    ? undefined
+    : Math.min(checkOptions(deadline(), given, { name: 'deadlineMs' }), TIMER_MS_MAX)
 }
 
 const relays = new WeakSet<object>()
@@ -134,7 +135,7 @@ export function checkEach(deliver: unknown, options: EachOptions, topic: string)
   if (typeof deliver !== 'function') {
     throw invalid('deliver', `each takes a function, but ${shown(deliver)} was given; pass one that handles a record`)
   }
-  const { parallel, order, retryMs = [], deadLetters, timeoutMs, ratePerSecond } = check(eachOptions, options)
+  const { parallel, order, retryMs = [], deadLetters, timeoutMs, ratePerSecond } = checkOptions(eachOptions(), options)
   if (deadLetters !== undefined) checkName('topic', deadLetters)
   if (deadLetters === topic) {
     throw invalid('deadLetters', `dead letters in ${topic} itself would be redelivered forever; name another topic`)

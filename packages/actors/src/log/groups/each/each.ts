@@ -1,5 +1,5 @@
 import type { DeliveryCounts } from '@walrus-log/core'
-import { withinDeadline } from '../../../system/deadline.js'
+import { withinDeadline } from '../../../runtime/deadline.js'
 import { usedByEach } from '../consumer-session.js'
 import { checkEach, type Deliver, type EachOptions } from './each-options.js'
 import { type EachParts, EachRun } from './each-run.js'

@@ -2,11 +2,10 @@ import { types } from 'node:util'
 import { WalrusError } from '@walrus-log/core'
 import { CONTROL_WORDS, HEADER_MAGIC_AT, MEMORY_MAGIC } from '../../runtime/memory/layout.js'
 import { type SharedBuffers, SharedMemory } from '../../runtime/memory/shared-memory.js'
-import { type ActorSystemHandle, takeSystemHandle } from '../../system/system-handle.js'
 import type { HostPlace } from '../client/group-messages.js'
 
-/** Lets another thread attach to an open log. Pass it through `workerData` or `postMessage`. */
-export interface WalrusHandle {
+/** What another thread needs to attach to an open log. */
+export interface LogHandle {
   /** Distinguishes the handle from other messages. */
   kind: 'walrus-handle'
   /** The namespace's directory. */
@@ -27,14 +26,12 @@ export interface WalrusHandle {
    * @internal
    */
   host: HostPlace
-  /** The handle of the log's actor system. */
-  actors: ActorSystemHandle
 }
 
 /** A log's memory is mapped once a thread, however often the thread attaches. */
 const memories = new WeakMap<SharedArrayBuffer, SharedMemory>()
 
-export function memoryOf(handle: WalrusHandle): SharedMemory {
+export function memoryOf(handle: LogHandle): SharedMemory {
   const known = memories.get(handle.buffers.control)
   if (known !== undefined) return known
   const memory = new SharedMemory(handle.buffers)
@@ -49,11 +46,11 @@ export function memoryOf(handle: WalrusHandle): SharedMemory {
   return memory
 }
 
-/** The handle's parts, each read once. Throws `INVALID_ARGUMENT` unless it is one. */
-export function takeHandle(handle: WalrusHandle): WalrusHandle {
+/** The handle's parts, each read once, with those that `takeMore` reads. Throws `INVALID_ARGUMENT` unless it is one. */
+export function takeHandle<More extends object>(handle: LogHandle, takeMore?: () => More): LogHandle & More {
   let cause: unknown
   try {
-    const { kind, directory, fileSystem, buffers, host, actors } = handle
+    const { kind, directory, fileSystem, buffers, host } = handle
     const { control, arena } = buffers
     const { thread, log } = host
     const isHandle =
@@ -73,7 +70,7 @@ export function takeHandle(handle: WalrusHandle): WalrusHandle {
         fileSystem,
         buffers: { control, arena },
         host: { thread, log },
-        actors: takeSystemHandle(actors),
+        ...(takeMore?.() as More),
       }
     }
   } catch (error) {

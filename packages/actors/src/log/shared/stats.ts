@@ -1,0 +1,142 @@
+// What a log reports about its threads, its groups and its store.
+
+/** The log's path among the actors. It cannot clash, because actor names may not contain `$`. */
+export const LOG_PATH = '/$log'
+
+/** Counters of the threads that write a log, since it was opened. */
+export interface WalrusStats {
+  /** The counters of each writer thread. */
+  writers: WriterStats[]
+  /** Records that were written. */
+  records: number
+  /** Bytes that were written to segment files. */
+  bytes: number
+  /** Syncs of segment files and of the write-ahead logs. */
+  syncs: number
+  /** How long acknowledgements took, over all threads. */
+  ackLatencyMs: LatencyStats
+  /** Set if the log has an object store. */
+  store?: StoreStats | undefined
+}
+
+/** Of a log without writers. */
+export function emptyStats(): WalrusStats {
+  return { writers: [], records: 0, bytes: 0, syncs: 0, ackLatencyMs: { p50: 0, p99: 0, p999: 0 } }
+}
+
+/** Milliseconds from a batch's publication to its acknowledgement, counted once a batch. */
+export interface LatencyStats {
+  /** The median. */
+  p50: number
+  /** The 99th percentile. */
+  p99: number
+  /** The 99.9th percentile. */
+  p999: number
+}
+
+/** Counters of one segment-writer thread since the log was opened. */
+export interface WriterStats {
+  /** The writer's number, starting at 0. */
+  writer: number
+  /** The partitions that it writes, as `topic/partition`. */
+  partitions: string[]
+  /** Records that were written. */
+  records: number
+  /** Bytes written to segment files. */
+  bytes: number
+  /** Batches that were written. */
+  batches: number
+  /** Write system calls. */
+  writes: number
+  /** Syncs of segment files and of the write-ahead log. */
+  syncs: number
+  /** How long acknowledgements took. */
+  ackLatencyMs: LatencyStats
+}
+
+/** A log's own threads. */
+export interface LogSnapshot {
+  /** The threads that write segments. */
+  writers: WriterStats[]
+  /** The threads that read files for other threads. */
+  readerPool: ReaderPoolSnapshot
+  /** Consumer groups of the topics that are open. */
+  groups: GroupLag[]
+  /** Set if the log has an object store. */
+  store?: StoreStats | undefined
+}
+
+/** The lag of a consumer group in one topic. */
+export interface GroupLag {
+  /** The group's name. */
+  group: string
+  /** The topic's name. */
+  topic: string
+  /** Acknowledged records that the group has not committed, in all partitions. */
+  lag: number
+  /** Present only if `each` has handled records out of order, or an attempt has failed. */
+  deliveries?: GroupDeliveries | undefined
+}
+
+/** The progress of `consumer.each`, according to a group's committed cursors. */
+export interface GroupDeliveries {
+  /** Records that have failed, or are unhandled although a later record is handled. */
+  waiting: number
+  /** Waiting records that have failed and will be retried. */
+  retrying: number
+  /** Failed attempts so far. */
+  failed: number
+  /** Records sent to the dead-letter topic so far. */
+  deadLetters: number
+}
+
+/** A log's own threads: their counters, and the tree that `inspect()` shows among the actors. */
+export interface InspectedLog {
+  log: LogSnapshot
+  root: LogNode
+}
+
+/** A thread of a log, or a group of them. The fields mean the same as an actor's. */
+export interface LogNode {
+  path: string
+  /** Set only if it runs in a thread of the actor system. */
+  thread?: number | undefined
+  state?: 'running' | 'restarting'
+  restarts?: number
+  mailbox?: number
+  handled?: number
+  busyMs?: number
+  children?: LogNode[]
+}
+
+/** The threads for cold reads and for topic maintenance. */
+export interface ReaderPoolSnapshot {
+  /** The current number of threads. */
+  threads: number
+  /** Tasks that wait for a thread. */
+  waiting: number
+  /** Tasks done since the log was opened. */
+  done: number
+}
+
+/** How far a log's object store lags, and what the log has asked of it since it was opened. */
+export interface StoreStats {
+  /** The age of the oldest change that is not in the bucket yet. 0 if there is none. */
+  lagSeconds: number
+  /** Bytes that are not in the bucket yet. */
+  lagBytes: number
+  /** Requests by kind, including retries. */
+  requests: StoreRequests
+}
+
+/** Numbers of requests to an object store. */
+export interface StoreRequests {
+  /** Uploads and commits. */
+  put: number
+  /** Downloads. */
+  get: number
+  /** Pages of listings. */
+  list: number
+  /** Deletions. */
+  delete: number
+}

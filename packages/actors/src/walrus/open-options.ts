@@ -1,0 +1,32 @@
+import { checkOptions } from '@walrus-log/core'
+import type { LogEvent } from '../log/shared/events.js'
+import { type LogOptions, logOptions } from '../log/shared/options.js'
+import * as z from '../runtime/schema.js'
+import type { ActorSystemEvent } from '../system/events.js'
+import { type LogActorsOptions, logActorsOptions } from '../system/system-options.js'
+
+/** An event passed to `onEvent`. */
+export type WalrusEvent = LogEvent | ActorSystemEvent
+
+/** Options of `Walrus.open`. */
+export type OpenOptions = LogOptions & {
+  /** Threads and memory for the log's actor system. */
+  actors?: LogActorsOptions | undefined
+  /**
+   * Called when a writer ends or restarts, a sync or maintenance fails, or a cursor is moved. Also receives the events
+   * of actors and their threads.
+   */
+  onEvent?: ((event: WalrusEvent) => void) | undefined
+}
+
+const openOptions = z.later(() =>
+  z.optionsOf<OpenOptions>()({
+    ...logOptions().shape,
+    actors: z._default(logActorsOptions(), () => logActorsOptions().parse({})),
+    onEvent: z.optional(z.callback<(event: WalrusEvent) => void>()),
+  }),
+)
+
+export type FilledOpenOptions = z.Filled<typeof openOptions>
+
+export const checkOpenOptions = (options: OpenOptions): FilledOpenOptions => checkOptions(openOptions(), options)
