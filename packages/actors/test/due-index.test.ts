@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { DueAlarm, RECHECK_MS } from '#actors/runtime/due-alarm.js'
 import { DueIndex } from '#actors/runtime/due-index.js'
-import { TimerQueue } from '#actors/runtime/timer-queue.js'
+import { VirtualClock } from '../../core/test/support/virtual-clock.js'
 import { check, fc } from './support/seeded.js'
 
 describe('the index of due items', () => {
@@ -45,42 +45,29 @@ describe('the index of due items', () => {
 
 describe('the alarm of due items', () => {
   function setUp() {
-    const timers = new TimerQueue()
-    const time = { nowMs: 0, skewMs: 0 }
+    const clock = new VirtualClock()
     const rung: number[] = []
-    const clock = {
-      dateMs: () => time.nowMs + time.skewMs,
-      after: (ms: number, action: () => void) => timers.set(time.nowMs + ms, action),
-    }
-    const pass = (ms: number): void => {
-      const untilMs = time.nowMs + ms
-      while (timers.nextMs <= untilMs) {
-        time.nowMs = timers.nextMs
-        timers.fire(time.nowMs)
-      }
-      time.nowMs = untilMs
-    }
-    return { alarm: new DueAlarm(clock, (nowMs) => rung.push(nowMs)), timers, time, rung, pass }
+    return { alarm: new DueAlarm(clock, (nowMs) => rung.push(nowMs)), clock, rung }
   }
 
   it('rings once, at the last time that was set, and then has no timer', () => {
-    const { alarm, timers, rung, pass } = setUp()
+    const { alarm, clock, rung } = setUp()
     for (const dueMs of [5000, 100, 1234]) alarm.set(dueMs)
-    pass(10_000)
+    clock.advance(10_000)
     expect(rung).toEqual([1234])
     alarm.set(20_000)
     alarm.cancel()
-    expect(timers.nextMs).toBe(Number.POSITIVE_INFINITY)
+    expect(clock.pending).toBe(0)
   })
 
   it('waits for a date that was set back, and notices one that was set forward', () => {
-    const { alarm, time, rung, pass } = setUp()
+    const { alarm, clock, rung } = setUp()
     alarm.set(100)
-    time.skewMs = -60_000
-    pass(30_000)
+    clock.startDateMs = -60_000
+    clock.advance(30_000)
     expect(rung).toEqual([])
-    time.skewMs = 0
-    pass(RECHECK_MS)
+    clock.startDateMs = 0
+    clock.advance(RECHECK_MS)
     expect(rung).toHaveLength(1)
   })
 })

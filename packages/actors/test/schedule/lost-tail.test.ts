@@ -61,7 +61,7 @@ async function runStory(seed: number): Promise<void> {
   const texts = world.textsOf('a').filter((text) => !optional.delete(text))
   expect(texts.sort()).toEqual(wanted.sort())
   expect(await world.settled(world.scheduler.count(TARGET))).toBe(0)
-  expect(world.timers.nextMs, 'an idle scheduler sleeps').toBe(Number.POSITIVE_INFINITY)
+  expect(world.clock.pending, 'an idle scheduler sleeps').toBe(0)
 }
 
 describe('a scheduler whose log has lost its end', () => {

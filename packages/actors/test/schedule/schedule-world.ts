@@ -12,8 +12,8 @@ import {
 } from '@walrus-log/core'
 import { Scheduler } from '#actors/log/schedule/scheduler.js'
 import type { ScheduledRecord, ScheduleLog, SchedulerPort, TargetWriter } from '#actors/log/shared/schedule.js'
-import { TimerQueue } from '#actors/runtime/timer-queue.js'
 import { seededRandom } from '#actors/testkit/random.js'
+import { VirtualClock } from '../../../core/test/support/virtual-clock.js'
 
 export interface TargetPartition {
   records: { text: string; dateMs: number; dateMaxMs: number }[]
@@ -46,7 +46,7 @@ export const SLACK_BYTES = 4096
 
 export class ScheduleWorld {
   readonly random: () => number
-  readonly timers = new TimerQueue()
+  readonly clock = new VirtualClock()
   readonly topics = new Map<string, TargetPartition[]>()
   /** Topics whose appends fail. */
   readonly refusing = new Set<string>()
@@ -63,7 +63,6 @@ export class ScheduleWorld {
   faultRate = 0
   /** So many of the next batches of the log are lost. */
   batchesToLose = 0
-  nowMs = 0
   /** The latest date that the clock has shown. */
   dateMaxMs = 0
   readBytes = 0
@@ -86,8 +85,8 @@ export class ScheduleWorld {
   }
 
   readonly dateMs = (): number => {
-    this.dateMaxMs = Math.max(this.dateMaxMs, this.nowMs + this.#skewMs)
-    return this.nowMs + this.#skewMs
+    this.dateMaxMs = Math.max(this.dateMaxMs, this.clock.nowMs() + this.#skewMs)
+    return this.clock.nowMs() + this.#skewMs
   }
 
   jump(ms: number): void {
@@ -110,7 +109,7 @@ export class ScheduleWorld {
   /** Starts the next scheduler. The previous one goes on for `zombieMs`, and can do everything but write its log. */
   takeOver(zombieMs = 0): void {
     const { scheduler: previous } = this
-    this.timers.set(this.nowMs + zombieMs, () => void previous?.close())
+    this.clock.after(zombieMs, () => void previous?.close())
     this.scheduler = new Scheduler(this.#port(++this.#lease))
   }
 
@@ -129,12 +128,10 @@ export class ScheduleWorld {
   }
 
   async pass(ms: number): Promise<void> {
-    const untilMs = this.nowMs + ms
-    for (await setImmediate(); this.timers.nextMs <= untilMs; await setImmediate()) {
-      this.nowMs = Math.max(this.nowMs, this.timers.nextMs)
-      this.timers.fire(this.nowMs)
-    }
-    this.nowMs = untilMs
+    const untilMs = this.clock.nowMs() + ms
+    for (await setImmediate(); this.clock.nextMs <= untilMs; await setImmediate())
+      this.clock.advance(this.clock.nextMs - this.clock.nowMs())
+    this.clock.moveTo(untilMs)
   }
 
   async settled<Result>(promise: Promise<Result>): Promise<Result> {
@@ -143,13 +140,13 @@ export class ScheduleWorld {
       isSettled = true
     }
     promise.then(settle, settle)
-    for (const untilMs = this.nowMs + 600_000; !isSettled; await this.pass(5))
-      if (this.nowMs > untilMs) throw new Error('a call is never answered')
+    for (const untilMs = this.clock.nowMs() + 600_000; !isSettled; await this.pass(5))
+      if (this.clock.nowMs() > untilMs) throw new Error('a call is never answered')
     return promise
   }
 
   sleep(ms: number): Promise<void> {
-    return new Promise((resolve) => void this.timers.set(this.nowMs + ms, resolve))
+    return this.clock.sleep(ms)
   }
 
   #isFaulty(): boolean {
@@ -171,7 +168,7 @@ export class ScheduleWorld {
 
   #port(lease: number): SchedulerPort {
     return {
-      clock: { dateMs: this.dateMs, after: (ms, action) => this.timers.set(this.nowMs + ms, action) },
+      clock: { dateMs: this.dateMs, after: this.clock.after },
       sooner: () => SLACK_BYTES,
       writersMax: this.#writersMax,
       onFailed: (_what, { message }) => void this.failures.push(message),
@@ -267,7 +264,7 @@ export class ScheduleWorld {
           if (!this.#isFaulty() && store(records, sequence, timestampMs)) return
           // The first few may arrive long after the call has failed.
           const some = records.slice(0, this.below(records.length + 1))
-          this.timers.set(this.nowMs + this.below(2) * this.below(100), () => void store(some, sequence, timestampMs))
+          this.clock.after(this.below(2) * this.below(100), () => void store(some, sequence, timestampMs))
           throw new Error('a simulated fault')
         }),
       close: () => void this.writers.open--,

@@ -78,7 +78,7 @@ async function runStory(seed: number): Promise<void> {
   }
   expect([...known.values()].filter(({ cancellations }) => cancellations > 1)).toEqual([])
   expect(world.logBytes, 'the log is trimmed').toBeLessThan(4 * SLACK_BYTES)
-  expect(world.timers.nextMs, 'an idle scheduler sleeps').toBe(Number.POSITIVE_INFINITY)
+  expect(world.clock.pending, 'an idle scheduler sleeps').toBe(0)
 }
 
 describe('the scheduler', () => {
@@ -176,7 +176,7 @@ describe('the scheduler', () => {
     for (let round = 0; round < 100; round++) await world.settled(send([['now', 0, 2000]]))
     await world.pass(1000)
     expect(world.logBytes).toBeLessThan(3 * SLACK_BYTES)
-    expect(world.timers.nextMs).toBe(Number.POSITIVE_INFINITY)
+    expect(world.clock.pending).toBe(0)
   })
 
   test('holds back and reports the records of a topic that entities have taken over', async () => {
@@ -187,7 +187,7 @@ describe('the scheduler', () => {
     await world.pass(5000)
     expect(world.textsOf('a')).toEqual([])
     expect(world.failures).toEqual([expect.stringContaining('holds the state of actors')])
-    expect(world.timers.nextMs).toBe(Number.POSITIVE_INFINITY)
+    expect(world.clock.pending).toBe(0)
     expect((await world.settled(send([], [firstId]))).cancelled).toEqual([true])
   })
 
@@ -257,6 +257,6 @@ describe('the scheduler', () => {
     else world.takeOver()
     await world.pass(1000)
     expect(world.logBytes).toBeLessThan(SLACK_BYTES)
-    expect(world.timers.nextMs).toBe(Number.POSITIVE_INFINITY)
+    expect(world.clock.pending).toBe(0)
   })
 })

@@ -1,5 +1,5 @@
 import type { Walrus } from '@walrus-log/actors'
-import { type Holding, NodeFileSystem, type Share, type TopicRequest } from '@walrus-log/core'
+import { type Holding, NodeFileSystem, type Share, type Timer, type TopicRequest } from '@walrus-log/core'
 import type { Membership } from '#actors/log/client/group-messages.js'
 import { claimClient, LogClient, openClient } from '#actors/log/client/log-client.js'
 import { ForwardingLoop } from '#actors/log/forward/forwarding-loop.js'
@@ -65,8 +65,14 @@ export class ForwardedLog {
     const { machine } = options.opener
     const memory = SharedMemory.allocate(options.laneBytesMax ?? 256 * ARENA_CHUNK_BYTES)
     // See `kill`.
-    const after: Machine['after'] = (ms, action) =>
-      Promise.race([new Promise<void>((resolve) => machine.after(ms, resolve)), this.#killed]).then(action)
+    const after: Machine['after'] = (ms, action) => {
+      let timer!: Timer
+      const due = new Promise<void>((resolve) => {
+        timer = machine.after(ms, resolve)
+      })
+      void Promise.race([due, this.#killed]).then(action)
+      return timer
+    }
     this.#options = options
     const host = new ForwardingHost({
       memory,

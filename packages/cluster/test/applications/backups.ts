@@ -91,7 +91,7 @@ export async function adoptBank(
   { disk, acknowledged = [] }: Pick<Backups, 'disk' | 'acknowledged'>,
   partial = false,
 ): Promise<SimulatedBank> {
-  const dateMs = (): number => Math.floor(world.agenda.nowMs)
+  const dateMs = (): number => Math.floor(world.clock.nowMs())
   adopt({ fs: disk, lock: NO_LOCK, dateMs }, { dataDir: '/data', namespace: 'default', node: 1, partial })
   world.add(false, { disk })
   await world.until('the adopted node serves', () => world.serving.length === 1)

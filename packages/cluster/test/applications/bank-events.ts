@@ -1,5 +1,4 @@
 import type { Random } from '../../../core/test/support/random.js'
-import { NOBODY } from '../world/agenda.js'
 import { chosen, damage, EVENTS, oneOf, type Scene } from '../world/events.js'
 import type { Backups } from './backups.js'
 import type { Seat, SimulatedBank } from './simulated-bank.js'
@@ -60,9 +59,9 @@ export function chooseEvents(random: Random, count: number, nodes: number): Bank
 }
 
 function interruptBackup({ world, backups }: BankScene): void {
-  const { agenda, random, net } = world
+  const { clock, random, net } = world
   backups.start()
-  agenda.after(random() * 30 * net.delayMsMax, NOBODY, () => backups.kill(random() < 0.5))
+  clock.after(random() * 30 * net.delayMsMax, () => backups.kill(random() < 0.5))
 }
 
 function runCommands({ world, node, topics }: Scene): void {
@@ -90,13 +89,13 @@ function stop({ bank, seat }: BankScene): (() => void) | undefined {
 
 /** If only the answers are cut off, they are lost with the connections at the end, so requests that were done are sent again. */
 function cut({ world, seat }: BankScene, isBothWays: boolean): () => void {
-  const { net, nodes, agenda } = world
+  const { net, nodes, clock } = world
   const own = seat.process.host
   const ways = nodes.flatMap(({ host }) => [`${host}>${own}`, ...(isBothWays ? [`${own}>${host}`] : [])])
   for (const way of ways) net.cut.add(way)
   return () => {
     if (!isBothWays) net.reset(own)
-    agenda.after(0, NOBODY, () => {
+    clock.after(0, () => {
       for (const way of ways) net.cut.delete(way)
     })
   }

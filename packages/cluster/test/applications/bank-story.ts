@@ -1,6 +1,5 @@
 import { below, type Random } from '../../../core/test/support/random.js'
 import { checkConsistent } from '../bank/oracle.js'
-import { NOBODY } from '../world/agenda.js'
 import { oneOf, start } from '../world/events.js'
 import { World, type WorldNode } from '../world/world.js'
 import { adoptBank, Backups } from './backups.js'
@@ -154,7 +153,7 @@ export class BankStory {
       await world.pass(random() * this.#roundMs * 5)
       const mend = this.#happen(oneOf(random, kinds))
       const lastsMs = random() * oneOf(random, this.#isLong ? [100, 2000, 15_000, 45_000] : [100, 2000, 10_000])
-      if (mend !== undefined) world.agenda.after(lastsMs, NOBODY, mend)
+      if (mend !== undefined) world.clock.after(lastsMs, mend)
       await world.pass(random() * oneOf(random, [10, 300, 2000]))
     }
     if (this.#isLong || random() < 0.2) await world.pass(45_000, () => this.#mends.size === 0)

@@ -57,10 +57,10 @@ export class Scene {
 
   /** Lets time pass until `work` is done, and requires that to be prompt. */
   async atOnce<Result>(work: Promise<Result>): Promise<Result> {
-    const { agenda } = this.world
-    const sinceMs = agenda.nowMs
+    const { clock } = this.world
+    const sinceMs = clock.nowMs()
     const result = await work
-    expect(agenda.nowMs - sinceMs).toBeLessThan(AT_ONCE_MS)
+    expect(clock.nowMs() - sinceMs).toBeLessThan(AT_ONCE_MS)
     return result
   }
 }

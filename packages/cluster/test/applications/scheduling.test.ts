@@ -102,6 +102,6 @@ test('a backup has each record either appended or pending, and the cluster that 
     const adopted = new World(2)
     adopt({ fs: disk, lock: NO_LOCK, dateMs: () => 0 }, { dataDir: '/data', namespace: 'default', node: 1 })
     adopted.add(false, { disk })
-    await adopted.pass(world.agenda.nowMs + 10_000)
+    await adopted.pass(world.clock.nowMs() + 10_000)
     expect(await stateOf(adopted)).toEqual({ values: numbers(0, 100), pending: 0 })
   }))

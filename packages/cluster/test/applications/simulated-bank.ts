@@ -177,7 +177,7 @@ export class SimulatedBank {
       this.wake()
       return application.stopTrading()
     })
-    const endMs = world.agenda.nowMs + FINISH_MS
+    const endMs = world.clock.nowMs() + FINISH_MS
     for (let waitMs = 400; ; waitMs *= 2) {
       await world.pass(waitMs)
       const books = await this.readBooks()
@@ -195,7 +195,7 @@ export class SimulatedBank {
           left = 'a further order has been appended'
         if (left === undefined) return checkFinished(books, acknowledged, answers)
       }
-      if (world.agenda.nowMs > endMs) throw new Error(`the bank does not finish: ${left}`)
+      if (world.clock.nowMs() > endMs) throw new Error(`the bank does not finish: ${left}`)
       world.say(`  the bank has not finished: ${left}`)
     }
   }

@@ -24,7 +24,7 @@ export function trimByHand(world: World, node: WorldNode, topic: string): boolea
 
 /** `walrus verify`. Returns what it has found. */
 export function verifyByHand(world: World, node: WorldNode): string[] {
-  const reports = [...verifyLog({ fs: node.disk, directory: folderOf(node), nowMs: Math.floor(world.agenda.nowMs) })]
+  const reports = [...verifyLog({ fs: node.disk, directory: folderOf(node), nowMs: Math.floor(world.clock.nowMs()) })]
   const findings = reports.flatMap((report) => [report, ...report.partitions]).flatMap(({ findings }) => findings)
   return findings.map(({ file, what }) => `${file}: ${what}`)
 }

@@ -224,7 +224,7 @@ export class Clients {
   }
 
   async #scheduleOne(topic: Topic<string>, afterMs: number): Promise<void> {
-    const at = this.#world.agenda.dateMs + Math.floor(afterMs)
+    const at = this.#world.clock.dateMs() + Math.floor(afterMs)
     const record = this.records.schedule(`scheduled:${this.#count++}`, this.#anyPartition(), at)
     const result = await topic.schedule(record.value, { at, partition: record.sent.partition }).catch(unlessOutage)
     if (result === undefined) return
@@ -254,7 +254,7 @@ export class Clients {
     this.wake()
     await world.settled('the application has its answers', this.#work)
     await world.until("Kafka's producer has its answers", () => this.#producer!.isDone)
-    await world.pass(Math.max(0, ...this.records.scheduled.map(({ dueMs }) => dueMs - world.agenda.dateMs)))
+    await world.pass(Math.max(0, ...this.records.scheduled.map(({ dueMs }) => dueMs - world.clock.dateMs())))
     await world.until('no record is pending', async () => !(await inspect('the stats', () => topic.stats())).scheduled)
 
     const partitions = await inspect('the topic is read', () => readAll(topic))
@@ -262,8 +262,8 @@ export class Clients {
     for (const [partition, values] of partitions.entries()) this.records.requireKept(partition, values)
     const readers = [this.#nativeGroup, ...this.#kafkaGroups, this.#model]
     const faults = (): string[] => readers.flatMap((reader) => reader.faultIn(partitions) ?? [])
-    const untilMs = world.agenda.nowMs + CAUGHT_UP_MS
-    while (faults().length > 0 && world.agenda.nowMs < untilMs) await world.pass(RETRY_MS)
+    const untilMs = world.clock.nowMs() + CAUGHT_UP_MS
+    while (faults().length > 0 && world.clock.nowMs() < untilMs) await world.pass(RETRY_MS)
     if (faults().length > 0) throw new Error(faults().join('; '))
   }
 }

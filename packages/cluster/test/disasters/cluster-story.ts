@@ -12,7 +12,6 @@ import { NO_LOCK } from '../applications/stopped-node.js'
 import { isOutage } from '../bank/bank.js'
 import { KAFKA_PORT, TOPIC } from '../kafka/simulation/brokers.js'
 import { seedsOf, settingOf } from '../programs/programs.js'
-import { NOBODY } from '../world/agenda.js'
 import { isWell } from '../world/checks.js'
 import { chosen, EVENTS, OUTAGES, oneOf, start, type WorldEvent } from '../world/events.js'
 import { addressOf, World, type WorldNode } from '../world/world.js'
@@ -51,7 +50,7 @@ export class ClusterStory {
     const world = new World(seed, trace)
     const { random, ways } = world
     this.world = world
-    world.agenda.startDateMs = START_DATE_MS
+    world.clock.startDateMs = START_DATE_MS
     this.#disaster = DISASTERS[seed % DISASTERS.length]
     this.#hasFaults = random() < 0.7
     // The clients could not follow if all nodes moved.
@@ -114,7 +113,7 @@ export class ClusterStory {
       const end = action({ world, node, other: oneOf(random, nodes), topics: [], clients: [] })
       const mend = (): void => void (this.#mends.delete(mend) && typeof end === 'function' && end())
       this.#mends.add(mend)
-      world.agenda.after(random() * oneOf(random, [500, 5000]), NOBODY, mend)
+      world.clock.after(random() * oneOf(random, [500, 5000]), mend)
       await this.#clients.work(1, 2500)
     }
     world.say('THE FAULTS END')
@@ -192,8 +191,8 @@ export class ClusterStory {
     const lost = world.nodes.splice(0)
     this.#destroy(lost)
     this.#process!.kill()
-    this.#clients.records.lose(checkpoint, world.agenda.dateMs, loss)
-    const dateMs = (): number => world.agenda.dateMs
+    this.#clients.records.lose(checkpoint, world.clock.dateMs(), loss)
+    const dateMs = (): number => world.clock.dateMs()
     adopt({ fs: disk, lock: NO_LOCK, dateMs }, { dataDir: '/data', namespace: 'default', node: 1, partial: false })
     world.flags.store = `${STORE_URL}-adopted`
     world.add(false, { disk, host: lost[0].host })
@@ -235,7 +234,7 @@ export class ClusterStory {
     world.say(`DISASTER: NODES ${others.map(({ id }) => id)} ${keepsNodes ? `LOSE ${topics}` : 'ARE LOST'}`)
     const thaw = this.#clients.freezeMembers()
     this.#destroy(others)
-    this.#clients.records.lose(checkpoint, world.agenda.dateMs, { isTorn: true })
+    this.#clients.records.lose(checkpoint, world.clock.dateMs(), { isTorn: true })
     for (const node of keepsNodes ? others : []) node.disk.calmly(() => loseTopics(node, topics))
     for (const node of keepsNodes ? world.nodes : [late]) start(world, node)
     await world.until('the late node serves', () => late.node !== undefined)

@@ -6,7 +6,6 @@ import { SimulatedDisk } from '../../../core/test/support/simulated-disk.js'
 import { randomFaults, SimulatedBucket } from '../../../store/test/support/simulated-store.js'
 import { withProcesses } from '../applications/simulated-process.js'
 import { TOPIC } from '../kafka/simulation/brokers.js'
-import { NOBODY } from '../world/agenda.js'
 import { oneOf } from '../world/events.js'
 import { addressOf, World } from '../world/world.js'
 import { Clients, START_DATE_MS } from './clients.js'
@@ -40,7 +39,7 @@ export class HostStory {
 
   constructor(seed: number, trace?: (line: string) => void) {
     this.world = new World(seed, trace)
-    this.world.agenda.startDateMs = START_DATE_MS
+    this.world.clock.startDateMs = START_DATE_MS
     const { random } = this.world
     this.#disasters = [
       DISASTERS[seed % DISASTERS.length],
@@ -65,9 +64,9 @@ export class HostStory {
   async #run(hosts: SimulatedHosts): Promise<void> {
     const { world } = this
     const durability = this.#durability
-    const { random, agenda } = world
+    const { random, clock } = world
     world.say(`durability ${durability}, with ${this.#disasters.join(', ')}`)
-    const bucket = new SimulatedBucket({ clock: { after: (ms, action) => agenda.after(ms, NOBODY, action) }, random })
+    const bucket = new SimulatedBucket({ clock, random })
     bucket.intercept = ({ client }) => (client === this.#cutOff?.folder ? 'failed' : undefined)
     const serviceHost = world.program().host
     this.#around = { world, hosts, bucket, serviceHost }
@@ -122,24 +121,25 @@ export class HostStory {
       this.#cutOff = undefined
       await world.until('the former writer finds that it is fenced', () => former.isFenced)
       former.kill(false)
-      return records.lose(inBucket(), world.agenda.dateMs)
+      return records.lose(inBucket(), world.clock.dateMs())
     }
     former.kill(disaster === 'power failure' || (disaster !== 'kill' && world.random() < 0.5))
     this.#cutOff = undefined
     if (disaster === 'lost host') {
-      records.lose(inBucket(), world.agenda.dateMs)
+      records.lose(inBucket(), world.clock.dateMs())
       return this.#recover(this.#newComputer(computer.prefix))
     }
     if (disaster === 'restored backup') return this.#restore()
-    if (disaster === 'power failure' && durability === 'os') records.lose(stored, world.agenda.dateMs, { isTorn: true })
-    if (disaster === 'power failure') computer.bootMs = world.agenda.dateMs
+    if (disaster === 'power failure' && durability === 'os')
+      records.lose(stored, world.clock.dateMs(), { isTorn: true })
+    if (disaster === 'power failure') computer.bootMs = world.clock.dateMs()
     return this.#recover(computer)
   }
 
   #newComputer(prefix: string, disk = new SimulatedDisk()): Computer {
     const folder = path.join(DISKS, String(++this.#computers))
     disk.makeDirectory(folder)
-    return { folder, disk, prefix, bootMs: this.world.agenda.dateMs }
+    return { folder, disk, prefix, bootMs: this.world.clock.dateMs() }
   }
 
   /** Starts a process after a disaster. The first attempt may be killed after any of its calls to the disk. */
@@ -160,9 +160,9 @@ export class HostStory {
   async #start(computer: Computer, recovery?: 'tail'): Promise<void> {
     const process = new MirroredProcess(this.#around, computer)
     // A request that fails makes an opening wait for the lease again, and this store has no client that retries it.
-    const healing = this.world.agenda.after(FAULTY_OPENING_MS, NOBODY, () => this.#around.bucket.heal())
+    const healing = this.world.clock.after(FAULTY_OPENING_MS, () => this.#around.bucket.heal())
     await this.world.settled('the log opens', process.start(recovery), 2 * FAULTY_OPENING_MS)
-    healing.action = undefined
+    healing.cancel()
     this.#process = process
     try {
       await this.world.settled('the topic opens', this.#clients.attach(process))
@@ -197,7 +197,7 @@ export class HostStory {
     const checkpoint = this.#clients.records.checkpoint()
     const [directory, target] = ['data', 'backup'].map((name) => path.join(computer.folder, name, 'default'))
     fs.makeDirectory(target)
-    Array.from(backupLog({ fs, directory, target, verify: false, nowMs: this.world.agenda.dateMs }))
+    Array.from(backupLog({ fs, directory, target, verify: false, nowMs: this.world.clock.dateMs() }))
     this.#backup = { computer: { ...computer, disk: computer.disk.clone() }, checkpoint }
   }
 
@@ -207,7 +207,7 @@ export class HostStory {
     const computer = this.#newComputer(`restored-${this.#computers}/`, source.disk.clone())
     computer.disk.rename(path.join(source.folder, 'backup'), path.join(computer.folder, 'data'))
     computer.disk.syncDirectory(computer.folder)
-    this.#clients.records.lose(checkpoint, this.world.agenda.dateMs)
+    this.#clients.records.lose(checkpoint, this.world.clock.dateMs())
     return this.#recover(computer)
   }
 }

@@ -4,7 +4,7 @@ import { describe, expect, test } from 'vitest'
 import { Heartbeats } from '#cluster/client/heartbeats.js'
 import { ATTEND_MS, GroupCoordinator } from '#cluster/groups/coordinator.js'
 import { SILENT_MS } from '#cluster/groups/session-timeout.js'
-import { Agenda, NOBODY } from '../world/agenda.js'
+import { VirtualClock } from '../../../core/test/support/virtual-clock.js'
 
 const NEWCOMER = {
   group: 'g',
@@ -28,7 +28,7 @@ interface Member {
 
 /** One group at a coordinator, in virtual time. */
 class Group {
-  readonly #agenda = new Agenda()
+  readonly #clock = new VirtualClock()
   readonly #partitions: number
   readonly coordinator: GroupCoordinator
   readonly table = new CursorTable()
@@ -42,7 +42,7 @@ class Group {
     }
     this.#partitions = partitions
     this.coordinator = new GroupCoordinator({
-      machine: { after: (ms, action) => this.#after(ms, action) },
+      machine: this.#clock,
       cursors: { table, write, catchUp: async () => {} },
       claimed: Promise.resolve(),
       endsOf: () => this.endsOf(),
@@ -69,21 +69,13 @@ class Group {
   }
 
   sleep(ms: number): Promise<void> {
-    return new Promise((resolve) => this.#after(ms, resolve))
+    return this.#clock.sleep(ms)
   }
 
   async pass(ms: number): Promise<void> {
-    const endMs = this.#agenda.nowMs + ms
-    for (await turn(); this.#agenda.nextMs <= endMs; await turn()) this.#agenda.take().action?.()
-    this.#agenda.nowMs = endMs
-  }
-
-  #after(ms: number, action: () => void): { cancel: () => void } {
-    const event = this.#agenda.after(ms, NOBODY, action)
-    const cancel = (): void => {
-      event.action = undefined
-    }
-    return { cancel }
+    const endMs = this.#clock.nowMs() + ms
+    for (await turn(); this.#clock.nextMs <= endMs; await turn()) this.#clock.take().action?.()
+    this.#clock.moveTo(endMs)
   }
 }
 

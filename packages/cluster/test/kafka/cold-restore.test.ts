@@ -9,7 +9,7 @@ import { describeTopic, fetch, kafkaScene, produce, TOPIC } from './scene.js'
 /** A group with one member, which has committed the topic's ten records. */
 async function scene(size: number) {
   const kafka = await kafkaScene(size, {}, (world) => {
-    world.agenda.startDateMs = Date.UTC(2027, 0, 1)
+    world.clock.startDateMs = Date.UTC(2027, 0, 1)
   })
   const { world, done, connect, leader } = kafka
   const append = async (count: number) => done(produce(connect(await leader()), Array(count).fill('record')))

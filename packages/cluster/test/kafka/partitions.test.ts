@@ -14,7 +14,7 @@ import { fetch, kafkaScene, PARTITION, produce, TOPIC } from './scene.js'
 const numbers = (count: number): number[] => Array.from({ length: count }, (_, index) => index)
 
 function idempotent(world: World) {
-  const producerId = newKafkaProducerId(Math.floor(world.agenda.nowMs), Buffer.from('random'))
+  const producerId = newKafkaProducerId(Math.floor(world.clock.nowMs()), Buffer.from('random'))
   return (baseSequence: number, producerEpoch = 0) => ({ producerId, producerEpoch, baseSequence })
 }
 

@@ -1,5 +1,4 @@
 import { expect, test } from 'vitest'
-import { NOBODY } from '../world/agenda.js'
 import { Client } from '../world/clients.js'
 import { quietCluster } from '../world/quiet-cluster.js'
 
@@ -24,7 +23,7 @@ test.each([
         get: () => bytesFree - taken,
         set(left: number) {
           taken = bytesFree === Number.POSITIVE_INFINITY ? 0 : bytesFree - left
-          world.agenda.after(0, NOBODY, () => {
+          world.clock.after(0, () => {
             taken = 0
           })
         },

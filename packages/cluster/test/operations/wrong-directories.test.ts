@@ -14,7 +14,7 @@ async function scene() {
   // They would take a copy for its original.
   world.rules = undefined
   const requireNew = async (node = world.serving[0]): Promise<void> => {
-    const value = `at ${world.agenda.nowMs}`
+    const value = `at ${world.clock.nowMs()}`
     expect(await ask(node, `PUT trips ${value}`, 'GET trips')).toEqual(['OK', `OK ${value}`])
   }
   return { ...cluster, requireNew }

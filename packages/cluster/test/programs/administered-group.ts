@@ -1,5 +1,4 @@
 import { isWalrusError, systemErrorCode } from '@walrus-log/core'
-import { NOBODY } from '../world/agenda.js'
 import { oneOf } from '../world/events.js'
 import type { World } from '../world/world.js'
 import type { Load } from '../world/world-story.js'
@@ -189,7 +188,7 @@ export class AdministeredGroup implements Load {
     }
     for (const way of ways) net.cut.add(way)
     this.#mends.push(mend)
-    world.agenda.after(6000 + random() * 6000, NOBODY, mend)
+    world.clock.after(6000 + random() * 6000, mend)
   }
 
   #findNodes(): void {

@@ -69,9 +69,9 @@ test('slow replication keeps a shared call alive', async () => {
   const [from, ...others] = world.nodes
   for (const to of others) world.net.slow.set(`${from.host}>${to.host}`, 4)
   const calls = watchCalls()
-  const sinceMs = world.agenda.nowMs
+  const sinceMs = world.clock.nowMs()
   expect(await done(appendToAll('x'.repeat(30_000)))).toEqual(all(1))
-  expect(world.agenda.nowMs - sinceMs).toBeGreaterThan(12_000)
+  expect(world.clock.nowMs() - sinceMs).toBeGreaterThan(12_000)
   const sent = calls('appendMany').flatMap(([partitions]) => partitions)
   expect(sent.length + calls('appendAll').length).toBe(PARTITIONS)
   expect(sent).not.toEqual([])

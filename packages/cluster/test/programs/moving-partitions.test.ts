@@ -15,9 +15,9 @@ async function scene() {
   let slowestMs = 0
   const produce = async (): Promise<never> => {
     for (; ; await client.pause(STEP_MS)) {
-      const sinceMs = world.agenda.nowMs
+      const sinceMs = world.clock.nowMs()
       const outcome = append(producer, `record ${outcomes.length}`)
-      outcomes.push(outcome.finally(() => (slowestMs = Math.max(slowestMs, world.agenda.nowMs - sinceMs))))
+      outcomes.push(outcome.finally(() => (slowestMs = Math.max(slowestMs, world.clock.nowMs() - sinceMs))))
     }
   }
   /** All records so far are acknowledged, and stored once and in order. Returns the time of the slowest. */

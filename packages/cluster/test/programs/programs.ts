@@ -1,7 +1,6 @@
 import { type Checkpoint, type Holding, type Share, systemErrorCode } from '@walrus-log/core'
 import type { Credentials } from '#cluster/security/access.js'
 import { below } from '../../../core/test/support/random.js'
-import { NOBODY } from '../world/agenda.js'
 import { oneOf } from '../world/events.js'
 import { addressOf, CLIENT_PORT, type World } from '../world/world.js'
 import type { Load } from '../world/world-story.js'
@@ -274,7 +273,7 @@ export class Programs implements Load {
       }
       for (const way of ways) net.cut.add(way)
       this.#mends.push(mend)
-      world.agenda.after(random() * 12_000, NOBODY, mend)
+      world.clock.after(random() * 12_000, mend)
     }
     if (random() < 0.3 && worker.deaths++ < RESTARTS_MAX) {
       worker.connected.program.machine.after(random() * oneOf(random, [40, 400, 4000]), () => {

@@ -44,10 +44,10 @@ test('a transfer that stops half-way runs into the time limit', async () => {
   const appended = append(topic.producer(), LARGE)
   await world.pass(20_000)
   world.net.cut.add(`${host}>${leader.host}`)
-  const cutMs = world.agenda.nowMs
+  const cutMs = world.clock.nowMs()
   expect(await done(appended)).toMatchObject({ code: 'UNKNOWN_OUTCOME' })
-  expect(world.agenda.nowMs - cutMs).toBeGreaterThan(TIMEOUT_MS - 1000)
-  expect(world.agenda.nowMs - cutMs).toBeLessThan(TIMEOUT_MS + 1000)
+  expect(world.clock.nowMs() - cutMs).toBeGreaterThan(TIMEOUT_MS - 1000)
+  expect(world.clock.nowMs() - cutMs).toBeLessThan(TIMEOUT_MS + 1000)
 })
 
 test('reads on a slow line do not keep an append waiting that the cluster cannot commit', async () => {
@@ -62,10 +62,10 @@ test('reads on a slow line do not keep an append waiting that the cluster cannot
     for (; ; reads++) await client.destination.read(place, 0, 1, 1)
   }
   readOn().catch(() => {})
-  const sinceMs = world.agenda.nowMs
+  const sinceMs = world.clock.nowMs()
   expect(await done(append(producer, 'in vain'))).toMatchObject({ code: 'UNKNOWN_OUTCOME' })
   expect(reads).toBeGreaterThan(3)
-  expect(world.agenda.nowMs - sinceMs).toBeLessThan(2 * TIMEOUT_MS)
+  expect(world.clock.nowMs() - sinceMs).toBeLessThan(2 * TIMEOUT_MS)
 })
 
 test("a batch that is larger than a reader's window is downloaded once", async () => {

@@ -94,9 +94,9 @@ test('a batch that is refused at once does not delay the next append on its conn
     const successor = topic.producer({ producerId: 'name' })
     await world.pass(500)
     expect(await done(append(fenced, 'y'.repeat(14_000)))).toMatchObject({ code: 'PRODUCER_FENCED' })
-    const sinceMs = world.agenda.nowMs
+    const sinceMs = world.clock.nowMs()
     expect(await done(append(successor, 'next'))).toBeTypeOf('number')
-    expect(world.agenda.nowMs - sinceMs).toBeLessThan(500)
+    expect(world.clock.nowMs() - sinceMs).toBeLessThan(500)
   }
 })
 
@@ -108,9 +108,9 @@ test('a program waits less than a second when the holder is killed, also if that
     const holder = await holderOf('jobs')
     if ((await statusAt(holder)).nodes[holder.id - 1].isLeader) leaders++
     world.kill(holder, false)
-    const killedMs = world.agenda.nowMs
+    const killedMs = world.clock.nowMs()
     expect(await done(append(producer, 'next'))).toBe(kill + 1)
-    waitsMs.push(world.agenda.nowMs - killedMs)
+    waitsMs.push(world.clock.nowMs() - killedMs)
     world.start(holder)
     await world.until('it serves again', () => world.serving.length === 3)
     await requireWell()
@@ -132,9 +132,9 @@ test('a copy that no commit waits for syncs rarely, keeps up, and stands in with
   await world.pass(500)
   const turns = vi.spyOn(Replica.prototype, 'turn')
   const appendMs = async (): Promise<number> => {
-    const sinceMs = world.agenda.nowMs
+    const sinceMs = world.clock.nowMs()
     await done(append(producer, 'next'))
-    return world.agenda.nowMs - sinceMs
+    return world.clock.nowMs() - sinceMs
   }
   await appendMs()
   await world.pass(50)
@@ -142,11 +142,11 @@ test('a copy that no commit waits for syncs rarely, keeps up, and stands in with
     (turns.mock.contexts as Replica[]).findLast(({ node, log }) => node === id && log.next === 2)!.log
   const logs = [quick, slow].map(logOf)
   const before = logs.map(({ counted }) => counted.syncs)
-  const sinceMs = world.agenda.nowMs
+  const sinceMs = world.clock.nowMs()
   for (let count = 0; count < 200; count++) await appendMs()
   const [often, rarely] = logs.map(({ counted }, index) => counted.syncs - before[index])
   expect(often).toBe(200)
-  expect(rarely).toBeLessThanOrEqual(1 + (world.agenda.nowMs - sinceMs) / 10)
+  expect(rarely).toBeLessThanOrEqual(1 + (world.clock.nowMs() - sinceMs) / 10)
   expect(rarely).toBeLessThan(20)
   quick.isHanging = true
   expect(await appendMs()).toBeLessThan(14)

@@ -46,7 +46,7 @@ test('GET goes on where an earlier version was, though nodes lose their power wh
     // In some stories the former cursors cannot be read until the first GET has waited for long.
     const readableMs = seed % 3 === 1 ? 15_000 : 0
     reads.mockImplementation(function (this: TextApi, partition, ...rest) {
-      const isEarly = partition === '__shared_cursors/0' && world.agenda.nowMs < readableMs
+      const isEarly = partition === '__shared_cursors/0' && world.clock.nowMs() < readableMs
       return isEarly ? Promise.reject(new Error('no copy answers')) : read.call(this, partition, ...rest)
     })
     const get = (topic: string) => world.settled(`GET ${topic}`, new Client(world).ask(`GET ${topic}`))

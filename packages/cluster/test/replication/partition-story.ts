@@ -9,9 +9,10 @@ import { ReplicaLog } from '#cluster/replication/storage/replica-log.js'
 import { ReplicaStorage, replayWals } from '#cluster/replication/storage/replica-storage.js'
 import { below, type Random, randomOf } from '../../../core/test/support/random.js'
 import { SimulatedDisk } from '../../../core/test/support/simulated-disk.js'
+import { VirtualClock } from '../../../core/test/support/virtual-clock.js'
 import { namesOf, Producer } from './story-records.js'
 import { requireWhole, upkeepOf } from './story-upkeep.js'
-import { VirtualNetwork, VirtualTime } from './virtual-time.js'
+import { VirtualNetwork } from './virtual-network.js'
 
 export const DIRECTORY = '/data/trips/0'
 export const MARK_FILE = '/data/.synced/trips.0'
@@ -76,7 +77,7 @@ export class PartitionStory {
   wishes: 'heard' | 'lost' | 'late' = 'heard'
   /** Nodes of an older version do not say whom they hear. */
   isSilentAboutOthers = false
-  readonly time = new VirtualTime()
+  readonly time = new VirtualClock()
   readonly network: VirtualNetwork
   readonly nodes: StoryNode[] = []
   readonly producers: Producer[] = []
@@ -146,7 +147,7 @@ export class PartitionStory {
       partition: 0,
       segmentBytes: this.#settings.segmentBytes ?? 16 * 1024,
       hasUpkeep: true,
-      now: () => Math.floor(this.time.nowMs),
+      now: () => Math.floor(this.time.nowMs()),
       markFile: MARK_FILE,
     })
     node.partition = new Replica({
@@ -160,7 +161,7 @@ export class PartitionStory {
           // The copy may free its bytes behind this call.
           const message =
             given.type === 'feed' && given.batches ? { ...given, batches: new Uint8Array(given.batches) } : given
-          this.trace?.(`${this.time.nowMs.toFixed(1)} ${id} -> ${to} ${summary(message)}`)
+          this.trace?.(`${this.time.nowMs().toFixed(1)} ${id} -> ${to} ${summary(message)}`)
           if (!this.isLost(id, to, message)) this.network.send(id, to, () => this.#of(to)?.receive(id, message))
         },
         propose: (lease) => this.#propose(node, lease),
@@ -170,7 +171,7 @@ export class PartitionStory {
         },
       },
     })
-    this.trace?.(`${this.time.nowMs.toFixed(1)} ${id} starts, generation ${generation}`)
+    this.trace?.(`${this.time.nowMs().toFixed(1)} ${id} starts, generation ${generation}`)
     const { partition, disk } = node
     const upkeep = upkeepOf({
       partition,
@@ -194,7 +195,7 @@ export class PartitionStory {
       time.after(ms, () => this.#storages.get(node) === storage && action())
       return { cancel() {} }
     }
-    const nowMs = (): number => time.nowMs
+    const nowMs = (): number => time.nowMs()
     const machine = { ...thisMachine, fs, nowMs, dateMs: () => Math.floor(nowMs()), after, sooner: () => 1 }
     machine.soon = (action) => void after(0, action)
     try {
@@ -214,7 +215,7 @@ export class PartitionStory {
 
   stop(node: StoryNode, losesPower: boolean): void {
     if (node.partition === undefined) return
-    this.trace?.(`${this.time.nowMs.toFixed(1)} ${node.id} dies${losesPower ? ' and loses its power' : ''}`)
+    this.trace?.(`${this.time.nowMs().toFixed(1)} ${node.id} dies${losesPower ? ' and loses its power' : ''}`)
     this.sharedSyncs += node.partition.log.sharedSyncs
     this.#storages.get(node)?.wal.abandon()
     this.#storages.delete(node)
@@ -228,21 +229,21 @@ export class PartitionStory {
   /** The metadata has all copies forget the records before. */
   trim(before: number): void {
     if (before > this.told.length) throw new Error(`${before} records are to be trimmed, of ${this.told.length}`)
-    this.trace?.(`${this.time.nowMs.toFixed(1)} trim before ${before}`)
+    this.trace?.(`${this.time.nowMs().toFixed(1)} trim before ${before}`)
     this.trimmed = Math.max(this.trimmed, before)
   }
 
   /** Lets time pass until something is so. */
   until(what: string, isSo: () => boolean): void {
-    const end = this.time.nowMs + 20_000
+    const end = this.time.nowMs() + 20_000
     while (!isSo()) {
-      if (this.time.nowMs > end) throw new Error(`never came true: ${what}`)
+      if (this.time.nowMs() > end) throw new Error(`never came true: ${what}`)
       this.pass(1)
     }
   }
 
   pass(ms: number): void {
-    this.time.runUntil(this.time.nowMs + ms)
+    this.time.advance(ms)
   }
 
   /** A producer makes a record. Returns whether it is acknowledged by now. */
@@ -334,7 +335,7 @@ export class PartitionStory {
   /** The metadata's compare-and-set. */
   #decide(node: StoryNode, lease: Lease): void {
     if (lease.number !== this.chain.length + 1) return
-    this.trace?.(`${this.time.nowMs.toFixed(1)} lease ${JSON.stringify(lease)}`)
+    this.trace?.(`${this.time.nowMs().toFixed(1)} lease ${JSON.stringify(lease)}`)
     if (lease.holder === node.id && lease.number > 1) this.recoveries++
     this.chain.push(lease)
   }
@@ -349,7 +350,7 @@ export class PartitionStory {
         partition.trim(this.trimmed)
         partition.addLeases(this.chain)
       }
-      partition.turn(this.time.nowMs)
+      partition.turn(this.time.nowMs())
       this.#check(node)
       this.#upkeeps.get(partition)!.turn()
     }
@@ -379,7 +380,7 @@ export class PartitionStory {
   }
 
   #produce(producer: Producer): void {
-    const { nowMs } = this.time
+    const nowMs = this.time.nowMs()
     if (this.#isLoaded && producer.open.length < 10 && this.#random() < 0.3) producer.make(1 + below(this.#random, 4))
     if (producer.sent > 0 && nowMs - producer.sentMs > 300) producer.sent = 0
     if (nowMs < producer.restsUntilMs) return
@@ -396,7 +397,7 @@ export class PartitionStory {
   #submit(holder: number, producer: Producer, open: Producer['open']): void {
     const submission = { batches: Buffer.concat(open.map(({ batch }) => batch)), firsts: open.map(() => false) }
     this.#of(holder)?.submit(submission, (settled) => {
-      this.trace?.(`${this.time.nowMs.toFixed(1)} ${holder} settles ${producer.id} ${JSON.stringify(settled)}`)
+      this.trace?.(`${this.time.nowMs().toFixed(1)} ${holder} settles ${producer.id} ${JSON.stringify(settled)}`)
       const outcomes = typeof settled === 'string' ? [settled] : settled
       const sequence = open[outcomes.findLastIndex((outcome) => typeof outcome === 'number')]?.sequenceEnd
       // Nobody else may have heard of it when this node dies.
@@ -410,7 +411,7 @@ export class PartitionStory {
     const { id } = producer
     if (refused !== undefined && producer.sent > 0) {
       producer.sent = 0
-      producer.restsUntilMs = this.time.nowMs + 40
+      producer.restsUntilMs = this.time.nowMs() + 40
     }
     while (sequence !== undefined && producer.open.length > 0 && producer.open[0].sequenceEnd <= sequence) {
       const { sequenceEnd } = producer.open.shift()!
@@ -462,12 +463,12 @@ export class PartitionStory {
       if (!node.isRemoved) this.start(node)
     }
     this.#isLoaded = false
-    this.time.runUntil(this.time.nowMs + 5_000)
+    this.time.advance(5_000)
     const made = this.producers.map((producer) => {
       producer.make(1)
       return producer.made
     })
-    this.time.runUntil(this.time.nowMs + 5_000)
+    this.time.advance(5_000)
     for (const [index, producer] of this.producers.entries()) {
       if (producer.settled < made[index]) {
         const failures = this.nodes
@@ -522,7 +523,7 @@ function summary(message: object): string {
 }
 
 /** The disk, whose syncs take their time. */
-function withLateSyncs(node: StoryNode, time: VirtualTime, random: Random): FileSystem {
+function withLateSyncs(node: StoryNode, time: VirtualClock, random: Random): FileSystem {
   const { disk } = node
   const late = (file: OpenFile): OpenFile => ({
     ...file,

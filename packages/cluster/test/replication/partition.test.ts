@@ -51,7 +51,7 @@ function storyOnce(seed: number, counts: TortureCounts, trace?: Trace, hasWal = 
   const settings = SETTINGS[seed % SETTINGS.length]
   const story = new PartitionStory(seed, { ...SIZES[seed % SIZES.length], settings, hasWal }, trace)
   try {
-    story.time.runUntil(500)
+    story.time.advance(500)
     if (random() < 0.7) for (const { disk } of story.nodes) chooseFaults(disk, random)
     if (random() < 0.3) for (const { disk } of story.nodes) disk.rates.set('disk full', random() * 0.03)
     story.network.lossRate = random() < 0.5 ? 0 : random() * 0.2
@@ -60,7 +60,7 @@ function storyOnce(seed: number, counts: TortureCounts, trace?: Trace, hasWal = 
     for (let action = 0; action < 30; action++) {
       story.disturb()
       if (seed % 2 === 1 && random() < 0.1) story.trim(Math.floor(story.told.length * random() ** 0.3))
-      story.time.runUntil(story.time.nowMs + random() * 800)
+      story.time.advance(random() * 800)
     }
     story.heal()
   } finally {

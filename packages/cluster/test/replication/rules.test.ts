@@ -682,9 +682,9 @@ describe('A copy whose files are damaged', () => {
     story.damage(holder, SEGMENT)
     story.start(late)
     story.pass(1000)
-    const begin = story.time.nowMs
+    const begin = story.time.nowMs()
     story.fill(5)
-    expect(story.time.nowMs - begin).toBeLessThan(1000)
+    expect(story.time.nowMs() - begin).toBeLessThan(1000)
     expect(holder.partition!.read(0, 1000)).toMatchObject({
       code: 'SEGMENT_CORRUPT',
       message: expect.stringContaining(SEGMENT),

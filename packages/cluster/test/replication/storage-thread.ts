@@ -5,7 +5,7 @@ import { ReplicaStorage, replayWals } from '#cluster/replication/storage/replica
 import { markFileOf } from '#cluster/replication/storage/synced-offset.js'
 import { visitRecords } from '#cluster/replication/values.js'
 import { SimulatedDisk } from '../../../core/test/support/simulated-disk.js'
-import { VirtualTime } from './virtual-time.js'
+import { VirtualClock } from '../../../core/test/support/virtual-clock.js'
 
 export const NODE_FOLDER = '/data/node-1'
 const SYNC_MS = 2
@@ -22,7 +22,7 @@ interface StorageThreadOptions {
 
 /** A data thread that has just started, with replicas' files but no replicas. Its disk and its time are simulated. */
 export class StorageThread {
-  readonly time = new VirtualTime()
+  readonly time = new VirtualClock()
   readonly disk: SimulatedDisk
   readonly storage: ReplicaStorage
   /** The files that were synced in the background, written and closed, in order. */
@@ -43,17 +43,10 @@ export class StorageThread {
     const machine: Machine = {
       ...thisMachine,
       fs: this.#fileSystem(),
-      nowMs: () => time.nowMs + this.blockedMs,
-      dateMs: () => Math.floor(time.nowMs),
-      after(ms, action) {
-        let isWanted = true
-        const cancel = (): void => {
-          isWanted = false
-        }
-        time.after(ms, () => isWanted && action())
-        return { cancel }
-      },
-      soon: (action) => time.after(0, action),
+      nowMs: () => time.nowMs() + this.blockedMs,
+      dateMs: time.dateMs,
+      after: time.after,
+      soon: time.soon,
       sooner: (count) => (hasRealThresholds ? count : 10),
     }
     disk.makeDirectory(NODE_FOLDER)
@@ -99,7 +92,7 @@ export class StorageThread {
   }
 
   pass(ms: number): void {
-    this.time.runUntil(this.time.nowMs + ms)
+    this.time.advance(ms)
   }
 
   /** The power takes all that was not synced. */
@@ -123,7 +116,7 @@ export class StorageThread {
       },
       startSync: (done) => {
         const sync = (): void => {
-          if (this.isHanging(path)) return time.after(SYNC_MS, sync)
+          if (this.isHanging(path)) return void time.after(SYNC_MS, sync)
           calls.synced.push(path)
           try {
             file.sync()

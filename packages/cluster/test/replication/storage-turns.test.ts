@@ -8,7 +8,7 @@ async function isTurnPrompt({ storage, time }: StorageThread, count: number): Pr
   storage.soon(() => turns++)
   await Promise.resolve()
   const isPrompt = turns === 1
-  time.runUntil(time.nowMs + 1)
+  time.advance(1)
   expect(turns).toBe(1)
   return isPrompt
 }

@@ -4,15 +4,15 @@ import { type MaintenanceTasks, maintenanceTasksOn } from '#cluster/replication/
 import type { Replica } from '#cluster/replication/replica.js'
 import type { Random } from '../../../core/test/support/random.js'
 import type { SimulatedDisk } from '../../../core/test/support/simulated-disk.js'
+import type { VirtualClock } from '../../../core/test/support/virtual-clock.js'
 import { namesOf, recordOf } from './story-records.js'
-import type { VirtualTime } from './virtual-time.js'
 
 export interface StoryUpkeepOptions {
   partition: Replica
   disk: SimulatedDisk
   directory: string
   settings: TopicRequest
-  time: VirtualTime
+  time: VirtualClock
   random: Random
   isLiving: () => boolean
   trim: (before: number) => void
@@ -31,7 +31,7 @@ export function upkeepOf({
 }: StoryUpkeepOptions): ReplicaMaintenance {
   let checksLeft = Number.POSITIVE_INFINITY
   const chores = maintenanceTasksOn(disk, () => checksLeft-- <= 0)
-  const later = (action: () => void): void => time.after(random() ** 4 * 300, () => isLiving() && action())
+  const later = (action: () => void): void => void time.after(random() ** 4 * 300, () => isLiving() && action())
   const run = <Result>(
     chore: (chores: MaintenanceTasks) => Result,
     done: (result?: Result, error?: unknown) => void,
@@ -47,7 +47,7 @@ export function upkeepOf({
     })
   }
   return new ReplicaMaintenance(partition, newTopicConfig('trips', settings, { durability: 'disk', createdMs: 0 }), {
-    dateMs: () => Math.floor(time.nowMs),
+    dateMs: () => Math.floor(time.nowMs()),
     tidy: (request, done) => run((chores) => chores.tidy(directory, request), done),
     rewrite: (request, done) => run((chores) => chores.rewrite(directory, request), done),
     stop: () => {

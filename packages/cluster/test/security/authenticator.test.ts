@@ -4,7 +4,7 @@ import { Authenticator, type Presented, REFRESH_MS, REFRESH_PAUSE_MS } from '#cl
 import { caKeyOf, makeSecret } from '#cluster/security/secret.js'
 import { hashToken, makeToken, secretTokenOf } from '#cluster/security/token.js'
 import { accessStateOf } from '#cluster/security/token-entries.js'
-import { Agenda, NOBODY } from '../world/agenda.js'
+import { VirtualClock } from '../../../core/test/support/virtual-clock.js'
 import { outcomeOf, rightsOf } from './callers.js'
 
 const [SECRET, NEXT_SECRET] = [makeSecret(), makeSecret()]
@@ -26,32 +26,29 @@ const stateOf = (names: Record<string, NameAccess>, rest: Partial<AccessState> =
 
 /** An authenticator in virtual time. A refresh brings it `decided`, or hangs while that is undefined. */
 class Node {
-  readonly agenda = new Agenda()
+  readonly clock = new VirtualClock()
   readonly authenticator: Authenticator
   readonly ended: string[] = []
   decided: AccessState | undefined
   refreshes = 0
 
   constructor(state: AccessState) {
-    const { agenda } = this
-    const after = (ms: number, action: () => void) => {
-      const event = agenda.after(ms, NOBODY, action)
-      return { cancel: () => void Object.assign(event, { action: undefined }) }
-    }
+    const { clock } = this
+    const { after } = clock
     const refresh = async (): Promise<void> => {
       this.refreshes++
       if (this.decided === undefined) await new Promise(() => {})
       else this.authenticator.update(this.decided)
     }
     this.decided = state
-    const machine = { after, nowMs: () => agenda.nowMs, dateMs: () => agenda.nowMs }
+    const machine = { after, nowMs: () => clock.nowMs(), dateMs: () => clock.nowMs() }
     this.authenticator = new Authenticator({ machine, state, refresh })
   }
 
   async pass(ms: number): Promise<void> {
-    const end = this.agenda.after(ms, NOBODY, () => {})
+    const end = this.clock.after(ms, () => {})
     for (let event: typeof end | undefined; event !== end; await turn()) {
-      event = this.agenda.take()
+      event = this.clock.take()
       event.action?.()
     }
   }

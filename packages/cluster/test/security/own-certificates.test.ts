@@ -9,8 +9,8 @@ import {
   readOwnCertificates,
 } from '#cluster/security/own-certificates.js'
 import type { OwnCertificates } from '#cluster/tls.js'
+import { VirtualClock } from '../../../core/test/support/virtual-clock.js'
 import { temporaryDirectory } from '../support/temporary.js'
-import { Agenda, NOBODY } from '../world/agenda.js'
 import { OperatorCertificate } from './operator-ca.js'
 
 const DAY_MS = 86_400_000
@@ -29,24 +29,21 @@ function write(texts: Texts, directory = temporaryDirectory()): CertificateFiles
 /** The date begins at 1970. */
 function watch(texts: Texts) {
   const directory = temporaryDirectory()
-  const agenda = new Agenda()
+  const clock = new VirtualClock()
   const [changes, warnings]: [OwnCertificates[], string[]] = [[], []]
-  const after = (ms: number, action: () => void) => {
-    const event = agenda.after(ms, NOBODY, action)
-    return { cancel: () => void Object.assign(event, { action: undefined }) }
-  }
+  const { after } = clock
   const watcher = new OwnCertificateFiles({
-    machine: { fs, after, dateMs: () => agenda.nowMs },
+    machine: { fs, after, dateMs: () => clock.nowMs() },
     files: write(texts, directory),
     onChange: (own) => changes.push(own),
     onWarning: (message) => warnings.push(message),
   })
   /** Runs the next comparison, not before that day. */
   const compare = (day = 0): void => {
-    agenda.nowMs = Math.max(agenda.nowMs, day * DAY_MS)
-    agenda.take().action?.()
+    clock.moveTo(day * DAY_MS)
+    clock.take().action?.()
   }
-  return { watcher, agenda, changes, warnings, directory, compare }
+  return { watcher, clock, changes, warnings, directory, compare }
 }
 
 test.each<[RegExp, Texts]>([
@@ -69,15 +66,15 @@ test('one file may hold the key and the certificate', () => {
 })
 
 test('without files nothing is watched', () => {
-  const { watcher, agenda } = watch({})
-  expect([watcher.current, watcher.expiries(), agenda.nextMs]).toEqual([undefined, [], Number.POSITIVE_INFINITY])
+  const { watcher, clock } = watch({})
+  expect([watcher.current, watcher.expiries(), clock.nextMs]).toEqual([undefined, [], Number.POSITIVE_INFINITY])
 })
 
 test('a half-renewed pair leaves the old one in use and is reported once, and the whole pair is taken', () => {
-  const { watcher, agenda, changes, warnings, directory, compare } = watch({ tlsCert: node.cert, tlsKey: node.key })
+  const { watcher, clock, changes, warnings, directory, compare } = watch({ tlsCert: node.cert, tlsKey: node.key })
   const old = watcher.current
   compare()
-  expect(agenda.nowMs).toBe(COMPARE_MS)
+  expect(clock.nowMs()).toBe(COMPARE_MS)
   const renewed = root.issue('node', lasting(180))
   write({ tlsCert: renewed.cert }, directory)
   compare()
@@ -89,10 +86,10 @@ test('a half-renewed pair leaves the old one in use and is reported once, and th
   compare()
   expect(changes).toEqual([{ cert: renewed.cert, key: renewed.key }])
   expect(watcher.current).toBe(changes[0])
-  expect(watcher.expiries()).toEqual([{ file: 'cert', seconds: (180 * DAY_MS - agenda.nowMs) / 1000 }])
+  expect(watcher.expiries()).toEqual([{ file: 'cert', seconds: (180 * DAY_MS - clock.nowMs()) / 1000 }])
   watcher.close()
   compare()
-  expect(agenda.nextMs).toBe(Number.POSITIVE_INFINITY)
+  expect(clock.nextMs).toBe(Number.POSITIVE_INFINITY)
 })
 
 test('a file that goes missing is reported each time it does', () => {

@@ -4,7 +4,7 @@ import { onTestFinished } from 'vitest'
 import { type NodeMachine, thisMachine } from '#cluster/machine.js'
 import type { HandshakeFailure, Secured, TlsClientSettings, TlsServerSettings } from '#cluster/tls.js'
 import { randomOf } from '../../../core/test/support/random.js'
-import { Agenda } from '../world/agenda.js'
+import { VirtualClock } from '../../../core/test/support/virtual-clock.js'
 import { SimulatedNet } from '../world/sockets.js'
 import { simulatedTls } from '../world/tls.js'
 
@@ -72,9 +72,9 @@ export function secured(outcome: Outcome): Secured {
 export const realRig = (): Rig => new Rig(thisMachine, '127.0.0.1')
 
 /** Its time passes by one event in each turn of the event loop. */
-export function simulatedRig(net = new SimulatedNet(new Agenda(), randomOf(1))): Rig {
+export function simulatedRig(net = new SimulatedNet(new VirtualClock(), randomOf(1))): Rig {
   const step = (): void => {
-    if (net.agenda.nextMs < Number.POSITIVE_INFINITY) net.agenda.take().action?.()
+    if (net.clock.nextMs < Number.POSITIVE_INFINITY) net.clock.take().action?.()
     next = setImmediate(step)
   }
   let next = setImmediate(step)

@@ -7,8 +7,8 @@ import { frameOf, REQUEST_BYTES_MAX } from '#cluster/net/wire/frame-reader.js'
 import { caKeyOf, makeSecret } from '#cluster/security/secret.js'
 import { mayBeTls } from '#cluster/tls.js'
 import { randomOf } from '../../../core/test/support/random.js'
+import { VirtualClock } from '../../../core/test/support/virtual-clock.js'
 import { reservePort } from '../support/ports.js'
-import { Agenda } from '../world/agenda.js'
 import { SimulatedNet } from '../world/sockets.js'
 import { closed, nextText, type Outcome, type Rig, realRig, secured, simulatedRig } from './tls-rigs.js'
 
@@ -192,11 +192,11 @@ describe.each([
 })
 
 test('a simulated handshake takes a round trip of simulated time', async () => {
-  const net = new SimulatedNet(new Agenda(), randomOf(1))
+  const net = new SimulatedNet(new VirtualClock(), randomOf(1))
   net.delayMs = () => 10
   await simulatedRig(net).secure({ secret }, server)
   // One delay to connect, and one for each of the three flights.
-  expect(net.agenda.nowMs).toBe(40)
+  expect(net.clock.nowMs()).toBe(40)
 })
 
 test('no request of the text protocol is taken for TLS', () => {

@@ -52,10 +52,10 @@ async function sceneOf(world: World, partitions = PARTITIONS, copies = 3) {
       const sent: string[] = []
       const outcomes: (number | Error)[] = []
       while (!isOver) {
-        const sentMs = world.agenda.nowMs
+        const sentMs = world.clock.nowMs()
         sent.push(`${partition} ${sentMs}`)
         outcomes.push(await append(producer, sent.at(-1)!))
-        waitMsMax = Math.max(waitMsMax, world.agenda.nowMs - sentMs)
+        waitMsMax = Math.max(waitMsMax, world.clock.nowMs() - sentMs)
         await client.pause(world.random() * 2 * pauseMs)
       }
       expect(outcomes.filter((outcome) => outcome instanceof Error)).toEqual([])

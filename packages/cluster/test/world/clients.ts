@@ -62,7 +62,7 @@ export class Client {
   }
 
   get nowMs(): number {
-    return this.#world.agenda.nowMs
+    return this.#world.clock.nowMs()
   }
 
   pause(ms: number): Promise<void> {

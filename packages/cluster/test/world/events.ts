@@ -1,7 +1,6 @@
 import { chooseFaults } from '../../../core/test/simulation/run-seeds.js'
 import { below, type Random } from '../../../core/test/support/random.js'
 import { SimulatedDisk } from '../../../core/test/support/simulated-disk.js'
-import { NOBODY } from './agenda.js'
 import { isWell } from './checks.js'
 import { Client } from './clients.js'
 import type { World, WorldNode } from './world.js'
@@ -226,12 +225,12 @@ const withThreads = ({ nodes }: World, node: WorldNode): WorldNode =>
 
 /** Some nodes move a replica each to any of their threads, soon. */
 export function moveReplicas(world: World, partitions: readonly string[], withinMs: number): void {
-  const { random, ways, agenda } = world
+  const { random, ways, clock } = world
   if (ways.threads === 1 || partitions.length === 0) return
   for (const node of world.serving) {
     if (random() < 0.4) continue
     const [partition, thread] = [oneOf(random, partitions), random() < 0.2 ? 0 : 1 + below(random, ways.threads - 1)]
-    agenda.after(random() * withinMs, NOBODY, () => world.isCalm || void world.moveReplica(node, partition, thread))
+    clock.after(random() * withinMs, () => world.isCalm || void world.moveReplica(node, partition, thread))
   }
 }
 
@@ -263,7 +262,7 @@ function slowDown({ world, node }: Scene): () => void {
 
 function slowDownAndRestart(scene: Scene): () => void {
   const { world, other } = scene
-  world.agenda.after(world.random() * 200, NOBODY, () => world.isCalm || restart({ ...scene, node: other }))
+  world.clock.after(world.random() * 200, () => world.isCalm || restart({ ...scene, node: other }))
   return slowDown(scene)
 }
 
@@ -339,7 +338,7 @@ function loseDisk({ node }: Scene): void {
 }
 
 function drain({ world, node }: Scene): Promise<void> {
-  if (world.random() < 0.3) world.agenda.after(world.random() * 2000, NOBODY, () => operate(world, node, 'undoDrain'))
+  if (world.random() < 0.3) world.clock.after(world.random() * 2000, () => operate(world, node, 'undoDrain'))
   return operate(world, node, 'drain')
 }
 
@@ -354,7 +353,7 @@ function removeBoth({ world, node, other }: Scene): Promise<unknown> {
 
 function removeWrong({ world, node, other }: Scene): () => void {
   const mend = down(world, [other], true)
-  world.agenda.after(world.random() * 4000, NOBODY, () => operate(world, node, 'remove'))
+  world.clock.after(world.random() * 4000, () => operate(world, node, 'remove'))
   return mend
 }
 
@@ -363,7 +362,7 @@ async function removeAfterLoss(scene: Scene): Promise<void> {
   const { world, node, other } = scene
   const burn = (): void => {
     other.isLost = true
-    world.agenda.after(4000, NOBODY, () => operate(world, node, 'remove'))
+    world.clock.after(4000, () => operate(world, node, 'remove'))
   }
   await damage({ ...scene, node: other }, burn, 3)
 }

@@ -13,7 +13,6 @@ import { isPassing } from '#cluster/client/node-connections.js'
 import { type NodeMachine, pause } from '#cluster/machine.js'
 import { valuesOf } from '#cluster/replication/values.js'
 import { below } from '../../../core/test/support/random.js'
-import { NOBODY } from './agenda.js'
 import { isWell } from './checks.js'
 import { chosen, EVENTS, OUTAGES, oneOf, start } from './events.js'
 import { addressOf, CLIENT_PORT, World, type WorldNode } from './world.js'
@@ -106,12 +105,12 @@ export class KeepingStory {
       if (mends.delete(mend) && typeof end === 'function') end()
     }
     let end: unknown
-    world.agenda.after(random() * 50, NOBODY, () => {
+    world.clock.after(random() * 50, () => {
       world.say(`EVENT: node ${node.id} ${name}`)
       if (mends.has(mend)) end = action({ world, node, other: oneOf(random, nodes), topics: [], clients: [] })
     })
     mends.add(mend)
-    world.agenda.after(50 + random() * oneOf(random, [2000, 8000]), NOBODY, mend)
+    world.clock.after(50 + random() * oneOf(random, [2000, 8000]), mend)
   }
 
   /** Again until the cluster answers. */

@@ -11,7 +11,7 @@ export async function monitor(world: World, rules: Rules): Promise<void> {
   const program = world.program()
   while (!world.isCalm) {
     const { ends } = rules
-    const sinceMs = world.agenda.nowMs
+    const sinceMs = world.clock.nowMs()
     await pause(program.machine, SETTLED_MS)
     const asked = oneOf(world.random, world.serving)
     const status = await (asked && world.at(asked, program).status())?.catch(() => undefined)

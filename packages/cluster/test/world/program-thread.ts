@@ -1,4 +1,4 @@
-import type { Owner } from './agenda.js'
+import type { Owner } from '../../../core/test/support/virtual-clock.js'
 
 /** One life of a node's further data thread: it owns timers, sockets and files, and ends or hangs without its program. */
 export class ProgramThread<Program extends Owner = Owner> implements Owner {

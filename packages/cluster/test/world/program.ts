@@ -10,7 +10,7 @@ import { maintenanceTasksOn } from '#cluster/replication/maintenance/maintenance
 import { type OnReplica, replicaOn } from '#cluster/replication/replica.actor.js'
 import { type Random, randomBytes } from '../../../core/test/support/random.js'
 import type { SimulatedDisk } from '../../../core/test/support/simulated-disk.js'
-import type { Agenda, Owner } from './agenda.js'
+import type { Owner, VirtualClock } from '../../../core/test/support/virtual-clock.js'
 import { ProgramThread } from './program-thread.js'
 import type { SimulatedNet } from './sockets.js'
 import { simulatedTls } from './tls.js'
@@ -44,7 +44,7 @@ export interface Ways {
 
 export interface ProgramOptions {
   host: number
-  agenda: Agenda
+  clock: VirtualClock
   net: SimulatedNet
   random: Random
   disk: SimulatedDisk
@@ -77,7 +77,7 @@ export class Program implements Owner {
   /** Of its host. */
   idleCores = 1
   readonly #options: ProgramOptions
-  readonly #agenda: Agenda
+  readonly #clock: VirtualClock
   readonly #seed: number
   #system: TestSystem | undefined
   #onEvent: NonNullable<ActorOptions>['onEvent']
@@ -91,25 +91,20 @@ export class Program implements Owner {
   #wakesAtMs = Number.POSITIVE_INFINITY
 
   constructor(options: ProgramOptions) {
-    const { host, agenda, random, ways } = options
+    const { host, clock, random, ways } = options
     this.#options = options
     this.host = host
-    this.#agenda = agenda
+    this.#clock = clock
     this.#seed = Math.floor(random() * 2 ** 31)
     this.machine = this.#machineOf(this, 0)
     this.replicaSetup = { definition: replicaOn(ways.segmentBytes, options.onCopy), filesMax: ways.filesMax }
   }
 
   #machineOf(owner: Owner, thread: number): NodeMachine {
-    const { agenda, net, random, disk, isHanging, slowMs = () => 0, ways } = this.#options
-    const busy = { ms: 0, atMs: agenda.nowMs }
+    const { clock, net, random, disk, isHanging, slowMs = () => 0, ways } = this.#options
+    const busy = { ms: 0, atMs: clock.nowMs() }
     const after: NodeMachine['after'] = (ms, action) => {
-      const event = agenda.after(ms, owner, action)
-      return {
-        cancel: () => {
-          event.action = undefined
-        },
-      }
+      return clock.afterFor(owner, ms, action)
     }
     return {
       fs: withLateSyncs(
@@ -119,21 +114,21 @@ export class Program implements Owner {
         isHanging,
         after,
       ),
-      nowMs: () => agenda.nowMs,
-      dateMs: () => agenda.dateMs,
+      nowMs: () => clock.nowMs(),
+      dateMs: () => clock.dateMs(),
       random,
       randomBytes: (count) => randomBytes(random, count),
       after,
-      soon: (action) => void agenda.after(0, owner, action),
+      soon: (action) => void clock.afterFor(owner, 0, action),
       sooner: (count) => Math.min(count, ways.entriesMax),
       net: net.of(owner),
       tls: simulatedTls,
       busyMs: () => {
-        busy.ms += (this.loads[thread] ?? 0) * (agenda.nowMs - busy.atMs)
-        busy.atMs = agenda.nowMs
+        busy.ms += (this.loads[thread] ?? 0) * (clock.nowMs() - busy.atMs)
+        busy.atMs = clock.nowMs()
         return busy.ms
       },
-      idleMs: () => this.idleCores * agenda.nowMs,
+      idleMs: () => this.idleCores * clock.nowMs(),
       lock: () => ({ release() {} }),
       startActors: async (options) => this.#startActors(options),
       startTier: async (store) => this.#options.startTier!(this.machine, String(store)),
@@ -251,7 +246,7 @@ export class Program implements Owner {
     if (this.#system === undefined) await ticks()
     const system = this.#system
     if (system === undefined) return
-    await system.runAt(this.#agenda.nowMs)
+    await system.runAt(this.#clock.nowMs())
     this.#buryThreads()
     for (; this.#told < system.events.length; this.#told++) {
       const event = system.events[this.#told]
@@ -265,9 +260,9 @@ export class Program implements Owner {
       this.#buryThreads()
     }
     const { dueMs } = system
-    if (this.#wakesAtMs <= dueMs && this.#wakesAtMs > this.#agenda.nowMs) return
+    if (this.#wakesAtMs <= dueMs && this.#wakesAtMs > this.#clock.nowMs()) return
     this.#wakesAtMs = dueMs
-    if (dueMs < Number.POSITIVE_INFINITY) this.#agenda.at(dueMs, this, () => {})
+    if (dueMs < Number.POSITIVE_INFINITY) this.#clock.at(dueMs, this, () => {})
   }
 }
 

@@ -5,7 +5,6 @@ import { NO_RIGHTS } from '#cluster/security/rights.js'
 import { caKeyOf, keyIdOf } from '#cluster/security/secret.js'
 import { makeToken } from '#cluster/security/token.js'
 import { tokenKeysOf } from '#cluster/security/token-entries.js'
-import { NOBODY } from './agenda.js'
 import { Client } from './clients.js'
 import { SECRET_FILE, World, type WorldNode } from './world.js'
 
@@ -103,7 +102,7 @@ test('a node that restarts without its secret while the cluster is being secured
     const { world, nodes, stop, start, secure } = await cluster(BOTH)
     await stop(nodes[2])
     // With a negative delay, the command comes first.
-    world.agenda.after(Math.max(-delayMs, 0), NOBODY, () => start(nodes[2], NONE))
+    world.clock.after(Math.max(-delayMs, 0), () => start(nodes[2], NONE))
     await world.pass(Math.max(delayMs, 0))
     const outcome = await secure(nodes[0]).then(
       () => 'secured',

@@ -3,7 +3,7 @@ import { Duplex } from 'node:stream'
 import type { NodeMachine } from '#cluster/machine.js'
 import type { Address } from '#cluster/net/wire/messages.js'
 import type { Random } from '../../../core/test/support/random.js'
-import { type Agenda, NOBODY, type Owner } from './agenda.js'
+import type { Owner, VirtualClock } from '../../../core/test/support/virtual-clock.js'
 
 /** What a system takes of a program before the other side has it. */
 const SEND_BUFFER_BYTES = 64 * 1024
@@ -64,14 +64,14 @@ export class SimulatedNet {
   isStirred = false
   /** Sees what is written without TLS. */
   onPlain: ((bytes: Buffer) => void) | undefined
-  readonly agenda: Agenda
+  readonly clock: VirtualClock
   readonly random: Random
   readonly #listeners = new Map<string, Listener>()
   #ports = 0
   readonly #sockets = new Set<SimulatedSocket>()
 
-  constructor(agenda: Agenda, random: Random) {
-    this.agenda = agenda
+  constructor(clock: VirtualClock, random: Random) {
+    this.clock = clock
     this.random = random
   }
 
@@ -115,7 +115,7 @@ export class SimulatedNet {
     const { owner } = socket
     const [, name, number, port] = /^(10\.0\.0\.|host-)(\d+):(\d+)$/.exec(address) ?? []
     const to = Number(number)
-    this.agenda.after(this.delayMs(), owner, () => {
+    this.clock.afterFor(owner, this.delayMs(), () => {
       if (socket.destroyed) return
       if (name === undefined) return void socket.destroy(systemError('ENOTFOUND'))
       const isToThread = Number(port) >= THREAD_PORT_MIN
@@ -128,7 +128,7 @@ export class SimulatedNet {
         this.isCut(to, owner.host) ||
         (isBetweenNodes && this.walled.has(to))
       ) {
-        this.agenda.after(againMs, owner, () => this.#connect(socket, address, Math.min(2 * againMs, AGAIN_MS_MAX)))
+        this.clock.afterFor(owner, againMs, () => this.#connect(socket, address, Math.min(2 * againMs, AGAIN_MS_MAX)))
         return
       }
       const listener = this.#listeners.get(`10.0.0.${to}:${port}`)
@@ -141,7 +141,7 @@ export class SimulatedNet {
       accepted.setKeepAlive(listener.options.keepAlive, listener.options.keepAliveInitialDelay)
       this.#sockets.add(accepted)
       accepted.join(socket)
-      this.agenda.after(0, listener.owner, () => {
+      this.clock.afterFor(listener.owner, 0, () => {
         this.isStirred = true
         listener.accept(accepted as unknown as Socket)
       })
@@ -156,7 +156,7 @@ export class SimulatedNet {
     for (const socket of this.#sockets) {
       if (socket.owner.host !== host || socket.connecting || (sparesClients && socket.dialledNode === 0)) continue
       socket.sendReset()
-      this.agenda.after(0, socket.owner, () => socket.arrive('reset'))
+      this.clock.afterFor(socket.owner, 0, () => socket.arrive('reset'))
     }
   }
 
@@ -293,7 +293,7 @@ export class SimulatedSocket extends Duplex {
   vanish(): void {
     const other = this.#other
     if (other === undefined || other.#keepAliveMs === undefined) return
-    this.#net.agenda.after(other.#keepAliveMs + PROBING_MS, other.owner, () => other.arrive('reset'))
+    this.#net.clock.afterFor(other.owner, other.#keepAliveMs + PROBING_MS, () => other.arrive('reset'))
   }
 
   setTimeout(): this {
@@ -332,7 +332,7 @@ export class SimulatedSocket extends Duplex {
     }
     // Copies and peers also say that no order does harm.
     if (times === 2 && /copy|raft|^.{8}\xc1/s.test(chunk.toString('latin1', 0, ADDRESS_BYTES)))
-      this.#net.agenda.after(random() * this.#net.lateMsMax, NOBODY, () => this.writable && this.#put(chunk))
+      this.#net.clock.after(random() * this.#net.lateMsMax, () => this.writable && this.#put(chunk))
   }
 
   override _final(callback: () => void): void {
@@ -358,18 +358,18 @@ export class SimulatedSocket extends Duplex {
   }
 
   #putPiece(what: Piece['what'], bytesPerMs: number, onSent?: () => void): void {
-    const { agenda } = this.#net
-    const atMs = Math.max(this.#way.at(-1)?.atMs ?? 0, agenda.nowMs + this.#net.delayMs()) + what.length / bytesPerMs
+    const { clock } = this.#net
+    const atMs = Math.max(this.#way.at(-1)?.atMs ?? 0, clock.nowMs() + this.#net.delayMs()) + what.length / bytesPerMs
     this.#way.push({ what, atMs, onSent })
     this.#wayBytes += what.length
-    if (!this.#isMoving) this.#move(atMs - agenda.nowMs)
+    if (!this.#isMoving) this.#move(atMs - clock.nowMs())
   }
 
   /** The system sends, whether the program lives or not. */
   #move(ms: number): void {
     this.#isMoving = true
-    const { agenda } = this.#net
-    agenda.after(ms, NOBODY, () => {
+    const { clock } = this.#net
+    clock.after(ms, () => {
       this.#isMoving = false
       if (this.#way.length === 0) return
       const isDropped = this.dialledThreadAt !== 0 && this.#net.closedThreadPorts.get(this.dialledThreadAt) === 'drops'
@@ -385,21 +385,21 @@ export class SimulatedSocket extends Duplex {
       }
       this.#againMs = AGAIN_MS_MIN
       this.#arrive(this.#way.shift()!)
-      if (this.#way.length > 0) this.#move(this.#way[0].atMs - agenda.nowMs)
+      if (this.#way.length > 0) this.#move(this.#way[0].atMs - clock.nowMs())
     })
   }
 
   #arrive({ what, onSent }: Piece): void {
-    const { agenda } = this.#net
+    const { clock } = this.#net
     const other = this.#other!
     this.#wayBytes -= what.length
     this.#net.pieces++
     if (this.dialledThreadAt === other.owner.host)
       this.#net.atThreadPorts[this.dialledNode === 0 ? 'fromClients' : 'fromNodes']++
-    if (onSent !== undefined) agenda.after(0, this.owner, onSent)
+    if (onSent !== undefined) clock.afterFor(this.owner, 0, onSent)
     // Nobody knows the connection any more.
     if (other.owner.isOver && what !== 'reset') other.sendReset()
-    else agenda.after(0, other.owner, () => other.arrive(what))
+    else clock.afterFor(other.owner, 0, () => other.arrive(what))
   }
 
   arrive(what: Piece['what']): void {

@@ -78,9 +78,9 @@ test.each([1, 3])(
         isOver = true
       })
       while (!isOver) await keepAdding(2, 2)
-      const movedMs = world.agenda.nowMs
+      const movedMs = world.clock.nowMs()
       await done(add())
-      expect(world.agenda.nowMs - movedMs).toBeLessThan(200)
+      expect(world.clock.nowMs() - movedMs).toBeLessThan(200)
       expect([await moved, await threadOf(leader)]).toEqual([true, thread])
       expect(await leaseOf()).toMatchObject({ holder: leader.id, lease: before.lease + 1, copies: before.copies })
     }
@@ -144,7 +144,7 @@ test('a quiet node starts no thread, and a busy one spreads its replicas', async
   const [node] = world.nodes
   const producers = [0, 1, 2].map((partition) => topic.producer({ partition }))
   const work = async (): Promise<void> => {
-    for (const endMs = world.agenda.nowMs + 3000; world.agenda.nowMs < endMs; )
+    for (const endMs = world.clock.nowMs() + 3000; world.clock.nowMs() < endMs; )
       await done(Promise.all(producers.map((producer) => append(producer, 'x'))))
   }
   await work()
@@ -238,9 +238,9 @@ test('other nodes take the leases of a thread that hangs, and then it is ended',
   const { world, add, done, spread, requireAllStored, threadOf, requireWell } = await scene()
   const leader = await spread()
   world.hangThread(leader.program!.threads[0])
-  const hungMs = world.agenda.nowMs
+  const hungMs = world.clock.nowMs()
   await done(add())
-  expect(world.agenda.nowMs - hungMs).toBeLessThan(8000)
+  expect(world.clock.nowMs() - hungMs).toBeLessThan(8000)
   await requireWell()
   expect([await threadOf(leader), leader.program!.threads]).toEqual([0, []])
   await requireAllStored()
@@ -261,9 +261,9 @@ test("a backup's write hold applies at a thread's port", async () => {
   const { world, add, done, spread } = await scene()
   const leader = await spread()
   await done(world.at(leader).holdWrites(1, 2000))
-  const heldMs = world.agenda.nowMs
+  const heldMs = world.clock.nowMs()
   await done(add())
-  expect(world.agenda.nowMs - heldMs).toBeGreaterThan(1900)
+  expect(world.clock.nowMs() - heldMs).toBeGreaterThan(1900)
 })
 
 test("without a majority, a thread's port refuses appends before they are written", async () => {

@@ -2,7 +2,6 @@ import { systemErrorCode, type TopicRequest } from '@walrus-log/core'
 import { below, type Random } from '../../../core/test/support/random.js'
 import type { SimulatedDisk } from '../../../core/test/support/simulated-disk.js'
 import { randomFaults } from '../../../store/test/support/simulated-store.js'
-import { NOBODY } from './agenda.js'
 import { isWell } from './checks.js'
 import { chosen, EVENTS, moveReplicas, OUTAGES, oneOf, start, type WorldEvent } from './events.js'
 import { firstOnDisk, TierClient, TOPIC } from './tier-client.js'
@@ -164,8 +163,8 @@ export class TierStory {
     }
     const trimmed = below(random, client.records.length)
     const busy = [client.append(10), client.insist((cluster) => cluster.trim(client.place, trimmed))]
-    const beginMs = world.agenda.nowMs + random() * 3000
-    await passBoth(() => world.agenda.nowMs >= beginMs)
+    const beginMs = world.clock.nowMs() + random() * 3000
+    await passBoth(() => world.clock.nowMs() >= beginMs)
     const takeOver = () => world.at(oneOf(random, world.nodes)).takeOverStore(true)
     let isOwner = false
     const insist = (): void =>
@@ -183,8 +182,8 @@ export class TierStory {
     await passBoth(() => isOwner)
     // What the original had begun before the takeover comes to its end. That may delete more of the objects that it has trimmed.
     for (const { bucket } of [store, originalStore]) bucket.heal()
-    const endMs = original.agenda.nowMs + 2 * LATE_MS_MAX
-    await passBoth(() => original.agenda.nowMs >= endMs)
+    const endMs = original.clock.nowMs() + 2 * LATE_MS_MAX
+    await passBoth(() => original.clock.nowMs() >= endMs)
     await original.settled('the original is written', Promise.all(busy))
     originalStore.bucket.onChange = (key) => original.fail(new Error(`the fenced original has changed ${key}`))
     await world.settled('the takeover is repeated', takeOver())
@@ -231,12 +230,12 @@ export class TierStory {
     const mend = (): void => {
       if (mends.delete(mend) && typeof end === 'function') end()
     }
-    world.agenda.after(random() * 1000, NOBODY, () => {
+    world.clock.after(random() * 1000, () => {
       world.say(`EVENT: node ${node.id} ${name}`)
       if (mends.has(mend)) end = action({ world, node, other: oneOf(random, nodes), topics: [], clients: [] })
     })
     mends.add(mend)
-    world.agenda.after(1000 + random() * oneOf(random, [2000, 8000]), NOBODY, mend)
+    world.clock.after(1000 + random() * oneOf(random, [2000, 8000]), mend)
   }
 
   readonly #outage: WorldEvent = [

@@ -137,9 +137,9 @@ test('reads that wait for a silent store hold up no other read of their connecti
   bucket.intercept = () => new Promise(() => {})
   const cold = Array.from({ length: 40 }, () => client.readAt(1).catch((error) => error.code))
   await world.pass(500)
-  const sinceMs = world.agenda.nowMs
+  const sinceMs = world.clock.nowMs()
   await done(client.readAt(60))
-  expect(world.agenda.nowMs - sinceMs).toBeLessThan(500)
+  expect(world.clock.nowMs() - sinceMs).toBeLessThan(500)
   expect(new Set(await done(Promise.all(cold)))).toEqual(new Set(['STORE_UNAVAILABLE']))
 })
 

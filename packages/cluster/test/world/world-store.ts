@@ -8,7 +8,6 @@ import { type TierLimits, TierTasks } from '#store/tier/tier-tasks.js'
 import { randomOf } from '../../../core/test/support/random.js'
 import type { SimulatedDisk } from '../../../core/test/support/simulated-disk.js'
 import { SimulatedBucket } from '../../../store/test/support/simulated-store.js'
-import { NOBODY } from './agenda.js'
 import type { World, WorldNode } from './world.js'
 
 export const STORE_URL = 's3://bucket/shop'
@@ -24,8 +23,7 @@ export class WorldStore {
   readonly #world: World
 
   constructor(world: World) {
-    const clock = { after: (ms: number, action: () => void) => world.agenda.after(ms, NOBODY, action) }
-    this.bucket = new SimulatedBucket({ clock, random: randomOf(Math.floor(world.random() * 2 ** 31)) })
+    this.bucket = new SimulatedBucket({ clock: world.clock, random: randomOf(Math.floor(world.random() * 2 ** 31)) })
     this.#world = world
     world.store = this
     world.flags.store = STORE_URL

@@ -1,7 +1,6 @@
 import { setImmediate } from 'node:timers/promises'
 import { DOWN_MS } from '#cluster/balancing/node-watch.js'
 import { below } from '../../../core/test/support/random.js'
-import { NOBODY } from './agenda.js'
 import { requireBalanced, zoneOf } from './balance.js'
 import { isWell, requireGivenOnce, requireKept } from './checks.js'
 import { newLedger, Traffic } from './clients.js'
@@ -134,7 +133,7 @@ export class WorldStory {
     for (let count = this.#isLong ? 15 + below(random, 15) : 2 + below(random, 4); count > 0; count--) {
       const mend = this.#happen(oneOf(random, kinds), await this.#moment())
       const lastsMs = random() * oneOf(random, [100, 2000, 6000, 15_000])
-      if (mend !== undefined) world.agenda.after(lastsMs, NOBODY, mend)
+      if (mend !== undefined) world.clock.after(lastsMs, mend)
       if (random() < 0.5) this.#moveReplicas(1000)
       await world.pass(random() * oneOf(random, [10, 300, 1000, 4000]))
       await setImmediate()
@@ -145,7 +144,7 @@ export class WorldStory {
   async #disturbWhileBusy(): Promise<void> {
     const { world } = this
     const isDone = (): boolean => this.#load?.isBusy !== true
-    while (!isDone() && world.agenda.nowMs < BUSY_MS) {
+    while (!isDone() && world.clock.nowMs() < BUSY_MS) {
       this.#moveReplicas(1000)
       await world.pass(world.random() * 12_000, isDone)
       if (!isDone() && this.events.length > 0) await this.#disturb()

@@ -9,7 +9,7 @@ import { makeSecret } from '#cluster/security/secret.js'
 import { switchTo } from '../../../actors/test/simulation/virtual-time.js'
 import { type Random, randomBytes, randomOf } from '../../../core/test/support/random.js'
 import { SimulatedDisk } from '../../../core/test/support/simulated-disk.js'
-import { Agenda, NOBODY, type Owner } from './agenda.js'
+import { type Owner, VirtualClock } from '../../../core/test/support/virtual-clock.js'
 import { SimulatedLog } from './log.js'
 import { Program, type ProgramOptions, ticks, type Ways } from './program.js'
 import { ProgramThread } from './program-thread.js'
@@ -77,7 +77,7 @@ export interface WorldNode {
  * One seed decides on all that happens by chance.
  */
 export class World {
-  readonly agenda = new Agenda()
+  readonly clock = new VirtualClock()
   readonly random: Random
   readonly net: SimulatedNet
   readonly nodes: WorldNode[] = []
@@ -113,14 +113,14 @@ export class World {
 
   constructor(seed: number, trace?: (line: string) => void) {
     this.random = randomOf(seed)
-    this.net = new SimulatedNet(this.agenda, this.random)
+    this.net = new SimulatedNet(this.clock, this.random)
     this.#trace = trace
   }
 
   /** An empty world that begins now, with the same settings: for the cluster that replaces this one. */
   successor(): World {
     const world = new World(Math.floor(this.random() * 2 ** 31), this.#trace)
-    world.agenda.nowMs = this.agenda.nowMs
+    world.clock.moveTo(this.clock.nowMs())
     world.net.delayMsMax = this.net.delayMsMax
     Object.assign(world.ways, this.ways)
     if (this.files.has(SECRET_FILE)) world.useSecret()
@@ -149,7 +149,7 @@ export class World {
   }
 
   say(line: string): void {
-    this.#trace?.(`${(this.agenda.nowMs / 1000).toFixed(3)} ${line}`)
+    this.#trace?.(`${(this.clock.nowMs() / 1000).toFixed(3)} ${line}`)
   }
 
   /** Something has happened that must not: whoever lets time pass gets the error. */
@@ -178,9 +178,9 @@ export class World {
     return this.#program(host, { disk, files: this.files, isHanging: () => false })
   }
 
-  #program(host: number, own: Omit<ProgramOptions, 'host' | 'agenda' | 'net' | 'random' | 'ways'>): Program {
-    const { agenda, net, random, ways } = this
-    return new Program({ host, agenda, net, random, ways, ...own })
+  #program(host: number, own: Omit<ProgramOptions, 'host' | 'clock' | 'net' | 'random' | 'ways'>): Program {
+    const { clock, net, random, ways } = this
+    return new Program({ host, clock, net, random, ways, ...own })
   }
 
   /** A new node, which founds a cluster or joins that of the others; unless `--join` is forgotten. */
@@ -260,7 +260,7 @@ export class World {
         if (event.type === 'excluded') node.isExcluded = true
       },
     }
-    this.agenda.after(0, program, () => {
+    this.clock.afterFor(program, 0, () => {
       ClusterNode.join(options, program.machine, program.replicaSetup).then(
         (joined) => {
           if (program.isOver) return
@@ -281,7 +281,7 @@ export class World {
   /** Nodes differ, and a node's number changes with its starts. */
   #threadsOf({ id }: WorldNode): number {
     const { threads, threadsVary } = this.ways
-    return threadsVary ? threads - ((id + Math.floor(this.agenda.nowMs / 1000)) % threads) : threads
+    return threadsVary ? threads - ((id + Math.floor(this.clock.nowMs() / 1000)) % threads) : threads
   }
 
   count(what: string): void {
@@ -322,8 +322,8 @@ export class World {
       node.disk.calmly(() => node.disk.removeTree('/data'))
       node.isAstray = false
     }
-    const { agenda } = this
-    agenda.after(RESTART_MS, NOBODY, () => {
+    const { clock } = this
+    clock.after(RESTART_MS, () => {
       if (node.isWanted) this.start(node)
     })
   }
@@ -366,7 +366,7 @@ export class World {
     const { program } = node
     if (program === undefined || !program.isStopped) return
     this.say(`node ${node.id} goes on`)
-    this.wentOnMs = this.agenda.nowMs
+    this.wentOnMs = this.clock.nowMs()
     this.resume(program)
   }
 
@@ -377,7 +377,7 @@ export class World {
   }
 
   #deliver(owner: Owner): void {
-    for (const action of this.#waiting.get(owner) ?? []) this.agenda.after(0, owner, action)
+    for (const action of this.#waiting.get(owner) ?? []) this.clock.afterFor(owner, 0, action)
     this.#waiting.delete(owner)
   }
 
@@ -401,27 +401,27 @@ export class World {
 
   /** Lets time pass: so much, or up to the event after which `isOver`. */
   async pass(ms: number, isOver?: () => boolean): Promise<void> {
-    const { agenda } = this
-    const endMs = agenda.nowMs + ms
+    const { clock } = this
+    const endMs = clock.nowMs() + ms
     // What the caller has done by itself has its effects first.
     for (const { program } of this.nodes) if (program !== undefined && !program.isStopped) await program.settle()
     this.#watch()
     this.#requireSound()
-    while (agenda.nextMs <= endMs) {
+    while (clock.nextMs <= endMs) {
       const program = this.#begin()
       if (program === undefined) continue
       await program.settle()
       this.#end(program)
       if (isOver?.()) return
     }
-    agenda.nowMs = endMs
+    clock.moveTo(endMs)
   }
 
   /** The next event happens. Returns the program that it happened to, which has to settle. */
   #begin(): Program | undefined {
-    this.#eventsAtOnce = this.agenda.nextMs > this.agenda.nowMs ? 0 : this.#eventsAtOnce + 1
+    this.#eventsAtOnce = this.clock.nextMs > this.clock.nowMs() ? 0 : this.#eventsAtOnce + 1
     if (this.#eventsAtOnce > EVENTS_AT_ONCE_MAX) throw new Error('something goes on for ever without waiting')
-    const event = this.agenda.take()
+    const event = this.clock.take()
     const { owner, action } = event
     if (owner.isOver || action === undefined) return undefined
     if (owner.isStopped) {
@@ -456,9 +456,9 @@ export class World {
 
   /** Lets time pass until it is so. Throws where that takes too long. */
   async until(what: string, isSo: () => boolean | Promise<boolean>, withinMs = 60_000): Promise<void> {
-    const endMs = this.agenda.nowMs + withinMs
+    const endMs = this.clock.nowMs() + withinMs
     while (!(await isSo())) {
-      if (this.agenda.nowMs > endMs) throw new Error(`did not come true within ${withinMs / 1000} s: ${what}`)
+      if (this.clock.nowMs() > endMs) throw new Error(`did not come true within ${withinMs / 1000} s: ${what}`)
       await this.pass(LOOK_MS)
     }
   }
@@ -476,8 +476,8 @@ export class World {
     )
     await ticks()
     this.#watch()
-    for (const endMs = this.agenda.nowMs + withinMs; !isSettled; ) {
-      if (this.agenda.nextMs > endMs) throw new Error(`did not come to its end within ${withinMs / 1000} s: ${what}`)
+    for (const endMs = this.clock.nowMs() + withinMs; !isSettled; ) {
+      if (this.clock.nextMs > endMs) throw new Error(`did not come to its end within ${withinMs / 1000} s: ${what}`)
       const program = this.#begin()
       if (program === undefined) continue
       await program.settle()

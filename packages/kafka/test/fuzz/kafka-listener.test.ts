@@ -78,7 +78,7 @@ it('beside damaged streams, good clients get every answer in order, and nothing 
     }
     // A damaged length can leave a request incomplete, which holds the overdraft until its time is up.
     for (let round = 0; round < 3; round++) {
-      await rig.clock.advance(DEFAULT_LIMITS.stalledMs)
+      await rig.advance(DEFAULT_LIMITS.stalledMs)
       for (; unanswered.length > 0; await settled()) unanswered.pop()!()
     }
     for (const { kind, ids, received } of peers)
@@ -86,7 +86,7 @@ it('beside damaged streams, good clients get every answer in order, and nothing 
     assert.ok(peers.every(({ kind, socket }) => kind !== 'locked' || socket.destroyed))
     assert.deepEqual([rig.errors, rig.server.bufferedBytes], [[], 0])
     await rig.server.close()
-    assert.equal(rig.clock.timers.size, 0)
+    assert.equal(rig.clock.pending, 0)
     for (const reason of rig.reasons) counts.faults.set(reason, (counts.faults.get(reason) ?? 0) + 1)
   })
   expect(failed).toEqual([])

@@ -21,7 +21,7 @@ import {
   LENGTH_BYTES,
 } from '#kafka/wire/index.js'
 import { below, type Random, randomBytes, randomOf } from '../../../core/test/support/random.js'
-import { SimulatedTime } from '../../../store/test/support/simulated-time.js'
+import { VirtualClock } from '../../../core/test/support/virtual-clock.js'
 
 export const GROUP = 'g'
 export const BROKER = { id: 7, host: '127.0.0.1', port: 1234 }
@@ -50,7 +50,7 @@ export function subscription(topics: readonly string[], rest = ''): Buffer {
 }
 
 export class GroupWorld {
-  readonly time = new SimulatedTime()
+  readonly time = new VirtualClock()
   readonly random: Random
   readonly topics = new Map<string, BackendTopic>()
   readonly records = new Map<string, Uint8Array>()

@@ -181,7 +181,7 @@ describe('Fetch', () => {
       [1, 0],
       [1, 0],
     ])
-    expect([log.clock.timers.size, log.closeListeners.size]).toEqual([0, 0])
+    expect([log.clock.pending, log.closeListeners.size]).toEqual([0, 0])
   })
 
   test.each([
@@ -201,7 +201,7 @@ describe('Fetch', () => {
     expect(log.partition.watchers.size).toBe(1)
     happen(log)
     expect(await fetched).toMatchObject({ error, offsets: [] })
-    expect([log.clock.timers.size, log.partition.watchers.size]).toEqual([0, 0])
+    expect([log.clock.pending, log.partition.watchers.size]).toEqual([0, 0])
   })
 
   test('reads ahead for a consumer that is behind, but serves that only within the limits and the range', async () => {
@@ -225,7 +225,7 @@ describe('Fetch', () => {
     expect(await step(8)).toMatchObject({ offsets: [8, 9], reads: 1 })
     log.clock.advance(1000)
     expect(await step(10)).toMatchObject({ offsets: [10, 11], reads: 1 })
-    expect(log.clock.timers.size).toBe(0)
+    expect(log.clock.pending).toBe(0)
   })
 
   test('calls an offset out of range only once the offsets are confirmed', async () => {

@@ -4,7 +4,6 @@ import {
   BATCH_HEADER_BYTES,
   batchBaseOffset,
   batchRecordCount,
-  type Clock,
   closeBatch,
   encodeBatch as encodeStored,
   type RawRecord,
@@ -29,6 +28,7 @@ import {
   type Handler,
   LENGTH_BYTES,
 } from '#kafka/wire/index.js'
+import { VirtualClock } from '../../../core/test/support/virtual-clock.js'
 
 export const NOW_MS = 1_800_000_000_000
 export const TOPIC_ID = Buffer.alloc(16, 7)
@@ -42,33 +42,15 @@ export function closedBatch({ records, recordCount, timestampFirst, timestampMax
   return region
 }
 
-/** Time passes only when the test says so. */
-class ManualClock implements Clock {
-  readonly timers = new Set<{ dueMs: number; action: () => void }>()
+class TurnCountingClock extends VirtualClock {
+  override startDateMs = NOW_MS
   turns = 0
-  #nowMs = 0
 
-  nowMs = (): number => this.#nowMs
-  dateMs = (): number => NOW_MS
-  random = (): number => 0
-  randomBytes = (count: number): Buffer => Buffer.alloc(count, 1)
-
-  after(ms: number, action: () => void): { cancel(): void } {
-    const timer = { dueMs: this.#nowMs + ms, action }
-    this.timers.add(timer)
-    return { cancel: () => void this.timers.delete(timer) }
-  }
-
-  soon(action: () => void): void {
+  override soon = (action: () => void): void => {
     setImmediate(() => {
       this.turns++
       action()
     })
-  }
-
-  advance(ms: number): void {
-    this.#nowMs += ms
-    for (const timer of this.timers) if (timer.dueMs <= this.#nowMs && this.timers.delete(timer)) timer.action()
   }
 }
 
@@ -152,7 +134,7 @@ export class MemoryPartition implements BackendPartition {
 
 /** Broker 1, with the topic `t`. */
 export class MemoryLog {
-  readonly clock = new ManualClock()
+  readonly clock = new TurnCountingClock()
   readonly partitions = [new MemoryPartition(), new MemoryPartition()]
   readonly partition = this.partitions[0]
   readonly closeListeners = new Set<() => void>()

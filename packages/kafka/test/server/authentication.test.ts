@@ -47,7 +47,7 @@ describe.each(LOGINS)('%s', (_mechanism, login) => {
     const client = rig.connect(SECURITY)
     await client.send('ApiVersions')
     expect(await login(client, 'a=b,c', PASSWORD)).toBe(0)
-    await rig.clock.advance(authenticateMs)
+    await rig.advance(authenticateMs)
     await client.send('Produce', {
       topicData: [{ partitionData: [{ records: Buffer.alloc(2 * smallRequestBytesMax) }] }],
     })
@@ -141,9 +141,9 @@ describe('before authentication', () => {
     const rig = new Rig(HANDLERS)
     const [large, slow] = [rig.connect(SECURITY), rig.connect(SECURITY)]
     large.write(framed(Buffer.alloc(0), smallRequestBytesMax + 1))
-    await rig.clock.advance(authenticateMs - 1)
+    await rig.advance(authenticateMs - 1)
     await slow.send('ApiVersions')
-    await rig.clock.advance(1)
+    await rig.advance(1)
     expect([large.isClosed, slow.isClosed, rig.reasons]).toEqual([true, true, ['oversized', 'timeout']])
   })
 

@@ -111,12 +111,7 @@ describe('the order of requests', () => {
     expect(calls.map(({ context }) => context.isClosed)).toEqual([true, true])
     calls[1].answer(NO_ANSWER)
     await settled()
-    expect([rig.server.connectionCount, rig.server.bufferedBytes, rig.clock.timers.size, rig.errors]).toEqual([
-      0,
-      0,
-      0,
-      [],
-    ])
+    expect([rig.server.connectionCount, rig.server.bufferedBytes, rig.clock.pending, rig.errors]).toEqual([0, 0, 0, []])
   })
 
   it('a request may arrive byte by byte', async () => {
@@ -167,9 +162,9 @@ describe('bounds', () => {
     const rig = new Rig({})
     const client = rig.connect()
     client.write(framed(Buffer.alloc(6), requestBytesMax))
-    await rig.clock.advance(stalledMs - 1)
+    await rig.advance(stalledMs - 1)
     expect([client.isClosed, rig.server.bufferedBytes]).toEqual([false, 10])
-    await rig.clock.advance(1)
+    await rig.advance(1)
     expect([client.isClosed, rig.server.bufferedBytes, rig.reasons]).toEqual([true, 0, ['timeout']])
   })
 
@@ -223,7 +218,7 @@ describe('bounds', () => {
     expect(rig.server.bufferedBytes).toBeLessThan(600 * KIB)
     await rig.connect().send('Heartbeat')
     // Waiting for memory is not stalling.
-    await rig.clock.advance(stalledMs)
+    await rig.advance(stalledMs)
     expect(calls).toHaveLength(1)
     for (const index of [0, 1, 2]) {
       calls[index].answer(NO_ANSWER)
@@ -252,11 +247,11 @@ describe('bounds', () => {
     const rig = new Rig({ Heartbeat, JoinGroup: heldHandler().handler })
     const [idle, active, waiting] = [rig.connect(), rig.connect(), rig.connect()]
     waiting.post('JoinGroup', {})
-    await rig.clock.advance(idleMs - 1)
+    await rig.advance(idleMs - 1)
     await active.send('Heartbeat')
-    await rig.clock.advance(1)
+    await rig.advance(1)
     expect([idle, active, waiting].map((client) => client.isClosed)).toEqual([true, false, false])
-    await rig.clock.advance(idleMs)
+    await rig.advance(idleMs)
     expect([active.isClosed, waiting.isClosed, rig.reasons]).toEqual([true, false, []])
   })
 
@@ -283,7 +278,7 @@ describe('closing', () => {
     await Promise.all([consumer.closed, rig.connect().closed])
     calls[0].answer()
     await Promise.all([answer, closed])
-    expect([calls.length, calls[1].context.isClosed, rig.clock.timers.size]).toEqual([2, true, 0])
+    expect([calls.length, calls[1].context.isClosed, rig.clock.pending]).toEqual([2, true, 0])
   })
 
   it('does not wait forever', async () => {
@@ -292,7 +287,7 @@ describe('closing', () => {
     client.post('Produce', {})
     await settled()
     const closed = rig.server.close()
-    await rig.clock.advance(closeMs)
+    await rig.advance(closeMs)
     await closed
     expect(client.isClosed).toBe(true)
   })
@@ -332,7 +327,7 @@ describe('slow clients', () => {
     for (let third = 0; third < 3; third++) {
       expect(socket.readableLength).toBe(0)
       slow.write(Buffer.alloc(1))
-      await rig.clock.advance(stalledMs / 3)
+      await rig.advance(stalledMs / 3)
     }
     expect(rig.reasons).toEqual(['timeout'])
     expect(socket.readableLength).toBeGreaterThan(0)

@@ -72,13 +72,13 @@ it('handshakes are bounded in time and number, and end with the listener', async
   const [oldest, second] = [await silent(), await silent()]
   const client = secure()
   await Promise.all([identityOf(client), oldest.closed])
-  await rig.clock.advance(DEFAULT_LIMITS.authenticateMs)
+  await rig.advance(DEFAULT_LIMITS.authenticateMs)
   await second.closed
   await identityOf(client)
   const last = await silent()
   await close()
   await Promise.all([last.closed, client.closed])
-  expect(rig.clock.timers.size).toBe(0)
+  expect(rig.clock.pending).toBe(0)
 })
 
 it('a port that is taken, or a wrong key, is an error', async () => {

@@ -4,6 +4,7 @@ import { randomBytes } from 'node:crypto'
 import { Duplex } from 'node:stream'
 import { KafkaServer, type Limits, NO_SECURITY, type RefusalReason, type Security } from '#kafka/server/index.js'
 import type { Context, Handlers } from '#kafka/wire/index.js'
+import { VirtualClock } from '../../../core/test/support/virtual-clock.js'
 import { KafkaClient } from '../support/client.js'
 
 /** Resolves when the sockets in memory have delivered all that they can. */
@@ -48,37 +49,21 @@ class MemorySocket extends Duplex {
   }
 }
 
-export class ManualClock {
-  readonly timers = new Set<{ atMs: number; action: () => void }>()
-  readonly randomBytes = (count: number): Buffer => randomBytes(count)
-  #nowMs = 0
-
-  nowMs(): number {
-    return this.#nowMs
-  }
-
-  after(ms: number, action: () => void): { cancel(): void } {
-    const timer = { atMs: this.#nowMs + ms, action }
-    this.timers.add(timer)
-    return { cancel: () => void this.timers.delete(timer) }
-  }
-
-  async advance(ms: number): Promise<void> {
-    await settled()
-    this.#nowMs += ms
-    for (const timer of this.timers) if (timer.atMs <= this.#nowMs && this.timers.delete(timer)) timer.action()
-    await settled()
-  }
-}
-
 export class Rig {
-  readonly clock = new ManualClock()
+  readonly clock = Object.assign(new VirtualClock(), { randomBytes })
   readonly server: KafkaServer
   readonly errors: unknown[] = []
   readonly refusals: { reason: RefusalReason; message: string }[] = []
 
   constructor(handlers: Handlers, limits?: Partial<Limits>) {
     this.server = new KafkaServer({ handlers, limits, clock: this.clock, onError: (error) => this.errors.push(error) })
+  }
+
+  /** Lets the sockets settle before and after. */
+  async advance(ms: number): Promise<void> {
+    await settled()
+    this.clock.advance(ms)
+    await settled()
   }
 
   get reasons(): RefusalReason[] {

@@ -12,8 +12,8 @@ import { Follower, type StoreClock, type Writer, type WriterOptions } from '#sto
 import { type KeyedRecord, readKeyed } from '../../../core/test/support/keyed.js'
 import { type Random, randomOf } from '../../../core/test/support/random.js'
 import { SimulatedDisk } from '../../../core/test/support/simulated-disk.js'
+import { VirtualClock } from '../../../core/test/support/virtual-clock.js'
 import { SimulatedBucket } from '../support/simulated-store.js'
-import { SimulatedTime } from '../support/simulated-time.js'
 import { DIRECTORY, producerEpochOf, SimulatedLog } from './simulated-log.js'
 
 export const EVERY_MS = 1000
@@ -21,7 +21,7 @@ export const LEASE_MS = 9000
 const TUNING = { leaseMs: LEASE_MS, settleMs: 2000, checkpointCommits: 12, dataBytes: 2048, packBelowBytes: 512 }
 
 export class World {
-  readonly time = new SimulatedTime()
+  readonly time = new VirtualClock()
   readonly bucket: SimulatedBucket
   readonly clock: StoreClock
   #ticks = 0

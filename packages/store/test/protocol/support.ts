@@ -10,8 +10,8 @@ import {
   type WriterOptions,
 } from '#store/protocol/index.js'
 import { randomOf } from '../../../core/test/support/random.js'
+import { VirtualClock } from '../../../core/test/support/virtual-clock.js'
 import { type Call, SimulatedBucket } from '../support/simulated-store.js'
-import { SimulatedTime } from '../support/simulated-time.js'
 
 export const PARTITION = 'orders/0'
 export const GRACE_MS = 600_000
@@ -39,7 +39,7 @@ export const stored = (manifest: Manifest, name: string): StoredFile =>
 
 /** A bucket without faults or delays, on simulated time. */
 export class Bench {
-  readonly time = new SimulatedTime()
+  readonly time = new VirtualClock()
   readonly bucket = new SimulatedBucket()
   readonly clock: StoreClock = { nowMs: this.time.nowMs, after: this.time.after, random: randomOf(1) }
 

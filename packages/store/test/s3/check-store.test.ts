@@ -2,8 +2,8 @@ import { expect, test } from 'vitest'
 import { checkStore, requireAtomicWrites } from '#store/check-store.js'
 import { faultOf, storeError } from '#store/store-faults.js'
 import { randomOf } from '../../../core/test/support/random.js'
+import { VirtualClock } from '../../../core/test/support/virtual-clock.js'
 import { randomFaults, SimulatedBucket } from '../support/simulated-store.js'
-import { SimulatedTime } from '../support/simulated-time.js'
 
 const url = 's3://bucket/shop'
 
@@ -44,7 +44,7 @@ test('an aborted check removes what it wrote', async () => {
 
 test('faults never make a sound store look unsound, and a seed always does the same', async () => {
   const story = async (seed: number): Promise<string> => {
-    const [clock, random] = [new SimulatedTime(), randomOf(seed)]
+    const [clock, random] = [new VirtualClock(), randomOf(seed)]
     const bucket = new SimulatedBucket({ clock, random, faults: randomFaults(random) })
     const outcome = await clock.run(requireAtomicWrites(bucket.open(), { url, random }).then(() => 'passed', faultOf))
     return `${outcome} after ${clock.nowMs()} ms`
@@ -56,7 +56,7 @@ test('faults never make a sound store look unsound, and a seed always does the s
 })
 
 test('a late request of the simulated store takes effect after it has failed', async () => {
-  const clock = new SimulatedTime()
+  const clock = new VirtualClock()
   const bucket = new SimulatedBucket({ clock, faults: { late: 1 } })
   await expect(clock.run(bucket.open().put('a', []))).rejects.toMatchObject({ fault: 'transient' })
   expect(bucket.keys()).toEqual([])

@@ -9,8 +9,8 @@ import { systemErrorCode } from '@walrus-log/core'
 import { download, Follower, type StoreClock, type Tuning, type Update, Writer } from '#store/protocol/index.js'
 import type { Trace } from '../../../core/test/simulation/run-seeds.js'
 import { below, type Random, randomOf } from '../../../core/test/support/random.js'
+import { VirtualClock } from '../../../core/test/support/virtual-clock.js'
 import { type Call, randomFaults, SimulatedBucket } from '../support/simulated-store.js'
-import { SimulatedTime } from '../support/simulated-time.js'
 import { changesBetween, nextVersion } from './protocol-changes.js'
 import { filesOf, History, linesOf } from './protocol-history.js'
 
@@ -26,9 +26,9 @@ class Process implements StoreClock {
   readonly random: Random
   isDead = false
   pausedUntilMs = 0
-  readonly #time: SimulatedTime
+  readonly #time: VirtualClock
 
-  constructor(name: string, time: SimulatedTime, random: Random) {
+  constructor(name: string, time: VirtualClock, random: Random) {
     this.name = name
     this.nowMs = time.nowMs
     this.random = random
@@ -54,7 +54,7 @@ export class ProtocolStory {
   readonly counts = new Map<string, number>()
   readonly #random: Random
   readonly #trace: Trace | undefined
-  readonly #time = new SimulatedTime()
+  readonly #time = new VirtualClock()
   readonly #bucket: SimulatedBucket
   readonly #history: History
   readonly #tuning: Partial<Tuning>

@@ -20,8 +20,8 @@ import type { StoreClock, Tuning } from '#store/protocol/index.js'
 import { append, readRecords } from '../../../core/test/support/partition.js'
 import { type Random, randomOf } from '../../../core/test/support/random.js'
 import { SimulatedDisk } from '../../../core/test/support/simulated-disk.js'
+import { VirtualClock } from '../../../core/test/support/virtual-clock.js'
 import { SimulatedBucket } from './simulated-store.js'
-import { SimulatedTime } from './simulated-time.js'
 
 export const DIRECTORY = '/data/default'
 export const PLACE = { url: 's3://bucket/shop', region: 'us-east-1', namespace: 'default' }
@@ -29,7 +29,7 @@ export const LEASE_MS = 30_000
 export const GRACE_MS = 600_000
 
 export class OpeningWorld {
-  readonly time = new SimulatedTime()
+  readonly time = new VirtualClock()
   readonly random: Random
   readonly bucket: SimulatedBucket
   tuning: Partial<Tuning> = {}

@@ -9,7 +9,7 @@
 //
 // Reads are always current. A call that is aborted, or whose store is closed, rejects at once and may still take effect.
 
-import { WalrusError, whenAborted } from '@walrus-log/core'
+import { type Clock, WalrusError, whenAborted } from '@walrus-log/core'
 import type { GetOptions, Listing, ListOptions, ObjectStore } from '#store/object-store.js'
 import type { StoreMethod } from '#store/request-counts.js'
 import { type StoreFault, storeError } from '#store/store-faults.js'
@@ -17,10 +17,7 @@ import { below, type Random, randomOf } from '../../../core/test/support/random.
 
 export type Fate = 'ok' | 'failed' | 'lost' | 'late' | 'repeated' | 'silent'
 
-/** `SimulatedTime`, or a `Machine` of the cluster's world. */
-export interface Clock {
-  after(ms: number, action: () => void): unknown
-}
+type Timers = Pick<Clock, 'after'>
 
 /** The share of calls with each fate, and the rest of the bucket's behaviour. */
 export interface Faults extends Record<Exclude<Fate, 'ok'>, number> {
@@ -75,7 +72,7 @@ export interface Call {
 
 export interface SimulatedBucketOptions {
   /** Must outlive the clients. Left out: no time passes, and calls settle in microtasks. */
-  clock?: Clock
+  clock?: Timers
   random?: Random
   faults?: Partial<Faults>
 }
@@ -84,10 +81,15 @@ export interface ClientOptions {
   prefix?: string
   name?: string
   /** Delivers the answers, so that a process that is paused or dead gets none. Left out: the bucket's clock. */
-  clock?: Clock
+  clock?: Timers
 }
 
-const NO_TIME: Clock = { after: (_ms, action) => queueMicrotask(action) }
+const NO_TIME: Timers = {
+  after(_ms, action) {
+    queueMicrotask(action)
+    return { cancel() {} }
+  },
+}
 const FAULTY_FATES = ['failed', 'lost', 'late', 'repeated', 'silent'] as const
 
 export class SimulatedBucket {
@@ -102,7 +104,7 @@ export class SimulatedBucket {
   intercept: ((call: Call) => Fate | undefined | Promise<Fate | undefined>) | undefined
   /** Called after each change, for checks of invariants. `bytes` is undefined after a deletion. */
   onChange: ((key: string, bytes: Uint8Array | undefined, client: string) => void) | undefined
-  readonly #clock: Clock
+  readonly #clock: Timers
   readonly #random: Random
 
   constructor({ clock = NO_TIME, random = randomOf(1), faults }: SimulatedBucketOptions = {}) {
@@ -164,7 +166,12 @@ export class SimulatedBucket {
     }
   }
 
-  #call<Result>(call: Call, clock: Clock, signals: (AbortSignal | undefined)[], effect: () => Result): Promise<Result> {
+  #call<Result>(
+    call: Call,
+    clock: Timers,
+    signals: (AbortSignal | undefined)[],
+    effect: () => Result,
+  ): Promise<Result> {
     return new Promise((resolve, reject) => {
       for (const signal of signals) signal?.throwIfAborted()
       this.counts[call.method]++

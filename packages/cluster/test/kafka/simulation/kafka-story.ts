@@ -3,7 +3,6 @@ import { caKeyOf } from '#cluster/security/secret.js'
 import { below } from '../../../../core/test/support/random.js'
 import { ConnectedProgram, type Topic } from '../../programs/connected-program.js'
 import { seedsOf, settingOf } from '../../programs/programs.js'
-import { NOBODY } from '../../world/agenda.js'
 import { oneOf } from '../../world/events.js'
 import { maybeSecured } from '../../world/run-story.js'
 import { newToken } from '../../world/tokens.js'
@@ -97,7 +96,7 @@ class KafkaClients implements Load {
   }
 
   get isBusy(): boolean {
-    return this.#world.agenda.nowMs < Math.min((this.#readyMs ?? BUSY_UNTIL_MS) + BUSY_MS, BUSY_UNTIL_MS)
+    return this.#world.clock.nowMs() < Math.min((this.#readyMs ?? BUSY_UNTIL_MS) + BUSY_MS, BUSY_UNTIL_MS)
   }
 
   #spawn(work: Promise<unknown>): void {
@@ -325,7 +324,7 @@ class KafkaClients implements Load {
 
   /** Mostly so that its requests arrive and their answers do not. */
   #cut({ program: { host } }: Brokers): void {
-    const { random, net, nodes, agenda } = this.#world
+    const { random, net, nodes, clock } = this.#world
     this.#world.say(`EVENT: client ${host} is cut from nodes`)
     const ways = nodes
       .filter(() => random() < 0.7)
@@ -335,7 +334,7 @@ class KafkaClients implements Load {
     }
     for (const way of ways) net.cut.add(way)
     this.#mends.push(mend)
-    agenda.after(random() * 12_000, NOBODY, mend)
+    clock.after(random() * 12_000, mend)
   }
 
   #findNodes(): void {

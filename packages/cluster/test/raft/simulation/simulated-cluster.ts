@@ -1,6 +1,6 @@
 import type { Member, Message } from '#cluster/raft/raft.js'
 import { below, type Random } from '../../../../core/test/support/random.js'
-import { Agenda } from './agenda.js'
+import { VirtualClock } from '../../../../core/test/support/virtual-clock.js'
 import { Checks, fail } from './checks.js'
 import { type Core, type NodeServices, SimulatedNode } from './simulated-node.js'
 
@@ -38,7 +38,7 @@ const CALM_MS = 2_000
 export class SimulatedCluster {
   readonly checks = new Checks()
   readonly counts = new Map<string, number>()
-  readonly #agenda = new Agenda()
+  readonly #clock = new VirtualClock()
   readonly #nodes: SimulatedNode[]
   readonly #random: Random
   readonly #trace: ((line: string) => void) | undefined
@@ -57,7 +57,7 @@ export class SimulatedCluster {
     const members = Array.from({ length: founders }, (_, at): Member => ({ id: at + 1, isVoter: true, context: '' }))
     const services: NodeServices = {
       core,
-      agenda: this.#agenda,
+      clock: this.#clock,
       random,
       checks: this.checks,
       send: (message) => this.#send(message),
@@ -80,17 +80,23 @@ export class SimulatedCluster {
 
   /** Some seconds with faults; then everything must come right by itself. */
   run(): void {
-    this.#agenda.passMs(1_000 + below(this.#random, 4_000))
+    this.#pass(1_000 + below(this.#random, 4_000))
     this.#isCalm = true
     this.#cut.clear()
     for (const node of this.#nodes) node.calm()
-    this.#agenda.passMs(CALM_MS)
+    this.#pass(CALM_MS)
     const { acknowledged } = this.checks
     const leader = this.#leader()
     leader.propose(++this.#number)
-    this.#agenda.passMs(500)
+    this.#pass(500)
     if (this.checks.acknowledged <= acknowledged) fail('a calm cluster takes no proposal')
     this.#checkEnd(leader)
+  }
+
+  /** Leaves the events of the period's last instant to the next period. */
+  #pass(ms: number): void {
+    this.#clock.advance(ms - 1)
+    this.#clock.moveTo(this.#clock.nowMs() + 1)
   }
 
   #checkEnd(leader: SimulatedNode): void {
@@ -103,7 +109,7 @@ export class SimulatedCluster {
       }
     }
     const writes = nodes.map((node) => node.writes)
-    this.#agenda.passMs(1_000)
+    this.#pass(1_000)
     if (nodes.some((node, at) => node.writes !== writes[at])) fail('an idle cluster writes')
   }
 
@@ -130,20 +136,20 @@ export class SimulatedCluster {
   }
 
   #send(message: Message): void {
-    this.#trace?.(`${this.#agenda.nowMs} ${JSON.stringify(message)}`)
+    this.#trace?.(`${this.#clock.nowMs()} ${JSON.stringify(message)}`)
     const { from, to } = message
     if (this.#happens('message lost')) return
     const copies = this.#happens('message repeated') ? 2 : 1
     for (let copy = 0; copy < copies; copy++) {
       const delayMs = this.#happens('message delayed') ? below(this.#random, 500) : 1 + below(this.#random, 3)
-      this.#agenda.after(delayMs, () => {
+      this.#clock.after(delayMs, () => {
         if (!this.#cut.has(`${from}>${to}`)) this.#nodes[to - 1].receive(message)
       })
     }
   }
 
   #clients(): void {
-    this.#agenda.after(below(this.#random, 30), () => {
+    this.#clock.after(below(this.#random, 30), () => {
       if (this.#isCalm) return
       const node = this.#any()
       if (this.#random() < 0.7) {
@@ -158,7 +164,7 @@ export class SimulatedCluster {
     const shownBefore = this.checks.shownIndex
     for (const leader of this.#leaders()) {
       leader.readIndex(++this.#number, (index) => {
-        if (index !== null) this.#agenda.after(below(this.#random, 5), () => node.readAt(index, shownBefore))
+        if (index !== null) this.#clock.after(below(this.#random, 5), () => node.readAt(index, shownBefore))
       })
     }
   }
@@ -169,9 +175,9 @@ export class SimulatedCluster {
 
   #misfortune(): void {
     const random = this.#random
-    this.#agenda.after(below(random, 200), () => {
+    this.#clock.after(below(random, 200), () => {
       if (this.#isCalm) return
-      const { nowMs } = this.#agenda
+      const nowMs = this.#clock.nowMs()
       if (this.#happens('crash')) this.#crash(this.#victim())
       if (this.#happens('power failure of all')) for (const node of this.#nodes) this.#crash(node)
       if (this.#happens('pause')) this.#victim().pausedUntilMs = nowMs + below(random, 1_000)
@@ -190,9 +196,9 @@ export class SimulatedCluster {
   }
 
   #crash(node: SimulatedNode): void {
-    this.#trace?.(`${this.#agenda.nowMs} node ${node.id} crashes`)
+    this.#trace?.(`${this.#clock.nowMs()} node ${node.id} crashes`)
     node.crash()
-    this.#agenda.after(below(this.#random, this.#random() < 0.5 ? 1_000 : 50), () => node.start())
+    this.#clock.after(below(this.#random, this.#random() < 0.5 ? 1_000 : 50), () => node.start())
   }
 
   #part(isBothWays: boolean): void {
@@ -208,7 +214,7 @@ export class SimulatedCluster {
 
   /** Nodes join, get a vote and leave; the lead moves. */
   #operator(): void {
-    this.#agenda.after(below(this.#random, 300), () => {
+    this.#clock.after(below(this.#random, 300), () => {
       if (this.#isCalm) return
       const { id } = this.#any()
       const choice = this.#random()

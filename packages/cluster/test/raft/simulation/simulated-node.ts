@@ -1,7 +1,7 @@
 import { systemErrorCode } from '@walrus-log/core'
 import type { Member, Message, Output, Raft, RaftStatus } from '#cluster/raft/raft.js'
 import { below, type Random } from '../../../../core/test/support/random.js'
-import type { Agenda } from './agenda.js'
+import type { VirtualClock } from '../../../../core/test/support/virtual-clock.js'
 import { type Checks, fail, type Terms } from './checks.js'
 import { FileStore } from './file-store.js'
 import { dataOf, Machine } from './machine.js'
@@ -12,7 +12,7 @@ export type Core = Pick<typeof import('#cluster/raft/raft.js'), 'Raft' | 'restor
 
 export interface NodeServices {
   core: Core
-  agenda: Agenda
+  clock: VirtualClock
   random: Random
   checks: Checks
   send: (message: Message) => void
@@ -93,7 +93,7 @@ export class SimulatedNode {
       if (systemErrorCode(error) === 'UNKNOWN') throw error
       this.#end()
       this.#services.count('disk fails')
-      this.#services.agenda.after(100, () => this.start())
+      this.#services.clock.after(100, () => this.start())
       return undefined
     }
   }
@@ -123,10 +123,10 @@ export class SimulatedNode {
   /** Does it in this life, and not while the process stands still. */
   #later(delayMs: number, call: (raft: Raft) => void): void {
     const life = this.#life
-    const { agenda } = this.#services
-    agenda.after(delayMs, () => {
+    const { clock } = this.#services
+    clock.after(delayMs, () => {
       if (life !== this.#life || !this.#raft) return
-      if (agenda.nowMs < this.pausedUntilMs) this.#later(this.pausedUntilMs - agenda.nowMs, call)
+      if (clock.nowMs() < this.pausedUntilMs) this.#later(this.pausedUntilMs - clock.nowMs(), call)
       else call(this.#raft)
     })
   }
@@ -198,10 +198,10 @@ export class SimulatedNode {
   }
 
   #syncLater(number: number): void {
-    const { agenda, random, limits } = this.#services
-    const delayMs = Math.max(below(random, limits.syncMsMax), this.diskHangsUntilMs - agenda.nowMs)
+    const { clock, random, limits } = this.#services
+    const delayMs = Math.max(below(random, limits.syncMsMax), this.diskHangsUntilMs - clock.nowMs())
     this.#later(delayMs, (raft) => {
-      if (agenda.nowMs < this.diskHangsUntilMs) return this.#syncLater(number)
+      if (clock.nowMs() < this.diskHangsUntilMs) return this.#syncLater(number)
       const synced = this.#tryDisk(() => this.#store.sync(number))
       if (synced === undefined) return
       raft.persisted(synced)

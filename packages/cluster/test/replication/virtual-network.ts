@@ -1,38 +1,5 @@
 import type { Random } from '../../../core/test/support/random.js'
-
-/** Events in the order of a time that passes only by them. */
-export class VirtualTime {
-  nowMs = 0
-  readonly #events: { atMs: number; order: number; action: () => void }[] = []
-  #count = 0
-
-  after(ms: number, action: () => void): void {
-    this.#events.push({ atMs: this.nowMs + ms, order: this.#count++, action })
-  }
-
-  /** So much time passes in which nothing happens. */
-  skip(ms: number): void {
-    this.nowMs += ms
-    for (const event of this.#events) event.atMs += ms
-  }
-
-  /** Runs all events up to then, also those that come of them. */
-  runUntil(ms: number): void {
-    for (;;) {
-      let next = -1
-      for (const [index, { atMs, order }] of this.#events.entries()) {
-        const best = this.#events[next]
-        if (atMs <= ms && (best === undefined || atMs < best.atMs || (atMs === best.atMs && order < best.order)))
-          next = index
-      }
-      if (next === -1) break
-      const [{ atMs, action }] = this.#events.splice(next, 1)
-      this.nowMs = atMs
-      action()
-    }
-    this.nowMs = ms
-  }
-}
+import type { VirtualClock } from '../../../core/test/support/virtual-clock.js'
 
 /** Takes messages from node to node: late, out of order, twice, or not at all. */
 export class VirtualNetwork {
@@ -47,10 +14,10 @@ export class VirtualNetwork {
   /** How many of a hundred messages come very late, and how late. */
   lateRate = 0
   lateMsMax = 3000
-  readonly #time: VirtualTime
+  readonly #time: VirtualClock
   readonly #random: Random
 
-  constructor(time: VirtualTime, random: Random) {
+  constructor(time: VirtualClock, random: Random) {
     this.#time = time
     this.#random = random
   }
