@@ -1,7 +1,7 @@
 // Faults on real files and with all threads, in numbers that the tests of every day leave out:
 // `npm run faults -- --kills 500 --damaged 1000 --stories 200`. What is left out is not run.
 
-import { buildEarlier, EARLIER_COMMIT } from './bench/earlier-build.mjs'
+import { buildEarlier, LAST_RELEASE } from './bench/earlier-build.mjs'
 import { readOptions } from './options.mjs'
 import { commandFile, prepare, runNode } from './prepare.mjs'
 
@@ -17,7 +17,7 @@ const { values } = readOptions('Runs the faults on real files, with all threads,
   damaged: { type: 'number', help: 'how many damaged variants of a directory are opened, in each mode of recovery' },
   stories: { type: 'number', help: 'how many stories of commands are compared with the model' },
   upgrades: { type: 'number', help: 'how often three nodes under load go from an earlier build to this one, and back' },
-  earlier: { type: 'string', default: EARLIER_COMMIT, help: 'the commit of that build' },
+  earlier: { type: 'string', default: LAST_RELEASE, help: 'the version or commit of that build' },
   seed: { type: 'number', default: String(Date.now() % 1e9), help: 'the seed of the random choices' },
 })
 /** @type {NodeJS.ProcessEnv} */

@@ -1,7 +1,7 @@
 // Installs, builds, and runs one tier of the tests (vitest.config.ts), or the files that are named: `npm test -- packages/core`.
 
 import { rmSync } from 'node:fs'
-import { buildEarlier, EARLIER_COMMIT, hasCommit } from './bench/earlier-build.mjs'
+import { buildEarlier, hasCommit, LAST_RELEASE } from './bench/earlier-build.mjs'
 import { commandFile, install, prepare, resultsFileOf, runNode } from './prepare.mjs'
 import { findSeaweed, SERVER_MISSING } from './tools/s3-server.mjs'
 
@@ -18,7 +18,7 @@ await prepare()
 let typesStatus = 0
 if (tier === 'full' && !hasFiles) {
   typesStatus = await runNode(commandFile('typescript', 'tsc'), ['-p', 'tsconfig.test.json'])
-  if (hasCommit(EARLIER_COMMIT)) env['WALRUS_EARLIER_BUILD'] ??= buildEarlier(EARLIER_COMMIT)
+  if (hasCommit(LAST_RELEASE)) env['WALRUS_EARLIER_BUILD'] ??= buildEarlier(LAST_RELEASE)
   else process.stderr.write("The upgrade tests are skipped: run 'git fetch --unshallow' to get the last release\n")
 }
 const testStatus = await runNode(commandFile('vitest'), ['run', ...vitestArguments], { env })

@@ -4,7 +4,7 @@ import { fork } from 'node:child_process'
 import { once } from 'node:events'
 import { readOptions, refuse } from '../options.mjs'
 import { prepare, root } from '../prepare.mjs'
-import { buildEarlier, EARLIER_COMMIT, RELEASES } from './earlier-build.mjs'
+import { buildEarlier, LAST_RELEASE, RELEASES } from './earlier-build.mjs'
 import { RATIO_MIN, Ratios } from './release-ratios.mjs'
 
 const PLACES = ['host', 'cluster']
@@ -16,7 +16,10 @@ const { values, positionals } = readOptions(
   `Prints this build's rates divided by those of each release that has the workload, on one host and on three nodes: the median of the rounds, and their range. Exits with 1 if a median is below ${RATIO_MIN}.`,
   {
     rounds: { type: 'number', default: '9', help: 'how often each build runs each workload' },
-    earlier: { type: 'string', help: 'commits to compare with instead of the releases, separated by commas' },
+    earlier: {
+      type: 'string',
+      help: 'versions or commits to compare with instead of all releases, separated by commas',
+    },
     place: { type: 'string', default: PLACES.join(), help: 'where the workloads run' },
   },
   'the names of workloads; all if left out',
@@ -26,9 +29,9 @@ if (places.some((place) => !PLACES.includes(place)))
   refuse(`--place takes ${PLACES.join(', ')} or both, not '${values.place}'`)
 if (Number(values.rounds) === 0) refuse('--rounds must be at least 1')
 await prepare()
-const commits = values.earlier?.split(',') ?? RELEASES
+const earlier = values.earlier?.split(',') ?? Object.keys(RELEASES)
 const prebuilt = process.env['WALRUS_EARLIER_BUILD']
-const builds = [root, ...commits.map((commit) => (commit === EARLIER_COMMIT && prebuilt) || buildEarlier(commit))]
+const builds = [root, ...earlier.map((name) => (name === LAST_RELEASE && prebuilt) || buildEarlier(name))]
 
 /** @param {import('node:child_process').ChildProcess} driver */
 const answerOf = async (driver) => (await once(driver, 'message'))[0]
@@ -69,7 +72,7 @@ function print(place, name, cells) {
   process.stdout.write(`${line.trimEnd()}\n`)
 }
 
-const headings = commits.map((commit) => commit.slice(0, 7))
+const headings = earlier.map((name) => (Object.hasOwn(RELEASES, name) ? name : name.slice(0, 7)))
 print('', '', headings)
 const unmeasured = new Set(positionals)
 for (const place of places) {

@@ -8,7 +8,7 @@ import { BUDGETS, costsOf, overBudget } from './hot-path-budgets.mjs'
 const names = Object.keys(BUDGETS)
 const { values, positionals } = readOptions(
   'Counts what one operation costs, such as function calls, allocated bytes and promises, and compares that with the budgets.',
-  { earlier: { type: 'string', help: 'a commit to count instead of this build' } },
+  { earlier: { type: 'string', help: 'a version or commit to count instead of this build' } },
   `the names of workloads (${names.join(', ')}); all if left out`,
 )
 const unknown = positionals.find((name) => !names.includes(name))

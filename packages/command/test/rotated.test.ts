@@ -201,7 +201,7 @@ describe('files that were ingested', () => {
   })
 })
 
-describe('what version 260a758 has begun', () => {
+describe('what version 0.2.0 has begun', () => {
   const archive = fileURLToPath(new URL('./files/ingested-by-260a758.tar.gz', import.meta.url))
 
   /** It has stopped at `bad`, in the second of two files. */

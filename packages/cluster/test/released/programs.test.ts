@@ -8,11 +8,12 @@ import { Cluster } from '#cluster/index.js'
 import { NodeProcesses } from '../nodes/node-processes.js'
 import { temporaryDirectory } from '../support/temporary.js'
 import { contentOf } from './content.js'
+import { FOLDERS } from './folders.js'
 
 // `programs.tar.gz` has what one program of the release left on one host (`host`) and on three nodes (`nodes`), and `programs.json` what
 // it then found in its topics. Of 20 mails, number 3 is a dead letter and number 7 awaits its second attempt. Customer n has paid n + 1
 // cents four times, and the customer `once` 500 cents with a message id.
-const RELEASES = ['a2c3540', 'cdc0ea13']
+const RELEASES = ['0.3.0', '0.4.0']
 const CUSTOMERS = Array.from({ length: 50 }, (_, number) => `c${number}@example.org`)
 
 const places = {
@@ -27,7 +28,7 @@ const places = {
 const cases = RELEASES.flatMap((release) => (['host', 'cluster'] as const).map((place) => [release, place] as const))
 
 test.each(cases)('a program continues where release %s stopped: %s', async (release, place) => {
-  const folder = fileURLToPath(new URL(release, import.meta.url))
+  const folder = fileURLToPath(new URL(FOLDERS[release], import.meta.url))
   const directory = temporaryDirectory()
   execFileSync('tar', ['-xzf', path.join(folder, 'programs.tar.gz'), '-C', directory])
   const walrus = await places[place](directory)

@@ -10,12 +10,13 @@ import { temporaryDirectory } from '../support/temporary.js'
 import { TextConnection } from '../support/text-connection.js'
 import { contentOf, type TopicContent } from './content.js'
 import { faceOf } from './face.js'
+import { FOLDERS } from './folders.js'
 
 // Each folder here is a release: `data.tar.gz` is a data directory that it wrote, `content.json` what a program found in
 // it, and `face.json` the names that it offered. Of a release with a cluster, `nodes.tar.gz` has the directories of three
 // nodes, and `nodes.json` what clients found there. A released folder never changes; the next release gets one beside it.
 const FOLDER = fileURLToPath(new URL('.', import.meta.url))
-const RELEASES = fs
+const FOUND = fs
   .readdirSync(FOLDER, { withFileTypes: true })
   .filter((entry) => entry.isDirectory())
   .map(({ name }) => name)
@@ -48,9 +49,9 @@ async function entriesOf(client: TextConnection, topic: string): Promise<string[
 const lastOffsets = ({ newest, partitions }: TopicContent): number[] =>
   newest ? [Math.max(...Object.values(newest).map((text) => JSON.parse(text)[0]))] : partitions.map(({ last }) => last)
 
-it('all releases are here', () => expect(RELEASES).toEqual(['260a758', '6f5e68b', 'a2c3540', 'cdc0ea13']))
+it('all releases are here', () => expect(FOUND).toEqual(Object.values(FOLDERS).sort()))
 
-describe.each(RELEASES)('of release %s', (release) => {
+describe.each(Object.entries(FOLDERS))('of release %s', (_version, release) => {
   const content: Record<string, TopicContent> = readRelease(release, 'content.json').topics
 
   function unpack(archive = 'data.tar.gz'): string {

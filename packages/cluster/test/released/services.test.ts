@@ -13,6 +13,7 @@ import { testStore } from '../../../store/test/support/s3-server.js'
 import { numbers, valuesOf } from '../face/hosts.js'
 import { freePorts, NodeProcesses } from '../nodes/node-processes.js'
 import { temporaryDirectory } from '../support/temporary.js'
+import { FOLDERS } from './folders.js'
 
 // `services.tar.gz` has what one service of the release left in three places: on a killed host (`host`), on three killed nodes
 // (`nodes`, with `made-up-secret`), and in a bucket (`objects.json`). `host.json`, `nodes.json` and `bucket.json` have the id of a
@@ -25,7 +26,7 @@ import { temporaryDirectory } from '../support/temporary.js'
 // | `seats`    | entities: `old` of version 1, `a` with an overdue reminder, `b` with a pending one, and `deleted` |
 // | `clicks`   | on the host: a Kafka group at offset 7 |
 // | `cold`     | in the bucket: 0 to 39, in segments that had left the disk |
-const RELEASES = ['cdc0ea13']
+const RELEASES = ['0.4.0']
 const SENSORS = Array.from({ length: 12 }, (_, n) => `sensor-${n}`)
 const NUMBERS = numbers(0, 40)
 
@@ -71,7 +72,7 @@ describe.each(RELEASES)('a service continues where release %s stopped', (release
     const directory = temporaryDirectory()
     execFileSync('tar', [
       '-xzf',
-      fileURLToPath(new URL(`${release}/services.tar.gz`, import.meta.url)),
+      fileURLToPath(new URL(`${FOLDERS[release]}/services.tar.gz`, import.meta.url)),
       '-C',
       directory,
     ])

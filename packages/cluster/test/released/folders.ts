@@ -1,0 +1,7 @@
+/** By version: the folder here with what that release wrote. */
+export const FOLDERS: Record<string, string> = {
+  '0.1.0': '6f5e68b',
+  '0.2.0': '260a758',
+  '0.3.0': 'a2c3540',
+  '0.4.0': 'cdc0ea13',
+}
