@@ -64,24 +64,24 @@ const until = async (share) => {
   while (acknowledged < share * entries.length) await sleep(20)
 }
 
-let holder = 0
+let leader = 0
 let failovers = 0
 let isOver = false
 const watching = (async () => {
   while (!isOver) {
-    const { segment_leaders: holders, leader_node: now } = JSON.parse(await nodes.ask('STATE flights'))
-    if (holder !== 0 && now !== holder && !nodes.running.has(holder)) {
+    const { segment_leaders: leaders, leader_node: now } = JSON.parse(await nodes.ask('STATE flights'))
+    if (leader !== 0 && now !== leader && !nodes.running.has(leader)) {
       failovers++
-      view.say(`node ${now} goes on where node ${holder} was killed`)
+      view.say(`node ${now} goes on where node ${leader} was killed`)
     }
-    holder = now
-    view.leases(Object.values(holders))
+    leader = now
+    view.leases(Object.values(leaders))
     await sleep(50)
   }
 })()
 
 await until(0.25)
-const killed = holder
+const killed = leader
 view.say(`node ${killed}, which writes the topic, is killed`)
 view.node(killed, 'killed')
 await nodes.kill(killed)
@@ -90,7 +90,7 @@ view.say(`node ${killed} is started again`)
 await start(killed)
 
 await until(0.6)
-const replaced = holder === killed ? (killed % 3) + 1 : holder
+const replaced = leader === killed ? (killed % 3) + 1 : leader
 view.say(`node ${replaced} is killed, and its data is deleted`)
 view.node(replaced, 'no data')
 await nodes.kill(replaced)
@@ -106,7 +106,7 @@ await watching
 view.say(`all ${count(entries.length)} flights are acknowledged; the longest pause was ${count(longestPauseMs)} ms`)
 
 const partition = async () => JSON.parse(await nodes.cluster('status', '--json')).topics[0].partitions[0]
-while (!(await partition()).copies.includes(4)) await sleep(20)
+while (!(await partition()).replicas.includes(4)) await sleep(20)
 const { next: recordsCount } = await partition()
 await flightsAt(nodes.dataDir, 4, recordsCount)
 view.say('node 4 has all records on its own disk, so the others are stopped')

@@ -9,7 +9,7 @@ export class View {
   #acknowledged = new Map()
   #shown = new Map()
   /** The node that wrote under each lease. @type {number[]} */
-  #holders = []
+  #leaders = []
   /** @type {Map<number, string>} */
   #nodes = new Map()
   /** @type {string[]} */
@@ -43,13 +43,13 @@ export class View {
     this.#acknowledged.set(node, (this.#acknowledged.get(node) ?? 0) + 1)
   }
 
-  /** @param {number[]} holders */
-  leases(holders) {
-    const known = this.#holders.length
-    this.#holders = holders
+  /** @param {number[]} leaders */
+  leases(leaders) {
+    const known = this.#leaders.length
+    this.#leaders = leaders
     if (this.#isTerminal || this.#isSilent) return
-    for (const [index, holder] of holders.slice(known).entries())
-      this.say(`node ${holder} writes, by lease ${known + index + 1}`)
+    for (const [index, leader] of leaders.slice(known).entries())
+      this.say(`node ${leader} writes, by lease ${known + index + 1}`)
   }
 
   draw() {
@@ -59,13 +59,13 @@ export class View {
     const sum = [...this.#acknowledged.values()].reduce((one, other) => one + other, 0)
     const rows = [...this.#nodes].map(([id, state]) => {
       const rate = ((this.#acknowledged.get(id) ?? 0) - (this.#shown.get(id) ?? 0)) / seconds
-      const role = state === 'up' && this.#holders.at(-1) === id ? 'writes the topic' : ''
+      const role = state === 'up' && this.#leaders.at(-1) === id ? 'writes the topic' : ''
       return `${String(id).padStart(4)}  ${state.padEnd(12)}${count(rate).padStart(9)}  ${role}`
     })
     const parts = [
       `${count(sum)} of ${count(this.#total)} flights are in`,
       ['node  state       flights/s', ...rows].join('\n'),
-      `leases, by the node that wrote:\n  ${this.#holders.join(' ')}`,
+      `leases, by the node that wrote:\n  ${this.#leaders.join(' ')}`,
       this.#lines.join('\n'),
     ]
     process.stdout.write(`\u001b[H\u001b[2J${parts.join('\n\n')}\n`)

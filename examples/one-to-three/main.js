@@ -35,7 +35,7 @@ const selling = (async () => {
 })()
 const others = await Promise.all([2, 3].map((id) => serve(id, data, '--join', first.raft)))
 await walrus('cluster', 'wait', '--cluster', first.client)
-console.log('Nodes 2 and 3 have their copies, and the shop has sold all the time. Node 1 is killed.')
+console.log('Nodes 2 and 3 have their replicas, and the shop has sold all the time. Node 1 is killed.')
 first.kill()
 isOpen = false
 await selling

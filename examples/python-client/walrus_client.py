@@ -186,7 +186,7 @@ class Topic:
         while offset < ends["next"]:
             batches = self._call(partition, "read", offset, 1024 * 1024)
             if batches is None:
-                # A new holder knows it in a moment.
+                # A new leader knows it in a moment.
                 time.sleep(0.05)
                 continue
             yield from (record for record in decode_batches(batches["bytes"]) if offset <= record.offset < ends["next"])
@@ -199,10 +199,10 @@ class Topic:
             where = self._where or cluster.call_any("whereIs", self.config["name"], self.config["createdMs"])
             # If this attempt fails, the next one asks anew.
             self._where = None
-            holder = cluster.nodes.get(where["holders"][partition])
-            if holder is None:
-                raise ConnectionError("the holder has only just joined")
-            answer = cluster.call(holder, name, f"{where['id']}/{partition}", *arguments)
+            leader = cluster.nodes.get(where["holders"][partition])
+            if leader is None:
+                raise ConnectionError("the leader has only just joined")
+            answer = cluster.call(leader, name, f"{where['id']}/{partition}", *arguments)
             self._where = where
             return answer
 

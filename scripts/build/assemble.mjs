@@ -98,6 +98,23 @@ function consoleEntry(root) {
     .replace("'@walrus-log/actors'", "'./actors/bundle/shared.js'")
 }
 
+/** A member's comment and declaration. tsc indents the inner lines of a declaration, so it ends at the first `;` of its own level. */
+const INTERNAL_MEMBER = /^( +)\/\*\*(?:(?!\*\/)[\s\S])*@internal\b[\s\S]*?\*\/\n((?:.*\n)*?\1\S.*;\n)/gm
+
+/**
+ * Removes the `@internal` members, which the packages need to compile against each other. Whole types were released and so must stay,
+ * and become deprecated. A class keeps a constructor, or it would get a public one without parameters.
+ *
+ * @param {string} declarations
+ */
+export function publicTypes(declarations) {
+  return declarations
+    .replace(INTERNAL_MEMBER, (_, indent, member) =>
+      /^ +constructor\(/.test(member) ? `${indent}protected constructor();\n` : '',
+    )
+    .replaceAll('@internal', '@deprecated Internal to walrus-log, and may change in any release.')
+}
+
 /** @param {string} packages */
 function* built(packages) {
   for (const name of ['core', 'actors', 'ingest', 'store', 'kafka', 'cluster', 'console', 'command']) {
@@ -132,7 +149,8 @@ export function assemble(root) {
     const kind = PROGRAM.test(file) ? 'program' : TYPES.test(file) ? 'types' : undefined
     if (kind === undefined) continue
     const target = kind === 'types' ? `types/${file}` : file
-    const text = readFileSync(path, 'utf8').replace(SOURCE_MAP, '')
+    const source = readFileSync(path, 'utf8').replace(SOURCE_MAP, '')
+    const text = kind === 'types' ? publicTypes(source) : source
     files.set(
       target,
       text.replace(NAME, (_, quote, name, module) => {

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest'
 import type { ClusterStatus, NodeState, PartitionStatus } from '#cluster/net/calls/node-calls.js'
 import { exitCodeOfHealth, healthOf } from '#command/cluster/cluster-health.js'
 
-/** Nodes 1, 2 … in these states, and a topic with copies on the first three of them. */
+/** Nodes 1, 2 … in these states, and a topic with replicas on the first three of them. */
 function cluster(states: NodeState[], partition: Partial<PartitionStatus> = {}): ClusterStatus {
   const nodes = states.map((state, index) => {
     return { id: index + 1, address: 'h:1', state, isLeader: index === 0, isVoter: true }
@@ -44,15 +44,15 @@ test('a cluster in which something takes nothing is told from one that is not wh
   const silentHolder = cluster(['up', 'up', 'up'], { first: null, next: null })
   expect(healthOf(silentHolder)).toMatchObject({
     stopped: ['trips/0'],
-    lacks: ['trips/0: node 1, which holds it, does not answer'],
+    lacks: ['trips/0: its leader, node 1, does not answer'],
   })
   for (const status of [noMajority, silentHolder]) expect(exitCodeOfHealth(healthOf(status))).toBe(1)
 })
 
-test('a topic has as many copies as nodes can have, and a drained node none', () => {
-  expect(healthOf(cluster(['up', 'up', 'up', 'up'], { copies: [1, 2] })).lacks).toEqual(['trips/0 has 2 of 3 copies'])
+test('a topic has as many replicas as nodes can have, and a drained node none', () => {
+  expect(healthOf(cluster(['up', 'up', 'up', 'up'], { copies: [1, 2] })).lacks).toEqual(['trips/0 has 2 of 3 replicas'])
   expect(healthOf(cluster(['up', 'up'])).lacks).toEqual([])
-  const drained = 'node 1 is drained, and still has copies of 1 partition'
+  const drained = 'node 1 is drained, and still has replicas of 1 partition'
   expect(healthOf(cluster(['draining', 'up', 'up', 'up'])).lacks).toEqual([drained])
   expect(healthOf(cluster(['draining', 'up', 'up', 'up'], { holder: 2, copies: [2, 3, 4] })).lacks).toEqual([])
 })
@@ -60,4 +60,14 @@ test('a topic has as many copies as nodes can have, and a drained node none', ()
 test('a node that knows no other one yet says nothing of the cluster', () => {
   const status = healthOf({ hasMajority: true, nodes: [], topics: [] })
   expect(exitCodeOfHealth(status)).not.toBe(0)
+})
+
+test('the status has replicas and leader beside their former names', () => {
+  expect(healthOf(cluster(['up', 'up', 'up'], { holder: 2 })).topics).toMatchObject([
+    {
+      replicasWanted: 3,
+      copiesWanted: 3,
+      partitions: [{ leader: 2, holder: 2, replicas: [1, 2, 3], copies: [1, 2, 3] }],
+    },
+  ])
 })

@@ -8,3 +8,17 @@ test('--help shows subcommands below their commands, in sections', async () => {
   )
   expect(stdout.split('\n').filter((line) => line.length > 100)).toEqual([])
 })
+
+test("--help sets the text protocol apart, and says that 'get' consumes and 'read' looks", async () => {
+  const [, section] = (await walrus(['--help'])).stdout.split('\nText protocol of the original Walrus')
+  expect(section).toContain("'get' consumes an entry for every client. To look at records, use 'read'.")
+  expect(section.match(/(?<=^ {2})[a-z]+/gm)).toEqual(['register', 'put', 'get', 'state', 'metrics', 'repl'])
+  const { stdout } = await walrus(['get', '--help'])
+  expect(stdout).toMatch(/consumes the entry for every client.*'walrus read /s)
+})
+
+test('--help lists --replicas, and --copies only as its former name', async () => {
+  const { stdout } = await walrus(['topic', 'create', '--help'])
+  expect(stdout).toMatch(/^ {2}--replicas <number> /m)
+  expect(stdout).not.toMatch(/^ {2}--copies/m)
+})

@@ -49,3 +49,17 @@ test('a change beside a running application is refused with advice that fits the
     stderr: `LOCKED: process ${process.pid} writes the log; stop it first, or call listenConsole(walrus) in that application, and run this as its user\n`,
   })
 })
+
+test('--replicas and --copies set the same setting, and must not differ', async () => {
+  const dir = temporaryDirectory()
+  const run = (words: string) => walrus(['topic', ...words.split(' '), '--dir', dir])
+  const configOf = async (words: string) => JSON.parse((await run(`${words} --json`)).stdout).config
+  expect(await configOf('create trips --replicas 2')).toMatchObject({ replicas: 2, copies: 2 })
+  expect(await configOf('alter trips --copies 1')).toMatchObject({ replicas: 1, copies: 1 })
+  expect(await run('alter trips --replicas 2 --copies 3')).toMatchObject({
+    code: 2,
+    stderr: expect.stringContaining('INVALID_ARGUMENT'),
+  })
+  const { stdout } = await run('describe trips')
+  expect(stdout.match(/(replicas|copies)\s+│ \d/g)).toEqual([expect.stringMatching(/^replicas.*1$/)])
+})

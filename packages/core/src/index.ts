@@ -274,6 +274,12 @@ export {
 } from './log/topics/cleanup-config.js'
 export { openKnownPartitions, requireKnownPartitions } from './log/topics/known-partitions.js'
 export { checkName, checkNewTopicName, isName, isNodeFileName, nameConflict } from './log/topics/names.js'
+export {
+  configWithReplicas,
+  placementWithReplicas,
+  replicasAsCopies,
+  statusWithReplicas,
+} from './log/topics/replica-names.js'
 export * from './log/topics/schedule-topic.js'
 export { DELETION_MARK_PREFIX, deletionMark, STORE_NOTE } from './log/topics/store-note.js'
 export { alteredTopicConfig, alterTopic } from './log/topics/topic-alter.js'

@@ -46,6 +46,12 @@ export type EntitiesOptions<Args = unknown> = {
   /** When an event counts as durable. Default: the log's setting. */
   durability?: Exclude<TopicOptions['durability'], 'none'> | undefined
   /** In a cluster, the number of replicas of the entities' topics. Default: 3. */
+  replicas?: number | undefined
+  /**
+   * The same as `replicas`.
+   *
+   * @deprecated Use `replicas`.
+   */
   copies?: number | undefined
   /** Segment size of the events topic. */
   segmentBytes?: number | undefined
@@ -80,6 +86,7 @@ const entitiesOptions = z.later(() => {
     keepDeletedMs: z.optional(z.whole(60_000)),
     supervision: checkedApart<SupervisionOptions>(),
     durability: checkedApart<EntitiesOptions['durability']>(),
+    replicas: checkedApart<number>(),
     copies: checkedApart<number>(),
     segmentBytes: checkedApart<number>(),
     compression: checkedApart<TopicOptions['compression']>(),
@@ -94,9 +101,9 @@ export type Settings = Omit<EntitiesOptions, Defaulted | 'signal'> & Record<Defa
 
 export function checkEntitiesOptions(options: EntitiesOptions): Settings {
   const { signal: _, ...settings } = check(entitiesOptions, options)
-  const { topic, supervision, durability, segmentBytes, compression, copies } = settings
+  const { topic, supervision, durability, segmentBytes, compression, replicas, copies } = settings
   checkName('topic', topic)
-  if (checkTopicOptions({ durability, segmentBytes, compression, copies }).durability === 'none')
+  if (checkTopicOptions({ durability, segmentBytes, compression, replicas, copies }).durability === 'none')
     throw invalid(
       'durability',
       "answered messages must survive a crash, which 'none' does not guarantee; use 'os' or 'disk'",

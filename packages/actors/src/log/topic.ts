@@ -1,4 +1,4 @@
-import { checkName, isDate, ownWords, type TopicConfig, unlessAborted } from '@walrus-log/core'
+import { checkName, configWithReplicas, isDate, ownWords, type TopicConfig, unlessAborted } from '@walrus-log/core'
 import { traceSending } from '../runtime/tracing/records.js'
 import { Producer } from './append/producer.js'
 import { currentPartitions } from './client/added-partitions.js'
@@ -71,7 +71,7 @@ export class Topic<Value = unknown> {
 
   /** The topic's settings as of its opening or its last `alter`, with the number of partitions that this process knows of. */
   get config(): Readonly<TopicConfig> {
-    return Object.freeze(this.#current.config)
+    return Object.freeze(configWithReplicas(this.#current.config))
   }
 
   /**

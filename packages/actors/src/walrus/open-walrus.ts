@@ -1,10 +1,12 @@
 import {
   type BackupReport,
   checkName,
+  configWithReplicas,
   type FileSystem,
   isAbortSignal,
   ownWords,
   shown,
+  statusWithReplicas,
   type TopicConfig,
   unlessAborted,
   WalrusError,
@@ -206,7 +208,7 @@ export class OpenWalrus extends Walrus {
 
   async topics(options?: CallOptions): Promise<TopicConfig[]> {
     this.#client.requireTaking()
-    return unlessAborted(signalOf(options), this.#client.control.topics())
+    return (await unlessAborted(signalOf(options), this.#client.control.topics())).map(configWithReplicas)
   }
 
   async deleteTopic(name: string, options?: CallOptions): Promise<void> {
@@ -273,7 +275,9 @@ export class OpenWalrus extends Walrus {
   async clusterState(options?: CallOptions): Promise<ClusterState | undefined> {
     this.#client.requireTaking()
     const signal = signalOf(options)
-    return this.#client.isForwarded ? unlessAborted(signal, this.#client.control.clusterState!()) : undefined
+    if (!this.#client.isForwarded) return undefined
+    const state = await unlessAborted(signal, this.#client.control.clusterState!())
+    return state && { ...state, topics: state.topics.map(statusWithReplicas) }
   }
 
   handle(): WalrusHandle {

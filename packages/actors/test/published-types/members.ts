@@ -16,10 +16,10 @@ export interface Member {
   refusesUndefined: boolean
 }
 
-const entry = fileURLToPath(new URL('../../../../dist/index.d.ts', import.meta.url))
-const declarations = fileURLToPath(new URL('../../../../dist/types/', import.meta.url))
+export const entry = fileURLToPath(new URL('../../../../dist/index.d.ts', import.meta.url))
+export const declarations = fileURLToPath(new URL('../../../../dist/types/', import.meta.url))
 
-const options: ts.CompilerOptions = {
+export const options: ts.CompilerOptions = {
   strict: true,
   exactOptionalPropertyTypes: true,
   skipLibCheck: true,
@@ -34,15 +34,14 @@ const fileOf = (declaration: ts.Declaration): string => declaration.getSourceFil
 const isOurs = ({ declarations: [first] = [] }: ts.Symbol): boolean =>
   first !== undefined && fileOf(first).startsWith(declarations)
 
-const isInternal = (one: ts.Symbol | ts.Signature): boolean =>
-  one.getJsDocTags().some(({ name }) => name === 'internal')
+const isForCompiler = (symbol: ts.Symbol): boolean => symbol.getJsDocTags().some(({ name }) => name === 'ignore')
 
 /** Who makes values of a type: the program, which hands them in, or the package. Of exports that are types alone, nobody knows. */
 type Maker = 'program' | 'package' | 'unknown'
 
 const OTHER: Record<Maker, Maker> = { program: 'package', package: 'program', unknown: 'unknown' }
 
-/** The exports, and each member of each type that a program can get to from there; without what is `@internal`. */
+/** The exports, and each member of each type that a program can get to from there. */
 export function publishedMembers(): Member[] {
   const program = ts.createProgram([entry], options)
   const checker = program.getTypeChecker()
@@ -52,7 +51,7 @@ export function publishedMembers(): Member[] {
 
   /** Undefined where it is not ours, or not for programs. */
   function add(symbol: ts.Symbol, owner: string): Member | undefined {
-    if (!isOurs(symbol) || /^(#|__@)/.test(symbol.name) || isInternal(symbol)) return undefined
+    if (!isOurs(symbol) || /^(#|__@)/.test(symbol.name) || isForCompiler(symbol)) return undefined
     const [declaration] = symbol.declarations!
     if (ts.getCombinedModifierFlags(declaration) & (ts.ModifierFlags.Private | ts.ModifierFlags.Protected))
       return undefined
@@ -119,9 +118,7 @@ export function publishedMembers(): Member[] {
     if (!(symbol.flags & ts.SymbolFlags.Value) || exported.declarations?.some(ts.isTypeOnlyExportDeclaration)) continue
     const type = checker.getTypeOfSymbol(symbol)
     walk(type, symbol.name, 'package')
-    for (const signature of type.getConstructSignatures()) {
-      if (!isInternal(signature)) walkCall(signature, symbol.name, 'package')
-    }
+    for (const signature of type.getConstructSignatures()) walkCall(signature, symbol.name, 'package')
   }
   return [...members.values()]
 }

@@ -1,6 +1,5 @@
 import type {
   Attendance,
-  ClusterState,
   Destination,
   DistantMember,
   DistantPartition,
@@ -36,7 +35,7 @@ import {
 import { SILENT_MS } from '../groups/session-timeout.js'
 import { type NodeMachine, pause } from '../machine.js'
 import { nameOf } from '../net/addresses.js'
-import type { Followed, NodeCalls } from '../net/calls/node-calls.js'
+import type { ClusterStatus, Followed, NodeCalls } from '../net/calls/node-calls.js'
 import { RunningLimit } from '../net/calls/running-limit.js'
 import { ClusterIdentity } from '../net/cluster-identity.js'
 import type { LinksOptions } from '../net/links.js'
@@ -397,7 +396,7 @@ export class ClusterDestination implements Destination {
     return this.#any({ what: `reading the history of topic ${name}` }, (node) => node.histories(name, createdMs))
   }
 
-  clusterState(): Promise<ClusterState> {
+  clusterState(): Promise<ClusterStatus> {
     return this.#any({ what: "reading the cluster's status" }, (node) => node.status())
   }
 

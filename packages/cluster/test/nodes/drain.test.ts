@@ -29,7 +29,7 @@ test.each([
   expect(await methods.drain(2)).toBe(missing)
 })
 
-test('the command says that a drained node keeps its copies where nobody can take them, and undoes it', async () => {
+test('the command says that a drained node keeps its replicas where nobody can take them, and undoes it', async () => {
   const nodes = new NodeProcesses()
   const { clientPort } = await nodes.start(1)
   const address = ['--cluster', `127.0.0.1:${clientPort}`]
@@ -39,6 +39,6 @@ test('the command says that a drained node keeps its copies where nobody can tak
   expect(drained).toMatchObject({ code: 0, stdout: expect.stringContaining('until 3 more nodes join') })
   expect(await state()).toBe('draining')
   const undone = await walrus(['cluster', 'drain', '1', '--undo', ...address])
-  expect(undone).toEqual({ code: 0, stdout: 'node 1 takes leases and copies again\n', stderr: '' })
+  expect(undone).toEqual({ code: 0, stdout: 'node 1 takes leases and replicas again\n', stderr: '' })
   expect(await state()).toBe('up')
 })

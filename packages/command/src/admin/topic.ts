@@ -1,7 +1,7 @@
 // `walrus topic`: lists, creates, describes, alters and deletes topics.
 
 import type { TopicStats } from '@walrus-log/actors'
-import { type Codec, checkName, WalrusError } from '@walrus-log/core'
+import { type Codec, checkName, configWithReplicas, WalrusError } from '@walrus-log/core'
 import { type Command, Option } from 'commander'
 import type { CommandAction } from '../action.js'
 import type { CommandContext, CommonOptions } from '../context.js'
@@ -60,7 +60,8 @@ async function createTopic(name: string, options: CreateOptions, { stdout, stder
     ifNotExists: options.ifNotExists,
   }
   const { config, created } = await perform('createTopic', input, options, { stderr, create: true })
-  if (options.json) stdout.line(JSON.stringify({ dir: placeOf(options), topic: name, created, config }))
+  if (options.json)
+    stdout.line(JSON.stringify({ dir: placeOf(options), topic: name, created, config: configWithReplicas(config) }))
   else if (created) stdout.line(`Created topic ${name} with ${counted(config.partitions, 'partition')}`)
   else stdout.line(`Topic ${name} exists already, and was not changed`)
   return EXIT_OK
@@ -72,7 +73,7 @@ async function describeTopic(
   { stdout, stderr }: CommandContext,
 ): Promise<number> {
   const { config, stats } = await perform('topic', { topic: name }, options, { stderr })
-  if (options.json) stdout.line(JSON.stringify({ dir: placeOf(options), ...stats, config }))
+  if (options.json) stdout.line(JSON.stringify({ dir: placeOf(options), ...stats, config: configWithReplicas(config) }))
   else {
     stdout.line(renderTable(['setting', name], settingRows(config), stdout, 2))
     showContents(stats, stdout)
@@ -102,7 +103,7 @@ async function alterTopic(
     stderr,
   })
   if (options.json) {
-    stdout.line(JSON.stringify({ dir: placeOf(options), topic: name, config }))
+    stdout.line(JSON.stringify({ dir: placeOf(options), topic: name, config: configWithReplicas(config) }))
     return EXIT_OK
   }
   stdout.line(renderTable(['setting', name], settingRows(config), stdout, 2))

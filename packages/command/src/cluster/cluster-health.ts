@@ -2,6 +2,7 @@
 
 import type { ClusterStatus, PartitionStatus } from '@walrus-log/cluster/internal/net/calls/node-calls.js'
 import { isMajoritySilent } from '@walrus-log/cluster/internal/replication/lease.js'
+import { statusWithReplicas } from '@walrus-log/core'
 import { EXIT_FAILED, EXIT_NOT_WHOLE, EXIT_OK } from '../exit-code.js'
 import { counted } from '../output/numbers.js'
 
@@ -21,6 +22,7 @@ export function healthOf(status: ClusterStatus): ClusterHealth {
   return {
     ...status,
     nodes: nodes.map((node) => ({ ...node, neededFor: stoppedWithout(status, answering, node.id) })),
+    topics: status.topics.map(statusWithReplicas),
     stopped: stoppedWithout(status, answering),
     lacks: [...lacksOfNodes(status), ...lacksOfTopics(status)],
   }
@@ -54,7 +56,7 @@ function lacksOfNodes({ nodes, topics }: ClusterStatus): string[] {
     if (state === 'up') return []
     if (state !== 'draining') return [`node ${id} is ${state}`]
     const kept = partitions.filter(({ copies }) => copies.includes(id)).length
-    return kept === 0 ? [] : [`node ${id} is drained, and still has copies of ${counted(kept, 'partition')}`]
+    return kept === 0 ? [] : [`node ${id} is drained, and still has replicas of ${counted(kept, 'partition')}`]
   })
 }
 
@@ -63,8 +65,8 @@ function lacksOfTopics({ nodes, topics }: ClusterStatus): string[] {
   return topics.flatMap(({ name, copiesWanted, partitions }) => {
     const wanted = Math.min(copiesWanted, staying)
     return partitions.flatMap(({ partition, copies, next, holder }) => {
-      if (next === null) return [`${name}/${partition}: node ${holder}, which holds it, does not answer`]
-      return copies.length < wanted ? [`${name}/${partition} has ${copies.length} of ${wanted} copies`] : []
+      if (next === null) return [`${name}/${partition}: its leader, node ${holder}, does not answer`]
+      return copies.length < wanted ? [`${name}/${partition} has ${copies.length} of ${wanted} replicas`] : []
     })
   })
 }

@@ -1,7 +1,7 @@
 // `walrus cluster rebalance`: shows the plan and the progress of balancing, waits for its end, and switches it off and on.
 
 import type { BalanceStatus } from '@walrus-log/cluster/internal/balancing/status.js'
-import { isWalrusError } from '@walrus-log/core'
+import { isWalrusError, placementWithReplicas } from '@walrus-log/core'
 import { type Command, Option } from 'commander'
 import type { CommandAction } from '../action.js'
 import type { CommandContext } from '../context.js'
@@ -53,7 +53,7 @@ export function addRebalance(cluster: Command, context: CommandContext, action: 
         const status = wait === undefined ? await look(given) : await waitFor(given, wait, context)
         context.stdout.line(
           json
-            ? JSON.stringify(status)
+            ? jsonOf(status)
             : textOf(status, clusterFlags(given.cluster[0], context.givenCredentials), context.stdout),
         )
         return wait === undefined || status.isBalanced ? EXIT_OK : EXIT_FAILED
@@ -88,6 +88,15 @@ async function waitFor(options: ClusterOptions, seconds: number, { stderr }: Com
 function progressText({ isBalanced, movesLeft, movesDone }: BalanceStatus): string {
   if (isBalanced) return 'the cluster is balanced'
   return movesLeft === 0 ? 'no move is planned yet' : `${counted(movesLeft, 'move')} left, ${count(movesDone)} done`
+}
+
+function jsonOf(status: BalanceStatus): string {
+  const moves = status.moves.map((move) => ({
+    ...move,
+    from: placementWithReplicas(move.from),
+    to: placementWithReplicas(move.to),
+  }))
+  return JSON.stringify({ ...status, moves })
 }
 
 function textOf(status: BalanceStatus, flag: string, output: Pick<Output, 'colours' | 'columns'>): string {

@@ -49,7 +49,7 @@ export function addRescue(cluster: Command, context: CommandContext, action: Com
           return EXIT_USAGE
         }
         context.stdout.line(
-          `${topic}/${partition} goes on at offset ${rescue.end} on node ${rescue.node}; other nodes get copies now, which 'walrus cluster wait${flag}' waits for`,
+          `${topic}/${partition} goes on at offset ${rescue.end} on node ${rescue.node}; other nodes get replicas now, which 'walrus cluster wait${flag}' waits for`,
         )
         return EXIT_OK
       }),
@@ -68,7 +68,7 @@ function planLines(
     silent.length > 0 ? `whatever only ${nodesText(silent)} had from offset ${Math.max(end, acknowledged)} on` : ''
   const lost = [known, unknown].filter((text) => text !== '').join(', and ') || 'nothing that any node knows of'
   return [
-    `The longest copy of ${topic}/${partition} that answers is that of node ${node}, and ends at offset ${end}.`,
+    `The longest replica of ${topic}/${partition} that answers is that of node ${node}, and ends at offset ${end}.`,
     `To go on with it loses ${lost}.`,
     ...(mayLoseOlder ? olderLossLines(topic, outdated) : []),
     ...(silent.length > 0 ? [`If the disks of ${nodesText(silent)} are still there, start them instead.`] : []),

@@ -138,7 +138,7 @@ function textOf(health: ClusterHealth, output: Width): string {
   const tables = [renderTable(nodeHead, nodeRows, output)]
   if (threadRows.length > 0) tables.push(renderTable(['node', 'thread', 'load', 'partitions'], threadRows, output, 2))
   if (partitionRows.length > 0) {
-    const head = ['topic', 'partition', 'holder', 'lease', 'copies', 'records behind', 'first offset', 'next offset']
+    const head = ['topic', 'partition', 'leader', 'lease', 'replicas', 'records behind', 'first offset', 'next offset']
     tables.push(renderTable(head, partitionRows, output, 2))
   }
   if (!hasMajority) tables.unshift('no majority: nothing can be stored or changed until more nodes answer\n')

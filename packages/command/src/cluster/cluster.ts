@@ -41,7 +41,9 @@ export function addCluster(program: Command, context: CommandContext, action: Co
         const options = await chooseNode(given)
         const anyNode = await nodeAt(options)
         const missing = await patiently<number | null>(undo ? anyNode.undoDrain(node) : anyNode.drain(node), options)
-        context.stdout.line(missing === null ? `node ${node} takes leases and copies again` : drainText(node, missing))
+        context.stdout.line(
+          missing === null ? `node ${node} takes leases and replicas again` : drainText(node, missing),
+        )
         return EXIT_OK
       }),
     )
@@ -63,7 +65,7 @@ export function addCluster(program: Command, context: CommandContext, action: Co
 
 /** `missing`: how many nodes must join before its replicas can move. */
 function drainText(node: number, missing: number): string {
-  if (missing === 0) return `node ${node} gives its leases away, and its copies as soon as other nodes have them`
+  if (missing === 0) return `node ${node} gives its leases away, and its replicas as soon as other nodes have them`
   const nodes = missing === 1 ? 'another node joins' : `${missing} more nodes join`
-  return `node ${node} gives its leases away, and keeps its copies until ${nodes}, because no other node can take them; start one, or take this back by --undo`
+  return `node ${node} gives its leases away, and keeps its replicas until ${nodes}, because no other node can take them; start one, or revert with --undo`
 }

@@ -2,7 +2,7 @@
 
 import type { AlterOptions } from '@walrus-log/actors'
 import type { SettingChanges } from '@walrus-log/console/internal/operations/topics.js'
-import { COPIES_MAX, PARTITIONS_MAX, type TopicConfig } from '@walrus-log/core'
+import { COPIES_MAX, PARTITIONS_MAX, replicasAsCopies, type TopicConfig } from '@walrus-log/core'
 import { type Command, Option } from 'commander'
 import { count, durabilityText } from '../output/numbers.js'
 import { countFrom, parseCount, parseDurability } from './option-values.js'
@@ -19,12 +19,14 @@ export interface SettingFlags extends Omit<AlterOptions, 'retention' | 'localRet
 }
 
 const parseLimit = (text: string): Limit => (text === 'none' ? text : parseCount(text))
+const parseReplicas = countFrom(1, COPIES_MAX)
 
 export function addSettingOptions(command: Command): Command {
   return command
     .option('--partitions <number>', 'number of partitions, which can only rise', countFrom(1, PARTITIONS_MAX))
     .option('--durability <level>', 'disk, os, none, store, or the milliseconds between two syncs', parseDurability)
-    .option('--copies <number>', 'replicas in a cluster', countFrom(1, COPIES_MAX))
+    .option('--replicas <number>', 'replicas of each partition in a cluster (formerly --copies)', parseReplicas)
+    .addOption(new Option('--copies <number>').argParser(parseReplicas).hideHelp())
     .option('--retention-ms <ms>', 'keep records for at least this long; none: no such limit', parseLimit)
     .option('--retention-bytes <bytes>', 'keep at least this much of each partition, or none', parseLimit)
     .option('--retention-records <number>', 'keep at least this many records of each partition, or none', parseLimit)
@@ -42,12 +44,13 @@ export function addSettingOptions(command: Command): Command {
 
 /** A flag changes one limit of a retention, and leaves the others. */
 export function settingsOf(flags: SettingFlags): SettingChanges {
-  const { partitions, durability, copies, segmentBytes, segmentEntries, compression, cleanup, deleteGraceMs } = flags
+  const { partitions, durability, segmentBytes, segmentEntries, compression, cleanup, deleteGraceMs } = flags
   const { retentionMs: ms, retentionBytes: bytes, retentionRecords: records } = flags
   return {
     partitions,
     durability,
-    copies,
+    // An application of an earlier version may carry the command out.
+    copies: replicasAsCopies(flags).copies,
     segmentBytes,
     segmentEntries,
     segmentMs: flags.segmentMs === 'none' ? null : flags.segmentMs,
@@ -67,8 +70,14 @@ function limitsOf(given: Record<string, Limit>): SettingChanges['retention'] {
 }
 
 /** One row for each setting that the topic has. */
-export function settingRows({ name: _name, durability, createdMs, ...settings }: TopicConfig): string[][] {
-  const rows = Object.entries(settings).map(([name, value]) => [name, textOf(value)])
+export function settingRows({
+  name: _name,
+  replicas: _replicas,
+  durability,
+  createdMs,
+  ...settings
+}: TopicConfig): string[][] {
+  const rows = Object.entries(settings).map(([name, value]) => [name === 'copies' ? 'replicas' : name, textOf(value)])
   return [...rows, ['durability', durabilityText(durability)], ['created', new Date(createdMs).toISOString()]]
 }
 

@@ -3,14 +3,18 @@
 import { assert } from '@walrus-log/core'
 import type { Command, Help } from 'commander'
 
+/** Not indented, so that scripts do not take its lines for commands. */
+const TEXT_PROTOCOL = `Text protocol of the original Walrus (for compatibility; clusters only)
+'get' consumes an entry for every client. To look at records, use 'read'.`
+
 const SECTIONS: Record<string, readonly string[]> = {
   Records: ['ingest', 'read', 'stats', 'trim', 'kafka'],
   'On call': ['console', 'find', 'dead-letters', 'redrive', 'discard', 'reminder', 'scheduled'],
   Administration: ['topic', 'group', 'entity'],
   'Files and backups': ['verify', 'dump', 'backup', 'restore', 'store'],
   Clusters: ['serve', 'cluster', 'secret', 'token'],
-  'Text protocol': ['register', 'put', 'get', 'state', 'metrics', 'repl'],
   Shortcuts: ['topics', 'delete'],
+  [TEXT_PROTOCOL]: ['register', 'put', 'get', 'state', 'metrics', 'repl'],
 }
 
 interface Row {

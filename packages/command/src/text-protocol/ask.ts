@@ -31,6 +31,11 @@ export const ALIVE_S = 10
 /** After this time, the command says what it is waiting for. */
 export const PATIENCE_MS = 3000
 
+const GET_DESCRIPTION = `consume and print the next entry of a cluster's topic, with the original Walrus's text protocol
+
+All clients share one cursor, so this consumes the entry for every client.
+To look at records without consuming them, use 'walrus read <topic> --cluster <host:port>'.`
+
 const JSON_OBJECT = /^\{/
 
 export function clusterOption(): Option {
@@ -62,7 +67,8 @@ export function addPut(program: Command, context: CommandContext, action: Comman
 }
 
 export function addGet(program: Command, context: CommandContext, action: CommandAction): Command {
-  return ofTopic(program, 'get', 'consume and print the next entry of a topic of a cluster')
+  return ofTopic(program, 'get', GET_DESCRIPTION)
+    .summary("consume a topic's next entry, which no other 'get' then receives")
     .option('--json', 'print one JSON object, whose payload is null if there is no new entry')
     .action((topic: string, options: ClusterOptions & { json?: boolean }) =>
       action(async () => {

@@ -121,12 +121,12 @@ export function ClusterView({ all }: Params): JSX.Element {
                 <Note>This log is on one host.</Note>
               </Card>
             )
-          const partitions = cluster.topics.flatMap(({ name, copiesWanted, partitions }) =>
-            partitions.map((each) => ({ ...each, name, copiesWanted })),
+          const partitions = cluster.topics.flatMap(({ name, partitions }) =>
+            partitions.map((each) => ({ ...each, name })),
           )
           const gone = cluster.nodes.filter(({ state }) => state === 'gone').map(({ id }) => id)
-          const isSound = ({ next, behind, copies }: (typeof partitions)[number]): boolean =>
-            next !== null && behind.length === 0 && !copies.some((id) => gone.includes(id))
+          const isSound = ({ next, behind, replicas }: (typeof partitions)[number]): boolean =>
+            next !== null && behind.length === 0 && !replicas.some((id) => gone.includes(id))
           const unsound = partitions.filter((each) => !isSound(each))
           const shown = [...unsound, ...partitions.filter(isSound)].slice(
             0,
@@ -160,8 +160,8 @@ export function ClusterView({ all }: Params): JSX.Element {
                     </Badge>,
                     isLeader ? 'leader' : isVoter ? 'voter' : 'learner',
                     <Text key="zone" text={zone ?? '–'} />,
-                    count(partitions.filter(({ holder }) => holder === id).length),
-                    count(partitions.filter(({ copies }) => copies.includes(id)).length),
+                    count(partitions.filter(({ leader }) => leader === id).length),
+                    count(partitions.filter(({ replicas }) => replicas.includes(id)).length),
                   ])}
                 />
               </Card>
@@ -176,11 +176,11 @@ export function ClusterView({ all }: Params): JSX.Element {
                 <Table
                   head={['*Partition', '#Leader', 'Replicas', '#Next offset']}
                   empty="There are no partitions yet."
-                  rows={shown.map(({ name, partition, holder, copies, behind, lags, next }) => [
+                  rows={shown.map(({ name, partition, leader, replicas, behind, lags, next }) => [
                     `${name}/${partition}`,
-                    holder,
+                    leader,
                     <span key="replicas" class="line">
-                      {copies.map((id) => (
+                      {replicas.map((id) => (
                         <Badge key={id} tone={gone.includes(id) ? 'bad' : behind.includes(id) ? 'warning' : 'good'}>
                           {id}
                           {gone.includes(id)

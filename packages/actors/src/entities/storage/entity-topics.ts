@@ -41,11 +41,11 @@ export async function openEntityLog(
   walrus: Pick<ContextParts['walrus'], 'topic' | 'topics'>,
   settings: Settings,
 ): Promise<EntityLog> {
-  const { topic: name, durability, segmentBytes, compression, copies } = settings
+  const { topic: name, durability, segmentBytes, compression, replicas, copies } = settings
   const known = (await walrus.topics()).find((config) => config.name === name)
   const partitions = settings.partitions ?? known?.partitions ?? PARTITIONS
   const open = (topic: string, owner: TopicOwner, options: TopicOptions): Promise<Topic<unknown>> =>
-    openOwnedTopic(walrus, topic, owner, { ...options, partitions, copies, codec: 'msgpack' })
+    openOwnedTopic(walrus, topic, owner, { ...options, partitions, replicas, copies, codec: 'msgpack' })
   const events = await open(name, 'events', { durability, segmentBytes, compression })
   const small = {
     segmentBytes: Math.min(events.config.segmentBytes, SEGMENT_BYTES),

@@ -1,6 +1,6 @@
 import type { History, TopicConfig, TopicRequest } from '@walrus-log/core'
 import type { AheadRequest, FillReply, FillRequest } from '../pool/tasks.js'
-import type { ClusterState } from '../shared/cluster-state.js'
+import type { SentClusterState } from '../shared/cluster-state.js'
 import type { PendingQuery, PendingReply, ScheduleReply, ScheduleRequest } from '../shared/schedule.js'
 import type { GroupAdminCalls, GroupCalls, GroupStats, KafkaGroupRequest } from './group-messages.js'
 import type { TopicPlace } from './place.js'
@@ -120,7 +120,7 @@ export interface ControlCalls extends GroupCalls, GroupAdminCalls {
   /** Of such a log: where the topic's partitions end as of the call, whatever is acknowledged while it is answered. */
   ends?: (topic: string) => Promise<number[]>
   /** Of such a log: its nodes and replicas. */
-  clusterState?: () => Promise<ClusterState | undefined>
+  clusterState?: () => Promise<SentClusterState | undefined>
   /** Of such a log: what backs it up. */
   backupTask?: () => Promise<{ module: string; data: unknown }>
 }

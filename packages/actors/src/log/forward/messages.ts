@@ -4,7 +4,7 @@ import type { SharedBuffers } from '../../runtime/memory/shared-memory.js'
 import type { FetchRequest } from '../client/calls.js'
 import type { LargeBatch } from '../lanes/large-batches.js'
 import type { FillReply } from '../pool/tasks.js'
-import type { ClusterState } from '../shared/cluster-state.js'
+import type { SentClusterState } from '../shared/cluster-state.js'
 import type { Destination, PartitionEnds } from '../shared/destination.js'
 import type { DestinationPlace } from '../shared/options.js'
 import type { AssignedPartition } from '../write/messages.js'
@@ -45,7 +45,7 @@ export interface ForwardingCalls
   > {
   /** Answered when all is known here that was acknowledged before the call, with where that ends in each partition. */
   refresh(slots: readonly number[]): PartitionEnds[]
-  clusterState(): ClusterState | undefined
+  clusterState(): SentClusterState | undefined
   /** Answered when topics have more partitions than are open. */
   awaitGrowth(): Growth[]
   /** Puts acknowledged batches from an offset on into the log's arena. */

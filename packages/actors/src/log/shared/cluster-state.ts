@@ -1,4 +1,15 @@
-// What `Walrus.clusterState` returns: the public part of a node's answer to `status`. The names of properties are wire format.
+// What `Walrus.clusterState` returns: the public part of a node's answer to `status`.
+
+/** The answer as it is sent. The names of its properties are wire format. */
+export interface SentClusterState extends Omit<ClusterState, 'topics'> {
+  /** All topics, with the cluster's own. */
+  topics: SentTopicState[]
+}
+
+interface SentTopicState extends Pick<ClusterTopicState, 'name' | 'copiesWanted'> {
+  /** By partition. */
+  partitions: Omit<ClusterPartitionState, 'leader' | 'replicas'>[]
+}
 
 /** A cluster, as the node that was asked sees it. */
 export interface ClusterState {
@@ -31,6 +42,12 @@ export interface ClusterTopicState {
   /** The topic's name. */
   name: string
   /** How many replicas each partition should have. */
+  replicasWanted: number
+  /**
+   * The same as `replicasWanted`.
+   *
+   * @deprecated Use `replicasWanted`.
+   */
   copiesWanted: number
   /** By partition. */
   partitions: ClusterPartitionState[]
@@ -41,10 +58,22 @@ export interface ClusterPartitionState {
   /** The partition's number, starting at 0. */
   partition: number
   /** The id of its leader. */
+  leader: number
+  /**
+   * The same as `leader`.
+   *
+   * @deprecated Use `leader`.
+   */
   holder: number
   /** The ids of the nodes that have a replica. */
+  replicas: readonly number[]
+  /**
+   * The same as `replicas`.
+   *
+   * @deprecated Use `replicas`.
+   */
   copies: readonly number[]
-  /** Those of them whose replicas have not caught up. */
+  /** The nodes whose replicas have not caught up. */
   behind: readonly number[]
   /** One past the last committed offset. Null if the leader does not answer. */
   next: number | null

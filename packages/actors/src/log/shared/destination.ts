@@ -11,11 +11,15 @@ import type {
   TopicConfig,
   TopicRequest,
 } from '@walrus-log/core'
-import type { ClusterState } from './cluster-state.js'
+import type { SentClusterState } from './cluster-state.js'
 import type { CursorEvent } from './events.js'
 import type { PendingQuery, PendingReply, ScheduleReply, ScheduleRequest } from './schedule.js'
 
-/** A partition of a log that is kept elsewhere. A topic that is made later under the name has another `createdMs`. */
+/**
+ * A partition of a log that is kept elsewhere. A topic that is made later under the name has another `createdMs`.
+ *
+ * @internal
+ */
 export interface DistantPartition {
   /** Its topic's name. */
   topic: string
@@ -25,7 +29,11 @@ export interface DistantPartition {
   partition: number
 }
 
-/** The first offset that exists, and the one behind the last acknowledged record. */
+/**
+ * The first offset that exists, and the one behind the last acknowledged record.
+ *
+ * @internal
+ */
 export interface PartitionEnds {
   /** First offset that exists. */
   first: number
@@ -41,7 +49,11 @@ export interface FollowedEnds extends PartitionEnds {
   batches?: Region | undefined
 }
 
-/** Who an idempotent producer is from now on, and the last sequence that was accepted of the name, in each partition that was asked for. */
+/**
+ * Who an idempotent producer is from now on, and the last sequence that was accepted of the name, in each partition that was asked for.
+ *
+ * @internal
+ */
 export interface NamedProducer {
   /** By which its batches name it. */
   id: number
@@ -51,7 +63,11 @@ export interface NamedProducer {
   lastSequences: number[]
 }
 
-/** A topic, and where its partitions stand. */
+/**
+ * A topic, and where its partitions stand.
+ *
+ * @internal
+ */
 export interface OpenedTopic {
   /** Its settings. */
   config: TopicConfig
@@ -59,7 +75,11 @@ export interface OpenedTopic {
   ends: PartitionEnds[]
 }
 
-/** A closed batch on its way. */
+/**
+ * A closed batch on its way.
+ *
+ * @internal
+ */
 export interface ProducedBatch {
   /** Its bytes, stamped with zeros. */
   batch: Uint8Array
@@ -69,7 +89,11 @@ export interface ProducedBatch {
   onProgress?: (() => void) | undefined
 }
 
-/** A consumer, with all that its group coordinator has to know, whether that has heard of it before or not. */
+/**
+ * A consumer, with all that its group coordinator has to know, whether that has heard of it before or not.
+ *
+ * @internal
+ */
 export interface DistantMember extends Omit<CursorKey, 'partition'> {
   /** Random. */
   id: number
@@ -89,7 +113,11 @@ export interface DistantMember extends Omit<CursorKey, 'partition'> {
   identity?: MemberIdentity | undefined
 }
 
-/** What a member is told. */
+/**
+ * What a member is told.
+ *
+ * @internal
+ */
 export interface Attendance {
   /** What it has now. */
   shares: Share[]
@@ -127,7 +155,7 @@ export interface Destination {
   /** The history of each of the topic's partitions, as of the call. */
   histories(topic: Pick<TopicConfig, 'name' | 'createdMs' | 'partitions'>): Promise<History[]>
   /** The nodes and replicas, if it has any. */
-  clusterState?(): Promise<ClusterState>
+  clusterState?(): Promise<SentClusterState>
   /** Of one copy's files. */
   sizeOf(partition: DistantPartition): Promise<PartitionSize>
   /** Fences the name's previous producer, in these partitions. */
@@ -180,5 +208,9 @@ export interface Destination {
   close(): Promise<void>
 }
 
-/** What the module exports by default. */
+/**
+ * What the module exports by default.
+ *
+ * @internal
+ */
 export type MakeDestination = (data: unknown) => Destination

@@ -8,6 +8,7 @@ import {
   MEMBER_NAME_MAX,
   PARTITIONS_MAX,
   type Retention,
+  replicasAsCopies,
   SEGMENT_BYTES_MAX,
   SEGMENT_BYTES_MIN,
   SEGMENT_MS_MAX,
@@ -220,6 +221,12 @@ export type TopicOptions = {
    */
   deleteGraceMs?: number | undefined
   /** The number of replicas in a cluster. A single-host log only records the number. Default: 3. */
+  replicas?: number | undefined
+  /**
+   * The same as `replicas`.
+   *
+   * @deprecated Use `replicas`.
+   */
   copies?: number | undefined
   /** Set by journals and entities, whose topics reject retention, compaction and trims. `null` makes it an ordinary topic. */
   owner?: TopicOwner | null | undefined
@@ -249,6 +256,7 @@ const alterOptions = z.later(() =>
     compression: z.optional(z.enum(['none', 'lz4', 'zstd'])),
     cleanup: z.optional(z.enum(['delete', 'compact'])),
     deleteGraceMs: z.optional(z.whole(0)),
+    replicas: z.optional(z.whole(1, COPIES_MAX)),
     copies: z.optional(z.whole(1, COPIES_MAX)),
   }),
 )
@@ -461,8 +469,10 @@ function isNothing(options: unknown): boolean {
 export const checkOpenOptions = (options: OpenOptions): FilledOpenOptions => check(openOptions, options)
 export const checkTopicOptions = (
   options: TopicOptions & CallOptions,
-): TopicRequest & CallOptions & Pick<TopicOptions, 'create'> => (isNothing(options) ? {} : check(topicOptions, options))
-export const checkAlterOptions = (options: AlterOptions): TopicRequest & CallOptions => check(alterOptions, options)
+): TopicRequest & CallOptions & Pick<TopicOptions, 'create'> =>
+  isNothing(options) ? {} : replicasAsCopies(check(topicOptions, options))
+export const checkAlterOptions = (options: AlterOptions): TopicRequest & CallOptions =>
+  replicasAsCopies(check(alterOptions, options))
 export const checkProducerOptions = (options: ProducerOptions): ProducerOptions =>
   isNothing(options) ? {} : check(producerOptions, options)
 /** None is as good as an empty one, where the refusal names the option that is missing. */

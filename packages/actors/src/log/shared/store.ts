@@ -25,7 +25,11 @@ export interface StoreModule {
   openStore(request: StoreRequest): Promise<OpenStore | undefined>
 }
 
-/** @internal */
+/**
+ * The temporary directory of a log that was opened by its URL.
+ *
+ * @internal
+ */
 export interface ScratchDirectory {
   /** Stands in for the log's directory. */
   root: string
@@ -33,7 +37,11 @@ export interface ScratchDirectory {
   remove(): Promise<void>
 }
 
-/** @internal */
+/**
+ * The argument of `StoreModule.openStore`.
+ *
+ * @internal
+ */
 export interface StoreRequest {
   /** The option as it was given, unchecked. Undefined: there was none, but the directory has a `STORE_NOTE`. */
   store: string | StoreOptions | undefined
@@ -117,7 +125,11 @@ export interface LinkPlace {
   buffers: unknown
 }
 
-/** @internal */
+/**
+ * Connects a store thread to its log.
+ *
+ * @internal
+ */
 export type OpenLink = (place: LinkPlace) => LogLink
 
 /**

@@ -117,9 +117,9 @@ export interface ActorDefinition<P, Args> {
   /** Which of its children are affected when one of them fails. */
   readonly children: ChildrenStrategy
   /**
-   * For the type of a module's protocol only.
+   * Never set. The compiler infers a module's protocol and arguments from it.
    *
-   * @internal
+   * @ignore
    */
   readonly types?: { protocol: P; args: Args }
 }

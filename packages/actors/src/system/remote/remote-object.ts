@@ -13,9 +13,9 @@ import type { WireMessage } from './wire-message.js'
 /** Messages between an actor that holds an object and one that represents its user. */
 interface Peer {
   /**
-   * Passes on what comlink sends.
+   * Carries comlink's messages. The compiler recognizes the ref of a remote object by it.
    *
-   * @internal
+   * @ignore
    */
   call(channel: number, message: WireMessage, from: ActorRef<Peer>): Promise<WireMessage>
 }
@@ -23,9 +23,9 @@ interface Peer {
 /** The protocol of an actor from `defineRemote`. `Target` is the type of its object. */
 export interface RemoteProtocol<Target> extends Peer {
   /**
-   * For its type only.
+   * Never set. The compiler infers the object's type from it.
    *
-   * @internal
+   * @ignore
    */
   readonly target?: Target
 }

@@ -57,6 +57,12 @@ export interface TopicConfig extends CleanupConfig {
   /** A segment is rolled after this number of records. */
   segmentEntries: number
   /** The number of replicas in a cluster, if it was set. */
+  replicas?: number
+  /**
+   * The same as `replicas`, and the only one of the two in `topic.json`.
+   *
+   * @deprecated Use `replicas`.
+   */
   copies?: number
   /** Set by a journal or by entities, which alone may remove its records. `null`: it was declared an ordinary topic. */
   owner?: TopicOwner | null
@@ -67,7 +73,7 @@ export interface TopicConfig extends CleanupConfig {
 }
 
 /** What a caller asks of a topic; what it leaves out is kept, or the default for a new topic. */
-export type TopicRequest = Partial<Omit<TopicConfig, 'name' | 'createdMs' | 'initialPartitions'>>
+export type TopicRequest = Partial<Omit<TopicConfig, 'name' | 'createdMs' | 'initialPartitions' | 'replicas'>>
 
 /** The defaults that depend on how the log was opened. */
 type TopicDefaults = Pick<TopicConfig, 'durability'> & Pick<TopicRequest, 'segmentBytes'>

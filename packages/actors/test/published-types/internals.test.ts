@@ -1,0 +1,63 @@
+import fs from 'node:fs'
+import path from 'node:path'
+import ts from 'typescript-5.4'
+import { expect, test } from 'vitest'
+import { declarations, entry, options } from './members.js'
+
+const PLUMBING =
+  `Attendance Destination DistantMember DistantPartition MakeDestination NamedProducer OpenedTopic PartitionEnds
+  ProducedBatch LinkPlace LogLink LogNotice OpenLink OpenStore ScratchDirectory StoreModule StoreRequest`.split(/\s+/)
+
+const file = path.join(path.dirname(entry), 'program.ts')
+const program = `import { ActorSystem, defineActor, type Walrus, wrapRemote } from './index.js'
+import type { ${PLUMBING.join(', ')} } from './index.js'
+
+export async function use(walrus: Walrus) {
+  const topic = await walrus.topic('trips', { replicas: 3 })
+  const [{ partitions: [partition], ...state }] = (await walrus.clusterState())!.topics
+  console.log(topic.config.replicas, state.replicasWanted, partition.replicas, partition.leader)
+  console.log(topic.config.copies, state.copiesWanted, partition.copies, partition.holder)
+  topic.trimAsOwner
+  topic.producer().endBatch
+  walrus.handle().buffers
+  new ActorSystem()
+  wrapRemote(await walrus.actors(), await walrus.spawn(defineActor<{ ping(): void }>(() => ({ ping() {} }))))
+}
+`
+
+const editor = ts.createLanguageService({
+  ...ts.sys,
+  useCaseSensitiveFileNames: () => true,
+  getCompilationSettings: () => options,
+  getScriptFileNames: () => [file],
+  getScriptVersion: () => '0',
+  getScriptSnapshot: (name) => ts.ScriptSnapshot.fromString(name === file ? program : (ts.sys.readFile(name) ?? '')),
+  getDefaultLibFileName: ts.getDefaultLibFilePath,
+})
+
+const textOf = ({ start = 0, length = 0 }: ts.Diagnostic): string => program.slice(start, start + length)
+
+test('the published declarations have nothing that is marked @internal', () => {
+  const files = fs
+    .readdirSync(declarations, { recursive: true, encoding: 'utf8' })
+    .filter((name) => name.endsWith('.d.ts'))
+  expect(files.length).toBeGreaterThan(100)
+  expect(files.filter((name) => fs.readFileSync(path.join(declarations, name), 'utf8').includes('@internal'))).toEqual(
+    [],
+  )
+})
+
+test('a program cannot use internal members, and removing them has not loosened other types', () => {
+  expect(editor.getSemanticDiagnostics(file).map(textOf)).toEqual([
+    'trimAsOwner',
+    'endBatch',
+    'buffers',
+    'new ActorSystem()',
+    expect.stringMatching(/^await walrus.spawn/),
+  ])
+})
+
+test('an editor shows the plumbing types and the former names as deprecated', () => {
+  const deprecated = editor.getSuggestionDiagnostics(file).filter(({ reportsDeprecated }) => reportsDeprecated)
+  expect(new Set(deprecated.map(textOf))).toEqual(new Set([...PLUMBING, 'copies', 'copiesWanted', 'holder']))
+})
