@@ -45,6 +45,12 @@ export type EntitiesOptions<Args = unknown> = {
   /** When an event counts as durable. Default: the log's setting. */
   durability?: Exclude<TopicOptions['durability'], 'none'> | undefined
   /** In a cluster, the number of replicas of the entities' topics. Default: 3. */
+  replicas?: number | undefined
+  /**
+   * The same as `replicas`.
+   *
+   * @deprecated Use `replicas`.
+   */
   copies?: number | undefined
   /** Segment size of the events topic. */
   segmentBytes?: number | undefined
@@ -79,6 +85,7 @@ const entitiesOptions = z.later(() => {
     keepDeletedMs: z.optional(z.whole(60_000)),
     supervision: checkedApart<SupervisionOptions>(),
     durability: checkedApart<EntitiesOptions['durability']>(),
+    replicas: checkedApart<number>(),
     copies: checkedApart<number>(),
     segmentBytes: checkedApart<number>(),
     compression: checkedApart<TopicOptions['compression']>(),
@@ -93,9 +100,9 @@ export type Settings = Omit<EntitiesOptions, Defaulted | 'signal'> & Record<Defa
 
 export function checkEntitiesOptions(options: EntitiesOptions): Settings {
   const { signal: _, ...settings } = checkOptions(entitiesOptions(), options)
-  const { topic, supervision, durability, segmentBytes, compression, copies } = settings
+  const { topic, supervision, durability, segmentBytes, compression, replicas, copies } = settings
   checkName('topic', topic)
-  if (checkTopicOptions({ durability, segmentBytes, compression, copies }).durability === 'none')
+  if (checkTopicOptions({ durability, segmentBytes, compression, replicas, copies }).durability === 'none')
     throw invalid(
       'durability',
       "answered messages must survive a crash, which 'none' does not guarantee; use 'os' or 'disk'",

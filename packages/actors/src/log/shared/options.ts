@@ -9,6 +9,7 @@ import {
   MEMBER_NAME_MAX,
   PARTITIONS_MAX,
   type Retention,
+  replicasAsCopies,
   SEGMENT_BYTES_MAX,
   SEGMENT_BYTES_MIN,
   SEGMENT_MS_MAX,
@@ -210,6 +211,12 @@ export type TopicOptions = {
    */
   deleteGraceMs?: number | undefined
   /** The number of replicas in a cluster. A single-host log only records the number. Default: 3. */
+  replicas?: number | undefined
+  /**
+   * The same as `replicas`.
+   *
+   * @deprecated Use `replicas`.
+   */
   copies?: number | undefined
   /** Set by journals and entities, whose topics reject retention, compaction and trims. `null` makes it an ordinary topic. */
   owner?: TopicOwner | null | undefined
@@ -239,6 +246,7 @@ const alterOptions = z.later(() =>
     compression: z.optional(z.enum(['none', 'lz4', 'zstd'])),
     cleanup: z.optional(z.enum(['delete', 'compact'])),
     deleteGraceMs: z.optional(z.whole(0)),
+    replicas: z.optional(z.whole(1, COPIES_MAX)),
     copies: z.optional(z.whole(1, COPIES_MAX)),
   }),
 )
@@ -451,9 +459,9 @@ function isNothing(options: unknown): boolean {
 export const checkTopicOptions = (
   options: TopicOptions & CallOptions,
 ): TopicRequest & CallOptions & Pick<TopicOptions, 'create'> =>
-  isNothing(options) ? {} : checkOptions(topicOptions(), options)
+  isNothing(options) ? {} : replicasAsCopies(checkOptions(topicOptions(), options))
 export const checkAlterOptions = (options: AlterOptions): TopicRequest & CallOptions =>
-  checkOptions(alterOptions(), options)
+  replicasAsCopies(checkOptions(alterOptions(), options))
 export const checkProducerOptions = (options: ProducerOptions): ProducerOptions =>
   isNothing(options) ? {} : checkOptions(producerOptions(), options)
 /** None is as good as an empty one, where the refusal names the option that is missing. */
