@@ -40,3 +40,8 @@ test.each([{ replicas: 2, copies: 3 }, { replicas: 0 }])('%o is refused, and cha
   await expect(topic.alter(options)).rejects.toMatchObject(REFUSED)
   expect(await configOf(name)).not.toHaveProperty('replicas')
 })
+
+test('a config can be spread into options that override copies', async () => {
+  const { name: _name, createdMs: _createdMs, ...settings } = (await logOf().topic(newName(), { copies: 3 })).config
+  expect((await logOf().topic(newName(), { ...settings, copies: 2 })).config.replicas).toBe(2)
+})

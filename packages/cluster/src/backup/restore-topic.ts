@@ -61,6 +61,8 @@ async function openLike(source: Source, cluster: Cluster): Promise<Topic> {
     initialPartitions = partitions,
     codec,
     durability,
+    // Only Kafka's clients can set these.
+    kafka: _kafka,
     ...settings
   } = source.config
   const known = (await cluster.topics()).find((topic) => topic.name === name)

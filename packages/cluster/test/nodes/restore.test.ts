@@ -139,3 +139,12 @@ test('a restore fails if a second one has run beside it', async () => {
   const overtaken = { ...backup, read } as unknown as typeof plain
   await expect(restoreTopic(overtaken, walrus, signal)).rejects.toThrow('another writer, such as a second restore')
 })
+
+test("a topic with settings from Kafka's clients is restored", async () => {
+  const { walrus } = await startOne()
+  const source = await walrus.topic('source', { codec: 'utf8' })
+  await source.producer().appendBatch(['a', 'b'])
+  const config = { ...source.config, name: 'copy', kafka: { 'max.message.bytes': '2000000' } }
+  const backup = { name: 'copy', config, offsets: () => source.offsets(), read: source.read.bind(source) }
+  expect(await restoreTopic(backup, walrus, new AbortController().signal)).toEqual({ restored: 2, there: 0 })
+})

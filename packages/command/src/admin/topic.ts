@@ -1,7 +1,7 @@
 // `walrus topic`: lists, creates, describes, alters and deletes topics.
 
 import type { TopicStats } from '@walrus-log/actors'
-import { type Codec, checkName, configWithReplicas, WalrusError } from '@walrus-log/core'
+import { type Codec, checkName, WalrusError } from '@walrus-log/core'
 import { type Command, Option } from 'commander'
 import type { CommandAction } from '../action.js'
 import type { CommandContext, CommonOptions } from '../context.js'
@@ -61,7 +61,9 @@ async function createTopic(name: string, options: CreateOptions, { stdout, stder
   }
   const { config, created } = await perform('createTopic', input, options, { stderr, create: true })
   if (options.json)
-    stdout.line(JSON.stringify({ dir: placeOf(options), topic: name, created, config: configWithReplicas(config) }))
+    stdout.line(
+      JSON.stringify({ dir: placeOf(options), topic: name, created, config: { ...config, replicas: config.copies } }),
+    )
   else if (created) stdout.line(`Created topic ${name} with ${counted(config.partitions, 'partition')}`)
   else stdout.line(`Topic ${name} exists already, and was not changed`)
   return EXIT_OK
@@ -73,7 +75,8 @@ async function describeTopic(
   { stdout, stderr }: CommandContext,
 ): Promise<number> {
   const { config, stats } = await perform('topic', { topic: name }, options, { stderr })
-  if (options.json) stdout.line(JSON.stringify({ dir: placeOf(options), ...stats, config: configWithReplicas(config) }))
+  if (options.json)
+    stdout.line(JSON.stringify({ dir: placeOf(options), ...stats, config: { ...config, replicas: config.copies } }))
   else {
     stdout.line(renderTable(['setting', name], settingRows(config), stdout, 2))
     showContents(stats, stdout)
@@ -103,7 +106,7 @@ async function alterTopic(
     stderr,
   })
   if (options.json) {
-    stdout.line(JSON.stringify({ dir: placeOf(options), topic: name, config: configWithReplicas(config) }))
+    stdout.line(JSON.stringify({ dir: placeOf(options), topic: name, config: { ...config, replicas: config.copies } }))
     return EXIT_OK
   }
   stdout.line(renderTable(['setting', name], settingRows(config), stdout, 2))

@@ -15,8 +15,11 @@ export function replicasAsCopies<Options extends { replicas?: number; copies?: n
   throw new WalrusError('INVALID_ARGUMENT', message, { field: 'replicas' })
 }
 
+/** `replicas` is not enumerable, so that a program can still spread a config into options and override `copies`. */
 export const configWithReplicas = (config: TopicConfig): TopicConfig =>
-  config.copies === undefined ? config : { ...config, replicas: config.copies }
+  config.copies === undefined
+    ? config
+    : Object.defineProperty({ ...config }, 'replicas', { value: config.copies, enumerable: false })
 
 interface Placement {
   holder: number
