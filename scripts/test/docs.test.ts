@@ -1,11 +1,17 @@
-import { readdirSync, readFileSync } from 'node:fs'
-import { join } from 'node:path'
+import { existsSync, readdirSync, readFileSync } from 'node:fs'
+import { join, sep } from 'node:path'
 import { expect, it } from 'vitest'
 import { packageFolders, root } from '../prepare.mjs'
 import { deadLinksOf, linksOf, strayPathsOf } from './links.js'
 
 const read = (file: string): string => readFileSync(join(root, file), 'utf8')
 const codesIn = (text: string, pattern: RegExp): string[] => [...text.matchAll(pattern)].map(([, code]) => code).sort()
+
+const folders = ['.', 'bench', 'docs', 'examples'].map((name) => join(root, name))
+const pages = [
+  ...[...folders, ...subfolders('docs'), ...subfolders('examples'), ...packageFolders()].flatMap(pagesIn),
+  ...sourceReadmes(),
+]
 
 it('docs/reference/errors.md has a line for each error code, and for no other', () => {
   const [, type] = /type WalrusErrorCode =([^\n]*(?:\n {2}\|.*)+)/.exec(read('packages/core/src/errors.ts')) ?? ['', '']
@@ -15,8 +21,6 @@ it('docs/reference/errors.md has a line for each error code, and for no other', 
 })
 
 it('each link in the pages leads to a file and a heading that are there', () => {
-  const folders = [root, join(root, 'docs'), join(root, 'examples'), ...subfolders('docs'), ...subfolders('examples')]
-  const pages = [...[...folders, ...packageFolders()].flatMap(pagesIn), ...sourceReadmes()]
   expect(pages.flatMap(linksOf).length).toBeGreaterThan(100)
   expect(pages.flatMap(deadLinksOf)).toEqual([])
 })
@@ -26,12 +30,30 @@ it('each path in ARCHITECTURE.md leads to a file, and to no other one, or to a f
     'packages/core/src',
     'packages/actors/src',
     'packages/ingest/src',
+    'packages/kafka/src',
+    'packages/console/src',
     'packages/cluster/src',
     'packages/command/src',
     'scripts',
     'bench/peers',
   ]
   expect(strayPathsOf(join(root, 'ARCHITECTURE.md'), root, sources)).toEqual([])
+})
+
+it('each source file that a page names by a path exists', () => {
+  const trees = packageFolders().flatMap((folder) => [join(folder, 'src'), join(folder, 'test')])
+  const files = [...trees, join(root, 'scripts'), join(root, 'bench/src')]
+    .filter((tree) => existsSync(tree))
+    .flatMap((tree) => readdirSync(tree, { recursive: true, encoding: 'utf8' }).map((name) => join(tree, name)))
+  // Pages may leave out `src`, and any leading folders.
+  const withoutSrc = (path: string): string => path.replaceAll(sep, '/').replaceAll('/src/', '/')
+  const known = files.map(withoutSrc)
+  const missing = pages.flatMap((page) =>
+    codesIn(readFileSync(page, 'utf8'), /`(\w[\w-]*(?:\/[\w.-]+)+\.(?:ts|mjs|wat))`/g)
+      .filter((name) => !known.some((file) => file.endsWith(withoutSrc(`/${name}`))))
+      .map((name) => `${page}: ${name}`),
+  )
+  expect(missing).toEqual([])
 })
 
 function sourceReadmes(): string[] {
