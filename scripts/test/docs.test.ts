@@ -36,6 +36,11 @@ it('each path in ARCHITECTURE.md leads to a file, and to no other one, or to a f
     'packages/command/src',
     'scripts',
     'bench/peers',
+    'packages/core/test',
+    'packages/actors/test',
+    'packages/kafka/test',
+    'packages/cluster/test',
+    'packages/command/test',
   ]
   expect(strayPathsOf(join(root, 'ARCHITECTURE.md'), root, sources)).toEqual([])
 })
