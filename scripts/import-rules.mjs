@@ -120,7 +120,7 @@ export const IMPORT_RULES = {
     'node/metrics.ts': '@actors @store @kafka **',
     'node/http': '@actors . security net/** node node/{membership,security}',
     // These assemble a node from all of the above.
-    'node/{node-parts,start-parts,dispatch,membership/joining,cursor-migration,cluster-node,run-node}.ts':
+    'node/{client-ports,dispatch,node-base,assemble,cursor-migration,cluster-node,run-node}.ts':
       '@actors @store @kafka **',
     client:
       '@actors @ingest . security metadata replication/** net/** groups backup node node/{membership,security} node/{api,tier}',

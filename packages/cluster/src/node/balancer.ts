@@ -4,18 +4,15 @@ import { NodeWatch } from '../balancing/node-watch.js'
 import { hasSameReplicas } from '../balancing/placement.js'
 import { Schedule } from '../balancing/schedule.js'
 import type { BalanceStatus } from '../balancing/status.js'
-import type { Metadata } from '../controller/metadata.js'
 import { BALANCING_KEY, type BalancingEntry } from '../metadata/catalog.js'
 import type { Move } from '../replication/reassignment.js'
 import type { ReplicaStatus } from '../replication/replica-calls.js'
-import type { Quorum } from './membership/quorum.js'
 import { MovedReplicas, type MovedReplicasOptions } from './moved-replicas.js'
+import type { Needs, Part, Phase } from './part.js'
 import { isOwnTopic } from './topics.js'
 
-export interface BalancerOptions extends MovedReplicasOptions {
-  metadata: Metadata
-  majority: Quorum
-  door: { at(node: number): { copyStatus(partition: string): Promise<ReplicaStatus> } }
+export interface BalancerOptions extends MovedReplicasOptions, Needs<'metadata' | 'majority'> {
+  reads: { at(node: number): { copyStatus(partition: string): Promise<ReplicaStatus> } }
   leaseEntriesMax: number
 }
 
@@ -26,7 +23,7 @@ const PROGRESS_MS = 5000
  * The live node with the lowest id plans, among those whose version can. No election is needed: a move is only a request, it names the
  * lease that it is meant for, and the leader checks that it is safe.
  */
-export class Balancer {
+export class Balancer implements Part {
   readonly #options: BalancerOptions
   readonly #moved: MovedReplicas
   readonly #watch: NodeWatch
@@ -46,17 +43,17 @@ export class Balancer {
   }
 
   get #planner(): number | undefined {
-    const { catalog, neighbours } = this.#options
+    const { catalog, peers } = this.#options
     const able = [...catalog.nodes].filter(
-      ([id, { canBalance, isLeaving }]) => canBalance && !isLeaving && neighbours.isAlive(id),
+      ([id, { canBalance, isLeaving }]) => canBalance && !isLeaving && peers.isAlive(id),
     )
     return able.length === 0 ? undefined : Math.min(...able.map(([id]) => id))
   }
 
   /** As the other nodes see it, which goes for this node too. */
   readonly #isAlive = (id: number): boolean => {
-    const { node, neighbours } = this.#options
-    return id === node ? neighbours.isWell : neighbours.isAlive(id)
+    const { node, peers } = this.#options
+    return id === node ? peers.isWell : peers.isAlive(id)
   }
 
   #look(): Schedule {
@@ -72,9 +69,9 @@ export class Balancer {
     return this.#schedule
   }
 
-  /** To be called with each of the node's heartbeats. */
-  beat(): void {
-    const { machine, node, catalog, links, copies, majority } = this.#options
+  tick(phase: Phase): void {
+    if (phase === 'closing') return
+    const { machine, node, catalog, links, replicas, majority } = this.#options
     this.#moved.beat()
     if (this.#planner !== node || majority.isMissing) {
       this.#schedule = undefined
@@ -88,14 +85,14 @@ export class Balancer {
         void this.#askLeader(from.holder, partition)
       const message: Move = { type: 'move', lease: catalog.chains.get(partition)!.at(-1)!.number, ...to }
       if (reason === 'zones') message.isForZones = true
-      if (from.holder === node) copies.inletOf(partition)?.receive(node, message)
+      if (from.holder === node) replicas.inletOf(partition)?.receive(node, message)
       else links.send(from.holder, { to: 'copy', partition, message })
     }
   }
 
   async #askLeader(leader: number, partition: string): Promise<void> {
-    const { machine, door } = this.#options
-    const status = await door
+    const { machine, reads } = this.#options
+    const status = await reads
       .at(leader)
       .copyStatus(partition)
       .catch(() => undefined)

@@ -12,7 +12,7 @@ import type { Expiry } from '../security/own-certificates.js'
 import type { AckLatency } from './ack-latency.js'
 import type { GroupApi, GroupProgress } from './api/groups.js'
 import type { KafkaListener } from './kafka/listener.js'
-import type { Replicas } from './replicas.js'
+import type { Needs } from './part.js'
 import type { DataThreads } from './threads/data-threads.js'
 import type { Tier } from './tier/tier.js'
 
@@ -31,10 +31,8 @@ export interface Metric {
   values: Value[]
 }
 
-export interface Measured {
-  directory: string
+export interface Measured extends Needs<'replicas' | 'isAlive'> {
   system: Actors
-  copies: Replicas
   threads: DataThreads
   waits: AckLatency
   groups: GroupApi
@@ -45,7 +43,6 @@ export interface Measured {
   expiries: Expiry[]
   status: () => Promise<RaftStatus>
   members: readonly number[]
-  isAlive: (node: number) => boolean
 }
 
 /** What the node knows of itself. All parts are asked at the same time, and one that does not answer is left out. */
@@ -74,8 +71,8 @@ function metric(name: string, help: string, values: Value[] | number): Metric {
   return { name, help, type: name.endsWith('_total') ? 'counter' : 'gauge', values: all }
 }
 
-async function ofCopies({ copies }: Measured): Promise<Metric[]> {
-  const statuses = (await copies.statuses()).map(([key, status]) => {
+async function ofCopies({ replicas }: Measured): Promise<Metric[]> {
+  const statuses = (await replicas.statuses()).map(([key, status]) => {
     const { topic, partition } = partitionOf(key)
     return { labels: { topic, partition: String(partition) }, status }
   })

@@ -1,23 +1,11 @@
 // Stops the replicas that have moved from this node to others, or whose move to this node was given up, and removes their records.
 
-import { segmentBases, TopicStore, type WatermarkPlaces } from '@walrus-log/core'
-import type { Machine } from '../machine.js'
-import { type Catalog, type Lease, partitionOf } from '../metadata/catalog.js'
-import type { Links } from '../net/links.js'
+import { segmentBases, TopicStore } from '@walrus-log/core'
+import { type Lease, partitionOf } from '../metadata/catalog.js'
 import { markFileOf } from '../replication/storage/synced-offset.js'
-import type { FailureDetector } from './membership/failure-detector.js'
-import type { Replicas } from './replicas.js'
+import type { Needs } from './part.js'
 
-export interface MovedReplicasOptions {
-  machine: Machine
-  node: number
-  /** The node's folder. */
-  directory: string
-  catalog: Catalog
-  links: Links
-  neighbours: FailureDetector
-  copies: Replicas
-  watermarks: WatermarkPlaces
+export interface MovedReplicasOptions extends Needs<'catalog' | 'links' | 'peers' | 'replicas' | 'watermarks'> {
   /** The files could not be removed. It is tried again. */
   onKept: (partition: string, message: string) => void
 }
@@ -48,12 +36,12 @@ export class MovedReplicas {
 
   /** To be called with each of the node's heartbeats. */
   beat(): void {
-    const { machine, node, catalog, copies } = this.#options
+    const { machine, node, catalog, replicas } = this.#options
     // Until the replicas are open, the catalog may lack the lease that has brought a replica back.
-    if (this.#isBusy || !copies.isOpen) return
+    if (this.#isBusy || !replicas.isOpen) return
     for (const [partition, chain] of catalog.chains) {
       if (chain.at(-1)!.copies.includes(node)) this.#surplus.delete(partition)
-      else if (!this.#surplus.has(partition) && (copies.inletOf(partition) || this.#findsFiles(partition, chain)))
+      else if (!this.#surplus.has(partition) && (replicas.inletOf(partition) || this.#findsFiles(partition, chain)))
         this.#surplus.set(partition, { next: undefined, lookAtMs: machine.nowMs() })
     }
     if (this.#surplus.size === 0) return
@@ -95,24 +83,24 @@ export class MovedReplicas {
   }
 
   async #look(partition: string, surplus: Surplus): Promise<void> {
-    const { copies } = this.#options
-    const status = await (await copies.existing(partition))?.ask.status().catch(() => undefined)
+    const { replicas } = this.#options
+    const status = await (await replicas.existing(partition))?.ask.status().catch(() => undefined)
     const before = surplus.next
     surplus.next = status?.next ?? 0
     if (surplus.next !== before || !(await this.#isDispensable(partition))) return
-    await copies.suspend(partition, async () => {
+    await replicas.suspend(partition, async () => {
       if (await this.#isDispensable(partition)) await this.#remove(partition)
     })
   }
 
   /** Whether the leader does without this node, has the partition's beginning, and all replicas that it needs have caught up. */
   async #isDispensable(partition: string): Promise<boolean> {
-    const { node, catalog, links, neighbours } = this.#options
+    const { node, catalog, links, peers } = this.#options
     const lease = catalog.chains.get(partition)?.at(-1)
     if (lease === undefined || lease.copies.includes(node)) return false
     const { holder, number, copies } = lease
     const wanted = catalog.topics.get(partitionOf(partition).topic)!.copies
-    if (copies.length < wanted || !copies.every((copy) => neighbours.isAlive(copy))) return false
+    if (copies.length < wanted || !copies.every((copy) => peers.isAlive(copy))) return false
     // An earlier version does not list all nodes whose acknowledgements it counts on.
     if (!catalog.nodes.get(holder)?.canBalance) return false
     const status = await links
@@ -126,14 +114,14 @@ export class MovedReplicas {
   }
 
   async #remove(key: string): Promise<void> {
-    const { machine, node, directory: log, catalog, copies, watermarks } = this.#options
+    const { machine, node, directory: log, catalog, replicas, watermarks } = this.#options
     const { topic, partition } = partitionOf(key)
     const chain = catalog.chains.get(key)!
     // An earlier version gave each node's folder its own time. On a node that never had a replica, another time means another topic.
     const { createdMs } = new TopicStore(machine.fs, log).get(topic)
     if (createdMs === catalog.topics.get(topic)!.createdMs || chain.some((lease) => lease.copies.includes(node))) {
       const { at, synced } = watermarks.take(topic, createdMs, partition)
-      await copies.chores.run(key, 'removeReplica', this.#directoryOf(key), {
+      await replicas.chores.run(key, 'removeReplica', this.#directoryOf(key), {
         log,
         partition,
         markFile: markFileOf(log, key),

@@ -1,17 +1,10 @@
 // Removes the registers that the cluster no longer needs. Every node looks at its own registers; of two equal changes, one takes effect.
 
-import type { Metadata } from '../controller/metadata.js'
-import type { Machine } from '../machine.js'
-import { type Catalog, type DeletedEntry, nodeKey, PRUNED_KEY, type PrunedEntry } from '../metadata/catalog.js'
+import { type DeletedEntry, nodeKey, PRUNED_KEY, type PrunedEntry } from '../metadata/catalog.js'
 import { deletedRegisters, guardsOf, markOf, nameTraces, pruneChain, tokenTraces } from '../metadata/pruning.js'
-import type { FailureDetector } from './membership/failure-detector.js'
+import type { Needs, Part, Phase } from './part.js'
 
-export interface PrunerOptions {
-  machine: Machine
-  metadata: Metadata
-  catalog: Catalog
-  neighbours: FailureDetector
-}
+export type PrunerOptions = Needs<'metadata' | 'catalog' | 'peers' | 'tasks'>
 
 /** About a minute. */
 const LOOK_BEATS = 80
@@ -25,7 +18,7 @@ const KEYS_MAX = 1000
 /** Once names have been pruned, every new topic's id has a number, as in `trips~1`. A few names are not worth that. */
 const NAME_TRACES_MIN = 3000
 
-export class Pruner {
+export class Pruner implements Part {
   readonly #options: PrunerOptions
   #beatsLeft = 0
   #looks = 0
@@ -36,19 +29,27 @@ export class Pruner {
     this.#options = options
   }
 
-  /** A topic was deleted, so the next beat looks. */
-  wake(): void {
+  dropDeleted(): void {
+    this.#wake()
+  }
+
+  tick(phase: Phase): void {
+    const { tasks, peers } = this.#options
+    if (phase === 'serving' && peers.isWell) tasks.run('pruning the metadata', () => this.beat())
+  }
+
+  /** The next beat looks. */
+  #wake(): void {
     this.#beatsLeft = 0
   }
 
-  /** To be called with each beat, unless the last call is still running. */
   async beat(): Promise<void> {
     const { machine, metadata, catalog } = this.#options
     if (--this.#beatsLeft > 0 || !this.#isPossible) return
     this.#beatsLeft = this.#sooner(LOOK_BEATS)
     if (this.#looks++ % this.#sooner(TOKEN_LOOKS) === 0)
       this.#versions = { recent: metadata.registers.version, settled: this.#versions.recent }
-    if (!(await this.#drop(deletedRegisters(metadata.registers, catalog), new Map(), false))) return this.wake()
+    if (!(await this.#drop(deletedRegisters(metadata.registers, catalog), new Map(), false))) return this.#wake()
 
     const upgradedMs = Math.max(...[...catalog.nodes.values()].map(({ canPruneSinceMs = 0 }) => canPruneSinceMs))
     if (!catalog.isPruned && upgradedMs > 0 && machine.dateMs() < upgradedMs + ROLLBACK_MS) return
@@ -64,7 +65,7 @@ export class Pruner {
       for (const key of drop) keys.push(key)
       if (base !== undefined) marks.set(drop[0], markOf(registers, partition, base))
     }
-    if (keys.length >= this.#sooner(PRUNABLE_MIN) && !(await this.#drop(keys, marks, true))) this.wake()
+    if (keys.length >= this.#sooner(PRUNABLE_MIN) && !(await this.#drop(keys, marks, true))) this.#wake()
   }
 
   #sooner(count: number): number {
@@ -73,10 +74,10 @@ export class Pruner {
 
   /** An earlier release proposes changes that outlast a pruning. A member that is silent, or is starting, may be running one. */
   get #isPossible(): boolean {
-    const { catalog, neighbours } = this.#options
+    const { catalog, peers } = this.#options
     return [...catalog.nodes].every(
       ([id, { canPruneSinceMs, generation }]) =>
-        canPruneSinceMs !== undefined && neighbours.isAlive(id) && neighbours.places[id]?.generation === generation,
+        canPruneSinceMs !== undefined && peers.isAlive(id) && peers.places[id]?.generation === generation,
     )
   }
 

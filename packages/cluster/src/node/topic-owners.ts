@@ -16,7 +16,7 @@ import type { ReplicaStatus } from '../replication/replica-calls.js'
 import type { Batches } from '../replication/storage/replica-log.js'
 import type { Ends } from '../replication/waiting-calls.js'
 
-/** What is needed of `TextApi`. */
+/** The part of `ReadApi` that is needed. */
 interface Reads {
   endsOf(partition: string): Promise<Ends>
   at(node: number): {
@@ -28,11 +28,11 @@ interface Reads {
 /** Tells which of the cluster's topics belong to a journal or to entities, including those that an earlier version created. */
 export class TopicOwners {
   readonly #catalog: Catalog
-  readonly #door: () => Reads
+  readonly #reads: Reads
 
-  constructor(catalog: Catalog, door: () => Reads) {
+  constructor(catalog: Catalog, reads: Reads) {
     this.#catalog = catalog
-    this.#door = door
+    this.#reads = reads
   }
 
   /** As far as the metadata shows it. */
@@ -63,7 +63,7 @@ export class TopicOwners {
   }
 
   async #judgeBatches(partition: string, start: number, judge: BatchJudge): Promise<boolean> {
-    const { first, next } = await this.#door().endsOf(partition)
+    const { first, next } = await this.#reads.endsOf(partition)
     // A leader that was trimmed by hand cannot read the first records, and a trim is the way to give them up.
     const { firstHere = first } = await this.#leaderOf(partition).copyStatus(partition)
     for (let from = Math.max(first, firstHere, start), searched = 0; from < next && searched < JOURNAL_SEARCH_BYTES; ) {
@@ -79,7 +79,7 @@ export class TopicOwners {
   }
 
   #leaderOf(partition: string): ReturnType<Reads['at']> {
-    return this.#door().at(this.#catalog.chains.get(partition)!.at(-1)!.holder)
+    return this.#reads.at(this.#catalog.chains.get(partition)!.at(-1)!.holder)
   }
 
   async #read(partition: string, from: number): Promise<Batches> {

@@ -129,17 +129,17 @@ test.each(['submit', 'synced'] as const)(
   "a mistake in a holder's %s ends that copy alone, and its next life stores the entry once",
   async (method) => {
     const failures: unknown[] = []
-    const { door } = await loneNode((event) => event.type === 'copy-failed' && failures.push(event.message))
+    const { parts } = await loneNode((event) => event.type === 'copy-failed' && failures.push(event.message))
     const { signal } = new AbortController()
-    await door.register('trips')
-    await door.put('trips', Buffer.from('one'), signal)
+    await parts.text.register('trips')
+    await parts.text.put('trips', Buffer.from('one'), signal)
     const mistake = vi.spyOn(PartitionLeader.prototype, method).mockImplementationOnce(() => {
       throw new Error('a mistake of ours')
     })
     onTestFinished(() => mistake.mockRestore())
-    await door.put('trips', Buffer.from('two'), signal)
+    await parts.text.put('trips', Buffer.from('two'), signal)
     expect(failures[0]).toContain('a mistake of ours')
-    expect((await door.endsOf('trips/0')).next).toBe(2)
+    expect((await parts.reads.endsOf('trips/0')).next).toBe(2)
   },
 )
 

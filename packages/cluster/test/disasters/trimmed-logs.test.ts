@@ -27,7 +27,7 @@ async function clusterFor(topic: string, { hasStore = false } = {}) {
   await world.grow(3)
   const [late, ...others] = world.nodes.toReversed()
   const statusAt = async ({ node }: WorldNode) =>
-    (await world.settled('the status', node!.door.methods.copyHere(`${topic}/0`)))!
+    (await world.settled('the status', node!.parts.reads.methods.copyHere(`${topic}/0`)))!
   const stop = (node: WorldNode): void => {
     node.isWanted = false
     world.kill(node, false)
@@ -104,7 +104,7 @@ async function commitOften(mails: Topic<number>): Promise<void> {
 
 /** The node's replica answers as that of an earlier version does. */
 async function previewAtEarlierVersion(world: World, node: WorldNode) {
-  const { methods } = node.node!.door
+  const { methods } = node.node!.parts.reads
   const { copyHere } = methods
   methods.copyHere = async (partition) => {
     const { keptFrom: _, ...status } = (await copyHere(partition))!

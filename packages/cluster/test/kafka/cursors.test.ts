@@ -137,7 +137,7 @@ test("Kafka's commits shorten the cursor log, and their metadata survives that a
   const large = Array.from({ length: 800 }, () => ({ offset: 2, metadata: 'x'.repeat(4096) }))
   for (let round = 0; round < 4; round++) await done(at(first).commitAll(large))
   await world.pass(2000)
-  expect((await done(first.node!.door.endsOf('__cursors/0'))).first).toBeGreaterThan(0)
+  expect((await done(first.node!.parts.reads.endsOf('__cursors/0'))).first).toBeGreaterThan(0)
   const next = at(await failover(), name)
   expect(await done(next.fetch())).toEqual({ offset: 1, metadata: 'kept' })
   expect(await done(topic.deleteGroup(name))).toMatchObject({ group: name, lag: 2 })
@@ -169,7 +169,7 @@ test("a native cursor past the last record is lowered to the end that Kafka's cl
     await world.pass(5000)
     expect(await done(topic.resetGroup('g', { to: 'end' }))).toMatchObject({ partitions: [{ to: 3 }] })
     expect(await done(group.fetch())).toEqual({ offset: 2, metadata: '' })
-    leaders.add((await done(first.node!.door.partitionStatus(name, 0))).holder)
+    leaders.add((await done(first.node!.parts.reads.partitionStatus(name, 0))).holder)
   }
   expect(leaders.size).toBeGreaterThan(1)
 })

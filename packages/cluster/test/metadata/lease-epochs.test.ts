@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { Catalog, type LeaseEntry, leaseKey, nodeKey } from '#cluster/metadata/catalog.js'
 import { type Change, Registers } from '#cluster/metadata/registers.js'
-import { Traffic } from '#cluster/node/dispatch.js'
+import { Leases } from '#cluster/node/leases.js'
 
 /** Node 1 has led since its first start, which is also the last one that it has registered. It proposes the next lease. */
 async function epochOffsetsAfterLease(generation: number): Promise<number[]> {
@@ -18,20 +18,15 @@ async function epochOffsetsAfterLease(generation: number): Promise<number[]> {
       [leaseKey('trips/0', 1), lease],
     ],
   })
-  const traffic = new Traffic(
-    { dateMs: () => 1000 } as never,
-    { nodeId: 1 } as never,
-    { identity: { generation } } as never,
-    undefined as never,
-    { catalog, metadata: { registers, change } } as never,
-  )
+  const machine = { dateMs: () => 1000 }
+  const leases = new Leases({ machine, node: 1, generation, catalog, metadata: { registers, change } } as never)
   const next = { ...lease, number: 2, generation, first: 50 }
   if (generation !== lease.generation) {
-    await traffic.propose('trips/0', next)
+    await leases.propose('trips/0', next)
     expect(catalog.chains.get('trips/0')).toHaveLength(1)
     await change({ set: [[nodeKey(1), { generation }]] })
   }
-  await traffic.propose('trips/0', next)
+  await leases.propose('trips/0', next)
   expect(catalog.chains.get('trips/0')).toHaveLength(2)
   return catalog.historyOf('trips/0').map(({ offset }) => offset)
 }

@@ -46,10 +46,10 @@ function begin(
     catalog,
     metadata: { registers, refresh: async () => {}, change, entryOf: () => new Uint8Array() },
     starts: new ClusterStarts(registers, catalog),
-    peerGroup: { remove: async () => {} },
-    neighbours: { isAlive: (id: number) => !silent.includes(id) },
+    voters: { remove: async () => {} },
+    peers: { isAlive: (id: number) => !silent.includes(id) },
     status: async () => ({ leader: 1, members: members.map((id) => ({ id, isVoter: true, context: `h:${id}` })) }),
-    door: { partitionStatus: async () => ({ behind, lags: {} }) },
+    reads: { partitionStatus: async () => ({ behind, lags: {} }) },
   }
   const { methods } = new ClusterAdminApi(options as unknown as ClusterAdminApiOptions)
   const addTopic = (): boolean => apply({ set: [[topicKey('trips'), { partitions: 1, copies: 3, createdMs: 1 }]] })

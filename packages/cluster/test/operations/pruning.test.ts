@@ -32,7 +32,7 @@ async function scene(entriesMax: number) {
   }
   const keysWith = (text: string): string[] => [...metadata.registers.everSet()].filter((key) => key.includes(text))
   const trim = async (before: number): Promise<void> => {
-    const { holder } = await done(first.node!.door.partitionStatus('trips', 0))
+    const { holder } = await done(first.node!.parts.reads.partitionStatus('trips', 0))
     await done(world.at(world.nodes[holder - 1]).trim('trips/0', before))
   }
   const deleteTopic = async (): Promise<void> => {
@@ -161,7 +161,7 @@ test('the restarts of an idle cluster leave a bounded number of leases', async (
     await world.until('it is back', () => node.node !== undefined)
     await world.pass(2000)
   }
-  const { current_segment: newest } = await done(world.nodes[0].node!.door.state('trips'))
+  const { current_segment: newest } = await done(world.nodes[0].node!.parts.text.state('trips'))
   expect(newest).toBeGreaterThan(LEASES_KEPT + 8)
   expect(keysWith('lease/trips/').length).toBeLessThanOrEqual(LEASES_KEPT + 3)
   expect(await ask('GET trips')).toBe('OK 0')
@@ -170,7 +170,7 @@ test('the restarts of an idle cluster leave a bounded number of leases', async (
 test('a replica whose last lease was pruned keeps nothing of its uncommitted tail', async () => {
   const { world, lines, done, ask, write, keysWith, trim } = await scene(3)
   await world.pass(2000)
-  const statusAt = (node: WorldNode) => done(node.node!.door.partitionStatus('trips', 0))
+  const statusAt = (node: WorldNode) => done(node.node!.parts.reads.partitionStatus('trips', 0))
   do await write(1)
   while ((await statusAt(world.nodes[0])).holder === 1 || (await statusAt(world.nodes[0])).next! < 3)
   const { holder, next } = await statusAt(world.nodes[0])

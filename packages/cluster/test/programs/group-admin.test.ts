@@ -41,7 +41,7 @@ async function scene() {
   const consumer = (await done(worker.open('jobs'))).consumer('g', { checkpoint: 'manual' })
   expect(await done(consumer.read())).toHaveLength(3)
   const coordinator = async (): Promise<WorldNode> =>
-    world.nodes[(await done(world.serving[0].node!.door.partitionStatus('__cursors', 0))).holder - 1]
+    world.nodes[(await done(world.serving[0].node!.parts.reads.partitionStatus('__cursors', 0))).holder - 1]
   const ways = world.nodes.map((node) => `${worker.program.host}>${node.host}`)
   const cutWorker = (isCut: boolean): void => {
     for (const way of ways) world.net.cut[isCut ? 'add' : 'delete'](way)
@@ -68,12 +68,12 @@ test('a deleted group stays deleted through a late commit, a shorter cursor log 
   await done(topic.deleteGroup('g'))
   const first = await coordinator()
   const append = (value: Uint8Array) =>
-    done(first.node!.door.putsOf('__cursors/0').put(value, new AbortController().signal))
+    done(first.node!.parts.text.putsOf('__cursors/0').put(value, new AbortController().signal))
   // More than the 8 MiB after which the log is shortened.
   await append(new Uint8Array(9 << 20))
   await done(operator.destination.shortenCursors())
   await world.pass(2000)
-  expect((await done(first.node!.door.endsOf('__cursors/0'))).first).toBeGreaterThan(0)
+  expect((await done(first.node!.parts.reads.endsOf('__cursors/0'))).first).toBeGreaterThan(0)
   await append(encodeCursor({ ...key, ...cursors[0], offset: 3 }))
   world.kill(first, false)
   expect(await done(topic.groups())).toEqual([])

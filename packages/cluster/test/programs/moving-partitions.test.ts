@@ -74,7 +74,7 @@ test("a producer reaches the next leader within seconds when the leader's thread
   const { world, done, produce, requireAll } = await scene()
   void produce()
   await world.moveAll('jobs/0', 1)
-  const { holder } = await done(world.serving[0].node!.door.partitionStatus('jobs', 0))
+  const { holder } = await done(world.serving[0].node!.parts.reads.partitionStatus('jobs', 0))
   world.hangThread(world.nodes[holder - 1].program!.threads[0])
   await world.pass(10_000)
   expect(await requireAll()).toBeLessThan(8000)

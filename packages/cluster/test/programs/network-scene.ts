@@ -30,7 +30,7 @@ export async function networkScene(size: number, timeoutMs: number, dataThreads 
   onTestFinished(() => client.log.kill())
   const done = <Value>(promise: Promise<Value>): Promise<Value> => world.settled('it is done', promise, 300_000)
   const topic = await done(client.open('jobs'))
-  const leader = world.nodes[(await done(world.serving[0].node!.door.partitionStatus('jobs', 0))).holder - 1]
+  const leader = world.nodes[(await done(world.serving[0].node!.parts.reads.partitionStatus('jobs', 0))).holder - 1]
   /** Stops the client's process, as SIGSTOP does, and returns what continues it. */
   const freeze = (): (() => void) => {
     const stopped = threads.map((program) => ({ id: 0, program }) as WorldNode)

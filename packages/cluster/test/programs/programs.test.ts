@@ -37,7 +37,7 @@ async function connected(timeoutMs = 30_000, size = 3) {
   for (const { log } of programs) onTestFinished(() => log.kill())
   const topics = await done(Promise.all(programs.map((program) => program.open('jobs', { partitions: 2 }))))
   const holderOf = async (topic: string): Promise<WorldNode> =>
-    world.nodes[(await done(world.serving[0].node!.door.partitionStatus(topic, 0))).holder - 1]
+    world.nodes[(await done(world.serving[0].node!.parts.reads.partitionStatus(topic, 0))).holder - 1]
   return { world, programs, topics, done, holderOf }
 }
 
@@ -154,7 +154,7 @@ test('a program goes to the next holder within seconds when the one before stand
 
 test('after a rescue, a group gets the records that replace the lost ones, and readers past the end fail', async () => {
   const { world, programs, topics, done } = await connected(30_000, 5)
-  const statusOf = (topic: string) => done(world.serving[0].node!.door.partitionStatus(topic, 0))
+  const statusOf = (topic: string) => done(world.serving[0].node!.parts.reads.partitionStatus(topic, 0))
   const rescue = async (topic: string): Promise<void> => {
     const plan = await done(world.at(world.serving[0]).rescue(topic, 0, null))
     await done(world.at(world.serving[0]).rescue(topic, 0, plan.end))

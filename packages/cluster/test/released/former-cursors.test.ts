@@ -4,7 +4,7 @@ import path from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { publishFile } from '@walrus-log/core'
 import { expect, onTestFinished, test, vi } from 'vitest'
-import { TextApi } from '#cluster/node/api/text.js'
+import { ReadApi } from '#cluster/node/api/reads.js'
 import type { SimulatedDisk } from '../../../core/test/support/simulated-disk.js'
 import { timesOf } from '../../../core/test/support/stride.js'
 import { temporaryDirectory } from '../support/temporary.js'
@@ -32,8 +32,8 @@ test('GET goes on where an earlier version was, though nodes lose their power wh
 }, async () => {
   const directory = temporaryDirectory()
   execFileSync('tar', ['-xzf', ARCHIVE, '-C', directory])
-  const { read } = TextApi.prototype
-  const reads = vi.spyOn(TextApi.prototype, 'read')
+  const { read } = ReadApi.prototype
+  const reads = vi.spyOn(ReadApi.prototype, 'read')
   onTestFinished(() => reads.mockRestore())
   for (let seed = 1; seed <= timesOf(3, 300); seed++) {
     const world = new World(seed)
@@ -45,7 +45,7 @@ test('GET goes on where an earlier version was, though nodes lose their power wh
     }
     // In some stories the former cursors cannot be read until the first GET has waited for long.
     const readableMs = seed % 3 === 1 ? 15_000 : 0
-    reads.mockImplementation(function (this: TextApi, partition, ...rest) {
+    reads.mockImplementation(function (this: ReadApi, partition, ...rest) {
       const isEarly = partition === '__shared_cursors/0' && world.agenda.nowMs < readableMs
       return isEarly ? Promise.reject(new Error('no copy answers')) : read.call(this, partition, ...rest)
     })

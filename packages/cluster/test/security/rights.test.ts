@@ -1,5 +1,6 @@
 import { CursorTable, encodeCursor, NAMED_PRODUCER_ID_MIN, type TopicRequest } from '@walrus-log/core'
 import { describe, expect, test } from 'vitest'
+import { WriteHold } from '#cluster/backup/write-hold.js'
 import { GroupCoordinator } from '#cluster/groups/coordinator.js'
 import { thisMachine } from '#cluster/machine.js'
 import { Catalog, nodeKey } from '#cluster/metadata/catalog.js'
@@ -179,7 +180,7 @@ describe('opening a topic', () => {
     const common = { machine: thisMachine, metadata, catalog, node: 1, isAlive: () => true, majority: {} }
     const topics = new Topics(common as never)
     const owners = { find: async (name: string) => knownOwner(catalog, name) }
-    const { methods } = new ProduceApi({ ...common, topics, owners } as never)
+    const { methods } = new ProduceApi({ ...common, topics, owners, hold: new WriteHold(thisMachine) } as never)
     const text = new TextApi({ ...common, topics } as never)
     const open = (caller: Caller, name: string, request: TopicRequest = {}) =>
       outcomeOf(() => runCall(caller, methods, 'openTopic', [name, request]))

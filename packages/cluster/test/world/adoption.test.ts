@@ -156,7 +156,10 @@ test('nodes that join an adopted log get its records and its names, and go on wi
   const region = Region.allocate(bytes.length)
   region.u8.set(bytes)
   expect(Buffer.from(decodeRecords(region, 0)[0].value!).toString()).toBe(`order ${FIRST}`)
-  const { current_segment, sealed_segments } = await world.settled('the state', others[0].node!.door.state('orders'))
+  const { current_segment, sealed_segments } = await world.settled(
+    'the state',
+    others[0].node!.parts.text.state('orders'),
+  )
   expect(sealed_segments).toMatchObject({ 4: NEXT })
   expect(current_segment).toBeGreaterThan(4)
   // An added partition's leases start at the same number as those of the adopted ones.

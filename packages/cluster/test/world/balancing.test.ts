@@ -205,7 +205,7 @@ test('the leases of an adopted log spread over the nodes that join it', async ()
 test('replicas move into a zone that is new, also those of the cursors', async () => {
   const world = await worldOf('aab')
   const { done, placements, underLoad } = await sceneOf(world, 4)
-  await done(world.nodes[0].node!.door.get('orders', new AbortController().signal))
+  await done(world.nodes[0].node!.parts.text.get('orders', new AbortController().signal))
   await underLoad(async () => {
     await join(world, 'c')
     await requireBalanced(world)

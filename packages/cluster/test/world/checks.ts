@@ -52,7 +52,7 @@ async function entriesOf(world: World, copy: WorldNode, topic: string, next: num
   while (entries.length < next) {
     // It was removed a moment ago.
     if (copy.isExcluded || copy.isLost) return undefined
-    const batches = await copy.node?.door.methods.read(`${topic}/0`, entries.length).catch(() => null)
+    const batches = await copy.node?.parts.reads.methods.read(`${topic}/0`, entries.length).catch(() => null)
     if (!batches) {
       await pause(reader.machine, AGAIN_MS)
       continue
@@ -69,9 +69,9 @@ export async function requireKept(world: World, ledger: Ledger): Promise<string[
   let { copies, next }: Pick<PartitionStatus, 'copies' | 'next'> = { copies: [], next: null }
   const acknowledged = [...puts.values()].filter((outcome) => outcome === 'stored').length
   await world.until(`${topic} has a leader with ${acknowledged} acknowledged entries`, async () => {
-    const { door } = world.serving[0].node!
+    const { text, reads } = world.serving[0].node!.parts
     // By `state` a node learns of the newest lease.
-    const asked = door.state(topic).then(() => door.partitionStatus(topic, 0))
+    const asked = text.state(topic).then(() => reads.partitionStatus(topic, 0))
     ;({ copies, next } = await world.settled(`the status of ${topic}`, asked))
     // A node that has just been cut off may still answer from an older lease.
     return next !== null && next >= acknowledged

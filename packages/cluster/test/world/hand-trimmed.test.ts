@@ -33,7 +33,7 @@ async function filled(nodes: number, copies: number, ways: object = NO_CHECKS) {
   const topic = await done(program.open('orders', { copies }))
   for (const value of VALUES) await cluster.ask(world.nodes[0], `PUT orders ${value}`)
   await world.pass(1000)
-  const status = () => done(world.serving[0].node!.door.partitionStatus('orders', 0))
+  const status = () => done(world.serving[0].node!.parts.reads.partitionStatus('orders', 0))
   const { holder, copies: ids } = await status()
   const replicas = [holder, ...ids.filter((id) => id !== holder)].map((id) => world.nodes[id - 1])
   const leads = (node: WorldNode) =>
@@ -175,7 +175,7 @@ test('so too in a topic that could be a journal, whose first records the leader 
   await done(world.at(world.nodes[0]).openTopic('orders', { copies: 2, codec: 'msgpack', segmentEntries: 8 }))
   for (const _ of VALUES) await ask(world.nodes[0], 'PUT orders 1')
   await world.pass(1000)
-  const status = () => done(world.serving[0].node!.door.partitionStatus('orders', 0))
+  const status = () => done(world.serving[0].node!.parts.reads.partitionStatus('orders', 0))
   const [trimmed, whole] = (await status()).copies.map((id) => world.nodes[id - 1])
   for (const node of [trimmed, whole]) world.kill(node, false)
   trim(trimmed)

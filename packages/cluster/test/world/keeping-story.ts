@@ -255,9 +255,9 @@ export class KeepingStory {
     }
     await world.until('no node has files of a deleted topic', () => world.nodes.every(isClean))
     await world.pass(3000)
-    const { copies } = await world.settled('the status', world.nodes[0].node!.door.partitionStatus(TOPIC, 0))
+    const { copies } = await world.settled('the status', world.nodes[0].node!.parts.reads.partitionStatus(TOPIC, 0))
     for (const id of copies) {
-      const { methods } = world.nodes[id - 1].node!.door
+      const { methods } = world.nodes[id - 1].node!.parts.reads
       const status = async () => (await world.settled('the status', methods.copyHere(key)))!
       await world.until(`node ${id} has all`, async () => (await status()).committed >= records.length)
       const first = Math.max((await status()).first, trimmed)
@@ -271,10 +271,10 @@ export class KeepingStory {
   async #requireGiven(): Promise<void> {
     const { world } = this
     const { records, trimmed, mayRetain } = this.#known
-    const { door } = oneOf(world.random, world.nodes).node!
+    const { text } = oneOf(world.random, world.nodes).node!.parts
     const { signal } = new AbortController()
     const given: string[] = []
-    for (let value = await door.get(TOPIC, signal); value !== undefined; value = await door.get(TOPIC, signal))
+    for (let value = await text.get(TOPIC, signal); value !== undefined; value = await text.get(TOPIC, signal))
       if (value.length > 0) given.push(Buffer.from(value).toString())
     // A producer that was opened twice leaves a hole.
     const kept = Array.from(records).slice(trimmed)

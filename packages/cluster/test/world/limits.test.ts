@@ -75,7 +75,8 @@ test('records that fill a slow network cost no node its place, and the metadata 
     world.settled('the terms', Promise.all(world.nodes.map(async ({ node }) => (await node!.status()).term)))
   const terms = await termsOf()
   // These take six seconds to each copy.
-  const put = (): Promise<unknown> => holder.node!.door.put(topic, Buffer.from(LARGE), new AbortController().signal)
+  const put = (): Promise<unknown> =>
+    holder.node!.parts.text.put(topic, Buffer.from(LARGE), new AbortController().signal)
   const stored = Promise.all(Array.from({ length: 5 }, put))
   world.net.bytesPerMs = 50
   lines.length = 0

@@ -104,7 +104,7 @@ test('a replica that moves or restarts does not recall a watermark that a rescue
   await world.until('it is a replica again', async () => (await partition()).copies.includes(holder.id))
   await world.moveAll('trips/0', 1)
   await world.pass(1000)
-  const status = () => world.settled('the status', holder.node!.door.methods.copyHere('trips/0'))
+  const status = () => world.settled('the status', holder.node!.parts.reads.methods.copyHere('trips/0'))
   expect(await status()).toMatchObject({ next: 2, acknowledged: 2 })
   holder.program!.killThread(holder.program!.threads[0])
   await world.pass(1000)

@@ -97,7 +97,7 @@ test('both protocols refuse names that some node could not store', async () => {
 
 test('of two names that differ only in case, two nodes create only one at the same time', async () => {
   const { world, done } = await startCluster(3)
-  const opened = ['cars', 'Cars'].map((name, index) => world.nodes[index].node!.door.register(name))
+  const opened = ['cars', 'Cars'].map((name, index) => world.nodes[index].node!.parts.text.register(name))
   const results = await done(Promise.allSettled(opened))
   expect(results.map(({ status }) => status).sort()).toEqual(['fulfilled', 'rejected'])
 })

@@ -1,7 +1,6 @@
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { Metadata } from '#cluster/controller/metadata.js'
 import { pause } from '#cluster/machine.js'
-import { Traffic as NodeTraffic } from '#cluster/node/dispatch.js'
 import { RaftVoters } from '#cluster/node/membership/raft-voters.js'
 import { isWell } from './checks.js'
 import { Client, newLedger, Traffic } from './clients.js'
@@ -215,7 +214,7 @@ test('an entry is not acknowledged early where its node gets a snapshot of the m
   for (let topic = 0; topic < 8; topic++) await ask(leader, `REGISTER topic-${topic}`)
   world.goOn(late)
   await world.pass(2500)
-  expect((await world.settled('its state', late.node!.door.state('topic-7'))).current_segment).toBe(1)
+  expect((await world.settled('its state', late.node!.parts.text.state('topic-7'))).current_segment).toBe(1)
   expect(isAnswered).toBe(false)
 })
 
@@ -233,7 +232,7 @@ test('a copy that finds a flipped bit as it is read is fetched anew, though noth
   const file = node.disk.open(`/data/node-${node.id}/trips/0/00000000000000000000.log`, 'write')
   file.write(Buffer.from('damage'), 0, 6, 100)
   world.rules!.harmed.add(node.id)
-  const read = () => world.settled('it is read', node.node!.door.methods.read('trips/0', 0))
+  const read = () => world.settled('it is read', node.node!.parts.reads.methods.read('trips/0', 0))
   await world.until('it gives the entry again', async () => (await read()) !== null, 10_000)
   expect(node.disk.list(`/data/node-${node.id}/trips/0`).join()).toContain('.log.damaged-')
 })
@@ -310,9 +309,9 @@ test('a node that ends while the cursor moves for a client says that the outcome
   const node = world.nodes[keeper.id % 3]
   await ask(node, 'PUT trips one')
   keeper.slowMs = 2500
-  const got = node.node!.door.get('trips', new AbortController().signal)
+  const got = node.node!.parts.text.get('trips', new AbortController().signal)
   await world.pass(100)
-  node.node!.door.close()
+  node.node!.parts.text.close()
   await expect(world.settled('it is answered', got)).rejects.toMatchObject({ code: 'UNKNOWN_OUTCOME' })
 })
 
@@ -355,7 +354,6 @@ test.each([0, 1])(
 )
 
 test('a node gets no lease that was asked for before its removal, and is decided behind it', async () => {
-  const users = vi.spyOn(NodeTraffic.prototype, 'user')
   onTestFinished(() => void vi.restoreAllMocks())
   const { world, requireNew, requireWell, statusAt } = await quietClusterOf(3)
   const [first, , last] = world.nodes
@@ -369,7 +367,7 @@ test('a node gets no lease that was asked for before its removal, and is decided
   })
   // As a recovery does that goes on alone.
   const wish = { number: lease + 1, holder: last.id, generation: 1, first: next!, copies: [last.id] }
-  users.mock.results[0].value.propose('trips/0', wish)
+  void first.node!.parts.leases.propose('trips/0', wish)
   await world.settled('it is removed', world.at(first).remove(last.id))
   expect(await world.settled('the wish is decided', decideLate())).toBe(false)
   await requireWell()

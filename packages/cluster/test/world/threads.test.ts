@@ -136,7 +136,7 @@ test('a node reads from a leader in a further thread, to whose port it replicate
   await world.until('it moves', () => done(world.moveReplica(leader, JOBS, 1)))
   await keepAdding(1000, 100)
   const follower = world.nodes.find((node) => node !== leader)!
-  expect(await done(follower.node!.door.at(leader.id).read(JOBS, 0))).toMatchObject({ first: 0 })
+  expect(await done(follower.node!.parts.reads.at(leader.id).read(JOBS, 0))).toMatchObject({ first: 0 })
 })
 
 test('a quiet node starts no thread, and a busy one spreads its replicas', async () => {
@@ -249,7 +249,7 @@ test('other nodes take the leases of a thread that hangs, and then it is ended',
 test('a thread falls silent without the beats of its main thread', async () => {
   const { world, add, spread } = await scene()
   await spread()
-  vi.spyOn(DataThreads.prototype, 'beat').mockReturnValue()
+  vi.spyOn(DataThreads.prototype, 'tick').mockReturnValue()
   await world.pass(3500)
   const sends = vi.spyOn(Links.prototype, 'send')
   void add()

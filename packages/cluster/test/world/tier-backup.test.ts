@@ -71,7 +71,7 @@ test("an earlier release's copy of the files gets the bucket's records", async (
 
 test('a node without a replica contributes what the bucket has, and says what is missing', async () => {
   const { world, store, client, done, stop } = await tiered(2, { copies: 1 })
-  const { holder } = await done(world.nodes[0].node!.door.partitionStatus(TOPIC, 0))
+  const { holder } = await done(world.nodes[0].node!.parts.reads.partitionStatus(TOPIC, 0))
   const node = await stop(world.nodes[2 - holder])
   expect(await store.backUp(node)).toMatchObject({ warning: expect.stringContaining('the newest records of orders') })
   const next = Math.max(...store.objects().map(({ next = 0 }) => next))

@@ -145,7 +145,7 @@ test.each([1, 3])('a takeover fences the running original of %i nodes, and can b
   await original.done(original.client.cluster.openTopic('later', { segmentEntries: 1 }))
   for (const value of ['a', 'b', 'c'])
     await original.done(
-      original.world.nodes[0].node!.door.put('later', Buffer.from(value), new AbortController().signal),
+      original.world.nodes[0].node!.parts.text.put('later', Buffer.from(value), new AbortController().signal),
     )
   await original.world.until('it is uploaded', () => original.store.bucket.keys('shop/topics/later').length > 0)
   const copy = await copyOf(backup)

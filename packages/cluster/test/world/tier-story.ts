@@ -213,7 +213,10 @@ export class TierStory {
 
   async #backUpNode(): Promise<void> {
     const { world } = this
-    const { first, copies } = await world.settled('the status', world.nodes[0].node!.door.partitionStatus(TOPIC, 0))
+    const { first, copies } = await world.settled(
+      'the status',
+      world.nodes[0].node!.parts.reads.partitionStatus(TOPIC, 0),
+    )
     const node = world.nodes[oneOf(world.random, copies) - 1]
     await world.settled('it has stopped', world.stop(node))
     await this.#store.backUp(node)
@@ -325,7 +328,10 @@ export class TierStory {
   async #findUntidy(): Promise<string | undefined> {
     const { world } = this
     const end = this.#client.records.length
-    const { first, copies } = await world.settled('the status', world.nodes[0].node!.door.partitionStatus(TOPIC, 0))
+    const { first, copies } = await world.settled(
+      'the status',
+      world.nodes[0].node!.parts.reads.partitionStatus(TOPIC, 0),
+    )
     if (first === null) return 'the partition has no leader'
     const objects = this.#store.objects()
     const stray = objects.find(({ partition }) => partition !== this.#key)

@@ -43,7 +43,7 @@ async function tiered(nodes: number, settings = {}, threads = 1) {
   const client = new TierClient(world)
   await done(client.create(settings))
   await done(client.append(30))
-  const status = () => done(world.serving[0].node!.door.partitionStatus(TOPIC, 0))
+  const status = () => done(world.serving[0].node!.parts.reads.partitionStatus(TOPIC, 0))
   const replicas = async (): Promise<WorldNode[]> => {
     const { holder, copies } = await status()
     return [holder, ...copies.filter((id) => id !== holder)].map((id) => world.nodes[id - 1])
@@ -57,7 +57,7 @@ test('old offsets are served by every node, by the text protocol, and at the por
   const { world, client, done, status, bucket } = await tiered(3, { copies: 2, compression: 'zstd' }, 2)
   expect((await status()).first).toBe(0)
   for (const node of world.nodes) {
-    expect(await done(node.node!.door.methods.read(`${TOPIC}/0`, 3))).toMatchObject({ first: 3 })
+    expect(await done(node.node!.parts.reads.methods.read(`${TOPIC}/0`, 3))).toMatchObject({ first: 3 })
     expect(await done(new Client(world, node).ask(`GET ${TOPIC}`))).toBe(`OK ${client.records[node.id]!.value}`)
   }
   const { copies } = await status()
@@ -273,7 +273,7 @@ async function rescued(missed: number) {
   for (let count = 0; count < 30; count++)
     expect(await done(new Client(world, late).ask(`PUT ${TOPIC} ${count}`))).toBe('OK')
   await world.until('they have left the disk', () => firstOnDisk(late) > end)
-  const { first, values } = await done(late.node!.door.read(`${TOPIC}/0`, end))
+  const { first, values } = await done(late.node!.parts.reads.read(`${TOPIC}/0`, end))
   expect(Buffer.from(values[end - first]!).toString()).toBe('0')
   return { stored, end, reopen: () => done(client.reopen()) }
 }
@@ -402,7 +402,7 @@ test('an added partition goes to the store, and is read from there after a failo
   await done(added.create({}, 1))
   await done(added.append(30))
   await world.until('the disks have the tail', () => world.nodes.every((node) => firstOnDisk(node, 1) >= 40))
-  const { holder } = await done(world.serving[0].node!.door.partitionStatus(TOPIC, 1))
+  const { holder } = await done(world.serving[0].node!.parts.reads.partitionStatus(TOPIC, 1))
   expect(await restart(world.nodes[holder - 1])).toBe('')
   await done(added.append(1))
   expect(await done(Promise.all([client.readAll(), added.readAll()]))).toEqual([0, 0])

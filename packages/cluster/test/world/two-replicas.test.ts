@@ -11,6 +11,6 @@ test('a partition that went on with one replica gets a second one as soon as tha
   world.kill(leader, false)
   await ask(others[0], 'PUT pairs two')
   await world.pass(2000)
-  const { copies } = await world.settled('the status', others[0].node!.door.partitionStatus('pairs', 0))
+  const { copies } = await world.settled('the status', others[0].node!.parts.reads.partitionStatus('pairs', 0))
   expect(copies.toSorted()).toEqual(others.map(({ id }) => id))
 })

@@ -1,31 +1,25 @@
 // Answers an operator's calls about the cluster, such as status, drain and remove. Any node can answer them.
 
 import { systemErrorCode, WalrusError } from '@walrus-log/core'
-import type { Metadata } from '../../controller/metadata.js'
-import { type Machine, pause } from '../../machine.js'
+import { pause } from '../../machine.js'
 import { type Catalog, type LeaseEntry, type NodeEntry, nodeKey, partitionOf } from '../../metadata/catalog.js'
-import type { ClusterStarts } from '../../metadata/cluster-starts.js'
 import { nameOf } from '../../net/addresses.js'
 import type { ClusterStatus, NodeState, PartitionStatus } from '../../net/calls/node-calls.js'
 import type { RaftStatus } from '../../raft/raft.js'
 import { isMajoritySilent } from '../../replication/lease.js'
-import type { FailureDetector } from '../membership/failure-detector.js'
-import { type RaftVoters, VOTERS_MAX } from '../membership/raft-voters.js'
+import { VOTERS_MAX } from '../membership/raft-voters.js'
+import type { Needs } from '../part.js'
+import type { ReadApi } from './reads.js'
 import { type RescueOptions, rescue } from './rescue.js'
-import type { TextApi } from './text.js'
 
 /** How long a node that is to be removed is waited for, while its replicas are still needed. */
 const LOOK_MS = 100
 const WAIT_MS = 8000
 
-export interface ClusterAdminApiOptions extends Pick<RescueOptions, 'groupsAt'> {
-  machine: Machine
-  catalog: Catalog
-  metadata: Metadata
-  starts: ClusterStarts
-  peerGroup: RaftVoters
-  neighbours: FailureDetector
-  door: TextApi
+export interface ClusterAdminApiOptions
+  extends Pick<RescueOptions, 'groupsAt'>,
+    Needs<'catalog' | 'metadata' | 'starts' | 'voters' | 'peers'> {
+  reads: ReadApi
   status: () => Promise<RaftStatus>
 }
 
@@ -46,7 +40,7 @@ export class ClusterAdminApi {
   }
 
   async #status(): Promise<ClusterStatus> {
-    const { catalog, neighbours, status } = this.#options
+    const { catalog, peers, status } = this.#options
     const { leader, members } = await status()
     const topics = await Promise.all(
       [...catalog.topics].map(async ([name, { partitions, copies }]) => {
@@ -58,12 +52,12 @@ export class ClusterAdminApi {
     const isVoter = (id: number): boolean => voters.some((voter) => voter.id === id)
     const behind = new Set(topics.flatMap(({ partitions }) => partitions.flatMap((partition) => partition.behind)))
     const stateOf = (id: number, entry?: NodeEntry): NodeState => {
-      if (!neighbours.isAlive(id)) return 'gone'
+      if (!peers.isAlive(id)) return 'gone'
       if (entry?.isDraining) return 'draining'
       if (entry?.isLeaving) return 'leaving'
       return behind.has(id) || (!isVoter(id) && voters.length < VOTERS_MAX) ? 'catching up' : 'up'
     }
-    const hasMajority = voters.filter(({ id }) => neighbours.isAlive(id)).length > voters.length / 2
+    const hasMajority = voters.filter(({ id }) => peers.isAlive(id)).length > voters.length / 2
     // A node that has just started, and finds no majority, knows the others by its own disk alone.
     const strangers = hasMajority ? [] : members.filter(({ id }) => !catalog.nodes.has(id))
     const nodes = [
@@ -81,9 +75,9 @@ export class ClusterAdminApi {
 
   /** The leader of an idle topic asks its replicas nothing, so it still has the word of a node that is gone that it lacks nothing. */
   async #partitionStatus(topic: string, partition: number): Promise<PartitionStatus> {
-    const { door, neighbours } = this.#options
-    const status = await door.partitionStatus(topic, partition)
-    const lags = Object.entries(status.lags).filter(([id, records]) => records > 0 || neighbours.isAlive(Number(id)))
+    const { reads, peers } = this.#options
+    const status = await reads.partitionStatus(topic, partition)
+    const lags = Object.entries(status.lags).filter(([id, records]) => records > 0 || peers.isAlive(Number(id)))
     return { ...status, lags: Object.fromEntries(lags) }
   }
 
@@ -138,7 +132,7 @@ export class ClusterAdminApi {
    * may remove another node at this moment.
    */
   async #tryRemove(node: number): Promise<void> {
-    const { catalog, metadata, peerGroup } = this.#options
+    const { catalog, metadata, voters } = this.#options
     await this.#require(node)
     await this.#requireVoters(node)
     await this.#keepLeaderEpochs(node)
@@ -148,7 +142,7 @@ export class ClusterAdminApi {
     const key = nodeKey(node)
     const data = metadata.entryOf({ expected: [[key, metadata.registers.versionOf(key)]], set: [[key, null]] })
     await this.#requireVoters(node)
-    await peerGroup.remove(node, data, applied)
+    await voters.remove(node, data, applied)
     // This waits until the entry is applied here; and a former version may have taken the vote alone.
     await this.#change(node, () => null)
   }
@@ -164,10 +158,10 @@ export class ClusterAdminApi {
 
   /** Without a majority of voters, nothing could be decided any more, and no node could join. */
   async #requireVoters(node: number): Promise<void> {
-    const { neighbours, status } = this.#options
+    const { peers, status } = this.#options
     const { members } = await status()
     const staying = members.filter(({ id, isVoter }) => isVoter && id !== node).map(({ id }) => id)
-    const silent = staying.filter((id) => !neighbours.isAlive(id))
+    const silent = staying.filter((id) => !peers.isAlive(id))
     if (silent.length === 0 || silent.length < staying.length / 2) return
     const message = `without node ${node} there would be no majority, because ${silent.length} of the other ${staying.length} voters do not answer (${silent.join(', ')}); start them first, or remove one that does not answer`
     throw new WalrusError('INVALID_ARGUMENT', message, { field: 'node' })
@@ -178,21 +172,21 @@ export class ClusterAdminApi {
    * are others in place of a node that was removed just now. Resolves to the replicas for which that was so.
    */
   async #requireCopies(node: number): Promise<string> {
-    const { machine, catalog, neighbours, door } = this.#options
-    const isThere = (id: number): boolean => catalog.nodes.has(id) && neighbours.isAlive(id)
+    const { machine, catalog, peers, reads } = this.#options
+    const isThere = (id: number): boolean => catalog.nodes.has(id) && peers.isAlive(id)
     const isShort = (copies: readonly number[], behind: readonly number[] = []): boolean => {
       const others = copies.filter((copy) => copy !== node && isThere(copy) && !behind.includes(copy))
       return isMajoritySilent(copies, others.length)
     }
     const hasAll = async (key: string, { copies }: LeaseEntry): Promise<boolean> => {
       const { topic, partition } = partitionOf(key)
-      const { next, behind, lags } = await door.partitionStatus(topic, partition)
+      const { next, behind, lags } = await reads.partitionStatus(topic, partition)
       // Only a partition leader knows what the replicas lack.
       if (next === null) return false
       const lacking = [...behind]
       // It hears a moment later that a node has come back with less than it had.
       for (const copy of copies.filter((copy) => copy !== node && isThere(copy) && copy in lags)) {
-        const own = await door
+        const own = await reads
           .at(copy)
           .copyHere(key)
           .catch(() => null)

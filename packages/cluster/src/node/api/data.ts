@@ -12,6 +12,7 @@ type Found = StartedReplica | undefined
 
 export interface DataApiOptions {
   machine: Pick<Machine, 'nowMs'>
+  appends?: ClientAppends
   /** A promise while the replica starts or moves. */
   replicaOf: (partition: string) => Found | Promise<Found>
   /** Answers a read below the replica's first offset, where the object store may have the records. */
@@ -22,11 +23,12 @@ export interface DataApiOptions {
 }
 
 export class DataApi {
-  readonly appends = new ClientAppends()
+  readonly appends: ClientAppends
   readonly #options: DataApiOptions
 
   constructor(options: DataApiOptions) {
     this.#options = options
+    this.appends = options.appends ?? new ClientAppends()
   }
 
   readonly methods = {

@@ -18,32 +18,25 @@ import {
   rewound,
   WalrusError,
 } from '@walrus-log/core'
+import type { WriteHold } from '../../backup/write-hold.js'
 import { checkGroupChange, checkGroupName } from '../../groups/change-checks.js'
 import { GroupCoordinator } from '../../groups/coordinator.js'
 import { CoordinatorCursors, notKept } from '../../groups/coordinator-cursors.js'
 import { GetMember } from '../../groups/get-member.js'
 import { SILENT_MS } from '../../groups/session-timeout.js'
-import { type Machine, pause } from '../../machine.js'
-import { type Catalog, partitionOf } from '../../metadata/catalog.js'
-import type { ClusterStarts } from '../../metadata/cluster-starts.js'
+import { pause } from '../../machine.js'
+import { partitionOf } from '../../metadata/catalog.js'
 import type { Taken, TakeRequest } from '../../net/calls/node-calls.js'
 import { type Caller, NODE_CALLER } from '../../security/access.js'
 import { GET_GROUP } from '../../security/rights.js'
-import type { Quorum } from '../membership/quorum.js'
-import type { Replicas } from '../replicas.js'
+import type { Needs, Part } from '../part.js'
 import { knownOwner } from '../topic-owners.js'
-import { CURSORS_PARTITION, FORMER_CURSORS_TOPIC, type Topics, topicDeleted } from '../topics.js'
-import type { TextApi } from './text.js'
+import { CURSORS_PARTITION, FORMER_CURSORS_TOPIC, topicDeleted } from '../topics.js'
+import type { ReadApi } from './reads.js'
 
-export interface GroupApiOptions {
-  machine: Machine
-  node: number
-  catalog: Catalog
-  starts: ClusterStarts
-  topics: Topics
-  copies: Replicas
-  door: TextApi
-  majority: Quorum
+export interface GroupApiOptions extends Needs<'catalog' | 'starts' | 'topics' | 'replicas' | 'majority'> {
+  hold: WriteHold
+  reads: ReadApi
 }
 
 export interface GroupProgress extends MarkCounts {
@@ -65,7 +58,8 @@ const READ_BYTES = 256 * 1024
 /** How long a group that has lost its cursors is expected back. Kafka keeps an absent group's offsets for as long by default. */
 const LOST_CURSORS_MS = 7 * 86_400_000
 
-export class GroupApi {
+export class GroupApi implements Part {
+  readonly methods
   readonly #options: GroupApiOptions
   #kept: Promise<Kept> | undefined
   #claimed: Promise<void> = Promise.resolve()
@@ -75,22 +69,21 @@ export class GroupApi {
   constructor(options: GroupApiOptions) {
     this.#options = options
     this.#failoverMs = options.machine.nowMs()
-  }
-
-  readonly methods = {
-    attend: (member: DistantMember, caller = NODE_CALLER) => this.#attend(member, caller),
-    take: (partition: string, request: TakeRequest) => this.#take(partition, request),
-    leave: (id: number, caller = NODE_CALLER) =>
-      this.#with(async ({ keeper }) => keeper.leaveAs(id, caller)).then(() => null),
-    groups: (topic: string | null) => this.#with(({ keeper }) => keeper.groups(topic ?? undefined)),
-    changeGroup: (change: GroupChange) => this.#change(change),
-    shortenCursors: () => this.#with(({ cursors }) => cursors.shorten()),
-    rewindGroups: (topic: string, partition: number, to: number) => this.#rewind(topic, partition, to),
+    this.methods = {
+      attend: (member: DistantMember, caller = NODE_CALLER) => this.#attend(member, caller),
+      take: options.hold.gated((partition: string, request: TakeRequest) => this.#take(partition, request)),
+      leave: (id: number, caller = NODE_CALLER) =>
+        this.#with(async ({ keeper }) => keeper.leaveAs(id, caller)).then(() => null),
+      groups: (topic: string | null) => this.#with(({ keeper }) => keeper.groups(topic ?? undefined)),
+      changeGroup: (change: GroupChange) => this.#change(change),
+      shortenCursors: () => this.#with(({ cursors }) => cursors.shorten()),
+      rewindGroups: (topic: string, partition: number, to: number) => this.#rewind(topic, partition, to),
+    }
   }
 
   /** How far each group is by what it has committed, where this node keeps the groups. */
   async progress(): Promise<GroupProgress[]> {
-    const { catalog, node, door } = this.#options
+    const { catalog, node, reads } = this.#options
     if (catalog.chains.get(CURSORS_PARTITION)?.at(-1)?.holder !== node) return []
     const groups = await this.methods.groups(null)
     const living = groups.filter(({ topic, createdMs }) => catalog.topics.get(topic)?.createdMs === createdMs)
@@ -98,7 +91,7 @@ export class GroupApi {
       living.map(async ({ topic, group, cursors }) => {
         const progress = { topic, group, lag: 0, waiting: 0, retrying: 0, failed: 0, deadLetters: 0 }
         const add = async (cursor: Cursor & { partition: number }): Promise<void> => {
-          const { first, next } = await door.partitionStatus(topic, cursor.partition)
+          const { first, next } = await reads.partitionStatus(topic, cursor.partition)
           progress.lag += cursorLag(cursor, first ?? 0, next ?? 0)
           // Counts must not fall while a partition leader does not answer.
           const deliveries = cursorDeliveries(cursor, first ?? 0, next ?? Number.MAX_SAFE_INTEGER)
@@ -178,20 +171,20 @@ export class GroupApi {
   }
 
   #makeMember(partition: string, { cursors, keeper, members }: Kept): GetMember {
-    const { catalog, door } = this.#options
+    const { catalog, reads } = this.#options
     const { topic, partition: number } = partitionOf(partition)
     if (!catalog.chains.has(partition) || number !== 0) throw topicDeleted(partition)
     const key = { group: GET_GROUP, topic, createdMs: catalog.topics.get(topic)!.createdMs, partition: 0 }
     const trimmed = (): number => catalog.trimmed(partition)
     // Other replicas may have records that the partition leader's files lack.
-    const endsOf = async (): Promise<Ends> => ({ ...(await door.endsOf(partition)), first: 0 })
+    const endsOf = async (): Promise<Ends> => ({ ...(await reads.endsOf(partition)), first: 0 })
     const member = new GetMember({
       key,
       cursors,
       trimmed,
       join: () => keeper.enlist(key, endsOf),
-      endOf: (wanted) => door.endOf(partition, wanted),
-      read: (from) => door.read(partition, from, READ_BYTES),
+      endOf: (wanted) => reads.endOf(partition, wanted),
+      read: (from) => reads.read(partition, from, READ_BYTES),
     })
     members.set(partition, member)
     return member
@@ -240,9 +233,9 @@ export class GroupApi {
   }
 
   async #open(): Promise<Kept> {
-    const { machine, node, catalog, starts, copies, door } = this.#options
+    const { machine, node, catalog, starts, replicas, reads } = this.#options
     const lease = catalog.chains.get(CURSORS_PARTITION)?.at(-1)
-    const copy = await copies.existing(CURSORS_PARTITION)
+    const copy = await replicas.existing(CURSORS_PARTITION)
     if (lease?.holder !== node || copy === undefined) throw notKept()
     // The first lease of an adopted topic has all of its earlier records.
     const isAdopted = catalog.topics.get(CURSOR_TOPIC)?.leaseFirst !== undefined
@@ -250,7 +243,7 @@ export class GroupApi {
     const cursors = await CoordinatorCursors.open(machine, copy, lease.number, () => this.#deadKeys(), adoptedEnd)
     // Before the first cursor there was no member.
     const claimed = cursors.table.size === 0 ? Promise.resolve() : this.#claimed
-    const endsOf = (topic: string, partition: number): Promise<Ends> => door.endsOf(catalog.keyOf(topic, partition))
+    const endsOf = (topic: string, partition: number): Promise<Ends> => reads.endsOf(catalog.keyOf(topic, partition))
     const kafka: KafkaGroups = new KafkaGroups({
       log: cursors,
       nativeMembers: ({ group, topic }) => {

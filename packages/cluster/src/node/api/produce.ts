@@ -12,8 +12,8 @@ import {
   type TopicRequest,
   WalrusError,
 } from '@walrus-log/core'
-import type { Machine } from '../../machine.js'
-import { type Catalog, partitionOf, topicConfigOf } from '../../metadata/catalog.js'
+import type { WriteHold } from '../../backup/write-hold.js'
+import { partitionOf, topicConfigOf } from '../../metadata/catalog.js'
 import type { ClientBatch, Followed, KnownNode, OpenedProducer, Whereabouts } from '../../net/calls/node-calls.js'
 import { majorityOf } from '../../replication/lease.js'
 import type { LeaderEnds, ReplicaProtocol } from '../../replication/replica-calls.js'
@@ -21,25 +21,19 @@ import type { Ends } from '../../replication/waiting-calls.js'
 import { type Caller, NODE_CALLER } from '../../security/access.js'
 import { requireEffectRight } from '../../security/rights.js'
 import { AckLatency } from '../ack-latency.js'
-import type { Quorum } from '../membership/quorum.js'
-import type { Replicas } from '../replicas.js'
+import type { Needs, Part } from '../part.js'
 import type { Tier } from '../tier/tier.js'
 import type { TopicOwners } from '../topic-owners.js'
-import { isOwnTopic, type Topics, topicDeleted } from '../topics.js'
+import { isOwnTopic, topicDeleted } from '../topics.js'
 import { type ClientAppends, refusal } from './appends.js'
 import { DataApi } from './data.js'
 import { checkOwnTopicRequest } from './validation.js'
 
-export interface ProduceApiOptions {
-  machine: Machine
-  catalog: Catalog
-  topics: Topics
+export interface ProduceApiOptions extends Needs<'catalog' | 'topics' | 'replicas' | 'majority' | 'isAlive'> {
+  hold: WriteHold
   owners: TopicOwners
-  copies: Replicas
+  appends: ClientAppends
   tier: Tier | undefined
-  majority: Quorum
-  node: number
-  isAlive: (node: number) => boolean
 }
 
 /** A client that has no answer by then asks again. */
@@ -49,10 +43,10 @@ const FOLLOW_BYTES_MAX = 64 * 1024
 /** One commit can wake any number of `follow` calls. Only this many read at once, which bounds their memory. */
 const FOLLOW_READS_MAX = 256
 
-export class ProduceApi {
+export class ProduceApi implements Part {
+  readonly methods
   readonly #options: ProduceApiOptions
   readonly #data: DataApi
-  readonly appends: ClientAppends
   /** How long the batches of clients and of all nodes' clients wait here until they are committed. */
   readonly waits = new AckLatency()
   #followReads = 0
@@ -61,15 +55,36 @@ export class ProduceApi {
     this.#options = options
     this.#data = new DataApi({
       machine: options.machine,
-      replicaOf: (partition) => options.copies.find(partition),
+      appends: options.appends,
+      replicaOf: (partition) => options.replicas.find(partition),
       obstacleOf: (partition) => this.obstacleOf(partition),
       onAcknowledged: (waitMs) => this.waits.add(waitMs),
     })
-    this.appends = this.#data.appends
+    this.methods = {
+      nodes: () => this.#nodes(),
+      topicConfigs: () => this.#topicConfigs(),
+      openTopic: (name: string, request: TopicRequest, caller = NODE_CALLER) =>
+        this.#openTopic(name, knownSettings(request), caller),
+      openExistingTopic: (name: string, request: TopicRequest, caller = NODE_CALLER) =>
+        this.#openTopic(name, knownSettings(request), caller, false),
+      whereIs: (topic: string, createdMs?: number) => this.#whereIs(topic, createdMs),
+      leaders: (partitions: string[]) => partitions.map((partition) => this.#leaderOf(partition)),
+      append: options.hold.gated((partition: string, batch: ClientBatch) => this.#append(partition, batch)),
+      appendAll: options.hold.gated(this.#data.methods.appendAll),
+      openProducer: options.hold.gated((partition: string, producer: number, epochMin: number) =>
+        this.#openProducer(partition, producer, epochMin),
+      ),
+      resumeProducer: (partition: string, producer: number, epoch: number) =>
+        this.#openProducer(partition, producer, epoch, true),
+      ends: (partition: string, beyond: number | null) => this.#ends(partition, beyond),
+      follow: (partition: string, from: number, bytesMax: number) =>
+        this.#follow(partition, from, Math.min(bytesMax, FOLLOW_BYTES_MAX)),
+    }
   }
 
-  get isMajorityMissing(): boolean {
-    return this.#options.majority.isMissing
+  dropDeleted(): void {
+    const { appends, catalog } = this.#options
+    appends.drop(({ partition }) => catalog.isDeleted(partition))
   }
 
   /** Why the partition certainly cannot commit anything now. */
@@ -78,27 +93,6 @@ export class ProduceApi {
     if (!majority.isMissing) return undefined
     const { copies = [] } = catalog.chains.get(partition)?.at(-1) ?? {}
     return copies.filter(isAlive).length < majorityOf(copies) ? majority.signal.reason : undefined
-  }
-
-  readonly methods = {
-    nodes: () => this.#nodes(),
-    topicConfigs: () => this.#topicConfigs(),
-    openTopic: (name: string, request: TopicRequest, caller = NODE_CALLER) =>
-      this.#openTopic(name, knownSettings(request), caller),
-    openExistingTopic: (name: string, request: TopicRequest, caller = NODE_CALLER) =>
-      this.#openTopic(name, knownSettings(request), caller, false),
-    whereIs: (topic: string, createdMs?: number) => this.#whereIs(topic, createdMs),
-    leaders: (partitions: string[]) => partitions.map((partition) => this.#leaderOf(partition)),
-    append: (partition: string, batch: ClientBatch) => this.#append(partition, batch),
-    appendAll: (partition: string, firsts: boolean[], batches: Uint8Array) =>
-      this.#data.methods.appendAll(partition, firsts, batches),
-    openProducer: (partition: string, producer: number, epochMin: number) =>
-      this.#openProducer(partition, producer, epochMin),
-    resumeProducer: (partition: string, producer: number, epoch: number) =>
-      this.#openProducer(partition, producer, epoch, true),
-    ends: (partition: string, beyond: number | null) => this.#ends(partition, beyond),
-    follow: (partition: string, from: number, bytesMax: number) =>
-      this.#follow(partition, from, Math.min(bytesMax, FOLLOW_BYTES_MAX)),
   }
 
   /** Unlike `ends`, it does not make sure that the lease is still the newest. */
@@ -174,7 +168,7 @@ export class ProduceApi {
   }
 
   async #copyOf(partition: string): Promise<ActorRef<ReplicaProtocol>> {
-    const copy = await this.#options.copies.existing(partition)
+    const copy = await this.#options.replicas.existing(partition)
     if (copy === undefined) throw refusal(partition, 'not-holder')
     return copy
   }

@@ -2,10 +2,7 @@
 // unclean leader election, it may lose records.
 
 import { CURSOR_TOPIC, type Remote, WalrusError } from '@walrus-log/core'
-import type { Metadata } from '../../controller/metadata.js'
-import type { Machine } from '../../machine.js'
 import {
-  type Catalog,
   CURSORS_LOST_KEY,
   historyKey,
   type Lease,
@@ -18,16 +15,12 @@ import type { NodeCalls, Rescue } from '../../net/calls/node-calls.js'
 import { isCopiedForward } from '../../replication/copied-forward.js'
 import { isMajoritySilent } from '../../replication/lease.js'
 import type { ReplicaStatus } from '../../replication/replica-calls.js'
-import type { FailureDetector } from '../membership/failure-detector.js'
+import type { Needs } from '../part.js'
 import { CURSORS_PARTITION, FORMER_CURSORS_TOPIC, isOwnTopic } from '../topics.js'
-import type { TextApi } from './text.js'
+import type { ReadApi } from './reads.js'
 
-export interface RescueOptions {
-  machine: Pick<Machine, 'dateMs'>
-  catalog: Catalog
-  metadata: Metadata
-  neighbours: FailureDetector
-  door: TextApi
+export interface RescueOptions extends Needs<'catalog' | 'metadata' | 'peers'> {
+  reads: ReadApi
   /** What this node or another one does for groups. */
   groupsAt: (node: number) => Pick<Remote<NodeCalls>, 'rewindGroups'>
 }
@@ -118,13 +111,13 @@ export async function rescue(
 async function statusesOf(
   partition: string,
   { number }: Lease,
-  { catalog, neighbours, door }: RescueOptions,
+  { catalog, peers, reads }: RescueOptions,
 ): Promise<Map<number, ReplicaStatus>> {
   const statuses = new Map<number, ReplicaStatus>()
-  const asked = [...catalog.nodes.keys()].filter((node) => neighbours.isAlive(node))
+  const asked = [...catalog.nodes.keys()].filter((node) => peers.isAlive(node))
   await Promise.all(
     asked.map(async (node) => {
-      const status = await Promise.resolve(door.at(node).copyHere(partition)).catch(() => null)
+      const status = await Promise.resolve(reads.at(node).copyHere(partition)).catch(() => null)
       if (status?.lease === number) statuses.set(node, status)
     }),
   )

@@ -21,37 +21,26 @@ import {
   type TopicConfig,
   WalrusError,
 } from '@walrus-log/core'
-import { type Machine, pause } from '../../machine.js'
-import { type Catalog, partitionKey } from '../../metadata/catalog.js'
+import type { WriteHold } from '../../backup/write-hold.js'
+import { pause } from '../../machine.js'
+import { partitionKey } from '../../metadata/catalog.js'
 import { isOwnTopic } from '../../metadata/own-topics.js'
 import type { NodeCalls } from '../../net/calls/node-calls.js'
-import type { Links } from '../../net/links.js'
 import { namelessProducer } from '../../replication/producer-ids.js'
 import type { ReplicaStatus } from '../../replication/replica-calls.js'
 import { batchOf } from '../../replication/values.js'
-import type { Quorum } from '../membership/quorum.js'
-import type { Replicas } from '../replicas.js'
-import { type Topics, topicDeleted } from '../topics.js'
+import type { Needs, Part } from '../part.js'
+import { topicDeleted } from '../topics.js'
 import { refusal } from './appends.js'
 import type { ProduceApi } from './produce.js'
-import type { TextApi } from './text.js'
+import type { ReadApi } from './reads.js'
 
 type LeaderCalls = Pick<Remote<NodeCalls>, 'scheduleHere' | 'openProducer' | 'append'>
 
-export interface ScheduleApiOptions {
-  machine: Machine
-  node: number
-  majority: Quorum
-  /** Looked up with each call, because some of them start later. */
-  parts: {
-    catalog: Catalog
-    topics: Topics
-    copies: Replicas
-    links: Links
-    backup: { writes: LeaderCalls }
-    programs: ProduceApi
-    door: TextApi
-  }
+export interface ScheduleApiOptions extends Needs<'majority' | 'catalog' | 'topics' | 'replicas' | 'links'> {
+  hold: WriteHold
+  produce: ProduceApi
+  reads: ReadApi
   onFailed: (partition: string, message: string) => void
 }
 
@@ -64,41 +53,43 @@ const LOOK_MS = 10
 const EXPECTED = /^(ASK_TIMEOUT|NOT_CONNECTED|CLOSED|MAILBOX_FULL|ACTOR_\w+|PRODUCER_FENCED|UNKNOWN_TOPIC)$/
 
 /** Any node takes a client's call, and passes it on to the leader. A scheduler lasts for one lease, and writes only under that. */
-export class ScheduleApi {
+export class ScheduleApi implements Part {
+  readonly methods
   readonly #options: ScheduleApiOptions
+  readonly #local: LeaderCalls
   #scheduler: Scheduler | undefined
   #isClosed = false
 
   constructor(options: ScheduleApiOptions) {
     this.#options = options
-  }
-
-  readonly methods = {
-    schedule: (request: ScheduleRequest) => this.#schedule(request),
-    scheduleHere: async (request: ScheduleRequest) => this.#here().handle(request),
-    scheduledCount: (topic: string, createdMs: number) => this.#count(topic, createdMs),
-    scheduledCountHere: async (topic: string, createdMs: number) => this.#here().count({ topic, createdMs }),
-    scheduledRecords: (query: PendingQuery) => this.#list(query),
-    scheduledRecordsHere: async (query: PendingQuery) => this.#here().list(query),
+    this.methods = {
+      schedule: (request: ScheduleRequest) => this.#schedule(request),
+      scheduleHere: options.hold.gated(async (request: ScheduleRequest) => this.#here().handle(request)),
+      scheduledCount: (topic: string, createdMs: number) => this.#count(topic, createdMs),
+      scheduledCountHere: async (topic: string, createdMs: number) => this.#here().count({ topic, createdMs }),
+      scheduledRecords: (query: PendingQuery) => this.#list(query),
+      scheduledRecordsHere: async (query: PendingQuery) => this.#here().list(query),
+    }
+    this.#local = { ...options.produce.methods, ...this.methods }
   }
 
   async #schedule(request: ScheduleRequest): Promise<ScheduleReply> {
-    const { parts, majority } = this.#options
+    const { catalog, topics, majority } = this.#options
     if (isOwnTopic(request.topic) || (await this.#configOf(request)) === undefined)
       throw topicDeleted(partitionKey(request.topic, 0))
-    const isNew = !parts.catalog.topics.has(SCHEDULE_TOPIC)
+    const isNew = !catalog.topics.has(SCHEDULE_TOPIC)
     if (isNew || (request.items.length > 0 && this.#olderNodes().length > 0)) await this.#requireUpgraded()
-    if (isNew) await parts.topics.open(SCHEDULE_TOPIC, SCHEDULE_TOPIC_REQUEST, majority.signal)
+    if (isNew) await topics.open(SCHEDULE_TOPIC, SCHEDULE_TOPIC_REQUEST, majority.signal)
     return this.#leaderOf(PARTITION).scheduleHere(request)
   }
 
   #olderNodes(): number[] {
-    return [...this.#options.parts.catalog.nodes].filter(([, entry]) => entry.canSchedule !== true).map(([id]) => id)
+    return [...this.#options.catalog.nodes].filter(([, entry]) => entry.canSchedule !== true).map(([id]) => id)
   }
 
   /** An older node that came to lead the partition would append nothing. */
   async #requireUpgraded(): Promise<void> {
-    await this.#options.parts.topics.refresh(this.#options.majority.signal)
+    await this.#options.topics.refresh(this.#options.majority.signal)
     const older = this.#olderNodes()
     if (older.length === 0) return
     const message = `scheduled records need all nodes to run this version of walrus; upgrade node ${older.join(', ')} first`
@@ -108,33 +99,33 @@ export class ScheduleApi {
   async #count(topic: string, createdMs: number): Promise<number | null> {
     const holder = await this.#schedulerNode()
     if (holder === undefined) return null
-    const leader = holder === this.#options.node ? this.methods : this.#options.parts.links.to(holder)
+    const leader = holder === this.#options.node ? this.methods : this.#options.links.to(holder)
     return leader.scheduledCountHere(topic, createdMs)
   }
 
   async #list(query: PendingQuery): Promise<PendingReply> {
     const holder = await this.#schedulerNode()
     if (holder === undefined) return { count: 0, items: [] }
-    const leader = holder === this.#options.node ? this.methods : this.#options.parts.links.to(holder, CALL_MS, true)
+    const leader = holder === this.#options.node ? this.methods : this.#options.links.to(holder, CALL_MS, true)
     return leader.scheduledRecordsHere(query)
   }
 
   /** Undefined: nothing was ever scheduled in the cluster. */
   async #schedulerNode(): Promise<number | undefined> {
-    const { parts, majority } = this.#options
-    if (!parts.catalog.topics.has(SCHEDULE_TOPIC)) await parts.topics.refresh(majority.signal)
-    if (!parts.catalog.topics.has(SCHEDULE_TOPIC)) return undefined
+    const { catalog, topics, majority } = this.#options
+    if (!catalog.topics.has(SCHEDULE_TOPIC)) await topics.refresh(majority.signal)
+    if (!catalog.topics.has(SCHEDULE_TOPIC)) return undefined
     return this.#holderOf(PARTITION)
   }
 
   #leaderOf(partition: string): LeaderCalls {
-    const { node, parts } = this.#options
+    const { node, links } = this.#options
     const holder = this.#holderOf(partition)
-    return holder === node ? parts.backup.writes : parts.links.to(holder, CALL_MS, true)
+    return holder === node ? this.#local : links.to(holder, CALL_MS, true)
   }
 
   #holderOf(partition: string): number {
-    const lease = this.#options.parts.catalog.chains.get(partition)?.at(-1)
+    const lease = this.#options.catalog.chains.get(partition)?.at(-1)
     if (lease === undefined) throw refusal(partition, 'not-holder')
     return lease.holder
   }
@@ -149,9 +140,9 @@ export class ScheduleApi {
   /** The partition has another lease. */
   leased(partition: string): void {
     if (partition !== PARTITION) return
-    const { machine, node, parts, onFailed } = this.#options
+    const { machine, node, catalog, onFailed } = this.#options
     this.#stop()
-    const { holder, number } = parts.catalog.chains.get(PARTITION)!.at(-1)!
+    const { holder, number } = catalog.chains.get(PARTITION)!.at(-1)!
     if (holder !== node || this.#isClosed) return
     const report = (what: string, error: Error): void => {
       if (!EXPECTED.test(systemErrorCode(error))) onFailed(PARTITION, `${what} has failed: ${error.message}`)
@@ -181,7 +172,7 @@ export class ScheduleApi {
   }
 
   async #configOf({ topic, createdMs }: ScheduleTarget): Promise<TopicConfig | undefined> {
-    const { catalog, topics } = this.#options.parts
+    const { catalog, topics } = this.#options
     const isKnown = (): boolean => catalog.topics.get(topic)?.createdMs === createdMs
     // This node may not have heard of the topic yet.
     if (!isKnown()) await topics.refresh(this.#options.majority.signal)
@@ -189,9 +180,9 @@ export class ScheduleApi {
   }
 
   async #openLog(lease: number): Promise<ScheduleLog> {
-    const { machine, parts } = this.#options
+    const { machine, replicas, catalog } = this.#options
     const lost = (): WalrusError => refusal(PARTITION, 'not-holder')
-    const replica = await parts.copies.existing(PARTITION)
+    const replica = await replicas.existing(PARTITION)
     if (replica === undefined) throw lost()
     const status = async (): Promise<ReplicaStatus> => {
       const found = await replica.ask.status().catch(() => undefined)
@@ -207,7 +198,7 @@ export class ScheduleApi {
     return {
       first,
       next,
-      history: parts.catalog.historyOf(PARTITION),
+      history: catalog.historyOf(PARTITION),
       async append(batches) {
         const appended = batches.map((values) => {
           const origin = { producerId, producerEpoch: 0, sequenceFirst: sequence, timestampMs: machine.dateMs() }
@@ -232,21 +223,21 @@ export class ScheduleApi {
   }
 
   async #openWriter(target: ScheduleTarget, index: number, name: string): Promise<TargetWriter> {
-    const { node, parts } = this.#options
+    const { node, catalog, produce, links, reads } = this.#options
     // The key names this topic only as long as no later one has the name.
-    if (parts.catalog.topics.get(target.topic)?.createdMs !== target.createdMs)
+    if (catalog.topics.get(target.topic)?.createdMs !== target.createdMs)
       throw topicDeleted(partitionKey(target.topic, index))
-    const partition = parts.catalog.keyOf(target.topic, index)
+    const partition = catalog.keyOf(target.topic, index)
     const producerId = producerIdOf(name)
     const { epoch, lastSequence } = await this.#leaderOf(partition).openProducer(partition, producerId, 1)
     return {
       sequenceFirst: lastSequence + 1,
       ends: async () => {
         const holder = this.#holderOf(partition)
-        return (holder === node ? parts.programs.methods : parts.links.to(holder, CALL_MS)).ends(partition, null)
+        return (holder === node ? produce.methods : links.to(holder, CALL_MS)).ends(partition, null)
       },
       read: async (from) => {
-        const batches = await parts.door.at(this.#holderOf(partition)).read(partition, from)
+        const batches = await reads.at(this.#holderOf(partition)).read(partition, from)
         if (batches === null) throw refusal(partition, 'not-holder')
         return { batches: batches.bytes, next: batches.next }
       },

@@ -15,53 +15,47 @@ import {
   TopicStore,
   WalrusError,
 } from '@walrus-log/core'
-import { type Machine, pause } from '../../machine.js'
-import { type Catalog, partitionOf } from '../../metadata/catalog.js'
+import type { WriteHold } from '../../backup/write-hold.js'
+import { pause } from '../../machine.js'
+import { partitionOf } from '../../metadata/catalog.js'
 import type { Trimmer } from '../../net/calls/node-calls.js'
 import { DelayedTrim } from '../../replication/copied-forward.js'
 import type { ReplicaStatus } from '../../replication/replica-calls.js'
 import type { Ends } from '../../replication/waiting-calls.js'
-import type { Quorum } from '../membership/quorum.js'
-import type { Replicas } from '../replicas.js'
+import type { Needs, Part } from '../part.js'
 import type { Tier } from '../tier/tier.js'
 import type { TopicOwners } from '../topic-owners.js'
-import { isOwnTopic, type Topics, topicDeleted } from '../topics.js'
+import { isOwnTopic, topicDeleted } from '../topics.js'
 import { refusal } from './appends.js'
 
 /** How often, and at what intervals, a trim checks whether all replicas have a journal's snapshot. */
 const SNAPSHOT_CHECKS = 20
 const SNAPSHOT_CHECK_MS = 25
 
-export interface TopicAdminApiOptions {
-  machine: Machine
-  /** Of the node's log. */
-  directory: string
-  catalog: Catalog
-  topics: Topics
+export interface TopicAdminApiOptions extends Needs<'catalog' | 'topics' | 'replicas' | 'majority'> {
+  hold: WriteHold
   owners: TopicOwners
-  copies: Replicas
   tier: Tier | undefined
-  majority: Quorum
 }
 
-export class TopicAdminApi {
+export class TopicAdminApi implements Part {
+  readonly methods
   readonly #options: TopicAdminApiOptions
   /** By partition: the journals whose last trim here found a replica behind. The offsets hold until the log is shortened. */
   readonly #delayedTrims = new Map<string, { history: History; trims: DelayedTrim }>()
 
   constructor(options: TopicAdminApiOptions) {
     this.#options = options
-  }
-
-  readonly methods = {
-    alterTopic: (topic: string, request: TopicRequest, createdMs: number) =>
-      this.alterTopic(topic, knownSettings(request), createdMs),
-    deleteTopic: (topic: string, createdMs: number) => this.#deleteTopic(topic, createdMs),
-    trim: (partition: string, before: number) => this.#trim(partition, before, undefined),
-    trimAs: (partition: string, before: number, by: Trimmer) => this.#trim(partition, before, by),
-    offsetOfTime: (partition: string, timestampMs: number) => this.#offsetOfTime(partition, timestampMs),
-    sizeOf: (partition: string) => this.#sizeOf(partition),
-    histories: (topic: string, createdMs: number) => this.#histories(topic, createdMs),
+    this.methods = {
+      alterTopic: (topic: string, request: TopicRequest, createdMs: number) =>
+        this.alterTopic(topic, knownSettings(request), createdMs),
+      deleteTopic: (topic: string, createdMs: number) => this.#deleteTopic(topic, createdMs),
+      trim: options.hold.gated((partition: string, before: number) => this.#trim(partition, before, undefined)),
+      trimAs: options.hold.gated((partition: string, before: number, by: Trimmer) => this.#trim(partition, before, by)),
+      offsetOfTime: (partition: string, timestampMs: number) => this.#offsetOfTime(partition, timestampMs),
+      sizeOf: (partition: string) => this.#sizeOf(partition),
+      histories: (topic: string, createdMs: number) => this.#histories(topic, createdMs),
+    }
   }
 
   async #histories(topic: string, createdMs: number): Promise<History[]> {
@@ -116,8 +110,8 @@ export class TopicAdminApi {
 
   /** Rejects unless this node's replica leads the partition under its newest lease. */
   async #leaderStatus(partition: string): Promise<ReplicaStatus> {
-    const { copies, catalog } = this.#options
-    const status = await (await copies.existing(partition))?.ask.status()
+    const { replicas, catalog } = this.#options
+    const status = await (await replicas.existing(partition))?.ask.status()
     if (!status?.isHolding || status.lease !== catalog.chains.get(partition)?.at(-1)?.number)
       throw refusal(partition, 'not-holder')
     return status
@@ -175,11 +169,11 @@ export class TopicAdminApi {
   }
 
   #offsetOfTime(partition: string, timestampMs: number): Promise<number> {
-    const { copies, catalog, tier } = this.#options
+    const { replicas, catalog, tier } = this.#options
     return this.#withFiles(partition, async (directory, { offset: end }) => {
-      const found = await copies.chores.run(partition, 'offsetOfTime', directory, end, timestampMs)
+      const found = await replicas.chores.run(partition, 'offsetOfTime', directory, end, timestampMs)
       // A replica that was trimmed by hand cannot tell whether an earlier record is the one.
-      const status = await (await copies.existing(partition))?.ask.status()
+      const status = await (await replicas.existing(partition))?.ask.status()
       const { first = 0, firstHere = 0 } = status ?? {}
       if (status === undefined || (firstHere > first && found <= firstHere)) throw refusal(partition, 'not-holder')
       const earliest = tier === undefined ? found : await tier.offsetOfTime(partition, timestampMs, found, first)
@@ -188,10 +182,10 @@ export class TopicAdminApi {
   }
 
   #sizeOf(partition: string): Promise<PartitionSize> {
-    const { copies, tier } = this.#options
+    const { replicas, tier } = this.#options
     return this.#withFiles(partition, async (directory, open) => {
       const size = tier && (await tier.size(partition, directory, open))
-      return size ?? copies.chores.run(partition, 'size', directory, open)
+      return size ?? replicas.chores.run(partition, 'size', directory, open)
     })
   }
 
@@ -200,8 +194,8 @@ export class TopicAdminApi {
     key: string,
     read: (directory: string, open: OpenPlace) => Promise<Result>,
   ): Promise<Result> {
-    const { machine, directory, copies } = this.#options
-    const open = await (await copies.existing(key))?.ask.openPlace()
+    const { machine, directory, replicas } = this.#options
+    const open = await (await replicas.existing(key))?.ask.openPlace()
     if (open === undefined) throw refusal(key, 'not-holder')
     const { topic, partition } = partitionOf(key)
     try {

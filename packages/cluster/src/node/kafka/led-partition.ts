@@ -63,17 +63,17 @@ export class LedPartition implements BackendPartition {
     this.#node = node
     this.#key = key
     this.#appends = new OrderedAppends(node.machine, async (firsts, batches) => {
-      const { catalog, backup, links } = node.parts
+      const { catalog, produce, links } = node
       const holder = catalog.chains.get(key)?.at(-1)?.holder
       if (holder === undefined) throw topicDeleted(key)
-      return (holder === node.id ? backup.writes : links.to(holder, APPEND_MS, true)).appendAll(key, firsts, batches)
+      return (holder === node.id ? produce.methods : links.to(holder, APPEND_MS, true)).appendAll(key, firsts, batches)
     })
   }
 
   /** The newest lease, if this incarnation of the node has it. */
   get #lease(): Lease | undefined {
-    const { id, generation, parts } = this.#node
-    const lease = parts.catalog.chains.get(this.#key)?.at(-1)
+    const { id, generation, catalog } = this.#node
+    const lease = catalog.chains.get(this.#key)?.at(-1)
     return lease?.holder === id && lease.generation === generation && !this.#isClosed ? lease : undefined
   }
 
@@ -87,7 +87,7 @@ export class LedPartition implements BackendPartition {
 
   /** Every fetch asks for them, so they are computed once for each lease and version of the catalog. */
   #epochs(): Epochs {
-    const { catalog, starts } = this.#node.parts
+    const { catalog, starts } = this.#node
     const { lease } = this.#ends
     const known = this.#known
     if (known?.version === catalog.version && known.lease === lease) return known
@@ -143,7 +143,7 @@ export class LedPartition implements BackendPartition {
 
   /** Undefined: the replica does not lead now. */
   async #ask(beyond: number | null): Promise<LeaderEnds | undefined> {
-    const ends = await this.#node.parts.programs.leaderEnds(this.#key, beyond).catch(() => undefined)
+    const ends = await this.#node.produce.leaderEnds(this.#key, beyond).catch(() => undefined)
     if (ends === undefined) return undefined
     const { lease, next } = this.#ends
     if (ends.lease > lease || (ends.lease === lease && ends.next >= next)) this.#ends = ends
@@ -166,14 +166,14 @@ export class LedPartition implements BackendPartition {
   offsets(): PartitionOffsets {
     const { first, next: end } = this.#ends
     // The replica may not have been told of a trim yet.
-    return { first: Math.min(Math.max(first, this.#node.parts.catalog.trimmed(this.#key)), end), end }
+    return { first: Math.min(Math.max(first, this.#node.catalog.trimmed(this.#key)), end), end }
   }
 
   async confirmedOffsets(): Promise<PartitionOffsets> {
-    const { parts, majority } = this.#node
+    const { topics, majority } = this.#node
     do {
       await this.#load()
-      await parts.topics.refresh(majority.signal).catch((error) => {
+      await topics.refresh(majority.signal).catch((error) => {
         throw this.#notLeader(error)
       })
     } while (this.#ends.lease !== this.#lease?.number)
@@ -181,9 +181,9 @@ export class LedPartition implements BackendPartition {
   }
 
   async append(batches: readonly NewBatch[], producer?: KafkaProducer): Promise<number> {
-    const { catalog, programs } = this.#node.parts
+    const { catalog, produce } = this.#node
     if (this.#isClosed) throw this.#notLeader()
-    const obstacle = programs.obstacleOf(this.#key)
+    const obstacle = produce.obstacleOf(this.#key)
     // The client may reach a majority that has another leader.
     if (obstacle !== undefined) throw this.#notLeader(obstacle)
     if (this.#unownedVersion !== catalog.version) this.#requireUnowned()
@@ -191,7 +191,7 @@ export class LedPartition implements BackendPartition {
   }
 
   #requireUnowned(): void {
-    const { catalog } = this.#node.parts
+    const { catalog } = this.#node
     if (catalog.isDeleted(this.#key)) throw failureOf(topicDeleted(this.#key))
     try {
       requireUnowned(catalog, partitionOf(this.#key).topic, 'a Kafka producer')
@@ -204,7 +204,7 @@ export class LedPartition implements BackendPartition {
   async read<T>(offset: number, bytesMax: number, use: (batches: StoredBatches) => T): Promise<T> {
     const end = this.#ends.next
     if (offset >= end) return use({ region: NO_BATCHES, from: 0, to: 0, next: offset })
-    const batches = await this.#node.parts.door.methods.read(this.#key, offset, bytesMax).catch((error) => {
+    const batches = await this.#node.reads.methods.read(this.#key, offset, bytesMax).catch((error) => {
       throw systemErrorCode(error) === 'OFFSET_OUT_OF_RANGE' && offset >= this.offsets().first
         ? this.#notLeader(error)
         : failureOf(error)
@@ -225,14 +225,14 @@ export class LedPartition implements BackendPartition {
   }
 
   async offsetOfTime(timestampMs: number): Promise<number> {
-    const found = await this.#node.parts.keeping.methods.offsetOfTime(this.#key, timestampMs).catch((error) => {
+    const found = await this.#node.topicAdmin.methods.offsetOfTime(this.#key, timestampMs).catch((error) => {
       throw failureOf(error)
     })
     return Math.min(found, this.#ends.next)
   }
 
   async trim(before: number): Promise<number> {
-    const { first } = await this.#node.parts.backup.writes.trimAs(this.#key, before, 'user').catch((error) => {
+    const { first } = await this.#node.topicAdmin.methods.trimAs(this.#key, before, 'user').catch((error) => {
       throw failureOf(error, true)
     })
     return first
@@ -240,14 +240,14 @@ export class LedPartition implements BackendPartition {
 
   /** A batch's header has the number of its lease. The history covers an adopted log, whose leases are not known here. */
   epochOfBatch(lease: number, offset: number): number {
-    const { catalog, starts } = this.#node.parts
+    const { catalog, starts } = this.#node
     return Math.max(starts.leaderEpochOf(this.#key, lease), leaderEpochOfOffset(catalog.historyOf(this.#key), offset))
   }
 
   endOfEpoch(leaderEpoch: number): { leaderEpoch: number; end: number } | undefined {
     if (leaderEpoch < 0 || leaderEpoch > this.leaderEpoch) return undefined
     // After a rescue, a lease may begin before older ones. The first lease of an adopted log has generation 0, and stands for all of its earlier epochs.
-    const { catalog, starts } = this.#node.parts
+    const { catalog, starts } = this.#node
     const chain = catalog.chains.get(this.#key) ?? []
     let end = endOfLeaderEpoch(catalog.historyOf(this.#key), leaderEpoch) ?? this.#ends.next
     const isLater = ({ number, generation }: Lease): boolean =>

@@ -51,11 +51,11 @@ export class KafkaListener {
   #portClosed: Promise<void> | undefined
 
   constructor(node: KafkaNode, onEvent: ((event: NodeEvent) => void) | undefined) {
-    const { machine, parts } = node
+    const { machine, security } = node
     this.#node = node
     this.#onEvent = onEvent
     this.backend = new NodeBackend(node)
-    this.#handlers = startHandlers(this.backend, nodeGroupStore({ ...parts, node: node.id }), {
+    this.#handlers = startHandlers(this.backend, nodeGroupStore({ ...node, node: node.id }), {
       offsetsRetentionMs: node.settings.kafkaOffsetsRetentionMs,
       onError: (error) => this.#notice(`Kafka's group coordinator: ${(error as Error).message}`),
     })
@@ -68,9 +68,9 @@ export class KafkaListener {
       machine,
       connectionsMax: this.#server.limits.connectionsMax,
       serve: (incoming) => this.#serve(incoming),
-      tls: parts.security.ports.tls,
+      tls: security.ports.tls,
       onFull: (areAllTaken) => onEvent?.({ type: 'connections', areAllTaken }),
-      onRefusal: parts.security.onRefusal,
+      onRefusal: security.onRefusal,
     })
   }
 
@@ -107,7 +107,7 @@ export class KafkaListener {
   }
 
   #serve(incoming: Incoming): void {
-    const { security, metadata } = this.#node.parts
+    const { security, metadata } = this.#node
     const onBadRequest = (address: string, message: string): void => {
       this.#badRequests++
       this.#notice(`closed the Kafka connection from ${address}: ${message}`)
@@ -126,8 +126,8 @@ export class KafkaListener {
   /** These registers of the metadata have changed. */
   changed(keys: readonly string[]): void {
     if (keys.some((key) => key.startsWith('deleted/'))) this.backend.dropDeleted()
-    const { id, generation, parts } = this.#node
-    const { nodes } = parts.catalog
+    const { id, generation, catalog } = this.#node
+    const { nodes } = catalog
     if (!keys.some((key) => key.startsWith('node/')) || nodes.get(id)?.generation !== generation) return
     this.#isServing = [...nodes.values()].every(({ canServeKafka }) => canServeKafka)
     if (!this.#isServing) for (const socket of this.#sockets) socket.destroy()

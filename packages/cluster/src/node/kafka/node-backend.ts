@@ -63,9 +63,9 @@ export class NodeBackend implements Backend {
   }
 
   brokers(): Broker[] {
-    const { catalog, neighbours } = this.#node.parts
+    const { catalog, peers } = this.#node
     return [...catalog.nodes]
-      .flatMap(([id, { kafka, zone }]) => (kafka && neighbours.isAlive(id) ? [{ id, ...kafka, rack: zone }] : []))
+      .flatMap(([id, { kafka, zone }]) => (kafka && peers.isAlive(id) ? [{ id, ...kafka, rack: zone }] : []))
       .sort((one, other) => one.id - other.id)
   }
 
@@ -74,22 +74,22 @@ export class NodeBackend implements Backend {
   }
 
   nodeCount(): number {
-    return this.#node.parts.catalog.nodes.size
+    return this.#node.catalog.nodes.size
   }
 
   refresh(): Promise<void> {
-    const { parts, majority } = this.#node
-    return parts.topics.refresh(majority.signal).catch((error) => {
+    const { topics, majority } = this.#node
+    return topics.refresh(majority.signal).catch((error) => {
       throw failureOf(error)
     })
   }
 
   topics(): BackendTopic[] {
-    return [...this.#node.parts.catalog.topics.keys()].flatMap((name) => this.topic(name) ?? [])
+    return [...this.#node.catalog.topics.keys()].flatMap((name) => this.topic(name) ?? [])
   }
 
   topic(name: string): BackendTopic | undefined {
-    const { catalog } = this.#node.parts
+    const { catalog } = this.#node
     const entry = catalog.topics.get(name)
     if (entry === undefined || isOwnTopic(name)) return undefined
     let topic = this.#topics.get(entry)
@@ -103,7 +103,7 @@ export class NodeBackend implements Backend {
   }
 
   topicById(id: Uint8Array): BackendTopic | undefined {
-    const { version } = this.#node.parts.catalog
+    const { version } = this.#node.catalog
     if (this.#byId.version !== version)
       this.#byId = { version, topics: new Map(this.topics().map((topic) => [topic.id.toString('hex'), topic])) }
     return this.#byId.topics.get(Buffer.from(id).toString('hex'))
@@ -111,19 +111,19 @@ export class NodeBackend implements Backend {
 
   /** Only a leader knows which replicas lag, so every replica that is up counts as in sync. */
   #leadership(key: string): Leadership {
-    const { catalog, neighbours, starts } = this.#node.parts
+    const { catalog, peers, starts } = this.#node
     const lease = catalog.chains.get(key)?.at(-1)
     if (lease === undefined) return NO_LEADERSHIP
     const { holder, number, copies } = lease
     const leaderEpoch = starts.leaderEpochOf(key, number)
     const entry = catalog.nodes.get(holder)
-    const isLed = entry?.kafka !== undefined && entry.generation === lease.generation && neighbours.isAlive(holder)
-    const inSyncReplicas = copies.filter((id) => neighbours.isAlive(id))
+    const isLed = entry?.kafka !== undefined && entry.generation === lease.generation && peers.isAlive(holder)
+    const inSyncReplicas = copies.filter((id) => peers.isAlive(id))
     return { leader: isLed ? holder : -1, leaderEpoch, replicas: copies, inSyncReplicas }
   }
 
   async createTopic(name: string, request: TopicRequest): Promise<BackendTopic> {
-    const { parts, majority } = this.#node
+    const { topics, majority } = this.#node
     if (isOwnTopic(name))
       throw new BackendError('invalid-name', `${name} is the cluster's own topic; choose another name`)
     const exists = new BackendError('topic-exists', `topic ${name} already exists`)
@@ -132,7 +132,7 @@ export class NodeBackend implements Backend {
     let hasWritten = false
     try {
       checkName('topic', name)
-      await parts.topics.open(name, request, majority.signal, undefined, (_, known) => {
+      await topics.open(name, request, majority.signal, undefined, (_, known) => {
         if (known !== undefined) throw exists
         hasWritten = true
       })
@@ -151,7 +151,7 @@ export class NodeBackend implements Backend {
     await this.refresh()
     const { createdMs, copies } = this.#require(name).config
     const withReplicas = rebase && ((config: TopicConfig) => rebase({ ...config, copies }))
-    await this.#node.parts.keeping.alterTopic(name, request, createdMs, withReplicas).catch((error) => {
+    await this.#node.topicAdmin.alterTopic(name, request, createdMs, withReplicas).catch((error) => {
       throw failureOf(error, true)
     })
     return this.#require(name)
@@ -165,11 +165,11 @@ export class NodeBackend implements Backend {
     await this.refresh()
     const { createdMs } = this.#require(name).config
     try {
-      requireUnowned(this.#node.parts.catalog, name, 'deleting it')
+      requireUnowned(this.#node.catalog, name, 'deleting it')
     } catch {
       throw undeletable(name)
     }
-    await this.#node.parts.keeping.methods.deleteTopic(name, createdMs).catch((error) => {
+    await this.#node.topicAdmin.methods.deleteTopic(name, createdMs).catch((error) => {
       throw failureOf(error, true)
     })
   }
@@ -183,7 +183,7 @@ export class NodeBackend implements Backend {
   partition(topic: string, index: number): BackendPartition | Promise<BackendPartition> {
     if (!(index >= 0 && index < this.#require(topic).config.partitions))
       throw new BackendError('unknown-topic', `topic ${topic} has no partition ${index}`)
-    const key = this.#node.parts.catalog.keyOf(topic, index)
+    const key = this.#node.catalog.keyOf(topic, index)
     let partition = this.#partitions.get(key)
     if (partition === undefined) {
       partition = new LedPartition(this.#node, key)
@@ -205,10 +205,10 @@ export class NodeBackend implements Backend {
     bytesMax: number,
     use: (batches: StoredBatches) => T,
   ): Promise<T> {
-    const { catalog, links, door } = this.#node.parts
+    const { catalog, links, reads } = this.#node
     const key = catalog.keyOf(topic, index)
     const holder = catalog.chains.get(key)?.at(-1)?.holder ?? this.brokerId
-    const leader = holder === this.brokerId ? door.methods : links.to(holder, READ_MS)
+    const leader = holder === this.brokerId ? reads.methods : links.to(holder, READ_MS)
     const batches = await leader.read(key, offset, bytesMax).catch(() => null)
     if (batches === null || batches.next <= offset) throw new BackendError('unavailable', `${key} cannot be read now`)
     const region = Region.allocate(batches.bytes.length)
@@ -217,7 +217,7 @@ export class NodeBackend implements Backend {
   }
 
   async offsetsOf(topic: string, index: number): Promise<Offsets | undefined> {
-    const { catalog, links } = this.#node.parts
+    const { catalog, links } = this.#node
     const holder = catalog.chains.get(catalog.keyOf(topic, index))?.at(-1)?.holder
     if (holder === undefined) return undefined
     const asked =
@@ -242,7 +242,7 @@ export class NodeBackend implements Backend {
 
   /** To be called when topics were deleted. */
   dropDeleted(): void {
-    for (const key of this.#partitions.keys()) if (this.#node.parts.catalog.isDeleted(key)) this.#partitions.delete(key)
+    for (const key of this.#partitions.keys()) if (this.#node.catalog.isDeleted(key)) this.#partitions.delete(key)
   }
 
   close(): void {

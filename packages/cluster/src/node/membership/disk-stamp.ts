@@ -1,32 +1,29 @@
 // Makes an older copy of this node's directory recognizable. The node raises a number, first in `node.json` and then in its register, so
 // a directory with a lower number than the register has missed something. `node-admission.ts` refuses it.
 
-import type { Metadata } from '../../controller/metadata.js'
-import { type Catalog, type NodeEntry, nodeKey } from '../../metadata/catalog.js'
-import type { NodeMembership } from './membership.js'
+import { type NodeEntry, nodeKey } from '../../metadata/catalog.js'
+import type { Needs, Part, Phase } from '../part.js'
 
 /** About a minute. A snapshot of a running node passes for current if the node dies within this time after it. */
 const RAISE_BEATS = 80
 
-export class DiskStamp {
-  readonly #standing: NodeMembership
-  readonly #metadata: Metadata
-  readonly #catalog: Catalog
+type DiskStampOptions = Needs<'membership' | 'metadata' | 'catalog' | 'peers' | 'tasks'>
+
+export class DiskStamp implements Part {
+  readonly #options: DiskStampOptions
   #beatsLeft = RAISE_BEATS
 
-  constructor(standing: NodeMembership, { metadata, catalog }: { metadata: Metadata; catalog: Catalog }) {
-    this.#standing = standing
-    this.#metadata = metadata
-    this.#catalog = catalog
+  constructor(options: DiskStampOptions) {
+    this.#options = options
   }
 
   /** Returns the stamp for the register. A disk that is full keeps its old one. */
   raiseOnDisk(): number | undefined {
-    const { node, stamp = 0 } = this.#standing.identity
-    const registered = this.#catalog.nodes.get(node)?.stamp
+    const { node, stamp = 0 } = this.#options.membership.identity
+    const registered = this.#options.catalog.nodes.get(node)?.stamp
     const next = Math.max(stamp, registered ?? 0) + 1
     try {
-      this.#standing.remember({ stamp: next })
+      this.#options.membership.remember({ stamp: next })
       return next
     } catch {
       return registered
@@ -38,8 +35,12 @@ export class DiskStamp {
     this.#beatsLeft = 0
   }
 
-  /** To be called with each beat, unless the last call is still running. */
-  async beat(): Promise<void> {
+  tick(phase: Phase): void {
+    const { tasks, peers } = this.#options
+    if (phase === 'serving' && peers.isWell) tasks.run('stamping the disk', () => this.#beat())
+  }
+
+  async #beat(): Promise<void> {
     if (--this.#beatsLeft > 0) return
     this.#beatsLeft = RAISE_BEATS
     await this.raise()
@@ -47,15 +48,15 @@ export class DiskStamp {
 
   /** Raises the stamp, and sets these fields of the register with it. */
   async raise(fields: Partial<NodeEntry> = {}): Promise<void> {
-    const { node, generation } = this.#standing.identity
+    const { node, generation } = this.#options.membership.identity
     const key = nodeKey(node)
     const stamp = this.raiseOnDisk()
     for (let isDone = false; !isDone; ) {
-      const entry = this.#catalog.nodes.get(node)
+      const entry = this.#options.catalog.nodes.get(node)
       if (entry?.generation !== generation) return
       const raised = stamp !== undefined && { stamp: Math.max(stamp, entry.stamp ?? 0) }
-      const expected: [string, number][] = [[key, this.#metadata.registers.versionOf(key)]]
-      isDone = await this.#metadata.change({ expected, set: [[key, { ...entry, ...fields, ...raised }]] })
+      const expected: [string, number][] = [[key, this.#options.metadata.registers.versionOf(key)]]
+      isDone = await this.#options.metadata.change({ expected, set: [[key, { ...entry, ...fields, ...raised }]] })
     }
   }
 }

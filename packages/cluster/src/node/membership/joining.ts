@@ -1,16 +1,17 @@
-import { isError, isWalrusError, systemErrorCode, WalrusError } from '@walrus-log/core'
-import { Metadata } from '../../controller/metadata.js'
+import { isError, isWalrusError, WalrusError } from '@walrus-log/core'
 import { type Machine, pause } from '../../machine.js'
-import { type NodeEntry, nodeKey, SECURITY_KEY, STORE_KEY } from '../../metadata/catalog.js'
+import { type NodeEntry, nodeKey, STORE_KEY } from '../../metadata/catalog.js'
 import { STARTS_KEY } from '../../metadata/cluster-starts.js'
 import { isLoopback, isWildcard, nameOf } from '../../net/addresses.js'
 import type { Joined } from '../../net/calls/node-calls.js'
 import { type Links, reasonOf } from '../../net/links.js'
 import type { Address, Hello } from '../../net/wire/messages.js'
-import type { NodeParts } from '../node-parts.js'
 import { type FilledNodeOptions, isTlsOnly } from '../options.js'
+import type { Needs } from '../part.js'
+import type { Securing } from '../security/securing.js'
 import { CURSORS_PARTITION } from '../topics.js'
-import { adoptedRegisters, isAdopted } from './adoption.js'
+import { isAdopted } from './adoption.js'
+import type { DiskStamp } from './disk-stamp.js'
 import type { NodeMembership } from './membership.js'
 import { OTHER_CLUSTER, otherDisk, storeMismatch } from './node-admission.js'
 
@@ -25,44 +26,45 @@ export async function belong(
   machine: Machine,
   own: Address,
   options: FilledNodeOptions,
-  standing: NodeMembership,
+  membership: NodeMembership,
   links: Links,
 ): Promise<void> {
   const { nodeId, join, peers, onEvent } = options
   requireReachable(own.host, join)
-  if (standing.identity.isContested) {
+  if (membership.identity.isContested) {
     // The other cluster's nodes end this one again, before it serves.
     await Promise.race([
-      Promise.all([pause(machine, FOUNDING_MS), requireOwnPeers(peers, standing, links)]),
-      standing.excluded,
+      Promise.all([pause(machine, FOUNDING_MS), requireOwnPeers(peers, membership, links)]),
+      membership.excluded,
     ])
-    standing.remember({ isContested: false })
+    membership.remember({ isContested: false })
   }
   // A node that knows others is in its cluster. The one that it names may be astray, with its disk not mounted.
-  if (standing.identity.cluster !== '') return standing.isAlone ? requireSameCluster(join, standing, links) : undefined
+  if (membership.identity.cluster !== '')
+    return membership.isAlone ? requireSameCluster(join, membership, links) : undefined
   if (join.length > 0) {
-    if (isAdopted(machine.fs, standing.directory)) {
-      const message = `${standing.directory} has an adopted log, which begins a cluster of its own; start this node without --join, and have the others join it`
+    if (isAdopted(machine.fs, membership.directory)) {
+      const message = `${membership.directory} has an adopted log, which begins a cluster of its own; start this node without --join, and have the others join it`
       throw new WalrusError('INVALID_ARGUMENT', message, { field: 'join' })
     }
     const joined = await joinCluster({
       machine,
       links,
       addresses: join,
-      own: { ...standing.hello(), ...own },
+      own: { ...membership.hello(), ...own },
       onWaiting: (reason) => onEvent?.({ type: 'joining', reason }),
     })
-    standing.remember(joined)
+    membership.remember(joined)
     return
   }
   // The members may not know this address. Their greetings tell whether they have a cluster.
   await Promise.allSettled([pause(machine, FOUNDING_MS), ...peers.map((peer) => links.at(peer).places({}))])
-  if (standing.isKnownElsewhere) {
-    const message = `${standing.directory} is empty, but the cluster already has a node ${nodeId} with another disk; mount that disk, or start a node with a new id and --join, then 'walrus cluster remove ${nodeId}'`
+  if (membership.isKnownElsewhere) {
+    const message = `${membership.directory} is empty, but the cluster already has a node ${nodeId} with another disk; mount that disk, or start a node with a new id and --join, then 'walrus cluster remove ${nodeId}'`
     throw new WalrusError('INVALID_ARGUMENT', message, { field: 'dataDir' })
   }
   const security = isTlsOnly(options) && { security: { isSecure: true, version: 0 } }
-  standing.remember({ cluster: machine.randomBytes(8).toString('hex'), isFounder: true, ...security })
+  membership.remember({ cluster: machine.randomBytes(8).toString('hex'), isFounder: true, ...security })
 }
 
 /** The members of the cluster that the node is to join have to get to it. */
@@ -86,13 +88,13 @@ async function requireSameCluster(
   }
 }
 
-async function requireOwnPeers(peers: readonly Address[], standing: NodeMembership, links: Links): Promise<void> {
+async function requireOwnPeers(peers: readonly Address[], membership: NodeMembership, links: Links): Promise<void> {
   const ask = async (peer: Address): Promise<void> => {
     const answer = await links
       .at(peer)
       .places({})
       .catch((error: Error) => error)
-    if (astrayError(standing.directory, peer, answer) !== undefined) standing.contest(peer)
+    if (astrayError(membership.directory, peer, answer) !== undefined) membership.contest(peer)
   }
   await Promise.all(peers.map(ask))
 }
@@ -134,15 +136,15 @@ export async function joinCluster({ machine, links, addresses, own, onWaiting }:
 /** On a member: takes another node into its cluster. Rejects if that node is not the one that had its id, or is unreachable. */
 export async function takeIn(
   joining: Hello & Address,
-  { identity }: NodeMembership,
-  { neighbours, metadata, catalog, peerGroup }: NodeParts,
+  { membership, peers, metadata, catalog, voters }: Needs<'membership' | 'peers' | 'metadata' | 'catalog' | 'voters'>,
 ): Promise<Joined> {
+  const { identity } = membership
   const { node, disk, host, port } = joining
   // A member that has just started does not know yet which disk that id had.
   await metadata.refresh()
   const mismatch = storeMismatch(joining, identity, catalog)
   if (mismatch !== undefined) throw new WalrusError('INVALID_ARGUMENT', mismatch, { field: 'store' })
-  const own = neighbours.places[identity.node].host
+  const own = peers.places[identity.node].host
   if (isWildcard(own) || isWildcard(host)) {
     const [id, where] = isWildcard(own) ? [identity.node, own] : [node, host]
     const message = `other nodes cannot reach node ${id} at ${where}; start it with --raft-advertise-host`
@@ -150,29 +152,27 @@ export async function takeIn(
   }
   const known = catalog.nodes.get(node)
   if (known !== undefined && known.disk !== disk) throw new WalrusError('INVALID_ARGUMENT', otherDisk(node))
-  await peerGroup.add(node, { host, port })
-  return { cluster: identity.cluster, places: neighbours.places }
+  await voters.add(node, { host, port })
+  return { cluster: identity.cluster, places: peers.places }
 }
 
 /** Where all nodes have moved, they find one another by `join`. */
 export async function announce(
-  machine: Machine,
+  { machine, settings, membership, peers, links }: Needs<'membership' | 'peers' | 'links'>,
   address: Address,
-  { nodeId, join, onEvent }: FilledNodeOptions,
-  standing: NodeMembership,
-  { neighbours, links }: NodeParts,
   isClosing: () => boolean,
 ): Promise<void> {
-  const places = { [nodeId]: { generation: standing.identity.generation, ...standing.at! } }
+  const { nodeId, join, onEvent } = settings
+  const places = { [nodeId]: { generation: membership.identity.generation, ...membership.at! } }
   for (let isTold = false; !isClosing(); await pause(machine, ANNOUNCE_AGAIN_MS)) {
     try {
-      return neighbours.learn(await links.at(address).places(places))
+      return peers.learn(await links.at(address).places(places))
     } catch (error) {
       // The member was silent at the start. A node that knows others is in its cluster, whichever node has that address by now.
-      const astray = astrayError(standing.directory, address, error)
-      const isDoubtful = Object.keys(neighbours.places).length === 1 && join.includes(address)
-      if (astray !== undefined && isDoubtful) return standing.end(astray)
-      if (astray !== undefined) standing.contest(address)
+      const astray = astrayError(membership.directory, address, error)
+      const isDoubtful = Object.keys(peers.places).length === 1 && join.includes(address)
+      if (astray !== undefined && isDoubtful) return membership.end(astray)
+      if (astray !== undefined) membership.contest(address)
       const reason = `${reasonOf(error as WalrusError)}, and this node serves a cluster of its own`
       if (isDoubtful && !isTold) onEvent?.({ type: 'joining', reason })
       else if (astray !== undefined && !isTold)
@@ -182,17 +182,30 @@ export async function announce(
   }
 }
 
-/** Tells the cluster where this incarnation of the node is, and gets a vote for it. `listener`: where it listens for clients. */
-export async function register(
-  machine: Machine,
-  options: FilledNodeOptions,
-  standing: NodeMembership,
-  { metadata, catalog, copies, peerGroup, security, securing, kafka, stamp, starts }: NodeParts,
-  listener: Address,
-): Promise<void> {
+interface RegisterOptions
+  extends Needs<'membership' | 'metadata' | 'catalog' | 'replicas' | 'voters' | 'security' | 'starts'> {
+  securing: Securing
+  stamp: DiskStamp
+}
+
+/** Tells the cluster where this incarnation of the node is, and gets a vote for it. The addresses are where it listens for clients. */
+export async function register(node: RegisterOptions, listener: Address, kafka: Address | undefined): Promise<void> {
+  const {
+    machine,
+    settings: options,
+    membership,
+    metadata,
+    catalog,
+    replicas,
+    voters,
+    security,
+    securing,
+    stamp,
+    starts,
+  } = node
   const key = nodeKey(options.nodeId)
-  const own = standing.at!
-  const { disk, generation, store } = standing.identity
+  const own = membership.at!
+  const { disk, generation, store } = membership.identity
   // A wildcard address cannot be connected to.
   const reachable = { host: isWildcard(listener.host) ? own.host : listener.host, port: listener.port }
   const { host: clientHost, port: clientPort } = options.clientAdvertise ?? reachable
@@ -206,26 +219,26 @@ export async function register(
   entry.canServeKafka = true
   entry.canRaiseEpochs = true
   entry.canPauseGroups = true
-  if (kafka !== undefined) entry.kafka = options.kafkaAdvertise ?? { host: clientHost, port: kafka.address.port }
+  if (kafka !== undefined) entry.kafka = options.kafkaAdvertise ?? { host: clientHost, port: kafka.port }
   await security.refresh()
-  if (standing.storeError !== undefined) throw standing.storeError
-  if (standing.isExcluded()) return standing.excluded
-  copies.open()
+  if (membership.storeError !== undefined) throw membership.storeError
+  if (membership.isExcluded()) return membership.excluded
+  replicas.open()
   const raised = stamp.raiseOnDisk()
   if (raised !== undefined) entry.stamp = raised
-  entry.start = standing.hello().start!
+  entry.start = membership.hello().start!
   for (let isDone = false; !isDone; ) {
     await metadata.refresh()
-    if (standing.storeError !== undefined) throw standing.storeError
+    if (membership.storeError !== undefined) throw membership.storeError
     // Two may have joined by one id at the same time.
-    if (standing.isExcluded()) return
+    if (membership.isExcluded()) return
     const before = catalog.nodes.get(options.nodeId)
     const isDraining = before?.isDraining ?? false
     entry.canPruneSinceMs = before === undefined ? 0 : (before.canPruneSinceMs ?? machine.dateMs())
     const { fields, expected } = securing.registration()
     const cursorsLease = catalog.chains.get(CURSORS_PARTITION)?.at(-1)?.number
     // A change whose answer was lost may have registered this incarnation already.
-    const isFirst = !standing.hasMetRegistered && before?.generation !== generation
+    const isFirst = !membership.hasMetRegistered && before?.generation !== generation
     const started = starts.registration(options.nodeId, isFirst, machine.dateMs(), cursorsLease)
     isDone = await metadata.change({
       expected: [
@@ -238,21 +251,5 @@ export async function register(
     })
   }
   await securing.registered()
-  await peerGroup.becomeVoter()
-}
-
-/** What the node's cluster begins with. Only used by a peer whose log is empty. */
-export function founding({ fs }: Machine, { directory, identity }: NodeMembership, { host, port }: Address) {
-  const members = [{ id: identity.node, isVoter: true, context: `${host}:${port}` }]
-  const secure = identity.security?.isSecure ? [[SECURITY_KEY, { isSecure: true }] satisfies [string, unknown]] : []
-  return { members, data: Metadata.founding([...adoptedRegisters(fs, directory), ...secure]) }
-}
-
-export const isStoreLost = (error: unknown): boolean => systemErrorCode(error) === 'SEGMENT_CORRUPT'
-
-/** Without it the node could vote against what it has promised, and a founder would begin its cluster once more. */
-export function storeLost(node: number, cause: Error): WalrusError {
-  const [damage] = cause.message.replace('SEGMENT_CORRUPT: ', '').split(/ \(if it was restored|; /)
-  const message = `the folder raft of node ${node} is lost or damaged (${damage}), and its votes and promises cannot be recovered from other nodes; start a node with a new id, an empty directory and --join, then 'walrus cluster remove ${node}'`
-  return new WalrusError('INVALID_ARGUMENT', message, { cause, field: 'dataDir' })
+  await voters.becomeVoter()
 }

@@ -20,14 +20,16 @@ const COMMITTED_MS = 10
 /** Together as long as a new leader may take. */
 const ATTEMPTS_MAX = 20
 
+type Peer = Pick<ActorRef<RaftPeer>, 'ask' | 'tell'>
+
 export class RaftVoters implements Omit<Group, 'compact'> {
   readonly #machine: Machine
   readonly #node: number
   readonly #links: Links
-  readonly #peer: ActorRef<RaftPeer>
+  readonly #peer: Peer
   readonly #reads = new OpenRequests<number | null>()
 
-  constructor(options: { machine: Machine; node: number; links: Links; peer: ActorRef<RaftPeer> }) {
+  constructor(options: { machine: Machine; node: number; links: Links; peer: Peer }) {
     this.#machine = options.machine
     this.#node = options.node
     this.#links = options.links

@@ -4,50 +4,83 @@
 // its first refresh. Until then it learns from the greetings of TLS peers.
 
 import { systemErrorCode, WalrusError } from '@walrus-log/core'
-import type { Metadata } from '../../controller/metadata.js'
-import { type Machine, pause } from '../../machine.js'
-import { type Catalog, type NodeEntry, nodeKey, SECURITY_KEY, type SecurityNote } from '../../metadata/catalog.js'
+import { pause } from '../../machine.js'
+import { type NodeEntry, nodeKey, SECURITY_KEY, type SecurityNote } from '../../metadata/catalog.js'
 import type { AdmissionReport } from '../../net/access/admission.js'
 import type { ClusterStatus } from '../../net/calls/node-calls.js'
-import type { Links } from '../../net/links.js'
 import type { Hello } from '../../net/wire/messages.js'
 import type { NodeSecurityStatus, Secured } from '../../security/status.js'
 import { TOKEN_PREFIX } from '../../security/token-entries.js'
-import type { FailureDetector } from '../membership/failure-detector.js'
 import { secretMissing } from '../membership/identity.js'
 import type { NodeMembership } from '../membership/membership.js'
-import { type FilledNodeOptions, GONE_MS, hasSecret, isTlsOnly } from '../options.js'
+import { GONE_MS, hasSecret, isTlsOnly } from '../options.js'
+import type { Needs, Part } from '../part.js'
 import type { NodeSecurity } from './node-security.js'
 
-export interface SecuringOptions {
-  machine: Machine
-  settings: FilledNodeOptions
-  standing: NodeMembership
-  security: NodeSecurity
-  /** Its signal aborts while there is no majority. */
-  majority: { readonly signal: AbortSignal }
-  /** Filled as the node starts. Only `greeted` is called before they are all there. */
-  parts: { metadata: Metadata; catalog: Catalog; neighbours: FailureDetector; links: Links }
+interface SecuringOptions
+  extends Needs<'membership' | 'security' | 'majority' | 'metadata' | 'catalog' | 'peers' | 'links'> {
+  mode: SecurityMode
   /** The connections at all client ports of this node. */
   clients: () => AdmissionReport
 }
 
 const LOOK_MS = 50
 
-export class Securing {
+/** This node's note of the mode. It exists before the node has any metadata. */
+export class SecurityMode implements Part {
+  readonly #membership: NodeMembership
+  readonly #security: NodeSecurity
+  /** False while the note is only in memory, because the disk has refused it. */
+  #isWritten = true
+  isSecuredOnDisk: boolean
+
+  constructor(membership: NodeMembership, security: NodeSecurity) {
+    this.#membership = membership
+    this.#security = security
+    this.isSecuredOnDisk = this.note.isSecure
+    security.setSecure(this.note.isSecure)
+  }
+
+  get note(): SecurityNote {
+    return this.#membership.identity.security ?? { isSecure: false, version: 0 }
+  }
+
+  /** Only for greetings that came over TLS. */
+  greeted({ cluster, security }: Hello): void {
+    if (security !== undefined && cluster === this.#membership.identity.cluster) this.learn(security)
+  }
+
+  learn({ isSecure, version }: SecurityNote): void {
+    const before = this.note
+    if (version <= before.version) return
+    this.#write({ isSecure, version })
+    if (isSecure !== before.isSecure) this.#security.setSecure(isSecure)
+  }
+
+  #write(security: SecurityNote): void {
+    try {
+      this.#membership.remember({ security })
+      this.#isWritten = true
+      this.isSecuredOnDisk = security.isSecure
+    } catch {
+      this.#isWritten = false
+    }
+  }
+
+  tick(): void {
+    if (!this.#isWritten) this.#write(this.note)
+  }
+}
+
+export class Securing implements Part {
   readonly #options: SecuringOptions
   #isCurrent = false
   #isRegistered = false
   /** Of this node's entry from its last start. Undefined: there was none. */
   #wasTlsOnly: boolean | undefined
-  /** False while the note is only in memory, because the disk has refused it. */
-  #isWritten = true
-  #isSecuredOnDisk = false
 
   constructor(options: SecuringOptions) {
     this.#options = options
-    this.#isSecuredOnDisk = this.#note.isSecure
-    options.security.setSecure(this.#note.isSecure)
   }
 
   readonly methods = {
@@ -55,16 +88,6 @@ export class Securing {
     security: () => this.#ownStatus(),
   }
 
-  get #note(): SecurityNote {
-    return this.#options.standing.identity.security ?? { isSecure: false, version: 0 }
-  }
-
-  /** Only for greetings that came over TLS. */
-  greeted({ cluster, security }: Hello): void {
-    if (security !== undefined && cluster === this.#options.standing.identity.cluster) this.#learn(security)
-  }
-
-  /** Registers have changed. */
   changed(keys: readonly string[]): void {
     if (keys.includes(SECURITY_KEY)) this.#follow()
     if (keys.some((key) => key.startsWith(TOKEN_PREFIX))) this.#options.security.publish()
@@ -72,7 +95,7 @@ export class Securing {
 
   /** Refreshes the metadata, and follows its register from then on. */
   async refresh(): Promise<void> {
-    const { metadata, catalog } = this.#options.parts
+    const { metadata, catalog } = this.#options
     await metadata.refresh()
     if (this.#isCurrent) return
     const before = catalog.nodes.get(this.#options.settings.nodeId)
@@ -82,33 +105,10 @@ export class Securing {
   }
 
   #follow(): void {
-    const { settings, standing } = this.#options
-    const { catalog } = this.#options.parts
+    const { settings, membership, catalog } = this.#options
     if (!this.#isCurrent) return
-    if (catalog.security.isSecure && !hasSecret(settings)) standing.end(secretMissing(standing.directory))
-    else this.#learn(catalog.security)
-  }
-
-  #learn({ isSecure, version }: SecurityNote): void {
-    const before = this.#note
-    if (version <= before.version) return
-    this.#write({ isSecure, version })
-    if (isSecure !== before.isSecure) this.#options.security.setSecure(isSecure)
-  }
-
-  #write(security: SecurityNote): void {
-    try {
-      this.#options.standing.remember({ security })
-      this.#isWritten = true
-      this.#isSecuredOnDisk = security.isSecure
-    } catch {
-      this.#isWritten = false
-    }
-  }
-
-  /** To be called with each of the node's beats. */
-  beat(): void {
-    if (!this.#isWritten) this.#write(this.#note)
+    if (catalog.security.isSecure && !hasSecret(settings)) membership.end(secretMissing(membership.directory))
+    else this.#options.mode.learn(catalog.security)
   }
 
   /**
@@ -116,16 +116,15 @@ export class Securing {
    * the entries that it has checked, so the two cannot both succeed for a node that has lost its secret.
    */
   registration(): { fields: Pick<NodeEntry, 'keyIds' | 'isTlsOnly'>; expected: [string, number] } {
-    const { settings, standing, security } = this.#options
-    const { catalog } = this.#options.parts
-    if (catalog.security.isSecure && !hasSecret(settings)) throw secretMissing(standing.directory)
+    const { settings, membership, security, catalog } = this.#options
+    if (catalog.security.isSecure && !hasSecret(settings)) throw secretMissing(membership.directory)
     const fields = hasSecret(settings) ? { keyIds: security.secret.keyIds, isTlsOnly: isTlsOnly(settings) } : {}
     return { fields, expected: [SECURITY_KEY, catalog.security.version] }
   }
 
   /** The last member that drops `--allow-plain` secures the cluster. Otherwise a forgotten flag could open it again. */
   async registered(): Promise<void> {
-    const { catalog } = this.#options.parts
+    const { catalog } = this.#options
     this.#isRegistered = true
     await this.publishKeys()
     const isDue = (): boolean =>
@@ -137,14 +136,13 @@ export class Securing {
 
   /** Brings this node's entry up to date with its secret. */
   async publishKeys(): Promise<void> {
-    const { settings, security } = this.#options
-    const { metadata, catalog } = this.#options.parts
+    const { settings, security, metadata, catalog } = this.#options
     const key = nodeKey(settings.nodeId)
     while (this.#isRegistered) {
       const { keyIds } = security.secret
       const entry = catalog.nodes.get(settings.nodeId)
       if (entry?.keyIds === undefined || entry.keyIds.join() === keyIds.join()) return
-      if (entry.generation !== this.#options.standing.identity.generation) return
+      if (entry.generation !== this.#options.membership.identity.generation) return
       const expected: [string, number][] = [[key, metadata.registers.versionOf(key)]]
       await metadata.change({ expected, set: [[key, { ...entry, keyIds }]] })
     }
@@ -152,7 +150,7 @@ export class Securing {
 
   /** Answers `walrus cluster secure`, and with `false` its `--undo`. */
   async #secure(isSecure: boolean): Promise<Secured> {
-    const { metadata, catalog } = this.#options.parts
+    const { metadata, catalog } = this.#options
     for (;;) {
       await metadata.refresh(this.#options.majority.signal)
       if (catalog.security.isSecure === isSecure) break
@@ -167,8 +165,8 @@ export class Securing {
   }
 
   #trySet(isSecure: boolean): Promise<boolean> {
-    const { metadata, catalog, neighbours } = this.#options.parts
-    const nodes = new Set([...catalog.nodes.keys(), ...Object.keys(neighbours.places).map(Number)])
+    const { metadata, catalog, peers } = this.#options
+    const nodes = new Set([...catalog.nodes.keys(), ...Object.keys(peers.places).map(Number)])
     const keys = [SECURITY_KEY, ...[...nodes].map(nodeKey)]
     const expected = keys.map((key): [string, number] => [key, metadata.registers.versionOf(key)])
     return metadata.change({ expected, set: [[SECURITY_KEY, { isSecure }]] })
@@ -176,15 +174,15 @@ export class Securing {
 
   /** Why securing would cut a node off. A node that is down counts with the secret of its last start. */
   #obstacle(): string | undefined {
-    const { catalog, neighbours } = this.#options.parts
+    const { catalog, peers } = this.#options
     const members = [...catalog.nodes].sort(([one], [other]) => one - other)
     const without = members.filter(([, { keyIds }]) => keyIds === undefined).map(([id]) => id)
     if (without.length > 0)
       return `there is no secret on ${namesOf(without)}; restart each such node with --secret-file and --allow-plain, or remove it`
-    const unknown = Object.entries(neighbours.places)
+    const unknown = Object.entries(peers.places)
       .filter(([id, { generation }]) => {
         const entry = catalog.nodes.get(Number(id))
-        return entry === undefined ? neighbours.isAlive(Number(id)) : entry.generation < generation
+        return entry === undefined ? peers.isAlive(Number(id)) : entry.generation < generation
       })
       .map(([id]) => Number(id))
     if (unknown.length > 0)
@@ -196,9 +194,9 @@ export class Securing {
   }
 
   async #confirms(node: number, isSecure: boolean): Promise<boolean> {
-    const { machine, parts } = this.#options
+    const { machine, peers } = this.#options
     for (const endMs = machine.nowMs() + GONE_MS; machine.nowMs() < endMs; await pause(machine, LOOK_MS)) {
-      if (!parts.neighbours.isAlive(node)) return false
+      if (!peers.isAlive(node)) return false
       const isSecured = await this.#statusOf(node).then(
         (status) => status.isSecured,
         // An earlier version is never secured.
@@ -210,22 +208,22 @@ export class Securing {
   }
 
   #statusOf(node: number): Promise<NodeSecurityStatus> {
-    const { settings, parts } = this.#options
-    return node === settings.nodeId ? this.#ownStatus() : parts.links.to(node).security()
+    const { settings, links } = this.#options
+    return node === settings.nodeId ? this.#ownStatus() : links.to(node).security()
   }
 
   /** A new mode is reported only when it is on the disk and in all threads. */
   async #ownStatus(): Promise<NodeSecurityStatus> {
     const { security, clients } = this.#options
-    const isSecured = this.#isSecuredOnDisk
+    const isSecured = this.#options.mode.isSecuredOnDisk
     await security.published()
     return { ...security.status(), isSecured, plainClients: clients().plainHosts }
   }
 
   /** Adds the cluster's mode, and the status of each node that answers. */
   async addTo(pending: Promise<ClusterStatus>): Promise<ClusterStatus> {
-    const { catalog, neighbours } = this.#options.parts
-    const alive = [...catalog.nodes.keys()].filter((id) => neighbours.isAlive(id))
+    const { settings, mode, catalog, peers } = this.#options
+    const alive = [...catalog.nodes.keys()].filter((id) => peers.isAlive(id))
     const [status, ...found] = await Promise.all([
       pending,
       ...alive.map((id) => this.#statusOf(id).catch(() => undefined)),
@@ -234,9 +232,8 @@ export class Securing {
       const security = found[alive.indexOf(node.id)]
       return security === undefined ? node : { ...node, security }
     })
-    const hasSecrets =
-      hasSecret(this.#options.settings) || [...catalog.nodes.values()].some(({ keyIds }) => keyIds !== undefined)
-    return { ...status, nodes, security: this.#note.isSecure ? 'secure' : hasSecrets ? 'migrating' : 'none' }
+    const hasSecrets = hasSecret(settings) || [...catalog.nodes.values()].some(({ keyIds }) => keyIds !== undefined)
+    return { ...status, nodes, security: mode.note.isSecure ? 'secure' : hasSecrets ? 'migrating' : 'none' }
   }
 }
 

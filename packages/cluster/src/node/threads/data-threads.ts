@@ -1,17 +1,15 @@
 // Runs a node's further data threads: starts them when the placement wants them, watches them, and moves replicas. Used only by thread 0.
 
-import { type Actors, type NodeMachine, pause } from '../../machine.js'
+import { type Actors, pause } from '../../machine.js'
 import { partitionOf } from '../../metadata/catalog.js'
 import { type AdmissionReport, noConnections, sumOfReports } from '../../net/access/admission.js'
-import type { ThreadStatus } from '../../net/calls/node-calls.js'
+import type { ClusterStatus, ThreadStatus } from '../../net/calls/node-calls.js'
 import type { ClientConnections } from '../../net/client-connections.js'
-import type { Links } from '../../net/links.js'
+import type { ClientAppends } from '../api/appends.js'
 import type { ProduceApi } from '../api/produce.js'
-import type { FailureDetector } from '../membership/failure-detector.js'
-import { BEAT_MS, type FilledNodeOptions, GONE_MS } from '../options.js'
+import { BEAT_MS, GONE_MS } from '../options.js'
+import type { Needs, Part } from '../part.js'
 import type { ReplicaHost } from '../replica-host.js'
-import type { Replicas } from '../replicas.js'
-import type { NodeSecurity } from '../security/node-security.js'
 import type { PortReports, SecurityState } from '../security/port-security.js'
 import { isOwnTopic } from '../topics.js'
 import { BUSY, type Move, Placement, type ThreadLoad } from './placement.js'
@@ -19,17 +17,14 @@ import { RemoteThread } from './remote-thread.js'
 import type { DataThreadArgs, NodeNews, ThreadMeasure } from './thread-calls.js'
 import type { ThreadReplicas } from './thread-replicas.js'
 
-export interface DataThreadsOptions extends Pick<DataThreadArgs, 'directory' | 'hello' | 'user' | 'chores' | 'cold'> {
-  machine: NodeMachine
+export interface DataThreadsOptions
+  extends Pick<DataThreadArgs, 'directory' | 'hello' | 'user' | 'chores' | 'cold'>,
+    Needs<'replicas' | 'links' | 'peers' | 'security' | 'catalog' | 'majority'> {
   system: Actors
-  settings: FilledNodeOptions
   main: ThreadReplicas
-  copies: Replicas
-  links: Links
   connections: ClientConnections
-  neighbours: FailureDetector
-  programs: ProduceApi
-  security: NodeSecurity
+  produce: ProduceApi
+  appends: ClientAppends
 }
 
 /** A thread that has missed more beats than this neither gives nor takes replicas, and is shown as fully loaded. */
@@ -48,7 +43,7 @@ const RESTART_MS = 60_000
 const HOLD_MS = 1000
 const UNSTARTED: ThreadLoad = { load: 0, costs: [], isUnstarted: true }
 
-export class DataThreads {
+export class DataThreads implements Part {
   readonly #options: DataThreadsOptions
   readonly #count: number
   readonly #placement = new Placement()
@@ -73,6 +68,8 @@ export class DataThreads {
     this.#count = options.settings.threads ?? 1
   }
 
+  readonly methods = { threads: () => this.statuses() }
+
   get #running(): RemoteThread[] {
     return [...this.#threads.values()].filter(({ isOver }) => !isOver)
   }
@@ -89,8 +86,7 @@ export class DataThreads {
     return bytes
   }
 
-  /** To be called every `BEAT_MS`. */
-  beat(): void {
+  tick(): void {
     this.#mainLoad = this.#options.main.measure()
     for (const thread of this.#running) {
       if (++thread.missedBeats > KILL_BEATS) thread.kill('it has hung, and was ended')
@@ -121,9 +117,9 @@ export class DataThreads {
   }
 
   #beat(thread: RemoteThread): void {
-    const { programs } = this.#options
+    const { produce } = this.#options
     void thread.beat(this.#newsFor(thread)).then((waitsMs) => {
-      for (const waitMs of waitsMs) programs.waits.add(waitMs)
+      for (const waitMs of waitsMs) produce.waits.add(waitMs)
     })
     this.#probe(thread)
   }
@@ -136,24 +132,24 @@ export class DataThreads {
   }
 
   get #others(): number[] {
-    const { neighbours, hello } = this.#options
-    return Object.keys(neighbours.places)
+    const { peers, hello } = this.#options
+    return Object.keys(peers.places)
       .map(Number)
       .filter((node) => node !== hello.node)
   }
 
   #newsFor(thread: RemoteThread): NodeNews {
-    const { neighbours, connections, copies, programs } = this.#options
+    const { peers, connections, replicas, produce, majority } = this.#options
     let stuck: NodeNews['stuck']
-    for (const partition of programs.isMajorityMissing ? copies.partitionsAt(thread) : []) {
-      const obstacle = programs.obstacleOf(partition)
+    for (const partition of majority.isMissing ? replicas.partitionsAt(thread) : []) {
+      const obstacle = produce.obstacleOf(partition)
       if (obstacle === undefined) continue
       stuck ??= { partitions: [], message: obstacle.message.replace(`${obstacle.code}: `, '') }
       stuck.partitions.push(partition)
     }
     return {
-      places: neighbours.places,
-      silent: this.#others.filter((node) => !neighbours.isAlive(node)),
+      places: peers.places,
+      silent: this.#others.filter((node) => !peers.isAlive(node)),
       stuck,
       bytesElsewhere: connections.bytes + this.bytes - (thread.isUp ? thread.report.bytes : 0),
     }
@@ -200,10 +196,10 @@ export class DataThreads {
 
   /** Starts the thread if it is not running. Resolves to whether the replica has moved. */
   async move(partition: string, to: number): Promise<boolean> {
-    const { main, copies, settings } = this.#options
+    const { main, replicas, settings } = this.#options
     if (to >= this.#count || !mayMove(partition) || this.#isStopping) return false
     const host = to === 0 ? main : await this.#usable(to)
-    const hasMoved = host !== undefined && !this.#isStopping && (await copies.move(partition, host))
+    const hasMoved = host !== undefined && !this.#isStopping && (await replicas.move(partition, host))
     if (hasMoved) settings.onEvent?.({ type: 'replica-moved', partition, thread: to })
     return hasMoved
   }
@@ -229,7 +225,7 @@ export class DataThreads {
   }
 
   #start(number: number): RemoteThread {
-    const { machine, system, settings, directory, hello, user, chores, cold, programs, connections } = this.#options
+    const { machine, system, settings, directory, hello, user, chores, cold, appends, connections } = this.#options
     const { raftThreadPort = 0, clientThreadPort = 0 } = settings
     const portFrom = (first: number): number => (first === 0 ? 0 : first + number - 1)
     // A port that no operator has chosen is not published at the advertised address.
@@ -249,10 +245,10 @@ export class DataThreads {
         this.#beat(thread)
       },
       passOn: (from, partition, message) =>
-        void this.#options.copies.awaitInlet(partition).then((inlet) => inlet?.receive(from, message)),
-      settle: (partition, call, settled) => programs.appends.settled(partition, call, settled),
+        void this.#options.replicas.awaitInlet(partition).then((inlet) => inlet?.receive(from, message)),
+      settle: (partition, call, settled) => appends.settled(partition, call, settled),
       replicating: (partition) => {
-        programs.appends.progressed(partition, machine.nowMs())
+        appends.progressed(partition, machine.nowMs())
         connections.replicating(partition)
       },
     })
@@ -294,9 +290,9 @@ export class DataThreads {
 
   /** Thread 0, and the others that run. */
   statuses(): ThreadStatus[] {
-    const { main, copies } = this.#options
+    const { main, replicas } = this.#options
     const statusOf = (host: ReplicaHost, load: number): ThreadStatus => {
-      const partitions = copies.partitionsAt(host).map(partitionOf)
+      const partitions = replicas.partitionsAt(host).map(partitionOf)
       partitions.sort((one, other) => one.topic.localeCompare(other.topic, 'en') || one.partition - other.partition)
       const names = partitions.map(({ topic, partition }) => `${topic}/${partition}`)
       return { thread: host.thread, load: Math.round(load * 100) / 100, partitions: names }
@@ -305,6 +301,25 @@ export class DataThreads {
       statusOf(thread, thread.missedBeats > LATE_BEATS ? 1 : thread.report.load),
     )
     return [statusOf(main, this.#mainLoad.load), ...others.sort((one, other) => one.thread - other.thread)]
+  }
+
+  /** Adds each node's threads. A node that does not answer, or runs an earlier version, is shown without them. */
+  async addTo(pending: Promise<ClusterStatus>): Promise<ClusterStatus> {
+    const { catalog, links, peers } = this.#options
+    const threadsOf = async (id: number) =>
+      id === this.#options.node
+        ? this.statuses()
+        : await links
+            .to(id)
+            .threads()
+            .catch(() => undefined)
+    const alive = [...catalog.nodes.keys()].filter((id) => peers.isAlive(id))
+    const [status, ...found] = await Promise.all([pending, ...alive.map(threadsOf)])
+    const nodes = status.nodes.map((node) => {
+      const threads = found[alive.indexOf(node.id)]
+      return threads === undefined ? node : { ...node, threads }
+    })
+    return { ...status, nodes }
   }
 
   /** The node is stopping: nothing moves any more, and the threads' ports take no more clients. */

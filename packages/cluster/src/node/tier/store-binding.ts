@@ -23,17 +23,17 @@ export class StoreBinding {
   readonly tasks: Remote<TierTasks>
   readonly #machine: NodeMachine
   readonly #options: FilledNodeOptions
-  readonly #standing: NodeMembership
+  readonly #membership: NodeMembership
   readonly #failing = new Set<Activity>()
   #verified: Promise<void> | undefined
   #isActivating = false
   #awaited = ''
   #isClosed = false
 
-  constructor(machine: NodeMachine, options: FilledNodeOptions, standing: NodeMembership, thread: TierThread) {
+  constructor(machine: NodeMachine, options: FilledNodeOptions, membership: NodeMembership, thread: TierThread) {
     this.#machine = machine
     this.#options = options
-    this.#standing = standing
+    this.#membership = membership
     this.thread = thread
     this.tasks = remoteOf(async (name, args) => {
       if (this.#isClosed) throw new WalrusError('CLOSED', 'this node is closing; try another node')
@@ -47,13 +47,13 @@ export class StoreBinding {
   async start(belong: () => Promise<void>): Promise<void> {
     await this.#bind(belong)
     // A backup of this folder asks the running node for the bucket's records. Otherwise a node notes its address only once it has peers.
-    const { node, generation, places } = this.#standing.identity
+    const { node, generation, places } = this.#membership.identity
     if (Object.keys(places).every((id) => Number(id) === node))
-      this.#standing.remember({ places: { [node]: { generation, ...this.#standing.at! } } })
+      this.#membership.remember({ places: { [node]: { generation, ...this.#membership.at! } } })
   }
 
   async #bind(belong: () => Promise<void>): Promise<void> {
-    const { identity } = this.#standing
+    const { identity } = this.#membership
     const { url, endpoint } = this.thread
     if (identity.cluster !== '' && identity.store?.url === url && identity.store.endpoint === endpoint) {
       const verified = this.#verify().catch((error) => {
@@ -65,12 +65,12 @@ export class StoreBinding {
     }
     this.#note(await this.tasks.identify())
     await belong().catch(async (error) => {
-      if (error.field !== 'store' || this.#standing.identity.store !== undefined) throw error
+      if (error.field !== 'store' || this.#membership.identity.store !== undefined) throw error
       // The cluster may have claimed the prefix a moment ago.
       this.#note(await this.tasks.identify())
       await belong()
     })
-    const { cluster, store } = this.#standing.identity
+    const { cluster, store } = this.#membership.identity
     const wanted = `${cluster}.${this.#machine.randomBytes(8).toString('hex')}`
     this.#note(store?.id ?? (await this.tasks.claim(wanted)))
     this.#verified = Promise.resolve()
@@ -78,7 +78,7 @@ export class StoreBinding {
 
   /** Notes the prefix's claim in `node.json`, unless the node must refuse it. */
   #note(id: string | undefined): void {
-    const { cluster, store } = this.#standing.identity
+    const { cluster, store } = this.#membership.identity
     const { url, endpoint } = this.thread
     if (store?.isActive && id !== store.id) throw refused(storeNeeded(this.#options.nodeId, store.url))
     const isJoining = cluster === '' && this.#options.join.length > 0
@@ -86,7 +86,7 @@ export class StoreBinding {
       throw refused(
         `${url} belongs to another cluster; give this one an empty prefix, or join that one with --join. If this node is a member of it, mount its disk`,
       )
-    this.#standing.remember({
+    this.#membership.remember({
       store: id === undefined ? undefined : { id, url, endpoint, isActive: store?.isActive === true },
     })
   }
@@ -96,7 +96,7 @@ export class StoreBinding {
       (id) => {
         if (id === this.id) return
         const message = `${this.thread.url} no longer has this cluster's object 'cluster'; restore the prefix's objects, or start the node with the store that has them`
-        this.#standing.end(refused(message))
+        this.#membership.end(refused(message))
         throw refused(message)
       },
       (error) => {
@@ -108,12 +108,12 @@ export class StoreBinding {
   }
 
   get id(): string | undefined {
-    return this.#standing.identity.store?.id
+    return this.#membership.identity.store?.id
   }
 
   /** Counts the node's starts. */
   get generation(): number {
-    return this.#standing.identity.generation
+    return this.#membership.identity.generation
   }
 
   isFailing(activity: Activity): boolean {
@@ -142,7 +142,7 @@ export class StoreBinding {
 
   /** To be called with each heartbeat, once the node has registered. */
   beat(catalog: Catalog, metadata: Metadata): void {
-    const { store } = this.#standing.identity
+    const { store } = this.#membership.identity
     if (store === undefined || store.isActive || this.#isActivating) return
     if (catalog.store !== undefined) return this.#noteActive(catalog)
     const lacking = [...catalog.nodes].flatMap(([node, entry]) => (entry.store === store.id ? [] : [node]))
@@ -165,13 +165,13 @@ export class StoreBinding {
 
   /** From now on the node starts only with this store, and no earlier release starts in its folder. */
   #noteActive(catalog: Catalog): void {
-    const { store } = this.#standing.identity
+    const { store } = this.#membership.identity
     if (store === undefined || store.isActive || catalog.store?.id !== store.id) return
     try {
-      this.#standing.remember({ store: { ...store, isActive: true } })
+      this.#membership.remember({ store: { ...store, isActive: true } })
     } catch {
       // The disk fails. The next heartbeat tries again, and the other nodes refuse this one without its store anyway.
-      return void this.#standing.assume({ store })
+      return void this.#membership.assume({ store })
     }
     this.#options.onEvent?.({ type: 'store-active', url: store.url })
   }

@@ -1,24 +1,12 @@
 import type { ObjectName } from '@walrus-log/store/internal/tier/names.js'
 import type { StoredPartition } from '@walrus-log/store/internal/tier/types.js'
-import type { Metadata } from '../../controller/metadata.js'
-import type { Machine } from '../../machine.js'
-import { type Catalog, storedKey } from '../../metadata/catalog.js'
-import type { Replicas } from '../replicas.js'
-import type { Topics } from '../topics.js'
+import { storedKey } from '../../metadata/catalog.js'
+import type { Needs } from '../part.js'
 import type { StoreBinding } from './store-binding.js'
 
 /** What the tier needs of its node. */
-export interface TierParts {
-  machine: Machine
-  node: number
-  /** The node's folder. */
-  directory: string
+export interface TierParts extends Needs<'catalog' | 'metadata' | 'topics' | 'replicas' | 'isAlive'> {
   binding: StoreBinding
-  catalog: Catalog
-  metadata: Metadata
-  topics: Topics
-  copies: Replicas
-  isAlive(node: number): boolean
   /** A failure other than the store's. */
   onFailed(partition: string, message: string): void
 }

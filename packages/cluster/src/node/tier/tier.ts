@@ -12,9 +12,9 @@ import {
 import type { TierTasks } from '@walrus-log/store/internal/tier/tier-tasks.js'
 import type { StoredPartition } from '@walrus-log/store/internal/tier/types.js'
 import { partitionOf, STORE_KEY } from '../../metadata/catalog.js'
-import type { Takeover } from '../../net/calls/node-calls.js'
 import type { ReplicaStatus } from '../../replication/replica-calls.js'
 import { type Batches, PIECE_BYTES } from '../../replication/storage/replica-log.js'
+import type { Part, Phase } from '../part.js'
 import { topicDeleted } from '../topics.js'
 import { Collector } from './collector.js'
 import { Ownership } from './ownership.js'
@@ -31,7 +31,7 @@ const COLD_READ_MS = 8000
  * A replica is told `Catalog.localFirst` as if it were a trim, and knows nothing of the bucket. So wherever a replica says where its
  * partition begins, that is replaced here by the metadata's word.
  */
-export class Tier {
+export class Tier implements Part {
   readonly #parts: TierParts
   readonly #ownership: Ownership
   readonly #uploader: Uploader
@@ -73,8 +73,8 @@ export class Tier {
     this.#uploader.look(partition)
   }
 
-  /** To be called with each heartbeat, once the node has registered. */
-  beat(): void {
+  tick(phase: Phase): void {
+    if (phase !== 'serving') return
     const { binding, catalog, metadata } = this.#parts
     binding.beat(catalog, metadata)
     if (catalog.store === undefined) return
@@ -83,8 +83,8 @@ export class Tier {
     this.#collector.beat()
   }
 
-  takeOver(acceptsLoss: boolean): Promise<Takeover> {
-    return takeOver(this.#parts, this.#ownership, acceptsLoss)
+  readonly methods = {
+    takeOverStore: (acceptsLoss: boolean) => takeOver(this.#parts, this.#ownership, acceptsLoss),
   }
 
   /** A leader asks for a trim by what its own files show: for retention, or because no replica has the earlier records (`isLost`). */
@@ -178,7 +178,7 @@ export class Tier {
 
   /** Tells this node's replica, which is to start over at `offset`, the bucket's producers there. It asks until it has them. */
   async fetchProducers(partition: string, offset: number): Promise<void> {
-    const { catalog, copies, onFailed } = this.#parts
+    const { catalog, replicas, onFailed } = this.#parts
     if (offset !== catalog.localFirst(partition) || this.#fetching.has(partition)) return
     this.#fetching.add(partition)
     try {
@@ -186,7 +186,7 @@ export class Tier {
       const producers = isStored
         ? await this.#cold(partition, (tasks, stored) => tasks.producersAt(stored, offset))
         : []
-      const replica = await copies.existing(partition)
+      const replica = await replicas.existing(partition)
       replica?.tell.takeStoredProducers(offset, producers)
     } catch (error) {
       // `#explain` has reported damage.

@@ -183,8 +183,8 @@ export class Uploader {
 
   /** Undefined: the replica does not lead now. */
   async #begin(partition: string): Promise<Step | undefined> {
-    const { machine, directory, catalog, metadata, copies } = this.#parts
-    const replica = await copies.existing(partition)
+    const { machine, directory, catalog, metadata, replicas } = this.#parts
+    const replica = await replicas.existing(partition)
     const status = await replica?.ask.status()
     const open = status?.isHolding ? await replica?.ask.openPlace() : undefined
     if (open === undefined || status === undefined) return undefined
@@ -234,7 +234,7 @@ export class Uploader {
   }
 
   async #upload(step: Step): Promise<void> {
-    const { binding, copies } = this.#parts
+    const { binding, replicas } = this.#parts
     const { stored, entry, config, tail } = step
     const { partition } = stored
     if (this.#isClosed || !this.#leads(partition) || !this.#isCurrent(step)) return
@@ -244,7 +244,7 @@ export class Uploader {
       .catch(async (error) => {
         // The replica finds the damage too, gives up its lease, and is fetched again.
         if (systemErrorCode(error) === 'SEGMENT_CORRUPT')
-          await (await copies.find(partition))?.read(error.offset ?? tail.from)
+          await (await replicas.find(partition))?.read(error.offset ?? tail.from)
         throw error
       })
     if (await this.#commit(step, { ...entry, root, next })) return

@@ -1,0 +1,131 @@
+// Reads a partition's records and status, from this node's replica or from another node's.
+
+import { type Ends, type Remote, systemErrorCode, WalrusError } from '@walrus-log/core'
+import type { Lease } from '../../metadata/catalog.js'
+import type { NodeCalls, PartitionStatus } from '../../net/calls/node-calls.js'
+import type { ReplicaStatus } from '../../replication/replica-calls.js'
+import type { Batches } from '../../replication/storage/replica-log.js'
+import { noValues, type Values, valuesOf } from '../../replication/values.js'
+import type { Needs, Part } from '../part.js'
+import type { Tier } from '../tier/tier.js'
+import { topicDeleted } from '../topics.js'
+import { readReplica } from './data.js'
+
+interface ReadApiOptions extends Needs<'links' | 'catalog' | 'metadata' | 'replicas' | 'majority'> {
+  tier: Tier | undefined
+}
+
+export class ReadApi implements Part {
+  readonly #options: ReadApiOptions
+  /** Up to where partitions are known to have entries. */
+  readonly #ends = new Map<string, number>()
+
+  constructor(options: ReadApiOptions) {
+    this.#options = options
+  }
+
+  readonly methods = {
+    copyStatus: (partition: string) => this.#statusHere(partition),
+    copyHere: async (partition: string) => (await this.#options.replicas.existing(partition))?.ask.status() ?? null,
+    read: (partition: string, from: number, bytesMax?: number) => this.#readHere(partition, from, bytesMax),
+  }
+
+  /** A rescue may have moved the end back. */
+  leased(partition: string): void {
+    this.#ends.delete(partition)
+  }
+
+  dropDeleted(): void {
+    for (const partition of this.#ends.keys())
+      if (this.#options.catalog.isDeleted(partition)) this.#ends.delete(partition)
+  }
+
+  leaseOf(partition: string): Lease {
+    const lease = this.#options.catalog.chains.get(partition)?.at(-1)
+    if (lease === undefined) throw topicDeleted(partition)
+    return lease
+  }
+
+  /** Up to where there are entries, as of now unless `wanted` are known to be there. */
+  async endOf(partition: string, wanted: number): Promise<number> {
+    const known = this.#ends.get(partition) ?? 0
+    if (known >= wanted) return known
+    const { next } = await this.endsOf(partition)
+    this.#ends.set(partition, Math.max(next, this.#ends.get(partition) ?? 0))
+    return next
+  }
+
+  /** Asks the leader that the metadata names after the request arrived: only it knows everything that is committed. */
+  async endsOf(partition: string): Promise<Ends> {
+    const { metadata, majority } = this.#options
+    await metadata.refresh(majority.signal)
+    const lease = this.leaseOf(partition)
+    const { first, committed } = await this.at(lease.holder).copyStatus(partition)
+    return { first, next: Math.max(committed, lease.first) }
+  }
+
+  /** As the leader of the newest lease knows it. */
+  async #statusHere(partition: string): Promise<ReplicaStatus> {
+    const copy = await this.#options.replicas.existing(partition)
+    // Its thread may end meanwhile.
+    const status = await copy?.ask.status().catch(() => undefined)
+    if (status?.isHolding && status.lease === this.leaseOf(partition).number)
+      return this.#options.tier?.status(partition, status) ?? status
+    throw new WalrusError('ASK_TIMEOUT', `this node is not the leader of ${partition} now; retry`)
+  }
+
+  /** Committed values from an offset on, from this node's replica if that has them. Rejects with `ASK_TIMEOUT` where no replica gives them now. */
+  async read(partition: string, from: number, bytesMax?: number): Promise<Values> {
+    const { node, catalog } = this.#options
+    const { holder, copies } = this.leaseOf(partition)
+    const trimmed = catalog.trimmed(partition)
+    if (from < trimmed) return noValues(from, trimmed)
+    for (const asked of new Set([node, holder, ...copies])) {
+      try {
+        const other = this.at(asked)
+        const batches = await (bytesMax ? other.read(partition, from, bytesMax) : other.read(partition, from))
+        if (batches) return valuesOf(batches, partition)
+      } catch (error) {
+        // What a replica lacks is never skipped: only the metadata says where the partition begins.
+        if (/^(SEGMENT_CORRUPT|STORE_UNAVAILABLE)$/.test(systemErrorCode(error))) throw error
+      }
+    }
+    throw new WalrusError('ASK_TIMEOUT', `no replica can serve ${partition} from offset ${from} right now; retry`)
+  }
+
+  /** What a node answers, this one or another. */
+  at(node: number): Pick<Remote<NodeCalls>, keyof typeof this.methods> {
+    return node === this.#options.node ? this.methods : this.#options.links.to(node)
+  }
+
+  #readHere(partition: string, from: number, bytesMax?: number): Promise<Batches | null> {
+    const { replicas, tier } = this.#options
+    const read = async () => readReplica(await replicas.find(partition), partition, from, bytesMax)
+    return tier === undefined ? read() : tier.read(partition, from, bytesMax, read)
+  }
+
+  async partitionStatus(topic: string, partition: number): Promise<PartitionStatus> {
+    const { node, links } = this.#options
+    const key = this.#options.catalog.keyOf(topic, partition)
+    const { holder, number: lease, copies } = this.leaseOf(key)
+    const asked = holder === node ? this.#statusHere(key) : links.to(holder).copyStatus(key)
+    const silent = { first: null, committed: null }
+    const {
+      first,
+      committed,
+      behind = [],
+      lags = [],
+    } = (await asked.catch(() => silent)) as Partial<ReplicaStatus> & typeof silent
+    return {
+      partition,
+      holder,
+      lease,
+      epoch: lease,
+      copies,
+      first,
+      next: committed,
+      behind,
+      lags: Object.fromEntries(lags),
+    }
+  }
+}

@@ -1,0 +1,251 @@
+// Builds a node's parts, each from those before it, and lists them. Nothing here waits, so no message or call sees a half-built node.
+
+import { EventEmitter } from 'node:events'
+import { type ActorRef, defineActor } from '@walrus-log/actors'
+import { WalrusError } from '@walrus-log/core'
+import { WriteHold } from '../backup/write-hold.js'
+import { Metadata } from '../controller/metadata.js'
+import type { RaftUser } from '../controller/raft.actor.js'
+import { Catalog } from '../metadata/catalog.js'
+import { ClusterStarts } from '../metadata/cluster-starts.js'
+import { sumOfReports } from '../net/access/admission.js'
+import type { MaintenanceUser, ReplicaOutlet, ReplicaUser } from '../replication/replica-calls.js'
+import { ClientAppends } from './api/appends.js'
+import { BackupApi } from './api/backup.js'
+import { ClusterAdminApi } from './api/cluster-admin.js'
+import { GroupApi } from './api/groups.js'
+import { ProduceApi } from './api/produce.js'
+import { ReadApi } from './api/reads.js'
+import { ScheduleApi } from './api/schedule.js'
+import { TextApi } from './api/text.js'
+import { TokenApi } from './api/tokens.js'
+import { TopicAdminApi } from './api/topic-admin.js'
+import { Balancer } from './balancer.js'
+import { clientPortOf, kafkaPortOf } from './client-ports.js'
+import { dispatcherOf } from './dispatch.js'
+import { Leases } from './leases.js'
+import { MaintenanceQueue } from './maintenance-queue.js'
+import { DiskStamp } from './membership/disk-stamp.js'
+import { FailureDetector } from './membership/failure-detector.js'
+import { MAILBOX_BYTES } from './membership/local-peer.js'
+import { majorityWatch, members } from './membership/members.js'
+import { RaftVoters } from './membership/raft-voters.js'
+import type { NodeBase, Surroundings } from './node-base.js'
+import { GONE_MS, limitsOf } from './options.js'
+import { type Part, Parts } from './part.js'
+import { PartitionFailures } from './partition-failures.js'
+import { Pruner } from './pruner.js'
+import { Replicas } from './replicas.js'
+import { Securing } from './security/securing.js'
+import { DataThreads } from './threads/data-threads.js'
+import type { ColdReader } from './threads/thread-calls.js'
+import { type ReplicaSetup, ThreadReplicas } from './threads/thread-replicas.js'
+import { noStore } from './tier/takeover.js'
+import { Tier } from './tier/tier.js'
+import { TopicOwners } from './topic-owners.js'
+import { isOwnTopic, Topics } from './topics.js'
+
+/** What the metadata and the replicas report to parts that are built from them. */
+type Events = EventEmitter<{
+  changed: [keys: readonly string[]]
+  trim: [partition: string, lease: number, before: number, isLost: boolean]
+  fetchProducers: [partition: string, offset: number]
+  sealed: [partition: string]
+}>
+
+const MAINTENANCE_MAILBOX_BYTES = 16 * 1024 * 1024
+
+export type AssembledNode = ReturnType<typeof assemble>
+
+export function assemble(base: NodeBase, joined: Surroundings, setup: ReplicaSetup) {
+  const events: Events = new EventEmitter()
+  const core = coreOf(base, joined, setup, events)
+  const { node, settings, membership, security, links, tasks, raft, topics, failures, system } = core
+  const { connections, mode } = base
+
+  const tier = joined.binding && new Tier({ ...core, binding: joined.binding, onFailed: failures.tierFailed })
+  const reads = new ReadApi({ ...core, tier })
+  const api = { ...core, tier, reads, owners: new TopicOwners(core.catalog, reads), hold: new WriteHold(core.machine) }
+  const topicAdmin = new TopicAdminApi(api)
+  const produce = new ProduceApi(api)
+  const groups = new GroupApi(api)
+  const text = new TextApi({ ...api, here: { append: produce.methods.append, take: groups.methods.take } })
+  const schedule = new ScheduleApi({ ...api, produce, onFailed: failures.maintenanceFailed })
+  const coldReader = defineActor<ColdReader>(() => ({ read: reads.methods.read }), {
+    reentrant: true,
+    overlapMax: Number.MAX_SAFE_INTEGER,
+  })
+  const cold = tier && system.spawn(coldReader, { supervision: { onFailure: 'resume' } })
+  const threads = new DataThreads({ ...core, connections, produce, hello: membership.hello(), cold })
+  const isWell = (): boolean => base.blocked.size === 0 && !threads.isHanging
+  const clientPort = clientPortOf({ ...core, text, connections })
+  const { cluster } = membership.identity
+  const kafkaPort = kafkaPortOf({ ...api, id: node, cluster, produce, topicAdmin, groups }, () => base.isEnded)
+  const clients = () => sumOfReports([clientPort.report(), kafkaPort.report(), ...threads.portReports('clients')])
+  const securing = new Securing({ ...core, mode, clients })
+  const stamp = new DiskStamp(core)
+  const groupsAt = (id: number) => (id === node ? groups.methods : links.to(id))
+  const admin = new ClusterAdminApi({ ...api, groupsAt, status: () => raft.ask.status() }).methods
+  const adminCalls: Part['methods'] = {
+    ...admin,
+    status: () => securing.addTo(threads.addTo(admin.status())),
+    // A node that is to remove itself learns by the others' refusal that it is done.
+    remove: (id) =>
+      id === node ? Promise.race([admin.remove(id), membership.excluded.catch(() => null)]) : admin.remove(id),
+  }
+
+  // Each hook runs in this order. The heartbeat reports what the threads' tick has found, and replicas hear of a lease before its users.
+  const parts = new Parts([
+    { release: () => core.main.close() },
+    threads,
+    mode,
+    securing,
+    members(core, isWell),
+    new Balancer({ ...api, leaseEntriesMax: settings.leaseEntriesMax, onKept: failures.maintenanceFailed }),
+    tier ?? { methods: { takeOverStore: () => Promise.reject(noStore()) } },
+    core.replicas,
+    kafkaPort,
+    stamp,
+    new Pruner(core),
+    reads,
+    text,
+    groups,
+    schedule,
+    produce,
+    topicAdmin,
+    new BackupApi({ ...api, threads }),
+    new TokenApi({ ...core, published: () => security.published() }),
+    { methods: adminCalls },
+    core.voters,
+    core.leases,
+    failures,
+    majorityWatch(core),
+    core.metadata,
+    clientPort,
+    { release: () => core.replicas.chores.close() },
+  ])
+
+  const dispatcher = dispatcherOf({ ...core, parts, stamp, threads })
+  events.on('changed', dispatcher.changed)
+  events.on('sealed', (partition) => tier?.sealed(partition))
+  events.on('fetchProducers', (partition, offset) => void tier?.fetchProducers(partition, offset))
+  events.on('trim', (partition, lease, before, isLost) =>
+    tasks.watch('trimming', tier?.trim(partition, lease, before, isLost) ?? topics.trim(partition, lease, before)),
+  )
+  security.addThreads(threads)
+  security.onChange = () => {
+    links.recheck()
+    tasks.watch("publishing the secret's key ids", securing.publishKeys())
+  }
+  return { ...api, dispatcher, produce, groups, text, threads, securing, stamp, clientPort, kafkaPort, clients, isWell }
+}
+
+/** The metadata, the replicas and the failure detector, on which the other parts depend. */
+function coreOf(base: NodeBase, { own, system, binding }: Surroundings, setup: ReplicaSetup, events: Events) {
+  const { machine, settings, node, membership, links, watermarks, raft } = base.services
+  const voters = new RaftVoters({ machine, node, links, peer: raft })
+  const metadata = new Metadata({
+    ...base.services,
+    group: {
+      propose: (data) => voters.propose(data),
+      readIndex: () => voters.readIndex(),
+      compact: (index, data) => void (raft.isStarted && raft.tell.with({ onFull: 'wait' }).compact(index, data)),
+    },
+    onChange: (keys) => events.emit('changed', keys),
+  })
+  const catalog = new Catalog(metadata.registers)
+  const services = {
+    ...base.services,
+    voters,
+    metadata,
+    catalog,
+    starts: new ClusterStarts(metadata.registers, catalog),
+  }
+  const leases = new Leases(services)
+  const failures = new PartitionFailures(services)
+  const appends = new ClientAppends()
+
+  const reports = defineActor<RaftUser & ReplicaUser>(() => ({
+    send: (messages) => {
+      for (const message of messages) links.send(message.to, { to: 'raft', message })
+    },
+    restored: (snapshot) => metadata.restored(snapshot),
+    applied: (entries) => metadata.appliedEntries(entries),
+    answered: (reads) => voters.answered(reads),
+    contradicted: (reason) => settings.onEvent?.({ type: 'contradicted', reason }),
+    hangs: (isHanging) => {
+      raft.isHanging = isHanging
+    },
+    propose: (partition, lease) => void leases.propose(partition, lease),
+    failed: failures.replicaFailed,
+    trim: (partition, lease, before, isLost = false) => void events.emit('trim', partition, lease, before, isLost),
+    fetchProducers: (partition, offset) => void events.emit('fetchProducers', partition, offset),
+    upkeepFailed: failures.maintenanceFailed,
+    watermarkPlace: (topic, createdMs, partition) => watermarks.take(topic, createdMs, partition),
+  }))
+  const reporter = system.spawn(reports, { mailbox: { bytes: MAILBOX_BYTES } })
+  // Without it the node would hear nothing more of its replicas and of the metadata, and look alive.
+  void system.watch(reporter).then(
+    ({ error }) => {
+      const message = `an internal actor of this node has failed (${error?.message ?? 'it has ended'}); restart the node`
+      if (base.phase !== 'closing') membership.end(new WalrusError('ACTOR_FAILED', message))
+    },
+    () => {},
+  )
+  const queue = new MaintenanceQueue(machine)
+  const maintenance = defineActor<MaintenanceUser>(
+    () => ({
+      tidy: (partition, folder, request) => {
+        const tidied = queue.run(partition, 'tidy', folder, request)
+        return binding && request.rolled.length > 0 ? tidied.finally(() => events.emit('sealed', partition)) : tidied
+      },
+      rewrite: (partition, folder, request) => queue.rewrite(partition, folder, request),
+      stop: (partition) => void queue.stop(partition),
+    }),
+    { reentrant: true },
+  )
+  const chores = system.spawn(maintenance, { mailbox: { bytes: MAINTENANCE_MAILBOX_BYTES } })
+  const actors = { system, user: reporter as ActorRef<ReplicaUser>, raftUser: reporter as ActorRef<RaftUser>, chores }
+
+  const outlet: ReplicaOutlet = {
+    send: (partition, to, message) => void links.send(to, { to: 'copy', partition, message }),
+    settle: (partition, call, settled) => appends.settled(partition, call, settled),
+  }
+  const threads = settings.threads ?? 1
+  const main = new ThreadReplicas({ ...services, ...actors, thread: 0, threads, setup, actors: system, outlet })
+  const replicas = new Replicas({
+    ...services,
+    main,
+    chores: queue,
+    hasStore: binding !== undefined,
+    limitsOf: (topic) =>
+      limitsOf(settings, {
+        isOwn: isOwnTopic(topic),
+        copies: catalog.topics.get(topic)?.copies ?? 1,
+        syncMsMax: GONE_MS,
+      }),
+    propose: (partition, lease) => leases.propose(partition, lease),
+    onFailed: failures.replicaFailed,
+    onLost: (partition) => appends.drop((call) => call.partition === partition),
+    onKept: (topic, error) => failures.maintenanceFailed(topic, String((error as Error).message)),
+  })
+  const peers = new FailureDetector(
+    {
+      ...services,
+      own,
+      goneMs: GONE_MS,
+      onViews: (views) => replicas.setViews(views),
+      onAlive: (id, isAlive) => {
+        const isPlanned = catalog.nodes.get(id)?.isLeaving === true
+        if (base.phase !== 'closing') settings.onEvent?.({ type: 'neighbour', node: id, isAlive, isPlanned })
+      },
+      onPlaces: (places) => membership.remember({ places }),
+    },
+    membership.identity.places,
+  )
+  membership.catalog = catalog
+  membership.peers = peers
+  const isAlive = (id: number): boolean => peers.isAlive(id)
+  const topics = new Topics({ ...services, isAlive })
+  return { ...services, ...actors, leases, failures, appends, main, replicas, peers, isAlive, topics }
+}

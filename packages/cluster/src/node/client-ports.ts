@@ -1,0 +1,71 @@
+// The ports for a node's clients. Each is a part from the beginning, and has no listener until it is opened.
+
+import { WalrusError } from '@walrus-log/core'
+import { type AdmissionReport, noConnections } from '../net/access/admission.js'
+import type { ClientConnections } from '../net/client-connections.js'
+import { OPENING } from '../net/wire/binary-protocol.js'
+import type { TextHandler } from '../text/handler.js'
+import { type ClientListener, startListener } from '../text/listener.js'
+import type { KafkaNode } from './kafka/kafka-node.js'
+import type { KafkaListener } from './kafka/listener.js'
+import type { Needs, Part } from './part.js'
+
+interface ClientPortOptions extends Needs<'security'> {
+  text: TextHandler
+  connections: ClientConnections
+}
+
+/** Serves the text protocol and the binary one. */
+export function clientPortOf({ machine, settings, security, text, connections }: ClientPortOptions) {
+  let listener: ClientListener | undefined
+  let closed: Promise<void> | undefined
+  return {
+    async open(): Promise<ClientListener> {
+      listener = await startListener({
+        machine,
+        host: settings.clientHost,
+        port: settings.clientPort,
+        door: text,
+        onFull: (areAllTaken) => settings.onEvent?.({ type: 'connections', areAllTaken }),
+        authenticator: security.ports.authenticator,
+        tls: security.ports.tls,
+        onRefusal: security.onRefusal,
+        other: { opening: OPENING, accept: (socket, incoming) => connections.accept(socket, incoming) },
+      })
+      return listener
+    },
+    report: (): AdmissionReport => listener?.report() ?? noConnections(),
+    close(): void {
+      // A graceful shutdown has closed it already. Requests that still wait end with the node's links and actors.
+      closed = listener?.close().catch(() => {})
+    },
+    release: () => closed,
+  }
+}
+
+/** Only a node with a Kafka port loads `kafka/`. */
+export function kafkaPortOf(node: KafkaNode, isEnded: () => boolean) {
+  const { machine, settings } = node
+  let listener: KafkaListener | undefined
+  let closed: Promise<void> | undefined
+  return {
+    methods: {
+      kafkaOffsets: (topic, partition) => listener?.backend.offsetsHere(topic, partition) ?? null,
+    } satisfies Part['methods'],
+    async open(port: number): Promise<KafkaListener> {
+      const { KafkaListener } = (await machine.loadKafka()) as typeof import('./kafka/listener.js')
+      const kafka = new KafkaListener(node, settings.onEvent)
+      await kafka.listen({ host: settings.clientHost, port })
+      listener = kafka
+      if (!isEnded()) return kafka
+      await kafka.end()
+      throw new WalrusError('CLOSED', 'the start of this node was given up')
+    },
+    report: (): AdmissionReport => listener?.report() ?? noConnections(),
+    changed: (keys: readonly string[]) => listener?.changed(keys),
+    close(): void {
+      closed = listener?.end()
+    },
+    release: () => closed,
+  }
+}

@@ -1,0 +1,69 @@
+// Proposes this node's leases to the metadata, and reports those that it takes and loses.
+
+import { historyKey, leaseKey, nodeKey, storedKey } from '../metadata/catalog.js'
+import type { Lease } from '../replication/lease.js'
+import type { Needs, Part } from './part.js'
+
+type LeasesOptions = Needs<'metadata' | 'catalog' | 'tasks'>
+
+export class Leases implements Part {
+  readonly #options: LeasesOptions
+  /** Partitions of which this node holds the newest lease, by its number. */
+  readonly #held = new Map<string, number>()
+  /** When each pending lease was first proposed. A repeated proposal has to be the same, or it would be queued again. */
+  readonly #proposedMs = new Map<string, number>()
+
+  constructor(options: LeasesOptions) {
+    this.#options = options
+  }
+
+  /** The caller sees the result in the partition's leases. */
+  async propose(partition: string, { number, ...lease }: Lease): Promise<void> {
+    const { machine, node, generation, metadata, catalog, tasks } = this.#options
+    const key = leaseKey(partition, number)
+    if (number <= (catalog.chains.get(partition)?.at(-1)?.number ?? 0) || catalog.isDeleted(partition)) return
+    // The first lease after a start of the whole cluster has to follow the record of that start. A failover proposes again with each beat.
+    if (catalog.nodes.get(node)?.generation !== generation) return
+    // A removal that is decided first has not seen this lease, whose partition leader may be its only replica.
+    if (catalog.isRemoved(lease.holder)) return
+    const holder = nodeKey(lease.holder)
+    const expected: [string, number][] = [
+      [key, 0],
+      [holder, metadata.registers.versionOf(holder)],
+    ]
+    const set: [string, unknown][] = [[key, lease]]
+    const stored = catalog.stored(partition)
+    // The only replica has lost records that the store has. As after a rescue, it starts over where the store ends.
+    if (lease.copies.length === 1 && lease.first < stored.next) {
+      lease.first = stored.next
+      expected.push([storedKey(partition), metadata.registers.versionOf(storedKey(partition))])
+      set.push([storedKey(partition), { ...stored, local: stored.next }])
+    }
+    // Only a leader that hands its lease over knows that the log continues. Otherwise all nodes may have been restored from a cold backup,
+    // and an only replica may have lost records.
+    const before = catalog.chains.get(partition)?.at(-1)
+    if (before?.holder !== node || before.generation !== generation || lease.copies.length === 1) {
+      if (!this.#proposedMs.has(key)) this.#proposedMs.set(key, machine.dateMs())
+      expected.push([historyKey(partition), metadata.registers.versionOf(historyKey(partition))])
+      set.push(catalog.epochFor(partition, lease.first, this.#proposedMs.get(key)!))
+    }
+    await metadata.change({ expected, set }).catch((error) => tasks.failed('taking a lease', error))
+    this.#proposedMs.delete(key)
+  }
+
+  leased(partition: string): void {
+    const { catalog, node, settings } = this.#options
+    const { holder, generation, number } = catalog.chains.get(partition)!.at(-1)!
+    const isMine = holder === node && generation === this.#options.generation
+    const held = this.#held.get(partition)
+    if (isMine) this.#held.set(partition, number)
+    else this.#held.delete(partition)
+    if (isMine && held === undefined) settings.onEvent?.({ type: 'lease-taken', partition, lease: number })
+    if (!isMine && held !== undefined) settings.onEvent?.({ type: 'lease-lost', partition, lease: held })
+  }
+
+  dropDeleted(): void {
+    for (const partition of this.#held.keys())
+      if (this.#options.catalog.isDeleted(partition)) this.#held.delete(partition)
+  }
+}

@@ -1,0 +1,65 @@
+// Keeps a node in step with its cluster's members: sends heartbeats, follows the nodes' entries, and admits new nodes.
+
+import { STORE_KEY } from '../../metadata/catalog.js'
+import type { Places } from '../../net/wire/messages.js'
+import type { Needs, Part } from '../part.js'
+import { takeIn } from './joining.js'
+
+type Options = Needs<'membership' | 'links' | 'tasks' | 'raft' | 'metadata' | 'catalog' | 'voters' | 'peers'>
+
+/** `isWell`: whether the node's threads answer. */
+export function members(options: Options, isWell: () => boolean): Part {
+  const { membership, links, tasks, raft, catalog, voters, peers } = options
+  return {
+    methods: {
+      join: (joining) => takeIn(joining, options),
+      places: (places) => {
+        peers.learn(places)
+        return peers.places
+      },
+    },
+    changed(keys) {
+      if (!keys.includes(STORE_KEY)) return
+      const error = membership.storeError
+      if (error !== undefined) membership.end(error)
+      else links.recheck()
+    },
+    nodesChanged() {
+      if (membership.isExcluded()) return
+      links.recheck()
+      const nodes = [...catalog.nodes].map(([id, { generation, host, port }]) => [id, { generation, host, port }])
+      peers.learn(Object.fromEntries(nodes) as Places)
+      // The node that left may have had a vote, which this node can take now.
+      if (raft.isStarted) tasks.watch('becoming a voter', voters.becomeVoter())
+      peers.look()
+    },
+    tick(phase) {
+      // Others are to take the leases of a node that cannot follow the metadata, because it would not learn whom to serve.
+      peers.isWell = isWell() && raft.obstacle === undefined
+      peers.beat()
+      if (phase === 'serving' && peers.isWell) tasks.run('writing node.json', () => membership.notePruned())
+    },
+  }
+}
+
+/** Tells `majority` how many voters answer. */
+export function majorityWatch({
+  machine,
+  catalog,
+  peers,
+  raft,
+  majority,
+}: Needs<'catalog' | 'peers' | 'raft' | 'majority'>): Part {
+  const look = async (): Promise<void> => {
+    const ids = [...catalog.nodes.keys()]
+    const isComplete = ids.length > 0 && ids.every((id) => peers.isAlive(id))
+    // The peer's thread is not woken for what is known without it.
+    if (isComplete && !majority.isMissing)
+      return majority.look({ answering: ids.length, voters: ids.length }, machine.nowMs())
+    const voters = (await raft.ask.status()).members.filter(({ isVoter }) => isVoter)
+    const answering = voters.filter(({ id }) => peers.isAlive(id)).length
+    majority.look({ answering, voters: voters.length }, machine.nowMs())
+  }
+  // It fails only with the Raft peer, which is reported.
+  return { tick: () => void look().catch(() => {}) }
+}

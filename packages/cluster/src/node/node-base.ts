@@ -1,0 +1,179 @@
+// What a node has before it can have parts: its locked folder, its identity, its connections and its actor system.
+
+import path from 'node:path'
+import {
+  type DirectoryLock,
+  isWalrusError,
+  openKnownPartitions,
+  openWatermarks,
+  requireKnownPartitions,
+  WalrusError,
+  WatermarkPlaces,
+} from '@walrus-log/core'
+import type { Actors, NodeMachine, Timer } from '../machine.js'
+import { ClientConnections } from '../net/client-connections.js'
+import type { Address } from '../net/link.js'
+import { Links } from '../net/links.js'
+import { replayWals } from '../replication/storage/replica-storage.js'
+import type { Caller } from '../security/access.js'
+import { NODE_CALLER } from '../security/access.js'
+import { BackgroundTasks } from './background-tasks.js'
+import type { Dispatcher } from './dispatch.js'
+import { refuseBackupAsDataDir } from './membership/adoption.js'
+import { readIdentity, refuseIfSecure } from './membership/identity.js'
+import { belong } from './membership/joining.js'
+import { LocalPeer, PEER_NAME, starting } from './membership/local-peer.js'
+import { NodeMembership } from './membership/membership.js'
+import { Quorum } from './membership/quorum.js'
+import { BEAT_MS, type FilledNodeOptions, hasSecret } from './options.js'
+import type { Needs, Phase } from './part.js'
+import type { NodeSecurity } from './security/node-security.js'
+import { SecurityMode } from './security/securing.js'
+import { StoreBinding } from './tier/store-binding.js'
+
+/** A node listens while it joins its cluster. Until `dispatcher` is set, messages are dropped and callers are told to retry. */
+export class NodeBase {
+  readonly services: Needs<'membership' | 'security' | 'links' | 'tasks' | 'majority' | 'watermarks' | 'raft'>
+  readonly mode: SecurityMode
+  readonly connections: ClientConnections
+  /** Threads that do not answer: a disk hangs, or an application does not give way. */
+  readonly blocked = new Set<number>()
+  dispatcher: Dispatcher | undefined
+  phase: Phase = 'starting'
+  isEnded = false
+  readonly #lock: DirectoryLock
+  #system: Actors | undefined
+  #binding: StoreBinding | undefined
+  #tick: Timer | undefined
+
+  constructor(machine: NodeMachine, settings: FilledNodeOptions, security: NodeSecurity) {
+    const { fs } = machine
+    const node = settings.nodeId
+    const directory = path.join(settings.dataDir, `node-${node}`)
+    refuseBackupAsDataDir(fs, directory)
+    // Before the lock, which is written to the folder.
+    if (!hasSecret(settings)) refuseIfSecure(readIdentity(fs, directory), directory)
+    fs.makeDirectory(directory)
+    this.#lock = machine.lock(directory)
+    try {
+      requireKnownPartitions(fs, directory, true)
+      const membership = new NodeMembership(machine, directory, settings)
+      replayWals(machine, directory)
+      const opening = 1 + Math.floor(machine.random() * (2 ** 32 - 1))
+      const opened = { opening, pid: process.pid, openedMs: machine.dateMs() }
+      openKnownPartitions(fs, directory, opening)
+      const watermarks = new WatermarkPlaces(directory, opening, openWatermarks(fs, directory, opened))
+      this.mode = new SecurityMode(membership, security)
+      this.connections = new ClientConnections({
+        machine,
+        hello: () => membership.hello(),
+        authenticator: security.ports.authenticator,
+        answer: (name, args, caller) => this.#answer(name, args, caller),
+        routeOf: (partition) => this.dispatcher?.hostOf(partition)?.clientRoute,
+        bytesElsewhere: () => this.dispatcher?.threadBytes() ?? 0,
+      })
+      const links = this.#linksOf(machine, membership, security)
+      const tasks = new BackgroundTasks((event) => this.isEnded || settings.onEvent?.(event))
+      const majority = new Quorum((isThere, votes) => settings.onEvent?.({ type: 'majority', isThere, votes }))
+      const raft = new LocalPeer(machine, settings, membership)
+      const own = { machine, settings, node, generation: membership.identity.generation, directory }
+      this.services = { ...own, membership, security, links, tasks, majority, watermarks, raft }
+      security.onChange = () => links.recheck()
+    } catch (error) {
+      this.#lock.release()
+      throw error
+    }
+  }
+
+  #linksOf(machine: NodeMachine, membership: NodeMembership, security: NodeSecurity): Links {
+    return new Links({
+      machine,
+      hello: () => membership.hello(),
+      security: security.ports.ofLinks,
+      check: (hello, isSecure) => {
+        const refusal = membership.check(hello)
+        if (isSecure && refusal === undefined) this.mode.greeted(hello)
+        return refusal
+      },
+      onDenied: (reason) => security.log(reason, 'warn'),
+      onMessage: (from, message) => {
+        // A node that closes still hands over its leases, and the lead of Raft.
+        if (this.phase === 'closing' && message.to !== 'raft' && message.to !== 'copy') return
+        this.dispatcher?.receive(from, message)
+      },
+      answer: (name, args) => this.#answer(name, args, NODE_CALLER),
+      routeOf: (partition) => this.dispatcher?.hostOf(partition)?.raftRoute,
+      onRefused: (refusal) => membership.refused(refusal),
+      onReplicating: (partition) => {
+        this.dispatcher?.replicating(partition)
+        this.connections.replicating(partition)
+      },
+      onGone: (gone) => this.dispatcher?.gone(gone),
+    })
+  }
+
+  #answer(name: string, args: readonly unknown[], caller: Caller): unknown {
+    if (this.dispatcher === undefined) throw starting(this.services.node)
+    return this.dispatcher.answer(name, args, caller)
+  }
+
+  /** Listens for other nodes, joins or founds the cluster, and starts the actor system. */
+  async join(): Promise<Surroundings> {
+    const { machine, settings, membership, links, raft } = this.services
+    const { raftHost, raftAdvertiseHost, raftPort, store } = settings
+    const port = await links.listen({ host: raftHost, port: raftPort })
+    const own: Address = { host: raftAdvertiseHost ?? raftHost, port }
+    membership.at = own
+    const join = (): Promise<void> => belong(machine, own, settings, membership, links)
+    if (store === undefined) await join()
+    else {
+      const thread = await machine.startTier(store)
+      if (this.isEnded) {
+        await thread.close()
+        throw new WalrusError('CLOSED', 'the start of this node was given up')
+      }
+      this.#binding = new StoreBinding(machine, settings, membership, thread)
+      await this.#binding.start(join)
+    }
+    this.#system = await machine.startActors({
+      // A node waits for disks and for other nodes, which may need the cores of this host.
+      polling: false,
+      onEvent: (event) => {
+        if (event.type === 'thread-blocked') this.blocked.add(event.thread)
+        else if (event.type === 'thread-unblocked' || event.type === 'thread-ended') this.blocked.delete(event.thread)
+        else if (event.type === 'failed' && event.path === `/${PEER_NAME}`) raft.failed(event.error)
+      },
+    })
+    this.#system.ref()
+    return { own, system: this.#system, binding: this.#binding }
+  }
+
+  tickLater(): void {
+    this.#tick = this.services.machine.after(BEAT_MS, () => {
+      this.tickLater()
+      this.dispatcher?.parts.tick(this.phase)
+    })
+  }
+
+  /** Ends the node at once, however far its start has come. */
+  async end(): Promise<void> {
+    this.isEnded = true
+    this.#tick?.cancel()
+    this.services.security.close()
+    this.dispatcher?.parts.close()
+    await this.services.links.close()
+    await this.#system?.close().catch((error) => {
+      if (!isWalrusError(error) || error.code !== 'STOP_TIMEOUT') throw error
+    })
+    await this.dispatcher?.parts.release()
+    if (this.#binding !== undefined) await this.#binding.close()
+    this.#lock.release()
+  }
+}
+
+export interface Surroundings {
+  /** Where other nodes reach this one. */
+  own: Address
+  system: Actors
+  binding: StoreBinding | undefined
+}

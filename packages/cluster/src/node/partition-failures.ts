@@ -1,0 +1,50 @@
+// Reports the failures of partitions as events. Failed work is retried, so a failure is reported only when its message changes.
+
+import { nameConflict } from '@walrus-log/core'
+import { partitionOf } from '../metadata/catalog.js'
+import type { Needs, Part } from './part.js'
+
+export class PartitionFailures implements Part {
+  readonly #options: Needs<'catalog'>
+  /** Why each partition's files cannot be used. null: they can again. */
+  readonly #failures = new Map<string, string | null>()
+  readonly #others = { 'upkeep-failed': new Map<string, string>(), 'tier-failed': new Map<string, string>() }
+
+  constructor(options: Needs<'catalog'>) {
+    this.#options = options
+  }
+
+  readonly replicaFailed = (partition: string, message: string | null): void => {
+    if ((this.#failures.get(partition) ?? null) === message || this.#options.catalog.isDeleted(partition)) return
+    this.#failures.set(partition, message)
+    this.#options.settings.onEvent?.({ type: 'copy-failed', partition, message })
+  }
+
+  readonly maintenanceFailed = (partition: string, message: string) => this.#report('upkeep-failed', partition, message)
+  readonly tierFailed = (partition: string, message: string) => this.#report('tier-failed', partition, message)
+
+  #report(type: 'upkeep-failed' | 'tier-failed', partition: string, message: string): void {
+    if (this.#others[type].get(partition) === message) return
+    this.#others[type].set(partition, message)
+    this.#options.settings.onEvent?.({ type, partition, message })
+  }
+
+  /**
+   * A replica whose files cannot be used now. A topic with a name that only an earlier version accepted does not count: where the file system
+   * cannot store it, it fails on all nodes, and the cluster must stay ready for the other topics.
+   */
+  get failedReplica(): { partition: string; message: string } | undefined {
+    for (const [partition, message] of this.#failures) {
+      if (message === null) continue
+      const conflict = nameConflict(partitionOf(partition).topic, this.#options.catalog.topics.keys())
+      if (conflict === undefined) return { partition, message }
+    }
+    return undefined
+  }
+
+  dropDeleted(): void {
+    for (const known of [this.#failures, ...Object.values(this.#others)]) {
+      for (const partition of known.keys()) if (this.#options.catalog.isDeleted(partition)) known.delete(partition)
+    }
+  }
+}

@@ -1,0 +1,54 @@
+import { expect, test } from 'vitest'
+import { runCall } from '#cluster/net/access/authorizer.js'
+import { type Part, Parts } from '#cluster/node/part.js'
+import { NODE_CALLER } from '#cluster/security/access.js'
+
+function recording(name: string, log: string[]): Part {
+  const note = (text: string): void => void log.push(`${name} ${text}`)
+  return {
+    changed: (keys) => note(`changed ${keys.length}`),
+    dropDeleted: () => note('dropDeleted'),
+    leased: (partition) => note(`leased ${partition}`),
+    nodesChanged: () => note('nodesChanged'),
+    tick: (phase) => note(`tick ${phase}`),
+    close: () => note('close'),
+    async release() {
+      note('releases')
+      await Promise.resolve()
+      note('has released')
+    },
+  }
+}
+
+test('each hook runs on all listed parts, in their order, before the next hook', async () => {
+  const log: string[] = []
+  const parts = new Parts([recording('a', log), {}, recording('b', log)])
+  parts.changed(['node/1', 'deleted/trips'], ['jobs/0', 'jobs/1'])
+  parts.changed(['topic/jobs'], [])
+  parts.tick('serving')
+  parts.close()
+  await parts.release()
+  const hooks = [
+    'changed 2',
+    'dropDeleted',
+    'leased jobs/0',
+    'leased jobs/1',
+    'nodesChanged',
+    'changed 1',
+    'tick serving',
+    'close',
+  ]
+  const releases = ['a releases', 'a has released', 'b releases', 'b has released']
+  expect(log).toEqual([...hooks.flatMap((hook) => [`a ${hook}`, `b ${hook}`]), ...releases])
+})
+
+test('a call is answered by the part that lists it', () => {
+  const { methods } = new Parts([{ methods: { readIndex: () => 7 } }, { methods: { drain: (node) => node + 1 } }])
+  expect(runCall(NODE_CALLER, methods, 'readIndex', [])).toBe(7)
+  expect(runCall(NODE_CALLER, methods, 'drain', [2])).toBe(3)
+})
+
+test('two parts cannot claim one call', () => {
+  const part: Part = { methods: { readIndex: () => 7 } }
+  expect(() => new Parts([part, { ...part }])).toThrow('two parts answer readIndex')
+})
