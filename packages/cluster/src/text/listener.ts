@@ -39,7 +39,7 @@ export interface ClientListener {
 
 export const CONNECTIONS_MAX = 1000
 
-/** Serves the text protocol (docs/internals/protocol.md). Resolves when clients can connect. */
+/** Serves the text protocol (docs/reference/text-protocol.md). Resolves when clients can connect. */
 export async function startListener(options: ListenerOptions): Promise<ClientListener> {
   const { machine, host, port, door, other, authenticator, tls, onFull, onRefusal } = options
   const { connectionsMax = CONNECTIONS_MAX, waitingBytesMax = 256 * 1024 * 1024 } = options

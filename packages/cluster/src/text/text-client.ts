@@ -1,4 +1,4 @@
-// A client of the text protocol (docs/internals/protocol.md), with one connection.
+// A client of the text protocol (docs/reference/text-protocol.md), with one connection.
 
 import { isUtf8 } from 'node:buffer'
 import { once } from 'node:events'
