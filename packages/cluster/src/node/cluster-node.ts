@@ -75,9 +75,9 @@ export class ClusterNode {
     parts.peers.connect()
     // Each by itself, because one of them may never answer.
     for (const address of [...settings.join, ...settings.peers])
-      void announce(parts, address, () => base.phase === 'closing')
+      void announce(parts, address, () => base.phase === 'closing' || base.isEnded)
     base.tickLater()
-    const listener = await parts.clientPort.open()
+    const listener = await base.unlessEnded(parts.clientPort.open())
     const kafka = settings.kafkaPort === undefined ? undefined : await parts.kafkaPort.open(settings.kafkaPort)
     await register(parts, listener, kafka?.address)
     base.phase = 'serving'

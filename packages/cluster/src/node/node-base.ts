@@ -128,15 +128,11 @@ export class NodeBase {
     const join = (): Promise<void> => belong(machine, own, settings, membership, links)
     if (store === undefined) await join()
     else {
-      const thread = await machine.startTier(store)
-      if (this.isEnded) {
-        await thread.close()
-        throw new WalrusError('CLOSED', 'the start of this node was given up')
-      }
+      const thread = await this.unlessEnded(machine.startTier(store))
       this.#binding = new StoreBinding(machine, settings, membership, thread)
       await this.#binding.start(join)
     }
-    this.#system = await machine.startActors({
+    const actors = machine.startActors({
       // A node waits for disks and for other nodes, which may need the cores of this host.
       polling: false,
       onEvent: (event) => {
@@ -145,11 +141,21 @@ export class NodeBase {
         else if (event.type === 'failed' && event.path === `/${PEER_NAME}`) raft.failed(event.error)
       },
     })
+    this.#system = await this.unlessEnded(actors)
     this.#system.ref()
     return { own, system: this.#system, binding: this.#binding }
   }
 
+  /** `end` cannot close what is still starting. */
+  async unlessEnded<Started extends { close(): Promise<void> }>(starting: Promise<Started>): Promise<Started> {
+    const started = await starting
+    if (!this.isEnded) return started
+    await started.close()
+    throw new WalrusError('CLOSED', 'the start of this node was aborted')
+  }
+
   tickLater(): void {
+    if (this.isEnded) return
     this.#tick = this.services.machine.after(BEAT_MS, () => {
       this.tickLater()
       this.dispatcher?.parts.tick(this.phase)

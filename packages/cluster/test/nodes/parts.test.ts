@@ -1,7 +1,10 @@
 import { expect, test } from 'vitest'
+import { type NodeMachine, thisMachine } from '#cluster/machine.js'
 import { runCall } from '#cluster/net/access/authorizer.js'
+import { ClusterNode } from '#cluster/node/cluster-node.js'
 import { type Part, Parts } from '#cluster/node/part.js'
 import { NODE_CALLER } from '#cluster/security/access.js'
+import { temporaryDirectory } from '../support/temporary.js'
 
 function recording(name: string, log: string[]): Part {
   const note = (text: string): void => void log.push(`${name} ${text}`)
@@ -51,4 +54,23 @@ test('a call is answered by the part that lists it', () => {
 test('two parts cannot claim one call', () => {
   const part: Part = { methods: { readIndex: () => 7 } }
   expect(() => new Parts([part, { ...part }])).toThrow('two parts answer readIndex')
+})
+
+test('a start that is aborted while the actor system starts closes that system', async () => {
+  const abort = new AbortController()
+  let startActors!: NodeMachine['startActors']
+  const closed = new Promise<void>((resolve) => {
+    startActors = async (options) => {
+      abort.abort(new Error('aborted'))
+      const system = await thisMachine.startActors(options)
+      const close = system.close.bind(system)
+      return Object.assign(system, { close: () => close().then(resolve) })
+    }
+  })
+  const ports = { raftHost: '127.0.0.1', raftPort: 0, clientHost: '127.0.0.1', clientPort: 0 }
+  const leases = { leaseEntriesMax: 1_000_000, leaseCheckMs: 1000 }
+  const options = { nodeId: 1, dataDir: temporaryDirectory(), join: [], peers: [], signal: abort.signal }
+  const joining = ClusterNode.join({ ...options, ...ports, ...leases }, { ...thisMachine, startActors })
+  await expect(joining).rejects.toThrow('aborted')
+  await closed
 })
