@@ -9,8 +9,8 @@ interface TopicOpener {
 const HARMLESS = { retention: {}, cleanup: 'delete' } as const
 
 /**
- * Opens a topic for a journal or a kind of entities, and records the owner in it. From then on the log refuses settings and trims
- * that could destroy state. Such settings from before are removed, with a warning.
+ * Opens the topic of a journal or an entity type, and records its owner. From then on the log rejects settings and trims that could destroy
+ * state. If the topic already has such settings, they are removed with a warning.
  */
 export async function openOwnedTopic(
   walrus: TopicOpener,

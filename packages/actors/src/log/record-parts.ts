@@ -1,4 +1,4 @@
-// What code outside this package needs to interpret stored records. It is an entry of the bundle, and not part of the public API.
+// Exports for code outside this package that interprets stored records. This is an entry point of the bundle, but not public API.
 
 export { REDRIVEN_HEADER } from './read/batch.js'
 export { CONTROL_HEADER } from './read/control-records.js'

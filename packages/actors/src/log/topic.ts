@@ -49,7 +49,7 @@ import {
 } from './shared/options.js'
 import { readFirstOffset } from './shared/shared-partition.js'
 
-/** What a topic's readers need of their thread. */
+/** The per-thread services that a topic's readers need. */
 export interface TopicAccess extends ReadAccess {
   groups: GroupClient
 }
@@ -223,9 +223,10 @@ export class Topic<Value = unknown> {
   }
 
   /**
-   * Stops a group's deliveries until `resumeGroup`, also across restarts. Its consumers stay members, finish their records in flight, and
-   * release their partitions as in a rebalance, so with `checkpoint: 'manual'` what they have not committed is redelivered. Resolves when the pause is durable and they have done so, or after 5 s: a member that then still lists
-   * partitions is still at work. Rejects with `UNKNOWN_GROUP`, and for a group of Kafka's clients.
+   * Stops a group's deliveries until `resumeGroup`, even across restarts. Its consumers stay members, finish their records in flight, and
+   * release their partitions as in a rebalance. With `checkpoint: 'manual'`, uncommitted records are therefore redelivered. Resolves when
+   * the pause is durable and all partitions are released, or after 5 s; a member that still lists partitions is then still working. Rejects
+   * with `UNKNOWN_GROUP`. A group of Kafka clients cannot be paused.
    */
   pauseGroup(group: string, options?: CallOptions): Promise<GroupDescription> {
     return setGroupPaused(this.parts, group, true, options)
@@ -242,16 +243,17 @@ export class Topic<Value = unknown> {
   }
 
   /**
-   * Returns the pending dead letters in this topic, or those that the options choose, to their original partitions, each for the group in
-   * which it failed. The others stay pending. Rejects with `GROUP_ACTIVE` at a letter whose group Kafka's clients have taken over.
+   * Returns the pending dead letters in this topic, or those that the options select, to their original partitions, each for the group in
+   * which it failed. The others stay pending. Rejects with `GROUP_ACTIVE` if it reaches a dead letter whose group Kafka clients have taken
+   * over.
    */
   async redrive(options: RedriveOptions = {}): Promise<RedriveReport> {
-    this.#client.requireWritable('putting dead letters back')
+    this.#client.requireWritable('redriving dead letters')
     const { done, skipped } = await this.#runLetters('redrive', options)
     return { redriven: done, skipped }
   }
 
-  /** Marks the pending dead letters, or those that the options choose, so that no redrive takes them. Their records stay in the topic. */
+  /** Marks the pending dead letters, or those that the options select, so that they are never redriven. Their records stay in the topic. */
   async discard(options: RedriveOptions = {}): Promise<DiscardReport> {
     this.#client.requireWritable('discarding dead letters')
     const { done, skipped } = await this.#runLetters('discard', options)
@@ -283,7 +285,7 @@ export class Topic<Value = unknown> {
   }
 
   /**
-   * For what this package builds on topics.
+   * For this package's features that build on topics.
    *
    * @internal
    */
@@ -291,7 +293,7 @@ export class Topic<Value = unknown> {
     return { client: this.#client, place: this.#current, access: this.#access }
   }
 
-  /** The place, with the partitions that were added since it was last used. */
+  /** The `TopicPlace`, including any partitions added since its last use. */
   get #current(): TopicPlace {
     currentPartitions(this.#client.memory, this.#place)
     return this.#place

@@ -12,8 +12,8 @@ export interface Ack {
   /** Milliseconds since 1970. */
   timestamp: number
   /**
-   * What the record now survives: the loss of its host (`'store'`), a power failure (`'disk'`), the end of the process (`'os'`), or
-   * nothing for certain (`'none'`). With `{ everyMs }` it is `'os'`. An append with `'disk'` raises it for all records of the same write.
+   * The worst failure that the record survives: the loss of its host (`'store'`), a power failure (`'disk'`), a process crash (`'os'`), or
+   * no guarantee (`'none'`). With `{ everyMs }` it is `'os'`. An append with `'disk'` raises it for all records of the same write.
    */
   durability: Survival
   /**
@@ -23,10 +23,10 @@ export interface Ack {
   duplicate?: true
 }
 
-/** An `Ack` as the project's own code sees it. The offset may be unknown, so it is only available through `offsetOf`. */
+/** The internal view of an `Ack`. The offset may be unknown, so it is only available through `offsetOf`. */
 export type Receipt = Omit<Ack, 'offset'>
 
-/** Undefined: the record is stored, but its offset is unknown. */
+/** Returns undefined if the record is stored but its offset is unknown. */
 export function offsetOf(receipt: Receipt): number | undefined {
   const { offset } = receipt as Ack
   return offset < 0 ? undefined : offset
@@ -40,7 +40,7 @@ export function ackBehind(first: Ack, records: number): Ack {
   return ack
 }
 
-/** Has the lane say what becomes of the record that was sent last, or of the batch of `recordCount`. */
+/** Calls back with the outcome of the lane's last record, or of its last batch of `recordCount` records. */
 export function awaitAck(
   lane: PartitionLane,
   topic: string,

@@ -23,17 +23,17 @@ export class Backpressure {
   readonly #records: RecordWriter
   readonly #name: ProducerName | undefined
   readonly #producer: Waiter
-  readonly #requireTaking: () => void
+  readonly #requireAccepting: () => void
   readonly #ready: (() => void)[] = []
   #queue: QueuedAppend[] | undefined
 
-  /** `requireTaking` throws if the producer will never accept another record. */
-  constructor(client: LogClient, lanes: ProducerLanes, producer: Waiter, requireTaking: () => void) {
+  /** `requireAccepting` throws if the producer will never accept another record. */
+  constructor(client: LogClient, lanes: ProducerLanes, producer: Waiter, requireAccepting: () => void) {
     this.#client = client
     this.#records = lanes.records
     this.#name = lanes.name
     this.#producer = producer
-    this.#requireTaking = requireTaking
+    this.#requireAccepting = requireAccepting
   }
 
   /** Whether an append or a call of `ready()` is waiting. */
@@ -47,27 +47,27 @@ export class Backpressure {
   }
 
   async whenReady(): Promise<void> {
-    this.#requireTaking()
+    this.#requireAccepting()
     if (this.#name?.isOpening) {
       await this.#name.opening
-      this.#requireTaking()
+      this.#requireAccepting()
     }
     this.#records.closeAll()
     if (isMainThread || this.#hasRoom) await nextTurn()
     while (!this.#hasRoom) {
-      this.#requireTaking()
+      this.#requireAccepting()
       await new Promise<void>((resolve) => {
         this.#ready.push(resolve)
         this.#client.doorbell.add(this.#producer)
       })
     }
-    this.#requireTaking()
+    this.#requireAccepting()
   }
 
   /** Blocks the thread until there is room. Returns false after `timeoutMs`. */
   block(timeoutMs?: number): boolean {
     if (isMainThread) endTurn()
-    this.#requireTaking()
+    this.#requireAccepting()
     this.#name?.require()
     this.#records.closeAll()
     const hasRoom = (): boolean => {
@@ -76,7 +76,7 @@ export class Backpressure {
       return this.#hasRoom
     }
     const wanted = { hasRoom, lane: () => this.#records.fullLane }
-    return blockForRoom(this.#client, wanted, timeoutMs, this.#requireTaking)
+    return blockForRoom(this.#client, wanted, timeoutMs, this.#requireAccepting)
   }
 
   /** Wakes the callers of `ready()` if there is room, or if there never will be. */
@@ -137,7 +137,7 @@ export function copyValues<Value>(values: readonly Value[]): Value[] {
   }
   throw new WalrusError(
     'INVALID_ARGUMENT',
-    `appendBatch takes an array of values, but ${shown(values)} was given; use append() for one value`,
+    `values must be an array (use append() for one value); got ${shown(values)}`,
     { field: 'values', cause },
   )
 }

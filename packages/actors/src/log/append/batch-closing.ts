@@ -2,22 +2,21 @@ import { holdRings, releaseRings } from '../../runtime/lanes/doorbell.js'
 import { queueMicrotask } from '../../runtime/timers.js'
 import type { PartitionLane } from '../lanes/partition-lane.js'
 
-/** A producer's open batches, one a lane. */
+/** A producer's open batches, one per lane. */
 export interface OpenBatches {
-  /** Whether `closeDue` is to be called at the end of this turn. */
+  /** Whether a call of `closeDue` is scheduled for the end of this turn. */
   isCloseDue: boolean
-  /** Whether its sender has gathered the records already, and ends their batch itself. */
+  /** Whether the sender does its own batching, and closes each batch itself. */
   readonly isGathered: boolean
   closeDue(): void
 }
 
 /**
- * Decides after each record when its batch is closed, which is when the segment writer gets to see it: at once if the
- * writer sleeps, because nothing is won by gathering more, else when the producer's turn of the event loop ends.
+ * Decides after each record when to close its batch, which publishes it to the segment writer. If the writer is asleep, the batch is closed
+ * at once, because waiting gains nothing. Otherwise it is closed at the end of the producer's event loop turn.
  *
- * Some batches end before that. One that is full (`BATCH_PUBLISH_BYTES`) ends in `PartitionLane.reserve`. Another one begins for records that
- * cannot be in the same batch (`appendBatch`, a far timestamp, a sequence that was sent before), and `ready` and `flush`
- * close all.
+ * A batch ends earlier if it is full (see `PartitionLane.reserve`), if the next record cannot join it (`appendBatch`, a distant timestamp,
+ * a repeated sequence), or if `ready` or `flush` is called.
  */
 export function closeWhenDue(lane: PartitionLane, batches: OpenBatches): void {
   if (lane.isLookDue() && !batches.isGathered && lane.isWriterIdle) lane.publish()
@@ -27,10 +26,10 @@ export function closeWhenDue(lane: PartitionLane, batches: OpenBatches): void {
   }
 }
 
-/** Of this thread's producers. */
+/** This thread's producers that have a batch to close. */
 const due: OpenBatches[] = []
 
-/** The writer gets the batches of all producers at once, so that one write and one sync do for them. */
+/** Publishes the batches of all producers together, so that they share one write and one sync. */
 function closeAllDue(): void {
   holdRings()
   try {

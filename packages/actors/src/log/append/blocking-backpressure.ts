@@ -2,7 +2,7 @@
 // may block.
 
 import { isMainThread } from 'node:worker_threads'
-import { shown, WalrusError } from '@walrus-log/core'
+import { invalidOption, WalrusError } from '@walrus-log/core'
 import { blockUntilRung } from '../../runtime/lanes/doorbell.js'
 import { CLIENT_BLOCKED_FOR_AT, CLIENT_DOORBELL_AT, clientAt } from '../../runtime/memory/layout.js'
 import { performance } from '../../runtime/timers.js'
@@ -12,7 +12,7 @@ import type { PartitionLane } from '../lanes/partition-lane.js'
 
 /** How long a blocked sender sleeps before it checks whether the log was closed. */
 const BLOCK_MS_MAX = 1000
-/** The same for an inline writer. After a failure, its sync thread rings the writer's doorbell and not the sender's. */
+/** The limit with an inline writer. It is short because, after a failure, the sync thread rings the writer's doorbell, not the sender's. */
 const INLINE_BLOCK_MS_MAX = 10
 
 /**
@@ -27,14 +27,10 @@ export function checkBlocking(client: LogClient, call: string, instead: string, 
       { field: 'thread' },
     )
   if (timeoutMs === undefined || (typeof timeoutMs === 'number' && timeoutMs >= 0)) return
-  throw new WalrusError(
-    'INVALID_ARGUMENT',
-    `a timeout must be 0 or more milliseconds, but ${shown(timeoutMs)} was given; omit it to wait indefinitely`,
-    { field: 'timeoutMs' },
-  )
+  throw invalidOption('timeoutMs', '0 or more milliseconds, or omitted to wait indefinitely', timeoutMs)
 }
 
-/** What a sender waits for. */
+/** The condition that a blocked sender waits for. */
 export interface WantedRoom {
   hasRoom(): boolean
   /** The lane that needs room, or undefined if any lane will do. */

@@ -3,25 +3,25 @@ import { WalrusError } from '@walrus-log/core'
 interface Waiting {
   resolve: () => void
   reject: (error: unknown) => void
-  /** Rejects also where all that was refused is known to the callers of `append`. */
+  /** Whether to reject even if every failure has already been reported by an `append`. */
   mayRepeat: boolean
   /** Once it has aborted, this call's result is not delivered. */
   signal?: AbortSignal | undefined
 }
 
-/** The calls of one producer's `flush` that wait, and what was refused since the last one that ended. */
+/** One producer's pending `flush` calls, and the records rejected since the last completed flush. */
 export class Flushes {
   readonly #waiting: Waiting[] = []
   #refusal: WalrusError | undefined
   #refusedRecords = 0
-  /** Of them: those whose own append has rejected. */
-  #toldRecords = 0
+  /** How many of the rejected records were already reported by their own `append`. */
+  #reportedRecords = 0
 
   get areWaiting(): boolean {
     return this.#waiting.length > 0
   }
 
-  /** Whether the next one has something to tell. */
+  /** Whether the next flush has a rejection to report. */
   get hasRefusal(): boolean {
     return this.#refusal !== undefined
   }
@@ -35,25 +35,25 @@ export class Flushes {
     this.#refusedRecords += recordCount
   }
 
-  /** An append of `recordCount` records has rejected. */
+  /** Records that an `append` has reported the rejection of `recordCount` records. */
   noteTold(recordCount: number): void {
-    this.#toldRecords += recordCount
+    this.#reportedRecords += recordCount
   }
 
-  /** Ends all that wait: nothing is unsettled, or the log has closed. */
+  /** Completes all pending flushes. Called when every record is settled, or the log has closed. */
   end(): void {
     const waiting = this.#waiting.splice(0)
-    const heard = waiting.filter(({ signal }) => !signal?.aborted)
-    // The refusal is left to the next call.
-    if (heard.length === 0 && waiting.length > 0) return
+    const active = waiting.filter(({ signal }) => !signal?.aborted)
+    // All callers have aborted, so keep the error for the next flush.
+    if (active.length === 0 && waiting.length > 0) return
     const error = this.#refusal
     const refused = this.#refusedRecords
-    const isNews = refused > this.#toldRecords
+    const isUnreported = refused > this.#reportedRecords
     this.#refusal = undefined
     this.#refusedRecords = 0
-    this.#toldRecords = 0
-    for (const { resolve, reject, mayRepeat } of heard) {
-      if (error === undefined || !(isNews || mayRepeat)) resolve()
+    this.#reportedRecords = 0
+    for (const { resolve, reject, mayRepeat } of active) {
+      if (error === undefined || !(isUnreported || mayRepeat)) resolve()
       else
         reject(
           new WalrusError(

@@ -1,10 +1,13 @@
 import { types } from 'node:util'
-import { shown, WalrusError } from '@walrus-log/core'
+import { invalidOption, shown, WalrusError } from '@walrus-log/core'
 import { durabilityLevel } from '../shared/durability.js'
 import { NO_RECORD_OPTIONS, type RecordOptions } from '../shared/options.js'
 import { encodeHeaders, encodeKey } from '../values/codec.js'
 
-/** The strongest durability that a record may name. Only a whole topic waits for the store, and a scratch directory keeps nothing. It changes with the topic's. */
+/**
+ * The strongest durability that a single record may request. It follows the topic's setting: `'store'` applies only to whole topics, and a
+ * scratch directory does not outlive the process.
+ */
 export type DurabilityMax = () => 'none' | 'disk' | 'store'
 
 const UP_TO_DISK: DurabilityMax = () => 'disk'
@@ -14,7 +17,7 @@ export interface GivenOptions {
   key: Uint8Array | undefined
   headers: Uint8Array | undefined
   timestamp: number | undefined
-  /** 0: the topic's own. */
+  /** 0 means the topic's durability. */
   level: number
   sequence: number | undefined
 }
@@ -27,15 +30,15 @@ const NOTHING_GIVEN: Readonly<GivenOptions> = Object.freeze({
   sequence: undefined,
 })
 
-/** The latest time that a `Date` can have. */
+/** The largest timestamp that a `Date` can represent. */
 const TIMESTAMP_MAX = 8.64e15
 
-/** One object for all records: it is read at once, before any code of a caller runs again. */
+/** Reused for all records. This is safe because it is read before any user code runs again. */
 const given: GivenOptions = { ...NOTHING_GIVEN }
 
 /**
- * Reads each option once and checks it. The result is valid until the next call, from wherever that comes. Throws
- * `INVALID_ARGUMENT`; what a getter threw is its `cause`.
+ * Reads and validates each option once. The result is valid until the next call in this thread. Throws `INVALID_ARGUMENT`; if a getter
+ * threw, its error is the `cause`.
  */
 export function takeOptions(
   options: RecordOptions,
@@ -66,7 +69,7 @@ export function takeOptions(
 function noOptions(options: unknown, cause?: unknown): WalrusError {
   return new WalrusError(
     'INVALID_ARGUMENT',
-    `a record's options must be an object such as { key, headers }, but ${shown(options)} was given; omit them if there are none`,
+    `a record's options must be an object such as { key, headers }; got ${shown(options)}`,
     { field: 'options', cause },
   )
 }
@@ -83,27 +86,23 @@ function recordLevel(durability: RecordOptions['durability'], durabilityMax: Dur
   if (durability === 'none' || durability === 'os' || durability === 'disk') return durabilityLevel(durability)
   if (durability === 'store') {
     if (durabilityMax() === 'store') return 0
-    // Readers would see the record, or wait for it, against the topic's setting.
+    // Readers follow the topic's setting, so they would see the record before it is in the store.
     throw new WalrusError(
       'INVALID_ARGUMENT',
       "durability 'store' cannot be set for one record; set it for the topic, or await walrus.stored() after the append",
       { field: 'durability' },
     )
   }
-  throw new WalrusError(
-    'INVALID_ARGUMENT',
-    `a record's durability must be 'none', 'os' or 'disk', but ${shown(durability)} was given; use one of these`,
-    { field: 'durability' },
-  )
+  throw invalidOption('durability', "'none', 'os' or 'disk'", durability)
 }
 
 function timestampOf(time: number | Date): number {
   const timestampMs = types.isDate(time) ? Date.prototype.getTime.call(time) : time
   if (Number.isSafeInteger(timestampMs) && timestampMs >= 0 && timestampMs <= TIMESTAMP_MAX) return timestampMs
-  throw new WalrusError(
-    'INVALID_ARGUMENT',
-    `a timestamp must be a Date or a whole number of milliseconds since 1970 up to ${TIMESTAMP_MAX}, but ${shown(timestampMs)} was given; pass Date.now(), or round it`,
-    { field: 'timestamp' },
+  throw invalidOption(
+    'timestamp',
+    `a Date or an integer from 0 to ${TIMESTAMP_MAX} (milliseconds since 1970)`,
+    timestampMs,
   )
 }
 
@@ -116,9 +115,5 @@ function checkSequence(sequence: number, takesSequences: boolean): void {
     )
   }
   if (Number.isSafeInteger(sequence) && sequence >= 0) return
-  throw new WalrusError(
-    'INVALID_ARGUMENT',
-    `a sequence must be a non-negative integer, but ${shown(sequence)} was given; number the producer's records from 0`,
-    { field: 'sequence' },
-  )
+  throw invalidOption('sequence', 'a non-negative integer', sequence)
 }

@@ -6,9 +6,9 @@ import type { SharedPartition } from '../shared/shared-partition.js'
 import type { ProducerName } from './producer-identity.js'
 
 /**
- * Tells one producer when it may use partitions that were added to its topic. On one host that is at once: their writers know every
- * producer's epoch, so they refuse one that was fenced. A cluster's partitions each know only their own producers, so an idempotent
- * producer keeps to its old partitions until it has been resumed in the new ones.
+ * Decides when a producer may use partitions that were added to its topic. On a single host it may do so at once, because the new
+ * partitions' writers know every producer's epoch and reject fenced ones. In a cluster each partition knows only its own producers, so an
+ * idempotent producer stays on its old partitions until it has been resumed in the new ones.
  */
 export class PartitionGrowth {
   readonly #client: LogClient
@@ -32,12 +32,12 @@ export class PartitionGrowth {
     this.#last = lastOf(client.memory, topic.partitions)
   }
 
-  /** Cheap enough to be asked for each record. */
+  /** Cheap enough to call for each record. */
   get hasGrown(): boolean {
     return this.#last.hasNext && !this.#isResuming
   }
 
-  /** How many partitions the producer may write to now. */
+  /** Returns the number of partitions that the producer may write to now. */
   take(): number {
     const partitions = currentPartitions(this.#client.memory, this.#topic)
     const name = this.#client.isForwarded ? this.#name : undefined

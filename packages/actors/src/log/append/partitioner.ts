@@ -1,9 +1,9 @@
-import { shown, WalrusError } from '@walrus-log/core'
+import { invalidOption } from '@walrus-log/core'
 import { isBytes } from '../values/codec.js'
 
 /**
- * Decides which partition a record goes to: the one to which its producer is bound (`fixed`), else the one of its key, else
- * the one whose turn it is. If the lane of that last one is full, the record goes to the next partition that has room.
+ * Chooses a record's partition: the producer's `fixed` partition if it has one, otherwise by key, otherwise round-robin. In the last case
+ * the caller moves on to the next partition if the lane is full.
  */
 export function choosePartition(
   key: Uint8Array | undefined,
@@ -47,16 +47,10 @@ export function murmur2(bytes: Uint8Array): number {
 /** The partition that a key maps to. Throws `INVALID_ARGUMENT` for an invalid key or partition count. */
 export function partitionOfKey(key: Uint8Array, partitions: number): number {
   if (!isBytes(key)) {
-    throw new WalrusError('INVALID_ARGUMENT', `a key must be a Uint8Array, but ${shown(key)} was given; encode it`, {
-      field: 'key',
-    })
+    throw invalidOption('key', 'a Uint8Array', key)
   }
   if (!Number.isSafeInteger(partitions) || partitions < 1) {
-    throw new WalrusError(
-      'INVALID_ARGUMENT',
-      `a topic has one partition or more, but ${shown(partitions)} was given; pass the topic's own number`,
-      { field: 'partitions' },
-    )
+    throw invalidOption('partitions', 'a positive integer', partitions)
   }
   return (murmur2(key) & 0x7fff_ffff) % partitions
 }

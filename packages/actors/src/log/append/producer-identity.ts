@@ -10,7 +10,7 @@ import type { TopicPlace } from '../client/place.js'
 export interface ProducerIdentity {
   id: number
   epoch: number
-  /** By partition: the last sequence that was accepted, -1 for none. */
+  /** The last accepted sequence in each partition, or -1 if there is none. */
   lastSequences: readonly number[]
 }
 
@@ -24,11 +24,11 @@ export function anonymousIdentity(client: LogClient): ProducerIdentity {
  * producer.
  */
 export class ProducerName {
-  /** Undefined while the opening is under way, or has failed. */
+  /** Undefined while the `producerId` is opening, or if that failed. */
   identity: ProducerIdentity | undefined
   /** Why nothing can be sent: the `producerId` could not be opened, or a newer producer has fenced this one. */
   error: unknown
-  /** Settles when the opening is over; never rejects. */
+  /** Resolves when the open has succeeded or failed. Never rejects. */
   readonly opening: Promise<void>
   readonly #client: LogClient
   readonly #request: OpenProducerRequest
@@ -46,7 +46,7 @@ export class ProducerName {
     )
   }
 
-  /** In a cluster: extends the identity to the partitions that were added since the opening. */
+  /** In a cluster, extends the identity to partitions that were added since the producer was opened. */
   async resume(): Promise<void> {
     const { id, epoch, lastSequences: known } = this.require()
     const resumed = { epoch, from: known.length }

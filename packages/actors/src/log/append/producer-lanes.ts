@@ -1,7 +1,13 @@
 // A producer's lanes, one for each partition that it writes to. Opens them under the producer's identity, collects
 // acknowledgements and rejections from them, and closes them.
 
-import { BATCH_BYTES_MAX, CLUSTER_BATCH_BYTES_MAX, checkProducerName, WalrusError } from '@walrus-log/core'
+import {
+  BATCH_BYTES_MAX,
+  CLUSTER_BATCH_BYTES_MAX,
+  checkProducerName,
+  invalidOption,
+  WalrusError,
+} from '@walrus-log/core'
 import type { LogClient } from '../client/log-client.js'
 import type { TopicPlace } from '../client/place.js'
 import { decodeRefusal, isFenced, isUnanswered } from '../lanes/outcome.js'
@@ -29,24 +35,24 @@ export class ProducerLanes {
   readonly flushes = new Flushes()
   /** Set for an idempotent producer. */
   readonly name: ProducerName | undefined
-  /** Set for any other producer. */
+  /** Set for a producer without a `producerId`. */
   readonly #identity: ProducerIdentity | undefined
   readonly #client: LogClient
   readonly #topic: TopicPlace
   /** The partition that all records go to, if there is one. */
   readonly #fixed: number | undefined
-  /** It has one partition, or its topic had when it was created. */
-  readonly #isOfOnePartition: boolean
+  /** The producer has a fixed partition, or its topic had only one when the producer was created. */
+  readonly #hasOnePartition: boolean
   readonly #owner: Owner
 
   constructor(client: LogClient, topic: TopicPlace, options: ProducerOptions, owner: Owner) {
     const { partition, producerId } = options
     if (producerId !== undefined) checkProducerName(producerId)
     if (partition !== undefined && partition >= topic.partitions.length) {
-      throw new WalrusError(
-        'INVALID_ARGUMENT',
-        `topic ${topic.config.name} has partitions 0 to ${topic.partitions.length - 1}, but ${partition} was given; use one of these`,
-        { field: 'partition' },
+      throw invalidOption(
+        'partition',
+        `from 0 to ${topic.partitions.length - 1} in topic ${topic.config.name}`,
+        partition,
       )
     }
     if (producerId === undefined) {
@@ -57,13 +63,13 @@ export class ProducerLanes {
     this.#client = client
     this.#fixed = partition
     this.#topic = topic
-    this.#isOfOnePartition = partition !== undefined || topic.partitions.length === 1
+    this.#hasOnePartition = partition !== undefined || topic.partitions.length === 1
     let shared: SharedPartition | undefined
     this.records = new RecordWriter({
       topic: topic.config.name,
       partitions: topic.partitions.length,
       codec: CODECS[topic.config.codec],
-      takesSequences: producerId !== undefined && this.#isOfOnePartition,
+      takesSequences: producerId !== undefined && this.#hasOnePartition,
       durabilityMax: () => {
         const { memory } = client
         if (!memory.hasStore) return 'disk'
@@ -100,7 +106,7 @@ export class ProducerLanes {
 
   get lastSequence(): number {
     const { lastSequences } = this
-    if (this.#isOfOnePartition) {
+    if (this.#hasOnePartition) {
       this.records.keepSequences()
       return lastSequences[this.#fixed ?? 0]
     }
@@ -132,7 +138,7 @@ export class ProducerLanes {
     const { config, partitions } = this.#topic
     if (config.durability !== 'store') return awaitAck(lane, config.name, this.flushes, recordCount, resolve, reject)
     const shared = new SharedPartition(this.#client.memory, partitions[lane.partition].slot)
-    // The topic's durability may have been lowered since, which releases the appends that wait.
+    // The topic's durability may have been lowered in the meantime, which releases the waiting appends.
     const resolveStored = (ack: Ack): void => resolve(shared.awaitsStore ? { ...ack, durability: 'store' } : ack)
     awaitAck(lane, config.name, this.flushes, recordCount, resolveStored, reject)
   }

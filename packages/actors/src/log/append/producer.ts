@@ -13,9 +13,8 @@ import { closedError } from '../shared/errors.js'
 import { awaitEnd, signalOf } from '../shared/giving-up.js'
 import { type CallOptions, NO_RECORD_OPTIONS, type ProducerOptions, type RecordOptions } from '../shared/options.js'
 import { type Ack, ackBehind } from './ack.js'
-import { blockForAck } from './append-sync.js'
 import { Backpressure, copyValues } from './backpressure.js'
-import { checkBlocking } from './blocking-backpressure.js'
+import { blockForRoom, checkBlocking } from './blocking-backpressure.js'
 import { ProducerLanes } from './producer-lanes.js'
 import type { RecordWriter } from './record-writer.js'
 
@@ -54,7 +53,7 @@ export class Producer<Value = unknown> implements Waiter, OpenProducer {
       onFenced: (error) => this.#fail(error),
     })
     this.#records = this.#lanes.records
-    this.#backpressure = new Backpressure(client, this.#lanes, this, () => this.#requireTaking())
+    this.#backpressure = new Backpressure(client, this.#lanes, this, () => this.#requireAccepting())
     this.#onClose = onClose
     if (this.#lanes.name === undefined) return
     this.#isBlocked = true
@@ -68,7 +67,7 @@ export class Producer<Value = unknown> implements Waiter, OpenProducer {
    */
   carryTraces(topic: string): void {
     this.#tracedTopic = topic
-    // `send` does not look for an SDK itself.
+    // Detect the tracing SDK now, because `send` does not check for it.
     isTracing()
   }
 
@@ -102,14 +101,14 @@ export class Producer<Value = unknown> implements Waiter, OpenProducer {
    */
   send(value: Value | null, options: RecordOptions = NO_RECORD_OPTIONS): boolean {
     if (this.#isBlocked || this.#closing !== undefined || this.#records.hasQueuedAppends || isTurnOver())
-      return this.#takesNothing()
+      return this.#cannotSend()
     return this.#records.send(value, propagation.isOn ? this.#traced(options) : options)
   }
 
   /** Like `send`, for a value that is already encoded in the topic's codec. The bytes are copied unchanged. */
   sendEncoded(bytes: Uint8Array, options: RecordOptions = NO_RECORD_OPTIONS): boolean {
     if (this.#isBlocked || this.#closing !== undefined || this.#records.hasQueuedAppends || isTurnOver())
-      return this.#takesNothing()
+      return this.#cannotSend()
     return this.#records.sendEncoded(bytes, propagation.isOn ? this.#traced(options) : options)
   }
 
@@ -229,7 +228,7 @@ export class Producer<Value = unknown> implements Waiter, OpenProducer {
 
   #appendSync(value: Value | null, options: RecordOptions): Ack {
     checkBlocking(this.#client, 'appendSync', 'append()')
-    this.#requireTaking()
+    this.#requireAccepting()
     if (this.#isPolling)
       throw new WalrusError(
         'INVALID_ARGUMENT',
@@ -341,7 +340,7 @@ export class Producer<Value = unknown> implements Waiter, OpenProducer {
 
   /** Called by the doorbell. Settles what it can, and returns whether anything is still waiting. */
   poll(): boolean {
-    // A send from within a poll asks for another poll.
+    // A `send` from within a poll can trigger a nested poll.
     if (this.#isPolling) return true
     this.#isPolling = true
     try {
@@ -372,12 +371,12 @@ export class Producer<Value = unknown> implements Waiter, OpenProducer {
   }
 
   /** Returns false if the sender only has to wait. Throws if it will never be able to send. */
-  #takesNothing(): false {
-    this.#requireTaking()
+  #cannotSend(): false {
+    this.#requireAccepting()
     return false
   }
 
-  #requireTaking(): void {
+  #requireAccepting(): void {
     if (this.#closing !== undefined) throw this.#closedError()
     this.#requireOpen()
   }
@@ -402,7 +401,7 @@ export class Producer<Value = unknown> implements Waiter, OpenProducer {
     this.#client.doorbell.add(this)
   }
 
-  /** Ends an idempotent producer for good. */
+  /** Fails an idempotent producer permanently. */
   #fail(error: unknown): void {
     this.#lanes.name!.error = error
     this.#isBlocked = true
@@ -410,9 +409,9 @@ export class Producer<Value = unknown> implements Waiter, OpenProducer {
     this.#client.doorbell.add(this)
   }
 
-  /** False if a record has to wait for others, or for the opening. Throws if it could never be sent. */
+  /** Returns false if a record must wait for queued appends or for the `producerId` to open. Throws if it can never be sent. */
   #maySendNow(): boolean {
-    this.#requireTaking()
+    this.#requireAccepting()
     return !this.#records.hasQueuedAppends && !this.#isBlocked
   }
 
@@ -427,11 +426,39 @@ export class Producer<Value = unknown> implements Waiter, OpenProducer {
   }
 }
 
-/** The length of a batch, for its span. A value that throws when it is looked at is left to `appendBatch` to refuse. */
+/** The length of a batch, for its span. If inspecting the value throws, `appendBatch` reports the error. */
 function lengthOf(values: unknown): number | undefined {
   try {
     return Array.isArray(values) ? values.length : undefined
   } catch {
     return undefined
   }
+}
+
+type AwaitAck = (resolve: (ack: Ack) => void, reject: (error: unknown) => void) => void
+
+/** Blocks until the lane's last record is settled, and throws if it was rejected. An inline writer writes the record meanwhile. */
+function blockForAck(client: LogClient, lane: PartitionLane, awaitAck: AwaitAck): Ack {
+  let outcome: { ack: Ack } | { error: unknown } | undefined
+  awaitAck(
+    (ack) => {
+      outcome = { ack }
+    },
+    (error) => {
+      outcome = { error }
+    },
+  )
+  lane.publish()
+  const isSettled = (): boolean => {
+    if (outcome === undefined) lane.collect()
+    return outcome !== undefined
+  }
+  // A closing log still settles the records that it has accepted; a closed log never will.
+  const check = (): void => {
+    if (client.memory.isClosed && !isSettled()) throw closedError()
+  }
+  blockForRoom(client, { hasRoom: isSettled, lane: () => lane }, undefined, check)
+  const settled = outcome!
+  if ('error' in settled) throw settled.error
+  return settled.ack
 }

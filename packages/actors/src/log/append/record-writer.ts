@@ -22,46 +22,46 @@ export interface RecordWriterOptions {
   topic: string
   partitions: number
   codec: ValueCodec
-  /** Whether the records' sequences may be given. */
+  /** Whether the caller may supply sequences. */
   takesSequences: boolean
   /** Default: `'disk'`. */
   durabilityMax?: DurabilityMax
   /** The partition that all records go to, if there is one. */
   fixed: number | undefined
-  /** The largest batch that the log takes. */
+  /** The largest batch that the log accepts. */
   batchBytesMax: number
   openLane: (partition: number) => PartitionLane
-  /** Throws `CLOSED` unless records are taken. */
+  /** Throws `CLOSED` unless the producer accepts records. */
   requireOpen: () => void
-  /** Left out: the topic never gets more partitions. */
+  /** Omitted if the topic can never gain partitions. */
   growth?: PartitionGrowth
 }
 
 /**
- * The half of a producer that turns values into records in lanes: it chooses the partition, finds room, has the codec
- * encode in place, and publishes. It waits for nothing and settles nothing.
+ * Turns a producer's values into records in lanes: chooses the partition, reserves space, encodes in place, and publishes. It never waits
+ * and does not handle acknowledgements.
  */
 export class RecordWriter implements OpenBatches {
-  // First what the hottest path looks at, see `Producer`.
+  // The fields that the hot path reads come first; see `Producer`.
   readonly #codec: ValueCodec
-  /** The lane that all records go to, once it is open, where there is only one. */
+  /** The lane for all records, if the producer has only one and it is open. */
   #only: PartitionLane | undefined
   /** Appends are waiting for room, and must not be overtaken. Set by `Backpressure`; stored here because `send` reads it. */
   hasQueuedAppends = false
   isCloseDue = false
   isGathered = false
-  /** The partition that the last record went to; -1 before the first. */
+  /** The partition of the last record, or -1 before the first. */
   lastPartition = -1
   readonly lanes: (PartitionLane | undefined)[]
   #fixed: number | undefined
   readonly #growth: PartitionGrowth | undefined
   readonly #options: RecordWriterOptions
   #nextPartition = 0
-  /** Where what last found no room has to go, or `ANY`. */
+  /** The partition whose lane was full at the last failed send, or `ANY`. */
   #fullPartition = NONE
-  /** How many records with options pass before the next look for unknown ones. */
+  /** Records with options to skip before the next check for unknown options. */
   #unchecked = 0
-  #looks = 0
+  #optionChecks = 0
 
   constructor(options: RecordWriterOptions) {
     this.#options = options
@@ -71,50 +71,46 @@ export class RecordWriter implements OpenBatches {
     this.lanes = Array.from({ length: options.partitions }, () => undefined)
   }
 
-  /** Sends a value in the topic's codec, or returns false. */
+  /** Encodes a value with the topic's codec and sends it. Returns false if there is no room. */
   send(value: unknown, options: RecordOptions): boolean {
     if (options === NO_RECORD_OPTIONS && this.#codec === CODECS.bytes && this.#addPlain(value)) return true
     return this.#put(value, this.#codec, options)
   }
 
-  /** Sends bytes that are encoded already, or returns false. */
+  /** Sends bytes that are already encoded. Returns false if there is no room. */
   sendEncoded(bytes: Uint8Array, options: RecordOptions): boolean {
     if (options === NO_RECORD_OPTIONS && this.#addPlain(bytes)) return true
     return this.#put(bytes, CODECS.bytes, options)
   }
 
-  /** The lane of the last record. */
   get lastLane(): PartitionLane {
     return this.lanes[this.lastPartition] as PartitionLane
   }
 
-  /** The lane that what last found no room has to go to; undefined where there is none, or any would do. */
+  /** The lane that the last failed send needs. Undefined if no send has failed, or if any lane will do. */
   get fullLane(): PartitionLane | undefined {
     return this.#fullPartition < 0 ? undefined : this.lanes[this.#fullPartition]
   }
 
-  /** Whether there is room for what last found none. */
+  /** Whether the last failed send would now find room. */
   get hasRoom(): boolean {
     if (this.#fullPartition === ANY) return this.lanes.some((lane) => lane?.hasRoom() ?? true)
     return this.fullLane?.hasRoom() ?? true
   }
 
-  /** The caller counts sequences, which only works within one partition: keeps to the first one, even if the topic gets more. */
+  /** Pins the producer to partition 0, even if the topic grows. Sequences that the caller supplies only work within one partition. */
   keepSequences(): void {
     if (this.#fixed !== undefined) return
     this.#fixed = 0
     this.#only = this.lanes[0]
   }
 
-  /** Closes the open batches, and lets the segment writers see them. */
+  /** Closes the open batches and publishes them to the segment writers. */
   closeAll(): void {
     for (const lane of this.lanes) lane?.publish()
   }
 
-  /**
-   * The hottest path: bytes without key, headers or time of their own, into a batch that is open and has room. Returns
-   * false where it is not that simple.
-   */
+  /** The fast path: adds bytes without a key, headers or timestamp to an open batch that has room. Returns false in any other case. */
   #addPlain(value: unknown): boolean {
     if (!isBytes(value)) return false
     const only = this.#only
@@ -126,7 +122,7 @@ export class RecordWriter implements OpenBatches {
     return true
   }
 
-  /** Copies a record into the lane of its partition, or returns false. Nothing here makes an object. */
+  /** Copies a record into its partition's lane, without allocating. Returns false if there is no room. */
   #put(value: unknown, codec: ValueCodec, options: RecordOptions): boolean {
     if (options !== NO_RECORD_OPTIONS && --this.#unchecked < 0) this.#checkNames(options)
     const { key, headers, timestamp, level, sequence } = takeOptions(
@@ -135,7 +131,7 @@ export class RecordWriter implements OpenBatches {
       this.#options.durabilityMax,
     )
     if (sequence !== undefined) this.keepSequences()
-    // An ingest numbers each of its records, most of which are as plain as others.
+    // Ingest supplies a sequence for every record, and most of those records still qualify for the fast path.
     if (sequence !== undefined && this.#only?.isNext(sequence) && codec === CODECS.bytes) {
       const isPlain = key === undefined && headers === undefined && timestamp === undefined && level === 0
       if (isPlain && this.#addPlain(value)) return true
@@ -144,7 +140,7 @@ export class RecordWriter implements OpenBatches {
     const prepared = isNoValue(value, key) ? NO_VALUE : codec.prepare(value, topic)
     const first = this.#choosePartition(key)
     let partition = first
-    // Without a key any partition will do: one whose lane is full does not hold the others up.
+    // A record without a key may go to any partition, so one full lane does not block the others.
     do {
       const lane = this.#lane(partition)
       if (this.#putInto(lane, prepared, key, headers, timestamp, level, sequence)) {
@@ -175,14 +171,14 @@ export class RecordWriter implements OpenBatches {
     if (lane.isNamed) lane.turnTo(sequence, 1)
     let length = -1
     let at: number
-    // Text learns its length by being written: it gets what room there is, and asks for more where that does not do.
+    // A string's length is only known once it is encoded. Try the available space first, and reserve more if it does not fit.
     let room = typeof value === 'string' ? GUESS_BYTES : value.length
     for (;;) {
       at = lane.reserve(recordBytes(room, keyLength, headersLength))
       if (at === FULL) return false
       if (at === CLOSED) this.#requireLane(lane)
       if (at === TOO_LARGE) {
-        // A record that no lane holds travels in memory of its own.
+        // A record that is too large for the lane is sent as a large batch.
         const bytes = typeof value === 'string' ? Buffer.from(value, 'utf8') : value === NO_VALUE ? null : value
         return this.#sendEncodedBatch(lane, [bytes], { key, headers, timestamp: timestampGiven, level, sequence })
       }
@@ -217,10 +213,10 @@ export class RecordWriter implements OpenBatches {
   }
 
   #checkNames(options: RecordOptions): void {
-    this.#unchecked = warnOfUnknownOptions(options, this.#options.topic, this.#looks++)
+    this.#unchecked = warnOfUnknownOptions(options, this.#options.topic, this.#optionChecks++)
   }
 
-  /** Sends values to one partition as one batch, and returns its lane; undefined where there is no room. */
+  /** Sends values to one partition as one batch. Returns its lane, or undefined if there is no room. */
   sendBatch(values: readonly unknown[], options: RecordOptions): PartitionLane | undefined {
     this.#options.requireOpen()
     if (options !== NO_RECORD_OPTIONS && --this.#unchecked < 0) this.#checkNames(options)
@@ -280,13 +276,13 @@ export class RecordWriter implements OpenBatches {
     return partition
   }
 
-  /** Who waits for one lane, where any will do, would be held up by that one's writer alone. */
+  /** If any lane will do, wait for any lane. Otherwise one slow writer would stall the sender. */
   #noteFull(partition: number, key: Uint8Array | undefined): void {
     const isAny = key === undefined && this.#fixed === undefined && this.lanes.length > 1
     this.#fullPartition = isAny ? ANY : partition
   }
 
-  /** Throws the reason why the lane takes nothing new. */
+  /** Throws if the lane no longer accepts records. */
   #requireLane(lane: PartitionLane): void {
     this.#options.requireOpen()
     if (lane.hasWriterFailed) throw decodeRefusal(encodeRefusal('writer'), `${this.#options.topic}/${lane.partition}`)
@@ -298,15 +294,15 @@ export class RecordWriter implements OpenBatches {
   }
 }
 
-/** In place of a partition. */
+/** Special values of `#fullPartition`. */
 const NONE = -1
 const ANY = -2
 
-/** `null` with a key is a record without a value: a tombstone, whatever the codec would make of it. */
+/** `null` with a key is a tombstone, regardless of the codec. */
 const isNoValue = (value: unknown, key: Uint8Array | undefined): boolean => value === null && key !== undefined
 
-/** Stands for no value where bytes are expected. */
+/** Represents a tombstone's value in code that expects bytes. */
 const NO_VALUE = new Uint8Array(0)
 
-/** Room that is asked for first for a value whose length shows only when it is encoded. */
+/** The initial reservation for a value whose encoded length is not known yet. */
 const GUESS_BYTES = 64

@@ -1,6 +1,6 @@
 import type { CallOptions, RecordOptions } from '../shared/options.js'
 
-// A record's unknown options are not refused, because an application may pass a whole record as the options.
+// Unknown record options are not rejected, because an application may pass a whole record as the options.
 
 const KNOWN: Record<keyof (RecordOptions & CallOptions), true> = {
   key: true,
@@ -11,15 +11,15 @@ const KNOWN: Record<keyof (RecordOptions & CallOptions), true> = {
   signal: true,
 }
 
-/** A producer looks at the options of this many first records, and then at a sample, so that the hot path only counts. */
-const LOOKS_FIRST = 64
-const LOOK_INTERVAL = 4096
+/** A producer checks the options of its first records, and then only a sample, to keep the hot path cheap. */
+const CHECKS_FIRST = 64
+const CHECK_INTERVAL = 4096
 const NAMES_SHOWN_MAX = 8
 
 const warnedTopics = new Set<string>()
 
-/** Warns of unknown options, once for each topic and thread. `looks` counts the producer's earlier calls. Returns how many records to skip. */
-export function warnOfUnknownOptions(options: RecordOptions, topic: string, looks: number): number {
+/** Warns about unknown options, once per topic and thread. `checks` counts the producer's earlier calls. Returns how many records to skip. */
+export function warnOfUnknownOptions(options: RecordOptions, topic: string, checks: number): number {
   const names = warnedTopics.has(topic) ? [] : unknownNames(options)
   if (names.length > 0) {
     warnedTopics.add(topic)
@@ -29,16 +29,16 @@ export function warnOfUnknownOptions(options: RecordOptions, topic: string, look
       { code: 'WALRUS_OPTIONS' },
     )
   }
-  return looks < LOOKS_FIRST ? 0 : LOOK_INTERVAL
+  return checks < CHECKS_FIRST ? 0 : CHECK_INTERVAL
 }
 
 function unknownNames(options: RecordOptions): string[] {
-  // Other values are refused; the keys of bytes would be all of their indexes.
+  // Non-objects are rejected elsewhere. For a byte array, `Object.keys` would list every index.
   if (typeof options !== 'object' || options === null || ArrayBuffer.isView(options)) return []
   try {
     return Object.keys(options).filter((name) => !Object.hasOwn(KNOWN, name))
   } catch {
-    // A proxy that does not list its keys.
+    // A proxy may throw when its keys are listed.
     return []
   }
 }

@@ -9,18 +9,18 @@ import type { PartitionPlace, TopicPlace } from './place.js'
 export const lastOf = (memory: SharedMemory, partitions: readonly PartitionPlace[]): SharedPartition =>
   new SharedPartition(memory, partitions[partitions.length - 1].slot)
 
-/** Adds open partitions to the host's place, shows them to all threads at once, and wakes the topic's readers. */
+/** Adds open partitions to the host's `TopicPlace`, publishes them to all threads atomically, and wakes the topic's readers. */
 export function publishPartitions(memory: SharedMemory, place: TopicPlace, added: readonly PartitionPlace[]): void {
   const before = place.partitions
   for (let index = 1; index < added.length; index++)
     new SharedPartition(memory, added[index - 1].slot).setNext(added[index])
-  // Last, because it makes all of them reachable.
+  // This link is set last, because it makes all the new partitions reachable.
   lastOf(memory, before).setNext(added[0])
   currentPartitions(memory, place)
   for (const { slot } of before) new SharedPartition(memory, slot).signal()
 }
 
-/** Brings the place up to date, and returns its partitions. An array that was returned earlier does not change. */
+/** Updates the `TopicPlace` and returns its partitions. Arrays returned earlier are not modified. */
 export function currentPartitions(memory: SharedMemory, place: TopicPlace): PartitionPlace[] {
   let { next } = lastOf(memory, place.partitions)
   if (next === undefined) return place.partitions

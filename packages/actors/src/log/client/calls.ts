@@ -5,7 +5,7 @@ import type { PendingQuery, PendingReply, ScheduleReply, ScheduleRequest } from 
 import type { GroupAdminCalls, GroupCalls, GroupStats, KafkaGroupRequest } from './group-messages.js'
 import type { TopicPlace } from './place.js'
 
-/** Names an open topic. `slot` is its first partition's, so that a later topic of that name is not meant. */
+/** Identifies an open topic. `slot` is its first partition's slot, which distinguishes it from a later topic with the same name. */
 export interface TopicSlot {
   topic: string
   slot: number
@@ -14,7 +14,7 @@ export interface TopicSlot {
 export interface TrimRequest extends TopicSlot {
   before: 'end' | number | { timestampMs: number }
   partition?: number
-  /** Only its owner may trim the topic of a journal or of entities. */
+  /** Only the owner may trim the topic of a journal or of entities. */
   isOwner?: boolean
 }
 
@@ -42,7 +42,7 @@ export interface TopicStats {
   localBytes?: number | undefined
   /** The figures of each partition. */
   partitions: PartitionStats[]
-  /** Scheduled records that are not appended yet. Left out if the log never had any. */
+  /** The number of scheduled records that are not appended yet. Omitted if the log never had any. */
   scheduled?: number | undefined
   /** Consumer groups that have begun to read the topic. */
   groups: GroupStats[]
@@ -68,29 +68,29 @@ export interface PartitionStats {
   segments: number
 }
 
-/** Asks for a name of a producer. */
+/** A request to open a `producerId`. */
 export interface OpenProducerRequest extends TopicSlot {
   name: string
-  /** The one partition that is written to; null: all. */
+  /** The only partition that the producer writes to, or null for all. */
   partition: number | null
-  /** In a cluster: the producer is running with this epoch, and wants the partitions from this one on, which were added since. */
+  /** In a cluster: the producer is already running with `epoch`, and needs the newly added partitions, starting at `from`. */
   resumed?: { epoch: number; from: number }
 }
 
 export interface OpenedProducer {
   id: number
   epoch: number
-  /** By partition: the last sequence that was accepted of the name; -1 where none was, or where it is not opened. */
+  /** The last accepted sequence in each partition, or -1 if there is none or the partition was not opened. */
   lastSequences: number[]
 }
 
-/** Calls that the host answers, whichever thread they come from. */
+/** Calls that any thread can make to the host. */
 export interface ControlCalls extends GroupCalls, GroupAdminCalls {
   /** With `create: false`, rejects with `UNKNOWN_TOPIC` instead of creating the topic. */
   openTopic(name: string, request: TopicRequest, create?: boolean): Promise<TopicPlace>
-  /** Resolves when every thread can use the partitions that it has added. */
+  /** Resolves when every thread can use the added partitions. */
   alterTopic(topic: TopicSlot, request: TopicRequest): Promise<TopicConfig>
-  /** A secured cluster lists only topics that the client has a right to. It rejects with `FORBIDDEN` rather than omit the `wanted` one. */
+  /** A secured cluster lists only the topics that the client may access. It rejects with `FORBIDDEN` rather than omit the `wanted` one. */
   topics(wanted?: string): Promise<TopicConfig[]>
   topicStats(topic: TopicSlot): Promise<TopicStats>
   /** The history of each partition, as of the call. */
@@ -98,41 +98,41 @@ export interface ControlCalls extends GroupCalls, GroupAdminCalls {
   deleteTopic(name: string): Promise<void>
   trim(request: TrimRequest): Promise<TrimmedPartition[]>
   openProducer(request: OpenProducerRequest): Promise<OpenedProducer>
-  /** Of a log that others write: takes in what they had acknowledged before the call, in that topic at least. */
+  /** If other processes write the log: catches up with the records acknowledged before the call, at least in this topic. */
   refresh(topic: string): Promise<void>
-  /** The same, and finds out whether the topic is gone, or its first records are; asked where a read of it has failed. */
+  /** Like `refresh`, but also detects a deleted or trimmed topic. Called after a read has failed. */
   recheck(topic: string): Promise<void>
-  /** Reads on a thread of the reader pool into memory that is shared. */
+  /** Reads into shared memory, on a thread of the reader pool. */
   fill(request: FillRequest): Promise<FillReply>
   ahead(request: AheadRequest): Promise<boolean>
   scheduledRecords(query: PendingQuery): Promise<PendingReply>
-  /** Of a log that may be written. */
+  /** Only for a writable log. */
   schedule?: (request: ScheduleRequest) => Promise<ScheduleReply>
-  /** Of a log that this process writes: see `KafkaListenerCalls`. */
+  /** Only for a log that this process writes. See `KafkaListenerCalls`. */
   kafkaGroups?: (request: KafkaGroupRequest) => Promise<unknown>
   /**
-   * Of a writing log with an object store: see `Walrus.stored`. A patient call has no time limit until the log closes. With
+   * Only for a writable log with an object store; see `Walrus.stored`. With `isPatient`, the call has no timeout until the log closes. With
    * `changedTopic`, it ignores damage in other topics, and rejects with `UNKNOWN_OUTCOME`.
    */
   stored?: (isPatient: boolean, changedTopic?: string) => Promise<void>
-  /** Of a log that is kept elsewhere, in place of these two. */
+  /** Replaces `fill` and `ahead` for a remote log. */
   fetch?: (request: FetchRequest) => Promise<FillReply>
-  /** Of such a log: where the topic's partitions end as of the call, whatever is acknowledged while it is answered. */
+  /** For a remote log: the end offsets of the topic's partitions as of the call. Later acknowledgements are not included. */
   ends?: (topic: string) => Promise<number[]>
-  /** Of such a log: its nodes and replicas. */
+  /** For a remote log: its nodes and replicas. */
   clusterState?: () => Promise<SentClusterState | undefined>
-  /** Of such a log: what backs it up. */
+  /** For a remote log: the module that backs it up. */
   backupTask?: () => Promise<{ module: string; data: unknown }>
 }
 
-/** Wants acknowledged batches from `offset` on, below the high watermark, in a run of the arena. */
+/** Requests the acknowledged batches from `offset` up to the high watermark. They are copied into a run of the arena. */
 export interface FetchRequest {
   slot: number
   offset: number
-  /** Batches of earlier times may be left out. */
+  /** Batches older than this may be skipped. */
   timestampMs?: number
   highWatermark: number
-  /** Waits up to so long for a record at `offset`. The high watermark of that moment then replaces `highWatermark`. */
+  /** How long to wait for a record at `offset`. The high watermark after the wait replaces `highWatermark`. */
   waitMs?: number
   into: { at: number; bytes: number }
 }

@@ -5,31 +5,31 @@ import type { GroupDeliveries } from '../shared/stats.js'
 import type { TopicPlace } from './place.js'
 
 /*
- * What a consumer and the host say to each other. Calls go over the control lanes, as all calls do; notices over a port
- * between the two threads, whose closing tells the host that the thread has ended.
+ * The protocol between a consumer and the host. Calls use the control lanes. Notices use a port between the two threads; when the port
+ * closes, the host knows that the consumer's thread has ended.
  *
- *   joinGroup             the answer comes when what was free for the member is its own
- *   notice                "ask again", whenever what the member has was changed by another caller
- *   groupShare            what it has now; a partition that is new is read from `offset` on, which is durable
- *   isAssigned            whether it has all that it is to get for now; no notice says that this has changed
- *   releasePartitions     after what it handled of them is committed
- *   leaveGroup            after all that it handled is committed
+ *   joinGroup             resolves once the member has been assigned the partitions that were free
+ *   notice                sent when another caller changes the member's assignment; the member then calls `groupShare`
+ *   groupShare            returns the current assignment; a new partition is read from `offset`, which is durable
+ *   isAssigned            whether the assignment is complete for now; no notice is sent when this changes
+ *   releasePartitions     called after the records handled in those partitions are committed
+ *   leaveGroup            called after all handled records are committed
  */
 
 export interface JoinRequest {
-  /** The client's slot and its life: whose end is the member's end. */
+  /** The client's slot and its incarnation (`life`). The member leaves the group when this client ends. */
   client: number
   life: number
   group: string
   topic: string
   createdMs: number
   from: ConsumeFrom
-  /** With 'end': where that was in each partition as the consumer was made. Undefined in a log that is only read. */
+  /** With `from: 'end'`, each partition's end offset when the consumer was created. Undefined in a read-only log. */
   ends: number[] | undefined
   identity?: MemberIdentity | undefined
 }
 
-/** A member's place in its group. */
+/** Identifies a member of a group. */
 export interface Membership {
   group: string
   topic: string
@@ -38,7 +38,7 @@ export interface Membership {
 
 export type { GroupChange, Holding as Release, Share }
 
-/** The log that cursors are written to, and the offset from which on it should be made shorter. */
+/** The cursor log, and the offset at which it should next be compacted. */
 export interface CursorLogPlace {
   place: TopicPlace
   compactAt: number
@@ -70,10 +70,10 @@ export interface GroupStats {
   partitions: GroupPartitionStats[]
 }
 
-/** Calls that the host answers for consumers, whichever thread they come from. */
+/** Calls that consumers in any thread make to the host. */
 export interface GroupCalls {
   cursorLog(): Promise<CursorLogPlace>
-  /** Makes the cursor log shorter if it should be, or `isLong`. Returns the offset from which on it should be again. */
+  /** Compacts the cursor log if that is due, or if `isLong` is set. Returns the offset at which the next compaction is due. */
   compactCursors(isLong?: boolean): Promise<number>
   joinGroup(request: JoinRequest): Promise<number>
   groupShare(membership: Membership): Promise<Share[]>
@@ -83,15 +83,15 @@ export interface GroupCalls {
   cursorMoved(event: CursorEvent): Promise<void>
 }
 
-/** Calls that the host answers for the administration of groups. Both reject with `UNKNOWN_TOPIC` once the topic is deleted. */
+/** Calls for group administration. Both reject with `UNKNOWN_TOPIC` once the topic is deleted. */
 export interface GroupAdminCalls {
-  /** The groups that have a cursor in an open topic. The partitions' ends are then known as of these cursors, or later. */
+  /** The groups that have a cursor in an open topic. Afterwards, the known partition ends are at least as recent as these cursors. */
   groupCursors(topic: string, createdMs: number): Promise<GroupCursors[]>
   /** See `ConsumerGroup.change`. */
   changeGroup(change: GroupChange): Promise<void>
 }
 
-/** What the thread of a Kafka listener asks the host. It calls `open` first, and `close` last; the thread's end closes too. */
+/** Calls from a Kafka listener's thread to the host. `open` comes first and `close` last. If the thread ends, that counts as `close`. */
 export interface KafkaListenerCalls extends KafkaGroupCalls {
   /** Rejects with `INVALID_ARGUMENT` if the log has another listener, because each would coordinate the same groups. */
   open(): Promise<HostPlace>
@@ -103,12 +103,12 @@ export interface KafkaGroupRequest extends Pick<JoinRequest, 'client' | 'life'> 
   args: unknown[]
 }
 
-/** What the host says over a link: that this member is to ask for its share again. */
+/** Sent by the host: the id of a member that must fetch its assignment again. */
 export type Notice = number
 
-/** The thread that opened a log, as a handle names it. */
+/** Identifies an open log and its host thread in a handle. */
 export interface HostPlace {
   thread: number
-  /** Names the log among all of the process. */
+  /** Unique among the logs of this process. */
   log: number
 }

@@ -30,20 +30,20 @@ import { type Machine, randomId, thisMachine } from '../shared/machine.js'
 import type { ControlCalls } from './calls.js'
 import type { PartitionPlace } from './place.js'
 
-/** A producer as the log sees it, which has to settle and to end it. */
+/** The part of a producer that the log needs in order to flush and close it. */
 export interface OpenProducer {
   readonly hasUnsettled: boolean
   flush(): Promise<void>
   [Symbol.asyncDispose](): Promise<void>
-  /** Gives back the lanes of which all is settled; the thread ends. */
+  /** Releases the lanes that have no unsettled records. Called when the thread ends. */
   leave(): void
-  /** Refuses all that still waits, with this outcome. */
+  /** Rejects all pending records with this outcome. */
   abandon(outcome: number): void
 }
 
 /**
- * One thread's end of an open log: its slot, its doorbell, its lanes. Only that thread calls it. The slot is its own from
- * `claimClient` to `close`.
+ * One thread's connection to an open log: its client slot, doorbell and lanes. Only that thread may use it. It owns the slot from
+ * `claimClient` until `close`.
  */
 export class LogClient {
   readonly memory: SharedMemory
@@ -51,18 +51,18 @@ export class LogClient {
   readonly client: number
   readonly machine: Machine
   readonly doorbell: EventedDoorbell
-  /** Producers of this thread that are not closed. */
+  /** This thread's open producers. */
   readonly producers = new Set<OpenProducer>()
   /** For callers that wait for a partition's watermark. */
   readonly waits: SharedWaits
-  /** Memory of this thread's readers. */
+  /** Read buffers for this thread's readers. */
   readonly windows = new WindowStore()
-  /** Of a log that this thread writes itself. */
+  /** Set if this thread writes the log itself. */
   readonly inline: InlineTurns | undefined
   #isClosed = false
   #isClosing = false
 
-  /** `inline`: given to the log's opener, where that is to write. */
+  /** `inline` is passed only by the thread that opens the log with an inline writer. */
   constructor(
     memory: SharedMemory,
     client: number,
@@ -81,18 +81,21 @@ export class LogClient {
     inline?.enter(memory, this.doorbell)
   }
 
-  /** Throws `CLOSED` unless the log takes new work. */
+  /** Throws `CLOSED` unless the log accepts new work. */
   requireOpen(): void {
     if (this.#isClosed || !this.memory.isOpen) throw closedError()
   }
 
-  /** The same for new calls of the application, which must not start after the work that `Walrus.close` waits for. */
+  /**
+   * Like `requireOpen`, but also throws while the log is closing, so that no application call starts after the work that `Walrus.close`
+   * waits for.
+   */
   requireTaking(): void {
     if (this.#isClosing) throw closedError()
     this.requireOpen()
   }
 
-  /** From here on nothing new is begun in this thread; what was begun still continues. */
+  /** Stops accepting new calls in this thread. Work in progress continues. */
   beginClosing(): void {
     this.#isClosing = true
   }
@@ -102,7 +105,7 @@ export class LogClient {
     return this.memory.words[HEADER_READ_ONLY_AT] === 1
   }
 
-  /** Whether the log is kept elsewhere, such as in a cluster. */
+  /** Whether the log is remote, such as in a cluster. */
   get isForwarded(): boolean {
     return this.memory.words[HEADER_FORWARDED_AT] === 1
   }
@@ -112,19 +115,19 @@ export class LogClient {
     return this.hasOtherWriters || this.memory.hasStore
   }
 
-  /** Whether others append too, of which this process learns by asking. */
+  /** Whether other processes append too. This process has to poll for their records. */
   get hasOtherWriters(): boolean {
     return this.isReadOnly || this.isForwarded
   }
 
-  /** Of a log that is kept elsewhere: has the partition's end followed as long as it has waiters. */
+  /** For a remote log: makes the forwarding thread track the partition's end while the partition has waiters. */
   follow({ writer, slot }: PartitionPlace): void {
     const { words } = this.memory
     setBit(words, writerAt(writer) + WRITER_ATTENTION_AT, slot)
     ring(words, writerAt(writer) + WRITER_DOORBELL_AT)
   }
 
-  /** Throws `CLOSED`, and `READ_ONLY` where nothing may be written. */
+  /** Throws `CLOSED`, or `READ_ONLY` if the log is read-only. */
   requireWritable(what: string): void {
     this.requireTaking()
     if (this.isReadOnly) throw readOnlyError(what)
@@ -144,12 +147,12 @@ export class LogClient {
     return new PartitionLane(memory, lane, { partition, writer, inline: this.inline, ...producer, onRefused })
   }
 
-  /** Gives a lane back whose batches are all settled. */
+  /** Releases a lane whose batches are all settled. */
   closeLane(lane: PartitionLane, writer: number): void {
     giveLaneSlot(this.memory, lane.lane, writer)
   }
 
-  /** When the log has closed under this thread, nothing settles the thread's records in flight. */
+  /** If another thread has closed the log, this thread's records in flight will never be settled, so reject them. */
   #endIfClosed(): boolean {
     if (!this.memory.isClosed) return true
     this.#abandonProducers()
@@ -161,11 +164,11 @@ export class LogClient {
     this.producers.clear()
   }
 
-  /** Ends this thread's part; lanes that are still open are the host's to settle. */
+  /** Detaches this thread from the log. The host settles any lanes that are still open. */
   close(): void {
     if (this.#isClosed) return
     this.#isClosed = true
-    // They are no longer polled, and no watermark need ever move again.
+    // Reject and wake all waiters now: producers are no longer polled, and a watermark may never move again.
     this.#abandonProducers()
     this.doorbell.close()
     this.waits.wakeAll()
@@ -174,11 +177,11 @@ export class LogClient {
   }
 }
 
-/** Takes a client's slot for the calling thread. */
+/** Claims a client slot for the calling thread. */
 export function claimClient(memory: SharedMemory): number {
   const client = claim(memory.words, CLIENTS_MAX, clientAt, CLIENT_STATE_AT, CLIENT_FREE, CLIENT_CLAIMED)
   if (client < 0)
-    throw new WalrusError('MAILBOX_FULL', `${CLIENTS_MAX} threads use the log already; close it in one of them`)
+    throw new WalrusError('MAILBOX_FULL', `${CLIENTS_MAX} threads already use the log; close it in one of them`)
   memory.words[clientAt(client) + CLIENT_LIFE_AT]++
   Atomics.store(memory.words, clientAt(client) + CLIENT_BLOCKED_FOR_AT, 0)
   return client
@@ -204,8 +207,8 @@ function claim(
 }
 
 /**
- * A random number that names a producer without a name: 48 bits, so that two in a log's life hardly meet. Where the log is kept elsewhere, it
- * is one of those by which a resent batch is recognised.
+ * A random id for a producer without a `producerId`. With 48 bits, a collision within one log is unlikely. For a remote log the id comes
+ * from a reserved range, in which resent batches are deduplicated.
  */
 export function randomProducerId(client: LogClient): number {
   return randomId(client.machine) + (client.isForwarded ? UNNAMED_PRODUCER_ID_MIN : 0)

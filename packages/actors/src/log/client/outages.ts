@@ -2,9 +2,9 @@ import { systemErrorCode, unlessAborted } from '@walrus-log/core'
 import { sleep } from '../../runtime/timers.js'
 import type { LogClient } from './log-client.js'
 
-// A log that is kept elsewhere may not answer for any length of time. A log of this process always does, unless it needs its object store.
+// A remote log may be unreachable for any length of time. A local log always responds, unless it needs its object store.
 
-/** Whether a call has waited for its time limit in vain. `NOT_CONNECTED` is of a new forwarding thread, which knows no node yet. */
+/** Whether a call failed because of an outage. `NOT_CONNECTED` comes from a new forwarding thread that has not reached a node yet. */
 export function isOutage({ isForwarded }: LogClient, error: unknown): boolean {
   const code = systemErrorCode(error)
   if (code === 'STORE_UNAVAILABLE') return true
@@ -14,10 +14,10 @@ export function isOutage({ isForwarded }: LogClient, error: unknown): boolean {
 
 const STORE_RETRY_MS = 250
 
-/** To be awaited before a reader asks a store again that has failed, because a store may refuse at once. */
+/** A reader awaits this before it retries a failed store, because a store may fail immediately. */
 export const pauseForStore = (): Promise<void> => sleep(STORE_RETRY_MS)
 
-/** Makes attempts until one is answered, as long as `isPatient`. Each one waits for the time limit, so they need no pause. */
+/** Retries through an outage while `isPatient` returns true. No backoff is needed, because each attempt waits for its timeout. */
 export async function outlast<Result>(
   client: LogClient,
   isPatient: () => boolean,
@@ -32,7 +32,7 @@ export async function outlast<Result>(
   }
 }
 
-/** Rejects as soon as the signal aborts, where `work` may have to wait for an outage. The work continues then. */
+/** If `work` may have to wait out an outage, rejects as soon as the signal aborts. The work itself continues. */
 export function unlessGivenUp<Result>(
   { mayWaitLong }: LogClient,
   signal: AbortSignal | undefined,

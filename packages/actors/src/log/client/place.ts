@@ -1,18 +1,18 @@
 import type { Divergence, TopicConfig } from '@walrus-log/core'
 
-/** Where an open partition lies: its slot in shared memory, its writer, its files. */
+/** The location of an open partition: its slot in shared memory, its writer and its directory. */
 export interface PartitionPlace {
   partition: number
   slot: number
   writer: number
   directory: string
-  /** Readers are shown gaps in place of damage: the log was opened with `recovery: 'skip'`. */
+  /** Readers report damage as gaps, because the log was opened with `recovery: 'skip'`. */
   skip: boolean
-  /** Of a log that this process writes: the epochs that may follow a loss, with Kafka's leader epochs. */
+  /** Only if this process writes the log: the epochs that may follow a loss of records, with Kafka's leader epochs. */
   divergences?: readonly Divergence[]
 }
 
-/** An open topic, as the host tells it to any thread. `added-partitions.ts` replaces both fields when the topic grows. */
+/** An open topic, as the host describes it to other threads. `added-partitions.ts` replaces both fields when the topic grows. */
 export interface TopicPlace {
   config: TopicConfig
   partitions: PartitionPlace[]

@@ -1,5 +1,5 @@
-// How the host tells other threads of every change of a topic. A post is in the receivers' queues when the change resolves, so they
-// know of it even if the host's thread blocks right afterwards.
+// The host broadcasts every topic change to other threads. The message is already in the receivers' queues when the change resolves, so
+// they see it even if the host's thread blocks right afterwards.
 
 import { BroadcastChannel } from 'node:worker_threads'
 import type { Durability, TopicConfig, TopicOwner, TopicRequest } from '@walrus-log/core'
@@ -15,7 +15,7 @@ export interface KnownTopic {
   recoversProducers: boolean
 }
 
-/** Without `topic`, it was deleted. */
+/** If `topic` is missing, the topic was deleted. */
 export interface TopicNews {
   name: string
   topic?: KnownTopic
@@ -28,7 +28,7 @@ export interface NewTopicDefaults {
 
 /** Calls that the host of a writable log answers. */
 export interface TopicFeedCalls {
-  /** Opens all topics and posts them. From then on each change is posted, until `unfollowTopics` has been called as often. */
+  /** Opens all topics and broadcasts them, and then every change, until each call has been matched by `unfollowTopics`. */
   followTopics(): Promise<NewTopicDefaults>
   unfollowTopics(): Promise<void>
   /** Resolves to false, and changes nothing, if the topic exists. */

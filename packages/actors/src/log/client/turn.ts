@@ -1,25 +1,27 @@
 import { isMainThread } from 'node:worker_threads'
 import { performance, setImmediate } from '../../runtime/timers.js'
 
-/** How long one turn of the main thread's event loop may continue sending. A sender in a loop would otherwise starve
- *  everything else of the process, since a lane that is emptied as fast as it is filled never says "full". */
+/**
+ * How long the main thread may keep sending in one event loop turn. Without this limit a send loop would starve the rest of the process,
+ * because a lane that is drained as fast as it is filled is never full.
+ */
 const TURN_MS_MAX = 1
-/** How many sends pass between two looks at the clock (a look costs as much as a send). */
-const SENDS_BETWEEN_LOOKS = 64
+/** Sends between two reads of the clock. Reading the clock costs as much as a send. */
+const SENDS_PER_CHECK = 64
 
-let sendsLeft = SENDS_BETWEEN_LOOKS
+let sendsLeft = SENDS_PER_CHECK
 let turnStartMs = -1
 
-/** Whether the main thread's turn has lasted long enough; to be asked once a send. Never true in other threads. */
+/** Whether the main thread should yield to the event loop. Call it once per send. Always false in other threads. */
 export function isTurnOver(): boolean {
   if (!isMainThread || --sendsLeft > 0) return false
   sendsLeft = 1
   if (isReadTurnOver()) return true
-  sendsLeft = SENDS_BETWEEN_LOOKS
+  sendsLeft = SENDS_PER_CHECK
   return false
 }
 
-/** The same for a reader, in any thread; to be asked once a window. A turn is one, whatever it was spent on. */
+/** Like `isTurnOver`, for a reader in any thread. Call it once per window. Sends and reads share the same time budget. */
 export function isReadTurnOver(): boolean {
   const nowMs = performance.now()
   if (turnStartMs < 0) {
@@ -29,13 +31,13 @@ export function isReadTurnOver(): boolean {
   return nowMs - turnStartMs > TURN_MS_MAX
 }
 
-/** Resolves when the event loop has gone round. */
+/** Resolves in the next turn of the event loop. */
 export function nextTurn(): Promise<void> {
   return new Promise((resolve) => setImmediate(resolve))
 }
 
-/** Also for who blocks the thread on purpose, and so gives nothing else a turn: what is sent next is of a new one. */
+/** Resets the time budget. Also called by a sender that blocks the thread on purpose, and therefore never yields. */
 export function endTurn(): void {
   turnStartMs = -1
-  sendsLeft = SENDS_BETWEEN_LOOKS
+  sendsLeft = SENDS_PER_CHECK
 }

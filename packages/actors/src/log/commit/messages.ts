@@ -3,29 +3,28 @@ import type { Durability, RolledSegment, WatermarkPlace } from '@walrus-log/core
 import type { SharedBuffers } from '../../runtime/memory/shared-memory.js'
 
 /**
- * What a segment writer says to its sync threads over ports: `watch` before a partition's first write, `rolled` before the
- * first write to the next segment, `release` after the last one, `stop` at the end.
+ * Messages from a segment writer to its sync threads: `watch` before a partition's first write, `rolled` before the first write to a new
+ * segment, `release` after the partition's last write, and `stop` at shutdown.
  */
 export type SyncMessage =
   | { type: 'watch'; slot: number; directory: string; durability: Durability; watermark: WatermarkPlace }
   | { type: 'rolled'; slot: number; segment: RolledSegment }
-  /** The topic has another one from now on. */
+  /** The topic's durability has changed. */
   | { type: 'durability'; slot: number; durability: Durability }
-  /** Sync these partitions, and then store `id` in `SYNC_CHECKPOINT_AT`. One is under way at a time. */
+  /** Sync these partitions, then store `id` in `SYNC_CHECKPOINT_AT`. At most one checkpoint is in progress. */
   | { type: 'checkpoint'; id: number; slots: number[] }
   | { type: 'release'; slot: number }
   | { type: 'stop' }
 
-/** What a sync thread is started with. */
 export interface SyncThreadData {
   writer: number
-  /** Its number among the writer's. */
+  /** The index among the writer's sync threads. */
   thread: number
   buffers: SharedBuffers
-  /** Module whose default export makes the `FileSystem`; the host's own where it is undefined. */
+  /** The module whose default export creates the `FileSystem`. Undefined selects the host's file system. */
   fileSystem: string | undefined
-  /** Files that the thread holds open at most. */
+  /** The maximum number of open files. */
   filesMax: number
-  /** To the writer. */
+  /** The port to the writer. */
   sync: MessagePort
 }

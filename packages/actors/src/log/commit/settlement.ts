@@ -19,10 +19,10 @@ import { ringLaneOwner } from '../lanes/writer-lane.js'
 import type { SharedPartition } from '../shared/shared-partition.js'
 
 /**
- * Publishes that everything up to `point` is acknowledged, and settles the lanes' batches up to the snapshot. Only the
- * holder of the partition's sync state may call it. The watermark moves before any producer is told.
+ * Advances the high watermark to `point`, then settles the lanes' batches up to the snapshot. The caller must hold the partition's sync
+ * state.
  *
- * Batches that have waited `storeWaitMs` for the store end with an unknown outcome. They stay in the files.
+ * Batches that have waited `storeWaitMs` for the store are settled with an unknown outcome. They stay in the files.
  */
 export function acknowledge(
   memory: SharedMemory,
@@ -41,14 +41,14 @@ export function acknowledge(
     const at = laneAt(snapshot.lanes[index])
     const settled = Atomics.load(words, at + LANE_SETTLED_AT)
     const written = snapshot.counts[index]
-    // The lane may have been given back since, and be further on in another life.
+    // The lane may have been released and reused since the snapshot.
     if (((written - settled) | 0) <= 0) continue
     const mask = words[at + LANE_ACKS_COUNT_AT] - 1
     const acksAt = words[at + LANE_ACKS_AT] >>> 3
     let batch = settled
     for (; batch !== written; batch = (batch + 1) | 0) {
       const ackAt = acksAt + (batch & mask) * ACK_NUMBERS
-      // Lanes are released before the point moves: what left its lane may still be behind the point, and not synced.
+      // Lanes are released before the point moves, so a batch that has left its lane may still be beyond the point, and unsynced.
       if (memory.arena.f64[ackAt + ACK_OFFSET_AT] >= point.offset) {
         if (!isOverdue(memory, partition, ackAt, nowMs, storeWaitMs)) break
         memory.arena.f64[ackAt + ACK_OFFSET_AT] = encodeRefusal('unstored')
@@ -61,7 +61,7 @@ export function acknowledge(
   }
 }
 
-/** Whether a batch waits for nothing but the store, and has done so for too long. */
+/** Whether a batch is waiting only for the store, and has timed out. */
 function isOverdue(
   memory: SharedMemory,
   partition: SharedPartition,

@@ -1,4 +1,4 @@
-// The store thread's end of a log. It is that thread's only way into the shared memory, and is bundled by itself.
+// The store thread's link to a log, and its only access to the shared memory. This file is bundled separately.
 
 import { receiveMessageOnPort } from 'node:worker_threads'
 import { EventedDoorbell } from '../../runtime/lanes/doorbell.js'

@@ -1,14 +1,14 @@
 import { LEVEL_DISK } from '../shared/durability.js'
 
-// When a writer's records are synced before they are acknowledged, and by which of its threads.
+// Decides whether records need a sync before they are acknowledged, and which thread performs it.
 
-/** More unsynced bytes than this go to the sync thread, so that the writer can write on meanwhile. */
+/** Larger syncs go to the sync thread, so that the writer can keep writing. */
 const OWN_SYNC_BYTES_MAX = 256 * 1024
 
-/** Whether records wait for a sync: by the level of their topic, or their own, which may be stricter. */
+/** Whether records need a sync. A batch may request a stronger durability than its topic has. */
 export const needsSync = (topicLevel: number, batchLevel: number): boolean =>
   topicLevel >= LEVEL_DISK || batchLevel >= LEVEL_DISK
 
-/** Whether the writer syncs by itself. This saves a change of thread for a single append that a caller waits for. */
+/** Whether the writer performs the sync itself. This saves a thread switch when a caller is waiting for a single append. */
 export const syncsItself = (hasOtherWork: boolean, unsyncedBytes: number, hasUnsealed: boolean): boolean =>
   !hasOtherWork && unsyncedBytes <= OWN_SYNC_BYTES_MAX && !hasUnsealed

@@ -41,8 +41,8 @@ import { awaitSeal, SEAL_DELAY_MS, type WaitingSeal } from './seal-schedule.js'
 import { acknowledge } from './settlement.js'
 import { WatermarkPublisher } from './watermark-publisher.js'
 
-/** A seal that came in the way of a cut is looked at again after this long. */
-const SEAL_AGAIN_MS = 100
+/** The retry delay for a seal that conflicted with a truncation. */
+const SEAL_RETRY_MS = 100
 
 interface WatchedPartition {
   slot: number
@@ -50,27 +50,27 @@ interface WatchedPartition {
   directory: string
   everyMs: number | undefined
   rolled: WaitingSeal[]
-  /** Durable, and without an index for lack of room on the disk, oldest first. */
+  /** Segments that are durable but have no index because the disk was full, oldest first. */
   indexless: WaitingSeal[]
   file: OpenFile | undefined
   fileBase: number
-  /** When the next scheduled sync is due, infinite where there is nothing for it; and the offset that the last one covered. */
+  /** When the next scheduled sync is due (infinite if there is nothing to sync), and the offset that the last sync covered. */
   dueMs: number
   offsetSynced: number
 }
 
 /**
- * A sync thread of a segment writer: makes what was written to its partitions durable and acknowledges it, while the writer
- * writes on. It opens files by itself, so that a descriptor of a writer that died can never be mistaken for another
- * file's. No other thread calls it: the writer sends messages, and rings its doorbell.
+ * A segment writer's sync thread. It makes written records durable and acknowledges them while the writer keeps writing. It opens its own
+ * descriptors, because those of a dead writer may be reused for other files. The writer communicates with it only by messages and its
+ * doorbell.
  *
- * Invariant: when it acknowledges a point, all of the partition's `rolled` segments below `point.baseOffset` are durable, and
- * so are the bytes of the open one up to `point.position`.
+ * Invariant: when it acknowledges a point, all of the partition's `rolled` segments below `point.baseOffset` are durable, and so is the
+ * open segment up to `point.position`.
  */
 export class SyncLoop {
   readonly #memory: SharedMemory
   readonly #writer: number
-  /** Its own words. */
+  /** The position of this thread's words in shared memory. */
   readonly #at: number
   readonly #countersAt: number
   readonly #fs: FileSystem
@@ -78,18 +78,18 @@ export class SyncLoop {
   readonly #lanes: LaneTable
   readonly #partitions = new Map<number, WatchedPartition>()
   readonly #watermarks: WatermarkPublisher
-  /** Partitions that the writer wants looked at. */
+  /** Partitions that the writer has flagged for this thread. */
   readonly #ready: SlotBits
   /** When scheduled syncs and seals are due, by `performance.now()`. */
   readonly #due = new DueQueue()
-  /** The checkpoint under way, with the partitions that it has yet to sync. */
+  /** The checkpoint in progress, with the partitions that still need a sync. */
   #checkpoint: { id: number; slots: number[] } | undefined
   #controlSeen = 0
   #isStopping = false
-  /** Slots of what was sealed that the host has not been told of. */
+  /** Slots of partitions with newly sealed segments that have not been reported to the host. */
   readonly #sealed: number[] = []
 
-  /** `thread`: which of the writer's it is. */
+  /** `thread` is the index among the writer's sync threads. */
   constructor(memory: SharedMemory, writer: number, thread: number, fs: FileSystem, port: MessagePort) {
     this.#memory = memory
     this.#writer = writer
@@ -102,7 +102,7 @@ export class SyncLoop {
     this.#ready = new SlotBits(memory.words, this.#at + SYNC_READY_AT)
   }
 
-  /** Returns when the writer said `stop` and all full segments are sealed. */
+  /** Returns after the writer has sent `stop` and all full segments are sealed. */
   run(): void {
     const hasWork = (): boolean => this.#hasWork()
     for (;;) {
@@ -115,11 +115,11 @@ export class SyncLoop {
     this.end()
   }
 
-  /** One round. Returns whether there was anything to do. */
+  /** Runs one iteration. Returns whether there was any work. */
   turn(): boolean {
     const beganMs = performance.now()
     this.#receive()
-    // Each in each round: a topic that wants one sync after the other must not hold up another's schedule.
+    // Serve every kind of work in each iteration, so that a topic that syncs continuously cannot delay another topic's schedule.
     const hasServed = this.#ready.take(this.#serveReady)
     const hasCheckpointed = this.#serveCheckpoint()
     if (!this.#serveDue() && !hasServed && !hasCheckpointed) return false
@@ -127,12 +127,12 @@ export class SyncLoop {
     return true
   }
 
-  /** Whether the writer said `stop`: it then ends with the first round that finds nothing. */
+  /** Whether the writer has sent `stop`. The loop then ends at the first idle iteration. */
   get isStopping(): boolean {
     return this.#isStopping
   }
 
-  /** Seals what is full, and closes everything. */
+  /** Seals all full segments and closes all files. */
   end(): void {
     for (const slot of this.#partitions.keys()) this.#sealAll(slot)
     for (const partition of this.#partitions.values()) this.#release(partition)
@@ -155,14 +155,14 @@ export class SyncLoop {
   #handle(message: SyncMessage): void {
     switch (message.type) {
       case 'watch': {
-        // Said again after a failure: what was known of the partition's segments is over.
+        // `watch` is sent again after a failure, and invalidates the state of the partition's segments.
         const before = this.#partitions.get(message.slot)
         if (before !== undefined) this.#release(before)
         const partition = watched(this.#memory, message.slot, message.directory, message.durability)
         this.#partitions.set(message.slot, partition)
         this.#watermarks.add(message.slot, message.watermark)
         this.#ready.include(message.slot)
-        // A bit that came before this message was ignored.
+        // A ready bit that was set before this message arrived was ignored.
         setBit(this.#memory.words, this.#at + SYNC_READY_AT, message.slot)
         if (partition.everyMs !== undefined) this.#schedule(message.slot, partition.everyMs)
         return
@@ -194,7 +194,7 @@ export class SyncLoop {
     }
   }
 
-  /** The writer has set the partition's bit: a sync is wanted, or there is something for the next scheduled one. */
+  /** Handles a partition's ready bit: the writer either wants a sync, or has written data for the next scheduled sync. */
   readonly #serveReady = (slot: number): void => {
     const partition = this.#partitions.get(slot)
     if (partition === undefined) return
@@ -212,7 +212,7 @@ export class SyncLoop {
     this.#due.add(slot, partition.dueMs)
   }
 
-  /** Does what one partition is due for. Returns whether one was due. */
+  /** Runs one due task of one partition. Returns whether any was due. */
   #serveDue(): boolean {
     const nowMs = performance.now()
     const slot = this.#due.take(nowMs)
@@ -222,10 +222,10 @@ export class SyncLoop {
     if (partition.dueMs <= nowMs) this.#syncScheduled(partition)
     else if (partition.rolled.length > 0 && partition.rolled[0].dueMs <= nowMs) {
       const [next] = partition.rolled
-      if (!this.#guarded(partition, () => this.#sealOne(partition))) next.dueMs = nowMs + SEAL_AGAIN_MS
+      if (!this.#guarded(partition, () => this.#sealOne(partition))) next.dueMs = nowMs + SEAL_RETRY_MS
     } else if (partition.indexless.length > 0 && partition.indexless[0].dueMs <= nowMs) {
       const [next] = partition.indexless
-      if (!this.#guarded(partition, () => this.#indexOne(partition))) next.dueMs = nowMs + SEAL_AGAIN_MS
+      if (!this.#guarded(partition, () => this.#indexOne(partition))) next.dueMs = nowMs + SEAL_RETRY_MS
     }
     const after = this.#partitions.get(slot)
     if (after !== undefined) this.#due.add(slot, dueOf(after))
@@ -240,8 +240,8 @@ export class SyncLoop {
   }
 
   /**
-   * Syncs one partition of the checkpoint, or reports its end. Returns whether one is under way. A partition whose sync fails,
-   * or is skipped for a cut, has its cut wanted: the writer keeps the write-ahead log until that is done.
+   * Syncs the checkpoint's next partition, or reports that the checkpoint is complete. Returns whether one was in progress. If a sync fails
+   * or is skipped, the partition is left with `isCutWanted`, and the writer keeps the write-ahead log until the truncation is done.
    */
   #serveCheckpoint(): boolean {
     const checkpoint = this.#checkpoint
@@ -260,7 +260,7 @@ export class SyncLoop {
     return true
   }
 
-  /** At the end nothing waits any more. What comes in the way of a cut is left to the next open. */
+  /** Seals without delay at shutdown. A seal that conflicts with a truncation is left to the next open. */
   #sealAll(slot: number): void {
     for (;;) {
       const partition = this.#partitions.get(slot)
@@ -269,12 +269,12 @@ export class SyncLoop {
     }
   }
 
-  /** Syncs and acknowledges in the name of the writer, who gave the sync state away. */
+  /** Syncs and acknowledges on behalf of the writer, which has handed over the sync state. */
   #syncHeld(watched: WatchedPartition): void {
     const { shared, slot } = watched
     const snapshot = this.#lanes.snapshot(slot)
     const point = shared.written
-    // A segment's end is told before the point moves beyond it.
+    // The writer sends `rolled` before it moves the written point past that segment.
     this.#receive()
     const partition = this.#partitions.get(slot) ?? watched
     try {
@@ -285,16 +285,16 @@ export class SyncLoop {
     }
     const reached = shared.acknowledgeable(point)
     this.#watermarks.publish(slot, reached, true)
-    // The writer tries again, and reports a failure.
+    // The writer retries, and reports the failure.
     if (this.#watermarks.hasFailed) shared.setPublishWanted()
     acknowledge(this.#memory, this.#writer, shared, snapshot, reached)
     shared.letGo()
-    // Looked at behind that: a writer that came in vain set it, or found it set, before.
+    // Check only after releasing the state: a writer that failed to acquire it has set the flag by then.
     if (shared.isPublishWanted) this.#callWriter(slot)
-    this.#tellSealed()
-    // The writer leaves to this thread what it wrote while the state was held: look again, now that it is not.
+    this.#reportSealed()
+    // The writer does not acknowledge data that it wrote while this thread held the state, so check for new data now.
     if (!this.#hasNew(partition, snapshot, point) || !shared.tryHold()) return
-    // In the next round: a partition that always has something new must not hold up the others, or a checkpoint.
+    // Defer to the next iteration, so that a busy partition cannot starve other partitions or a checkpoint.
     shared.setSyncWanted()
     setBit(this.#memory.words, this.#at + SYNC_READY_AT, slot)
   }
@@ -335,12 +335,12 @@ export class SyncLoop {
       partition.indexless.push({ segment, dueMs })
       this.#due.add(partition.slot, dueMs)
     }
-    // What is promised of later segments needs its bytes, and not its index.
+    // Acknowledging later segments only requires this segment's data to be durable, not its index.
     partition.shared.countSealed()
     this.#sealed.push(partition.slot)
   }
 
-  /** Seals what had no room for its index. Nothing has failed where there is none yet. */
+  /** Retries writing the index of a segment. It is not a failure if the disk is still full. */
   #indexOne(partition: WatchedPartition): void {
     const [next] = partition.indexless
     if (!this.#seal(partition, next.segment)) next.dueMs = performance.now() + SEAL_DELAY_MS
@@ -350,13 +350,13 @@ export class SyncLoop {
     }
   }
 
-  /** Returns false where the disk has no room for the index. */
+  /** Returns false if the disk has no room for the index. */
   #seal({ shared, directory }: WatchedPartition, segment: RolledSegment): boolean {
     return sealUnlessForgotten(this.#fs, directory, segment, Date.now(), () => shared.firstOffset)
   }
 
-  /** Tells the host of seals, once the acknowledged point has gone beyond them: there may be something to forget. */
-  #tellSealed(): void {
+  /** Reports sealed segments to the host once the acknowledged point has passed them, so that it can apply retention. */
+  #reportSealed(): void {
     if (this.#sealed.length === 0) return
     const { words } = this.#memory
     for (const slot of this.#sealed.splice(0)) setBit(words, SEALED_BITS_AT, slot)
@@ -365,13 +365,13 @@ export class SyncLoop {
   }
 
   /**
-   * Runs what syncs outside an acknowledgement, and without the sync state, unless the writer is about to cut the same
-   * files. A failure poisons the segment all the same. Returns whether it was run.
+   * Runs a sync that is not part of an acknowledgement, without holding the sync state. It is skipped if the writer is about to truncate
+   * the files. A failure still poisons the segment. Returns whether the action ran.
    */
   #guarded(partition: WatchedPartition, action: () => void): boolean {
     const { shared } = partition
     const mayWork = shared.beginWork()
-    // The writer says `watch` again before it clears its request for the cut: what was rolled before it is forgotten.
+    // The writer resends `watch` before it clears its truncation request, which discards the segments rolled earlier.
     this.#receive()
     const isRunning = mayWork && this.#partitions.get(partition.slot) === partition
     let failure: { error: unknown } | undefined
@@ -379,17 +379,17 @@ export class SyncLoop {
       if (isRunning) action()
     } catch (error) {
       failure = { error }
-      // The writer may be about to cut for a failure of its own, and what it seals then would be taken for durable.
+      // The writer may be about to truncate after a failure of its own, and must not assume that the segment it then seals is durable.
       shared.noteFailedSync()
     }
-    // Given back before the state is waited for: the writer may hold that one and wait for this.
+    // End the work before waiting for the sync state, to avoid a deadlock: the writer may hold the state and wait for the work.
     shared.endWork()
-    this.#tellSealed()
+    this.#reportSealed()
     if (failure !== undefined && shared.holdForFailure()) this.#fail(partition, failure.error)
     return isRunning
   }
 
-  /** Leaves the partition to the writer, which refuses what is not acknowledged. A failed sync is never tried again. */
+  /** Hands the partition back to the writer, which rejects the unacknowledged records. A failed sync is never retried. */
   #fail(partition: WatchedPartition, error: unknown): void {
     partition.shared.setCutWanted(error)
     this.#release(partition)
@@ -399,7 +399,7 @@ export class SyncLoop {
     this.#callWriter(partition.slot)
   }
 
-  /** Has the writer look at the partition. */
+  /** Flags the partition for the writer and wakes it. */
   #callWriter(slot: number): void {
     setBit(this.#memory.words, writerAt(this.#writer) + WRITER_ATTENTION_AT, slot)
     this.#ringWriter()

@@ -6,7 +6,7 @@ import { withThreadData } from '../shared/thread-entries.js'
 import type { SyncThreadData } from './messages.js'
 import { SyncLoop } from './sync-loop.js'
 
-// The entry of a segment writer's sync thread. It blocks in its doorbell and in `fdatasync`.
+// The entry point of a segment writer's sync thread. It blocks on its doorbell and in `fdatasync`.
 withThreadData((data: SyncThreadData) => withFileSystem(data.fileSystem, (fs) => run(data, fs)))
 
 function run(data: SyncThreadData, fileSystem: FileSystem): void {

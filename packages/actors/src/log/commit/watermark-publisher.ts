@@ -6,17 +6,17 @@ import { SharedPartition } from '../shared/shared-partition.js'
 interface Entry extends Watermark {
   shared: SharedPartition
   slot: WatermarkSlot
-  /** The publisher's `#failures` when this was set. After another failure it may not be in the file. */
+  /** The value of `#failures` when this entry was set. After a further failure, the entry may be missing from the file. */
   failures: number
 }
 
 /**
- * Tells other processes how far partitions are acknowledged, with one `pwrite` for all that a round has advanced. A
- * writer and its sync thread have one publisher each. The holder of the partition's sync state calls it before it
- * notifies any thread of this process, so that another process finds the record of each acknowledged append.
+ * Publishes high watermarks to other processes, with one `pwrite` for all partitions that advanced in an iteration. A writer and its sync
+ * thread have one publisher each. The thread that holds the partition's sync state publishes before it notifies any thread of this process,
+ * so other processes can read every acknowledged record.
  *
- * It does not use the log's `FileSystem`, because its failures must not count as failures of the log's own files. If a
- * write fails, readers in other processes see the records later, and the next recovery does not know of them.
+ * It does not use the log's `FileSystem`, because its failures must not count as failures of the log's own files. If a write fails, readers
+ * in other processes see the records later, and the next recovery does not know that they were acknowledged.
  */
 export class WatermarkPublisher {
   readonly #memory: SharedMemory
@@ -53,17 +53,17 @@ export class WatermarkPublisher {
     this.#entries.delete(slot)
   }
 
-  /** All before `point` is acknowledged, or is about to be; `isSynced`: and on the disk. */
+  /** Publishes that all records before `point` are acknowledged, or are about to be. `isSynced` means that they are also on disk. */
   publish(slot: number, point: Point, isSynced: boolean): void {
     this.set(slot, point, isSynced)
     this.flush()
   }
 
-  /** The same for one of several partitions. Call `flush` before releasing their sync states. */
+  /** Like `publish`, for one of several partitions. Call `flush` before releasing their sync states. */
   set(slot: number, point: Point, isSynced: boolean): void {
     const entry = this.#entries.get(slot)
     if (entry === undefined) return
-    // A partition that was just opened, and waits to hear how much of it the store has.
+    // The partition was just opened, and does not know yet how much of it is in the store.
     if (point.offset === 0 && entry.shared.localOffset > 0) return
     const { firstOffset: offsetFirst, leaseEpoch } = entry.shared
     if (
@@ -98,12 +98,12 @@ export class WatermarkPublisher {
     this.#hasFailed = !isWritten
   }
 
-  /** The entry of a partition that ends lower than it said: the power must not bring the old one back. */
+  /** Called when a partition has become shorter, so that a power failure cannot restore its old, higher watermark. */
   sync(): void {
     try {
       this.#writer?.sync()
     } catch {
-      // Then a strict open may refuse the partition once more, for what is known to be gone.
+      // At worst, a strict open reports the same lost records once more.
     }
   }
 

@@ -1,9 +1,9 @@
 import { batchBaseOffset, batchLength, batchRecordCount, type Region } from '@walrus-log/core'
 import type { Machine } from '../shared/machine.js'
 
-/** How many answers are kept for each partition. A reader that lags by more reads from the cluster. */
+/** The number of responses cached per partition. A reader that lags further reads from the cluster. */
 export const ANSWERS_MAX = 8
-/** For all partitions together. */
+/** The limit across all partitions. */
 const BYTES_MAX = 8 * 1024 * 1024
 const KEEP_MS = 1000
 
@@ -14,10 +14,10 @@ interface Answer {
 }
 
 /**
- * The batches that came with the latest answers to `Destination.follow`, for all readers of this process. It is only a cache, so it simply
- * drops everything when it is full, and once a second. Owned by the forwarding thread.
+ * Caches the batches from the latest responses to `Destination.follow`, for all readers of this process. The whole cache is dropped when it
+ * is full, and once a second. Owned by the forwarding thread.
  *
- * Invariant: each answer of a slot begins where the one before it ends, and `#bytes` is the sum of all answers' lengths.
+ * Invariant: a slot's responses are contiguous, and `#bytes` is the total length of all responses.
  */
 export class FollowedBatches {
   readonly #machine: Pick<Machine, 'after'>
@@ -42,7 +42,7 @@ export class FollowedBatches {
     this.#isExpiring = true
   }
 
-  /** A copy of the batches from the one that has `offset` on. Undefined: that one is not kept. */
+  /** Returns a copy of the cached batches, starting with the batch that contains `offset`, or undefined if that batch is not cached. */
   from(slot: number, offset: number): Uint8Array | undefined {
     const answers = this.#bySlot.get(slot)
     const index = answers?.findIndex(({ first, next }) => first <= offset && offset < next) ?? -1

@@ -21,21 +21,21 @@ import type { Destination, DistantPartition } from '../shared/destination.js'
 import type { Machine } from '../shared/machine.js'
 import type { SharedDenials } from '../shared/shared-denials.js'
 
-/** Of one lane, under way. More would only wait at the other end. */
+/** The limit on bytes in flight per lane. Any more would only queue up at the node. */
 const BYTES_MAX = 4 * 1024 * 1024
 /** Backoff before batches that were not accepted are sent again. */
 const RETRY_MS_MIN = 20
 const RETRY_MS_MAX = 160
-/** So long behind the time limit an attempt that is under way may still be answered. */
+/** The grace period after the timeout for the response to an attempt in flight. */
 const LAST_ANSWER_MS = 200
 
-/** Its place is given where it goes; until then, its header has to be whole. */
+/** The leader assigns the real values. These placeholders make the header valid until then. */
 const UNSTAMPED: BatchStamp = { baseOffset: 0, acknowledgedOffset: 0, leaseEpoch: 0, segmentId: 0 }
 
 interface SentBatch {
   bytes: number
   recordCount: number
-  /** It was sent from the lane's head. */
+  /** The batch was at the head of the lane when it was sent. */
   isFirst: boolean
   outcome: number | undefined
 }
@@ -47,21 +47,21 @@ export interface ForwardedLaneOptions {
   place: DistantPartition
   denials: SharedDenials
   machine: Pick<Machine, 'nowMs' | 'after'>
-  /** A thread that died may have sent what is in the lane. */
+  /** A forwarding thread that died may already have sent the batches in the lane. */
   isResumed: boolean
-  /** All records below this offset are acknowledged. Told before any producer is. */
+  /** All records below this offset are acknowledged. Called before any producer is notified. */
   onAcknowledged: (offset: number) => void
-  /** Nothing is under way any more. */
+  /** Called when no batch is in flight any more. */
   onIdle: () => void
 }
 
 /**
- * One producer's lane to a partition that is kept elsewhere. Batches leave in their order, many at a time, and stay in the lane until they
- * are acknowledged: whatever happens on their way, all from the lane's head on are sent again. When none has made progress for the
- * destination's `timeoutMs`, or the first one is denied, all are given up.
+ * One producer's lane to a remote partition. Batches are pipelined in order, and stay in the lane until they are acknowledged. After a
+ * failure, all batches from the head of the lane are resent. All batches fail if none makes progress for the destination's `timeoutMs`, or
+ * if the first one is denied.
  *
- * Invariant: `#sent` has the batches from the lane's head on that `#ahead` has passed; the first of them has no outcome between two calls.
- * `#doubts[n]` counts the attempts by which the lane's batch n may have been stored.
+ * Invariant: `#sent` holds the batches between the lane's head and `#ahead`; between calls, the first of them has no outcome. `#doubts[n]`
+ * counts the attempts that may have stored the lane's nth batch.
  */
 export class ForwardedLane {
   readonly lane: WriterLane
@@ -72,16 +72,16 @@ export class ForwardedLane {
   #retries = 0
   #isPausing = false
   #doubts: { attempts: number }[] = []
-  /** Of the batch at the lane's head. */
+  /** The timeout of the batch at the head of the lane. */
   readonly #limit: TimeLimit
-  #isLookDue = false
+  #isCheckScheduled = false
 
   constructor(options: ForwardedLaneOptions) {
     this.#options = options
     this.lane = options.lane
     this.#limit = new TimeLimit(options.destination.timeoutMs, options.machine.nowMs())
     this.#ahead = this.#fromHead()
-    // What a forwarding thread that died had released may not be settled.
+    // A forwarding thread that died may have released batches without settling them.
     this.lane.settleAll()
     if (!options.isResumed) return
     const left = this.#fromHead()
@@ -97,7 +97,7 @@ export class ForwardedLane {
     return this.#doubts.length === 0 && !this.#ahead.look()
   }
 
-  /** Sends what is published, as far as it may be under way. */
+  /** Sends published batches, up to the limit on bytes in flight. */
   send(): void {
     if (this.#isPausing) return
     this.#ahead.look()
@@ -126,10 +126,10 @@ export class ForwardedLane {
     const doubt = this.#doubts[sent.length - 1]
     doubt.attempts++
     const { destination, place } = this.#options
-    this.#lookLater()
+    this.#scheduleTimeoutCheck()
     destination.append(place, produced).then(
       (offset) => {
-        // What an earlier attempt was told, a later one finds out.
+        // Ignore the response to a superseded attempt. The current attempt gets the same result.
         if (sent === this.#sent) this.#settle(batch, offset)
       },
       (error) => {
@@ -145,20 +145,20 @@ export class ForwardedLane {
     const code = systemErrorCode(error)
     if (code === 'PRODUCER_FENCED') this.#settle(batch, encodeRefusal('fenced'))
     else if (code === 'UNKNOWN_TOPIC') this.#settle(batch, encodeRefusal('deleted'))
-    // All before it is acknowledged: the missing sequences were never sent.
+    // All earlier batches are acknowledged, so the missing sequences were never sent.
     else if (code === 'OUT_OF_SEQUENCE' && batch.isFirst) this.#settle(batch, encodeRefusal('sequence'))
     else if (isDenial(error) && batch === this.#sent[0]) this.#denied(error)
     else this.#sendAgain()
   }
 
-  /** Gives up in the next turn, when the denials of the batches that travelled with the first one have removed their doubts too. */
+  /** Fails the lane in the next turn. By then the denials of the batches sent together with the first one have cleared their doubts too. */
   #denied(error: WalrusError): void {
     const denial = this.#options.denials.store(error)
     this.#sent = []
     this.#isPausing = true
     this.#options.machine.after(0, () => {
       this.#isPausing = false
-      if (this.lane.isAlive) this.#giveUp(encodeDenial('denied-in-doubt', denial), encodeDenial('denied', denial))
+      if (this.lane.isAlive) this.#failAll(encodeDenial('denied-in-doubt', denial), encodeDenial('denied', denial))
     })
   }
 
@@ -169,7 +169,7 @@ export class ForwardedLane {
     this.#limit.attemptFailed()
     this.#options.machine.after(backoffMs(this.#retries, RETRY_MS_MIN, RETRY_MS_MAX), () => {
       this.#isPausing = false
-      // Its batches may have been given up meanwhile, and the lane given back.
+      // Meanwhile the batches may have timed out, and the lane may have been released.
       if (!this.lane.isAlive) return
       this.#ahead = this.#fromHead()
       this.send()
@@ -178,7 +178,7 @@ export class ForwardedLane {
   }
 
   #settle(batch: SentBatch, outcome: number): void {
-    // One answer settles the batches of many lanes, each in a microtask that is queued by now.
+    // One response settles batches in many lanes. Their microtasks are already queued, so ring the doorbells once, after all of them.
     if (holdRings()) void Promise.resolve().then(releaseRings)
     batch.outcome = outcome
     if (outcome >= 0) {
@@ -201,31 +201,31 @@ export class ForwardedLane {
     if (this.isIdle) this.#options.onIdle()
   }
 
-  #lookLater(): void {
+  #scheduleTimeoutCheck(): void {
     const { machine } = this.#options
-    if (!this.#isLookDue) machine.after(this.#limit.nextCheckMs(machine.nowMs()), this.#look)
-    this.#isLookDue = true
+    if (!this.#isCheckScheduled) machine.after(this.#limit.nextCheckMs(machine.nowMs()), this.#checkTimeout)
+    this.#isCheckScheduled = true
   }
 
-  /** Gives all batches up if the first one has waited for too long. */
-  readonly #look = (): void => {
+  /** Fails all batches if the first one has timed out. */
+  readonly #checkTimeout = (): void => {
     const { destination } = this.#options
     const leftMs = this.#limit.check(this.#options.machine.nowMs())
-    this.#isLookDue = false
+    this.#isCheckScheduled = false
     if (this.#doubts.length === 0 || !this.lane.isAlive) return
-    if (leftMs > 0) return this.#lookLater()
-    // An attempt that is refused in a moment leaves no doubt.
-    if (!this.#isPausing && leftMs > -LAST_ANSWER_MS) return this.#lookLater()
+    if (leftMs > 0) return this.#scheduleTimeoutCheck()
+    // Wait briefly for the attempt in flight: if it is rejected, the batch is known not to be stored.
+    if (!this.#isPausing && leftMs > -LAST_ANSWER_MS) return this.#scheduleTimeoutCheck()
     const missing = destination.missing()
-    this.#giveUp(
+    this.#failAll(
       encodeTimeout('unanswered', missing, destination.meetsOtherCluster),
       encodeTimeout('untaken', missing, destination.meetsOtherCluster),
     )
   }
 
   /** Empties the lane. The batches that a node may have stored get the outcome `inDoubt`. */
-  #giveUp(inDoubt: number, notStored: number): void {
-    // No batch is stored unless the one before it is.
+  #failAll(inDoubt: number, notStored: number): void {
+    // A batch can only be stored if the previous one is.
     const certain = this.#doubts.findIndex(({ attempts }) => attempts === 0)
     this.lane.look()
     for (let count = certain === -1 ? this.#doubts.length : certain; count > 0; count--) this.#takeFirst(inDoubt)
@@ -241,7 +241,7 @@ export class ForwardedLane {
     lane.setOutcome(outcome)
   }
 
-  /** Refuses all that is in the lane, and ignores the answers to batches in flight. */
+  /** Rejects all batches in the lane, and ignores the responses to those in flight. */
   refuseAll(outcome: number): void {
     this.#sent = []
     this.#bytes = 0

@@ -60,28 +60,31 @@ interface OpenPartition {
   isFollowed: boolean
   /** Wakes the fetches that wait for its end to move. */
   waiting: Set<() => void>
-  /** How many more answers may bring batches. A reader that reaches the end renews it, so none are fetched for readers that lag or pause. */
+  /**
+   * How many more responses may include batches. A reader that reaches the end renews the credit, so none are fetched for lagging or paused
+   * readers.
+   */
   credit: number
-  /** The offset from which the request in flight asks for batches; infinite if none does. */
+  /** The offset from which the request in flight asks for batches, or infinity if there is no such request. */
   askedFrom: number
-  /** Wakes the fetches that wait for its answer. */
+  /** Wakes the fetches that wait for the response to that request. */
   awaitingAnswer: Set<() => void>
   /** Counts the calls of `#dropBatches`. */
   drops: number
 }
 
 /** Delay before retrying a failed request for a partition's end. */
-const AGAIN_MS = 200
-/** New batches up to this size come with the partition's end. For more, a second round trip hardly matters. */
+const RETRY_MS = 200
+/** New batches up to this size are returned together with the partition's end. For larger ones, a second round trip hardly matters. */
 const FOLLOW_BYTES = 64 * 1024
-/** How long a fetch waits for batches that are on their way, before it reads them itself. */
+/** How long a fetch waits for batches that were already requested, before it reads them itself. */
 const ANSWER_MS = 50
 
 /**
- * In place of a segment writer, where the log is kept elsewhere: takes the producers' batches from the same lanes, and hands them to the
- * `Destination`. It also answers what the host asks of that. It runs in its thread's event loop, and only that thread calls it.
+ * Replaces the segment writer for a remote log. It takes the producers' batches from the same lanes and sends them to the `Destination`, to
+ * which it also relays the host's calls. It runs in the forwarding thread's event loop, and only that thread may use it.
  *
- * Invariant: the acknowledged point of each partition in `#partitions` is moved here alone, and never back.
+ * Invariant: only this class moves the acknowledged point of the partitions in `#partitions`, and never backwards.
  */
 export class ForwardingLoop {
   readonly #options: ForwardingLoopOptions
@@ -94,12 +97,12 @@ export class ForwardingLoop {
   readonly #denials: SharedDenials
   readonly #partitions = new Map<number, OpenPartition>()
   readonly #lanes = new Map<number, ForwardedLane>()
-  /** Lanes that a thread which died has had. */
+  /** Lanes inherited from a forwarding thread that died. */
   readonly #resumed = new Set<number>()
   /** Wakes `#stop` when a lane has become empty. */
   #onIdle: (() => void) | undefined
   #isClosed = false
-  /** Resolves when the host has said `stop`, and all that was accepted is settled. */
+  /** Resolves after the host has sent `stop` and all accepted batches are settled. */
   readonly stopped: Promise<void>
   #resolveStopped: () => void = () => {}
 
@@ -142,7 +145,7 @@ export class ForwardingLoop {
     awaitGrowth: () => this.#growth.next(),
     resumeProducer: (...args) => this.#options.destination.resumeProducer(...args),
     openProducer: (name, partitions) => this.#options.destination.openProducer(name, partitions),
-    attend: (member) => this.#attend(member),
+    attend: (member) => this.#heartbeat(member),
     leave: (id) => this.#options.destination.leave(id),
     groups: (topic) => this.#options.destination.groups(topic),
     schedule: (request) => this.#options.destination.schedule(request),
@@ -155,7 +158,7 @@ export class ForwardingLoop {
     shortenCursors: () => this.#options.destination.shortenCursors(),
   }
 
-  /** Begins, and continues with the partitions of a thread that died: what is in their lanes is sent again. */
+  /** Starts the loop. `resume` lists the partitions of a thread that died; the batches in their lanes are resent. */
   begin(resume: readonly ForwardedPartition[]): void {
     const { memory, writer } = this.#options
     for (const lane of openLanes(memory, writer)) finishMove(memory.words, lane)
@@ -171,7 +174,7 @@ export class ForwardingLoop {
   }
 
   readonly #poll = (): boolean => {
-    // The host refuses what is in the lanes then, so none of it may leave.
+    // After the stop the host rejects the batches left in the lanes, so none of them may be sent.
     if (this.#isClosed) return false
     this.#attention.take(this.#follow)
     while (this.#ready.take(this.#takeLane));
@@ -207,7 +210,7 @@ export class ForwardingLoop {
     const known = this.#lanes.get(id)
     if (known?.lane.isAlive) return this.#send(known)
     const { memory, largeBatches, destination, machine } = this.#options
-    // Its next life will set a bit of its own.
+    // The lane is closed. Its next incarnation sets the ready bit again.
     if (Atomics.load(memory.words, laneAt(id) + LANE_STATE_AT) !== LANE_OPEN) return
     const lane = new WriterLane(memory, id, largeBatches)
     if (!lane.isSound) return
@@ -223,7 +226,7 @@ export class ForwardingLoop {
       isResumed: this.#resumed.delete(id),
       onAcknowledged: (offset) => {
         this.#acknowledged(partition, offset)
-        // The partition has a record by now, so this is answered at once.
+        // Check whether the topic has grown. The partition is not empty now, so the node responds at once.
         if (!partition.place.isFixed && this.#growth.takeTurn(partition.topic)) this.#ends(partition, 0).catch(() => {})
       },
       onIdle: () => this.#onIdle?.(),
@@ -243,7 +246,7 @@ export class ForwardingLoop {
     throw new WalrusError('UNKNOWN_TOPIC', 'the topic was deleted; check the list of topics')
   }
 
-  /** Tells the topic's readers if it has been deleted. */
+  /** Fetches the partition's ends. Notifies the topic's readers if it has been deleted. */
   async #ends({ place, topic }: OpenPartition, beyond?: number, wantsBatches = false): Promise<FollowedEnds> {
     const { destination } = this.#options
     try {
@@ -279,7 +282,7 @@ export class ForwardingLoop {
   }
 
   #moveEnds(partition: OpenPartition, { first, next }: PartitionEnds): void {
-    // No reader finds the first offset behind the end.
+    // Move the end first, so that no reader sees a first offset beyond the end.
     this.#acknowledged(partition, next)
     if (partition.shared.raiseFirstOffset(first)) partition.shared.signal()
   }
@@ -293,7 +296,7 @@ export class ForwardingLoop {
     return ends
   }
 
-  async #attend(member: DistantMember): Promise<Attendance | undefined> {
+  async #heartbeat(member: DistantMember): Promise<Attendance | undefined> {
     const attendance = await this.#options.destination.attend(member)
     if (attendance === undefined) return undefined
     for (const partition of this.#partitions.values())
@@ -308,7 +311,7 @@ export class ForwardingLoop {
     this.#kept.drop(partition.place.slot)
   }
 
-  /** Has the partition's end move here as it does there, as long as a reader waits for that. */
+  /** Tracks the remote partition's end for as long as a reader is waiting for it. */
   readonly #follow = (slot: number): void => {
     const partition = this.#partitions.get(slot)
     if (partition === undefined || partition.isFollowed) return
@@ -328,7 +331,7 @@ export class ForwardingLoop {
     ) {
       try {
         const wantsBatches = partition.credit > 0 && this.#options.destination.follow !== undefined
-        // This process's own appends move the high watermark too, and their batches are still to come.
+        // Follow from `from`: this process's own appends also move the high watermark, but their batches have not been fetched yet.
         const answer = await (wantsBatches
           ? this.#followFrom(partition, from)
           : this.#ends(partition, shared.durableOffset))
@@ -337,7 +340,7 @@ export class ForwardingLoop {
         hasFailed = false
       } catch (error) {
         if (isDenial(error)) {
-          // A reader that waits again asks again.
+          // The next reader that waits triggers a new request.
           shared.deny(this.#denials.store(error))
           break
         }
@@ -346,13 +349,13 @@ export class ForwardingLoop {
           this.#options.control.postMessage(notice)
         }
         hasFailed = true
-        await new Promise<void>((resolve) => this.#options.machine.after(AGAIN_MS, resolve))
+        await new Promise<void>((resolve) => this.#options.machine.after(RETRY_MS, resolve))
       }
     }
     partition.isFollowed = false
   }
 
-  /** Waits for a record at `from`, and keeps the batches that come with the answer. */
+  /** Waits for a record at `from`, and caches the batches in the response. */
   async #followFrom(partition: OpenPartition, from: number): Promise<PartitionEnds> {
     const { place, drops } = partition
     partition.askedFrom = from
@@ -379,12 +382,12 @@ export class ForwardingLoop {
   async #fetch({ slot, offset: from, timestampMs, highWatermark, waitMs, into }: FetchRequest): Promise<FillReply> {
     const partition = this.#require(slot)
     const { shared, drops } = partition
-    // The reader's own wait has `#follow` move the high watermark.
+    // The reader is registered as a waiter, so `#follow` is moving the high watermark.
     if (waitMs !== undefined && shared.durableOffset <= from) await this.#waitAmong(partition.waiting, waitMs)
-    // The acknowledgement of an own append arrives just before the answer that brings its batch.
+    // The acknowledgement of this process's own append arrives just before the response that contains its batch.
     if (partition.askedFrom <= from && from < shared.durableOffset)
       await this.#waitAmong(partition.awaitingAnswer, ANSWER_MS)
-    // No replica answers a read of trimmed records. The reader finds out about them by itself.
+    // Replicas do not serve trimmed records, so return nothing. The reader detects the trim itself.
     if (waitMs !== undefined) highWatermark = from < shared.firstOffset ? from : shared.durableOffset
     const { destination, memory } = this.#options
     const found = timestampMs === undefined ? from : await destination.offsetOfTime(partition.place, timestampMs)
@@ -397,12 +400,12 @@ export class ForwardingLoop {
           (await destination.read(partition.place, offset, into.bytes, highWatermark)))
         : undefined
     if (batches === undefined) return { ok: true, bytes: 0, start, next: start }
-    // The batches are looked at where they are to be, as far as they fit.
+    // Copy as much as fits into the reader's memory, and parse the batches there.
     const region = memory.arena
     const length = Math.min(batches.length, into.bytes)
     region.put(into.at, batches.subarray(0, length))
     let [bytes, next] = [0, offset]
-    // Others may have appended since the reader looked where it is to end.
+    // Stop at the reader's high watermark: other clients may have appended since it was read.
     for (let at = into.at; bytes + BATCH_HEADER_BYTES <= length && batchBaseOffset(region, at) < highWatermark; ) {
       const end = bytes + batchLength(region, at)
       if (end > length && bytes === 0) {
@@ -421,7 +424,7 @@ export class ForwardingLoop {
 
   async #stop(): Promise<void> {
     const isIdle = (): boolean => [...this.#lanes.values()].every((lane) => !lane.lane.isAlive || lane.isIdle)
-    // This call may have overtaken the ring for a new lane.
+    // The `stop` call may arrive before the doorbell rings for a new lane.
     for (this.#poll(); !isIdle(); this.#poll()) {
       await new Promise<void>((resolve) => {
         this.#onIdle = resolve
@@ -429,7 +432,7 @@ export class ForwardingLoop {
     }
     this.#isClosed = true
     this.#bell.close()
-    // Behind the answer to this call.
+    // Resolve only after the reply to this call has been sent.
     this.#options.machine.after(0, this.#resolveStopped)
   }
 }

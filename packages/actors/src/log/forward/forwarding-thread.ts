@@ -7,7 +7,7 @@ import type { ForwardedPartition, ForwardingThreadData } from './messages.js'
 
 const ENTRY = bundleOf(new URL('./forwarding.actor.js', import.meta.url))
 
-/** The thread that stands in a segment writer's place where the log is kept elsewhere. It needs no other one. */
+/** The thread that replaces the segment writer for a remote log. It needs no sync thread. */
 export class ForwardingThread implements WriterThreads {
   readonly control: MessagePort
   readonly ended: Promise<ThreadEnd>
@@ -26,7 +26,7 @@ export class ForwardingThread implements WriterThreads {
     try {
       return await startThread(ENTRY, options).ended
     } catch (error) {
-      // The system gives no more threads: as if it had ended at once.
+      // The thread could not be started. Treat that as an immediate exit.
       return { reason: 'failed', error: error as Error }
     } finally {
       this.control.close()

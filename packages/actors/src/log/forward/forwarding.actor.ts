@@ -6,7 +6,7 @@ import { thisMachine } from '../shared/machine.js'
 import { ForwardingLoop } from './forwarding-loop.js'
 import type { ForwardingThreadData } from './messages.js'
 
-// The entry of the thread that forwards a log's records. It runs in its event loop, because what it waits for are sockets.
+// The entry point of the forwarding thread. It runs an event loop, because it waits for sockets.
 const { writer, buffers, destination: place, control, resume, largeBatches: held } = threadData<ForwardingThreadData>()
 
 async function run(): Promise<void> {

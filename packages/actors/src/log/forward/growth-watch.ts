@@ -1,7 +1,7 @@
 import type { Machine } from '../shared/machine.js'
 import type { ForwardedPartition, Growth } from './messages.js'
 
-/** A topic that is written to is asked for its number of partitions this often, unless readers' calls have told it. */
+/** How often to fetch the partition count of a topic that is being written, unless readers' calls have already reported it. */
 const ASK_EVERY_MS = 1000
 
 export interface WatchedTopic extends Growth {
@@ -9,14 +9,14 @@ export interface WatchedTopic extends Growth {
 }
 
 /**
- * Notices that a cluster's topics have more partitions than are open here, and tells the host. It has no timer: the number comes with
- * each answer about a partition's ends, and an idle client asks for none. Owned by the forwarding thread.
+ * Detects that a cluster's topics have gained partitions, and notifies the host. It needs no timer, because each response about a
+ * partition's ends includes the count; an idle client sends no requests. Owned by the forwarding thread.
  */
 export class GrowthWatch {
   readonly #machine: Machine
-  /** By name: the topic that was opened last. */
+  /** The most recently opened topic of each name. */
   readonly #topics = new Map<string, WatchedTopic>()
-  readonly #untold = new Set<WatchedTopic>()
+  readonly #unreported = new Set<WatchedTopic>()
   #wake: () => void = () => {}
 
   constructor(machine: Machine) {
@@ -38,11 +38,11 @@ export class GrowthWatch {
     topic.heardMs = this.#machine.nowMs()
     if (partitions <= topic.partitions) return
     topic.partitions = partitions
-    this.#untold.add(topic)
+    this.#unreported.add(topic)
     this.#wake()
   }
 
-  /** Whether the caller is to ask now. */
+  /** Whether the caller should fetch the partition count now. */
   takeTurn(topic: WatchedTopic): boolean {
     const nowMs = this.#machine.nowMs()
     if (nowMs - topic.heardMs < ASK_EVERY_MS) return false
@@ -52,13 +52,13 @@ export class GrowthWatch {
 
   /** Resolves to the topics that have grown since the last call, once there are any. One call at a time. */
   async next(): Promise<Growth[]> {
-    if (this.#untold.size === 0) {
+    if (this.#unreported.size === 0) {
       await new Promise<void>((resolve) => {
         this.#wake = resolve
       })
     }
-    const grown = [...this.#untold]
-    this.#untold.clear()
+    const grown = [...this.#unreported]
+    this.#unreported.clear()
     return grown
   }
 }

@@ -1,9 +1,9 @@
 import type { Machine } from '../shared/machine.js'
 
-/** A reader asks again at once, unless its thread is busy or it has ended. */
+/** A reader retries at once, unless its thread is busy or has ended. */
 const KEEP_MS = 5000
 
-/** Batches that were too large for a reader's window. They are kept until it comes back with a larger one, so that they cross the network once. */
+/** Caches batches that were too large for a reader's window until the reader retries with a larger one, so that they cross the network only once. */
 export class KeptBatches {
   readonly #machine: Pick<Machine, 'after'>
   readonly #kept = new Map<string, { batches: Uint8Array; turn: number }>()
@@ -19,7 +19,7 @@ export class KeptBatches {
     this.#dropLater(key, turn)
   }
 
-  /** A method of its own, so that the timer's closure does not hold the batches. */
+  /** A separate method, so that the timer's closure does not retain the batches. */
   #dropLater(key: string, turn: number): void {
     this.#machine.after(KEEP_MS, () => {
       if (this.#kept.get(key)?.turn === turn) this.#kept.delete(key)

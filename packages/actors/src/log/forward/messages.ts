@@ -9,10 +9,10 @@ import type { Destination, PartitionEnds } from '../shared/destination.js'
 import type { DestinationPlace } from '../shared/options.js'
 import type { AssignedPartition } from '../write/messages.js'
 
-/** A partition as the thread that forwards its records is told of it. */
+/** A partition that is assigned to the forwarding thread. */
 export interface ForwardedPartition extends AssignedPartition {
   createdMs: number
-  /** Its topic can never get more partitions. */
+  /** The topic can never gain partitions. */
   isFixed?: boolean
 }
 
@@ -23,7 +23,7 @@ export interface Growth {
   partitions: number
 }
 
-/** What the host asks of that thread, beside `WriterCalls`. */
+/** The host's calls to the forwarding thread, in addition to `WriterCalls`. */
 export interface ForwardingCalls
   extends Pick<
     Destination,
@@ -43,26 +43,25 @@ export interface ForwardingCalls
     | 'shortenCursors'
     | 'backupTask'
   > {
-  /** Answered when all is known here that was acknowledged before the call, with where that ends in each partition. */
+  /** Catches up with the records acknowledged before the call, and returns the ends of each partition. */
   refresh(slots: readonly number[]): PartitionEnds[]
   clusterState(): SentClusterState | undefined
-  /** Answered when topics have more partitions than are open. */
+  /** Returns once a topic has more partitions than are open. */
   awaitGrowth(): Growth[]
-  /** Puts acknowledged batches from an offset on into the log's arena. */
+  /** Copies acknowledged batches, starting at an offset, into the log's arena. */
   fetch(request: FetchRequest): FillReply
   deleteTopic(name: string): void
-  /** Answered with the partition's first offset. */
+  /** Returns the partition's first offset. */
   trim(slot: number, before: number | { timestampMs: number }, isOwner?: boolean): number
   sizeOf(slot: number): PartitionSize
 }
 
-/** What the thread is started with. */
 export interface ForwardingThreadData {
   writer: number
   buffers: SharedBuffers
   destination: DestinationPlace
   control: MessagePort
-  /** Partitions of a thread that died, to be gone on with. */
+  /** Partitions to take over from a thread that died. */
   resume: ForwardedPartition[]
   largeBatches: readonly LargeBatch[]
 }

@@ -15,28 +15,28 @@ import type { SharedMemory } from '../../runtime/memory/shared-memory.js'
 import type { LaneSequence } from './lane-sequence.js'
 import { encodeRefusal } from './outcome.js'
 
-/** What becomes of an append when its batch is settled. */
+/** An append that is waiting for its batch to be settled. */
 export interface PendingAppend {
   batch: number
-  /** Which record of its batch it is. */
+  /** The record's index in its batch. */
   index: number
   timestamp: number
-  /** `isDuplicate`: an idempotent producer's batch that had been there before. */
+  /** `isDuplicate` means that an idempotent producer had already stored the batch. */
   settle: (outcome: number, index: number, timestamp: number, isDuplicate: boolean) => void
 }
 
-/** How a batch ended; a negative outcome is a refusal. */
+/** Called for each rejected batch, with its negative outcome. */
 export type OnRefused = (outcome: number, recordCount: number) => void
 
 /**
- * The batches of one lane that are published and not settled, and the appends that wait for them. Owned by the lane.
+ * One lane's batches that are published but not settled, and the appends that wait for them. Owned by the lane.
  *
  * Invariants: `settledSeen <= settled (shared) <= published`; `published - settledSeen <= acknowledgement slots`.
  */
 export class BatchesInFlight {
-  /** How many batches were published, ever: the next one's number. */
+  /** The total number of batches published, which is also the next batch's number. */
   published: number
-  /** Acknowledgement slots, less one. */
+  /** The number of acknowledgement slots, minus one. */
   readonly slotMask: number
   #settledSeen: number
   readonly #memory: SharedMemory
@@ -45,10 +45,10 @@ export class BatchesInFlight {
   readonly #failedAt: number
   readonly #sequence: LaneSequence
   readonly #onRefused: OnRefused
-  /** Records of each batch in flight, by the batch's slot. */
+  /** The record count of each batch in flight, by slot. */
   readonly #recordCounts: Uint32Array
   readonly #pending: PendingAppend[] = []
-  /** The first of `#pending` that still waits: a queue without a shift for each append. */
+  /** The index of the first unsettled entry in `#pending`. It avoids a `shift` per append. */
   #pendingFrom = 0
 
   constructor(memory: SharedMemory, lane: number, writer: number, sequence: LaneSequence, onRefused: OnRefused) {
@@ -65,7 +65,7 @@ export class BatchesInFlight {
     this.#settledSeen = this.published
   }
 
-  /** Slot of the next batch. */
+  /** The slot of the next batch. */
   get slot(): number {
     return this.published & this.slotMask
   }
@@ -74,7 +74,7 @@ export class BatchesInFlight {
     return Atomics.load(this.#memory.words, this.#failedAt) !== 0
   }
 
-  /** Counts in a batch that is published in the next moment. */
+  /** Registers a batch that is about to be published. */
   add(recordCount: number): void {
     const { slot } = this
     this.#recordCounts[slot] = recordCount
@@ -94,26 +94,26 @@ export class BatchesInFlight {
     return ((this.published - this.#settledSeen) | 0) <= this.slotMask
   }
 
-  /** Whether the batch of this number is not known to be settled. */
+  /** Whether this batch is not yet known to be settled. */
   isInFlight(batch: number): boolean {
     return ((batch - this.#settledSeen) | 0) >= 0
   }
 
-  /** Adds an append that waits for the batch with this number; batches are waited for in order. */
+  /** Registers an append that waits for its batch. Appends must be registered in batch order. */
   await(append: PendingAppend): void {
     if (this.isInFlight(append.batch)) this.#pending.push(append)
-    // The writer was given up just as the batch was published, which refused it on the spot.
+    // The writer failed permanently just as the batch was published, so the batch was rejected immediately.
     else append.settle(encodeRefusal('writer'), append.index, append.timestamp, false)
   }
 
-  /** Takes notice of what is settled by now. Returns whether anything published is not. */
+  /** Delivers the outcomes of settled batches. Returns whether any batch is still in flight. */
   collect(): boolean {
     const { words, arena } = this.#memory
     const settled = Atomics.load(words, this.#at + LANE_SETTLED_AT)
     while (((settled - this.#settledSeen) | 0) > 0) {
       this.#settleOne(arena.f64[this.#acksAt + (this.#settledSeen & this.slotMask) * ACK_NUMBERS + ACK_OFFSET_AT])
     }
-    // No thread of a writer that was given up runs any more: its unsettled batches will never be settled.
+    // A permanently failed writer has no threads left to settle its batches.
     if (this.hasWriterFailed) while (this.hasUnsettled) this.#settleOne(encodeRefusal('writer'))
     if (this.hasUnsettled) return true
     this.#sequence.settleAll()
@@ -129,10 +129,10 @@ export class BatchesInFlight {
       this.#settlePending(batch, outcome, this.#sequence.settleAccepted(slot, recordCount))
       return
     }
-    const told = this.#sequence.settleRefused(outcome)
-    this.#settlePending(batch, told, false)
-    // Last: who is told may look for more that is settled.
-    this.#onRefused(told, recordCount)
+    const reported = this.#sequence.settleRefused(outcome)
+    this.#settlePending(batch, reported, false)
+    // Call this last, because the callback may re-enter `collect`.
+    this.#onRefused(reported, recordCount)
   }
 
   #settlePending(batch: number, outcome: number, isDuplicate: boolean): void {
@@ -149,7 +149,6 @@ export class BatchesInFlight {
     return this.#settledSeen !== this.published
   }
 
-  /** Records of the batches that are not settled. */
   get unsettledRecords(): number {
     let count = 0
     for (let batch = this.#settledSeen; batch !== this.published; batch = (batch + 1) | 0)
@@ -161,7 +160,7 @@ export class BatchesInFlight {
     return this.#pending.length > this.#pendingFrom
   }
 
-  /** Refuses every append that still waits: no writer is left to settle it. */
+  /** Rejects all pending appends, because no writer is left to settle them. */
   refusePending(outcome: number): void {
     for (const append of this.#pending.splice(0).slice(this.#pendingFrom))
       append.settle(outcome, append.index, append.timestamp, false)

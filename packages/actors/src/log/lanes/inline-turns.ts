@@ -3,49 +3,47 @@ import type { SharedMemory } from '../../runtime/memory/shared-memory.js'
 import { setImmediate } from '../../runtime/timers.js'
 
 /**
- * How long a thread that writes the log waits for the sync thread, which may have died without a blocked thread
- * noticing. After that, the writer is given up, and its successor continues with what is there. Longer than a minute
- * divided by the writer's restarts within it, so that these alone never use the restarts up.
+ * How long an inline writer waits for its sync thread, whose death a blocked thread cannot detect. After that the writer fails and is
+ * restarted. The value exceeds one minute divided by the restart limit, so these timeouts alone never exhaust the restarts.
  */
 export const SYNC_WAIT_MS_MAX = 10_000
 
-/** By the log's token: other clients in the opener's thread have to know as well. */
-const ofThread = new Map<string, InlineTurns>()
+/** Keyed by the log's token, so that other clients in the opening thread find the inline writer too. */
+const turnsByLog = new Map<string, InlineTurns>()
 
 /**
- * The segment writer in the thread that opened the log, between that thread's own turns. It writes when the event
- * loop comes round, so all appends of one turn share one write and one sync. Other threads ring the writer's doorbell
- * as always. If a writer dies, its successor uses the same object.
+ * Schedules the inline segment writer in the thread that opened the log. It runs once per event loop turn, so all appends of a turn share
+ * one write and one sync. Other threads ring the writer's doorbell as usual. A restarted writer uses the same object.
  */
 export class InlineTurns {
-  /** One turn of the writer that lives now. Returns whether there was anything to do. */
+  /** Runs one iteration of the current writer. Returns whether there was any work. */
   turn: (() => boolean) | undefined
   #doorbell: EventedDoorbell | undefined
   #isDue = false
 
-  /** Those of the log with this memory, where this thread writes it. */
+  /** Returns the log's instance if this thread is its writer. */
   static of(memory: SharedMemory): InlineTurns | undefined {
-    return ofThread.get(memory.token)
+    return turnsByLog.get(memory.token)
   }
 
-  /** From now on, and until `leave`, this thread is the one that writes. `doorbell`: the opener's own, which a turn need not ring. */
+  /** Registers this thread as the writer until `leave`. `doorbell` is the opening client's, which an inline turn does not need to ring. */
   enter(memory: SharedMemory, doorbell: EventedDoorbell): void {
     this.#doorbell = doorbell
-    ofThread.set(memory.token, this)
+    turnsByLog.set(memory.token, this)
   }
 
   leave(memory: SharedMemory, doorbell: EventedDoorbell): void {
-    if (doorbell === this.#doorbell) ofThread.delete(memory.token)
+    if (doorbell === this.#doorbell) turnsByLog.delete(memory.token)
   }
 
-  /** There is something to do, for which no doorbell rings. Keeps the process alive until it is done. */
+  /** Schedules a turn without ringing a doorbell. Keeps the process alive until the turn has run. */
   wake(): void {
     if (this.#isDue) return
     this.#isDue = true
     setImmediate(this.#runDue)
   }
 
-  /** Does it now, for a thread that would otherwise wait for itself. Returns whether there was anything to do. */
+  /** Runs a turn now, for a thread that would otherwise wait for itself. Returns whether there was any work. */
   run(): boolean {
     const { turn } = this
     if (turn === undefined) return false
@@ -54,7 +52,7 @@ export class InlineTurns {
 
   readonly #runDue = (): void => {
     this.#isDue = false
-    // Others continue sending meanwhile; the loop goes round before it is their turn again.
+    // Other threads may keep sending, so yield to the event loop before the next turn.
     if (this.run()) this.wake()
   }
 }

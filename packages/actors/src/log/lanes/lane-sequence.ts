@@ -1,29 +1,29 @@
 import { assert, WalrusError } from '@walrus-log/core'
 import { isOutOfSequence, isUnanswered } from './outcome.js'
 
-/** Of a batch: it repeats nothing, or its sequence was not given. */
+/** In `#repeated`: the batch repeats nothing. In `#given`: the caller supplied no sequence. */
 const NEW = -1
 
 /**
- * The sequences of one lane's batches. They are assigned one after the other, or given by the caller of an idempotent
- * producer, who may send earlier records again. A batch has only new records or only repeated ones; the writer, which
- * knows the partition, decides. Pure; owned by the lane.
+ * Tracks the sequences of one lane's batches. They are assigned consecutively, or supplied by the caller of an idempotent producer, which
+ * may resend earlier records. A batch contains either only new records or only repeated ones; the writer makes the final check for
+ * duplicates. Pure; owned by the lane.
  *
- * Invariants: `accepted <= next`; a repeated batch ends at `next` at the latest; after a refusal, no sequence is
- * given until everything in flight is settled, and then `next = accepted`, so that refused records leave no gap.
+ * Invariants: `accepted <= next`; a repeated batch never ends after `next`; after a rejection, no sequence is assigned until all batches in
+ * flight are settled, and then `next = accepted`, so that rejected records leave no gap.
  */
 export class LaneSequence {
   /** One past the highest sequence that is known to be acknowledged. */
   accepted: number
-  /** Sequence of the next new batch's first record. */
+  /** The first sequence of the next new batch. */
   #next: number
-  /** Sequence of the open batch's first record where it repeats something. */
+  /** The first sequence of the open batch, if it repeats earlier records. */
   #repeated = NEW
-  /** Sequence that the caller gave the open batch's first record, which it keeps whatever is refused before it. */
+  /** The first sequence of the open batch, if the caller supplied it. It is kept even if earlier batches are rejected. */
   #given = NEW
   /** First sequences of the batches in flight, by slot. */
   readonly #firsts: Float64Array | undefined
-  /** Why the first batch that was refused was: those that were in flight behind it are refused for the gap that it left. */
+  /** The outcome of the first rejected batch. Later batches in flight are rejected because of the gap that it left. */
   #refusal = 0
 
   constructor(sequenceNext: number, slots: number, isNamed: boolean) {
@@ -32,31 +32,30 @@ export class LaneSequence {
     this.#firsts = isNamed ? new Float64Array(slots) : undefined
   }
 
-  /** Whether the open batch repeats what was sent before. */
   get isRepeating(): boolean {
     return this.#repeated !== NEW
   }
 
-  /** Whether a refusal waits for what is in flight behind it. */
+  /** Whether a batch was rejected, and later batches are still in flight. */
   get isBlocked(): boolean {
     return this.#refusal !== 0
   }
 
   /**
-   * Whether `sequence` is what comes next in the open batch, which has `openCount` records and was given its sequence. Such a
-   * record joins without `joins`: it says nothing that the batch does not.
+   * Whether `sequence` continues the open batch, which has `openCount` records and a sequence supplied by the caller. If so, the record can
+   * be added without calling `joins`.
    */
   isNext(sequence: number, openCount: number): boolean {
     return openCount > 0 && this.#given !== NEW && !this.isRepeating && sequence === this.#given + openCount
   }
 
   /**
-   * Prepares for `count` records from `sequence` on, or for new ones where it is undefined; `openCount` are in the open
-   * batch. Returns whether they may join that: otherwise it is to be published, and `begin` called. Throws
-   * `OUT_OF_SEQUENCE` where they would leave a gap, or are partly new.
+   * Returns whether `count` records starting at `sequence` (or new records, if it is undefined) can join the open batch, which has
+   * `openCount` records. If not, the caller must publish that batch and call `begin`. Throws `OUT_OF_SEQUENCE` if the records would leave a
+   * gap, or if only some of them are new.
    */
   joins(sequence: number | undefined, count: number, openCount: number): boolean {
-    // A batch that was given its sequence keeps it, also where what came before it was refused.
+    // A batch keeps a sequence that the caller supplied, even if earlier batches were rejected.
     const first = openCount > 0 && this.#given !== NEW ? this.#given : this.#next
     const nextNew = this.isRepeating ? this.#next : first + openCount
     if (sequence === undefined || sequence === nextNew) {
@@ -73,19 +72,19 @@ export class LaneSequence {
     return this.isRepeating && sequence === this.#repeated + openCount
   }
 
-  /** Begins a batch with this sequence; undefined is a new one's. */
+  /** Begins a batch at this sequence, or at the next new sequence if it is undefined. */
   begin(sequence: number | undefined): void {
     this.#given = sequence ?? NEW
     this.#repeated = sequence === undefined || sequence === this.#next ? NEW : sequence
   }
 
-  /** The open batch is closed, goes into `slot`, and has this sequence. */
+  /** Closes the open batch, which uses `slot`. Returns its first sequence. */
   close(slot: number, recordCount: number): number {
     let first = this.#next
     if (this.isRepeating) {
       first = this.#repeated
       this.#repeated += recordCount
-      // What it repeats may have been refused meanwhile: then it is new, and what comes next is behind it.
+      // The original may have been rejected meanwhile. Then this batch is new, and the next sequence follows it.
       if (first <= this.#next) this.#next = Math.max(this.#next, this.#repeated)
     } else {
       if (this.#given !== NEW) {
@@ -98,7 +97,7 @@ export class LaneSequence {
     return first
   }
 
-  /** Whether the batch in `slot`, which is acknowledged, had been there before. */
+  /** Records the acknowledgement of the batch in `slot`. Returns whether it was a duplicate. */
   settleAccepted(slot: number, recordCount: number): boolean {
     if (this.#firsts === undefined) return false
     const end = this.#firsts[slot] + recordCount
@@ -107,16 +106,16 @@ export class LaneSequence {
     return false
   }
 
-  /** Takes notice of a refusal and returns the outcome to be told, which is the first one's where this follows from it. */
+  /** Records a rejection and returns the outcome to report. A gap caused by an earlier rejection reports that earlier outcome. */
   settleRefused(outcome: number): number {
     if (this.#firsts === undefined) return outcome
     if (this.#refusal === 0 || isUnanswered(outcome)) this.#refusal = outcome
     return isOutOfSequence(outcome) ? this.#refusal : outcome
   }
 
-  /** Nothing is in flight: what was refused may be sent again, with the sequences that it had. */
+  /** Called when nothing is in flight. Rejected records may then be resent with their original sequences. */
   settleAll(): void {
-    // Records that may be there keep their sequences: others with the same would be taken for repeats.
+    // Do not reuse the sequences of records that may be stored: new records would be mistaken for duplicates.
     if (this.#refusal === 0 || isUnanswered(this.#refusal)) return
     this.#refusal = 0
     assert(this.accepted <= this.#next, 'accepted <= next')
@@ -125,9 +124,7 @@ export class LaneSequence {
 }
 
 function outOfSequence(what: string, expected: number): WalrusError {
-  return new WalrusError(
-    'OUT_OF_SEQUENCE',
-    `${what}; the next new record of the producer has sequence ${expected}: continue with that`,
-    { expected },
-  )
+  return new WalrusError('OUT_OF_SEQUENCE', `${what}; continue with the producer's next sequence, ${expected}`, {
+    expected,
+  })
 }

@@ -14,10 +14,10 @@ import {
 } from '../../runtime/memory/layout.js'
 import type { SharedMemory } from '../../runtime/memory/shared-memory.js'
 
-const LANES_A_GROUP = 32
+const LANES_PER_GROUP = 32
 const NO_LANES: readonly number[] = []
 
-/** How many batches of each lane had been written at one moment; what of them is behind the point is settled later. */
+/** The number of batches written from each lane at one moment. Batches beyond the acknowledged point are settled later. */
 export interface WrittenSnapshot {
   lanes: readonly number[]
   counts: number[]
@@ -26,10 +26,10 @@ export interface WrittenSnapshot {
 export const emptySnapshot = (): WrittenSnapshot => ({ lanes: NO_LANES, counts: [] })
 
 /**
- * The open lanes that lead to a writer, by partition slot; one thread's. When the writer's counter says that lanes were
- * opened or closed, those groups are read again whose own counters have moved.
+ * One thread's index of a writer's open lanes, by partition slot. When the writer's counter shows that lanes were opened or closed, the
+ * groups of lanes whose own counters changed are read again.
  *
- * Invariant: a lane stands in the list of `slotOf[lane]` and in no other; lists are replaced, never changed.
+ * Invariant: a lane is in the list of `slotOf[lane]` and in no other; lists are replaced, never modified.
  */
 export class LaneTable {
   readonly #memory: SharedMemory
@@ -41,10 +41,9 @@ export class LaneTable {
   readonly #slotOf: Int32Array
   readonly #bySlot = new Map<number, readonly number[]>()
 
-  /** `lanesMax`: how many slots of lanes there are. */
   constructor(memory: SharedMemory, writer: number, lanesMax = LANES_MAX) {
     this.#lanesMax = lanesMax
-    this.#groupsSeen = new Int32Array(Math.ceil(lanesMax / LANES_A_GROUP))
+    this.#groupsSeen = new Int32Array(Math.ceil(lanesMax / LANES_PER_GROUP))
     this.#slotOf = new Int32Array(lanesMax).fill(-1)
     this.#memory = memory
     this.#writer = writer
@@ -61,9 +60,9 @@ export class LaneTable {
   }
 
   /**
-   * A partition's lanes, and what of each was written. A lane may be given back and taken to another partition at any
-   * moment, but the counter has moved before its first batch there is written: with the counter where it was, the counts
-   * are this partition's. They are put into `into`, which is returned.
+   * Reads a partition's lanes and their written counts into `into`, and returns it. A lane can be released and reused for another partition
+   * at any moment, but the change counter moves before the lane's first write there. So if the counter is unchanged after the read, the
+   * counts belong to this partition.
    */
   snapshot(slot: number, into: WrittenSnapshot = emptySnapshot()): WrittenSnapshot {
     const { words } = this.#memory
@@ -88,8 +87,8 @@ export class LaneTable {
       const changed = Atomics.load(this.#memory.words, groupsAt + group)
       if (changed === this.#groupsSeen[group]) continue
       this.#groupsSeen[group] = changed
-      const end = Math.min((group + 1) * LANES_A_GROUP, this.#lanesMax)
-      for (let lane = group * LANES_A_GROUP; lane < end; lane++) this.#read(lane)
+      const end = Math.min((group + 1) * LANES_PER_GROUP, this.#lanesMax)
+      for (let lane = group * LANES_PER_GROUP; lane < end; lane++) this.#read(lane)
     }
   }
 
@@ -115,14 +114,14 @@ export class LaneTable {
   }
 }
 
-/** All open lanes that lead to the writer, of the `lanesMax` slots that there are. */
+/** Returns all of the writer's open lanes. */
 export function openLanes(memory: SharedMemory, writer: number, lanesMax = LANES_MAX): number[] {
   const lanes: number[] = []
   for (let lane = 0; lane < lanesMax; lane++) {
     const at = laneAt(lane)
     const state = Atomics.load(memory.words, at + LANE_STATE_AT)
-    // New slots are taken from the lowest number on, so after a free slot that was never used there is no used one. A
-    // slot that is just being taken for the first time has no life yet either, but may have used ones after it.
+    // Slots are claimed in ascending order, so no used slot follows a free slot that was never used. The state must be checked too: a slot
+    // that is being claimed for the first time also has incarnation 0.
     if (state === LANE_FREE && Atomics.load(memory.words, at + LANE_LIFE_AT) === 0) break
     if (state === LANE_OPEN && memory.words[at + LANE_WRITER_AT] === writer) lanes.push(lane)
   }

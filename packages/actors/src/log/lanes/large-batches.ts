@@ -5,19 +5,19 @@ import type { SharedMemory } from '../../runtime/memory/shared-memory.js'
 import { simulation } from '../../runtime/simulation.js'
 
 /**
- * Batches that the arena has no run for travel in memory of their own, in this order:
+ * A batch that does not fit into the arena travels in its own buffer, in these steps:
  *
- *   producer: posts the memory to the writer's channel, then publishes a reference to it in its lane
- *   writer: takes the reference, finds the memory among what was posted, writes it, releases the lane, posts `done`
- *   host: keeps what was posted until `done`, and gives it to the successor of a writer that died in between
+ *   producer: posts the buffer to the writer's channel, then publishes a reference to it in its lane
+ *   writer: reads the reference, finds the posted buffer, writes it, releases the lane, and posts `done`
+ *   host: keeps the buffer until `done`, and passes it to the restarted writer if the writer dies before that
  *
- * A post is in the queue of everybody who listens when it returns, so that who sees the reference finds the memory.
+ * A message is in every listener's queue when `postMessage` returns, so a thread that sees the reference also finds the buffer.
  */
 export interface LargeBatch {
   lane: number
-  /** Of the lane's slot. */
+  /** The incarnation of the lane's slot. */
   life: number
-  /** Which of the lane's batches it is. */
+  /** The batch's number within the lane. */
   number: number
   memory: SharedArrayBuffer
 }
@@ -28,9 +28,9 @@ function channelOf(memory: SharedMemory, writer: number): BroadcastChannel {
   return new BroadcastChannel(`walrus-large-batches-${memory.token}-${writer}`)
 }
 
-/** Posts a batch; the caller then publishes its reference. The memory is the receivers' from now on. */
+/** Posts a batch. The caller then publishes its reference, and must not touch the buffer again. */
 export function postLargeBatch(memory: SharedMemory, writer: number, batch: LargeBatch): void {
-  // Opened for this one post: an end that does not listen would keep what others post.
+  // Open the channel only for this message: an open channel that does not listen would retain other threads' messages.
   const channel = channelOf(memory, writer)
   try {
     channel.postMessage(batch)
@@ -40,9 +40,9 @@ export function postLargeBatch(memory: SharedMemory, writer: number, batch: Larg
 }
 
 /**
- * One writer's large batches, as its thread or the host holds them; each has an object of its own.
+ * One writer's large batches. The writer thread and the host each have their own instance.
  *
- * Invariant: `#held` has each batch that was received and not reported `done`, unless its lane is past it.
+ * Invariant: `#held` contains each batch that was received and not reported `done`, unless its lane has moved past it.
  */
 export class LargeBatches {
   readonly #memory: SharedMemory
@@ -57,31 +57,31 @@ export class LargeBatches {
     simulation.onKill(() => this.close())
   }
 
-  /** For the host, whose event loop brings the posts, and is not kept alive by them. */
+  /** For the host: receives messages through the event loop, without keeping the process alive. */
   listen(): void {
     this.#channel.onmessage = (event) => {
       this.#receive((event as { data: Post }).data)
       this.#prune()
     }
-    // It listens from here on, which has counted as a reason to stay.
+    // Setting `onmessage` has referenced the channel again.
     this.#channel.unref()
   }
 
-  /** For the writer: the memory of a batch that a reference in the lane announces. */
+  /** For the writer: returns the buffer of the batch that a lane entry refers to. */
   find(lane: number, life: number, number: number): Region | undefined {
     this.#receiveAll()
     const batch = this.#held.find((held) => held.lane === lane && held.life === life && held.number === number)
     return batch && new Region(batch.memory)
   }
 
-  /** For the writer: the batch has left its lane. */
+  /** For the writer: reports that the batch has left its lane. */
   done(lane: number, life: number, number: number): void {
     const post: Post = { lane, life, number, done: true }
     this.#receive(post)
     this.#channel.postMessage(post)
   }
 
-  /** What a successor needs. */
+  /** The batches to pass to a restarted writer. */
   get held(): readonly LargeBatch[] {
     this.#receiveAll()
     this.#prune()
@@ -94,7 +94,7 @@ export class LargeBatches {
   }
 
   #receiveAll(): void {
-    // It takes either kind of port; the types of the oldest Node know of one only.
+    // `receiveMessageOnPort` also accepts a `BroadcastChannel`, but the types of the oldest supported Node do not say so.
     const port = this.#channel as unknown as MessagePort
     for (let got = receiveMessageOnPort(port); got; got = receiveMessageOnPort(port)) {
       this.#receive(got.message as Post)
@@ -109,7 +109,7 @@ export class LargeBatches {
     }
   }
 
-  /** Forgets what its writer has written and did not come to say so, or its producer did not come to announce. */
+  /** Drops batches that were written but never reported `done`, and batches whose producer never published the reference. */
   #prune(): void {
     const { words } = this.#memory
     this.#held = this.#held.filter(({ lane, life, number }) => {

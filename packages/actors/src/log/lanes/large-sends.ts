@@ -6,23 +6,23 @@ import type { BatchesInFlight } from './batches-in-flight.js'
 import { postLargeBatch } from './large-batches.js'
 import { OWN_MEMORY } from './record-lane.js'
 
-/** Of the arena, for the lanes of new producers and threads. */
-const SHARE_LEFT = 0.25
-/** A lane's batches here that are not settled: the writer always has one to continue with, and memory that is used again is at hand. */
+/** The fraction of the arena that is kept free for the lanes of new producers and threads. */
+const ARENA_FREE_FRACTION = 0.25
+/** The limit on a lane's unsettled large batches. It is enough to keep the writer busy, and small enough that reused memory stays cached. */
 const BYTES_MAX = 16 * 1024 * 1024
 
-/** Its `receiveMessageOnPort` finds nothing on a `BroadcastChannel`, so a writer cannot receive a batch's own memory. */
+/** Bun's `receiveMessageOnPort` returns nothing for a `BroadcastChannel`, so a writer cannot receive a batch's own buffer. */
 const IS_BUN = 'bun' in process.versions
 
-/** Where a lane's batches go that are too large for it. Owned by the lane. */
+/** Allocates memory for batches that are too large for their lane. Owned by the lane. */
 export class LargeSends {
   readonly #memory: SharedMemory
   readonly #lane: number
   readonly #writer: number
   readonly #inFlight: BatchesInFlight
-  /** The last batch that travels in memory of its own. */
+  /** The number of the last batch that was sent in its own buffer. */
   #ownBatch: number | undefined
-  /** Those in runs of the arena, the oldest first. */
+  /** The batches that are stored in runs of the arena, oldest first. */
   readonly #runs: { batch: number; bytes: number }[] = []
   #bytes = 0
 
@@ -33,7 +33,7 @@ export class LargeSends {
     this.#inFlight = inFlight
   }
 
-  /** Whether another one may be sent. */
+  /** Whether another large batch may be sent. */
   hasRoom(): boolean {
     if (this.#maySend()) return true
     this.#inFlight.collect()
@@ -48,11 +48,11 @@ export class LargeSends {
     return this.#ownBatch === undefined && this.#bytes < BYTES_MAX
   }
 
-  /** Room for the next batch: a run of the arena, or `OWN_MEMORY` where that would leave little to others. -1 where it has to wait. */
+  /** Returns a run of the arena for the next batch, `OWN_MEMORY` if that would leave too little of the arena free, or -1 if the batch must wait. */
   take(bytes: number): number {
     if (!this.hasRoom()) return -1
     const { chunks } = this.#memory
-    const at = IS_BUN || chunks.free() - bytes >= chunks.bytes * SHARE_LEFT ? chunks.take(bytes) : -1
+    const at = IS_BUN || chunks.free() - bytes >= chunks.bytes * ARENA_FREE_FRACTION ? chunks.take(bytes) : -1
     if (at < 0) return IS_BUN ? this.#waitForArena(bytes) : OWN_MEMORY
     this.#runs.push({ batch: this.#inFlight.published, bytes })
     this.#bytes += bytes
@@ -61,11 +61,11 @@ export class LargeSends {
 
   #waitForArena(bytes: number): number {
     if (this.#runs.length > 0) return -1
-    const message = `the lanes have no room for a batch of ${bytes} bytes, and Bun cannot send it apart; raise laneBytesMax`
+    const message = `the lanes have no room for a batch of ${bytes} bytes, and Bun cannot send it in a separate buffer; raise laneBytesMax`
     throw new WalrusError('RESOURCE_EXHAUSTED', message)
   }
 
-  /** Hands the batch's own memory to the writer, before its reference is published. */
+  /** Sends the batch's own buffer to the writer. Call it before publishing the reference. */
   post(region: Region): void {
     const number = this.#inFlight.published
     this.#ownBatch = number

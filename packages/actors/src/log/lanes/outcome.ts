@@ -12,10 +12,9 @@ import { storeFencedError } from '../shared/errors.js'
 import { readDenial } from '../shared/shared-denials.js'
 
 /**
- * What became of a batch, as the number in its acknowledgement slot: an offset, or a negative number that packs why it
- * was refused. Of a batch that an idempotent producer had sent before it may be a number and a half: it is there, and its
- * records have no offsets in a row, or they are no longer known. Errors cross threads this way because a slot is written
- * and read without a message.
+ * A batch's outcome is the number in its acknowledgement slot: its base offset, or a negative number that encodes why it was rejected. A
+ * fraction of 0.5 marks a stored duplicate whose offsets are not consecutive or no longer known. Errors are encoded as numbers so that they
+ * cross threads without a message.
  */
 export type RefusalKind =
   | 'write'
@@ -26,19 +25,19 @@ export type RefusalKind =
   | 'deleted'
   | 'fenced'
   | 'sequence'
-  /** A write or sync failed, and what it had written could not be taken back. */
+  /** A write or sync failed, and the written data could not be truncated. */
   | 'unknown'
-  /** Of a log that is kept elsewhere, at the time limit: no node has accepted the batch, or one may have. */
+  /** A remote log timed out. `'untaken'`: no node accepted the batch. `'unanswered'`: a node may have accepted it. */
   | 'untaken'
   | 'unanswered'
-  /** A secured cluster has refused the batch: at its only attempt, or after one that a node may have stored. */
+  /** A secured cluster denied the batch. With `'denied-in-doubt'`, an earlier attempt may have stored it. */
   | 'denied'
   | 'denied-in-doubt'
-  /** The batch is in the files, and the object store has not confirmed it. */
+  /** The batch is in the local files, but the object store has not confirmed it. */
   | 'unstored'
-  /** Another host has taken the log's object store over. */
+  /** Another host has taken over the log in the object store. */
   | 'store-fenced'
-  /** The partition has no batch of this Kafka producer, and this one is not its first. */
+  /** The partition does not know this Kafka producer, and the batch is not the producer's first. */
   | 'unknown-producer'
 
 const KINDS: readonly RefusalKind[] = [
@@ -68,12 +67,12 @@ export function encodeRefusal(kind: RefusalKind, error?: unknown): number {
   return -(errno * 2 ** KIND_BITS + KINDS.indexOf(kind) + 1)
 }
 
-/** An outcome has these bits for nodes, and above them three flags: there are others, the ids are long, and another cluster answers. */
+/** The bits of an outcome that hold node ids. Three flags follow: more nodes are missing, the ids are long, another cluster responded. */
 const NODES_BITS = 40
-/** Five short ids fit, or two of any length. */
+/** An outcome holds five short ids or two long ones. */
 const ID_BITS = { short: 8, long: 20 }
 
-/** `missing`: the nodes that do not answer. */
+/** `missing` lists the nodes that do not respond. */
 export function encodeTimeout(
   kind: 'untaken' | 'unanswered',
   missing: readonly number[],
@@ -101,7 +100,7 @@ function missingOf(packed: number): MissingNodes {
 
 const kindOf = (outcome: number): RefusalKind => KINDS[(-outcome % 2 ** KIND_BITS) - 1]
 
-/** The batch may be in the log, and only the log knows which sequence comes next. */
+/** Whether the batch may have been stored. In that case only the log knows the next sequence. */
 export const isUnanswered = (outcome: number): boolean =>
   kindOf(outcome) === 'unanswered' || kindOf(outcome) === 'denied-in-doubt' || isUnstored(outcome)
 export const isUnstored = (outcome: number): boolean => outcome < 0 && kindOf(outcome) === 'unstored'
@@ -115,7 +114,7 @@ function fenced(where: string): WalrusError {
   )
 }
 
-/** The error that a refused batch's records reject with. The `arena` has the messages of denials. */
+/** Builds the error for the records of a rejected batch. The messages of denials are read from `arena`. */
 export function decodeRefusal(outcome: number, where: string, arena?: Region): WalrusError {
   const kind = kindOf(outcome)
   const errno = Math.floor(-outcome / 2 ** KIND_BITS)
@@ -140,7 +139,7 @@ export function decodeRefusal(outcome: number, where: string, arena?: Region): W
   if (kind === 'writer') {
     return new WalrusError(
       'WRITER_FAILED',
-      `the writer of ${where} failed too often and is not started again; close the log, find the cause in its events, and reopen it`,
+      `the writer of ${where} failed too often and will not be restarted; close the log, find the cause in its events, and reopen it`,
     )
   }
   if (kind === 'closed') return new WalrusError('CLOSED', `the log was closed before ${where} accepted the record`)
@@ -159,7 +158,7 @@ export function decodeRefusal(outcome: number, where: string, arena?: Region): W
   if (kind === 'unknown') {
     return new WalrusError(
       'UNKNOWN_OUTCOME',
-      `the disk failed ${where} (${name ?? 'unknown error'}), and its files cannot be truncated: if the process exits before they are, the record may remain in the log. A producer with a producerId can resend it without creating a duplicate`,
+      `a disk error hit ${where} (${name ?? 'unknown error'}), and its files cannot be truncated: if the process exits before truncation succeeds, the record may remain in the log. A producer with a producerId can resend it without creating a duplicate`,
       { cause },
     )
   }

@@ -29,84 +29,89 @@ import { LargeSends } from './large-sends.js'
 import { OWN_MEMORY, RECORD_FRAMING, writeReference } from './record-lane.js'
 import { lanePlace } from './writer-lane.js'
 
-/** A batch is published at this size at the latest: large enough that its header and checksum call do not count, small
- *  enough that several of them are under way in a lane. */
+/**
+ * A batch is published when it reaches this size. That is large enough to amortize the header and the checksum call, and small enough for a
+ * lane to hold several batches.
+ */
 const BATCH_PUBLISH_BYTES = 64 * 1024
 
-const LOOK_BYTES = 4 * 1024
+const IDLE_CHECK_BYTES = 4 * 1024
 
 export const FULL = -1
 export const TOO_LARGE = -2
 export const CLOSED = -3
 
-/** Who sends on a lane. */
+/** The producer that sends on a lane. */
 export interface LaneProducer {
   producerId: number
-  /** 0 for one without a name. */
+  /** 0 for a producer without a `producerId`. */
   epoch: number
-  /** Sequence of the first record. */
+  /** The sequence of the first record. */
   sequenceNext: number
-  /** Durability that every batch asks for at least: the topic's, as the producer knows it. */
+  /** The minimum durability of every batch: the topic's setting, as known to the producer. */
   level: number
 }
 
-/** What the records of a batch that is sent as a whole have in common. */
+/** The fields shared by all records of a batch that is sent as a unit. */
 export interface CommonFields {
   key?: Uint8Array | undefined
   headers?: Uint8Array | undefined
-  /** Milliseconds since 1970; now where it is undefined. */
+  /** Milliseconds since 1970. Default: now. */
   timestamp?: number | undefined
   level: number
 }
 
 /** A batch without its header. */
 export interface EncodedRecords {
-  /** In their stored form. Their times count from `timestampFirst`. */
+  /** The records in on-disk format. Their timestamps are relative to `timestampFirst`. */
   readonly records: Uint8Array
   readonly recordCount: number
   readonly timestampFirst: number
   readonly timestampMax: number
 }
 
-/** An idempotent producer other than the lane's own, as a batch header names it. */
+/** The batch header fields of an idempotent producer other than the lane's own. */
 export type ForeignProducer = Pick<BatchProperties, 'producerId' | 'producerEpoch' | 'sequenceFirst'>
 
 /**
- * The sending end of one record lane: one producer, one partition, one thread. Records go straight into the open batch in
- * the lane; the batch is closed and published as a whole.
+ * The sending end of a record lane: one producer, one partition, one thread. Records are written directly into the lane's open batch, which
+ * is then closed and published as a unit.
  *
- * Invariant: while `batchAt >= 0`, the open batch's records lie in [batchAt + header, next), and it has the number
- * `lastBatch` as soon as it has a record.
+ * Invariant: while `batchAt >= 0`, the open batch's records occupy [batchAt + header, next). Once it has a record, its number is
+ * `lastBatch`.
  */
 export class PartitionLane {
-  // First, and in one piece, what a plain record needs: see `Producer`.
-  /** Byte behind the last record of the open batch, and how far it may grow. */
+  // The fields that a plain record needs come first and are adjacent; see `Producer`.
+  /** The position after the open batch's last record, and the position up to which the batch may grow. */
   next = 0
   limit = 0
   recordCount = 0
-  /** Where the last record went: place in the batch, and its time's distance from the batch's. */
+  /** The last record's index in its batch, and its timestamp relative to the batch's. */
   lastIndex = 0
   #lastDeltaMs = 0
-  /** Whether a plain record may join the open batch: it counts from no given time, and repeats nothing. */
-  #takesPlain = true
-  #lookAt = 0
+  /** Whether a plain record may join the open batch, which must have no explicit timestamp and no repeated sequences. */
+  #acceptsPlain = true
+  #idleCheckAt = 0
   readonly partition: number
   readonly region: Region
   readonly lane: number
-  /** The batch of the last record. */
+  /** The number of the batch that contains the last record. */
   lastBatch = 0
   readonly isNamed: boolean
   readonly #memory: SharedMemory
   readonly #writer: LaneWriter
   readonly #writerAt: number
   readonly #inline: InlineTurns | undefined
-  /** It is a thread that writes files. One that forwards looks asleep whenever it waits for its sockets, and each call costs it a round trip. */
-  readonly #isWriterNear: boolean
+  /**
+   * Whether the writer is a separate thread that writes files. A forwarding thread seems idle while it waits for its sockets, and each
+   * batch costs it a round trip.
+   */
+  readonly #hasWriterThread: boolean
   readonly #inFlight: BatchesInFlight
   readonly #large: LargeSends
   readonly #properties: BatchProperties
   readonly #level: number
-  /** At most half of the ring, so that the writer has something to do while the next one grows. */
+  /** At most half of the ring, so that the writer can write one batch while the next is being filled. */
   readonly #batchBytes: number
   #batchAt = -1
   readonly #sequence: LaneSequence
@@ -118,7 +123,7 @@ export class PartitionLane {
     options: {
       partition: number
       writer: number
-      /** Where this thread is the writer. */
+      /** Set if this thread is the writer. */
       inline?: InlineTurns | undefined
       onRefused: OnRefused
     } & LaneProducer,
@@ -131,7 +136,7 @@ export class PartitionLane {
     this.#writer = new LaneWriter(memory.arena, new AtomicWords(words), lanePlace(words, lane), RECORD_FRAMING)
     this.#writerAt = writerAt(options.writer)
     this.#inline = options.inline
-    this.#isWriterNear = options.inline === undefined && words[HEADER_FORWARDED_AT] !== 1
+    this.#hasWriterThread = options.inline === undefined && words[HEADER_FORWARDED_AT] !== 1
     this.#batchBytes = Math.min(BATCH_PUBLISH_BYTES, this.#writer.entryBytesMax)
     this.#properties = {
       recordCount: 0,
@@ -150,16 +155,15 @@ export class PartitionLane {
     this.#large = new LargeSends(memory, lane, options.writer, this.#inFlight)
   }
 
-  /** Largest batch that travels in the lane itself. */
+  /** The largest batch that fits into the lane itself. */
   get batchBytesMax(): number {
     return this.#writer.entryBytesMax
   }
 
   /**
-   * Makes room for a record of `bytes` (header and padding included) and returns where it goes: in the open batch, or in
-   * a new one. Returns `FULL` where the lane has no room, `TOO_LARGE` where no lane of this size ever has,
-   * `CLOSED` where the log takes nothing new.
-   * A record that carries a time outside the batch's reach needs a batch of its own: see `fitsTimestamp`.
+   * Reserves `bytes` for a record, including its header and padding, in the open batch or a new one. Returns the record's position, `FULL`
+   * if the lane has no room now, `TOO_LARGE` if the record can never fit, or `CLOSED` if the log accepts no more records. The caller must
+   * check `fitsTimestamp` first.
    */
   reserve(bytes: number): number {
     if (this.#batchAt >= 0) {
@@ -176,13 +180,13 @@ export class PartitionLane {
     const at = this.#writer.claim(needed)
     if (at < 0) return FULL
     this.#batchAt = at
-    this.#lookAt = at
+    this.#idleCheckAt = at
     this.limit = Math.min(this.#writer.limit, at + Math.max(this.#batchBytes, needed))
     this.next = at + BATCH_HEADER_BYTES
     this.recordCount = 0
     this.lastBatch = this.#inFlight.published
     this.#hasGivenTime = false
-    this.#takesPlain = !this.#sequence.isRepeating
+    this.#acceptsPlain = !this.#sequence.isRepeating
     const nowMs = Date.now()
     this.#properties.timestampFirst = nowMs
     this.#properties.timestampMax = nowMs
@@ -190,36 +194,35 @@ export class PartitionLane {
     return this.next
   }
 
-  /** Of the last record. */
   get lastTimestamp(): number {
     return this.#properties.timestampFirst + this.#lastDeltaMs
   }
 
-  /** Durability that the batch of the last record asks for, so far: other records may make it stricter. */
+  /** The durability that the last record's batch requests so far. Later records may raise it. */
   get lastLevel(): number {
     return this.#properties.attributes
   }
 
-  /** Time of the open batch; its records' times are kept as distances from it. */
+  /** The open batch's base timestamp. Its records store their timestamps relative to it. */
   get timestampFirst(): number {
     return this.#properties.timestampFirst
   }
 
-  /** Whether a record of that time may join the open batch: its distance from the batch's time has 32 bits. */
+  /** Whether a record with this timestamp may join the open batch: the delta must fit into 32 bits. */
   fitsTimestamp(timestampMs: number): boolean {
     const distanceMs = timestampMs - this.#properties.timestampFirst
     return distanceMs === (distanceMs | 0)
   }
 
-  /** Gives the open batch, which is still empty, another time to count from. */
+  /** Sets the base timestamp of the open batch, which must still be empty. */
   setTimestampFirst(timestampMs: number): void {
     this.#hasGivenTime = true
-    this.#takesPlain = false
+    this.#acceptsPlain = false
     this.#properties.timestampFirst = timestampMs
     this.#properties.timestampMax = timestampMs
   }
 
-  /** Counts in the record that was written at `next`, ends at `end`, and has this time. */
+  /** Adds the record that was just written between `next` and `end` to the open batch. */
   add(end: number, timestampMs: number, level: number): void {
     this.next = end
     this.lastIndex = this.recordCount++
@@ -228,7 +231,7 @@ export class PartitionLane {
     if (level > this.#properties.attributes) this.#properties.attributes = level
   }
 
-  /** Whether the open batch counts from a time that a record named, so that "now" has to be written out. */
+  /** Whether the open batch has an explicit base timestamp. A record without a timestamp must then store the current time itself. */
   get hasGivenTime(): boolean {
     return this.#hasGivenTime && this.recordCount > 0
   }
@@ -237,14 +240,14 @@ export class PartitionLane {
     return this.recordCount > 0
   }
 
-  /** Adds a record of nothing but a value to the open batch; false where there is none, or no room in it. */
+  /** Adds a record that has only a value to the open batch. Returns false if no batch is open or the record does not fit. */
   addPlain(value: Uint8Array): boolean {
     const at = this.next
     const { length } = value
     const end = at + align8(RECORD_HEADER_BYTES + length)
-    if (end > this.limit || !this.#takesPlain) return false
+    if (end > this.limit || !this.#acceptsPlain) return false
     const { u32 } = this.region
-    // The padding first: it is part of the record's last 8 bytes, which the header or the value then overwrite.
+    // Write the padding first. It is within the record's last 8 bytes, which the header or the value then partly overwrite.
     u32[(end >>> 2) - 2] = 0
     u32[(end >>> 2) - 1] = 0
     writeRecordHeader(this.region, at, length, LENGTH_NULL, LENGTH_NULL, 0)
@@ -255,58 +258,56 @@ export class PartitionLane {
     return true
   }
 
-  /** Whether to look at the writer's doorbell: at the first record of a batch, and again every few KiB. A look at each
-   *  record would cost the line that the writer's own stores keep taking away. */
+  /**
+   * Whether to check if the writer is asleep: at a batch's first record, and then every few KiB. Checking at every record would cause cache
+   * misses, because the writer keeps storing to that cache line.
+   */
   isLookDue(): boolean {
-    if (this.next < this.#lookAt) return false
-    this.#lookAt = this.next + LOOK_BYTES
+    if (this.next < this.#idleCheckAt) return false
+    this.#idleCheckAt = this.next + IDLE_CHECK_BYTES
     return true
   }
 
-  /** Whether the writer sleeps, so that a batch had better be published than gathered. */
+  /** Whether the writer is asleep, in which case the batch should be published at once. */
   get isWriterIdle(): boolean {
-    return this.#isWriterNear && isSleeping(this.#memory.words, this.#writerAt + WRITER_DOORBELL_AT)
+    return this.#hasWriterThread && isSleeping(this.#memory.words, this.#writerAt + WRITER_DOORBELL_AT)
   }
 
   get hasWriterFailed(): boolean {
     return this.#inFlight.hasWriterFailed
   }
 
-  /** Of an idempotent producer: whether a plain record may have this sequence and join the open batch, as `addPlain` has it join. */
+  /** For an idempotent producer: whether `addPlain` may add a record with this sequence to the open batch. */
   isNext(sequence: number): boolean {
     return this.#sequence.isNext(sequence, this.recordCount)
   }
 
-  /** Of an idempotent producer: makes the open batch one that `count` records from `sequence` on may join. Throws
-   *  `OUT_OF_SEQUENCE`. */
+  /** For an idempotent producer: starts a new batch unless `count` records from `sequence` can join the open one. Throws `OUT_OF_SEQUENCE`. */
   turnTo(sequence: number | undefined, count: number): void {
     if (this.#sequence.joins(sequence, count, this.recordCount)) return
     this.publish()
     this.#sequence.begin(sequence)
   }
 
-  /** Last sequence that is known to be acknowledged. */
+  /** The last sequence that is known to be acknowledged. */
   get lastSequence(): number {
     return this.#sequence.accepted - 1
   }
 
-  /** Closes the open batch, if it has records, and lets the writer see it. */
+  /** Closes the open batch and publishes it to the writer, unless it is empty. */
   publish(): void {
     const at = this.#batchAt
     if (at < 0) return
     this.#batchAt = -1
     this.limit = 0
-    // Begun for a record that was then refused: its place is the next one's, and so is the time.
+    // The batch was opened for a record that was then rejected. The next batch reuses its space, with a new timestamp.
     if (this.recordCount === 0) return
     this.#close(this.region, at, this.next, this.recordCount)
     this.#send(this.next, this.recordCount)
     this.recordCount = 0
   }
 
-  /**
-   * Writes values into the lane and publishes them as one batch, which is acknowledged as a whole; false where there is no room now.
-   * The batch is `batchBytesMax` long at most.
-   */
+  /** Writes values into the lane and publishes them as one atomic batch of at most `batchBytesMax`. Returns false if there is no room. */
   sendBatch(values: readonly (Uint8Array | null)[], common: CommonFields): boolean {
     const { key, headers, timestamp, level } = common
     let bytes = 0
@@ -326,8 +327,8 @@ export class PartitionLane {
   }
 
   /**
-   * Publishes values as one batch of `length` bytes, which the lane is too small for: it goes into a run of the arena, else into memory
-   * of its own. Returns false where there is no room now.
+   * Publishes values as one batch of `length` bytes that is too large for the lane. It goes into a run of the arena, or else into its own
+   * buffer. Returns false if there is no room.
    */
   sendLarge(values: readonly (Uint8Array | null)[], common: CommonFields, length: number): boolean {
     this.publish()
@@ -356,7 +357,7 @@ export class PartitionLane {
     return true
   }
 
-  /** Publishes the records as one batch of any size, of the lane's producer or a foreign one. Returns false where there is no room now. */
+  /** Publishes encoded records as one batch of any size, for the lane's producer or a foreign one. Returns false if there is no room. */
   sendEncoded(batch: EncodedRecords, level: number, foreign: ForeignProducer | undefined): boolean {
     this.publish()
     const { records, recordCount } = batch
@@ -383,7 +384,7 @@ export class PartitionLane {
     return true
   }
 
-  /** Whether a batch that the lane itself does not hold could be sent now: asked before it is encoded. */
+  /** Whether a batch that is too large for the lane could be sent now. Call it before encoding the batch. */
   canSendLarge(): boolean {
     this.publish()
     return this.#inFlight.hasSlot() && this.#writer.freeBytes() >= 2 * BATCH_HEADER_BYTES && this.#large.hasRoom()
@@ -398,32 +399,31 @@ export class PartitionLane {
   #send(end: number, recordCount: number): void {
     this.#inFlight.add(recordCount)
     this.#writer.publish(end)
-    this.#knock()
+    this.#notifyWriter()
   }
 
-  #knock(): void {
+  #notifyWriter(): void {
     const { words } = this.#memory
     const word = this.#writerAt + WRITER_READY_AT + (this.lane >>> 5)
     const bit = 1 << (this.lane & 31)
-    // A bit that is set has not been taken yet: the thread that takes it reads the lane's tail after that.
+    // If the bit is already set, the writer has yet to clear it, and reads the lane's tail after doing so.
     if ((Atomics.load(words, word) & bit) === 0) Atomics.or(words, word, bit)
     if (this.#inline === undefined) ring(words, this.#writerAt + WRITER_DOORBELL_AT)
     else this.#inline.wake()
-    // The host sets the flag before it refuses what is published: either it sees this batch, or this sees the flag.
+    // The host sets the flag before it rejects the published batches, so either the host sees this batch or this thread sees the flag.
     if (this.hasWriterFailed) this.collect()
   }
 
-  /** Adds an append that waits for the batch with this number; batches are waited for in order. */
   await(append: PendingAppend): void {
     this.#inFlight.await(append)
   }
 
-  /** Takes notice of what is settled by now. Returns whether anything published is not. */
+  /** See `BatchesInFlight.collect`. */
   collect(): boolean {
     return this.#inFlight.collect()
   }
 
-  /** Whether there is room worth waking up for: a quarter of the lane, and a slot for an acknowledgement. */
+  /** Whether there is enough room to wake a sender: a quarter of the lane, and a free acknowledgement slot. */
   hasRoom(): boolean {
     return (
       this.#writer.freeBytes() >= this.#writer.entryBytesMax / 2 && this.#inFlight.hasSlot() && this.#large.hasRoom()
@@ -434,7 +434,7 @@ export class PartitionLane {
     return this.#inFlight.hasUnsettled
   }
 
-  /** Records that are not settled, those of the open batch with them. */
+  /** Includes the records of the open batch. */
   get unsettledRecords(): number {
     return this.#inFlight.unsettledRecords + this.recordCount
   }
@@ -443,7 +443,6 @@ export class PartitionLane {
     return this.#inFlight.hasPending
   }
 
-  /** Refuses every append that still waits: no writer is left to settle it. */
   refusePending(outcome: number): void {
     this.#inFlight.refusePending(outcome)
   }

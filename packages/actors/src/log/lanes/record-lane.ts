@@ -10,10 +10,10 @@ import type { LaneFraming } from '../../runtime/lanes/layout.js'
 /** A record lane's entries are batches in their on-disk form, or references to batches that are too large for it. */
 export const RECORD_FRAMING: LaneFraming = { frameAt: BATCH_LENGTH_AT, entryBytesMin: BATCH_HEADER_BYTES }
 
-/** Kind of an entry that stands for a batch elsewhere in the arena, in a run of chunks of its own. */
+/** Marks an entry that refers to a batch stored outside the lane. */
 export const KIND_REFERENCE = 0x5245_4621
 
-/** Position of a batch that lies in memory of its own, see `large-batches.ts`. */
+/** The position in a reference to a batch that has its own buffer; see `large-batches.ts`. */
 export const OWN_MEMORY = 0xffff_ffff
 
 const REFERENCE_AT = BATCH_RECORD_COUNT_AT

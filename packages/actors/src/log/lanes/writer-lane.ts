@@ -33,14 +33,14 @@ import { isUnstored } from './outcome.js'
 import { KIND_REFERENCE, OWN_MEMORY, RECORD_FRAMING, referencedAt, referencedBytes } from './record-lane.js'
 
 /**
- * A pass takes at most this part of a ring, so that producer and writer work at the same time: with all of it they would
- * wait for each other in turn, and with a quarter the writer wakes the producer too often.
+ * One pass takes at most half of a ring, so that producer and writer work concurrently. With the whole ring they would take turns waiting
+ * for each other, and with a quarter the writer would wake the producer too often.
  */
 const PASS_SHARE = 2
-/** A ring with less than this part in use counts as nearly empty. */
+/** A ring is nearly empty if less than a sixteenth of it is in use. */
 const QUIET_SHARE = 16
 
-/** Where the ring of an open lane lies. */
+/** The location of an open lane's ring. */
 export function lanePlace(words: Int32Array, lane: number): LanePlace {
   const at = laneAt(lane)
   return {
@@ -51,7 +51,7 @@ export function lanePlace(words: Int32Array, lane: number): LanePlace {
   }
 }
 
-/** Ends the move of head and count that a dead writer was in, if it was in one. */
+/** Completes the update of the lane's head and written count, if a writer died in the middle of it. */
 export function finishMove(words: Int32Array, lane: number): void {
   const at = laneAt(lane)
   if (Atomics.load(words, at + LANE_MOVING_AT) !== 1) return
@@ -61,25 +61,25 @@ export function finishMove(words: Int32Array, lane: number): void {
 }
 
 /**
- * A record lane as the segment writer sees it: batches are taken in order, given an outcome each, and released when they
- * are written or refused.
+ * The segment writer's end of a record lane. Batches are taken in order, each gets an outcome, and they are released once written or
+ * rejected.
  *
  * Invariant: `written (shared) <= taken`; the outcomes of batches in [written, taken) are set before `release`.
  */
 export class WriterLane {
   readonly lane: number
-  /** Which life of the lane's slot this is; another one needs another object. */
+  /** The incarnation of the lane's slot. Each incarnation needs a new object. */
   readonly life: number
   readonly slot: number
   readonly writer: number
   readonly reader: LaneReader
   /** How much of the ring one pass takes, in the lane's 8-byte units. */
   readonly passUnits: number
-  /** Runs of the arena that hold this lane's large batches, to be given back when they are written: position, length. */
+  /** The position and length of each arena run that holds a large batch. The runs are freed once written. */
   readonly references: number[] = []
-  /** Numbers of the batches in memory of their own that were taken and not released. */
+  /** The numbers of the batches with their own buffers that were taken but not yet released. */
   readonly #large: number[] = []
-  /** Whether the lane may have batches of idempotent producers that a dead writer has written. */
+  /** Whether the lane may contain idempotent batches that a dead writer had already written. */
   hasInherited = false
   readonly #largeBatches: LargeBatches
   #taken: number
@@ -109,27 +109,27 @@ export class WriterLane {
     this.#client = words[at + LANE_CLIENT_AT]
   }
 
-  /** Whether what the constructor read was one life's, from its beginning to its end: asked right behind it. */
+  /** Whether everything that the constructor read belongs to one incarnation. Check it immediately after construction. */
   get isSound(): boolean {
     return Atomics.load(this.#memory.words, this.#at + LANE_STATE_AT) === LANE_OPEN && this.isAlive
   }
 
-  /** Whether the slot has not been taken to another life since. */
+  /** Whether the slot is still in the same incarnation. */
   get isAlive(): boolean {
     return Atomics.load(this.#memory.words, this.#at + LANE_LIFE_AT) === this.life
   }
 
   /**
-   * Looks at what is published. Returns whether there is anything. A lane's life does not end while something is in
-   * the lane. So if a late bit brings the writer here, it sees the next life's batches.
+   * Polls for published batches, and returns whether there are any. An incarnation only ends when the lane is empty, so if a stale ready
+   * bit leads here, any batches belong to the next incarnation and are ignored.
    */
   look(): boolean {
     return this.reader.look() && this.isAlive
   }
 
   /**
-   * Where the batch of the entry at `at` lies: there, or in a run of its own, which `release` then gives back. `OWN_MEMORY`:
-   * `takeLarge` has it.
+   * Returns the position of the batch for the entry at `at`: the entry itself, or an arena run that `release` later frees. If the result is
+   * `OWN_MEMORY`, call `takeLarge`.
    */
   takeReference(at: number): number {
     const region = this.#memory.arena
@@ -140,7 +140,7 @@ export class WriterLane {
     return batchAt
   }
 
-  /** The batch of the entry that `takeReference` was just asked about, at the beginning of its own memory. */
+  /** Returns the buffer of the batch for which `takeReference` just returned `OWN_MEMORY`. The batch starts at position 0. */
   takeLarge(): Region {
     const region = this.#largeBatches.find(this.lane, this.life, this.#taken)
     assert(region !== undefined, 'the memory of a batch is posted before its reference is published')
@@ -148,16 +148,16 @@ export class WriterLane {
     return region
   }
 
-  /** Notes what became of the batch that `reader.next` gave: its base offset, or a refusal. */
+  /** Sets the outcome of the batch that `reader.next` returned: its base offset, or a rejection. */
   setOutcome(outcome: number): void {
     this.#memory.arena.f64[this.#outcomeAt(this.#taken)] = outcome
     this.#taken = (this.#taken + 1) | 0
   }
 
   /**
-   * Passes over the batches at the lane's head that a dead writer had handled: up to the last one that is in the
-   * file, as `findOffset` says. Earlier ones keep the outcome that the dead writer gave them. Batches of
-   * idempotent producers are not looked for, because the writer recognises them when it takes them again.
+   * Skips the batches at the lane's head that a dead writer had handled, up to the last one that `findOffset` finds in the file. Earlier
+   * batches that are not in the file keep the outcome that the dead writer set. Idempotent batches are not looked up, because the writer
+   * deduplicates them when it takes them again.
    */
   resume(findOffset: (producerId: number, sequenceFirst: number) => number | undefined): void {
     const offsets = this.#offsetsFound(findOffset)
@@ -170,7 +170,7 @@ export class WriterLane {
     this.release()
   }
 
-  /** Of each batch at the lane's head, where it is in the file, or undefined; up to the last one that is there. */
+  /** Returns the offset of each batch from the lane's head (undefined if it is not in the file), up to the last batch that is found. */
   #offsetsFound(findOffset: (producerId: number, sequenceFirst: number) => number | undefined): (number | undefined)[] {
     const { words, arena } = this.#memory
     const ahead = new LaneReader(arena, new AtomicWords(words), lanePlace(words, this.lane), RECORD_FRAMING)
@@ -178,28 +178,28 @@ export class WriterLane {
     const offsets: (number | undefined)[] = []
     let count = 0
     for (let at = ahead.next(); at >= 0; at = ahead.next()) {
-      const [batch, place] = this.batchOf(at, offsets.length)
-      const offset = isBatchOfNamed(batch, place)
+      const [batch, batchAt] = this.batchOf(at, offsets.length)
+      const offset = isBatchOfNamed(batch, batchAt)
         ? undefined
-        : findOffset(batchProducerId(batch, place), batchSequenceFirst(batch, place))
+        : findOffset(batchProducerId(batch, batchAt), batchSequenceFirst(batch, batchAt))
       offsets.push(offset)
       if (offset !== undefined) count = offsets.length
     }
     return offsets.slice(0, count)
   }
 
-  /** Where the batch of the entry at `at` lies, counted from the last one that was taken. It stays in the lane. */
-  batchOf(at: number, behind: number): [region: Region, at: number] {
+  /** Locates the batch for the entry at `at` without taking it. `distance` is the number of untaken batches before it. */
+  batchOf(at: number, distance: number): [region: Region, at: number] {
     const region = this.#memory.arena
     if (batchMagic(region, at) !== KIND_REFERENCE) return [region, at]
     const batchAt = referencedAt(region, at)
     if (batchAt !== OWN_MEMORY) return [region, batchAt]
-    const large = this.#largeBatches.find(this.lane, this.life, (this.#taken + behind) | 0)
+    const large = this.#largeBatches.find(this.lane, this.life, (this.#taken + distance) | 0)
     assert(large !== undefined, 'the memory of a batch is posted before its reference is published')
     return [large, 0]
   }
 
-  /** Takes all that is published, and refuses it. */
+  /** Takes and rejects all published batches. */
   refuseAll(outcome: number): void {
     if (!this.look()) return
     for (let at = this.reader.next(); at >= 0; at = this.reader.next()) {
@@ -215,25 +215,24 @@ export class WriterLane {
   }
 
   /**
-   * Overwrites the outcome of all batches from number `from` on that were taken, but for what is there below `durable`. What
-   * is behind a batch that is not may repeat records of that one, whatever is known of its first.
+   * Overwrites the outcomes of the taken batches from number `from` onward, except those stored below `durable`. Every batch after the
+   * first non-durable one is overwritten too, because it may repeat records of that batch even if its own first offset is durable.
    */
   refuseFrom(from: number, outcome: number, durable: number): void {
     const { f64 } = this.#memory.arena
-    let isBehind = false
+    let isPastDurable = false
     for (let batch = from; batch !== this.#taken; batch = (batch + 1) | 0) {
       const at = this.#outcomeAt(batch)
-      isBehind ||= f64[at] >= durable
-      if (isBehind || (f64[at] < 0 && !isUnstored(f64[at]))) f64[at] = outcome
+      isPastDurable ||= f64[at] >= durable
+      if (isPastDurable || (f64[at] < 0 && !isUnstored(f64[at]))) f64[at] = outcome
     }
   }
 
   /**
-   * Gives the lane's bytes back to the producer, because the batches are written or refused. Head and count move as
-   * one: if a thread dies in between, both new values are already stored, and `finishMove` of its successor completes
-   * the move.
+   * Returns the space of the written or rejected batches to the producer. The head and the written count move atomically: both new values
+   * are stored first, so if this thread dies in between, its successor completes the update with `finishMove`.
    *
-   * A producer whose lane was nearly empty hardly waits for room. It is not woken until its batches are settled.
+   * If the lane was nearly empty, the producer is unlikely to be waiting for room, so it is not woken until its batches are settled.
    */
   release(): void {
     const { words } = this.#memory
@@ -255,14 +254,14 @@ export class WriterLane {
     if (usedUnits >= this.#quietUnits) ringLaneOwner(words, this.#client, this.lane)
   }
 
-  /** Settles all that was released, where no partition does it. */
+  /** Settles all released batches. Used when no partition writer will acknowledge them. */
   settleAll(): void {
     Atomics.store(this.#memory.words, this.#at + LANE_SETTLED_AT, this.#taken)
     ringLaneOwner(this.#memory.words, this.#client, this.lane)
   }
 }
 
-/** Tells a lane's producer that something has moved there; one that is blocked for another lane is left asleep. */
+/** Notifies a lane's producer of progress. A producer that is blocked on a different lane is not woken. */
 export function ringLaneOwner(words: Int32Array, client: number, lane: number): void {
   const at = clientAt(client)
   ringIfWanted(words, at + CLIENT_DOORBELL_AT, at + CLIENT_BLOCKED_FOR_AT, lane + 1)

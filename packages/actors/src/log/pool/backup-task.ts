@@ -28,18 +28,18 @@ export interface BackupTask {
 
 export interface BackupRequest {
   fileSystem: string | undefined
-  /** The namespace's, and its place in the backup. */
+  /** The namespace's directory, and its counterpart in the backup. */
   directory: string
   target: string
   verify: boolean
   partial: boolean
-  /** Of a log that is kept elsewhere, in place of `directory`. */
+  /** Replaces `directory` for a remote log. */
   task: BackupTask | undefined
-  /** The task's module for the folder of a node that has others beside it, or an object store. */
+  /** The task module for backing up a node's directory, if the node has peers or an object store. */
   clusterModule: string | undefined
-  /** Is told `BackupProgress` now and then. */
+  /** Receives `BackupProgress` periodically. */
   progress: MessagePort
-  /** One word: not 0 once it is to stop. */
+  /** One word. A non-zero value stops the backup. */
   stop: SharedArrayBuffer
 }
 
@@ -47,22 +47,22 @@ type Outcome = BackupReport | 'stopped'
 
 export type BackupReply = { ok: true; report: Outcome } | { ok: false; error: EncodedError }
 
-const TELL_MS = 50
+const PROGRESS_INTERVAL_MS = 50
 
-/** Runs a backup in a thread that may wait for a disk. What it leaves where it is stopped, the next one continues with. */
+/** Runs a backup in a thread that may block on disk I/O. If it is stopped, the next backup resumes from its partial result. */
 export async function backup(request: BackupRequest): Promise<BackupReply> {
   const { directory, target, verify, partial, task, progress } = request
   const stop = new Int32Array(request.stop)
-  let toldMs = 0
+  let reportedMs = 0
   const onProgress = (step: BackupProgress): void => {
     const nowMs = performance.now()
-    if (nowMs - toldMs < TELL_MS) return
-    toldMs = nowMs
+    if (nowMs - reportedMs < PROGRESS_INTERVAL_MS) return
+    reportedMs = nowMs
     progress.postMessage({ ...step })
   }
   try {
     const fs = await loadFileSystem(request.fileSystem)
-    const isOfNode =
+    const isNodeBackup =
       task === undefined &&
       !partial &&
       (needsItsCluster(fs, directory) || (isTiered(fs, directory) && !isNodeStopped(directory)))
@@ -71,20 +71,23 @@ export async function backup(request: BackupRequest): Promise<BackupReply> {
     const lock = lockDirectory(target)
     try {
       const run: BackupRun = { fs, target, verify, isStopped: () => Atomics.load(stop, 0) !== 0, onProgress }
-      if (isOfNode) return { ok: true, report: await backUpNode(request, run) }
+      if (isNodeBackup) return { ok: true, report: await backUpNode(request, run) }
       return { ok: true, report: await (task === undefined ? copyFolder(request, run) : runTask(task, run)) }
     } finally {
       lock.release()
     }
   } catch (error) {
-    // It is the backup's disk that is full: to trim the log would be of no use.
+    // The full disk is the backup's, so do not convert this to `DISK_FULL`, which suggests trimming the log.
     return { ok: false, error: encodeError(isDiskFull(error) ? error : withCode(error)) }
   } finally {
     progress.close()
   }
 }
 
-/** A node's files are the last resort: they are no cut, and only a stopped node's are copied without `partial`. */
+/**
+ * Prefers a backup through the cluster. A node's files are not a consistent cut, so without `partial` they are copied only if the node is
+ * stopped.
+ */
 async function backUpNode(request: BackupRequest, run: BackupRun): Promise<Outcome> {
   const { directory, clusterModule } = request
   let cause: unknown
@@ -104,11 +107,11 @@ async function backUpNode(request: BackupRequest, run: BackupRun): Promise<Outco
 function isNodeStopped(directory: string): boolean {
   if (isLockHeld(directory)) return false
   try {
-    // Not every system shows who holds a lock.
+    // Not every OS reports who holds a lock, so try to acquire it.
     lockDirectory(directory).release()
     return true
   } catch (error) {
-    // Any other error is that of a folder which may only be read.
+    // Any other error means that the directory is read-only.
     return systemErrorCode(error) !== 'LOCKED'
   }
 }

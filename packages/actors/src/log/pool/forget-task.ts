@@ -10,8 +10,8 @@ import {
   segmentAgeMs,
 } from '@walrus-log/core'
 
-// The reader pool's part in forgetting. The host calls these for one partition at a time, in this order: `retain` or
-// `trim` choose the new first offset, the writer makes it durable, the host tells all threads, `remove` takes the files.
+// The reader pool's tasks for retention and trimming. The host handles one partition at a time: `retain` or `trim` chooses the new first
+// offset, the writer makes it durable, the host publishes it to all threads, and `remove` deletes the files.
 
 export type ForgetRequest = { partitionDirectory: string; open: OpenPlace } & (
   | { step: 'retain'; retention: Retention; times: KnownTimes }
@@ -20,15 +20,15 @@ export type ForgetRequest = { partitionDirectory: string; open: OpenPlace } & (
 )
 
 export interface ForgetReply {
-  /** The partition's first offset; never moves back. */
+  /** The partition's first offset. It never decreases. */
   offsetFirst: number
-  /** Whether that is above the one in its state file, and has yet to be written. */
+  /** Whether `offsetFirst` is higher than the value in the state file, and still has to be written. */
   isRaised: boolean
-  /** When there is more to forget by age. */
+  /** When the next segment expires. */
   dueMs?: number
-  /** Age of the segment that takes writes; infinite where its date cannot be true, undefined where there is no such segment. */
+  /** The age of the open segment. Infinite if its date is implausible, and undefined if there is no open segment. */
   openAgeMs?: number
-  /** Segments removed. */
+  /** The number of segments removed. */
   removed: number
 }
 

@@ -4,40 +4,42 @@ import { type FilledWindow, RING_WINDOWS, WindowRing, type WindowRingMemory } fr
 import type { WindowStore } from './window-store.js'
 
 /**
- * Fills the ring from a place on. Resolves with true where another session would continue after the last window: this one's
- * turn is over, or the reader did not keep up.
+ * Runs one session, which fills the ring from a position onward. Resolves to true if another session should continue after the last window,
+ * because this one reached its limit or the reader fell behind.
  */
 export type RunAhead = (ring: WindowRingMemory, from: ReadPosition, highWatermark: number) => Promise<boolean>
 
-/** A session of the pool ends after this many windows, so that others have their turn. */
+/** A session ends after this many windows, so that other tasks get a thread. */
 export const SESSION_WINDOWS_MAX = 256
-/** A session that waits for its reader this long gives its thread back; the reader asks for another. */
+/** A session that has waited this long for its reader frees its thread. The reader then starts a new session. */
 export const SESSION_STALL_MS = 5
 
-/** How often a reader looks before it sleeps: some 20 µs, a third of what it takes to be woken, and of a window. */
-const LOOKS_MAX = 1000
+/** How many times a reader polls before it sleeps. That takes about 20 µs, a third of the time for a wake-up or for one window. */
+const SPINS_MAX = 1000
 
-/** With no more windows than this ready, the pool leaves the checking to the reader, who would wait for it otherwise: two
- *  cores then share it. */
+/**
+ * With fewer windows ready than this, the pool leaves checksum verification to the reader, which would otherwise be idle. Two cores then
+ * share the work.
+ */
 const READY_CHECKED_MIN = 3
 
 /**
- * The reader's end of windows that the pool fills ahead. What the pool cannot put into a window (a gap, a batch that is too
- * long, damage) ends a session, and is the caller's to ask for by itself.
+ * The reader's end of a ring of windows that the pool prefetches. A gap, an oversized batch or damage ends the session, and the caller must
+ * then read that position directly.
  */
 export class ReadAhead {
   readonly #run: RunAhead
   readonly #store: WindowStore
   readonly #keepAlive = new KeepAlive()
   #ring: WindowRing | undefined
-  /** Where the next window of the ring begins; undefined where the ring has nothing to do with what comes. */
+  /** Where the ring's next window begins. Undefined if the ring is not following the reader. */
   #from: ReadPosition | undefined
   #isTaken = false
   #isRunning = false
-  /** Whether a session would continue where the last one ended. */
-  #goesOn = false
+  /** Whether a new session should continue where the last one ended. */
+  #shouldContinue = false
   #isClosed = false
-  /** Another reader's as soon as no task fills it. */
+  /** A ring to return to the store as soon as its task has ended. */
   #free: WindowRing | undefined
 
   constructor(store: WindowStore, run: RunAhead) {
@@ -46,39 +48,40 @@ export class ReadAhead {
   }
 
   /**
-   * The window that begins at `from`, if it is there already and sound. The one before is overwritten from now on.
-   * Checksums that the pool had no time for are looked at here.
+   * Returns the window that begins at `from`, if it is ready and intact. The previous window may be overwritten from now on. Verifies the
+   * checksums if the pool skipped them.
    */
   take(from: object, highWatermark: number): FilledWindow | undefined {
-    this.#giveBack()
+    this.#releaseWindow()
     const ring = this.#ring
     if (ring === undefined || this.#from !== from) return undefined
     const window = ring.take()
     if (window === undefined) return undefined
-    if (!window.isChecked && !isSound(window)) {
-      // What is damaged, and where, the caller is told when it asks for that place by itself.
+    if (!window.isChecked && !isIntact(window)) {
+      // The caller gets the details of the damage when it reads this position directly.
       this.#leave()
       return undefined
     }
     this.#isTaken = true
     this.#from = window.next
-    if (this.#goesOn && ring.ready <= RING_WINDOWS / 2) this.#goOn(ring, ring.nextBehind!, highWatermark)
+    if (this.#shouldContinue && ring.ready <= RING_WINDOWS / 2)
+      this.#startSession(ring, ring.nextBehind!, highWatermark)
     return window
   }
 
-  /** Waits until `take` has the window that begins at `from`; resolves at once where the ring will not have it. */
+  /** Waits until the window that begins at `from` is ready. Resolves at once if the ring will never have it. */
   async wait(from: object, highWatermark: number): Promise<void> {
     const ring = this.#ring
     if (ring === undefined || this.#from !== from) return
-    for (let looks = 0; looks < LOOKS_MAX; looks++) if (ring.ready > 0) return
+    for (let spins = 0; spins < SPINS_MAX; spins++) if (ring.ready > 0) return
     this.#keepAlive.hold()
     try {
       for (;;) {
         const { words, at, value } = ring.signal
         if (ring.ready > 0 || this.#isClosed) return
         if (!this.#isRunning) {
-          if (!this.#goesOn) return
-          this.#goOn(ring, this.#from!, highWatermark)
+          if (!this.#shouldContinue) return
+          this.#startSession(ring, this.#from!, highWatermark)
         }
         await waitWhile(words, at, value)
       }
@@ -87,47 +90,47 @@ export class ReadAhead {
     }
   }
 
-  /** Has the pool fill windows from `from` on. Not while it fills, or has filled, others. */
+  /** Starts prefetching at `from`. Does nothing while a session is running. */
   start(from: ReadPosition, highWatermark: number): void {
     if (this.#isRunning || this.#isClosed || from.offset >= highWatermark) return
-    // A ring that still has windows of another place belongs to a reader that has moved elsewhere.
+    // Windows left in the ring are from before a seek, so use a new ring.
     if (this.#ring === undefined || this.#ring.ready > 0) this.#ring = this.#store.takeRing()
     this.#from = from
-    this.#goesOn = true
-    this.#goOn(this.#ring, from, highWatermark)
+    this.#shouldContinue = true
+    this.#startSession(this.#ring, from, highWatermark)
   }
 
-  /** Starts another session where the last one's turn is over, before its windows are used up. */
-  #goOn(ring: WindowRing, from: ReadPosition, highWatermark: number): void {
-    if (this.#isRunning || !this.#goesOn || this.#isClosed) return
-    this.#goesOn = false
+  /** Starts the next session, so that it runs before the last session's windows are used up. */
+  #startSession(ring: WindowRing, from: ReadPosition, highWatermark: number): void {
+    if (this.#isRunning || !this.#shouldContinue || this.#isClosed) return
+    this.#shouldContinue = false
     if (from.offset >= highWatermark) return
     this.#isRunning = true
-    const end = (goesOn: boolean): void => {
+    const end = (shouldContinue: boolean): void => {
       this.#isRunning = false
-      this.#goesOn = goesOn && ring === this.#ring
+      this.#shouldContinue = shouldContinue && ring === this.#ring
       ring.wakeReader()
       if (ring === this.#free) this.#store.giveRing(ring)
     }
-    // What went wrong, the caller meets when it asks for that place by itself.
+    // Ignore errors here. The caller gets them when it reads that position directly.
     this.#run(ring.memory, from, highWatermark).then(end, () => end(false))
   }
 
-  /** Has nothing more to do with the ring: the task that fills it stops. */
+  /** Abandons the ring, and stops the task that fills it. */
   #leave(): void {
     this.#from = undefined
-    this.#goesOn = false
+    this.#shouldContinue = false
     this.#ring?.close()
     this.#ring = undefined
   }
 
-  #giveBack(): void {
+  #releaseWindow(): void {
     if (!this.#isTaken) return
     this.#isTaken = false
     this.#ring?.takeDone()
   }
 
-  /** `isFree`: no view of what was taken is valid any more. */
+  /** `isFree` means that no view of a window is in use any more, so the ring can be reused. */
   close(isFree: boolean): void {
     this.#isClosed = true
     const ring = this.#ring
@@ -141,13 +144,13 @@ export class ReadAhead {
   }
 }
 
-/** The task that filled the window has looked at the headers. */
-function isSound({ region, bytes }: FilledWindow): boolean {
+/** Verifies the batch bodies. The task that filled the window has verified the headers. */
+function isIntact({ region, bytes }: FilledWindow): boolean {
   for (let at = 0; at < bytes; at += batchLength(region, at)) if (!isBodySound(region, at)) return false
   return true
 }
 
-/** The pool's end of a session: see `RunAhead`. `fill` is not called again once it gave no bytes. */
+/** The pool's end of a session; see `RunAhead`. The session ends when `fill` returns no bytes. */
 export function fillAhead(
   memory: WindowRingMemory,
   from: ReadPosition,

@@ -18,7 +18,7 @@ import type { StoreCalls } from './store-calls.js'
 import { TaskPool } from './task-pool.js'
 import type { AheadRequest, FillReply, FillRequest } from './tasks.js'
 
-/** Plain and distributive: a request without what the pool adds to each. */
+/** A request without the fields that the pool adds. Distributes over unions. */
 type WithoutPlace<Request> = Request extends unknown ? Omit<Request, 'fileSystem' | 'directory'> : never
 
 /** A thread that is running anyway, and can save the pool from starting one. */
@@ -28,19 +28,18 @@ export interface StandIn {
   run(name: string, args: unknown[]): Promise<unknown>
 }
 
-/** The calls that rename what a reader may have open. Each can be repeated after a failure. */
+/** Calls that rename files which a reader may have open. Each can be retried after a failure. */
 const RENAMING_CALLS: readonly string[] = ['deleteTopic', 'compress', 'compact', 'offload']
-/** They mostly wait, and the fetching thread reads ahead of each reader. */
+/** A few threads suffice: they mostly wait, and the fetching thread reads ahead of each reader. */
 const COLD_THREADS_MAX = 3
 const IN_USE: readonly string[] = ['EPERM', 'EBUSY']
 
 /**
- * Threads for what may wait for a disk but is no writer's business: reads for the main thread, checking of
- * checksums, and the topics' settings. Owned by the host. What waits for the object store has threads of its own, so that a
- * silent store holds up nothing else.
+ * Threads for disk work that does not belong to a writer: reads for the main thread, checksum verification, and topic settings. Owned by
+ * the host. Tasks that wait for the object store run on separate threads, so that an unresponsive store blocks nothing else.
  *
- * The threads keep segments open from one read to the next. Windows renames no open file, so there they close it after each read. They
- * begin to do so on any other system once it has refused a rename in that way, as a mounted Windows share does.
+ * The threads keep segments open between reads. Windows cannot rename an open file, so there they close the file after each read. On other
+ * systems they start doing so once a rename fails for that reason, as it does on a mounted Windows share.
  */
 export class ReaderPool {
   readonly #pool: TaskPool
@@ -99,7 +98,7 @@ export class ReaderPool {
     return this.#run(this.#closesFiles ? { ...request, closesFile: true } : request, { name: 'ahead' }, request.isCold)
   }
 
-  /** Runs a backup to its end, and tells how far it is over the port. Throws the task's own error. */
+  /** Runs a backup to completion, and reports progress over the port. Throws the task's own error. */
   async backup(request: WithoutPlace<BackupRequest>): Promise<BackupReport | 'stopped'> {
     const task = { ...request, fileSystem: this.#fileSystem, directory: this.#directory }
     const reply: BackupReply = await this.#run(task, { name: 'backup', transferList: [request.progress] })
@@ -107,7 +106,7 @@ export class ReaderPool {
     return reply.report
   }
 
-  /** A thread that has too little memory for its task ends, and all that Node says is that. */
+  /** A thread that runs out of memory exits, and Node reports only `ERR_WORKER_OUT_OF_MEMORY`. */
   async #run<Reply>(task: unknown, options: Parameters<TaskPool['run']>[1], isCold = false): Promise<Reply> {
     try {
       return await (isCold ? this.#coldPool() : this.#pool).run<Reply>(task, options)

@@ -9,12 +9,12 @@ import {
   recallNext,
 } from '@walrus-log/core'
 
-// The reader pool's part in rewriting sealed segments: by key, or compressed. `maintenance/rewriting.ts` says when.
+// The reader pool's tasks for compacting and compressing sealed segments. `maintenance/rewriting.ts` schedules them.
 
 interface RewriteRequest {
   partitionDirectory: string
   openBaseOffset: number
-  /** One word; storing 1 there asks the work to end soon. What is not finished is restarted later. */
+  /** One word. Storing 1 asks the task to stop soon. Unfinished work is restarted later. */
   stop: SharedArrayBuffer
 }
 
@@ -45,7 +45,7 @@ export function compressStep(fs: FileSystem, request: CompressRequest): Compress
   return compressNext(fs, partitionDirectory, openBaseOffset, done, compression, isStoppedBy(stop))
 }
 
-/** One step of bringing a compacted partition's stubs back to the disk: see `recallNext`. */
+/** One step of downloading a compacted partition's offloaded segments: see `recallNext`. */
 export interface RecallRequest extends RewriteRequest {
   done: number
 }

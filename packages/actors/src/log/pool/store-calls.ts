@@ -21,8 +21,11 @@ import {
   type PartitionSize,
   partitionSize,
   planOffload,
+  type ReadPosition,
+  Region,
   readCursorLog,
   requireSafeTrim,
+  SegmentReader,
   type SettledSegment,
   stubSegment,
   type TopicConfig,
@@ -32,10 +35,10 @@ import {
   type TopicView,
   trimCursorLog,
   viewTopic,
+  type WrittenEnd,
 } from '@walrus-log/core'
 import { type OpeningCalls, openingCalls, type TopicFiles } from '../shared/opening-calls.js'
 import { type ForgetReply, type ForgetRequest, forget } from './forget-task.js'
-import { type BatchesReply, type BatchesRequest, readBatches } from './read-batches.js'
 import {
   type CompactRequest,
   type CompressRequest,
@@ -45,12 +48,12 @@ import {
   recallStep,
 } from './rewrite-task.js'
 
-/** What `compressNext` says, with its error as errors travel. */
+/** The result of `compressNext`, with its error encoded for transfer between threads. */
 export interface CompressReply extends Omit<CompressStep, 'error'> {
   error?: EncodedError
 }
 
-/** What the reader pool does with a namespace's directory and its topics' settings, so that the host's thread waits for no disk. */
+/** File operations on a namespace's directory and topics. The reader pool runs them, so that the host's thread never blocks on the disk. */
 export interface StoreCalls extends OpeningCalls {
   alterTopic(name: string, request: TopicRequest): TopicFiles
   requireSafeTrim(config: TopicConfig, range: OffsetRange | undefined): void
@@ -58,19 +61,19 @@ export interface StoreCalls extends OpeningCalls {
   topics(): TopicConfig[]
   viewTopic(name: string, skip: boolean): TopicView
   deleteTopic(name: string): void
-  /** Of partitions, by their state files. */
+  /** Reads each partition's first offset from its state file. */
   firstOffsets(directories: string[]): number[]
   partitionSize(directory: string, openBaseOffset: number, openBytes: number): PartitionSize
   readBatches(request: BatchesRequest): BatchesReply
   readCursors(directory: string, from: number | undefined, end: number): CursorEntry[]
   trimCursors(directory: string, before: number): void
-  /** Forgets: see `forget-task.ts`. */
+  /** Applies retention or a trim; see `forget-task.ts`. */
   forget(request: ForgetRequest): ForgetReply
   /** Compacts a partition by key: see `rewrite-task.ts`. */
   compact(request: CompactRequest): CompactionPass
-  /** Compresses one segment: see there too. */
+  /** Compresses one segment. */
   compress(request: CompressRequest): CompressReply
-  /** Brings one stub's segment back to the disk: see there too. */
+  /** Downloads the segment that one stub refers to. */
   recall(request: RecallRequest): number | undefined
   planOffload(
     directory: string,
@@ -121,13 +124,54 @@ export function storeCalls(fs: FileSystem, directory: string): StoreCalls {
   }
 }
 
-/** A clock that was set back further than this is not waited for. */
+/** Do not wait for a clock that was set back by more than this. */
 const CLOCK_BACK_MS_MAX = 1000
 
-/** Blocks this thread until the clock is past `timeMs`, so that a topic that is made next is later than the deleted one. */
+/** Blocks until the clock has passed `timeMs`, so that a recreated topic gets a later creation time than the deleted one. */
 function waitBeyond(timeMs: number): void {
   const pause = new Int32Array(new SharedArrayBuffer(4))
   for (let leftMs = timeMs - Date.now(); leftMs >= 0 && leftMs < CLOCK_BACK_MS_MAX; leftMs = timeMs - Date.now()) {
     Atomics.wait(pause, 0, 0, leftMs + 1)
+  }
+}
+
+export interface BatchesRequest {
+  directory: string
+  from: number
+  bytesMax: number
+  /** Memory to read into, unless a batch is larger. */
+  into: SharedArrayBuffer | undefined
+  /** The end of the acknowledged data. */
+  end: WrittenEnd & { offset: number }
+  /** A position at or before `from`. It saves a search, which is slow in a segment that has no index yet. */
+  near: ReadPosition | undefined
+}
+
+export interface BatchesReply {
+  /** Whole batches, the last of which ends after `from`. Empty at the end of the partition or at a gap. */
+  batches: Uint8Array
+  /** The batch boundaries that the read passed, in ascending order. */
+  positions: ReadPosition[]
+}
+
+/** Reads once from any offset of a partition, for a caller that keeps no reader open. Throws `SEGMENT_CORRUPT` or `OFFSET_OUT_OF_RANGE`. */
+function readBatches(fs: FileSystem, request: BatchesRequest): BatchesReply {
+  const { directory, from, bytesMax, into, end, near } = request
+  const reader = new SegmentReader(fs, directory)
+  try {
+    const positions: ReadPosition[] = []
+    let region = into === undefined ? Region.allocate(bytesMax) : new Region(into)
+    for (let at = near ?? reader.locate(from); ; ) {
+      const { bytes, bytesNeeded, next } = reader.fill(at, region, end.offset, true, end)
+      at = next
+      if (bytesNeeded !== undefined) {
+        region = Region.allocate(bytesNeeded)
+        continue
+      }
+      positions.push(next)
+      if (bytes === 0 || next.offset > from) return { batches: region.u8.subarray(0, bytes), positions }
+    }
+  } finally {
+    reader.close()
   }
 }

@@ -5,16 +5,16 @@ import type { FixedQueue, Piscina, TaskQueue } from 'piscina'
 import { type ThreadCode, type ThreadFlags, threadFlags } from '../../runtime/threads/thread-flags.js'
 import { queueMicrotask } from '../../runtime/timers.js'
 
-/** An idle thread is given back after this long; a worker costs some 25 ms to start. */
+/** An idle thread is ended after this long. Starting a worker takes about 25 ms. */
 const IDLE_MS = 10_000
 
 const require = createRequire(import.meta.url)
-/** Resolved now, because Node remembers a package as missing if it once had no descriptor to look at it. */
+/** Resolved at load time, because Node caches a package as missing if a lookup once fails for lack of file descriptors. */
 const PISCINA = require.resolve('piscina')
 
 type Task = Parameters<FixedQueue['push']>[0]
 
-/** What waits for a thread. Piscina does not report for which task a thread failed to start. */
+/** The queue of tasks that wait for a thread. It is needed because piscina does not report for which task a thread failed to start. */
 class WaitingTasks implements TaskQueue {
   readonly #queue: FixedQueue
   #last: Task | undefined
@@ -50,27 +50,27 @@ class WaitingTasks implements TaskQueue {
 
   rejectAll(error: Error): void {
     for (let task = this.shift(); task !== null; task = this.shift()) {
-      // As piscina itself ends what still waits when the pool is destroyed.
+      // Piscina rejects queued tasks in the same way when a pool is destroyed.
       ;(task as Task & { done(error: Error): void }).done(error)
     }
   }
 }
 
 /**
- * Stateless tasks on piscina's threads, which are started as they are needed. Where no thread can be started, piscina keeps
- * the task and waits for another one to come; here it rejects with `RESOURCE_EXHAUSTED`, and the next one tries again.
+ * Runs stateless tasks on piscina's threads, which are started on demand. If no thread can be started, piscina would keep the task queued.
+ * This class rejects it with `RESOURCE_EXHAUSTED` instead, and the next task tries again.
  */
 export class TaskPool {
   readonly #options: { filename: string; name: string; maxThreads: number } & ThreadFlags
   /** Both are created by the first task, which also loads piscina. */
   #pool: Piscina | undefined
   #waiting!: WaitingTasks
-  /** Why the last thread that did nothing ended. */
+  /** The last error of a thread that had no task. */
   #failure: unknown
 
-  /** `name`: any one of the tasks that the module exports. */
+  /** `name` may be any task that the module exports. */
   constructor(filename: string, name: string, threadsMax: number, code: ThreadCode) {
-    // Each thread looks for this task as it starts. If piscina does not find it, it tries `new Function`, which a process may forbid.
+    // Each thread looks up this task at startup. If piscina does not find it, it tries `new Function`, which a process may forbid.
     this.#options = { filename, name, maxThreads: threadsMax, ...threadFlags(code) }
   }
 
@@ -83,7 +83,7 @@ export class TaskPool {
     const taskQueue = new WaitingTasks(new library.FixedQueue())
     this.#waiting = taskQueue
     this.#pool = new library({ ...this.#options, minThreads: 0, idleTimeout: IDLE_MS, taskQueue })
-    // It concerns a task only where no thread is left; of a thread that had one, the task itself is told.
+    // Errors of busy threads go to their tasks. This one matters only if no thread is left.
     this.#pool.on('error', (error) => {
       this.#failure = error
     })
@@ -95,13 +95,13 @@ export class TaskPool {
     try {
       return (this.#pool ?? this.#create()).run(task, options)
     } catch (error) {
-      // Its caller may use the memory for something else: it must not be run later.
+      // Dequeue the task so that it never runs: the caller may reuse its memory.
       if (this.wasUsed) this.#waiting.removeLast()
       return Promise.reject(threadNotStarted(error))
     }
   }
 
-  /** A thread that is being started, or is at work, will come to what waits. */
+  /** Rejects the queued tasks if no thread is starting or running that could serve them. */
   #rejectStranded(): void {
     if (this.#waiting.size === 0 || this.#pool!.threads.length > 0) return
     this.#waiting.rejectAll(threadNotStarted(this.#failure))
@@ -113,7 +113,7 @@ export class TaskPool {
     return { threads: threads.length, waiting: queueSize, done: completed }
   }
 
-  /** Milliseconds that its threads have run tasks that are done. */
+  /** The total run time of completed tasks, in milliseconds. */
   get busyMs(): number {
     if (this.#pool === undefined) return 0
     const { completed, histogram } = this.#pool
@@ -125,7 +125,7 @@ export class TaskPool {
     await this.#pool?.close()
   }
 
-  /** Ends the threads, also in the middle of something. */
+  /** Ends the threads without waiting for running tasks. */
   async destroy(): Promise<void> {
     await this.#pool?.destroy()
   }

@@ -22,8 +22,7 @@ import type { WindowRingMemory } from './window-ring.js'
 
 export { backup } from './backup-task.js'
 
-// What the threads of the reader pool do. Each task opens what it needs and leaves nothing open but a few read-only
-// descriptors, so that any thread can do any task.
+// The tasks of the reader pool. A task leaves nothing open except a few read-only descriptors, so any thread can run any task.
 
 /** Reads a partition's batches into shared memory: see `SegmentReader.fill`. */
 export interface FillRequest {
@@ -32,10 +31,10 @@ export interface FillRequest {
   closesFile?: boolean
   /** The task may wait for the object store, and runs in the pool for cold reads. Any other task fails with `COLD_READ` instead. */
   isCold?: boolean
-  /** The partition's slot: a topic of the same name that is made after this one was deleted has another. */
+  /** The partition's slot, which distinguishes it from a partition of a recreated topic with the same name. */
   slot: number
   directory: string
-  /** Show gaps in place of damage. */
+  /** Report damage as gaps. */
   skip: boolean
   from: ReadPosition | { offset: number } | { timestampMs: number }
   memory: WasmMemory | SharedArrayBuffer
@@ -61,7 +60,7 @@ export type FillReply =
     }
   | { ok: false; error: EncodedError }
 
-/** One of `StoreCalls`, and the namespace's directory that it is about. */
+/** One of `StoreCalls`, and the namespace directory that it applies to. */
 export interface StoreTask {
   fileSystem: string | undefined
   directory: string
@@ -70,10 +69,10 @@ export interface StoreTask {
   isCold: boolean
 }
 
-/** Readers that a pool thread keeps open, by partition; the oldest goes first. */
+/** The number of partition readers that a pool thread keeps open. The least recently used is closed first. */
 const READERS_MAX = 16
 const readers = new Map<string, SegmentReader>()
-/** One that was not used for so long is closed: the file that it holds may be removed, and its space is wanted. */
+/** An idle reader is closed after this long, so that it does not pin the disk space of a deleted file. */
 const READER_IDLE_MS = 5_000
 const usedMs = new WeakMap<SegmentReader, number>()
 
@@ -88,36 +87,36 @@ export async function fill(request: FillRequest): Promise<FillReply> {
     const start = locate(reader, request.from, request.highWatermark)
     const filled = reader.fill(start, new Region(request.memory), request.highWatermark, true, request.written)
     const { isCold } = reader
-    if (request.closesFile || (request.isCold && !isCold)) forget(request)
+    if (request.closesFile || (request.isCold && !isCold)) closeReader(request)
     return { ok: true, start, ...filled, isCold }
   } catch (error) {
-    forget(request)
+    closeReader(request)
     return { ok: false, error: encodeError(withCode(error)) }
   }
 }
 
-/** Ends without a word where something is wrong: a reader that asks for that place with `fill` is told. */
+/** Stops silently on an error. The reader gets the error when it reads that position with `fill`. */
 export async function ahead(request: AheadRequest): Promise<boolean> {
   try {
     const reader = readerOf(await fileSystemOf(request), request)
     const { ring, from, highWatermark, written } = request
-    const goesOn = fillAhead(ring, from, (position, region, verify) => {
+    const shouldContinue = fillAhead(ring, from, (position, region, verify) => {
       const filled = reader.fill(position, region, highWatermark, verify, written)
       // A reader that has reached the local segments must not stay in the cold pool, where it could wait for the store.
       return request.isCold && !reader.isCold ? { bytes: 0, next: position } : filled
     })
-    if (request.closesFile || (request.isCold && !reader.isCold)) forget(request)
-    return goesOn
+    if (request.closesFile || (request.isCold && !reader.isCold)) closeReader(request)
+    return shouldContinue
   } catch {
-    forget(request)
+    closeReader(request)
     return false
   }
 }
 
-/** A thread that is busy with a long task is not waited for any longer. */
+/** How long `closeFiles` waits for threads that are busy with long tasks. */
 const OTHER_THREADS_MS = 1000
 
-/** Closes this thread's files. `left` counts the threads that have not yet: waiting for them keeps one thread from taking two such tasks. */
+/** Closes this thread's files. `left` counts the threads that have yet to do so; waiting for them keeps one thread from taking two of these tasks. */
 export function closeFiles(left: Int32Array): void {
   for (const reader of readers.values()) reader.close()
   readers.clear()
@@ -128,12 +127,12 @@ export function closeFiles(left: Int32Array): void {
   }
 }
 
-function forget(request: ReaderKey): void {
+function closeReader(request: ReaderKey): void {
   readers.get(keyOf(request))?.close()
   readers.delete(keyOf(request))
 }
 
-/** Finds where to begin; a full position is taken as it is. */
+/** Resolves the start of a read. A complete position is returned unchanged. */
 export function locate(reader: SegmentReader, from: FillRequest['from'], highWatermark: number): ReadPosition {
   if ('timestampMs' in from) return reader.locateTimestamp(from.timestampMs, highWatermark)
   return 'position' in from ? from : reader.locate(from.offset)

@@ -1,9 +1,9 @@
 /**
- * Whether a window still holds what was read into it: two counters of its memory, both of which have to come as far as is
- * said here before something else may be there. Counters go round at 2^32.
+ * Detects whether a window still holds the data that was read into it. The data may be overwritten once both counters have reached their
+ * limits (`until` and `otherUntil`). The counters wrap at 2^32.
  */
 export class WindowContent {
-  // No private names: this is asked for each record, and is to be short code.
+  // No private fields: the check runs for each record, and must compile to short code.
   readonly words: Int32Array
   readonly at: number
   readonly until: number
@@ -27,5 +27,5 @@ export class WindowContent {
   }
 }
 
-/** Of memory that is never written again. */
+/** For memory that is never overwritten. */
 export const KEPT_CONTENT = new WindowContent(new Int32Array(1), 0, 1)

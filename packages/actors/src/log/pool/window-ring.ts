@@ -4,45 +4,47 @@ import { WindowContent } from './window-content.js'
 
 /** Small enough that what was just read is still in the reading core's cache when it is checked. */
 const WINDOW_BYTES = 512 * 1024
-/** A power of two, so that a counter's low bits say which window, also when it has gone round. */
+/** A power of two, so that a counter's low bits select the window even after the counter wraps. */
 export const RING_WINDOWS = 4
 const WINDOW_MASK = RING_WINDOWS - 1
 
-// One line each, so that neither side slows the other down.
-/** How many windows were filled, ever. Written by the pool's thread. */
+// Each side's counters have their own cache line, to avoid false sharing.
+/** The total number of windows filled. Written by the pool's thread. */
 const FILLED_AT = 0
-/** How many the reader has given back. Written by the reader. */
+/** The total number of windows released. Written by the reader. */
 const TAKEN_AT = 32
-/** 1: the reader wants no more. Written by the reader. */
+/** Set to 1 by the reader to stop the prefetching. */
 const CLOSED_AT = 33
-/** What each window holds: bytes, where to continue (segment, byte, offset, generation), and 1 where all checksums were looked at.
- *  Doubles, published by `FILLED`. */
+/**
+ * One slot of doubles per window, published by `FILLED`: the byte count, the next position (segment, byte, offset, generation), and 1 if
+ * all checksums were verified.
+ */
 const SLOTS_AT = 32
 const SLOT_NUMBERS = 6
 const CONTROL_BYTES = (SLOTS_AT + RING_WINDOWS * SLOT_NUMBERS) * 8
 
-/** The two memories of a ring as they travel to the pool. */
+/** A ring's two buffers, as they are sent to the pool. */
 export interface WindowRingMemory {
   control: SharedArrayBuffer
   windows: WasmMemory | SharedArrayBuffer
 }
 
-/** A window of file bytes in memory: whole batches, and where to continue. */
+/** A window of file data: whole batches, and the position after them. */
 export interface FilledWindow {
   region: Region
   bytes: number
   next: ReadPosition
-  /** Whether the batches' checksums were looked at; their headers were. */
+  /** Whether the batch bodies were verified. The headers always are. */
   isChecked: boolean
   content: WindowContent
 }
 
 /**
- * Windows that a thread of the reader pool fills ahead of a reader in another thread, in shared memory, so that neither
- * sends a message for each. One of the two ends at a time: `fill…` is the pool's, `take…` the reader's.
+ * A ring of windows in shared memory, which a pool thread fills ahead of a reader in another thread, without a message per window. The pool
+ * calls the `fill…` methods, and the reader calls the `take…` methods.
  *
- * Invariant, modulo 2^32: `0 <= filled - taken <= RING_WINDOWS`; windows in [taken, filled) are the reader's. A window's
- * bytes and its slot are written before `FILLED` moves over it, and read before `TAKEN` does.
+ * Invariant, modulo 2^32: `0 <= filled - taken <= RING_WINDOWS`; windows in [taken, filled) belong to the reader. A window's bytes and slot
+ * are written before `FILLED` passes it, and read before `TAKEN` does.
  */
 export class WindowRing {
   readonly memory: WindowRingMemory
@@ -65,7 +67,7 @@ export class WindowRing {
     return new WindowRing({ control: new SharedArrayBuffer(CONTROL_BYTES), windows })
   }
 
-  /** The next window to fill; waits for room, and returns undefined where there is none within `timeoutMs`. */
+  /** Waits for a free window and returns it. Returns undefined after `timeoutMs`, or if the ring is closed. */
   fillNext(timeoutMs: number): Region | undefined {
     const filled = this.#words[FILLED_AT]
     for (;;) {
@@ -76,7 +78,7 @@ export class WindowRing {
     }
   }
 
-  /** Hands the window from `fillNext` over. */
+  /** Publishes the window from `fillNext` to the reader. */
   fillDone(bytes: number, next: ReadPosition, isChecked: boolean): void {
     const filled = this.#words[FILLED_AT]
     const at = slotAt(filled)
@@ -90,12 +92,12 @@ export class WindowRing {
     notifyAll(this.#words, FILLED_AT)
   }
 
-  /** How many windows are there that were not given back. */
+  /** The number of windows that are filled and not yet released. */
   get ready(): number {
     return (Atomics.load(this.#words, FILLED_AT) - Atomics.load(this.#words, TAKEN_AT)) | 0
   }
 
-  /** The first window that was not given back, or undefined where there is none. */
+  /** Returns the oldest unreleased window, or undefined if there is none. */
   take(): FilledWindow | undefined {
     if (this.ready === 0) return undefined
     const taken = this.#words[TAKEN_AT]
@@ -109,12 +111,15 @@ export class WindowRing {
     }
   }
 
-  /** A window is overwritten once it was given back and the others are filled; one early, since that continues as one looks. */
+  /**
+   * A window is overwritten once it is released and all other windows are filled. Report that one window early, because filling runs
+   * concurrently.
+   */
   #contentOf(window: number): WindowContent {
     return new WindowContent(this.#words, TAKEN_AT, window + 1, FILLED_AT, window + RING_WINDOWS - 1)
   }
 
-  /** Where the filling task continues after the last window that is there; undefined where there is none. */
+  /** The position after the last ready window, or undefined if no window is ready. */
   get nextBehind(): ReadPosition | undefined {
     return this.ready === 0 ? undefined : this.#nextOf(Atomics.load(this.#words, FILLED_AT) - 1)
   }
@@ -130,23 +135,23 @@ export class WindowRing {
     }
   }
 
-  /** Gives the window from `take` back. The filling task is woken for every second one: to be woken costs more than a window. */
+  /** Releases the window from `take`. Wakes the filling task only for every second window, because a wake-up costs more than a window. */
   takeDone(): void {
     const taken = Atomics.add(this.#words, TAKEN_AT, 1) + 1
     if ((taken & 1) === 0) notifyAll(this.#words, TAKEN_AT)
   }
 
-  /** The word that moves with each window, and how far it is: for waiting. */
+  /** The counter to wait on for the next window, and its current value. */
   get signal(): { words: Int32Array; at: number; value: number } {
     return { words: this.#words, at: FILLED_AT, value: Atomics.load(this.#words, FILLED_AT) }
   }
 
-  /** Wakes a reader that waits, without a window: filling has ended. */
+  /** Wakes a waiting reader when filling has ended. */
   wakeReader(): void {
     notifyAll(this.#words, FILLED_AT)
   }
 
-  /** For another reader. Only while no task fills it. */
+  /** Prepares the ring for another reader. No task may be filling it. */
   reset(): void {
     Atomics.store(this.#words, TAKEN_AT, Atomics.load(this.#words, FILLED_AT))
     Atomics.store(this.#words, CLOSED_AT, 0)

@@ -2,34 +2,33 @@ import { allocateShared, READ_CHUNK_BYTES, Region, type WasmMemory } from '@walr
 import { WindowContent } from './window-content.js'
 import { WindowRing } from './window-ring.js'
 
-/** Memory that a reader's bytes are read into, here or in a thread of the pool. */
+/** A read buffer, filled by this thread or by a pool thread. */
 export interface ReadWindow {
-  /** That were asked for. */
+  /** The requested size. */
   readonly bytes: number
   readonly memory: WasmMemory | SharedArrayBuffer
   readonly region: Region
-  /** How often it was filled: see `refill`. */
+  /** Counts how often the window was filled; see `refill`. */
   readonly fills: Int32Array
 }
 
-/** Says that a window is about to be filled again, and returns how to tell whether that content is still there. */
+/** Invalidates the window's content before it is filled again. Returns the validity check for the new content. */
 export function refill({ fills }: ReadWindow): WindowContent {
   fills[0]++
   return new WindowContent(fills, 0, fills[0] + 1)
 }
 
-/** This many of each kind are kept at most: some 24 MB. */
+/** The maximum number of cached windows of each size, and of cached rings: about 24 MB in total. */
 const KEPT_MAX = 8
 
 /**
- * One thread's windows, to be used again by the next reader. Dropped shared memory would stay until every thread that
- * got it has collected its garbage, and a thread that makes no garbage never does. (4,000 readers in a row took 4 GB
- * that way.)
+ * Caches one thread's windows for reuse by later readers. Discarded shared memory is only freed once every thread that received it has run
+ * a garbage collection, which a thread that allocates nothing never does. Without the cache, 4,000 consecutive readers used 4 GB.
  *
- * A window that is given back must not be used: its views are invalid, and no task fills it.
+ * After a window is returned, its views are invalid and no task may fill it.
  */
 export class WindowStore {
-  /** By size, of which there are few. */
+  /** Keyed by size. There are only a few sizes. */
   readonly #windows = new Map<number, ReadWindow[]>()
   readonly #rings: WindowRing[] = []
 
@@ -41,17 +40,17 @@ export class WindowStore {
   }
 
   /**
-   * A window for a batch that `window` is too small for, which is given back. Of the usual size where that will do: one for
-   * each length of a batch would be kept, and hardly ever used again.
+   * Exchanges `window` for one that holds `bytesNeeded`. Rounds up to the standard size, because windows of odd sizes would be cached and
+   * rarely reused.
    */
   takeLarger(window: ReadWindow, bytesNeeded: number): ReadWindow {
-    // First: where there is no memory for it, the caller still has the one that it gives back as it closes.
+    // Allocate first. If that fails, the caller still owns the old window, and returns it when it closes.
     const larger = this.takeWindow(Math.max(bytesNeeded, READ_CHUNK_BYTES))
     this.giveWindow(window)
     return larger
   }
 
-  /** One that was made for something longer than usual is not kept. */
+  /** Oversized windows are not cached. */
   giveWindow(window: ReadWindow): void {
     if (window.bytes > READ_CHUNK_BYTES) return
     const kept = this.#windows.get(window.bytes)

@@ -1,39 +1,39 @@
-// What `Walrus.clusterState` returns: the public part of a node's answer to `status`.
+// The result of `Walrus.clusterState`: the public part of a node's response to `status`.
 
-/** The answer as it is sent. The names of its properties are wire format. */
+/** The response as it is sent. Its property names are wire format. */
 export interface SentClusterState extends Omit<ClusterState, 'topics'> {
-  /** All topics, with the cluster's own. */
+  /** All topics, including the cluster's internal ones. */
   topics: SentTopicState[]
 }
 
 interface SentTopicState extends Pick<ClusterTopicState, 'name' | 'copiesWanted'> {
-  /** By partition. */
+  /** Indexed by partition. */
   partitions: Omit<ClusterPartitionState, 'leader' | 'replicas'>[]
 }
 
-/** A cluster, as the node that was asked sees it. */
+/** The state of a cluster, as seen by the node that responded. */
 export interface ClusterState {
-  /** Whether more than half of the voting nodes answer. Without that, no leader can change. */
+  /** Whether more than half of the voting nodes respond. Without a majority, no leader can change. */
   hasMajority: boolean
-  /** All nodes, whether they answer or not. */
+  /** All nodes, including unreachable ones. */
   nodes: ClusterNodeState[]
-  /** All topics, with the cluster's own. */
+  /** All topics, including the cluster's internal ones. */
   topics: ClusterTopicState[]
 }
 
 /** A node of a cluster. */
 export interface ClusterNodeState {
-  /** Its `--node-id`. */
+  /** The node's `--node-id`. */
   id: number
-  /** Where clients reach it. */
+  /** The address at which clients reach the node. */
   address: string
-  /** `'catching up'`: it lacks records that were committed while it was away. `'gone'`: it does not answer. */
+  /** `'catching up'`: the node lacks records that were committed while it was down. `'gone'`: it does not respond. */
   state: 'up' | 'catching up' | 'gone' | 'leaving' | 'draining'
-  /** Whether it leads the metadata. */
+  /** Whether the node is the Raft leader for the metadata. */
   isLeader: boolean
-  /** Whether it votes on the metadata. */
+  /** Whether the node is a Raft voter. */
   isVoter: boolean
-  /** Its `--zone`. */
+  /** The node's `--zone`. */
   zone?: string
 }
 
@@ -49,7 +49,7 @@ export interface ClusterTopicState {
    * @deprecated Use `replicasWanted`.
    */
   copiesWanted: number
-  /** By partition. */
+  /** Indexed by partition. */
   partitions: ClusterPartitionState[]
 }
 
@@ -57,7 +57,7 @@ export interface ClusterTopicState {
 export interface ClusterPartitionState {
   /** The partition's number, starting at 0. */
   partition: number
-  /** The id of its leader. */
+  /** The node id of the partition's leader. */
   leader: number
   /**
    * The same as `leader`.
@@ -75,8 +75,8 @@ export interface ClusterPartitionState {
   copies: readonly number[]
   /** The nodes whose replicas have not caught up. */
   behind: readonly number[]
-  /** One past the last committed offset. Null if the leader does not answer. */
+  /** One past the last committed offset. Null if the leader does not respond. */
   next: number | null
-  /** By node: how many records its replica lacks, if that is known. */
+  /** The number of records that each replica lags by, keyed by node id, if known. */
   lags: Readonly<Record<number, number>>
 }

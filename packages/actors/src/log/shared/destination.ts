@@ -16,21 +16,21 @@ import type { CursorEvent } from './events.js'
 import type { PendingQuery, PendingReply, ScheduleReply, ScheduleRequest } from './schedule.js'
 
 /**
- * A partition of a log that is kept elsewhere. A topic that is made later under the name has another `createdMs`.
+ * A partition of a remote log. A later topic with the same name has a different `createdMs`.
  *
  * @internal
  */
 export interface DistantPartition {
-  /** Its topic's name. */
+  /** The topic's name. */
   topic: string
-  /** When the topic was made. */
+  /** When the topic was created. */
   createdMs: number
-  /** Its number, from 0 on. */
+  /** The partition's number, starting at 0. */
   partition: number
 }
 
 /**
- * The first offset that exists, and the one behind the last acknowledged record.
+ * The range of offsets in a partition.
  *
  * @internal
  */
@@ -43,173 +43,173 @@ export interface PartitionEnds {
   partitions?: number
 }
 
-/** The answer to a wait at the end of a partition. */
+/** The response to a wait for new records. */
 export interface FollowedEnds extends PartitionEnds {
-  /** Checked batches, from the one that has the awaited offset up to `next`. They fill the region. */
+  /** Verified batches, from the batch that contains the awaited offset up to `next`. They fill the whole region. */
   batches?: Region | undefined
 }
 
 /**
- * Who an idempotent producer is from now on, and the last sequence that was accepted of the name, in each partition that was asked for.
+ * The identity of a newly opened idempotent producer, and where its predecessor stopped.
  *
  * @internal
  */
 export interface NamedProducer {
-  /** By which its batches name it. */
+  /** The id that is stamped on its batches. */
   id: number
-  /** Newer than that of the name's previous producer. */
+  /** Higher than the epoch of the previous producer with this `producerId`. */
   epoch: number
-  /** -1: none was. */
+  /** The last accepted sequence in each requested partition, or -1 if there is none. */
   lastSequences: number[]
 }
 
 /**
- * A topic, and where its partitions stand.
+ * A topic's settings, and the offset ranges of its partitions.
  *
  * @internal
  */
 export interface OpenedTopic {
-  /** Its settings. */
+  /** The topic's settings. */
   config: TopicConfig
-  /** By partition. */
+  /** Indexed by partition. */
   ends: PartitionEnds[]
 }
 
 /**
- * A closed batch on its way.
+ * A closed batch to be appended.
  *
  * @internal
  */
 export interface ProducedBatch {
-  /** Its bytes, stamped with zeros. */
+  /** The batch's bytes, with a stamp of zeros. */
   batch: Uint8Array
-  /** All earlier batches of the producer were answered. */
+  /** All earlier batches of the producer are settled. */
   isFirst: boolean
-  /** Called while the batch is slowly making progress, so that the time does not count towards its limit. */
+  /** Called while the batch makes slow progress, so that this time does not count towards its timeout. */
   onProgress?: (() => void) | undefined
 }
 
 /**
- * A consumer, with all that its group coordinator has to know, whether that has heard of it before or not.
+ * A consumer's complete state, so that even a coordinator that has never seen the consumer can serve it.
  *
  * @internal
  */
 export interface DistantMember extends Omit<CursorKey, 'partition'> {
-  /** Random. */
+  /** A random id. */
   id: number
-  /** Where the group begins in a partition in which it has no cursor. */
+  /** Where the group starts in partitions in which it has no cursor. */
   from: 'start' | 'end' | number
-  /** With 'end': where that is in each partition; null: wherever it ends. */
+  /** With `from: 'end'`, each partition's end offset. Null means the current end. */
   ends: readonly number[] | null
-  /** What it was told last, less what it has given up since; null: it was told nothing yet. */
+  /** The member's last assignment, minus the partitions that it has since released. Null before its first assignment. */
   shares: readonly Share[] | null
-  /** What it has given up last, of each partition. */
+  /** The member's latest release of each partition. */
   released: readonly Holding[]
-  /** What it was told last of `Attendance.isAssigned`. Left out: it does not ask. */
+  /** The last `Attendance.isAssigned` that the member received. Omitted if the member does not need it. */
   isAssigned?: boolean | undefined
-  /** How many partitions it knows of. Left out by older clients, which cannot take added ones. */
+  /** The number of partitions that the member knows of. Omitted by older clients, which cannot be assigned added partitions. */
   partitions?: number | undefined
-  /** Left out by older clients. */
+  /** Omitted by older clients. */
   identity?: MemberIdentity | undefined
 }
 
 /**
- * What a member is told.
+ * The coordinator's response to a member's heartbeat.
  *
  * @internal
  */
 export interface Attendance {
-  /** What it has now. */
+  /** The member's current assignment. */
   shares: Share[]
-  /** False while the member may still get partitions from a move, or from a member that may be dead. Older nodes leave it out. */
+  /** False while the member may still receive partitions from a move, or from a member that may be dead. Omitted by older nodes. */
   isAssigned?: boolean | undefined
-  /** Cursors of its group that were not where the partition has records. */
+  /** The group's cursors that were moved because they were out of range. */
   moves: Pick<CursorEvent, 'partition' | 'from' | 'to' | 'reason'>[]
 }
 
 /**
- * Where the records of a log go that no file here has. The module that `OpenOptions.destination` names makes one in the thread that forwards
- * them, and another one if that thread has died.
+ * The backend of a remote log. The module named by `OpenOptions.destination` creates one in the forwarding thread, and again whenever that
+ * thread is restarted.
  *
  * @internal
  */
 export interface Destination {
-  /** After so long without progress, calls reject, and batches are given up. */
+  /** Calls and batches fail after this long without progress. */
   readonly timeoutMs: number
-  /** The nodes that do not answer, as far as that is known. */
+  /** The nodes that are known not to respond. */
   missing(): readonly number[]
-  /** Whether a node of another cluster answers in place of a missing one. */
+  /** Whether a node of another cluster responds at a missing node's address. */
   readonly meetsOtherCluster?: boolean
-  /** The settings of all topics that the client has a right to. Rejects with `FORBIDDEN` if it has none to the `wanted` one. */
+  /** The settings of all topics that the client may access. Rejects with `FORBIDDEN` if it may not access the `wanted` one. */
   topics(wanted?: string): Promise<TopicConfig[]>
-  /** Opens the topic. If there is none, creates it unless `create` is false. */
+  /** Opens the topic. Creates it if it does not exist, unless `create` is false. */
   openTopic(name: string, request: TopicRequest, create?: boolean): Promise<OpenedTopic>
-  /** Changes the topic that was created then, and may add partitions. */
+  /** Changes the settings of the topic that was created at `createdMs`. May add partitions. */
   alterTopic(name: string, request: TopicRequest, createdMs: number): Promise<TopicConfig>
-  /** Rejects with `UNKNOWN_TOPIC`, as all calls about the topic's partitions do from then on. */
+  /** Rejects with `UNKNOWN_TOPIC` if there is no such topic. After the deletion, so do all calls about its partitions. */
   deleteTopic(name: string): Promise<void>
-  /** Forgets the acknowledged records before that offset. Resolves when that is durable. */
+  /** Removes the acknowledged records before an offset. Resolves when the trim is durable. */
   trim(partition: DistantPartition, before: number, isOwner?: boolean): Promise<PartitionEnds>
-  /** Of the first acknowledged record of that time or later; the end if there is none. */
+  /** The offset of the first acknowledged record at or after a time, or the end offset if there is none. */
   offsetOfTime(partition: DistantPartition, timestampMs: number): Promise<number>
   /** The history of each of the topic's partitions, as of the call. */
   histories(topic: Pick<TopicConfig, 'name' | 'createdMs' | 'partitions'>): Promise<History[]>
-  /** The nodes and replicas, if it has any. */
+  /** The nodes and replicas, if the destination is a cluster. */
   clusterState?(): Promise<SentClusterState>
-  /** Of one copy's files. */
+  /** The size of one replica's files. */
   sizeOf(partition: DistantPartition): Promise<PartitionSize>
-  /** Fences the name's previous producer, in these partitions. */
+  /** Opens a `producerId` in these partitions, and fences its previous producer. */
   openProducer(name: string, partitions: readonly DistantPartition[]): Promise<NamedProducer>
   /** Lets the producer with that epoch write to further partitions. Rejects with `PRODUCER_FENCED` if one has a newer epoch. */
   resumeProducer(name: string, epoch: number, partitions: readonly DistantPartition[]): Promise<NamedProducer>
   /**
-   * Appends a closed batch, whose bytes it takes in a microtask at the latest. Resolves to the batch's offset once that is acknowledged, or to what
-   * `ProducerTable.check` says of one that was there. Batches of a producer come in their order. If one is not taken, all that are not
-   * acknowledged are sent again, but for these refusals: `PRODUCER_FENCED`, `UNKNOWN_TOPIC`, and `OUT_OF_SEQUENCE` or a denial for the first of them.
-   * `NOT_CONNECTED` and the denials say that this attempt has stored nothing.
+   * Appends a closed batch, whose bytes are copied no later than in a microtask. Resolves to the batch's offset once it is acknowledged, or
+   * to the result of `ProducerTable.check` for a duplicate. A producer's batches arrive in order. If one fails, the caller resends all
+   * unacknowledged batches, except after `PRODUCER_FENCED`, `UNKNOWN_TOPIC`, or an `OUT_OF_SEQUENCE` or denial of the first batch.
+   * `NOT_CONNECTED` and denials guarantee that this attempt stored nothing.
    */
   append(partition: DistantPartition, batch: ProducedBatch): Promise<number>
   /**
-   * Acknowledged batches from the one on that has `offset`, up to `bytesMax`, or a single one; undefined: there are none yet. The partition is
-   * known to reach `end`. Their memory is the caller's.
+   * Reads acknowledged batches, starting with the one that contains `offset`: up to `bytesMax`, but at least one. Resolves to undefined if
+   * there are none yet. The partition is known to reach `end`. The caller owns the returned memory.
    */
   read(partition: DistantPartition, offset: number, bytesMax: number, end: number): Promise<Uint8Array | undefined>
-  /** As of now; with `beyond`, once there is a record at that offset, or after a while. */
+  /** The partition's current ends. With `beyond`, first waits a limited time for a record at that offset. */
   ends(partition: DistantPartition, beyond?: number): Promise<PartitionEnds>
-  /** @internal Waits as `ends` does for a record at `offset`. The answer may include the new batches, if they fit into `bytesMax`. */
+  /** @internal Like `ends`, waits for a record at `offset`. The response may include the new batches if they fit into `bytesMax`. */
   follow?(partition: DistantPartition, offset: number, bytesMax: number): Promise<FollowedEnds>
   /**
-   * Keeps the member in its group from now on, until `leave`. Resolves when it has other shares than those that it names; to undefined when
-   * the member sends its next heartbeat, or leaves.
+   * Sends a heartbeat, and keeps the member in its group until `leave`. Resolves when the member's assignment differs from `member.shares`,
+   * or to undefined when the member sends its next heartbeat or leaves.
    */
   attend(member: DistantMember): Promise<Attendance | undefined>
-  /** Gives the member's partitions to others. */
+  /** Removes the member from its group, so that its partitions are reassigned. */
   leave(id: number): Promise<void>
-  /** The groups that have cursors in that topic, or in any. */
+  /** The groups that have cursors in this topic, or in any topic if it is null. */
   groups(topic: string | null): Promise<GroupCursors[]>
   /** Resets, deletes, pauses or resumes a group: see `ConsumerGroup.change`. */
   changeGroup(change: GroupChange): Promise<void>
   /** Resolves when the request is durable. */
   schedule(request: ScheduleRequest): Promise<ScheduleReply>
-  /** How many scheduled records are pending for the topic. null: the log never had any. */
+  /** The number of pending scheduled records for the topic, or null if the log never had any. */
   scheduledCount(topic: string, createdMs: number): Promise<number | null>
   /** Lists the pending scheduled records of a topic. */
   scheduledRecords(query: PendingQuery): Promise<PendingReply>
-  /** Makes the log of the cursors shorter if it should be. Resolves to the offset from which on it should be again. */
+  /** Compacts the cursor log if that is due. Resolves to the offset at which the next compaction is due. */
   shortenCursors(): Promise<number>
   /** The module that backs this log up in another thread, and the data that it is called with. */
   backupTask(): Promise<{
-    /** Its URL. */
+    /** The module's URL. */
     module: string
-    /** The first argument of its default export. */
+    /** The first argument of the module's default export. */
     data: unknown
   }>
-  /** Nothing is asked any more; what still is under way rejects. */
+  /** Closes the destination. Calls in flight reject. */
   close(): Promise<void>
 }
 
 /**
- * What the module exports by default.
+ * The default export of a destination's module.
  *
  * @internal
  */

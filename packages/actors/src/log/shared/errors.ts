@@ -1,12 +1,12 @@
 import { RECORD_BYTES_MAX, WalrusError } from '@walrus-log/core'
 
-// The errors that several parts of the log throw. Those of a batch that a writer refuses are in `lanes/outcome.ts`.
+// Errors that several parts of the log throw. The errors for rejected batches are in `lanes/outcome.ts`.
 
 export function closedError(): WalrusError {
   return new WalrusError('CLOSED', 'the log is closed; open it again')
 }
 
-/** `what` was refused. */
+/** `what` names the rejected operation. */
 export function readOnlyError(what: string): WalrusError {
   return new WalrusError(
     'READ_ONLY',
@@ -21,7 +21,7 @@ export function unknownTopicError(name: string): WalrusError {
   )
 }
 
-/** The topic was there when the caller opened it. */
+/** For a topic that was deleted after the caller opened it. */
 export function deletedTopicError(name: string): WalrusError {
   return new WalrusError('UNKNOWN_TOPIC', `the topic ${JSON.stringify(name)} was deleted; create it again`)
 }
@@ -43,6 +43,6 @@ export function recordTooLargeError(bytes: number): WalrusError {
 export function storeFencedError(): WalrusError {
   return new WalrusError(
     'STORE_FENCED',
-    'another host has taken the log over in its object store, so this one can write nothing; close the log, and open it again only to take it back',
+    'another host has taken the log over in its object store, so this host can no longer write; close the log, and open it again only to take it back',
   )
 }

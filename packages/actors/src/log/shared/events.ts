@@ -2,16 +2,16 @@ import type { CursorMove, LossReason } from '@walrus-log/core'
 import type { ThreadEnd } from '../../runtime/threads/start-thread.js'
 
 interface OfWriter {
-  /** Number of the thread that writes segments. */
+  /** The number of the writer thread. */
   writer: number
 }
 
 interface WriterEnded extends OfWriter {
   /** The writer thread ended unexpectedly and will be restarted. */
   type: 'writer-ended'
-  /** How it has ended. */
+  /** How the thread ended. */
   reason: ThreadEnd['reason']
-  /** What it has thrown. */
+  /** The error that the thread threw. */
   error?: Error
 }
 
@@ -25,7 +25,7 @@ interface WriterRestarted extends OfWriter {
 interface WriterFailed extends OfWriter {
   /** The writer thread ended too often and will not be restarted. */
   type: 'writer-failed'
-  /** Its last error. */
+  /** The thread's last error. */
   error?: Error
 }
 
@@ -73,7 +73,7 @@ export interface SyncFailedNotice {
 
 /** Reports that the write-ahead log could not be written, replayed or removed. No record is lost or rejected because of it. */
 export interface WalFailedNotice {
-  /** The write-ahead log failed, so for a while each partition syncs by itself. */
+  /** The write-ahead log failed, so for a while each partition is synced separately. */
   type: 'wal-failed'
   /** The system's error code, such as `EIO`. */
   code: string
@@ -83,7 +83,7 @@ export interface WalFailedNotice {
 export interface TaskFailed {
   /** A background task failed. It is retried. */
   type: 'task-failed'
-  /** What it does, in words that may change between releases. */
+  /** A description of the task. The wording may change between releases. */
   task: string
   /** The cause. */
   error: Error
@@ -91,14 +91,14 @@ export interface TaskFailed {
 
 export type PartitionNotice = RecoveryNotice | SyncFailedNotice
 
-/** What a writer's thread says without being asked. */
+/** An unsolicited message from a writer thread. */
 export type WriterNotice = PartitionNotice | WalFailedNotice | TaskFailed
 
 /** A consumer's cursor was moved because the record that it pointed to does not exist. */
 export interface CursorEvent {
   /** A consumer's cursor was moved. */
   type: 'cursor-moved'
-  /** Why the record was not there. */
+  /** Why the record does not exist. */
   reason: CursorMove
   /** The topic. */
   topic: string
@@ -112,11 +112,11 @@ export interface CursorEvent {
   to: number
 }
 
-/** Emitted when a topic is first opened after the loss. Its groups have been rewound by then. */
+/** Emitted when a topic is first opened after it may have lost records. Its groups have been rewound by then. */
 export interface DivergenceEvent {
   /** The topic may have lost its last records, and reuses their offsets. */
   type: 'log-diverged'
-  /** What may have shortened it. `'reboot'` concerns only topics that acknowledge before they sync. */
+  /** The possible cause of the loss. `'reboot'` applies only to topics that acknowledge before they sync. */
   reason: LossReason
   /** The topic. */
   topic: string
@@ -130,21 +130,21 @@ interface StoreTakeover {
 }
 
 interface StoreFailed {
-  /** The store fails, a topic is damaged, or the store thread has ended. Emitted once for each cause. The work is retried. */
+  /** The store is failing, a topic is damaged, or the store thread has ended. Emitted once per cause. The work is retried. */
   type: 'store-failed'
   /** The cause. */
   error: Error
 }
 
 interface StoreRecovered {
-  /** All the work that had failed has succeeded. */
+  /** All failed work has been retried successfully. */
   type: 'store-recovered'
 }
 
 interface StoreFenced {
-  /** Another host has taken the log over. This one refuses all writes with `STORE_FENCED`. */
+  /** Another host has taken over the log. This host rejects all writes with `STORE_FENCED`. */
   type: 'store-fenced'
-  /** Says what to do. */
+  /** An error whose message explains what to do. */
   error: Error
 }
 
@@ -153,7 +153,7 @@ interface StoreIncomplete {
   type: 'store-incomplete'
   /** The damaged topics. */
   topics: string[]
-  /** Says where their records are. */
+  /** An error whose message explains where the missing records are. */
   error: Error
 }
 
@@ -162,12 +162,15 @@ interface StoreProgress {
   type: 'store-restoring' | 'store-uploading'
   /** Bytes transferred so far. */
   bytes: number
-  /** Bytes to transfer in all. */
+  /** Total bytes to transfer. */
   bytesTotal: number
 }
 
 interface StorePutAside {
-  /** Another host has written the log since this directory was used. Its files were moved aside, and the log is restored. */
+  /**
+   * Another host has written to the log since this directory was last used. The local files were moved aside, and the log is restored from
+   * the store.
+   */
   type: 'store-put-aside'
   /** Where the old files are now. */
   directory: string

@@ -1,7 +1,7 @@
 import { type FileSystem, NodeFileSystem, WalrusError } from '@walrus-log/core'
 import { setImmediate } from '../../runtime/timers.js'
 
-/** The file system that a thread of the log works on: the host's, or what a module of the opener's default-exports. */
+/** Returns the file system for a thread of the log: the host's, or the one that the default export of `module` creates. */
 export async function loadFileSystem(module: string | undefined): Promise<FileSystem> {
   if (module === undefined) return new NodeFileSystem()
   let cause: unknown
@@ -19,10 +19,10 @@ export async function loadFileSystem(module: string | undefined): Promise<FileSy
 }
 
 /**
- * Runs a thread on its file system. Its entry does not await that at the top: where a thread is ended just as a module with
- * a top-level `await` begins, Node ends the whole process (nodejs/node#53238).
+ * Loads the file system, then runs the thread's main function. An entry point must not await this at the top level: if a thread is
+ * terminated just as a module with a top-level `await` starts, Node aborts the whole process (nodejs/node#53238).
  */
 export function withFileSystem(module: string | undefined, run: (fs: FileSystem) => void): void {
-  // Out of the promise: what `run` throws is the thread's own error, whatever it is.
+  // Run outside the promise, so that anything that `run` throws becomes the thread's uncaught error.
   void loadFileSystem(module).then((fs) => setImmediate(run, fs))
 }

@@ -1,7 +1,7 @@
 import { checkOptions, unlessAborted, unreadableOptions } from '@walrus-log/core'
 import { abortSignal, type CallOptions } from './options.js'
 
-/** The signal among a call's options, whatever else they have. Throws `INVALID_ARGUMENT`, and the reason of one that has aborted. */
+/** Returns the signal from a call's options, and ignores the other options. Throws `INVALID_ARGUMENT`, or the signal's reason if it has aborted. */
 export function signalOf(options: CallOptions | undefined): AbortSignal | undefined {
   let given: AbortSignal | undefined
   try {
@@ -15,7 +15,7 @@ export function signalOf(options: CallOptions | undefined): AbortSignal | undefi
   return signal
 }
 
-/** For calls that end something, which they do whatever their signal says: the signal only ends the wait for `ending`. */
+/** For calls such as `close`, which proceed regardless of their signal. The signal only aborts the wait for `ending`. */
 export async function awaitEnd<Result>(ending: Promise<Result>, options: CallOptions | undefined): Promise<Result> {
   ending.catch(() => {})
   return unlessAborted(signalOf(options), ending)

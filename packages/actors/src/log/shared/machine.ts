@@ -3,12 +3,12 @@ import type { Clock } from '@walrus-log/core'
 import { waitWhile } from '../../runtime/lanes/doorbell.js'
 import { after, performance } from '../../runtime/timers.js'
 
-/** What a thread of a log needs of its host. Simulations pass their own. */
+/** The clock, randomness and waits that a log's threads use. Simulations pass their own. */
 export interface Machine extends Pick<Clock, 'nowMs' | 'after' | 'random'> {
   waitWhile: typeof waitWhile
 }
 
-/** The number of values that `random` returns: two of them in a log's life hardly meet. */
+/** The number of distinct values that `random` returns. A collision within one log is unlikely. */
 const RANDOM_VALUES = 2 ** 48
 
 export const thisMachine: Machine = {
@@ -18,5 +18,5 @@ export const thisMachine: Machine = {
   waitWhile,
 }
 
-/** A whole number of 48 bits, for what has no other name. */
+/** A random 48-bit integer. */
 export const randomId = (machine: Machine): number => Math.floor(machine.random() * RANDOM_VALUES)

@@ -29,26 +29,26 @@ import {
   type WatermarksHeader,
 } from '@walrus-log/core'
 
-/** What a topic's partitions are opened with. */
+/** The stored state that is needed to open a topic's partitions. */
 export interface TopicFiles {
   config: TopicConfig
   registry: ProducerRegistry | undefined
 }
 
 export interface OpenedFiles extends TopicFiles {
-  /** Whether the call has created the topic. */
+  /** Whether this call created the topic. */
   isNew: boolean
 }
 
 /**
- * The file operations that open a log, a topic or a named producer. The reader pool runs them, or at first a segment writer: see
- * `host/first-writer.ts`. Each can be repeated after its thread has died.
+ * The file operations that open a log, a topic or an idempotent producer. The reader pool runs them, or a segment writer during startup;
+ * see `host/first-writer.ts`. Each can be retried after its thread has died.
  */
 export interface OpeningCalls {
   makeDirectory(): void
-  /** The first step under the lock. Finishes an interrupted backup, and refuses a log whose folders are not all there. */
+  /** The first step under the lock. Finishes an interrupted backup, and rejects a log that has missing directories. */
   requireWhole(hasStore: boolean): void
-  /** Finishes what a crash has left, before anything is opened. */
+  /** Completes the operations that a crash interrupted, before any topic is opened. */
   prepare(opened: WatermarksHeader): Map<string, WatermarkEntry>
   openTopic(name: string, request: TopicRequest, defaults: { durability: Durability }): OpenedFiles
   loadHistory(topic: string): TopicHistory
@@ -71,7 +71,7 @@ export function openingCalls(fs: FileSystem, directory: string): OpeningCalls {
     prepare(opened) {
       dropStage(fs, directory)
       topics.finishDeletions()
-      // A partition that cannot be replayed keeps its ticket, and tries again or refuses when it is opened.
+      // A partition whose replay fails keeps its ticket. Opening that partition retries the replay, and fails if the retry does.
       replayWal(fs, directory, Date.now())
       ensureLogId(fs, directory, randomBytes(16).toString('hex'))
       maybeNoteRestore(fs, directory)

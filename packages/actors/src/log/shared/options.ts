@@ -5,6 +5,7 @@ import {
   type Codec,
   checkOptions,
   type Durability,
+  invalidOption,
   isUrlObject,
   MEMBER_NAME_MAX,
   PARTITIONS_MAX,
@@ -23,11 +24,11 @@ import { ARENA_CHUNK_BYTES, ARENA_CHUNKS_MAX, WRITERS_MAX } from '../../runtime/
 import * as z from '../../runtime/schema.js'
 import type { LogEvent } from './events.js'
 
-/** Room for a few thousand lanes. Address space: what no lane was ever in is not touched. */
+/** Enough for a few thousand lanes. This only reserves address space: pages that no lane has used are never touched. */
 export const LANE_BYTES_MAX_DEFAULT = 512 * 1024 * 1024
-/** Below the 4,096 descriptors that a process may have on systems that allow few. */
+/** Stays below 4,096, the descriptor limit of restrictive systems. */
 const OPEN_FILES_MAX_DEFAULT = 2048
-/** A writer and its sync thread have one each. */
+/** One file for a writer, and one for its sync thread. */
 const OPEN_FILES_MAX_MIN = 2
 const LANE_BYTES_MAX_MIN = 32 * ARENA_CHUNK_BYTES
 
@@ -35,7 +36,7 @@ const durability = z.later(() =>
   z.union([z.enum(['none', 'os', 'disk', 'store']), z.strictObject({ everyMs: z.whole(1, 3_600_000) })]),
 )
 
-// What callers give are type aliases: unlike interfaces, these can be handed on as a `Record`.
+// Option types are aliases because, unlike interfaces, aliases are assignable to a `Record`.
 
 /** The options of `Walrus.open` that concern the log. */
 export type LogOptions = {
@@ -47,7 +48,7 @@ export type LogOptions = {
   namespace?: string | undefined
   /** Opens the log for reading, whether or not another process is writing it. Takes no lock and changes nothing. */
   readOnly?: boolean | undefined
-  /** How long to wait for another process or host to give up the log before failing with `LOCKED`, in milliseconds. Default: 0. */
+  /** How long to wait for another process or host to release the log before failing with `LOCKED`, in milliseconds. Default: 0. */
   lockWaitMs?: number | undefined
   /**
    * How to handle damage. `'strict'` (the default) truncates only a torn tail. `'tail'` truncates at the first damage.
@@ -71,7 +72,7 @@ export type LogOptions = {
   /** A module whose default export creates the `FileSystem` for the log's threads. Default: the host's file system. */
   fileSystem?: string | URL | undefined
   /**
-   * For a log that is kept elsewhere, such as in a cluster.
+   * For a remote log, such as a cluster.
    *
    * @internal
    */
@@ -87,8 +88,8 @@ export type StoreOptions = {
   /** Default: `$AWS_REGION`, `$AWS_DEFAULT_REGION`, or `'us-east-1'`. */
   region?: string | undefined
   /**
-   * A function is called again before the `expiration` that it has returned, and when the store refuses its keys. Default: the
-   * `AWS_*` variables, or Amazon's credential provider if it is installed.
+   * Credentials, or a function that returns them. The function is called again before their `expiration`, and when the store rejects them.
+   * Default: the `AWS_*` variables, or Amazon's credential provider if it is installed.
    */
   credentials?: StoreCredentials | (() => StoreCredentials | Promise<StoreCredentials>) | undefined
   /** `'virtual'` puts the bucket into the host name. Default: `$WALRUS_STORE_ADDRESSING`, else `'path'` if there is an `endpoint`. */
@@ -107,15 +108,15 @@ export type StoreOptions = {
   timeoutMs?: number | undefined
 }
 
-/** The keys of an object store. */
+/** The credentials for an object store. */
 export type StoreCredentials = {
   /** The access key's id. */
   accessKeyId: string
-  /** Its secret. */
+  /** The secret access key. */
   secretAccessKey: string
   /** The token of temporary credentials. */
   sessionToken?: string | undefined
-  /** When the keys that a function has returned expire. */
+  /** When the credentials expire. Applies only to credentials that a function returns. */
   expiration?: Date | undefined
 }
 
@@ -129,7 +130,7 @@ export interface DestinationPlace {
 export const logOptions = z.later(() =>
   z.optionsOf<LogOptions>()({
     durability: z._default(durability(), 'disk'),
-    // The store's package checks it, and quotes no secret.
+    // The store's package validates this option, and keeps secrets out of its messages.
     store: z.optional(z.known<string | StoreOptions>(() => true, 'a store')),
     namespace: z._default(z.string(), () => process.env['WALRUS_INSTANCE_KEY'] || 'default'),
     readOnly: z._default(z.boolean(), false),
@@ -154,7 +155,7 @@ export const logOptions = z.later(() =>
 
 export type FilledLogOptions = z.Filled<typeof logOptions> & { onEvent?: ((event: LogEvent) => void) | undefined }
 
-/** Not what only has its prototype. */
+/** Accepts only a real `AbortSignal`, not an object that merely inherits its prototype. */
 export const abortSignal = z.later(() =>
   z.known<AbortSignal>((value) => {
     try {
@@ -356,7 +357,7 @@ export type ConsumerOptions = {
    * there. Cannot be combined with `follow`.
    */
   to?: ConsumeTo | undefined
-  /** Shown among the group's members, beside the host and the process. */
+  /** A name that is shown in the group's member list, next to the host and the process. */
   name?: string | undefined
   /** Whether `for await` waits for new records. If false, it ends when all records are read. Default: true, unless there is a `to`. */
   follow?: boolean | undefined
@@ -438,7 +439,7 @@ export interface RecordOptions {
   headers?: Record<string, unknown> | null | undefined
   /** A date, or milliseconds since 1970. Default: now. */
   timestamp?: number | Date | undefined
-  /** A stronger durability than the topic's, for this record. `'store'` can only be a topic's. */
+  /** A stronger durability than the topic's, for this record. `'store'` can only be set for a whole topic. */
   durability?: Exclude<Durability, object> | undefined
   /**
    * For an idempotent producer that writes to one partition: the sequence of the record, or of a batch's first record.
@@ -447,11 +448,11 @@ export interface RecordOptions {
   sequence?: number | undefined
 }
 
-/** One object for all calls that name none: that it is this one says so without a look inside. */
+/** Shared by all calls without options, so that an identity check can skip reading them. */
 export const NO_RECORD_OPTIONS: RecordOptions = Object.freeze({})
 
-/** Most calls name no options. To a thread's first call of a kind, making its schema would cost some milliseconds. */
-function isNothing(options: unknown): boolean {
+/** Most calls pass no options. Skipping the schema saves the few milliseconds that building it adds to a thread's first call. */
+function isEmptyObject(options: unknown): boolean {
   if (typeof options !== 'object' || options === null || types.isProxy(options)) return false
   return Object.getPrototypeOf(options) === Object.prototype && Reflect.ownKeys(options).length === 0
 }
@@ -459,17 +460,17 @@ function isNothing(options: unknown): boolean {
 export const checkTopicOptions = (
   options: TopicOptions & CallOptions,
 ): TopicRequest & CallOptions & Pick<TopicOptions, 'create'> =>
-  isNothing(options) ? {} : replicasAsCopies(checkOptions(topicOptions(), options))
+  isEmptyObject(options) ? {} : replicasAsCopies(checkOptions(topicOptions(), options))
 export const checkAlterOptions = (options: AlterOptions): TopicRequest & CallOptions =>
   replicasAsCopies(checkOptions(alterOptions(), options))
 export const checkProducerOptions = (options: ProducerOptions): ProducerOptions =>
-  isNothing(options) ? {} : checkOptions(producerOptions(), options)
-/** None is as good as an empty one, where the refusal names the option that is missing. */
+  isEmptyObject(options) ? {} : checkOptions(producerOptions(), options)
+/** Treats missing options as `{}`, so that the error names the required option. */
 export const checkTrimOptions = (options: TrimOptions | undefined): TrimOptions =>
   checkOptions(trimOptions(), options ?? ({} as TrimOptions))
 
 export function checkReadOptions(options: ReadOptions): FilledReadOptions {
-  if (isNothing(options)) return { from: 'start', follow: false }
+  if (isEmptyObject(options)) return { from: 'start', follow: false }
   const checked = checkOptions(readOptions(), options)
   if (checked.to !== undefined && checked.follow) throw notWithTo('follow')
   if (checked.to !== undefined && checked.positions !== undefined) throw notWithTo('positions')
@@ -499,11 +500,7 @@ export function checkSeek(
     position: checkOptions(position(), to, { name: 'position' }),
   }
   if (checked.partition === undefined || checked.partition < partitions) return checked
-  throw new WalrusError(
-    'INVALID_ARGUMENT',
-    `the topic has partitions 0 to ${partitions - 1}, but ${checked.partition} was given; use one of these`,
-    { field: 'partition' },
-  )
+  throw invalidOption('partition', `from 0 to ${partitions - 1} in this topic`, checked.partition)
 }
 
 /** A position in a partition: its start, its end, an offset, or the first record at or after a time. */

@@ -1,25 +1,25 @@
-// What a client asks of the scheduler, and what the scheduler needs of its host or node. The names of properties are wire format.
+// The scheduler's requests and responses, and the interfaces that it needs from its host or node. Property names are wire format.
 
 import { type History, type TopicConfig, WalrusError } from '@walrus-log/core'
 import type { DueClock } from '../../runtime/due-alarm.js'
 
-/** The topic that records are scheduled for. A later topic of that name is not meant. */
+/** Identifies the topic that records are scheduled for, as distinct from a later topic with the same name. */
 export interface ScheduleTarget {
-  /** Its name. */
+  /** The topic's name. */
   topic: string
-  /** When it was created. */
+  /** When the topic was created. */
   createdMs: number
 }
 
 /** A scheduled record, encoded. */
 export interface ScheduledRecord {
-  /** null: it has none. */
+  /** Null if the record has no key. */
   key: Uint8Array | null
   /** A msgpack map, or null. */
   headers: Uint8Array | null
-  /** In the topic's codec. null: a tombstone. */
+  /** Encoded with the topic's codec. Null for a tombstone. */
   value: Uint8Array | null
-  /** null: chosen when the record is due. */
+  /** If null, the partition is chosen when the record is due. */
   partition: number | null
 }
 
@@ -31,34 +31,34 @@ export function noSuchPartition(topic: string, partitions: number): WalrusError 
 export const recordPartBytes = ({ key, headers, value }: ScheduledRecord): number =>
   (key?.length ?? 0) + (headers?.length ?? 0) + (value?.length ?? 0)
 
-/** A client repeats a request for at most this long after it first sent it. */
+/** A client retries a request for at most this long after its first attempt. */
 export const REPEAT_MS_MAX = 5 * 60_000
 
-/** Stored completely or not at all. A client has one request in flight, and may repeat it: the answer is the same. */
+/** Applied atomically. A client has at most one request in flight, and a retry gets the same response. */
 export interface ScheduleRequest extends ScheduleTarget {
-  /** Random. */
+  /** A random id. */
   client: number
-  /** Counts the client's requests. */
+  /** The client's request counter. */
   request: number
   /** The records to schedule. */
   items: (ScheduledRecord & {
     /** Milliseconds since 1970. */
     dueMs: number
   })[]
-  /** Ids. */
+  /** The ids of the records to cancel. */
   cancels: number[]
-  /** For each of `cancels`, the epoch in which it was issued; null if the id names none. Earlier releases leave this out. */
+  /** The epoch in which each id in `cancels` was issued, or null if the id has no epoch. Omitted by earlier releases. */
   cancelEpochs?: (number | null)[] | undefined
 }
 
-/** As users see it. */
+/** Formats the id that users see. */
 export const scheduleId = (offset: number, epoch: number | undefined): string =>
   epoch === undefined ? String(offset) : `${offset}-${epoch.toString(36)}`
 
 export interface ScheduleReply {
   /** The items have consecutive ids. */
   firstId: number
-  /** The epoch of the schedule's log at these ids, which a shortened log reuses. Earlier releases leave this out. */
+  /** The epoch of the schedule log at these ids. It is needed because a shortened log reuses ids. Omitted by earlier releases. */
   epoch?: number
   /** For each of `cancels`: whether it prevented an append. */
   cancelled: boolean[]
@@ -66,31 +66,31 @@ export interface ScheduleReply {
 
 /** Asks for a topic's pending records. */
 export interface PendingQuery extends ScheduleTarget {
-  /** The most items to return. */
+  /** The maximum number of items to return. */
   limit: number
-  /** Only the records with this key. null: all. */
+  /** Returns only the records with this key, or all records if null. */
   key: Uint8Array | null
 }
 
-/** The answer to a `PendingQuery`. */
+/** The response to a `PendingQuery`. */
 export interface PendingReply {
-  /** All pending records of the topic, whatever their key. */
+  /** The number of pending records in the topic, regardless of their key. */
   count: number
-  /** In the order in which they are due. */
+  /** Ordered by due time. */
   items: (ScheduledRecord & {
-    /** As users see it. */
+    /** The id that users see. */
     id: string
     /** Milliseconds since 1970. */
     dueMs: number
   })[]
 }
 
-/** The one partition of `SCHEDULE_TOPIC`, for its only writer. */
+/** The single partition of `SCHEDULE_TOPIC`, as its only writer uses it. */
 export interface ScheduleLog {
-  /** Where it began and ended when it was opened. */
+  /** The log's first and next offsets when it was opened. */
   readonly first: number
   readonly next: number
-  /** Its last epoch lasts as long as it is open. */
+  /** The last epoch remains current for as long as the log is open. */
   readonly history: History
   /**
    * Appends the batches in order, and resolves to the offset after them once all are durable. If it rejects, any of them may be stored. It
@@ -98,8 +98,8 @@ export interface ScheduleLog {
    */
   append(batches: Uint8Array[][]): Promise<number>
   /**
-   * Whole batches that reach beyond `from`, of about `bytesMax`. They may begin before it. With `isScan`, the next such read may reuse their
-   * memory.
+   * Reads about `bytesMax` of whole batches that end after `from`; the first may begin before it. With `isScan`, the next scan read may
+   * reuse the returned memory.
    */
   read(from: number, bytesMax: number, isScan?: boolean): Promise<Uint8Array>
   trim(before: number): Promise<void>
@@ -112,9 +112,9 @@ export interface TargetWriter {
   readonly sequenceFirst: number
   /** Resolves when the records are synced, whatever the topic's durability. If it rejects, the first few may be stored. */
   append(records: readonly ScheduledRecord[], sequence: number, timestampMs: number): Promise<void>
-  /** Where the partition begins and ends. It has all that the producer's predecessors have appended. */
+  /** The partition's offset range. It includes everything that the producer's predecessors appended. */
   ends(): Promise<{ first: number; next: number }>
-  /** Whole batches of the partition, which may begin before `from`, and the offset to go on from. */
+  /** Reads whole batches, the first of which may begin before `from`. `next` is the offset for the next read. */
   read(from: number): Promise<{ batches: Uint8Array; next: number }>
   close(): void
 }
@@ -123,13 +123,13 @@ export interface SchedulerPort {
   readonly clock: DueClock
   /** Creates the topic if necessary. */
   openLog(): Promise<ScheduleLog>
-  /** The target's settings. Undefined: it is certain to be deleted. */
+  /** The target's settings, or undefined if the topic has definitely been deleted. */
   configOf(target: ScheduleTarget): Promise<TopicConfig | undefined>
   openWriter(target: ScheduleTarget, partition: number, producerId: string): Promise<TargetWriter>
-  /** How many writers may be open, if they hold resources. Idle ones are then closed. */
+  /** The maximum number of open writers, if they hold resources. Idle writers are closed to stay within it. */
   readonly writersMax?: number | undefined
-  /** Work in the background has failed. */
+  /** Reports a failure of background work. */
   onFailed(what: string, error: Error): void
-  /** See `Machine.sooner` of a node: simulations make do with less before a checkpoint or a trim. */
+  /** Lets simulations lower the byte thresholds for checkpoints and trims; see a node's `Machine.sooner`. */
   sooner?: ((bytes: number) => number) | undefined
 }

@@ -1,15 +1,15 @@
-// Carries a cluster's denials from the forwarding thread to producers and waiting readers, which get only numbers from it. The node's message
-// says which right is missing and how to grant it, so it is stored in the arena, and the number points there.
+// Carries a cluster's denials from the forwarding thread to producers and waiting readers, which can only receive numbers from it. The
+// node's message explains which right is missing and how to grant it, so it is stored in the arena, and the number points to it.
 
 import { DENIAL_CODES, type Region, WalrusError } from '@walrus-log/core'
 import { ARENA_CHUNK_BYTES } from '../../runtime/memory/layout.js'
 import type { SharedMemory } from '../../runtime/memory/shared-memory.js'
 
-/** A text is its length in a word, then UTF-8. A denial's number is the position of the UTF-8, or 0, plus the index of its code. */
+/** A message is stored as a length word followed by UTF-8. A denial's number is the position of the UTF-8 (or 0) plus the index of its code. */
 const WORD_BYTES = 4
 const TEXT_BYTES_MAX = 2048
 
-/** Owned by the forwarding thread. It takes one chunk at the first denial, and never changes a text. */
+/** Owned by the forwarding thread. It allocates one chunk at the first denial, and never modifies a stored message. */
 export class SharedDenials {
   readonly #memory: SharedMemory
   readonly #known = new Map<string, number>()
@@ -41,7 +41,7 @@ export class SharedDenials {
   }
 }
 
-/** In any thread. */
+/** May be called in any thread. */
 export function readDenial(arena: Region | undefined, denial: number): WalrusError {
   const index = denial % WORD_BYTES
   const textAt = denial - index

@@ -49,19 +49,19 @@ import {
 import type { Point, SharedMemory } from '../../runtime/memory/shared-memory.js'
 import { setBit } from '../../runtime/memory/slot-bits.js'
 
-/** How long a writer that is a guest of another thread waits for its sync thread, and whether it has done so in vain. */
+/** How long an inline writer waits for its sync thread, and whether such a wait has timed out. */
 export interface Patience {
   readonly msMax: number
   isOver: boolean
 }
 
-/** A failure that waits for the writer looks this often whether the writer has handed the partition over instead. */
-const HELD_LOOK_MS = 10
+/** How often `holdForFailure` checks whether the writer has handed the sync state over instead of releasing it. */
+const HANDOVER_POLL_MS = 10
 
 /**
- * A partition's words in shared memory. Nothing else of the log reads or writes them. This object holds nothing but where
- * they are, so each thread makes its own, and keeps it where it asks often. `docs/internals/memory-model.md` says why each word is
- * sound, and `runtime/memory/layout.ts` who writes it.
+ * The only accessor of a partition's words in shared memory. An instance stores just their position, so each thread creates its own, and
+ * caches it on hot paths. `docs/internals/memory-model.md` explains why each access is safe, and `layout.ts` lists the writer of
+ * each word.
  */
 export class SharedPartition {
   readonly #memory: SharedMemory
@@ -69,7 +69,7 @@ export class SharedPartition {
   readonly #at: number
   readonly #patience: Patience | undefined
 
-  /** `patience`: without it, the caller is ended from outside if no answer comes. */
+  /** Without `patience`, waits have no timeout: the host terminates the calling thread if the sync thread dies. */
   constructor(memory: SharedMemory, slot: number, patience?: Patience) {
     this.#patience = patience
     this.#memory = memory
@@ -81,7 +81,6 @@ export class SharedPartition {
     return this.readWritten({ baseOffset: 0, position: 0, offset: 0 })
   }
 
-  /** Reads the written point into `into`, and returns that. */
   readWritten(into: Point): Point {
     return this.#memory.readPoint(this.#at + PARTITION_WRITTEN_SELECT_AT, this.#at + PARTITION_WRITTEN_AT, into)
   }
@@ -100,7 +99,7 @@ export class SharedPartition {
     return this.#memory.readPoint(this.#at + PARTITION_DURABLE_SELECT_AT, this.#at + PARTITION_DURABLE_AT, into)
   }
 
-  /** Says that all before the point is acknowledged: the holder of the sync state, which then calls `signal`. */
+  /** Publishes that all records before the point are acknowledged. The caller holds the sync state, and then calls `signal`. */
   moveDurable({ baseOffset, position, offset }: Point): void {
     const selectAt = this.#at + PARTITION_DURABLE_SELECT_AT
     this.#memory.writePoint(selectAt, this.#at + PARTITION_DURABLE_AT, baseOffset, position, offset)
@@ -116,13 +115,16 @@ export class SharedPartition {
     return Atomics.load(this.#memory.words, this.#at + PARTITION_AWAITS_STORE_AT) !== 0
   }
 
-  /** Begins or ends that. The writer holds the sync state. To end it, it has moved the acknowledged point to the local one. */
+  /**
+   * Sets or clears `awaitsStore`. The writer holds the sync state. Before clearing it, the writer moves the acknowledged point to the local
+   * point.
+   */
   setAwaitsStore(writer: number | undefined): void {
     if (writer !== undefined && !this.awaitsStore) this.#moveLocal(this.durable)
     Atomics.store(this.#memory.words, this.#at + PARTITION_AWAITS_STORE_AT, writer === undefined ? 0 : writer + 1)
   }
 
-  /** The acknowledged point, or what would be that but for the store. A failure truncates the files to here. */
+  /** The point that would be acknowledged if the partition did not wait for the store. After a failure, the files are truncated to it. */
   get local(): Point {
     return this.readLocal({ baseOffset: 0, position: 0, offset: 0 })
   }
@@ -143,8 +145,8 @@ export class SharedPartition {
   }
 
   /**
-   * The holder of the sync state says that all before `point` has its local durability. Returns the point that it may acknowledge.
-   * If that is an earlier one, the rest is handed to the store thread.
+   * Records that all data before `point` has its local durability, and returns the point that may be acknowledged. If that is an earlier
+   * point, wakes the store thread to upload the rest. The caller holds the sync state.
    */
   acknowledgeable(point: Point): Point {
     if (!this.awaitsStore) return point
@@ -158,7 +160,7 @@ export class SharedPartition {
     return reached
   }
 
-  /** The store thread says that the bucket has all before the point. */
+  /** Called by the store thread once the bucket has all records before the point. */
   moveStored({ baseOffset, position, offset }: Point): void {
     if (this.#isReused) return
     const selectAt = this.#at + PARTITION_STORED_SELECT_AT
@@ -166,7 +168,7 @@ export class SharedPartition {
     this.callForStore()
   }
 
-  /** Has the writer settle the batches that wait for the store, if any can. */
+  /** Asks the writer to settle the batches that are waiting for the store, if the partition waits for it. */
   callForStore(): void {
     const { words } = this.#memory
     const writer = Atomics.load(words, this.#at + PARTITION_AWAITS_STORE_AT) - 1
@@ -185,7 +187,7 @@ export class SharedPartition {
     Atomics.store(this.#memory.wide, (this.#at + PARTITION_FIRST_OFFSET_AT) >>> 1, BigInt(offset))
   }
 
-  /** Moves the first offset on; never back, even if other threads move it too. Returns whether it has moved. */
+  /** Raises the first offset. It never decreases, even if several threads call this concurrently. Returns whether it changed. */
   raiseFirstOffset(offset: number): boolean {
     const { wide } = this.#memory
     const at = (this.#at + PARTITION_FIRST_OFFSET_AT) >>> 1
@@ -197,24 +199,24 @@ export class SharedPartition {
     return false
   }
 
-  /** The word that moves with the high watermark, and with whatever else a reader is to look at: for `SharedWaits`. */
+  /** The word for `SharedWaits`. It changes with the high watermark, and with any other state that readers must check. */
   get signalAt(): number {
     return this.#at + PARTITION_SIGNAL_AT
   }
 
-  /** What that word says now. */
+  /** The current value of the word at `signalAt`. */
   get signals(): number {
     return Atomics.load(this.#memory.words, this.#at + PARTITION_SIGNAL_AT)
   }
 
-  /** Wakes all that wait for the high watermark. */
+  /** Wakes all threads that wait for the high watermark. */
   signal(): void {
     const { words } = this.#memory
     Atomics.add(words, this.#at + PARTITION_SIGNAL_AT, 1)
     if (Atomics.load(words, this.#at + PARTITION_WAITERS_AT) > 0) notifyAll(words, this.#at + PARTITION_SIGNAL_AT)
   }
 
-  /** To be said before `signals` is read that a wait compares with; and `removeWaiter` when no wait follows any more. */
+  /** Call this before reading `signals` for a wait, and call `removeWaiter` after the last wait. */
   addWaiter(): void {
     Atomics.add(this.#memory.words, this.#at + PARTITION_WAITERS_AT, 1)
   }
@@ -227,18 +229,18 @@ export class SharedPartition {
     Atomics.sub(this.#memory.words, this.#at + PARTITION_WAITERS_AT, 1)
   }
 
-  /** Whether its topic is deleted. All partitions of a topic are marked before any reader is woken for that. */
+  /** Whether the topic was deleted. All of its partitions are marked before any reader is woken. */
   get isDeleted(): boolean {
     return Atomics.load(this.#memory.words, this.#at + PARTITION_DELETED_AT) === 1 || this.#isReused
   }
 
-  get #life(): number {
+  get #incarnation(): number {
     return Math.floor(this.#slot / PARTITIONS_OPEN_MAX)
   }
 
-  /** Whether the words are a later partition's by now. Ask after reading them. */
+  /** Whether the words now belong to a later partition. Check this after reading them. */
   get #isReused(): boolean {
-    return Atomics.load(this.#memory.words, this.#at + PARTITION_LIFE_AT) !== this.#life
+    return Atomics.load(this.#memory.words, this.#at + PARTITION_LIFE_AT) !== this.#incarnation
   }
 
   setDeleted(): void {
@@ -255,14 +257,14 @@ export class SharedPartition {
     return Atomics.load(this.#memory.words, this.#at + PARTITION_DENIAL_AT)
   }
 
-  /** Fails the waits for the high watermark that are under way. */
+  /** Fails all current waits for the high watermark. */
   deny(denial: number): void {
     Atomics.store(this.#memory.words, this.#at + PARTITION_DENIAL_AT, denial)
     Atomics.add(this.#memory.words, this.#at + PARTITION_DENIALS_AT, 1)
     this.signal()
   }
 
-  /** Whether `next` is worth asking for. A plain read, because producers make it for each record. */
+  /** Whether `next` may be set. A non-atomic read, because producers call it for each record. */
   get hasNext(): boolean {
     return this.#memory.words[this.#at + PARTITION_NEXT_SLOT_AT] !== 0
   }
@@ -280,17 +282,20 @@ export class SharedPartition {
     Atomics.store(words, this.#at + PARTITION_NEXT_SLOT_AT, slot + 1)
   }
 
-  /** Makes the words a new partition's. The signal and its waiters stay, because a former partition's reader may still count among them. */
+  /**
+   * Resets the words for a new partition. The signal and the waiter count are kept, because a reader of the previous partition may still be
+   * waiting.
+   */
   clear(): void {
     const { words } = this.#memory
     const at = this.#at
-    Atomics.store(words, at + PARTITION_LIFE_AT, this.#life)
+    Atomics.store(words, at + PARTITION_LIFE_AT, this.#incarnation)
     words.fill(0, at, at + PARTITION_SIGNAL_AT)
     words.fill(0, at + PARTITION_WAITERS_AT + 1, at + PARTITION_LIFE_AT)
     words.fill(0, at + PARTITION_LIFE_AT + 1, at + PARTITION_WORDS)
   }
 
-  /** Lease epoch of the last writer; 0: there was none. */
+  /** The lease epoch of the last writer, or 0 if there was none. */
   get leaseEpoch(): number {
     return Atomics.load(this.#memory.words, this.#at + PARTITION_LEASE_EPOCH_AT)
   }
@@ -308,22 +313,22 @@ export class SharedPartition {
     Atomics.add(this.#memory.words, this.#at + PARTITION_SEALED_AT, 1)
   }
 
-  /** A successor counts its own. */
+  /** Called by a restarted writer, which counts from zero. */
   resetSealed(): void {
     Atomics.store(this.#memory.words, this.#at + PARTITION_SEALED_AT, 0)
   }
 
-  /** The host's wish that the open segment be ended. */
+  /** Called by the host to request a roll of the open segment. */
   setRollWanted(): void {
     Atomics.store(this.#memory.words, this.#at + PARTITION_ROLL_WANTED_AT, 1)
   }
 
-  /** Takes the host's wish that the open segment be ended. Returns whether there was one. */
+  /** Clears the roll request, and returns whether there was one. */
   takeRollWanted(): boolean {
     return Atomics.exchange(this.#memory.words, this.#at + PARTITION_ROLL_WANTED_AT, 0) === 1
   }
 
-  /** The host's wish that other processes be told of another first offset. */
+  /** Asks the writer to publish the watermark to other processes again, for example after the first offset has changed. */
   setPublishWanted(): void {
     Atomics.store(this.#memory.words, this.#at + PARTITION_PUBLISH_WANTED_AT, 1)
   }
@@ -332,12 +337,12 @@ export class SharedPartition {
     return Atomics.load(this.#memory.words, this.#at + PARTITION_PUBLISH_WANTED_AT) === 1
   }
 
-  /** Before it is read what they are told. */
+  /** Clears the request. Call it before reading the values to publish. */
   setPublished(): void {
     Atomics.store(this.#memory.words, this.#at + PARTITION_PUBLISH_WANTED_AT, 0)
   }
 
-  /** Says that there is something for a scheduled sync. Returns whether that is news to the sync thread. */
+  /** Records that there is data for a scheduled sync. Returns whether the sync thread must be notified. */
   setSyncScheduled(): boolean {
     const { words } = this.#memory
     if (Atomics.load(words, this.#at + PARTITION_SYNC_SCHEDULED_AT) === 1) return false
@@ -349,12 +354,12 @@ export class SharedPartition {
     return Atomics.load(this.#memory.words, this.#at + PARTITION_SYNC_SCHEDULED_AT) === 1
   }
 
-  /** Before the written point is read that the scheduled sync is for: what the writer writes after that schedules the next one. */
+  /** Call this before reading the written point for the scheduled sync, so that any later write schedules another sync. */
   takeSyncScheduled(): void {
     Atomics.store(this.#memory.words, this.#at + PARTITION_SYNC_SCHEDULED_AT, 0)
   }
 
-  /** Gives the held sync state to the sync thread. */
+  /** Hands the sync state, which the caller holds, to the sync thread. */
   setSyncWanted(): void {
     Atomics.store(this.#memory.words, this.#at + PARTITION_SYNC_WANTED_AT, 1)
   }
@@ -363,25 +368,28 @@ export class SharedPartition {
     return Atomics.load(this.#memory.words, this.#at + PARTITION_SYNC_WANTED_AT) === 1
   }
 
-  /** Returns whether the writer has given the sync state to the sync thread, which holds it from here on. */
+  /** Returns whether the writer has handed over the sync state. If so, the sync thread now holds it. */
   takeSyncWanted(): boolean {
     return Atomics.exchange(this.#memory.words, this.#at + PARTITION_SYNC_WANTED_AT, 0) === 1
   }
 
-  /** Whether this thread may sync and acknowledge now. Otherwise the sync thread does, and looks again when it is done. */
+  /**
+   * Tries to acquire the sync state, which permits syncing and acknowledging. If the sync thread holds it, that thread checks for new data
+   * after releasing it.
+   */
   tryHold(): boolean {
     const { words } = this.#memory
     return Atomics.compareExchange(words, this.#at + PARTITION_SYNC_STATE_AT, SYNC_IDLE, SYNC_HELD) === SYNC_IDLE
   }
 
-  /** Hands the held sync state back. */
+  /** Releases the sync state. */
   letGo(): void {
     const { words } = this.#memory
     Atomics.store(words, this.#at + PARTITION_SYNC_STATE_AT, SYNC_IDLE)
     notifyAll(words, this.#at + PARTITION_SYNC_STATE_AT)
   }
 
-  /** Waits until the sync thread is done with the partition, and holds it. Returns false where its sync has failed. */
+  /** Waits for the sync state and acquires it. Returns false if the sync thread's last sync failed. */
   hold(): boolean {
     const { words } = this.#memory
     const at = this.#at + PARTITION_SYNC_STATE_AT
@@ -393,8 +401,8 @@ export class SharedPartition {
   }
 
   /**
-   * The same for the sync thread, which has a failure to tell. The writer may have given it the state, and wait for it. Returns
-   * false where its sync has failed already.
+   * Like `hold`, for a sync thread that has a failure to report. The writer may already have handed it the state and be waiting for it.
+   * Returns false if a failure is already recorded.
    */
   holdForFailure(): boolean {
     const { words } = this.#memory
@@ -402,19 +410,19 @@ export class SharedPartition {
     while (!this.tryHold()) {
       if (this.takeSyncWanted()) return true
       if (this.hasSyncFailed) return false
-      blockWhile(words, at, SYNC_HELD, HELD_LOOK_MS)
+      blockWhile(words, at, SYNC_HELD, HANDOVER_POLL_MS)
     }
     return true
   }
 
-  /** Leaves the held sync state to the writer, which refuses what is not acknowledged. Said behind `setCutWanted`. */
+  /** Passes the sync state to the writer, which rejects the unacknowledged records. Call it after `setCutWanted`. */
   setSyncFailed(): void {
     const { words } = this.#memory
     Atomics.store(words, this.#at + PARTITION_SYNC_STATE_AT, SYNC_FAILED)
     notifyAll(words, this.#at + PARTITION_SYNC_STATE_AT)
   }
 
-  /** No thread of the writer lives: the partition is neither held nor in use. */
+  /** Resets the sync state after all of the writer's threads have died. */
   takeFromDead(): void {
     const { words } = this.#memory
     Atomics.store(words, this.#at + PARTITION_SYNC_WANTED_AT, 0)
@@ -426,13 +434,13 @@ export class SharedPartition {
     return Atomics.load(this.#memory.words, this.#at + PARTITION_SYNC_STATE_AT) === SYNC_FAILED
   }
 
-  /** What the sync thread's failed call said. */
+  /** The error of the sync thread's failed call. */
   get syncError(): { code: string } {
     const errno = this.#memory.words[this.#at + PARTITION_SYNC_ERROR_AT]
     return { code: getSystemErrorName(-(errno || constants.errno.EIO)) }
   }
 
-  /** Says, before anything else is done about a failure, that the files may hold what is refused for it. */
+  /** Records that the files may contain rejected records and must be truncated. This is the first step in handling a failure. */
   setCutWanted(error: unknown): void {
     const { words } = this.#memory
     words[this.#at + PARTITION_SYNC_ERROR_AT] =
@@ -444,12 +452,12 @@ export class SharedPartition {
     return Atomics.load(this.#memory.words, this.#at + PARTITION_CUT_WANTED_AT) !== 0
   }
 
-  /** The sync thread's word, before it lets a cut begin, that a sync has failed which it made without the sync state. */
+  /** Records the failure of a sync that ran without the sync state. The sync thread calls this before it lets a truncation begin. */
   noteFailedSync(): void {
     Atomics.or(this.#memory.words, this.#at + PARTITION_CUT_WANTED_AT, CUT_BEHIND_FAILED_SYNC)
   }
 
-  /** Whether it has said so since the last cut. Asked behind `waitWhileBusy`. */
+  /** Whether `noteFailedSync` was called since the last truncation. Check it after `waitWhileBusy`. */
   get hasNotedFailedSync(): boolean {
     return (Atomics.load(this.#memory.words, this.#at + PARTITION_CUT_WANTED_AT) & CUT_BEHIND_FAILED_SYNC) !== 0
   }
@@ -458,7 +466,7 @@ export class SharedPartition {
     Atomics.store(this.#memory.words, this.#at + PARTITION_CUT_WANTED_AT, 0)
   }
 
-  /** The sync thread's word that it works on the files without the sync state. Returns false where they are about to be cut. */
+  /** Announces that the sync thread is using the files without the sync state. Returns false if they are about to be truncated. */
   beginWork(): boolean {
     Atomics.store(this.#memory.words, this.#at + PARTITION_SYNC_BUSY_AT, 1)
     return !this.isCutWanted
@@ -474,7 +482,7 @@ export class SharedPartition {
     return Atomics.load(this.#memory.words, this.#at + PARTITION_SYNC_BUSY_AT) === 1
   }
 
-  /** Waits until the sync thread does not work on the files. Only a wanted cut keeps it from beginning again. */
+  /** Waits until the sync thread is not using the files. Only a requested truncation keeps it from starting again. */
   waitWhileBusy(): void {
     const { words } = this.#memory
     const busyAt = this.#at + PARTITION_SYNC_BUSY_AT
@@ -489,12 +497,11 @@ export class SharedPartition {
   }
 }
 
-/** First offset of a partition that exists. */
 export function readFirstOffset(memory: SharedMemory, slot: number): number {
   return new SharedPartition(memory, slot).firstOffset
 }
 
-/** Tells a topic's readers that it is deleted: all its partitions are marked before any reader is woken. */
+/** Notifies a topic's readers of its deletion. All partitions are marked before any reader is woken. */
 export function endReading(memory: SharedMemory, partitions: readonly { slot: number }[]): void {
   const ended = partitions.map(({ slot }) => new SharedPartition(memory, slot))
   for (const partition of ended) partition.setDeleted()

@@ -1,4 +1,4 @@
-// What a log reports about its threads, its groups and its store.
+// Statistics about a log's threads, groups and store.
 
 /** The log's path among the actors. It cannot clash, because actor names may not contain `$`. */
 export const LOG_PATH = '/$log'
@@ -19,12 +19,12 @@ export interface WalrusStats {
   store?: StoreStats | undefined
 }
 
-/** Of a log without writers. */
+/** The statistics of a log without writers. */
 export function emptyStats(): WalrusStats {
   return { writers: [], records: 0, bytes: 0, syncs: 0, ackLatencyMs: { p50: 0, p99: 0, p999: 0 } }
 }
 
-/** Milliseconds from a batch's publication to its acknowledgement, counted once a batch. */
+/** Milliseconds from a batch's publication to its acknowledgement, sampled once per batch. */
 export interface LatencyStats {
   /** The median. */
   p50: number
@@ -119,7 +119,7 @@ export interface ReaderPoolSnapshot {
   done: number
 }
 
-/** How far a log's object store lags, and what the log has asked of it since it was opened. */
+/** How far a log's object store lags, and the requests sent to it since the log was opened. */
 export interface StoreStats {
   /** The age of the oldest change that is not in the bucket yet. 0 if there is none. */
   lagSeconds: number

@@ -1,12 +1,12 @@
-// What the options of a log and of its topics mean for its object store. Loads none of the store's code.
+// Checks the log and topic options that concern the object store, without loading the store's code.
 
 import { type TopicRequest, WalrusError } from '@walrus-log/core'
 import type { LogOptions, StoreOptions } from './options.js'
 
-/** Also what `path.join` makes of such a URL. */
+/** Also matches such a URL after `path.join` has normalized it. */
 export const isStoreUrl = (directory: string): boolean => /^s3:/i.test(directory)
 
-/** One letter is a drive of Windows. */
+/** A scheme needs at least two letters, because a single letter is a Windows drive. */
 export const isUrl = (directory: string): boolean => isStoreUrl(directory) || /^[a-z][a-z0-9+.-]+:\/\//i.test(directory)
 
 /** The `store` option of a log that is opened by its URL. No message quotes the URL, which may hold a secret. */
@@ -14,7 +14,7 @@ export function storeAt(url: string, store: LogOptions['store']): StoreOptions {
   if (!isStoreUrl(url))
     throw invalid(
       'directory',
-      "a log is opened by a path or by 's3://bucket/prefix', and by no other URL; give a server's address as store.endpoint",
+      "a log's location must be a path or 's3://bucket/prefix'; pass a server's address as store.endpoint",
     )
   const options = typeof store === 'string' ? { url: store } : store === undefined ? {} : store
   if (typeof options !== 'object' || options === null || (options.url ?? url) !== url)
@@ -25,7 +25,7 @@ export function storeAt(url: string, store: LogOptions['store']): StoreOptions {
 export const hasLocalLimits = ({ localRetention = {} }: TopicRequest): boolean =>
   Object.values(localRetention).some((limit) => limit !== undefined)
 
-/** Refuses the settings that only a log with a store can honour. */
+/** Rejects settings that require an object store. */
 export function requireNoStoreSettings(settings: TopicRequest): void {
   if (settings.durability === 'store') throw needsStore("durability 'store'", 'durability')
   if (hasLocalLimits(settings)) throw needsStore('localRetention', 'localRetention')

@@ -1,7 +1,7 @@
-// The seam between a log and the package that keeps it in an object store. That package is loaded only for a log that has a store.
+// The interface between a log and the package that keeps it in an object store. That package is loaded only for a log that has a store.
 //
 // Opening:  `scratchDirectory` for a URL, the directory's lock, `openStore`, recovery of the directory, `OpenStore.start`.
-// Running:  the store thread follows the log through a `LogLink`, and needs nothing of the host's thread, which may be blocked.
+// Running:  the store thread follows the log through a `LogLink`, and does not depend on the host's thread, which may be blocked.
 // Closing:  the writers stop, `OpenStore.close`, the lock is released, `ScratchDirectory.remove`.
 
 import type { MessagePort } from 'node:worker_threads'
@@ -12,7 +12,7 @@ import type { StoreOptions } from './options.js'
 import type { StoreStats } from './stats.js'
 
 /**
- * What the store's package exports.
+ * The exports of the store's package.
  *
  * @internal
  */
@@ -31,9 +31,9 @@ export interface StoreModule {
  * @internal
  */
 export interface ScratchDirectory {
-  /** Stands in for the log's directory. */
+  /** Used as the log's directory. */
   root: string
-  /** Removes it with all its files. */
+  /** Removes the directory with all its files. */
   remove(): Promise<void>
 }
 
@@ -43,58 +43,61 @@ export interface ScratchDirectory {
  * @internal
  */
 export interface StoreRequest {
-  /** The option as it was given, unchecked. Undefined: there was none, but the directory has a `STORE_NOTE`. */
+  /** The `store` option, not yet validated. Undefined if it was omitted but the directory has a `STORE_NOTE`. */
   store: string | StoreOptions | undefined
-  /** The namespace's. For a writing log it exists, is locked, and has not been recovered yet. */
+  /** The namespace's directory. For a writable log it exists and is locked, but has not been recovered yet. */
   directory: string
   /** The log's namespace. */
   namespace: string
   /** The directory is in a `ScratchDirectory`. */
   isScratch: boolean
-  /** What is left of the option, for another host's lease. */
+  /** The remainder of `lockWaitMs`, for waiting on another host's lease. */
   lockWaitMs: number
-  /** The user's own file system. */
+  /** The module of the user's own file system. */
   fileSystem: string | undefined
-  /** Call it for each store thread. Its notices begin with the topics that are open. Undefined: the log is read-only. */
+  /** Creates the link for a store thread. Its first notices list the open topics. Undefined if the log is read-only. */
   newLink: (() => LinkPlace) | undefined
-  /** Call it whenever `OpenStore.settled` may have more to tell. */
+  /** Call it whenever `OpenStore.settled` may return more segments. */
   onSettled: () => void
   /** Never throws. */
   onEvent: (event: StoreEvent) => void
 }
 
 /**
- * An open log's store, in the host's thread. It keeps the process alive only while a call is under way.
+ * An open log's store, in the host's thread. It keeps the process alive only while a call is in progress.
  *
  * @internal
  */
 export interface OpenStore {
-  /** Without credentials. */
+  /** The store's URL, without credentials. */
   readonly url: string
   /** How long `close` and an append wait for a store that makes no progress. */
   readonly timeoutMs: number
-  /** The module of the file system that reads stubs. All threads and handles get it in place of the user's own. */
+  /** The module of the file system that reads stubs. All threads and handles use it instead of the user's own. */
   readonly fileSystem: string
-  /** The directory is recovered, and no topic is open yet: commits may begin. Called for a writing log only. */
+  /** Allows commits to begin. Called only for a writable log, after recovery and before any topic is open. */
   start(): Promise<void>
-  /** Resolves when a cut taken after the call is in the bucket, and `LogLink.committed` has been told. Waits through outages. With `topic`, ignores damage in others. */
+  /**
+   * Resolves when a cut taken after the call is in the bucket, and `LogLink.committed` has been called. Waits through outages. With
+   * `topic`, ignores damage in other topics.
+   */
   stored(topic?: string): Promise<void>
-  /** Of a writing log. Cheap, and never waits. */
+  /** Only for a writable log. Cheap, and never waits. */
   health(): StoreHealth
   /**
-   * Those of these segments that are sealed and settled in the committed manifest, and whose objects have just been seen in the
-   * bucket. Waits for no request: `onSettled` is called when the others have been looked for.
+   * Returns those of the given segments that are sealed and settled in the committed manifest, and whose objects were recently confirmed in
+   * the bucket. It waits for no request; `onSettled` is called once the other objects have been checked.
    *
    * @internal
    */
   settled(topic: string, partition: number, baseOffsets: number[]): Promise<SettledSegment[]>
-  /** Of a read-only log: takes in all that was committed before the call. */
+  /** For a read-only log: catches up with everything committed before the call. */
   refresh(): Promise<void>
   /** Cheap, and never waits. */
   stats(): StoreStats
   /**
-   * Makes the last commit, gives up the lease, and ends the threads. Rejects unless everything is in the bucket, at the latest after
-   * `timeoutMs` without progress. Also called if the opening fails, with or without `start`.
+   * Makes the last commit, releases the lease, and ends the threads. Rejects unless everything is in the bucket, at the latest after
+   * `timeoutMs` without progress. Also called if opening the log fails, whether or not `start` was called.
    */
   close(timeoutMs: number): Promise<void>
 }
@@ -103,11 +106,11 @@ export interface OpenStore {
 export interface StoreHealth {
   /** Changes whenever an upload advances. */
   readonly progress: number
-  /** What keeps the store from working, as far as that is known. */
+  /** The error that keeps the store from working, if known. */
   readonly failure: Error | undefined
-  /** The last commit has left a damaged topic out, or a topic lacks an object. */
+  /** The last commit omitted a damaged topic, or one of a topic's objects is missing. */
   readonly hasDamage: boolean
-  /** Compaction and compression keep replacing files before they are uploaded, and have to wait. */
+  /** Compaction and compression must pause, because they keep replacing files before those are uploaded. */
   readonly areRewritesPaused: boolean
 }
 
@@ -119,7 +122,7 @@ export interface StoreHealth {
 export interface LinkPlace {
   /** A module's URL. */
   module: string
-  /** Brings the notices. */
+  /** Delivers the notices. */
   port: MessagePort
   /** The log's shared memory. */
   buffers: unknown
@@ -133,7 +136,7 @@ export interface LinkPlace {
 export type OpenLink = (place: LinkPlace) => LogLink
 
 /**
- * A writing log as its store thread sees it.
+ * The store thread's view of a writable log.
  *
  * @internal
  */
@@ -147,11 +150,11 @@ export interface LogLink {
   /** Calls `hurry` whenever new records of a `'store'` topic wait for a commit. */
   onWaiting(hurry: () => void): void
   /**
-   * The bucket has these local points. Report each slot whose point has moved, and each newly opened slot once, even if its cut
-   * needed no commit. Acknowledges the records that waited.
+   * Reports that the bucket has everything up to these local points, which acknowledges the waiting records. Include each slot whose point
+   * has moved, and each newly opened slot once, even if its cut needed no commit.
    */
   committed(points: readonly StoredPoint[]): void
-  /** Another host has taken the log over. It refuses all writes from now on. */
+  /** Reports that another host has taken over the log. All further writes are rejected. */
   fence(): void
   /** Ends `onWaiting` and the notices. */
   close(): void
@@ -160,7 +163,7 @@ export interface LogLink {
 interface StoredPoint {
   /** The partition's slot. */
   slot: number
-  /** What `localPoint` returned for the cut. */
+  /** The result of `localPoint` for the cut. */
   point: Point
 }
 
@@ -179,9 +182,9 @@ interface OfTopic {
 interface TopicOpened extends OfTopic {
   /** All partitions are recovered, and nothing has been appended yet. */
   type: 'opened'
-  /** Tells the topic from earlier ones of its name. */
+  /** Distinguishes the topic from earlier topics with the same name. */
   createdMs: number
-  /** By partition. */
+  /** Indexed by partition. */
   slots: number[]
 }
 

@@ -15,13 +15,13 @@ const entryOf = (kind: ThreadKind): URL =>
   )
 
 /**
- * The threads of a log's first segment writer, started before the opener has loaded the log's code, so that all three load at once. Each waits
- * for its data. Whoever creates this calls `discard` once the log has opened or failed to.
+ * The threads of a log's first segment writer. They start before the opening thread has loaded the log's code, so that all three threads
+ * load in parallel, and then wait for their data. The creator must call `discard` once the log has opened or failed to open.
  */
 export class EarlyThreads {
   readonly #waiting = new Map<ThreadKind, StartedThread>()
 
-  /** Starts them if the options, which are not checked yet, ask for writer threads on a local directory. */
+  /** Starts the threads if the options, which are not validated yet, call for writer threads on a local directory. */
   maybeStart(options: LogOptions): void {
     try {
       const { readOnly, writers, destination, store, fileSystem } = options
@@ -29,7 +29,7 @@ export class EarlyThreads {
       for (const kind of ['writer', 'sync'] as const)
         this.#waiting.set(kind, startThread(entryOf(kind), { name: `walrus-${kind}-0` }))
     } catch {
-      // The opening itself reports bad options, and a thread that cannot be started.
+      // Opening the log reports invalid options and failures to start a thread.
       this.discard()
     }
   }
@@ -65,7 +65,7 @@ export function startWriterThread(kind: ThreadKind, start: ThreadStart, early?: 
   return thread
 }
 
-/** In such a thread: calls `run` with its data, which an early thread has to wait for. */
+/** Called in a writer or sync thread. Calls `run` with the thread's data, which an early thread first has to wait for. */
 export function withThreadData<Data>(run: (data: Data) => void): void {
   const data = threadData<Data | undefined>()
   if (data === undefined) threadPort().once('message', run)

@@ -12,24 +12,23 @@ import { WriterLoop } from './writer-loop.js'
 import { startSyncThread, type WriterStart, type WriterThreads } from './writer-threads.js'
 
 /**
- * A segment writer without a thread of its own: it runs between the turns of the log's opener. An append that waits
- * for the disk then saves two changes of thread, but its thread stands still meanwhile. Long work goes to a sync
- * thread, as with every writer.
+ * A segment writer that runs in the event loop of the thread that opened the log. This saves a durable append two thread switches, but
+ * blocks that thread during disk I/O. As with any writer, long syncs go to a sync thread.
  */
 export class InlineWriter implements WriterThreads {
   readonly control: MessagePort
   readonly ended: Promise<ThreadEnd>
   readonly #start: WriterStart
   readonly #turns: InlineTurns
-  /** The writer's ends, of which the loop reads. */
+  /** The writer's ends of the channels. */
   readonly #ports: { control: MessagePort; sync: MessagePort }
   readonly #patience: Patience = { msMax: SYNC_WAIT_MS_MAX, isOver: false }
   #endWriter: (end: ThreadEnd) => void = () => {}
   #isOver = false
-  /** For the write-ahead log's background work. It keeps no process alive. */
+  /** For the write-ahead log's background work. It does not keep the process alive. */
   #timer: NodeJS.Timeout | undefined
   #timerDueMs = Number.POSITIVE_INFINITY
-  /** Gives back what the writer holds, as far as it has come. */
+  /** Cleanup functions for the resources acquired so far. */
   readonly #releases: (() => void)[] = []
 
   constructor(start: WriterStart, turns: InlineTurns) {
@@ -46,7 +45,7 @@ export class InlineWriter implements WriterThreads {
     try {
       syncThread = startSyncThread(start, 0, sync.port2)
     } catch (error) {
-      // The system gives no more threads.
+      // The thread could not be started.
       this.#fail(error)
     }
     const syncEnded = syncThread?.ended ?? writerEnded
@@ -63,7 +62,7 @@ export class InlineWriter implements WriterThreads {
     )
   }
 
-  /** One is enough for what one thread can write meanwhile. */
+  /** One sync thread can keep up with an inline writer. */
   addSyncThread(): boolean {
     return false
   }
@@ -106,7 +105,7 @@ export class InlineWriter implements WriterThreads {
   }
 
   #arm(delayMs: number | undefined): void {
-    // Timers count whole milliseconds.
+    // Timers have a resolution of one millisecond.
     if (delayMs === undefined || performance.now() + delayMs + 1 >= this.#timerDueMs) return
     clearTimeout(this.#timer)
     this.#timerDueMs = performance.now() + delayMs
@@ -117,8 +116,8 @@ export class InlineWriter implements WriterThreads {
   }
 
   /**
-   * What would end a writer's thread ends this writer, and not the thread that it is a guest of. So does a wait in vain, also where the loop
-   * has taken its error for another call's.
+   * Confines an error to this writer, so that it does not end the hosting thread. A timed-out wait for the sync thread also fails the
+   * writer, even if the loop caught that error and attributed it to a call.
    */
   #guarded(action: () => boolean): boolean {
     try {
@@ -136,7 +135,7 @@ export class InlineWriter implements WriterThreads {
     this.#endWriter({ reason: 'failed', error: error as Error })
   }
 
-  /** Runs no more, and gives back what it holds. */
+  /** Stops the writer and releases its resources. */
   #leave(): void {
     if (this.#isOver) return
     this.#isOver = true
@@ -145,7 +144,7 @@ export class InlineWriter implements WriterThreads {
       try {
         release()
       } catch {
-        // Nothing can be done about a file that cannot be closed: the successor has its own.
+        // Ignore a file that cannot be closed. The restarted writer opens its own descriptors.
       }
     }
     for (const port of Object.values(this.#ports)) port.close()

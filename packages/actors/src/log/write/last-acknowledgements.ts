@@ -6,8 +6,8 @@ import { SharedPartition } from '../shared/shared-partition.js'
 import type { PartitionAssignment } from './messages.js'
 
 /**
- * Settles the batches that waited for the store when their writer stopped: the last commit has acknowledged them, or their outcome
- * is unknown. Only while no thread of the writer runs.
+ * Settles the batches that were waiting for the store when their writer stopped. Those in the last commit are acknowledged, and the rest
+ * get an unknown outcome. No thread of the writer may be running.
  */
 export function acknowledgeLastCommit(
   memory: SharedMemory,

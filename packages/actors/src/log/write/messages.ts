@@ -5,17 +5,17 @@ import type { LargeBatch } from '../lanes/large-batches.js'
 import type { OpeningCalls } from '../shared/opening-calls.js'
 
 /**
- * What the host and a writer's threads say to each other over ports. Records never travel here.
+ * The messages between the host and a writer's threads. Records never travel over these ports.
  *
- *   host -> writer: `WriterCalls`, each answered behind what was sent before, and `sync-thread`
- *   writer -> host: the answers, and notices
+ *   host -> writer: `WriterCalls`, each handled after the batches published before it, and `sync-thread`
+ *   writer -> host: replies and notices
  */
 export interface PartitionAssignment extends AssignedPartition {
   directory: string
   segmentBytes: number
   segmentEntries: number
   recovery: RecoveryMode
-  /** Where other processes are told how far it is. */
+  /** Where the high watermark is published for other processes. */
   watermark: WatermarkPlace
   /** See `PartitionLogOptions`. */
   leaseEpochMin?: number
@@ -25,60 +25,59 @@ export interface PartitionAssignment extends AssignedPartition {
   isScratch?: boolean
 }
 
-/** What any writer is told of a partition, be it one that forwards. */
+/** The fields that both segment writers and forwarding threads receive for a partition. */
 export interface AssignedPartition {
   /** The partition's slot in shared memory. */
   slot: number
-  /** Which of the writer's sync threads it has. */
+  /** The index of the partition's sync thread. */
   syncThread: number
   topic: string
   partition: number
   durability: Durability
-  /** The topic's idempotent producers; undefined where there are none. */
+  /** The topic's idempotent producers, if it has any. */
   producers?: AssignedProducers
 }
 
 export interface AssignedProducers {
-  /** None has written below this offset. */
+  /** No idempotent producer has written below this offset. */
   since: number
-  /** The latest epoch of each, by id: what comes with an older one is refused. */
+  /** The latest epoch of each producer, by id. Batches with an older epoch are rejected. */
   epochs: Map<number, number>
 }
 
 export interface WriterCalls<Assignment = PartitionAssignment> {
   open(assignment: Assignment): void
   close(slot: number): void
-  /** Refuses older epochs from now on. Returns the last sequence that was accepted. */
+  /** Fences older epochs. Returns the last accepted sequence. */
   openProducer(slot: number, producerId: number, epoch: number, since: number): number
   setDurability(slot: number, durability: Durability): void
-  /** Answered when all that was accepted is settled. */
+  /** Returns once all accepted batches are settled. */
   stop(): void
 }
 
-/** What only a writer of files is asked, beside `WriterCalls`. */
+/** Calls that only a segment writer handles, in addition to `WriterCalls`. */
 export interface StateCalls {
   /** Makes a higher first offset durable. Only the writer changes `partition.state`, because it keeps the ticket there. */
   raiseFirstOffset(slot: number, offset: number): void
-  /** Answered when the high watermark has reached what the store has confirmed. */
+  /** Returns once the high watermark has reached the point that the store has confirmed. */
   acknowledgeStored(slot: number): void
   /** Runs one of `OpeningCalls` on a namespace's directory. */
   runOpeningCall(directory: string, name: keyof OpeningCalls, args: unknown[]): unknown
 }
 
-/** One more sync thread than before: said before the first partition is opened that it is for. */
+/** Announces a new sync thread. Sent before the first partition that uses it is opened. */
 export interface NewSyncThread {
   type: 'sync-thread'
   port: MessagePort
 }
 
-/** What the threads of a writer are started with. */
 export interface WriterThreadData extends Omit<SyncThreadData, 'thread' | 'sync'> {
-  /** To the host. */
+  /** The port to the host. */
   control: MessagePort
-  /** To each of its sync threads. */
+  /** One port per sync thread. */
   syncs: MessagePort[]
-  /** Partitions of a writer that died, to be gone on with. */
+  /** Partitions to take over from a writer that died. */
   resume: PartitionAssignment[]
-  /** What it had been given and may not have written. */
+  /** Large batches that the dead writer had received and may not have written. */
   largeBatches: readonly LargeBatch[]
 }

@@ -1,4 +1,4 @@
-// What a writer thread shares with all the partitions that it writes.
+// The state that all partitions of a writer thread share.
 
 import type { FileSystem, RolledSegment } from '@walrus-log/core'
 import type { SharedMemory } from '../../runtime/memory/shared-memory.js'
@@ -18,9 +18,9 @@ export interface PartitionWriterContext {
   /** The writer's object for an open lane, created on first use. */
   laneOf: (lane: number) => WriterLane | undefined
   onRolled: (assignment: PartitionAssignment, segment: RolledSegment) => void
-  /** The partition's files were truncated, so the sync thread must drop what it knows about them. */
+  /** Called after the partition's files were truncated, so that the sync thread discards its state for them. */
   onPoisoned: (assignment: PartitionAssignment) => void
-  /** Tells the host. */
+  /** Notifies the host. */
   onNotice: (notice: PartitionNotice) => void
   count: (counter: number, by: number) => void
   watermarks: WatermarkPublisher

@@ -12,19 +12,18 @@ import type { RecoveryNotice } from '../shared/events.js'
 import type { SharedPartition } from '../shared/shared-partition.js'
 import type { PartitionAssignment } from './messages.js'
 
-/** Where more full segments than this wait for their seal, as those of some records each do, further ones become longer. */
+/** If more full segments than this are waiting to be sealed, as happens with tiny segments, new segments may grow `STRETCH` times longer. */
 const UNSEALED_MAX = 64
 const STRETCH = 64
 
 type OnFound = (region: Region, at: number) => void
 
-/** `isUntouched`: the partition could not leave the write-ahead log, so nothing was cut. */
+/** `isUntouched` means that nothing was truncated, because the partition could not leave the write-ahead log. */
 export interface CutFailure {
   error: unknown
   isUntouched: boolean
 }
 
-/** Who is told of what. */
 interface Listeners {
   /** A full segment is handed over to be sealed. */
   onRolled: (segment: RolledSegment) => void
@@ -32,9 +31,9 @@ interface Listeners {
 }
 
 /**
- * The files of one partition in its writer's hands: recovered and opened, cut back after a failure, closed.
+ * The writer's access to one partition's files: recovers and opens them, truncates them after a failure, and closes them.
  *
- * Invariant: while `log` is undefined nothing is written; the last failure stands in the partition's refusal.
+ * Invariant: while `log` is undefined nothing is written, and batches are rejected with the last failure.
  */
 export class PartitionFiles {
   log: PartitionLog | undefined
@@ -44,7 +43,7 @@ export class PartitionFiles {
   readonly #assignment: PartitionAssignment
   readonly #shared: SharedPartition
   readonly #listeners: Listeners
-  /** Full segments that were handed to the sync thread, since the partition was opened. */
+  /** The number of full segments handed to the sync thread since the partition was opened. */
   #rolledCount = 0
 
   constructor(fs: FileSystem, assignment: PartitionAssignment, shared: SharedPartition, listeners: Listeners) {
@@ -54,8 +53,10 @@ export class PartitionFiles {
     this.#listeners = listeners
   }
 
-  /** Recovers the files. With `onFound` a writer of this partition died in this process, and what is behind its
-   *  written point is shown. */
+  /**
+   * Recovers and opens the files. Pass `onFound` when resuming after a writer died in this process; it is called for each batch after that
+   * writer's written point.
+   */
   open(onFound?: OnFound): PartitionLog {
     this.log = this.#open(onFound !== undefined, onFound === undefined, onFound)
     return this.log
@@ -97,7 +98,7 @@ export class PartitionFiles {
     return log
   }
 
-  /** Whether full segments wait to be sealed: then a sync of the open one alone would promise too much. */
+  /** Whether full segments are waiting to be sealed. If so, syncing only the open segment does not make all records durable. */
   get hasUnsealed(): boolean {
     return this.#shared.sealedCount !== this.#rolledCount
   }
@@ -108,9 +109,9 @@ export class PartitionFiles {
   }
 
   /**
-   * Cuts the files back to the acknowledged records, and opens them. Returns the error if that failed; the partition
-   * then has no log until it succeeds. The caller holds the sync state and wants the cut, and the sync thread does
-   * not use the files. `hasSyncFailed`: see `cutPartition`.
+   * Truncates the files to the acknowledged records, and reopens them. On failure it returns the error, and the partition has no log until
+   * a retry succeeds. The caller must hold the sync state and have called `setCutWanted`, and the sync thread must not be using the files.
+   * For `hasSyncFailed`, see `cutPartition`.
    */
   cutAndOpen(hasSyncFailed: boolean): CutFailure | undefined {
     const { log } = this
@@ -123,7 +124,7 @@ export class PartitionFiles {
       isUntouched = false
       const durable = this.#shared.local
       cutPartition(this.#fs, this.#assignment.directory, durable, Date.now(), hasSyncFailed)
-      this.log = this.#requireAll(this.#open(false, false, undefined, hasSyncFailed), durable.offset)
+      this.log = this.#requireAcknowledged(this.#open(false, false, undefined, hasSyncFailed), durable.offset)
     } catch (error) {
       failure = { error, isUntouched }
     }
@@ -131,14 +132,14 @@ export class PartitionFiles {
     return failure
   }
 
-  /** Takes a log that has lost what was acknowledged without a sync for none: it would give those offsets once more. */
-  #requireAll(log: PartitionLog, acknowledged: number): PartitionLog {
+  /** Rejects a log that has lost acknowledged but unsynced records, because it would reuse their offsets. */
+  #requireAcknowledged(log: PartitionLog, acknowledged: number): PartitionLog {
     if (log.offsetNext >= acknowledged) return log
     log.abandon()
     const { directory } = this.#assignment
     throw new WalrusError(
       'SEGMENT_CORRUPT',
-      `${directory} ends at offset ${log.offsetNext}, and ${acknowledged} was acknowledged: the disk has lost unsynced records; close the log, and open it again`,
+      `${directory} ends at offset ${log.offsetNext}, but records up to ${acknowledged} were acknowledged: the disk has lost unsynced records; close the log, and open it again`,
       { offset: log.offsetNext },
     )
   }
@@ -148,8 +149,8 @@ export class PartitionFiles {
   }
 
   /**
-   * Before `close`. If a checkpoint's sync has just failed, no later one proves anything. Then the partition keeps its
-   * ticket, and the write-ahead log is replayed for it.
+   * Call it before `close`. If a checkpoint's sync has just failed, a later sync proves nothing. The partition then keeps its ticket, so
+   * that the write-ahead log is replayed for it.
    */
   abandonIfInDoubt(): void {
     if (!this.hasTicket) return
@@ -159,14 +160,14 @@ export class PartitionFiles {
     this.log = undefined
   }
 
-  /** Gives back what is reserved ahead, where the disk lets it, and closes the files. */
+  /** Releases the preallocated space if possible, and closes the files. */
   close(): void {
     const { log } = this
     this.log = undefined
     try {
       log?.close()
     } catch {
-      // What could not be given back is zeros behind the data: the next open cuts them off.
+      // The leftover space holds only zeros, which the next open truncates.
     }
   }
 }

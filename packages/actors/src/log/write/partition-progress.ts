@@ -1,5 +1,5 @@
-// Publishes how far a partition has come: the written point for the sync thread, acknowledgements for producers, and the
-// high watermark for readers.
+// Publishes a partition's progress: the written point for the sync thread, acknowledgements for producers, and the high watermark for
+// readers.
 
 import type { Point } from '../../runtime/memory/shared-memory.js'
 import { acknowledge } from '../commit/settlement.js'
@@ -18,7 +18,7 @@ export class PartitionProgress {
   readonly #wal: PartitionWal
   /** Reused for each acknowledgement. */
   readonly #point: Point = { baseOffset: 0, position: 0, offset: 0 }
-  /** As much of `#point` as may be acknowledged. */
+  /** The part of `#point` that may be acknowledged. */
   #reached = this.#point
 
   constructor(
@@ -50,18 +50,18 @@ export class PartitionProgress {
     this.acknowledge()
   }
 
-  /** The first half of `acknowledgeAll`. The caller flushes the watermarks, and writes nothing, before the second. */
+  /** The first half of `acknowledgeAll`. Before calling `acknowledge`, the caller must flush the watermarks and must not write. */
   setWatermark(): void {
     const point =
       this.#files.log === undefined ? this.#shared.readLocal(this.#point) : this.#shared.readWritten(this.#point)
-    // Before the local point moves: the write-ahead log takes a move that it did not expect for a real sync.
+    // Do this before the local point moves, because the write-ahead log interprets an unexpected move as a real sync.
     this.#wal.noteSyncThread()
     this.#wal.noteAcknowledged(point.offset)
     this.#reached = this.#shared.acknowledgeable(point)
     this.#context.watermarks.set(this.#slot, this.#reached, !this.mayBeUnsynced)
   }
 
-  /** `storeWaitMs`: in place of the log's time limit for the store. */
+  /** `storeWaitMs` overrides the log's timeout for the store. */
   acknowledge(storeWaitMs?: number): void {
     const { memory, writer, lanes, snapshot } = this.#context
     lanes.snapshot(this.#slot, snapshot)
@@ -71,7 +71,7 @@ export class PartitionProgress {
     if (log !== undefined && offset > log.acknowledgedOffset) log.acknowledgedOffset = offset
   }
 
-  /** Makes acknowledgements wait for the store from now on, or no longer. The caller holds the sync state, and acknowledges next. */
+  /** Sets whether acknowledgements wait for the store. The caller holds the sync state, and acknowledges afterwards. */
   setAwaitsStore(awaitsStore: boolean): void {
     const shared = this.#shared
     if (shared.awaitsStore && !awaitsStore) {

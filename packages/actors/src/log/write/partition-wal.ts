@@ -12,16 +12,17 @@ interface WaitingWriter {
 }
 
 /**
- * One partition's side of its writer's write-ahead log: asks it for syncs, and tells it of the real ones. Owned by the writer thread.
+ * Connects one partition to its writer's write-ahead log: requests shared syncs, and reports real segment syncs. Owned by the writer
+ * thread.
  *
- * Invariant: an acknowledged offset above `#offsetAcknowledged` was reached by the sync thread, and so by a real sync.
+ * Invariant: an acknowledged offset above `#offsetAcknowledged` was reached by the sync thread, and therefore by a real sync.
  */
 export class PartitionWal implements WalOwner {
   readonly #wal: WriterWal
   readonly #writer: WaitingWriter
   readonly #shared: SharedPartition
   readonly #files: PartitionFiles
-  /** The write-ahead log has yet to answer `requestSync`. */
+  /** A `requestSync` is outstanding. */
   #isRequested = false
   /** The end of the last write that needed a sync. */
   #offsetAwaited = 0
@@ -34,13 +35,13 @@ export class PartitionWal implements WalOwner {
     this.#files = files
   }
 
-  /** Returns whether the next turn of the write-ahead log answers. If that makes the writes durable, it clears `syncNeeded`. */
+  /** Returns whether the write-ahead log will handle the request in its next turn. If that makes the writes durable, it clears `syncNeeded`. */
   requestSync(): boolean {
     const { log, hasUnsealed } = this.#files
     const member = log?.wal
     if (log === undefined || member === undefined) return false
     this.#offsetAwaited = log.offsetNext
-    // The acknowledged point must not pass a full segment before its seal.
+    // The acknowledged point must not pass a full segment that is not sealed yet.
     if (hasUnsealed || !(member.hasTicket || this.#wal.hasRoom)) return false
     this.noteSyncThread()
     this.#isRequested = member.requestSync()
@@ -55,15 +56,15 @@ export class PartitionWal implements WalOwner {
     this.#files.log?.wal?.synced(offset)
   }
 
-  /** The writer has acknowledged all that is written, maybe without a real sync. It called `noteSyncThread` before. */
+  /** Records that the writer has acknowledged all written data, possibly without a real sync. Call `noteSyncThread` first. */
   noteAcknowledged(offset: number): void {
     this.#offsetAcknowledged = offset
     this.#offsetAwaited = offset
   }
 
   /**
-   * The writer has synced the open segment. The system may report a lost page to only one of two concurrent syncs, so this waits
-   * for the sync thread's, and throws if that has failed.
+   * Records that the writer has synced the open segment. The OS may report a lost page to only one of two concurrent syncs, so this waits
+   * for the sync thread's sync, and throws if that one failed.
    */
   noteOwnSync(): void {
     const { log } = this.#files
@@ -77,7 +78,7 @@ export class PartitionWal implements WalOwner {
     return this.#shared.localOffset < this.#offsetAwaited
   }
 
-  /** The writer waits for the commit, so that covers all that is written. */
+  /** The writer blocks during the commit, so the commit covers all written data. */
   onDurable(): void {
     this.#isRequested = false
     this.#writer.syncNeeded = false

@@ -3,6 +3,7 @@
 
 import {
   ADMIT,
+  batchBaseOffset,
   batchDurability,
   batchLength,
   batchProducerEpoch,
@@ -31,7 +32,6 @@ import { OWN_MEMORY } from '../lanes/record-lane.js'
 import type { WriterLane } from '../lanes/writer-lane.js'
 import { durabilityLevel, LEVEL_DISK } from '../shared/durability.js'
 import { SharedPartition } from '../shared/shared-partition.js'
-import { FoundBatches } from './found-batches.js'
 import type { PartitionAssignment } from './messages.js'
 import type { PartitionWriterContext } from './partition-context.js'
 import { PartitionFiles } from './partition-files.js'
@@ -40,7 +40,7 @@ import { PartitionWal } from './partition-wal.js'
 import { StagedWrite } from './staged-write.js'
 import { WriteFailures } from './write-failures.js'
 
-/** Blocks are filled ahead of synced writes up to this size. For larger writes, filling costs more than it saves. */
+/** Blocks are pre-filled for synced writes up to this size. For larger writes, filling costs more than it saves. */
 const SMALL_BYTES_MAX = 8 * 1024
 
 /** `'store'` includes `'disk'`, so that a strict recovery succeeds after any power failure. */
@@ -58,7 +58,7 @@ export class PartitionWriter {
   readonly slot: number
   readonly assignment: PartitionAssignment
   readonly shared: SharedPartition
-  /** A sync is needed before what was written is acknowledged. */
+  /** The written data must be synced before it is acknowledged. */
   syncNeeded = false
   unsyncedBytes = 0
   isDirty = false
@@ -66,7 +66,7 @@ export class PartitionWriter {
   readonly #progress: PartitionProgress
   readonly #failures: WriteFailures
   readonly #wal: PartitionWal
-  /** Why the last attempt to begin a segment failed. */
+  /** The error of the last failed attempt to create a segment. */
   #openError: unknown
   readonly #context: PartitionWriterContext
   readonly #region: Region
@@ -95,11 +95,11 @@ export class PartitionWriter {
     this.#failures = new WriteFailures(context, this, this.#files, this.#staged, this.#progress)
   }
 
-  /** Recovers the partition's files. `resume`: a writer of this partition died in this process. */
+  /** Recovers the partition's files. `resume` means that its previous writer died in this process. */
   open(resume: boolean): void {
     const { directory, avoidsWal } = this.assignment
     if (!avoidsWal) this.#files.wal = { wal: this.#context.wal.of(directory), owner: this.#wal }
-    // A successor finds it set, or is told again of a durability that was being changed.
+    // For a restarted writer the flag is already set, and an interrupted change of durability is sent again.
     if (!resume) this.#progress.setAwaitsStore(this.assignment.durability === 'store')
     if (resume && this.shared.isCutWanted) {
       // The previous writer died while it handled a failure. Finish that first.
@@ -131,15 +131,11 @@ export class PartitionWriter {
     return this.#progress.maybePublish()
   }
 
-  /** Whether full segments wait to be sealed: then a sync of the open one alone would promise too much. */
   get hasUnsealed(): boolean {
     return this.#files.hasUnsealed
   }
 
-  /**
-   * Takes the lane's published batches, up to a share of its ring. If a pass took all of a full ring, the producer
-   * would wait for the whole write, and the writer then for the producer. Returns whether the lane may have more.
-   */
+  /** Takes the lane's published batches, up to half of its ring (see `PASS_SHARE`). Returns whether the lane may have more. */
   take(lane: WriterLane): boolean {
     if (!lane.look()) return false
     if (this.#files.log === undefined && !this.isDirty) this.#failures.tryAgain()
@@ -166,7 +162,7 @@ export class PartitionWriter {
   #stage(lane: WriterLane, at: number, region: Region): void {
     const log = this.#files.log
     if (log === undefined) {
-      // Only the files could tell whether a dead writer has written it.
+      // Without the files, there is no way to know whether a dead writer had written this batch.
       const isUnknown = lane.hasInherited && isBatchOfNamed(region, at)
       lane.setOutcome(isUnknown ? encodeRefusal('unknown') : this.#failures.refusal)
       return
@@ -222,7 +218,7 @@ export class PartitionWriter {
     return false
   }
 
-  /** Forgets Kafka's producers that have been idle for one whole period. */
+  /** Drops the state of Kafka producers that have been idle for a whole period. */
   #forgetIdleProducers(log: PartitionLog, dateMs: number): void {
     const period = this.#idlePeriod
     if (dateMs < period.endMs) return
@@ -247,7 +243,7 @@ export class PartitionWriter {
     return this.#failures.requireLog()
   }
 
-  /** Writes what is staged. Returns false where that failed; then everything unacknowledged has been refused. */
+  /** Writes the staged batches. Returns false on failure, in which case all unacknowledged records have been rejected. */
   #writeStaged(): boolean {
     const { bytes } = this.#staged
     if (bytes === 0) return true
@@ -264,7 +260,7 @@ export class PartitionWriter {
     return true
   }
 
-  /** Ends the open segment between two passes. The sync state is held. Returns whether another one is open now. */
+  /** Rolls the open segment between two passes. The caller holds the sync state. Returns false if there was nothing to roll. */
   roll(): boolean {
     const log = this.#files.log
     if (log === undefined || log.offsetNext === log.openBaseOffset) return false
@@ -305,7 +301,7 @@ export class PartitionWriter {
     return this.#wal.requestSync()
   }
 
-  /** Syncs, if it is needed, and acknowledges all that is written. The sync state is held, and given back here. */
+  /** Syncs if necessary, and acknowledges all written data. The caller holds the sync state, which this releases. */
   syncAndAcknowledge(): void {
     if (this.syncNeeded) {
       try {
@@ -329,7 +325,7 @@ export class PartitionWriter {
     this.#progress.setWatermark()
   }
 
-  /** Acknowledges up to the watermark that was set, and gives the sync state back. */
+  /** Acknowledges up to the watermark from `setWatermark`, and releases the sync state. */
   acknowledge(): void {
     this.syncNeeded = false
     this.unsyncedBytes = 0
@@ -363,7 +359,7 @@ export class PartitionWriter {
     return typeof this.assignment.durability === 'object' && this.shared.setSyncScheduled()
   }
 
-  /** Asks for a sync too, which settles what the former durability has left outstanding. */
+  /** Also requests a sync, which covers the data that the previous durability left unsynced. */
   setDurability(durability: Durability): void {
     this.assignment.durability = durability
     this.#level = localLevel(this.assignment)
@@ -374,12 +370,12 @@ export class PartitionWriter {
     this.syncNeeded = true
   }
 
-  /** Asks for a last sync where the topic's durability, or the write-ahead log, has one outstanding. */
+  /** Requests a final sync if a scheduled sync is outstanding, or if records are durable only in the write-ahead log. */
   requireSyncAtClose(): void {
     if (typeof this.assignment.durability === 'object' || this.hasTicket) this.syncNeeded = true
   }
 
-  /** Ends the batches that wait for the store, because the topic is deleted. All others are settled. */
+  /** Fails the batches that are waiting for the store, because the topic was deleted. All other batches are already settled. */
   giveUpStore(): void {
     if (!this.shared.awaitsStore) return
     this.hold()
@@ -394,5 +390,24 @@ export class PartitionWriter {
     if (this.#files.log === undefined) this.#failures.tryAgain()
     this.#files.abandonIfInDoubt()
     this.#files.close()
+  }
+}
+
+/** The base offsets of batches that a dead writer wrote but may not have released from their lanes, by producer and first sequence. */
+class FoundBatches {
+  readonly #offsets = new Map<number, Map<number, number>>()
+
+  add(region: Region, at: number): void {
+    const producer = batchProducerId(region, at)
+    let offsets = this.#offsets.get(producer)
+    if (offsets === undefined) {
+      offsets = new Map()
+      this.#offsets.set(producer, offsets)
+    }
+    offsets.set(batchSequenceFirst(region, at), batchBaseOffset(region, at))
+  }
+
+  offsetOf(producerId: number, sequenceFirst: number): number | undefined {
+    return this.#offsets.get(producerId)?.get(sequenceFirst)
   }
 }

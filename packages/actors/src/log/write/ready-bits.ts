@@ -9,9 +9,9 @@ import type { SharedMemory } from '../../runtime/memory/shared-memory.js'
 import { setBit } from '../../runtime/memory/slot-bits.js'
 
 /**
- * A writer's ready bits. Only those words are looked at that a lane to this writer ever stood in: a sender moves
- * `LANES_CHANGED` before it sets its lane's first bit and looks at the doorbell after that, so that a look behind the
- * announcement of a sleep that does not see the one is rung for by the other.
+ * A writer's ready bits, one per lane. Only words that have ever held one of this writer's lanes are scanned. No wake-up is lost: a sender
+ * increments `LANES_CHANGED`, sets its bit, and then checks the doorbell, while the writer announces its sleep and then scans. So either
+ * the writer sees the new lane, or the sender sees the sleep and rings.
  */
 export class ReadyBits {
   readonly #memory: SharedMemory
@@ -32,7 +32,7 @@ export class ReadyBits {
     return false
   }
 
-  /** Takes all bits that are set, and says which lanes they stand for. */
+  /** Clears all set bits, and calls `onLane` for each. */
   take(onLane: (lane: number) => void): boolean {
     const { words } = this.#memory
     const count = this.#count()

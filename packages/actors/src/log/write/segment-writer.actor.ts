@@ -7,7 +7,7 @@ import { withThreadData } from '../shared/thread-entries.js'
 import type { WriterThreadData } from './messages.js'
 import { WriterLoop } from './writer-loop.js'
 
-// The entry of a segment writer's thread. It blocks in its doorbell: nothing here may rely on the event loop.
+// The entry point of a segment writer's thread. It blocks on its doorbell, so nothing here may rely on the event loop.
 withThreadData((data: WriterThreadData) => withFileSystem(data.fileSystem, (fs) => run(data, fs)))
 
 function run(data: WriterThreadData, fileSystem: FileSystem): void {

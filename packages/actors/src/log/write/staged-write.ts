@@ -1,11 +1,11 @@
 import type { PartitionLog, Region } from '@walrus-log/core'
 
 /**
- * What one write call will take: batches where they lie, those that follow one another in the arena as one span. Owned by
- * one partition's writer; the memory stays the lanes'.
+ * Collects the batches for one write call without copying them. Batches that are adjacent in the arena are merged into one span. Owned by
+ * one partition's writer; the memory still belongs to the lanes.
  *
- * Invariant: `bytes` is the sum of the views' and the span's lengths. The span is the last piece; what is one piece in all,
- * as most passes are, is written without a view of it.
+ * Invariant: `bytes` is the total length of the views and the span. The span is the last piece. Most passes have only a span, which is
+ * written without allocating a view.
  */
 export class StagedWrite {
   bytes = 0
@@ -33,7 +33,7 @@ export class StagedWrite {
     this.bytes += length
   }
 
-  /** Writes what is staged, and starts over. */
+  /** Writes the staged batches, and resets. */
   writeTo(log: PartitionLog): void {
     if (this.#views === undefined) log.writeStagedSpan(this.#arena.u8, this.#spanAt, this.#spanEnd - this.#spanAt)
     else {

@@ -49,48 +49,47 @@ export interface SupervisedWriterOptions<Assignment extends AssignedPartition = 
   memory: SharedMemory
   writer: number
   fileSystem: string | undefined
-  /** Files that each of its threads holds open at most. */
+  /** The maximum number of open files per thread. */
   filesMax: number
-  /** Starts the writer, and later its successors. */
+  /** Starts the writer, and restarts it. */
   start: StartWriter<Assignment>
   onEvent: (event: WriterEvent) => void
   machine?: Machine
 }
 
-/** A writer that dies more often than this within the window is given up: what kills it is not going away. */
+/** A writer that exceeds the restart limit within the window fails permanently, because the cause is unlikely to go away. */
 const SUPERVISION: FilledSupervision = { ...SUPERVISION_DEFAULTS, pauseMs: 10, pauseMsMax: 2_000 }
 
 /**
- * One segment writer as the host sees it: its threads are started, watched and started again, and what they were asked
- * is asked again. Lanes and files outlive the threads; the successor continues with both. Owned by the host's thread.
+ * The host's supervisor for one segment writer. It starts, monitors and restarts the writer's threads, and resends their unanswered calls.
+ * Lanes and files outlive the threads, so a restarted writer continues with both. Owned by the host's thread.
  *
- * Invariant: `assignments.size <= load`; the difference is being opened.
+ * Invariant: `assignments.size <= load`; the difference is the number of partitions being opened.
  */
 export class SupervisedWriter<Assignment extends AssignedPartition = PartitionAssignment> {
   readonly writer: number
-  /** Partitions that it holds or is about to open. */
+  /** The number of partitions that are open or opening. */
   load = 0
-  /** Sync threads that it has. */
   syncThreads = 1
-  /** Since the log was opened. */
+  /** The number of restarts since the log was opened. */
   restarts = 0
-  /** Its threads have ended, and their successors are not started yet. */
+  /** The threads have ended and have not been restarted yet. */
   isRestarting = false
   readonly assignments = new Map<number, Assignment>()
   readonly #options: SupervisedWriterOptions<Assignment>
   readonly #calls = new Calls<WriterCalls<Assignment>, 'writer' | 'beside'>((_to, call) => this.#send(call))
   readonly #keepAlive = new KeepAlive()
   readonly #largeBatches: LargeBatches
-  /** When it was restarted, as far as the rule of supervision still counts it. */
+  /** The times of the restarts that still count towards the limit. */
   #restartsMs: readonly number[] = []
   #threads: WriterThreads
-  /** How many partitions were given to its sync threads that are synced as they are written. */
+  /** The number of partitions with regular syncs that have been assigned a sync thread. */
   #syncedPartitions = 0
   #isStopping = false
-  /** The writer has settled all that was accepted: whatever becomes of its threads now is their end. */
+  /** The writer has settled all accepted batches, so its threads are not restarted, however they end. */
   #hasStopped = false
   #hasFailed = false
-  /** Resolves when the threads have ended for good. */
+  /** Resolves when the threads have ended and will not be restarted. */
   readonly ended: Promise<void>
   #resolveEnded: () => void = () => {}
 
@@ -119,8 +118,8 @@ export class SupervisedWriter<Assignment extends AssignedPartition = PartitionAs
   }
 
   /**
-   * Disks, and file systems, sync several files at once faster than one after the other. So partitions that are synced take turns, and
-   * the second of them has a sync thread of its own started. Others hardly ever need one.
+   * Disks and file systems sync several files faster in parallel than in sequence. Partitions that sync regularly are therefore spread
+   * round-robin over sync threads, which are started on demand. Other partitions rarely sync, and share thread 0.
    */
   #syncThreadFor(durability: Durability): number {
     if (durability === 'os' || durability === 'none') return 0
@@ -130,8 +129,8 @@ export class SupervisedWriter<Assignment extends AssignedPartition = PartitionAs
   }
 
   /**
-   * Opens an idempotent producer in a partition: older epochs are refused from now on, also by a successor of the threads.
-   * Resolves to the last sequence that was accepted.
+   * Opens an idempotent producer in a partition. Its older epochs stay fenced even if the writer restarts. Resolves to the last accepted
+   * sequence.
    */
   async openProducer(slot: number, producerId: number, epoch: number, since: number): Promise<number> {
     const lastSequence = await this.#ask('openProducer', slot, producerId, epoch, since)
@@ -144,7 +143,7 @@ export class SupervisedWriter<Assignment extends AssignedPartition = PartitionAs
     return lastSequence
   }
 
-  /** Resolves when the partition has another durability, also for what was acknowledged before. */
+  /** Resolves when the new durability is in effect, including for records that were acknowledged earlier. */
   async setDurability(slot: number, durability: Durability): Promise<void> {
     await this.#ask('setDurability', slot, durability)
     const assignment = this.assignments.get(slot)
@@ -157,7 +156,7 @@ export class SupervisedWriter<Assignment extends AssignedPartition = PartitionAs
     this.load--
   }
 
-  /** Lets the writer settle all that was accepted, and ends its threads. */
+  /** Lets the writer settle all accepted batches, and ends its threads. */
   async stop(): Promise<void> {
     if (this.#isStopping) return this.ended
     this.#isStopping = true
@@ -174,8 +173,8 @@ export class SupervisedWriter<Assignment extends AssignedPartition = PartitionAs
   }
 
   /**
-   * What its threads answer beside `WriterCalls`. A successor is asked again, and what has no answer at the writer's end rejects with `CLOSED`.
-   * `keepsAlive`: the process lives until the answer comes.
+   * Returns a proxy for the writer's calls other than `WriterCalls`. Calls are resent after a restart, and reject with `CLOSED` if the
+   * writer stops before it replies. With `keepsAlive`, a pending call keeps the process alive.
    */
   asking<Table extends CallTable<Table>>({ keepsAlive = true } = {}): Remote<Table> {
     return remoteOf<Table>(async (name, args: readonly unknown[]) => {
@@ -223,7 +222,7 @@ export class SupervisedWriter<Assignment extends AssignedPartition = PartitionAs
       largeBatches: this.#largeBatches.held,
     })
     threads.control.on('message', (message: AnswerMessage | WriterNotice) => {
-      // A successor that was asked again answers for itself: what its predecessor said of a producer may be over.
+      // Ignore late messages from a dead writer. Its calls were resent, and its replies about producers may be stale.
       if (this.#threads !== threads) return
       if ('type' in message) this.#options.onEvent({ ...message, writer: this.writer })
       else this.#calls.receive(ownWords(message))
@@ -244,7 +243,7 @@ export class SupervisedWriter<Assignment extends AssignedPartition = PartitionAs
       random: machine.random(),
       hasState: false,
     })
-    if (verdict.action !== 'restart') return this.#giveUp(end)
+    if (verdict.action !== 'restart') return this.#failPermanently(end)
     this.#restartsMs = verdict.history
     this.isRestarting = true
     this.#keepAlive.hold()
@@ -254,7 +253,7 @@ export class SupervisedWriter<Assignment extends AssignedPartition = PartitionAs
     })
   }
 
-  /** The threads have ended as they were asked to; their answer may have been overtaken by their end. */
+  /** The threads have stopped as requested. Their exit may have been reported before their last reply. */
   #finish(): void {
     this.#calls.rejectAll(closedError(), (to) => to === 'beside')
     for (const [, id] of this.#calls.open) this.#calls.receive(['answer', id, undefined])
@@ -264,7 +263,7 @@ export class SupervisedWriter<Assignment extends AssignedPartition = PartitionAs
 
   #restart(): void {
     if (this.#hasStopped) return this.#finish()
-    // Also what the dead writer was about to open: it may have held the sync state already.
+    // Include the partitions that the dead writer was opening: it may already have held their sync state.
     const opening: number[] = []
     const calls = this.#calls.open
     for (const [, , name, args] of calls) if (name === 'open') opening.push((args[0] as Assignment).slot)
@@ -277,8 +276,8 @@ export class SupervisedWriter<Assignment extends AssignedPartition = PartitionAs
     for (const call of calls) this.#send(call)
   }
 
-  /** Refuses everything that its lanes hold, so that no producer waits for a writer that does not come back. */
-  #giveUp(end: ThreadEnd): void {
+  /** Rejects all batches in the writer's lanes, so that no producer waits for a writer that will never restart. */
+  #failPermanently(end: ThreadEnd): void {
     this.#hasFailed = true
     Atomics.store(this.#options.memory.words, writerAt(this.writer) + WRITER_FAILED_AT, 1)
     this.refuseAll(encodeRefusal('writer'))
@@ -295,12 +294,12 @@ export class SupervisedWriter<Assignment extends AssignedPartition = PartitionAs
   #failure(cause?: Error): WalrusError {
     return new WalrusError(
       'WRITER_FAILED',
-      `segment writer ${this.writer} died ${SUPERVISION.restartsMax + 1} times within ${SUPERVISION.windowMs / 1000} s and is not started again: ${remedyFor(cause)}, then close and reopen the log`,
+      `segment writer ${this.writer} died ${SUPERVISION.restartsMax + 1} times within ${SUPERVISION.windowMs / 1000} s and will not be restarted: ${remedyFor(cause)}, then close and reopen the log`,
       { cause },
     )
   }
 
-  /** Settles every batch of the writer's lanes as refused. Only while no thread of the writer runs. */
+  /** Rejects every unsettled batch in the writer's lanes. No thread of the writer may be running. */
   refuseAll(outcome: number): void {
     const { memory } = this.#options
     const { words, arena } = memory

@@ -91,7 +91,7 @@ export class WriteFailures {
     // A record is reported as not stored only after it has been removed from the files.
     if (!this.#cutAndOpen()) {
       // Unless a dead writer left it, an acknowledged but unsettled batch is a duplicate that may have needed the failed sync.
-      // One that waits for the store is not cut, and goes on waiting.
+      // A batch that is waiting for the store is not truncated, and keeps waiting.
       const keepsEarlier = this.#isResuming || this.#shared.awaitsStore
       this.#refuseAll(encodeRefusal('unknown', error), keepsEarlier ? this.#shared.localOffset : 0)
     }
@@ -146,17 +146,17 @@ export class WriteFailures {
     if (this.#shared.hasNotedFailedSync) this.#hasSyncFailed = true
     const isRewritten = this.#hasSyncFailed && this.#progress.mayBeUnsynced
     const failure = this.#files.cutAndOpen(isRewritten)
-    const isForRoom = failure !== undefined && !failure.isUntouched && isForLackOfRoom(failure.error)
+    const lacksSpace = failure !== undefined && !failure.isUntouched && isOutOfSpace(failure.error)
     if (failure === undefined) this.#hasSyncFailed = false
     // Truncation syncs too, and that sync may be what failed.
-    else if (!isForRoom) this.#hasSyncFailed = true
+    else if (!lacksSpace) this.#hasSyncFailed = true
     this.#writer.syncNeeded = false
     this.#writer.unsyncedBytes = 0
     this.#progress.moveWritten()
     this.#context.onPoisoned(this.#writer.assignment)
     // Cleared last: a restarted writer either truncates again, or finds the written point within the file.
     if (failure === undefined) this.#shared.setCutDone()
-    return failure === undefined || (isForRoom && !isRewritten)
+    return failure === undefined || (lacksSpace && !isRewritten)
   }
 }
 
@@ -164,7 +164,7 @@ export class WriteFailures {
  * Whether the disk had no space to create or write a file, such as the index of a truncated segment. That is not a
  * failed sync: on a disk that stays full, a segment must not be rewritten on each attempt.
  */
-function isForLackOfRoom(error: unknown): boolean {
+function isOutOfSpace(error: unknown): boolean {
   const { syscall } = error as { syscall?: unknown }
   return isDiskFull(error) && (syscall === 'open' || syscall === 'write')
 }

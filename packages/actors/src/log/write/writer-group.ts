@@ -5,15 +5,15 @@ import type { WriterThreadData } from './messages.js'
 import { startSyncThread, type WriterStart, type WriterThreads } from './writer-threads.js'
 
 /**
- * The threads of one segment writer, ended together: none is of use without the others, and memory that one of them may
- * still touch is not reused before all have exited.
+ * The threads of one segment writer. They end together, because none is useful without the others, and their shared memory cannot be reused
+ * until all have exited.
  */
 export class WriterGroup implements WriterThreads {
   readonly control: MessagePort
   readonly ended: Promise<ThreadEnd>
   readonly #start: WriterStart
   readonly #alive = new Set<StartedThread>()
-  /** The first end that was not requested, or else the first. */
+  /** The first unexpected exit, if there was one, or else a normal exit. */
   #end: ThreadEnd | undefined
   #resolveEnded: (end: ThreadEnd) => void = () => {}
 
@@ -34,13 +34,13 @@ export class WriterGroup implements WriterThreads {
       this.#watch(startWriterThread('writer', { name: `walrus-writer-${writer}`, data, transferList }, early))
       for (const [thread, { port2 }] of syncs.entries()) this.#watch(startSyncThread(start, thread, port2, early))
     } catch (error) {
-      // Where the system gives no more threads: as if it had ended at once.
+      // A thread could not be started. Treat that as an immediate exit.
       this.#onEnd({ reason: 'failed', error: error as Error })
     }
   }
 
   addSyncThread(thread: number): boolean {
-    // The successors have it from their start.
+    // The group is ending. The restarted group will include the new thread.
     if (this.#end !== undefined) return true
     const sync = new MessageChannel()
     try {
@@ -60,7 +60,7 @@ export class WriterGroup implements WriterThreads {
     })
   }
 
-  /** Whichever ends first unasked takes the others with it. */
+  /** If one thread ends unexpectedly, terminates the others. */
   #onEnd(end: ThreadEnd): void {
     if (this.#end === undefined || this.#end.reason === 'stopped') this.#end = end
     if (end.reason !== 'stopped') for (const thread of this.#alive) void thread.terminate()

@@ -41,7 +41,6 @@ import { finishMove, WriterLane } from '../lanes/writer-lane.js'
 import type { WriterNotice } from '../shared/events.js'
 import { openingCalls } from '../shared/opening-calls.js'
 import type { Patience } from '../shared/shared-partition.js'
-import { Acknowledgements } from './acknowledgements.js'
 import type { NewSyncThread, PartitionAssignment, StateCalls, WriterCalls } from './messages.js'
 import type { PartitionWriterContext } from './partition-context.js'
 import { PartitionList } from './partition-list.js'
@@ -53,10 +52,10 @@ export interface WriterLoopOptions {
   memory: SharedMemory
   writer: number
   fs: FileSystem
-  /** Files that it holds open at most, beside its write-ahead log. */
+  /** The maximum number of open files, not counting the write-ahead log. */
   filesMax: number
   control: MessagePort
-  /** To its sync threads, by their numbers. */
+  /** The ports to the sync threads, by index. */
   syncs: MessagePort[]
   largeBatches: LargeBatches
   patience?: Patience
@@ -64,11 +63,11 @@ export interface WriterLoopOptions {
 }
 
 /**
- * The segment writer's thread: takes every published batch of every lane that leads to it, writes what belongs to one
- * partition with one call, settles, and sleeps on its doorbell when there is nothing. It never waits for a producer.
- * It owns its partitions and their open files. No other thread calls it: they ring its doorbell, and the host sends messages.
+ * The main loop of a segment writer. It takes the published batches from all its lanes, writes each partition's batches with one call,
+ * settles them, and sleeps on its doorbell when idle. It never waits for a producer. It owns its partitions and their open files. Other
+ * threads only ring its doorbell, and the host also sends messages.
  *
- * Invariant: `#dirty` has the partitions with `isDirty`; between two rounds it is empty, as are `#written` and `#sharing`.
+ * Invariant: `#dirty` holds the partitions with `isDirty`; between iterations it is empty, as are `#written` and `#sharing`.
  */
 export class WriterLoop {
   readonly #options: WriterLoopOptions
@@ -79,16 +78,16 @@ export class WriterLoop {
   readonly #lanes = new Map<number, WriterLane>()
   readonly #context: PartitionWriterContext
   readonly #ready: ReadyBits
-  /** Partitions that the sync thread or the host wants looked at. */
+  /** Partitions that the sync thread or the host has flagged for the writer. */
   readonly #attention: SlotBits
-  /** Partitions that took something in this pass. Once written, they settle by themselves or share the write-ahead log's sync. */
+  /** Partitions that received batches in this pass. Once written, they settle individually or share the write-ahead log's sync. */
   readonly #dirty = new PartitionList()
   readonly #written = new PartitionList()
   readonly #sharing = new PartitionList()
   readonly #fs: BoundedFileSystem
   readonly #wal: WriterWal
   readonly #acknowledgements: Acknowledgements
-  /** It has synced by itself since it last slept: a producer was waiting, and may ask again. */
+  /** The writer has performed a sync itself since it last slept. A producer was waiting for it, and may soon append again. */
   #hasSynced = false
   #controlSeen = 0
   readonly #methods: Omit<WriterCalls, 'stop'> & StateCalls = {
@@ -101,7 +100,7 @@ export class WriterLoop {
     runOpeningCall: (directory, name, args) =>
       Reflect.apply(openingCalls(this.#options.fs, directory)[name], undefined, args),
   }
-  /** The call of `stop`. */
+  /** The id of the pending `stop` call. */
   #stopId: number | undefined
 
   constructor(options: WriterLoopOptions) {
@@ -116,7 +115,7 @@ export class WriterLoop {
       memory.doubles[countersAt + counter] += by
     }
     const onNotice = (notice: WriterNotice): void => options.control.postMessage(notice)
-    const tellSync = (thread: number, message: SyncMessage): void => this.#tell(thread, message)
+    const tellSync = (thread: number, message: SyncMessage): void => this.#send(thread, message)
     const thresholds = options.walThresholds
     this.#wal = new WriterWal({ memory, writer, fs, filesMax, thresholds, tellSync, onNotice, count })
     this.#fs = new BoundedFileSystem(fs, filesMax)
@@ -129,7 +128,8 @@ export class WriterLoop {
       wal: this.#wal,
       lanes: new LaneTable(memory, writer),
       laneOf: (lane) => this.#lane(lane),
-      onRolled: (assignment, segment) => this.#tellSync(assignment, { type: 'rolled', slot: assignment.slot, segment }),
+      onRolled: (assignment, segment) =>
+        this.#sendToSync(assignment, { type: 'rolled', slot: assignment.slot, segment }),
       onPoisoned: (assignment) => this.#watch(assignment),
       onNotice,
       watermarks: new WatermarkPublisher(memory, (error) =>
@@ -142,7 +142,7 @@ export class WriterLoop {
     this.#acknowledgements = new Acknowledgements(this.#context.watermarks)
   }
 
-  /** Goes on with the partitions of a writer that died: what it had accepted is written, once. */
+  /** Takes over the partitions of a writer that died. Each batch that it had accepted is written exactly once. */
   resume(assignments: readonly PartitionAssignment[]): void {
     for (const lane of openLanes(this.#memory, this.#options.writer)) finishMove(this.#memory.words, lane)
     this.#wal.resume(assignments)
@@ -150,11 +150,11 @@ export class WriterLoop {
       this.#open(assignment, true)
       setBit(this.#memory.words, this.#at + WRITER_ATTENTION_AT, assignment.slot)
     }
-    // The dead writer may have taken bits without having done what they were set for.
+    // The dead writer may have cleared ready bits without handling their lanes.
     for (const lane of openLanes(this.#memory, this.#options.writer)) this.#ready.set(lane)
   }
 
-  /** Returns when the host said `stop` and all that was accepted is settled. */
+  /** Returns after the host has sent `stop` and all accepted batches are settled. */
   run(): void {
     const hasWork = (): boolean => this.#ready.hasAny || this.#hasControl()
     for (;;) {
@@ -167,7 +167,7 @@ export class WriterLoop {
     this.end()
   }
 
-  /** One round: does what it is asked, and takes what is ready. Returns whether anything was. */
+  /** Runs one iteration: handles control messages, and writes the ready lanes. Returns whether there was any work. */
   turn(): boolean {
     if (this.#hasControl()) this.#receive()
     if (this.#pass()) return true
@@ -176,27 +176,27 @@ export class WriterLoop {
     return true
   }
 
-  /** How long until it needs a turn for its write-ahead log. Undefined: it may sleep until it is rung. */
+  /** The time until the write-ahead log needs a turn. Undefined if the writer may sleep until its doorbell rings. */
   get sleepMsMax(): number | undefined {
     const { dueInMs } = this.#wal
     return dueInMs === Number.POSITIVE_INFINITY ? undefined : dueInMs
   }
 
-  /** Whether it was told to stop: it then ends with the first round that finds nothing. */
+  /** Whether the host has sent `stop`. The loop then ends at the first idle iteration. */
   get isStopping(): boolean {
     return this.#stopId !== undefined
   }
 
-  /** Settles and closes everything, and has the sync thread end too. */
+  /** Settles and closes all partitions, and stops the sync threads. */
   end(): void {
     for (const partition of this.#partitions.values()) this.#finish(partition)
     this.#wal.close()
     this.#context.watermarks.close()
-    for (const thread of this.#options.syncs.keys()) this.#tell(thread, { type: 'stop' })
+    for (const thread of this.#options.syncs.keys()) this.#send(thread, { type: 'stop' })
     this.#reply(['answer', this.#stopId!, undefined])
   }
 
-  /** Runs no more, whatever is unsettled: a successor continues with it. */
+  /** Closes the files without settling anything. The restarted writer continues with the unsettled batches. */
   abandon(): void {
     this.#wal.abandon()
     try {
@@ -206,7 +206,7 @@ export class WriterLoop {
     }
   }
 
-  /** Takes and writes what is ready. Returns whether there was anything. */
+  /** Takes and writes the batches of all ready lanes. Returns whether any lane was ready. */
   #pass(): boolean {
     const beganMs = performance.now()
     if (!this.#ready.take(this.#takeLane)) return false
@@ -237,26 +237,26 @@ export class WriterLoop {
     const lane = this.#lane(id)
     if (lane === undefined) return
     const partition = this.#partitions.get(lane.slot)
-    // No writer has the partition any more: what still comes for it is refused, so that its senders do not wait.
+    // The partition is closed. Reject its batches so that their senders do not wait forever.
     if (partition === undefined) return lane.refuseAll(encodeRefusal('deleted'))
     const wasDirty = partition.isDirty
     if (partition.take(lane)) this.#ready.set(id)
     if (partition.isDirty && !wasDirty) this.#dirty.add(partition)
   }
 
-  /** Undefined: the lane is not open, and its next life will set a bit of its own. */
+  /** Returns undefined if the lane is not open. Its next incarnation sets the ready bit again. */
   #lane(id: number): WriterLane | undefined {
     const known = this.#lanes.get(id)
     if (known?.isAlive) return known
     if (Atomics.load(this.#memory.words, laneAt(id) + LANE_STATE_AT) !== LANE_OPEN) return undefined
     const lane = new WriterLane(this.#memory, id, this.#options.largeBatches)
-    // A late bit may be of a slot that has gone to another writer.
+    // A stale ready bit may refer to a slot that now belongs to another writer.
     if (!lane.isSound || lane.writer !== this.#options.writer) return undefined
     this.#lanes.set(id, lane)
     return lane
   }
 
-  /** Sees to it that what was written is acknowledged: with the next flush, after a sync here, or by the sync thread. */
+  /** Arranges for the written data to be acknowledged: with the next flush, after a sync in this thread, or by the sync thread. */
   readonly #settle = (partition: PartitionWriter): void => {
     partition.noteAcknowledged()
     if (partition.isScheduleWanted()) this.#ringSyncThread(partition)
@@ -267,9 +267,8 @@ export class WriterLoop {
   }
 
   /**
-   * The sync state is held, and given back by the thread that acknowledges. Whatever it was held for: the sync thread,
-   * which meanwhile came in
-   * vain, has left to this thread what is new.
+   * The caller holds the sync state, and the thread that acknowledges releases it. Call this after holding the state for any reason,
+   * because a sync thread that failed to acquire it meanwhile has left the new data to this thread.
    */
   #settleHeld(partition: PartitionWriter): void {
     if (partition.syncNeeded) {
@@ -301,7 +300,7 @@ export class WriterLoop {
 
   #receive(): void {
     this.#controlSeen = Atomics.load(this.#memory.words, this.#at + WRITER_CONTROL_AT)
-    this.#attention.take(this.#attend)
+    this.#attention.take(this.#serveFlagged)
     this.#wal.pollCheckpoints()
     const { control } = this.#options
     for (let received = receiveMessageOnPort(control); received; received = receiveMessageOnPort(control)) {
@@ -309,7 +308,7 @@ export class WriterLoop {
     }
   }
 
-  readonly #attend = (slot: number): void => {
+  readonly #serveFlagged = (slot: number): void => {
     const partition = this.#partitions.get(slot)
     if (partition === undefined) return
     this.#poisonIfSyncFailed(partition)
@@ -323,7 +322,7 @@ export class WriterLoop {
     partition.shared.letGo()
   }
 
-  /** Ends a segment for its age. The sync thread seals it at once, and acknowledges that the next one is begun. */
+  /** Rolls a segment that has reached its maximum age. The sync thread seals it at once, and moves the acknowledged point to the new segment. */
   #roll(partition: PartitionWriter): void {
     partition.hold()
     if (partition.roll()) this.#giveToSyncThread(partition)
@@ -337,7 +336,8 @@ export class WriterLoop {
       this.#stopId = id
       return
     }
-    // It is answered behind what was sent before. Nothing that goes wrong with that is an answer.
+    // First write the batches published before the call. This runs outside `answerCall`, so that a failure does not become the call's
+    // reply.
     if (name !== 'open') this.#pass()
     answerCall(this.#methods, message, (answer) => this.#reply(answer))
   }
@@ -355,7 +355,7 @@ export class WriterLoop {
 
   #watch(assignment: PartitionAssignment): void {
     const { slot, directory, durability, watermark } = assignment
-    this.#tellSync(assignment, { type: 'watch', slot, directory, durability, watermark })
+    this.#sendToSync(assignment, { type: 'watch', slot, directory, durability, watermark })
   }
 
   #close(slot: number): void {
@@ -366,12 +366,12 @@ export class WriterLoop {
     this.#partitions.delete(slot)
     this.#byDirectory.delete(partition.assignment.directory)
     this.#context.watermarks.remove(slot)
-    this.#tellSync(partition.assignment, { type: 'release', slot })
+    this.#sendToSync(partition.assignment, { type: 'release', slot })
   }
 
   /**
-   * Fences those who had the name before: what they have published by now is taken, what comes later is not. The answer
-   * is as durable as the topic promises, so that no producer continues after records that a crash takes back.
+   * Fences earlier producers with this `producerId`. Their published batches are written, and later ones are rejected. The returned
+   * sequence has the topic's durability, so that a producer does not continue after records that a crash could lose.
    */
   #openProducer(slot: number, producerId: number, epoch: number, since: number): number {
     const partition = this.#partitions.get(slot)
@@ -389,17 +389,17 @@ export class WriterLoop {
   #raiseFirstOffset(slot: number, offsetFirst: number): void {
     const directory = this.#partitions.get(slot)?.assignment.directory
     if (directory === undefined) throw new WalrusError('UNKNOWN_TOPIC', 'the topic was deleted; create it again')
-    // Also if the file says so already: a predecessor may have died before its sync.
+    // Write even if the file already has this offset: a previous writer may have died before syncing it.
     writeState(this.#fs, directory, { offsetFirst: Math.max(offsetFirst, loadState(this.#fs, directory).offsetFirst) })
   }
 
-  /** What was acknowledged under the former durability is synced first, so that the new one holds for all that there is. */
+  /** First syncs the records acknowledged under the previous durability, so that the new durability holds for all records. */
   #setDurability(slot: number, durability: Durability): void {
     const partition = this.#partitions.get(slot)
     if (partition === undefined) return
     partition.setDurability(durability)
     this.#settleAll(partition, false)
-    this.#tellSync(partition.assignment, { type: 'durability', slot, durability })
+    this.#sendToSync(partition.assignment, { type: 'durability', slot, durability })
     partition.requireLog()
   }
 
@@ -419,12 +419,12 @@ export class WriterLoop {
     partition.syncAndAcknowledge()
   }
 
-  /** Tells the partition's sync thread. */
-  #tellSync({ syncThread }: PartitionAssignment, message: SyncMessage): void {
-    this.#tell(syncThread, message)
+  /** Sends a message to the partition's sync thread. */
+  #sendToSync({ syncThread }: PartitionAssignment, message: SyncMessage): void {
+    this.#send(syncThread, message)
   }
 
-  #tell(thread: number, message: SyncMessage): void {
+  #send(thread: number, message: SyncMessage): void {
     const at = syncThreadAt(this.#options.writer, thread)
     this.#options.syncs[thread].postMessage(message)
     Atomics.add(this.#memory.words, at + SYNC_CONTROL_AT, 1)
@@ -435,3 +435,32 @@ export class WriterLoop {
     this.#options.control.postMessage(answer)
   }
 }
+
+/**
+ * Acknowledges the partitions of one pass together, so that their watermarks take one write. Owned by the writer thread.
+ *
+ * The writer holds the sync state of each gathered partition. It must `flush` before it waits for the sync thread, which may be
+ * waiting for one of them.
+ */
+class Acknowledgements {
+  readonly #watermarks: WatermarkPublisher
+  readonly #partitions = new PartitionList()
+
+  constructor(watermarks: WatermarkPublisher) {
+    this.#watermarks = watermarks
+  }
+
+  /** Call it once everything that the partition has written has its required durability. Takes over the partition's sync state. */
+  add(partition: PartitionWriter): void {
+    partition.setWatermark()
+    this.#partitions.add(partition)
+  }
+
+  flush(): void {
+    if (this.#partitions.isEmpty) return
+    this.#watermarks.flush()
+    this.#partitions.drain(acknowledge)
+  }
+}
+
+const acknowledge = (partition: PartitionWriter): void => partition.acknowledge()

@@ -6,13 +6,13 @@ import type { LargeBatch } from '../lanes/large-batches.js'
 import { type EarlyThreads, startWriterThread } from '../shared/thread-entries.js'
 import type { AssignedPartition, PartitionAssignment } from './messages.js'
 
-/** One life of a segment writer and of its sync threads, wherever the writer runs. */
+/** One incarnation of a segment writer and its sync threads, whether the writer is inline or has its own thread. */
 export interface WriterThreads {
-  /** The host's end of what it says to the writer. */
+  /** The host's port to the writer. */
   readonly control: MessagePort
-  /** Resolves when none of them runs any more. */
+  /** Resolves when all the threads have ended. */
   readonly ended: Promise<ThreadEnd>
-  /** Starts one more sync thread, of this number; returns false where the system gives none. */
+  /** Starts a sync thread with this index. Returns false if the thread could not be started. */
   addSyncThread(thread: number): boolean
 }
 
@@ -20,13 +20,13 @@ export interface WriterStart<Assignment extends AssignedPartition = PartitionAss
   writer: number
   memory: SharedMemory
   fileSystem: string | undefined
-  /** Files that each of them holds open at most. */
+  /** The maximum number of open files per thread. */
   filesMax: number
-  /** How many there are from the start. */
+  /** The initial number of sync threads. */
   syncThreads: number
-  /** Partitions of a writer that died, to be gone on with. */
+  /** Partitions to take over from a writer that died. */
   resume: Assignment[]
-  /** What it had been given and may not have written. */
+  /** Large batches that the dead writer had received and may not have written. */
   largeBatches: readonly LargeBatch[]
 }
 

@@ -15,9 +15,9 @@ export type WalThresholds = Pick<WalOptions, 'checkpointBytes' | 'checkpointMs' 
 export interface WriterWalOptions {
   memory: SharedMemory
   writer: number
-  /** Without a limit of open files: the current file stays open. */
+  /** Has no limit on open files, because the current file must stay open. */
   fs: FileSystem
-  /** The writer's limit of open files. */
+  /** The writer's limit on open files. */
   filesMax: number
   thresholds: WalThresholds | undefined
   tellSync: (thread: number, message: SyncMessage) => void
@@ -25,20 +25,20 @@ export interface WriterWalOptions {
   count: (counter: number, by: number) => void
 }
 
-/** Without a directory, it may have hit any partition. */
+/** If `directory` is missing, the failure may affect any partition. */
 interface ReplayFailure {
   directory?: string
   error: unknown
 }
 
-/** Partitions with a ticket keep their segments open, and leave this many of the writer's descriptors for other files. */
+/** The descriptors reserved for other files, because partitions with a ticket keep their segments open. */
 const FILES_SPARE = 4
 
-/** A segment writer's write-ahead log, from the replay of its predecessor's to its removal. Owned by the writer thread. */
+/** Manages a segment writer's write-ahead log, from replaying a dead writer's files to removing its own. Owned by the writer thread. */
 export class WriterWal {
   readonly #options: WriterWalOptions
   readonly #checkpoints: CheckpointSyncs[]
-  /** Created with the first partition, which tells the namespace's directory. */
+  /** Created with the first partition, from which the namespace's directory is derived. */
   #wal: Wal | undefined
   #syncsCounted = 0
   /** The namespace's directory, while a dead writer's files are still in it. */
@@ -54,7 +54,7 @@ export class WriterWal {
     )
   }
 
-  /** The log for the partition in `directory`. */
+  /** Returns the write-ahead log for the partition in `directory`. */
   of(directory: string): Wal {
     const { fs, writer, thresholds } = this.#options
     this.#wal ??= new Wal({
@@ -64,7 +64,7 @@ export class WriterWal {
       now: () => performance.now(),
       isBlocking: true,
       onError: (error) => this.#report(error),
-      // The sync threads take them one at a time, between other syncs.
+      // No limit is needed: the sync threads run checkpoint syncs one at a time, between other syncs.
       checkpointSyncs: Number.POSITIVE_INFINITY,
       ...thresholds,
     })
@@ -82,8 +82,8 @@ export class WriterWal {
   }
 
   /**
-   * Replays the files of a dead writer that had these partitions. A failed sync may also drop writes that the files do not
-   * have, so a partition whose replay fails is cut, which replays it again.
+   * Replays the write-ahead log of a dead writer that had these partitions. A failed sync may also have dropped writes that are not in that
+   * log, so a partition whose replay fails is marked for truncation, which retries the replay.
    */
   resume(assignments: readonly PartitionAssignment[]): void {
     if (assignments.length === 0) return
@@ -95,7 +95,7 @@ export class WriterWal {
     }
   }
 
-  /** Commits what was requested, and does some background work. The writer holds no sync state. */
+  /** Commits the requested syncs, and does some background work. The writer must not hold any sync state. */
   turn(): void {
     const wal = this.#wal
     if (wal === undefined) return
