@@ -4,18 +4,18 @@ import type { Gap } from '../read/gap.js'
 import type { PartitionReader } from '../read/partition-reader.js'
 import { isForAnotherGroup } from './dead-letters.js'
 
-/** The group that reads, and what it is told of records that it does not get. */
+/** The consuming group, and callbacks for records that are not delivered to it. */
 export interface PartitionUser {
   topic: string
   group: string
   onGap: (gap: Gap) => void
-  /** The record before `next` was put back for another group. */
+  /** Called when the record before `next` is skipped because it was redriven for another group. */
   onPassed: (next: number) => void
-  /** The partition seems to end at this offset. */
+  /** Reading stops at this offset. */
   end?: number | undefined
 }
 
-/** A partition in a consumer's hands: the records from a place on, one after the other. */
+/** A partition that is assigned to a consumer. Returns its records in order from a given offset. */
 export class AssignedPartition<Value> {
   readonly place: PartitionPlace
   readonly generation: number
@@ -23,14 +23,14 @@ export class AssignedPartition<Value> {
   readonly #user: PartitionUser
   #reader: PartitionReader<Value>
   #batch: Batch<Value> | undefined
-  /** Later batches that were peeked at, in memory of their own. */
+  /** Copies of later batches that were peeked at. */
   #ahead: Batch<Value>[] = []
-  /** The batch is in memory of its own. */
+  /** Whether `#batch` owns its memory. */
   #isOwned = false
   #records: Iterator<LogRecord<Value>, undefined> | undefined
   #record: LogRecord<Value> | undefined
   #next: number
-  /** The reader has come to `PartitionUser.end`. */
+  /** Whether the reader has reached `PartitionUser.end`. */
   #isAtEnd = false
 
   constructor(
@@ -48,13 +48,13 @@ export class AssignedPartition<Value> {
     this.#next = offset
   }
 
-  /** Acknowledged records from `first` on that are not handed out; of a log that was thinned out, also those that are gone. */
+  /** The number of undelivered acknowledged records from `first` on, including records that compaction has removed. */
   lagFrom(first: number): number {
     if (this.#isAtEnd && !this.hasMore) return 0
     return Math.max(this.highWatermark - Math.max(this.#next, first), 0)
   }
 
-  /** One past the last record that was handed out or passed over. */
+  /** One past the last offset that was delivered or skipped. */
   get next(): number {
     return this.#next
   }
@@ -68,29 +68,29 @@ export class AssignedPartition<Value> {
     return this.#record !== undefined || this.#ahead.length > 0 || this.hasUnread
   }
 
-  /** The next record if it is in memory; a view, valid until the next `fill`. */
+  /** Returns the next record if it is in memory. The record is a view, valid until the next `fill`. */
   current(): LogRecord<Value> | undefined {
     while (this.#record === undefined) {
       if (this.#records === undefined && !this.#takeBatch()) return undefined
       this.#record = this.#records!.next().value
       if (this.#record === undefined) this.#records = undefined
-      else if (isForAnotherGroup(this.#record, this.#user.topic, this.#user.group)) this.#pass()
+      else if (isForAnotherGroup(this.#record, this.#user.topic, this.#user.group)) this.#skip()
     }
     return this.#record
   }
 
-  /** The same, in memory of its own: valid for as long as it is referenced. */
+  /** Like `current`, but the record owns its memory and stays valid. */
   currentOwned(): LogRecord<Value> | undefined {
     const record = this.current()
     if (record === undefined || this.#isOwned) return record
-    // Once a batch, however many calls it is handed out with.
+    // Copy each batch only once, even if several calls deliver its records.
     this.#use(this.#batch!.copy(record.offset), true)
     return this.current()
   }
 
   /**
-   * The batch with the next record (0), or a later one (1, 2 …), if it is in memory. It has memory of its own, so
-   * that more can be read while it is in use. The first may begin before the next record.
+   * Returns the batch with the next record (0) or a later batch (1, 2, …), if it is in memory. The batch owns its memory, so reading can
+   * continue while it is in use. Batch 0 may start before the next record.
    */
   batchAt(place: number): Batch<Value> | undefined {
     if (this.currentOwned() === undefined || place === 0) return this.#record && this.#batch
@@ -102,30 +102,29 @@ export class AssignedPartition<Value> {
     return this.#ahead[place - 1]
   }
 
-  /** Whether there is something behind all batches that are in memory. */
+  /** Whether there are records after the batches in memory. */
   get hasUnread(): boolean {
     return !this.#isAtEnd && this.#reader.hasMore
   }
 
-  /** Goes on behind the current record. */
+  /** Moves past the current record. */
   advance(): void {
     this.#next = this.#record!.offset + 1
     this.#record = undefined
   }
 
-  /** Brings more into memory. */
+  /** Reads more batches into memory. */
   fill(): void | Promise<void> {
     return this.#reader.fill()
   }
 
-  /** Goes on at another place. */
   seek(offset: number): void {
     this.close(false)
     this.#reader = this.#open(offset)
     this.#next = offset
   }
 
-  /** `isFree`: no view that was handed out is valid any more. */
+  /** `isFree` means that no delivered view is still in use. */
   close(isFree: boolean): void {
     this.#reader.close(isFree)
     this.#records = undefined
@@ -135,12 +134,12 @@ export class AssignedPartition<Value> {
     this.#isAtEnd = false
   }
 
-  #pass(): void {
+  #skip(): void {
     this.advance()
     this.#user.onPassed(this.#next)
   }
 
-  /** The reader's next batch; what is missing before it is passed over, and told. */
+  /** Returns the reader's next batch. Reports and skips any gap before it. */
   #takeFromReader(): Batch<Value> | undefined {
     const { end } = this.#user
     while (!this.#isAtEnd) {

@@ -1,33 +1,32 @@
 import type { ConsumerProgress, CursorKey } from '@walrus-log/core'
 import type { CursorWriter } from './cursor-writer.js'
 
-/** Whose cursors are committed: those of records that are handed out in order, or of `each`. */
+/** The source of the cursors: in-order delivery, or `each`. */
 type Progress = Pick<ConsumerProgress, 'maybeBegin' | 'end' | 'fail'>
 
 type Writer = Pick<CursorWriter, 'write'>
 
-/** Makes a consumer's progress durable: one commit after the other, each with all that is handled by then. */
+/** Makes a consumer's progress durable. Runs one commit at a time, and each covers everything handled when it starts. */
 export class Committer {
   readonly #progress: Progress
   readonly #writer: Writer
   readonly #key: Omit<CursorKey, 'partition'>
   #commit: Promise<void> | undefined
-  /** More was to be committed while a commit was on its way: the request may not be repeated. */
+  /** A commit was requested while another was in flight. The caller may never request it again. */
   #isMoreWanted = false
 
-  /** `key`: whose cursors they are. */
   constructor(progress: Progress, writer: Writer, key: Omit<CursorKey, 'partition'>) {
     this.#progress = progress
     this.#writer = writer
     this.#key = key
   }
 
-  /** One that commits for `progress` in place of this one, of which no commit is on its way. */
+  /** Returns a replacement that commits for `progress`. No commit may be in flight. */
   handOver(progress: Progress): Committer {
     return new Committer(progress, this.#writer, this.#key)
   }
 
-  /** Begins to make durable what is handled; behind the commit that is on its way, if there is one. */
+  /** Starts to commit the handled records. If a commit is in flight, the new one starts after it. */
   begin(): void {
     this.#isMoreWanted = this.#commit !== undefined
     if (this.#isMoreWanted) return
@@ -46,23 +45,23 @@ export class Committer {
         throw error
       },
     )
-    // Who has to wait for it meets the error; who does not commits the same with the next one.
+    // Callers that await the commit see the error. Otherwise the next commit includes the same progress.
     this.#commit.catch(() => {})
   }
 
-  /** Resolves when the commit that is on its way, or one that is begun now, is durable. */
+  /** Resolves when the commit in flight is durable. Starts one if there is none. */
   async next(): Promise<void> {
     this.begin()
     await this.#commit
   }
 
-  /** The same, and no commit follows by itself. */
+  /** Like `next`, but does not queue a further commit. */
   async one(): Promise<void> {
     if (this.#commit === undefined) this.begin()
     await this.#commit
   }
 
-  /** Resolves when all that is handled at the call is durable. */
+  /** Resolves when everything handled before the call is durable. */
   async all(): Promise<void> {
     await this.#commit?.catch(() => {})
     await this.next()

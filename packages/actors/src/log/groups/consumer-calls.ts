@@ -37,14 +37,14 @@ export class ConsumerCalls<Value> {
   /** The topic's first partition. */
   readonly #partition: SharedPartition
   readonly #options: FilledConsumerOptions
-  readonly #entered: Promise<void>
+  readonly #joined: Promise<void>
   #state: 'open' | 'closed' | 'failed' = 'open'
   #failure: unknown
-  /** The end of the queue of calls. Waiting for new records happens outside the queue. */
+  /** The tail of the call queue. Waiting for new records happens outside the queue. */
   #work: Promise<unknown> = Promise.resolve()
   #busy = 0
   #closing: Promise<void> | undefined
-  readonly #letGoOfSignal: (() => void) | undefined
+  readonly #removeAbortListener: (() => void) | undefined
 
   constructor({ client, groups, topic, access, group, options }: ConsumerParts, consumer: OpenConsumer) {
     this.#consumer = consumer
@@ -70,10 +70,10 @@ export class ConsumerCalls<Value> {
     const use = (action: () => Promise<void>): Promise<void> => this.use(action)
     this.each = new Each({ client, topic, group, options, session: this.session, watch: this.watch, use })
     groups.consumers.add(consumer)
-    this.#letGoOfSignal = options.signal && whenAborted(options.signal, () => this.#onAbort())
-    this.#entered = this.#exclusive(() => this.session.enter(consumer))
+    this.#removeAbortListener = options.signal && whenAborted(options.signal, () => this.#onAbort())
+    this.#joined = this.#exclusive(() => this.session.enter(consumer))
     // The next call retries the join and reports the error.
-    this.#entered.catch(() => {})
+    this.#joined.catch(() => {})
   }
 
   get isOpen(): boolean {
@@ -90,20 +90,20 @@ export class ConsumerCalls<Value> {
     return !this.#options.signal?.aborted && this.#isReadable()
   }
 
-  /** Closes the consumer for the application. */
+  /** Closes the consumer at the application's request. */
   close(): Promise<void> {
     this.isDone = true
     this.#closing ??= this.#close(undefined)
     return this.#closing
   }
 
-  /** Closes the consumer because the log closes. */
+  /** Closes the consumer because the log is closing. */
   end(): Promise<void> {
     this.#closing ??= this.#close(closedError())
     return this.#closing
   }
 
-  /** Whether there is news that no watermark signals: new partitions, a seek, or records that were put back. */
+  /** Whether there is a change that no watermark signals: new partitions, a seek, or records that were put back. */
   isStale(generation: number): boolean {
     return generation !== this.session.held.generation || this.session.held.hasMore
   }
@@ -143,24 +143,23 @@ export class ConsumerCalls<Value> {
   }
 
   /** Runs a call that marks nothing as handled. */
-  look<Result>(look: () => Promise<Result>): Promise<Result> {
+  look<Result>(action: () => Promise<Result>): Promise<Result> {
     return this.#exclusive(async () => {
       this.requireUsable()
       this.session.takeBack()
       await this.session.enter(this.#consumer)
       await this.session.refresh()
       await this.session.maybeRebalance()
-      return look()
+      return action()
     })
   }
 
   /**
-   * Runs a call that asks for more records. It marks the records in flight as handled, except those that were let go or
-   * are still passing through streams. If `signal` has aborted it marks nothing, because the records in flight may
-   * belong to another call by then.
+   * Runs a call that asks for more records. Marks the records in flight as handled, unless they were abandoned or are still passing through
+   * streams. If `signal` has aborted, marks nothing, because the records in flight may belong to another call by then.
    */
   ask<Result>(action: () => Promise<Result>, isStreamed = false, signal?: AbortSignal): Promise<Result> {
-    // The consumer's own signal does not wait for an outage.
+    // The consumer's own signal must also interrupt a wait during an outage.
     const own = this.#client.mayWaitLong ? this.#options.signal : undefined
     let isTaken = false
     const asked = this.#exclusive(async () => {
@@ -217,7 +216,7 @@ export class ConsumerCalls<Value> {
     throw this.#client.isClosed ? closedError() : deletedTopicError(this.#topic.config.name)
   }
 
-  /** Throws if the consumer can deliver nothing more. It then also leaves the group. */
+  /** Throws, and leaves the group, if the consumer can no longer deliver records. */
   requireUsable(): void {
     if (this.#failure !== undefined) throw this.#failure
     if (this.#state === 'closed') throw consumerClosed()
@@ -251,7 +250,7 @@ export class ConsumerCalls<Value> {
     this.each.stop(reason && { error: reason })
     this.session.held.endColdReads(reason ?? consumerClosed())
     this.watch.wake()
-    await this.#entered.catch(() => {})
+    await this.#joined.catch(() => {})
     try {
       await this.#exclusive(async () => {
         if (this.#state === 'open') {
@@ -268,7 +267,7 @@ export class ConsumerCalls<Value> {
 
   #release(): void {
     this.watch.close()
-    this.#letGoOfSignal?.()
+    this.#removeAbortListener?.()
     this.#groups.consumers.delete(this.#consumer)
   }
 }

@@ -1,5 +1,5 @@
-// How a consumer gets its next records for `read`, `for await` and streams: takes what is available, and otherwise waits
-// for new records or for its assignment.
+// Fetches a consumer's next records for `read`, `for await` and streams. If none are available, waits for new records or for the
+// assignment.
 
 import { systemErrorCode, whenAborted } from '@walrus-log/core'
 import type { LogClient } from '../client/log-client.js'
@@ -58,7 +58,7 @@ export class ConsumerFetch<Value> {
     return this.#waitFor(this.#options.follow, signal, take, isStreamed)
   }
 
-  /** Whether a loop will look for more records after the known ones. */
+  /** Whether the loop will continue after the records that are already known. */
   get #isFollowing(): boolean {
     return this.#options.follow || this.#session.held.hasMore
   }
@@ -79,8 +79,8 @@ export class ConsumerFetch<Value> {
   }
 
   /**
-   * Repeats `take` until it returns something. Returns undefined if the consumer was closed, or if it may not wait and
-   * has its assignment.
+   * Repeats `take` until it returns a value. Returns undefined if the consumer was closed, or if `mayWait` is false and the consumer has
+   * its assignment.
    */
   async #waitFor<Taken>(
     mayWait: boolean,
@@ -89,7 +89,7 @@ export class ConsumerFetch<Value> {
     isStreamed = false,
   ): Promise<Taken | undefined> {
     let awaitsAssignment = false
-    const look = async (): Promise<Taken | undefined> => {
+    const attempt = async (): Promise<Taken | undefined> => {
       // The signal may have aborted while the call was queued.
       signal?.throwIfAborted()
       const found = await take()
@@ -101,7 +101,7 @@ export class ConsumerFetch<Value> {
       if (found === undefined && !mayWait) awaitsAssignment = !(await this.#session.isAssigned())
       return found
     }
-    const letGo = signal && whenAborted(signal, () => this.#watch.wake())
+    const removeAbortListener = signal && whenAborted(signal, () => this.#watch.wake())
     try {
       for (;;) {
         // A closed or failed consumer must not wait: nothing would wake it.
@@ -109,10 +109,10 @@ export class ConsumerFetch<Value> {
         if (this.#calls.isDone) return undefined
         let taken: Taken | undefined
         try {
-          taken = await this.#calls.ask(look, isStreamed, signal)
+          taken = await this.#calls.ask(attempt, isStreamed, signal)
         } catch (error) {
           if (mayWait && isOutage(this.#client, error)) continue
-          // Closing has ended a read that waited for the object store.
+          // Closing interrupted a read that was waiting for the object store.
           if (this.#calls.isDone && systemErrorCode(error) === 'CLOSED') return undefined
           throw error
         }
@@ -123,7 +123,7 @@ export class ConsumerFetch<Value> {
         await (mayWait ? this.#watch.wait() : this.#watch.waitForAssignment())
       }
     } finally {
-      letGo?.()
+      removeAbortListener?.()
     }
   }
 
@@ -137,7 +137,7 @@ export class ConsumerFetch<Value> {
       const { generation } = session.held
       if (await session.isAssigned()) return
       if (generation !== session.held.generation) continue
-      // Rejects in an outage.
+      // Rejects during an outage.
       await session.refresh()
       this.#watch.look()
       if (!this.#calls.isClosing && !session.isNoticed) await this.#watch.waitForAssignment()

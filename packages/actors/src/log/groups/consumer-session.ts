@@ -29,37 +29,37 @@ export interface SessionOptions extends HeldPartitionsOptions {
 }
 
 /**
- * A live member that keeps its records may be waiting for this consumer's caller, so the wait for an assignment ends. This is twice what it
- * takes to move the partitions of a member that has died with its coordinator.
+ * The wait for an assignment is bounded, because a live member with records in flight may be waiting for this consumer's caller. The limit
+ * is twice the time needed to reassign the partitions of a member that died together with its coordinator.
  */
 const ASSIGNMENT_WAIT_MS_MAX = 20_000
-/** Of a longer time between two looks only this much counts: it was an outage, or the caller did not wait. */
-const LOOK_MS_MAX = 1_000
+/** At most this much of the time between two polls counts as waiting. A longer interval means an outage, or that the caller was not waiting. */
+const POLL_INTERVAL_MS_MAX = 1_000
 
 /**
- * A consumer's part in its group: its partitions, the records that it handed out, and its commits. Its owner makes
- * one call at a time. It gives a partition up when no record of it is in flight and the handled ones are durable.
+ * A consumer's membership in its group: its partitions, its records in flight, and its commits. The owner makes one call at a time. A
+ * partition is released only when none of its records is in flight and the handled ones are committed.
  */
 export class ConsumerSession<Value> {
   readonly progress: ConsumerProgress
   readonly held: HeldPartitions<Value>
-  /** At the last look, its partitions were revoked because the group is paused. */
+  /** Whether the last rebalance found the partitions revoked because the group is paused. */
   isPaused = false
   readonly #options: SessionOptions
-  /** Where the partitions ended as the consumer was made: what is appended while it joins is wanted. */
+  /** The partitions' end offsets when the consumer was created, so that records appended during the join are not skipped. */
   readonly #ends: number[] | Promise<number[] | undefined> | undefined
   #membership: Membership | undefined
   #committer: Committer | undefined
-  /** With `each`, this has the cursors in place of `progress`. */
+  /** With `each`, this tracks the cursors instead of `progress`. */
   #deliveries: RetryScheduler<LogRecord> | undefined
-  #isNoticed = false
-  /** Something is left to be taken over or given up, which is tried when more is asked for. */
-  #isOwing = false
+  #hasNotice = false
+  /** A partition still has to be added or released. The next request for records retries the rebalance. */
+  #isRebalancePending = false
   /** The caller has abandoned the records in flight: they are redelivered, unless `commit` counts them as handled. */
-  #isLetGo = false
-  /** How long it has waited for its assignment, as of the last look. */
+  #isAbandoned = false
+  /** The time spent waiting for the assignment, as of the last poll. */
   #waitedMs = 0
-  #lookedAtMs = 0
+  #polledAtMs = 0
 
   constructor(options: SessionOptions) {
     this.#options = options
@@ -67,24 +67,24 @@ export class ConsumerSession<Value> {
     this.held = new HeldPartitions(options, this.progress)
     const { client, topic, from } = options
     if (from !== 'end' || client.isReadOnly) return
-    // If the ends are unknown, the group begins where the partitions end as it gets them.
+    // If the ends are unknown, the group starts at each partition's end at the time of assignment.
     if (client.isForwarded) this.#ends = client.control.ends!(topic.config.name).catch(() => undefined)
     else this.#ends = highWatermarks(client, topic.partitions)
   }
 
   get isNoticed(): boolean {
-    return this.#isNoticed
+    return this.#hasNotice
   }
 
   get isOwing(): boolean {
-    return this.#isOwing
+    return this.#isRebalancePending
   }
 
   notice(): void {
-    this.#isNoticed = true
+    this.#hasNotice = true
   }
 
-  /** Joins the group, unless it has. `consumer` is told when what it has was changed. */
+  /** Joins the group unless already a member. `consumer` is notified when its assignment changes. */
   async enter(consumer: OpenConsumer): Promise<void> {
     if (this.#membership !== undefined) return
     const { client, groups, topic, group, from } = this.#options
@@ -107,32 +107,32 @@ export class ConsumerSession<Value> {
     this.#membership = { group, topic: name, member }
     groups.listen(member, consumer)
     // Notices before this line had no listener.
-    this.#isNoticed = true
+    this.#hasNotice = true
     await this.maybeRebalance()
   }
 
-  /** Takes over what the host changed. What has records in flight stays until these are handled. */
+  /** Applies assignment changes from the host. A partition with records in flight is kept until they are handled. */
   async maybeRebalance(): Promise<void> {
-    const isWanted = this.#isNoticed || this.#isOwing
-    this.#isNoticed = false
+    const isWanted = this.#hasNotice || this.#isRebalancePending
+    this.#hasNotice = false
     if (this.#membership === undefined || !isWanted) return
-    this.#isOwing = true
+    this.#isRebalancePending = true
     await this.#rebalance(this.#membership)
   }
 
   /**
-   * Whether the consumer has all partitions that it is to get for now, and had them before this call. False while one is on its way to
-   * it, or is with a member that may be dead, but for `ASSIGNMENT_WAIT_MS_MAX` at most.
+   * Whether the consumer's assignment is complete, and was already applied before this call. False while a partition is being transferred
+   * to it or is held by a member that may be dead, but for at most `ASSIGNMENT_WAIT_MS_MAX`.
    */
   async isAssigned(): Promise<boolean> {
     const { generation } = this.held
     const isAssigned = await this.#options.client.control.isAssigned(this.#membership!)
-    // The notice of the last grant may still be on its way.
+    // The notice of the last grant may still be in flight.
     this.notice()
     await this.maybeRebalance()
     const nowMs = this.#options.client.machine.nowMs()
-    this.#waitedMs = isAssigned ? 0 : this.#waitedMs + Math.min(nowMs - this.#lookedAtMs, LOOK_MS_MAX)
-    this.#lookedAtMs = nowMs
+    this.#waitedMs = isAssigned ? 0 : this.#waitedMs + Math.min(nowMs - this.#polledAtMs, POLL_INTERVAL_MS_MAX)
+    this.#polledAtMs = nowMs
     return (isAssigned || this.#waitedMs >= ASSIGNMENT_WAIT_MS_MAX) && generation === this.held.generation
   }
 
@@ -144,17 +144,17 @@ export class ConsumerSession<Value> {
     const shareOf = new Map(shares.map((share) => [share.partition, share]))
     this.isPaused = shares.some((share) => share.isPaused)
     const releases: Release[] = []
-    let isOwing = false
+    let isRebalancePending = false
     for (const partition of [...held.all]) {
       const number = partition.place.partition
       const share = shareOf.get(number)
       if (share?.generation !== partition.generation) held.drop(partition)
       else if (!share.isRevoked && !this.#isDraining(number)) continue
-      else if (!this.#maybeLetGoOf(number)) isOwing = true
+      else if (!this.#canRelease(number)) isRebalancePending = true
       else releases.push({ partition: number, generation: partition.generation })
     }
     for (const { partition, generation, isRevoked } of shares) {
-      // Given and taken away again before this looked.
+      // The partition was granted and revoked again before this consumer noticed.
       if (isRevoked && held.get(partition) === undefined) releases.push({ partition, generation })
     }
     if (releases.length > 0) {
@@ -169,29 +169,29 @@ export class ConsumerSession<Value> {
     const added = [...shareOf.values()].filter(({ partition }) => held.get(partition) === undefined)
     const { to } = this.#options
     for (const share of added) held.add(share, to === undefined ? undefined : await this.#endOf(share.partition, to))
-    this.#isOwing = isOwing
+    this.#isRebalancePending = isRebalancePending
   }
 
-  /** Where the consumer stops in a partition. */
+  /** The offset at which the consumer stops in a partition. */
   async #endOf(partition: number, to: ConsumeTo): Promise<number> {
     const { client, topic, fileSystem } = this.#options
     if (client.hasOtherWriters) await client.control.refresh(topic.config.name)
     return offsetAt(client, topic, partition, to, fileSystem)
   }
 
-  /** A new coordinator does not know what the last one revoked. The partition is released anyway, and may be granted again. */
+  /** A new coordinator does not know what its predecessor revoked. The partition is released anyway, and may be granted again. */
   #isDraining(partition: number): boolean {
     return this.#deliveries?.of(partition).drain !== undefined
   }
 
-  /** Whether a partition that another member is to have can be given up now. */
-  #maybeLetGoOf(partition: number): boolean {
+  /** Whether a revoked partition can be released now. */
+  #canRelease(partition: number): boolean {
     if (this.#deliveries !== undefined) return this.#deliveries.drain(partition, this.isPaused)
-    // Records that were let go or are in buffers will never be confirmed: they are redelivered to the partition's next owner.
-    return !this.progress.isInHand(partition) || this.#isLetGo || this.progress.isStreamed
+    // Records that were abandoned or are in stream buffers will never be confirmed. They are redelivered to the partition's next owner.
+    return !this.progress.isInHand(partition) || this.#isAbandoned || this.progress.isStreamed
   }
 
-  /** From now on `deliveries` gets the records, and says what is committed. As when more is asked for, those in flight are handled. */
+  /** Routes all further records to `deliveries`, which then decides what to commit. Marks the records in flight as handled. */
   async deliverTo(deliveries: RetryScheduler<LogRecord>, hasKeys: boolean): Promise<void> {
     this.handle()
     if (this.#options.checkpoint !== 'manual') await this.commitHandled()
@@ -200,14 +200,12 @@ export class ConsumerSession<Value> {
     this.held.deliverTo(deliveries, hasKeys)
   }
 
-  /** Throws `INVALID_ARGUMENT` where `each` has the records. */
+  /** Throws `INVALID_ARGUMENT` if `each` is in use. */
   requireNoDeliveries(): void {
     if (this.#deliveries !== undefined) throw usedByEach()
   }
 
-  /**
-   * More is asked for: what is in flight is handled, but for what was let go, or goes through streams (`isStreamed`).
-   */
+  /** Marks the records in flight as handled, unless they were abandoned or are passing through streams (`isStreamed`). */
   handle(isStreamed = false): void {
     this.requireNoDeliveries()
     this.takeBack()
@@ -217,21 +215,21 @@ export class ConsumerSession<Value> {
   }
 
   letGo(): void {
-    this.#isLetGo = this.progress.isInHand()
+    this.#isAbandoned = this.progress.isInHand()
   }
 
-  /** What was let go will be handed out again. */
+  /** Puts abandoned records back for redelivery. */
   takeBack(): void {
-    if (this.#isLetGo) this.putBack()
+    if (this.#isAbandoned) this.putBack()
   }
 
   /** Whether the caller has records that may still be handled. */
   isInHand(): boolean {
     if (this.#deliveries !== undefined) return this.#deliveries.running > 0
-    return this.progress.isInHand() && !this.#isLetGo
+    return this.progress.isInHand() && !this.#isAbandoned
   }
 
-  /** Resolves when the next record may be handed out. `isFollowing`: whatever is not known here yet will be waited for. */
+  /** Resolves when the next record may be delivered. `isFollowing` means that the caller will wait for records not yet known here. */
   async settle(isFollowing: boolean): Promise<void> {
     if (!isFollowing || this.#options.client.isReadOnly) await this.refresh()
     await this.maybeRebalance()
@@ -239,27 +237,28 @@ export class ConsumerSession<Value> {
     while (this.progress.mayHandOut === 0) await this.#committer!.next()
   }
 
-  /** Counts as handled what is in flight, where nothing has to be waited for; false, and nothing done, where something has. */
+  /** The synchronous fast path of `settle`, which also marks the records in flight as handled. Returns false if the caller has to wait. */
   trySettle(): boolean {
-    if (this.#isNoticed || this.#isOwing || this.#isLetGo || this.#options.checkpoint === 'each') return false
+    if (this.#hasNotice || this.#isRebalancePending || this.#isAbandoned || this.#options.checkpoint === 'each')
+      return false
     if (this.progress.isStreamed || this.#deliveries !== undefined) return false
     this.progress.handle()
     if (this.progress.isCommitDue) this.beginCommit()
     return this.progress.mayHandOut > 0
   }
 
-  /** What another process has acknowledged by now has to be asked for. */
+  /** Fetches the high watermarks that other processes have advanced. */
   async refresh(): Promise<void> {
     const { client, topic } = this.#options
     if (!client.hasOtherWriters) return
     await client.control.refresh(topic.config.name)
-    // A read-only consumer has all partitions, and no host tells it of added ones.
+    // A read-only consumer has all partitions, and no host notifies it of new ones.
     if (client.isReadOnly && currentPartitions(client.memory, topic).length > this.held.all.length) this.notice()
   }
 
   /**
-   * Goes on elsewhere in the partitions that this consumer has. Throws before anything moves: `OFFSET_OUT_OF_RANGE`, and
-   * `INVALID_ARGUMENT` for a partition that it does not have, or if it has none.
+   * Seeks in this consumer's partitions. Before moving any, throws `OFFSET_OUT_OF_RANGE` for a bad offset, or `INVALID_ARGUMENT` if the
+   * given partition is not assigned to this consumer or it has no partitions.
    */
   async seek(position: ConsumeFrom, partition: number | undefined): Promise<void> {
     this.requireNoDeliveries()
@@ -269,22 +268,22 @@ export class ConsumerSession<Value> {
     await this.refresh()
     const targets: { partition: AssignedPartition<Value>; offset: number }[] = []
     const nexts = highWatermarks(this.#options.client, this.#options.topic.partitions)
-    for (const has of this.held.all) {
-      if (partition !== undefined && has.place.partition !== partition) continue
-      const offset = await this.#offsetOf(has.place, position, partition === undefined ? nexts : [])
-      targets.push({ partition: has, offset })
+    for (const assigned of this.held.all) {
+      if (partition !== undefined && assigned.place.partition !== partition) continue
+      const offset = await this.#offsetOf(assigned.place, position, partition === undefined ? nexts : [])
+      targets.push({ partition: assigned, offset })
     }
-    for (const { partition: has, offset } of targets) {
-      has.seek(offset)
-      this.progress.seek(has.place.partition, offset)
+    for (const { partition: assigned, offset } of targets) {
+      assigned.seek(offset)
+      this.progress.seek(assigned.place.partition, offset)
     }
     if (this.#options.checkpoint !== 'manual') await this.commitHandled()
   }
 
-  /** What is in flight is not handled, or these records of it: it will be handed out again. */
+  /** Puts the records in flight, or only `records`, back for redelivery. */
   putBack(records?: readonly LogRecord<Value>[]): void {
     this.requireNoDeliveries()
-    this.#isLetGo = false
+    this.#isAbandoned = false
     const numbers = records === undefined ? this.progress.putBack() : this.#putBackThese(records)
     for (const number of numbers) this.held.get(number)?.seek(this.progress.next(number))
   }
@@ -300,33 +299,33 @@ export class ConsumerSession<Value> {
     return numbers
   }
 
-  /** Begins to make durable what is handled, unless that is being done. */
+  /** Starts to commit the handled records, without waiting. */
   beginCommit(): void {
     this.#committer?.begin()
   }
 
-  /** Resolves when the commit that is on its way is durable, or else one of all that is handled. */
+  /** Resolves when the commit in flight is durable. Starts one if there is none. */
   async commitNext(): Promise<void> {
     await this.#committer?.one()
   }
 
-  /** Resolves when all that is handled is durable. */
+  /** Resolves when all handled records are committed. */
   async commitHandled(): Promise<void> {
     await this.#committer?.all()
   }
 
-  /** The same for all that was handed out. Throws `CONSUMER_FENCED` where some of it is another member's by now. */
+  /** Commits all delivered records. Throws `CONSUMER_FENCED` if one of their partitions has moved to another member. */
   async commit(): Promise<void> {
     if (this.#options.client.isReadOnly) throw readOnlyError('moving a cursor')
-    this.#isLetGo = false
+    this.#isAbandoned = false
     this.progress.handleAll()
     await this.commitHandled()
     if (this.progress.takeLost()) throw consumerFenced(this.#options.group)
   }
 
   /**
-   * Gives up everything. With `isOrderly`, what is handled is committed before, and the group is told; with `isFree`, no
-   * view that was handed out is valid any more.
+   * Drops all partitions. With `isOrderly`, first commits the handled records and then notifies the group. `isFree` means that no delivered
+   * view is still in use.
    */
   async leave(isOrderly: boolean, isFree: boolean): Promise<void> {
     try {

@@ -3,25 +3,25 @@ import type { Writable } from 'node:stream'
 import { WalrusError } from '@walrus-log/core'
 import type { LogRecord } from '../read/batch.js'
 
-// A stream that iterates asks for more while records wait in its buffer, and a consumer would count these as handled. So
-// `pipeline(consumer, …)` is given a stream of the old kind, by which the consumer learns what became of each record.
+// A stream that iterates a consumer reads ahead, and the consumer would count the buffered records as handled. `pipeline(consumer, …)`
+// therefore gets a legacy-style stream, which reports the outcome of each write.
 
-/** What a consumer does for streams. */
+/** The consumer's side of a `ConsumerStream`. */
 export interface StreamedRecords<Value> {
   /**
-   * The next record, in memory of its own; undefined at the end. What was given before is handled, unless it continues through
-   * further streams.
+   * Returns a copy of the next record, or undefined at the end. Marks the previous record as handled, unless it is passing through further
+   * streams (`isStreamed`).
    */
   take: (isStreamed: boolean, signal: AbortSignal) => Promise<LogRecord<Value> | undefined>
-  /** The stream is over; what is still in flight was left. */
+  /** Called when the stream ends. Abandons the records in flight. */
   end: () => void
 }
 
-/** A consumer as `pipeline` sees it. */
+/** Adapts a consumer to `pipeline`. */
 export class ConsumerStream<Value> extends EventEmitter {
   readonly #records: StreamedRecords<Value>
   #abort = new AbortController()
-  /** Whether a pipeline has ended; the next one starts over. */
+  /** Whether a pipeline has ended. The next pipeline resets it. */
   destroyed = false
 
   constructor(records: StreamedRecords<Value>) {
@@ -41,7 +41,7 @@ export class ConsumerStream<Value> extends EventEmitter {
     return destination
   }
 
-  /** For the pipeline, at its end. */
+  /** Called by `pipeline` when it ends. */
   destroy(): this {
     if (this.destroyed) return this
     this.destroyed = true
@@ -53,7 +53,7 @@ export class ConsumerStream<Value> extends EventEmitter {
   }
 
   async #writeAll(destination: Writable, signal: AbortSignal): Promise<void> {
-    // A destination that is read itself, such as a transform, has not handled a record when it has taken it.
+    // A readable destination, such as a transform, has not yet handled a record when it accepts it.
     const isStreamed = 'readableLength' in destination
     try {
       for (;;) {
@@ -63,7 +63,7 @@ export class ConsumerStream<Value> extends EventEmitter {
       }
       if (signal.aborted) return
       this.emit('end')
-      // A stream's own are over with it; here the next pipeline's would come to them.
+      // This emitter outlives the pipeline, so its listeners would accumulate.
       this.removeAllListeners()
     } catch (error) {
       if (!signal.aborted) this.emit('error', error)
@@ -84,7 +84,7 @@ function written(destination: Writable, record: unknown): Promise<void> {
   })
 }
 
-/** Gives a class the members by which `pipeline` knows a stream. Its types leave them out: for all else it is iterated. */
+/** Adds the members by which `pipeline` recognizes a stream. They are omitted from the types, because all other code iterates the consumer. */
 export function showAsStream<Consumer extends object>(
   prototype: Consumer,
   streamOf: (consumer: Consumer) => ConsumerStream<unknown> | undefined,
@@ -96,7 +96,7 @@ export function showAsStream<Consumer extends object>(
     }
     Object.defineProperty(prototype, name, { configurable: true, writable: true, value })
   }
-  // Asked for by all that would read a stream by its events, such as `Duplex.from`, and not by `pipeline`.
+  // `pipeline` does not read this property, but event-based readers such as `Duplex.from` do.
   Object.defineProperty(prototype, 'readableObjectMode', {
     configurable: true,
     get(): never {

@@ -156,7 +156,7 @@ export class Consumer<Value = unknown> implements AsyncIterable<LogRecord<Value>
   }
 
   /**
-   * Whether a pause of the group waits for this consumer's records in flight.
+   * Whether a pause of the group is waiting for this consumer's records in flight.
    *
    * @internal
    */
@@ -170,8 +170,8 @@ export class Consumer<Value = unknown> implements AsyncIterable<LogRecord<Value>
   }
 
   /**
-   * Returns the records of the last call, so that the next call redelivers them. If `records` is given, returns only
-   * those; they must be the last ones delivered from their partitions.
+   * Puts back the records of the last call, so that the next call redelivers them. If `records` is given, puts back only those; they must
+   * be the last ones delivered from their partitions.
    */
   async putBack(records?: readonly LogRecord<Value>[]): Promise<void> {
     await this.#calls.use(async () => this.#session.putBack(records))
@@ -205,7 +205,7 @@ export class Consumer<Value = unknown> implements AsyncIterable<LogRecord<Value>
   [Symbol.asyncIterator](): AsyncIterator<LogRecord<Value>, undefined> {
     return {
       next: () => this.#fetch.nextNow() ?? this.#fetch.next(),
-      // By `break`, `return` or an error.
+      // Called when the loop exits by `break`, `return` or an error.
       return: async () => {
         this.#calls.letGo()
         return { done: true, value: undefined }

@@ -15,9 +15,8 @@ import type { TopicPlace } from '../client/place.js'
 import { SharedPartition } from '../shared/shared-partition.js'
 
 /**
- * One thread's way into the cursor log: a lane to its segment writer, as to any other. So a commit is an append (one
- * write and one sync, shared by all that are in flight), goes through no other thread, and survives the death of the
- * writer's.
+ * Appends one thread's commits to the cursor log through an ordinary lane. Concurrent commits therefore share one write and one sync,
+ * bypass the host's thread, and survive a crash of the segment writer.
  */
 export class CursorWriter {
   readonly #client: LogClient
@@ -42,7 +41,7 @@ export class CursorWriter {
     return producer
   }
 
-  /** Resolves when the cursors are on the disk; those of one batch are so all at once or not at all. `isAtomic`: all are one batch. */
+  /** Resolves when the cursors are durable. Each batch is atomic, and `isAtomic` puts all cursors into one batch. */
   async write(cursors: readonly Omit<CursorEntry, 'version'>[], isAtomic = false): Promise<void> {
     const encoded = cursors.map((cursor) => encodeCursor(cursor))
     for (const values of isAtomic ? [encoded] : cursorBatches(encoded)) {
@@ -51,7 +50,10 @@ export class CursorWriter {
     }
   }
 
-  /** Writes the cursors of one topic. Those of a `'store'` topic wait for the bucket too, and so do not hold up other topics' commits. */
+  /**
+   * Returns a writer for one topic's cursors. Only the commits of a `'store'` topic wait for the bucket, so they do not delay those of
+   * other topics.
+   */
   forTopic({ partitions }: TopicPlace): Pick<CursorWriter, 'write'> {
     const { memory, control } = this.#client
     if (!memory.hasStore) return this
@@ -64,7 +66,7 @@ export class CursorWriter {
     }
   }
 
-  /** Writes entries as copies of what stands in the log already. */
+  /** Writes copies of existing entries, keeping their versions. */
   async copy(entries: readonly CursorEntry[]): Promise<void> {
     for (const copies of cursorBatches(entries.map((entry) => encodeCursor(entry, entry.version))))
       await this.#append(copies)
@@ -75,16 +77,16 @@ export class CursorWriter {
       if (values.length === 1) return await producer.append(values[0])
       return (await producer.appendBatch(values))[values.length - 1]
     } catch (error) {
-      // Who waits for the commit is told; the log's end has nothing to add.
+      // The committer gets this error, so clear it here to keep `close` from reporting it again.
       await producer.flush().catch(() => {})
       if (producer !== this.#producer || systemErrorCode(error) !== 'FORBIDDEN') throw error
-      // All groups share the lane, so the missing right may be that of another group's commit.
+      // All groups share the lane, so the missing permission may belong to another group's commit. Retry on a separate lane.
       const alone = this.#newProducer()
       return this.#append(values, alone).finally(() => alone.close().catch(() => {}))
     }
   }
 
-  /** The commit that makes the log too long reports it, so the log needs no polling. */
+  /** Requests a compaction when a commit makes the log too long, so the log needs no polling. */
   #written(receipt: Receipt): void {
     const offset = offsetOf(receipt)
     if (offset === undefined) return
@@ -96,7 +98,7 @@ export class CursorWriter {
       (compactAt) => {
         this.#compactAt = compactAt
       },
-      // It is only longer than it should be; the next commits try again.
+      // The log merely stays longer than it should be. A later commit tries again.
       () => {
         this.#compactAt = offset + RETRY_COMMITS
       },

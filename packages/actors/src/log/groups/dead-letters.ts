@@ -8,18 +8,18 @@ import { type LogRecord, REDRIVEN_HEADER } from '../read/batch.js'
 import { isControlRecord } from '../read/control-records.js'
 import type { RecordOptions } from '../shared/options.js'
 
-/** A dead letter has a `DeadLetter` under this name in its headers. */
+/** The name of the header that holds a dead letter's `DeadLetter`. */
 export const DEAD_LETTER_HEADER = 'walrus-dead-letter'
 
-/** Where a dead letter came from, and why. */
+/** The origin and error of a dead letter. */
 export interface DeadLetter {
-  /** The topic of the record that has failed. */
+  /** The topic of the failed record. */
   topic: string
-  /** Its partition there. */
+  /** The partition of the failed record. */
   partition: number
-  /** Its offset there. */
+  /** The offset of the failed record. */
   offset: number
-  /** Its time, in milliseconds since 1970. */
+  /** The timestamp of the failed record, in milliseconds since 1970. */
   timestamp: number
   /** The group in which the record failed. */
   group: string
@@ -30,12 +30,12 @@ export interface DeadLetter {
 }
 
 const ERROR_LENGTH_MAX = 2000
-/** A letter fails if its topic is deleted this many times while it is being put there. */
+/** Writing a letter fails if its topic is deleted this many times during the write. */
 const PUT_ATTEMPTS_MAX = 3
 
 /**
- * Whether the record was put back for another group, or is a control record, which is for no group. A header that was copied into
- * another topic means nothing there.
+ * Whether the group must skip the record, because it is a control record or was redriven for another group. A redrive header that was
+ * copied into another topic is ignored.
  */
 export function isForAnotherGroup(record: LogRecord<unknown>, topic: string, group: string): boolean {
   if (isControlRecord(record)) return true
@@ -44,7 +44,7 @@ export function isForAnotherGroup(record: LogRecord<unknown>, topic: string, gro
   return letter?.topic === topic && letter.group !== group
 }
 
-/** A producer of values that are encoded already: a value that cannot be decoded is a reason for a dead letter. */
+/** Creates a producer of already encoded values, because a dead letter's value may be undecodable. */
 export function encodedProducer(
   client: LogClient,
   place: TopicPlace,
@@ -59,7 +59,7 @@ export function encodedProducer(
   return producer
 }
 
-/** Resolves when the record is on the disk, whatever its topic's durability. From a scratch directory it has to reach the bucket. */
+/** Resolves when the record is on disk, regardless of the topic's durability. With a scratch directory, waits for the bucket too. */
 export async function appendDurably(
   { memory, control }: LogClient,
   producer: OwnProducer<Uint8Array>,
@@ -71,11 +71,11 @@ export async function appendDurably(
   if (isScratch && durability !== 'store') await control.stored!(true)
 }
 
-/** The topic into which one consumer puts the records that it gives up. If it is deleted, the next letter makes it again. */
+/** Writes one consumer's failed records to its dead-letter topic. If the topic is deleted, the next letter recreates it. */
 export class DeadLetters {
   readonly #client: LogClient
   readonly #open: () => Promise<OwnProducer<Uint8Array>>
-  /** Undefined: the next letter opens the topic again. */
+  /** If undefined, the next letter reopens the topic. */
   #producer: Promise<OwnProducer<Uint8Array>> | undefined
   #isClosed = false
 
@@ -84,9 +84,9 @@ export class DeadLetters {
     this.#open = open
   }
 
-  /** Makes the topic if it is not there. Throws `TOPIC_MISMATCH` if it has another codec. */
+  /** Creates the topic if it does not exist. Throws `TOPIC_MISMATCH` if it has a different codec. */
   static async open(client: LogClient, name: string, codec: Codec): Promise<DeadLetters> {
-    client.requireWritable('a topic of dead letters')
+    client.requireWritable('writing dead letters')
     const letters = new DeadLetters(client, async () =>
       encodedProducer(client, await client.control.openTopic(name, { codec })),
     )
@@ -102,7 +102,7 @@ export class DeadLetters {
     return this.#producer
   }
 
-  /** Resolves when the letter is on the disk, whatever the topic's durability, because the cursor behind it will be. */
+  /** Resolves when the letter is on disk, regardless of the topic's durability, because the cursor that passes the record will be durable. */
   async put(
     record: LogRecord<unknown>,
     why: Pick<DeadLetter, 'topic' | 'group' | 'attempts'>,
@@ -134,12 +134,12 @@ export class DeadLetters {
   async #closeProducer(): Promise<void> {
     const producer = this.#producer
     this.#producer = undefined
-    // A refusal was reported to the caller that wrote the letter.
+    // Any write error has already been reported to the caller of `put`.
     await producer?.then((opened) => opened.close()).catch(() => {})
   }
 }
 
-/** With the cause, which is all that an error of `fetch` says. */
+/** Includes the cause, because `fetch` errors are meaningless without it. */
 export function errorText(error: unknown): string {
   const text = (thrown: unknown): string =>
     isError(thrown) || typeof thrown === 'string' ? String(thrown) : inspect(thrown)

@@ -10,24 +10,24 @@ import { closedError } from '../shared/errors.js'
 import { GroupLinks } from './coordinator/group-links.js'
 import { CursorWriter } from './cursor-writer.js'
 
-/** A consumer as its thread sees it, which has to end it. */
+/** A consumer, as seen by its thread's `GroupClient`. */
 export interface OpenConsumer {
-  /** The host changed what the consumer has. */
+  /** Called when the host has changed the consumer's assignment. */
   notice(): void
-  /** The log is closed in this thread: commits what is handled, and takes no part any more. */
+  /** Called when the log closes in this thread. Commits the handled records and leaves the group. */
   end(): Promise<void>
 }
 
-/** What a member of this process tells its group about itself. */
+/** The identity that a member in this process reports to its group. */
 export const memberIdentity = (name?: string): MemberIdentity => ({
   host: hostname().slice(0, MEMBER_NAME_MAX),
   pid: process.pid,
   ...(name !== undefined && { name }),
 })
 
-/** One thread's consumers: their way into the cursor log, and the link over which the host tells them of changes. */
+/** Shared by one thread's consumers: the cursor writer, and the link over which the host sends assignment notices. */
 export class GroupClient {
-  /** Consumers of this thread that are not closed. */
+  /** This thread's open consumers. */
   readonly consumers = new Set<OpenConsumer>()
   readonly place: HostPlace
   readonly life: number
@@ -44,13 +44,13 @@ export class GroupClient {
     this.life = client.memory.words[clientAt(client.client) + CLIENT_LIFE_AT]
   }
 
-  /** Resolves when the host can reach this thread, and knows of its end. */
+  /** Resolves when the host can notify this thread and detect its exit. */
   link(): Promise<void> {
     this.#linking ??= this.#link()
     return this.#linking
   }
 
-  /** Notices of `member` go to `consumer`. */
+  /** Routes the notices for `member` to `consumer`. */
   listen(member: number, consumer: OpenConsumer): void {
     this.#members.set(member, consumer)
   }
@@ -59,7 +59,6 @@ export class GroupClient {
     this.#members.delete(member)
   }
 
-  /** This thread's way into the cursor log. */
   writer(): Promise<CursorWriter> {
     this.#writer ??= this.#client.control.cursorLog().then((place) => new CursorWriter(this.#client, place))
     this.#writer.catch(() => {
@@ -82,7 +81,7 @@ export class GroupClient {
     if (this.#client.isReadOnly) return
     const local = GroupLinks.local(this.place)
     const receive = (member: Notice): void => this.#members.get(member)?.notice()
-    // In the host's own thread notices are calls, made later so that no consumer is called re-entrantly.
+    // In the host's own thread, notices are deferred calls, so that no consumer is re-entered.
     if (local !== undefined)
       return local.add({ client, life: this.life }, (member) => queueMicrotask(() => receive(member)))
     try {

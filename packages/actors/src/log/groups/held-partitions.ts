@@ -20,32 +20,31 @@ export interface HeldPartitionsOptions {
   group: string
   fs: FileSystem | undefined
   fileSystem: string | undefined
-  /** Throws where there is nothing to be read any more: the topic is deleted, the log closed. */
+  /** Throws if the topic is deleted or the log is closed. */
   requireReadable: () => void
 }
 
-/** How much is wanted at once. */
+/** The limits of one read. */
 export interface Wanted {
   records: number
-  /** Of keys and values; one record is given however large it is. */
+  /** Counts keys and values. The first record is returned regardless of its size. */
   bytes: number
 }
 
 /**
- * A consumer's partitions, and the records out of them. It takes records from one partition as long as that has some
- * in memory, then from the next. It notes in the consumer's progress which records were handed out, or trimmed
- * before.
+ * A consumer's assigned partitions. Takes records from one partition while it has some in memory, then moves to the next. Updates the
+ * consumer's progress for records that are delivered or were trimmed.
  */
 export class HeldPartitions<Value> {
   readonly #options: HeldPartitionsOptions
   readonly #progress: ConsumerProgress
-  /** By number. */
+  /** Sorted by partition number. */
   readonly #partitions: AssignedPartition<Value>[] = []
   #turn = 0
-  /** With `each`: the records go here, and are not handed out. */
+  /** With `each`, records go here instead of being returned to the caller. */
   #offers: Prefetcher | undefined
   readonly #coldReads = new AbortController()
-  /** Moves whenever partitions come or go. */
+  /** Incremented whenever a partition is added or dropped. */
   generation = 0
 
   constructor(options: HeldPartitionsOptions, progress: ConsumerProgress) {
@@ -61,7 +60,7 @@ export class HeldPartitions<Value> {
     return this.#partitions.map(({ place }) => place)
   }
 
-  /** Whether there is something to be handed out. */
+  /** Whether any partition has undelivered records. */
   get hasMore(): boolean {
     return this.#partitions.some(({ hasMore }) => hasMore)
   }
@@ -69,24 +68,25 @@ export class HeldPartitions<Value> {
   get lag(): number {
     const { memory } = this.#options.client
     const deliveries = this.#offers?.deliveries
-    const lagOf = (has: AssignedPartition<Value>): number =>
-      deliveries?.of(has.place.partition).lag(has.highWatermark) ?? has.lagFrom(readFirstOffset(memory, has.place.slot))
-    return this.#partitions.reduce((sum, has) => sum + lagOf(has), 0)
+    const lagOf = (assigned: AssignedPartition<Value>): number =>
+      deliveries?.of(assigned.place.partition).lag(assigned.highWatermark) ??
+      assigned.lagFrom(readFirstOffset(memory, assigned.place.slot))
+    return this.#partitions.reduce((sum, assigned) => sum + lagOf(assigned), 0)
   }
 
-  /** From now on records are offered to `deliveries`, which keeps the cursors. `hasKeys`: it wants their keys. */
+  /** Routes all further records to `deliveries`, which then tracks the cursors. `hasKeys` is set if it needs their keys. */
   deliverTo(deliveries: RetryScheduler<LogRecord>, hasKeys: boolean): void {
     this.#offers = new Prefetcher(deliveries, hasKeys)
     for (const partition of this.#partitions) {
       const { place, generation } = partition
       const { cursor, isDurable } = this.#progress.handOver(place.partition)
       deliveries.assign(place.partition, generation, cursor, isDurable)
-      // Or `hasMore` would not know of the rest of a batch that was begun.
+      // Peek, so that `hasMore` includes the rest of a partly delivered batch.
       partition.current()
     }
   }
 
-  /** False until `deliverTo`: `each` takes turns while it waits for the topic of its dead letters. */
+  /** False until `deliverTo`, because `each` already runs turns while it opens its dead-letter topic. */
   get canOffer(): boolean {
     const offers = this.#offers
     return offers !== undefined && this.#partitions.some((partition) => offers.canOffer(partition))
@@ -96,7 +96,7 @@ export class HeldPartitions<Value> {
     return this.#offers!.offer(this.#partitions, (partition) => this.#fill(partition))
   }
 
-  /** The consumer is ending, and must not wait for the object store: such reads reject with `reason` from now on. */
+  /** Makes reads from the object store reject with `reason`, so that a closing consumer does not wait for them. */
   endColdReads(reason: unknown): void {
     this.#coldReads.abort(reason)
   }
@@ -105,10 +105,10 @@ export class HeldPartitions<Value> {
     return this.#partitions.find(({ place }) => place.partition === number)
   }
 
-  /** `end`: no record from that offset on is handed out. */
+  /** Records at or after `end` are not delivered. */
   add({ partition, generation, offset, marks }: Share, end?: number): void {
     const place = this.#options.topic.partitions[partition]
-    const onGap = ({ gap, from, to }: Gap): void => this.#tellMoved(partition, gap, from, to)
+    const onGap = ({ gap, from, to }: Gap): void => this.#reportMoved(partition, gap, from, to)
     const onPassed = (next: number): void => {
       if (this.#offers === undefined) this.#progress.passTo(partition, next)
       else this.#offers.deliveries.of(partition).passTo(next)
@@ -121,7 +121,7 @@ export class HeldPartitions<Value> {
     this.generation++
   }
 
-  /** Views of what was handed out before stay valid where it is not the consumer's user who wants it. */
+  /** Delivered views stay valid unless `isFree` is set, which happens only when the application closes the consumer. */
   drop(partition: AssignedPartition<Value>, isFree = false): void {
     partition.close(isFree)
     this.#progress.revoke(partition.place.partition)
@@ -131,32 +131,32 @@ export class HeldPartitions<Value> {
     this.generation++
   }
 
-  /** Hands out the next record if it is in memory; a view, valid until the next call. */
+  /** Delivers the next record if it is in memory. The record is a view, valid until the next call. */
   tryTake(): LogRecord<Value> | undefined {
     const partition = this.#partitions[this.#turn]
     const record = partition?.current()
-    if (record !== undefined) this.#handOut(partition, record)
+    if (record !== undefined) this.#deliver(partition, record)
     return record
   }
 
-  /** Hands out the next record; undefined where there is none now. */
+  /** Delivers the next record, or returns undefined if none is available. */
   async take(): Promise<LogRecord<Value> | undefined> {
     const record = this.tryTake()
     if (record !== undefined) return record
     const count = this.#partitions.length
     for (let step = 0; step < count; step++) {
-      // A partition has its turn for as long as it has something in memory: then the others are asked first.
+      // The current partition has nothing left in memory, so try the others first.
       this.#turn = (this.#turn + 1) % count
       const partition = this.#partitions[this.#turn]
       const next = await this.#find(partition, () => partition.current())
       if (next === undefined) continue
-      this.#handOut(partition, next)
+      this.#deliver(partition, next)
       return next
     }
     return undefined
   }
 
-  /** Hands out what is there, in memory of its own. What it took before an error is given; the next call meets that. */
+  /** Delivers the available records, which own their memory. After an error, returns the records taken so far; the next call throws it. */
   async takeMany(wanted: Wanted): Promise<LogRecord<Value>[]> {
     const records: LogRecord<Value>[] = []
     const count = this.#partitions.length
@@ -166,11 +166,11 @@ export class HeldPartitions<Value> {
         const turn = this.#turn % count
         const partition = this.#partitions[turn]
         const before = records.length
-        // The others come next, also where this one has more than is wanted, or cannot be read.
+        // Move to the next partition even if this one has more records, or cannot be read.
         this.#turn = (turn + 1) % count
-        const isFull = await this.#gather(partition, left, records, (record) => this.#handOut(partition, record))
+        const isFull = await this.#gather(partition, left, records, (record) => this.#deliver(partition, record))
         if (!isFull) continue
-        // What had no room any more comes first the next time.
+        // A partition whose first record did not fit goes first next time.
         if (records.length === before) this.#turn = turn
         return records
       }
@@ -180,14 +180,14 @@ export class HeldPartitions<Value> {
     return records
   }
 
-  /** Shows what `takeMany` would hand out, and moves nothing. */
+  /** Returns what `takeMany` would deliver, without advancing. */
   async peek(wanted: Wanted): Promise<LogRecord<Value>[]> {
     const records: LogRecord<Value>[] = []
     const count = this.#partitions.length
     const left = { records: Math.min(wanted.records, this.#progress.mayHandOutNext), bytes: wanted.bytes }
     try {
       for (let step = 0; step < count; step++) {
-        if (await this.#look(this.#partitions[(this.#turn + step) % count], left, records)) break
+        if (await this.#peekPartition(this.#partitions[(this.#turn + step) % count], left, records)) break
       }
     } catch (error) {
       if (records.length === 0) throw error
@@ -195,8 +195,12 @@ export class HeldPartitions<Value> {
     return records
   }
 
-  /** Adds the next records of a partition without taking them, until `left` is used up; returns whether it is. */
-  async #look(partition: AssignedPartition<Value>, left: Wanted, records: LogRecord<Value>[]): Promise<boolean> {
+  /** Adds a partition's next records to `records` without advancing. Returns whether the limits in `left` are exhausted. */
+  async #peekPartition(
+    partition: AssignedPartition<Value>,
+    left: Wanted,
+    records: LogRecord<Value>[],
+  ): Promise<boolean> {
     const { topic, group } = this.#options
     const begun = { ...left, taken: records.length }
     for (let place = 0; left.records > 0; ) {
@@ -204,7 +208,7 @@ export class HeldPartitions<Value> {
       if (batch === undefined) {
         if (!partition.hasUnread) return false
         if (await this.#fill(partition)) continue
-        // What was looked at is forgotten by now, and the partition continues elsewhere.
+        // The records peeked so far were trimmed, so start over from the partition's new position.
         Object.assign(left, { records: begun.records, bytes: begun.bytes })
         records.length = begun.taken
         place = 0
@@ -221,12 +225,12 @@ export class HeldPartitions<Value> {
     return true
   }
 
-  #handOut(partition: AssignedPartition<Value>, record: LogRecord<Value>): void {
+  #deliver(partition: AssignedPartition<Value>, record: LogRecord<Value>): void {
     partition.advance()
     this.#progress.handOut(partition.place.partition, record.offset + 1, 1)
   }
 
-  /** Adds records of one partition until `left` is used up; returns whether it is. */
+  /** Moves a partition's next records to `records`. Returns whether the limits in `left` are exhausted. */
   async #gather(
     partition: AssignedPartition<Value>,
     left: Wanted,
@@ -243,7 +247,7 @@ export class HeldPartitions<Value> {
     return true
   }
 
-  /** The next record of a partition, which is brought into memory where it is not there. */
+  /** Returns a partition's next record, reading it into memory if necessary. */
   async #find(
     partition: AssignedPartition<Value>,
     current: () => LogRecord<Value> | undefined,
@@ -256,7 +260,7 @@ export class HeldPartitions<Value> {
     }
   }
 
-  /** Returns whether the partition continues where it was; it does not where what came next is trimmed away. */
+  /** Returns false if the partition had to skip trimmed records. */
   async #fill(partition: AssignedPartition<unknown>): Promise<boolean> {
     if (this.#skipTrimmed(partition)) return false
     try {
@@ -264,17 +268,17 @@ export class HeldPartitions<Value> {
       return true
     } catch (error) {
       const { client, topic } = this.#options
-      const isGivenUp = error === this.#coldReads.signal.reason
-      if (client.hasOtherWriters && !isGivenUp && !isOutage(client, error))
+      const isAborted = error === this.#coldReads.signal.reason
+      if (client.hasOtherWriters && !isAborted && !isOutage(client, error))
         await client.control.recheck(topic.config.name)
-      // Files that are gone with their topic, or with the log's threads, are no damage.
+      // Files that vanished because the topic was deleted or the log was closed are not corruption.
       this.#options.requireReadable()
       if (!this.#skipTrimmed(partition)) throw error
       return false
     }
   }
 
-  /** Where the next record does not exist any more, continues with the first that does, and says so. */
+  /** If the next record was trimmed, skips to the first retained one and reports the move. */
   #skipTrimmed(partition: AssignedPartition<unknown>): boolean {
     const { client } = this.#options
     const { place } = partition
@@ -284,11 +288,11 @@ export class HeldPartitions<Value> {
     partition.seek(to)
     if (this.#offers === undefined) this.#progress.seek(place.partition, to)
     else this.#offers.deliveries.of(place.partition).passTo(to)
-    this.#tellMoved(place.partition, 'trimmed', from, to)
+    this.#reportMoved(place.partition, 'trimmed', from, to)
     return true
   }
 
-  #tellMoved(partition: number, reason: GapReason, from: number, to: number): void {
+  #reportMoved(partition: number, reason: GapReason, from: number, to: number): void {
     const { client, topic, group } = this.#options
     const event: CursorEvent = { type: 'cursor-moved', reason, topic: topic.config.name, partition, group, from, to }
     void client.control.cursorMoved(event).catch(() => {})
@@ -302,7 +306,7 @@ export class HeldPartitions<Value> {
   }
 }
 
-/** Whether a record is still wanted; then it is taken off what is `left`. The first one always is. */
+/** Whether a record fits the limits. If so, deducts it from `left`. The first record always fits the byte limit. */
 function isWithin<Value>(left: Wanted, { bytes, key }: LogRecord<Value>, taken: number): boolean {
   if (left.records <= 0) return false
   left.bytes -= (bytes?.length ?? 0) + (key?.length ?? 0)
@@ -317,5 +321,5 @@ export function wantedOf(limits: number | ConsumeLimits | undefined): Wanted {
   return { records: max ?? Number.POSITIVE_INFINITY, bytes }
 }
 
-/** What `read()` gives at most where it is not told: about a window of the reader. */
+/** The default byte limit of `read()`, about the size of one reader window. */
 const READ_BYTES_DEFAULT = 1024 * 1024

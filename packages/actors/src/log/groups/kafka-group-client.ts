@@ -1,4 +1,4 @@
-// The way from a Kafka listener's thread to the groups on the log's host.
+// Connects a Kafka listener's thread to the groups on the log's host.
 
 import type { KafkaGroupCalls } from '@walrus-log/core'
 import { CLIENT_LIFE_AT, clientAt } from '../../runtime/memory/layout.js'
@@ -8,17 +8,17 @@ import { GroupClient } from './group-client.js'
 
 export interface KafkaGroupClient {
   readonly calls: KafkaGroupCalls
-  /** Releases the claims of Kafka's members, and lets another listener open. */
+  /** Releases the claims of the Kafka members, so that another listener can open. */
   close(): Promise<void>
 }
 
-/** `client` belongs to a log that this process writes, and has no consumers. See `KafkaListenerCalls.open`. */
+/** `client` must belong to a log that this process writes, and must have no consumers. See `KafkaListenerCalls.open`. */
 export async function connectKafkaGroups(client: LogClient): Promise<KafkaGroupClient> {
   const thread = { client: client.client, life: client.memory.words[clientAt(client.client) + CLIENT_LIFE_AT] }
   const call = <Method extends keyof KafkaListenerCalls>(method: Method) =>
     ((...args: unknown[]) => client.control.kafkaGroups!({ ...thread, method, args })) as KafkaListenerCalls[Method]
   const link = new GroupClient(client, await call('open')())
-  // Over the link, the host learns of this thread's end.
+  // The link lets the host detect this thread's exit.
   await link.link()
   return {
     calls: {
@@ -36,7 +36,7 @@ export async function connectKafkaGroups(client: LogClient): Promise<KafkaGroupC
       fetch: call('fetch'),
     },
     close: async () => {
-      // A log that is closed has no claims either.
+      // If the log is already closed, there are no claims to release.
       await call('close')().catch(() => {})
       await link.close()
     },

@@ -2,16 +2,16 @@ import type { LogClient } from '../client/log-client.js'
 import type { PartitionPlace, TopicPlace } from '../client/place.js'
 import { WatermarkWait } from '../read/reader.js'
 
-/** The partitions that a consumer has. `generation` moves whenever some come or go. */
+/** A consumer's partitions. `generation` changes whenever one is added or dropped. */
 interface Watched {
   readonly generation: number
   readonly places: PartitionPlace[]
 }
 
-/** No notice tells a consumer that it has its assignment without a change of its partitions, or that the cluster is down. */
+/** Polling is needed because no notice is sent when an assignment completes without a change, or when the cluster is down. */
 const ASSIGNMENT_POLL_MS = 250
 
-/** Waits for new records in the partitions that a consumer has. All who wait share one wait. */
+/** Waits for new records in a consumer's partitions. Concurrent callers share one wait. */
 export class PartitionWatch {
   readonly #client: LogClient
   readonly #topic: TopicPlace
@@ -27,17 +27,17 @@ export class PartitionWatch {
     this.#held = held
   }
 
-  /** The generation of the partitions for which a call waits; undefined if none does. */
+  /** The generation of the partitions being waited for, or undefined if no call is waiting. */
   get awaited(): number | undefined {
     return this.#waiting && this.#generation
   }
 
-  /** The next `wait` ends for what moves from now on. Returns the generation of the partitions that it watches. */
+  /** Makes the next `wait` resolve on any change from now on. Returns the generation of the watched partitions. */
   look(): number {
     const { generation, places } = this.#held
     if (this.#wait === undefined || this.#generation !== generation) {
       this.close()
-      // Without a partition, one of them stands for the log's end and the topic's.
+      // With no partitions assigned, watch the first one to notice when the log closes or the topic is deleted.
       const watched = places.length > 0 ? places : this.#topic.partitions.slice(0, 1)
       this.#wait = new WatermarkWait(this.#client, watched, undefined)
       this.#generation = generation
@@ -53,7 +53,7 @@ export class PartitionWatch {
     await this.#waiting
   }
 
-  /** The same for a consumer that waits for its assignment: it also ends when it is time to ask again. */
+  /** Like `wait`, but also resolves when it is time to poll the assignment again. */
   waitForAssignment(): Promise<void> {
     if (!this.#isPolling) {
       this.#isPolling = true

@@ -11,7 +11,7 @@ import { answerClient } from '../../runtime/messages/control-channel.js'
 import type { LogClient } from '../client/log-client.js'
 import type { LogHost } from './log-host.js'
 
-/** The host's part: whenever its doorbell rings, new clients are taken notice of and everybody's calls are answered. */
+/** Whenever the host's doorbell rings, registers newly attached threads and answers the calls of all attached threads. */
 export function answerAttachedThreads(client: LogClient, host: LogHost): void {
   const { memory } = client
   const clients = new Map<number, { life: number; poll(): void }>()
@@ -22,17 +22,17 @@ export function answerAttachedThreads(client: LogClient, host: LogHost): void {
       const attached = Atomics.load(memory.words, HEADER_ATTACH_SIGNAL_AT)
       if (attached !== attachSeen) {
         attachSeen = attached
-        for (let number = HOST_CLIENT + 1; number < CLIENTS_MAX; number++) takeNotice(number)
+        for (let number = HOST_CLIENT + 1; number < CLIENTS_MAX; number++) syncClient(number)
       }
       for (const [number, attached] of clients) {
-        // Another thread may have the slot by now, and other memory for its lanes.
+        // Another thread may have reused the slot, with different memory for its lanes.
         if (memory.words[clientAt(number) + CLIENT_LIFE_AT] === attached.life) attached.poll()
       }
       return true
     },
   })
 
-  function takeNotice(number: number): void {
+  function syncClient(number: number): void {
     const at = clientAt(number)
     const life = memory.words[at + CLIENT_LIFE_AT]
     if (Atomics.load(memory.words, at + CLIENT_STATE_AT) !== CLIENT_OPEN) clients.delete(number)

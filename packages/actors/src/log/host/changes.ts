@@ -1,9 +1,9 @@
-/** Enough at once that their disk waits overlap, and few enough that what else the reader pool is asked for is not held up. */
+/** High enough for disk waits to overlap, and low enough not to delay the reader pool's other work. */
 const AT_ONCE_MAX = 16
 
-/** Runs what changes a log's topics: changes of one topic one after the other, those of different topics at once. */
+/** Runs topic changes serially within a topic, and concurrently across topics. */
 export class Changes {
-  /** The end of the last change of each topic that has one under way. */
+  /** For each topic with pending changes, a promise for the completion of the last one. */
   readonly #ends = new Map<string, Promise<void>>()
   readonly #waiting: (() => void)[] = []
   #running = 0
@@ -17,7 +17,7 @@ export class Changes {
     return result
   }
 
-  /** Resolves when all that were asked for by now are over. */
+  /** Resolves when all changes requested so far have finished. */
   async settled(): Promise<void> {
     await Promise.all(this.#ends.values())
   }

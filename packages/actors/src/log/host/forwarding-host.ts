@@ -49,27 +49,27 @@ import { readStats } from './writer-stats.js'
 
 export interface ForwardingHostOptions {
   memory: SharedMemory
-  /** What the log has in place of a directory. */
+  /** Identifies the log in place of a directory. */
   name: string
-  /** Starts the thread that forwards, and later its successors. */
+  /** Starts the forwarding thread, and restarts it after a crash. */
   start: StartWriter<ForwardedPartition>
   machine: Machine
   onEvent: ((event: LogEvent) => void) | undefined
 }
 
-/** The one writer that such a log has. */
+/** A forwarded log has only one writer. */
 const WRITER = 0
-/** The ends of an added partition until the cluster is asked. */
+/** The offsets assumed for a new partition until they are fetched from the cluster. */
 const NO_RECORDS: PartitionEnds = { first: 0, next: 0 }
 
 /**
- * The opener's part of a log that is kept elsewhere. Its shared memory is like that of a log that writes, and in the place of the segment
- * writer there is a thread that forwards what producers send, and fetches what readers want.
+ * The host of a log that is stored in a cluster. It uses the same shared memory as a local log, but replaces the segment writer with a
+ * thread that forwards appends and fetches records for readers.
  */
 export class ForwardingHost implements LogHost {
   readonly directory: string
   readonly memory: SharedMemory
-  /** Set once, before anything is opened. */
+  /** Set by `begin`, before any topic is opened. */
   groups!: ClusterGroups
   readonly #onEvent: (event: LogEvent) => void
   readonly #writer: SupervisedWriter<ForwardedPartition>
@@ -100,7 +100,7 @@ export class ForwardingHost implements LogHost {
     this.#calls = this.#writer.asking<ForwardingCalls>()
   }
 
-  /** For the groups, which use the log as all others do. */
+  /** Creates the group client, which uses the log as an ordinary client. */
   begin(client: LogClient): void {
     this.groups = new ClusterGroups({
       client,
@@ -128,7 +128,7 @@ export class ForwardingHost implements LogHost {
       await this.#drop(name)
       const place = { config, partitions: await Promise.all(ends.map((end, index) => this.#open(config, index, end))) }
       this.#topics.set(name, place)
-      // It ends with the forwarding thread, which reports its own failure.
+      // The loop ends with the forwarding thread, which reports its own failure.
       this.#watching ??= this.#watchGrowth().catch(() => {})
       return place
     })
@@ -161,7 +161,7 @@ export class ForwardingHost implements LogHost {
     }
   }
 
-  /** Opens the partitions that the topic lacks here to have `count`. It does not ask the cluster, and may be called within a change. */
+  /** Opens new partitions until the topic has `count` of them in this process. Does not contact the cluster, and may be called within a change. */
   async #grow(name: string, createdMs: number, count: number, ends: readonly PartitionEnds[] = []): Promise<void> {
     const place = this.#topics.get(name)
     if (place?.config.createdMs !== createdMs || count <= place.partitions.length) return
@@ -192,7 +192,7 @@ export class ForwardingHost implements LogHost {
     return this.#calls.topics(wanted)
   }
 
-  /** The topic that has that slot. One of its name that was made later is not meant. */
+  /** Returns the topic that owns the slot. Throws if it was deleted, even if it has since been recreated. */
   #require({ topic, slot }: TopicSlot): TopicPlace {
     const place = this.#topics.get(topic)
     if (place?.partitions[0].slot !== slot) throw deletedTopicError(topic)
@@ -204,21 +204,21 @@ export class ForwardingHost implements LogHost {
     const place = this.#require(request)
     const { partitions } = place
     const { name: topic, createdMs } = place.config
-    const distant = partitions.map(({ partition }) => ({ topic, createdMs, partition }))
+    const remote = partitions.map(({ partition }) => ({ topic, createdMs, partition }))
     if (resumed !== undefined) {
-      // A successor that was opened before the partitions were added has fenced this producer only in the old ones.
-      await this.#calls.resumeProducer(name, resumed.epoch, distant.slice(0, 1))
-      const added = await this.#calls.resumeProducer(name, resumed.epoch, distant.slice(resumed.from))
+      // A successor that opened before the partitions were added has fenced this producer only in the old partitions.
+      await this.#calls.resumeProducer(name, resumed.epoch, remote.slice(0, 1))
+      const added = await this.#calls.resumeProducer(name, resumed.epoch, remote.slice(resumed.from))
       return { ...added, lastSequences: [...Array(resumed.from).fill(-1), ...added.lastSequences] }
     }
-    const opened = await this.#calls.openProducer(name, partition === null ? distant : [distant[partition]])
-    // The name's previous producer appends nothing from here on: the new owner sees all of that.
+    const opened = await this.#calls.openProducer(name, partition === null ? remote : [remote[partition]])
+    // The previous producer with this name is now fenced. Refresh, so that its successor sees all of its records.
     if (partition !== null) {
       await this.#calls.refresh([partitions[partition].slot])
       return { ...opened, lastSequences: partitions.map((_, at) => (at === partition ? opened.lastSequences[0] : -1)) }
     }
     await this.refresh(topic)
-    // It may have been resumed in partitions that this process did not know of.
+    // The producer may have been resumed in partitions that this process did not know about.
     return place.partitions.length > partitions.length ? this.openProducer(request) : opened
   }
 
@@ -245,7 +245,7 @@ export class ForwardingHost implements LogHost {
 
   backupTask = () => this.#calls.backupTask()
 
-  // No thread of this process has files to read.
+  // This process has no segment files to read.
   fill = (): Promise<never> => refuse('its files')
   async ahead(): Promise<boolean> {
     return false
@@ -290,7 +290,7 @@ export class ForwardingHost implements LogHost {
     })
   }
 
-  /** Ends all use of a topic that is deleted. */
+  /** Closes the partitions of a deleted topic. */
   async #drop(name: string): Promise<void> {
     const partitions = this.#topics.get(name)?.partitions ?? []
     this.#topics.delete(name)
@@ -318,7 +318,7 @@ export class ForwardingHost implements LogHost {
   }
 
   async inspect(): Promise<InspectedLog> {
-    // A cluster that does not answer is told to those who use it.
+    // An unreachable cluster is reported by the calls that need it.
     const groups = await this.groups.lags().catch(() => [])
     return inspectLog(undefined, this.stats().writers, [writerNode(this.memory, this.#writer, undefined)], groups)
   }

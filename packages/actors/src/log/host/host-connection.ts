@@ -23,14 +23,14 @@ import { type LogHandle, memoryOf } from './log-handle.js'
 export interface HostConnection {
   isIdle(): boolean
   close(): Promise<void>
-  /** Gives back the lanes' memory; no more calls arrive, and all calls are answered. */
+  /** Frees the lanes' memory. All calls must have been answered, and no more may arrive. */
   leave(): void
 }
 
-/** What an attached thread asks of the host; reading is its own business. */
+/** The calls that an attached thread sends to the host. It does its own reading. */
 type HostCalls = Required<Omit<ControlCalls, 'fill' | 'ahead'>>
 
-/** Gives this thread a place among the log's clients, and lanes to the host. Throws `CLOSED`, `MAILBOX_FULL`. */
+/** Registers this thread as a client of the log, with control lanes to the host. Throws `CLOSED` or `MAILBOX_FULL`. */
 export function connectToHost(handle: LogHandle): { client: LogClient; connection: HostConnection } {
   const memory = memoryOf(handle)
   if (!memory.isOpen) throw closedError()
@@ -47,12 +47,12 @@ export function connectToHost(handle: LogHandle): { client: LogClient; connectio
   words[clientAt(number) + CLIENT_RINGS_AT] = ringsAt
   words[clientAt(number) + CLIENT_RING_BYTES_AT] = CONTROL_RING_BYTES
   const { directory, fileSystem } = handle
-  // A thread of its own reads for an attached thread that asks for it: memory to read into cannot travel in a lane.
+  // An attached thread starts its own reader pool on demand, because read buffers cannot be sent over a lane.
   let pool: ReaderPool | undefined
   let isClosing = false
   const read = async <Reply>(ask: (pool: ReaderPool) => Promise<Reply>): Promise<Reply> => {
     if (pool === undefined) {
-      // Loaded here, since most attached threads never ask.
+      // Loaded lazily, because most attached threads never need it.
       const loaded = await loadLater(() => import('../pool/reader-pool.js'))
       if (!isClosing) pool ??= new loaded.ReaderPool(directory, fileSystem)
     }
@@ -60,7 +60,7 @@ export function connectToHost(handle: LogHandle): { client: LogClient; connectio
     try {
       return await ask(pool)
     } catch (error) {
-      // A pool that is ended under a read says so in words of its own.
+      // Closing the pool during a read raises the pool's own error. Report `CLOSED` instead.
       throw isClosing ? Object.assign(closedError(), { cause: error }) : error
     }
   }

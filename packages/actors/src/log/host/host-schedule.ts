@@ -12,13 +12,14 @@ import {
   WalrusError,
 } from '@walrus-log/core'
 import { thisClock } from '../../runtime/due-alarm.js'
+import { loadPart } from '../../runtime/load-part.js'
 import { offsetOf } from '../append/ack.js'
 import type { OwnProducer } from '../append/own-producer.js'
 import { Producer } from '../append/producer.js'
 import type { LogClient } from '../client/log-client.js'
 import type { TopicPlace } from '../client/place.js'
 import type { ReaderPool } from '../pool/reader-pool.js'
-import { type Scheduler, startScheduler } from '../schedule/load-scheduler.js'
+import type { Scheduler } from '../schedule/scheduler.js'
 import { closedError, deletedTopicError } from '../shared/errors.js'
 import type {
   PendingQuery,
@@ -26,6 +27,7 @@ import type {
   ScheduleLog,
   ScheduleReply,
   ScheduleRequest,
+  SchedulerPort,
   ScheduleTarget,
   TargetWriter,
 } from '../shared/schedule.js'
@@ -34,31 +36,31 @@ import { EncodedHeaders } from '../values/codec.js'
 
 export interface HostScheduleOptions {
   client: LogClient
-  /** The namespace's. */
+  /** The namespace's directory. */
   directory: string
   pool: ReaderPool
   placeOf(topic: string): Promise<TopicPlace> | undefined
-  /** Opens a topic, after `require` has passed. No other change of the topic comes between the two. */
+  /** Opens a topic after `require` has passed, with no other change of the topic in between. */
   open(topic: string, request: TopicRequest, require?: () => Promise<void>): Promise<TopicPlace>
   trim(slot: number, before: number): Promise<unknown>
-  /** Of the topic's first partition. */
+  /** Returns the history of the topic's first partition. */
   historyOf(place: TopicPlace): History
 }
 
-/** Of the open segment, a batch's position is remembered each time that it has grown by this. */
+/** The interval at which batch positions in the open segment are cached. */
 const POSITION_INTERVAL_BYTES = 16 * 1024
-/** Each has a lane, of which the default `laneBytesMax` allows about 5,000. */
+/** Each writer needs a lane, and the default `laneBytesMax` allows about 5,000 lanes. */
 const WRITERS_MAX = 1024
-/** The next attempt finds out what these mean. */
+/** These errors cause no warning, because the next attempt handles them. */
 const EXPECTED = /^(CLOSED|UNKNOWN_TOPIC)$/
 
-/** Runs the scheduler of a log on one host: from the opening if records were ever scheduled, or else from the first one. */
+/** Runs the scheduler of a single-host log. It starts when the log opens if records were ever scheduled, and otherwise on the first request. */
 export class HostSchedule {
   readonly #options: HostScheduleOptions
   #scheduler: Promise<Scheduler> | undefined
   #isDelivering = true
   #isClosed = false
-  /** The last one for each kind of work. */
+  /** The last warning for each task, to suppress repeats. */
   readonly #warnings = new Map<string, string>()
 
   constructor(options: HostScheduleOptions) {
@@ -74,13 +76,13 @@ export class HostSchedule {
         await this.#options.client.control.stored!(false, SCHEDULE_TOPIC)
     } catch (error) {
       const { cause = error } = error as Error
-      const message = `the change of the records scheduled for ${request.topic} is on the local disk, and may or may not reach the bucket (${(cause as Error).message}); unschedule again, but schedule again only if a second record would do no harm`
+      const message = `the change to the records scheduled for ${request.topic} is on the local disk, and may or may not reach the bucket (${(cause as Error).message}); unschedule again, but schedule again only if a second record would do no harm`
       throw new WalrusError('UNKNOWN_OUTCOME', message, { cause })
     }
     return reply
   }
 
-  /** Undefined: nothing was ever scheduled in this log, or the schedule cannot be read. */
+  /** Returns undefined if nothing was ever scheduled in this log, or if the schedule cannot be read. */
   async count({ name: topic, createdMs }: TopicConfig): Promise<number | undefined> {
     return this.#scheduler?.then((scheduler) => scheduler.count({ topic, createdMs })).catch(() => undefined)
   }
@@ -98,7 +100,7 @@ export class HostSchedule {
     this.#scheduler?.then((scheduler) => scheduler.stopDelivering()).catch(() => {})
   }
 
-  /** Undefined: there is nothing to wait for. */
+  /** Returns undefined if the scheduler was never started. */
   close(): Promise<void> | undefined {
     this.#isClosed = true
     return this.#scheduler?.then((scheduler) => scheduler.close()).catch(() => {})
@@ -140,7 +142,7 @@ export class HostSchedule {
     const place = await open(SCHEDULE_TOPIC, SCHEDULE_TOPIC_REQUEST)
     const [{ slot, directory }] = place.partitions
     const shared = new SharedPartition(client.memory, slot)
-    // Not among the client's producers, which close while requests may still be waiting.
+    // Not registered with the client, whose producers are closed while requests may still be pending.
     const producer: OwnProducer<Uint8Array> = new Producer<Uint8Array>(client, place, { partition: 0 }, () => {})
     return {
       first: shared.firstOffset,
@@ -153,7 +155,7 @@ export class HostSchedule {
         if (failure === undefined && last.status === 'fulfilled')
           return (offsetOf(last.value.at(-1)!) ?? shared.durableOffset - 1) + 1
         if (results.every(({ status }) => status === 'rejected')) throw failure!.reason
-        const message = `the request may be stored or not (${failure!.reason.message})`
+        const message = `the request may or may not have been stored (${failure!.reason.message})`
         throw new WalrusError('UNKNOWN_OUTCOME', message, { cause: failure!.reason })
       },
       read: scheduleReader(pool, shared, directory),
@@ -174,7 +176,7 @@ export class HostSchedule {
     })
     client.producers.add(producer)
     const close = (): void => {
-      // A failure is the scheduler's to retry, and must not make the log's `close` reject.
+      // The scheduler retries failures, so they must not make the log's `close` reject.
       client.producers.delete(producer)
       producer.close().catch(() => {})
     }
@@ -182,7 +184,7 @@ export class HostSchedule {
       close()
       throw error
     })
-    // The scheduler forgets what is acknowledged. A scratch directory has no disk to rely on.
+    // The scheduler forgets acknowledged records, so they must be durable. A scratch directory's disk does not count as durable.
     const durability = client.memory.isScratch ? undefined : 'disk'
     const { slot, directory } = place.partitions[partition]
     const shared = new SharedPartition(client.memory, slot)
@@ -217,7 +219,7 @@ export class HostSchedule {
 /** Reads the acknowledged batches of the schedule's partition. */
 export function scheduleReader(pool: ReaderPool, shared: SharedPartition, directory: string): ScheduleLog['read'] {
   let known: ReadPosition[] = []
-  /** Without it, a restart leaves twice what it has read as garbage in two threads. */
+  /** Reused by scans. Otherwise a restart would produce garbage of twice the size it reads, across two threads. */
   let window: SharedArrayBuffer | undefined
   return async (from, bytesMax, isScan) => {
     if (isScan) window ??= new SharedArrayBuffer(bytesMax)
@@ -227,7 +229,7 @@ export function scheduleReader(pool: ReaderPool, shared: SharedPartition, direct
     const near = known.findLast(({ offset }) => offset <= from)
     const request = { directory, from, bytesMax, into, end, near }
     const { batches, positions } = await pool.store.readBatches(request).catch((error) => {
-      // A search passes a damaged batch on the way from `near`.
+      // The search from `near` may have hit an unrelated corrupt batch.
       if (near === undefined || systemErrorCode(error) !== 'SEGMENT_CORRUPT') throw error
       return pool.store.readBatches({ ...request, near: undefined })
     })
@@ -237,4 +239,10 @@ export function scheduleReader(pool: ReaderPool, shared: SharedPartition, direct
     }
     return batches
   }
+}
+
+/** Starts a scheduler. Its code is loaded lazily, because most logs never need it. */
+async function startScheduler(port: SchedulerPort): Promise<Scheduler> {
+  const { Scheduler } = await loadPart(() => import('../schedule/scheduler.js'))
+  return new Scheduler(port)
 }

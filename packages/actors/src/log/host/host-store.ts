@@ -19,21 +19,21 @@ import { hasLocalLimits } from '../shared/store-options.js'
 import { type LogLocation, openStore } from './store-opening.js'
 import { StoreWaits } from './store-waits.js'
 
-/** A new host downloads the open segments before it can append. */
+/** Kept small, because a new host must download the open segments before it can append. */
 export const STORE_SEGMENT_BYTES = 128 * 1024 * 1024
-/** A scratch directory keeps the open segment, and the one before it for readers that lag a little. */
+/** A scratch directory keeps the open segment, plus the previous one for readers that lag slightly. */
 const SCRATCH_RETENTION = { bytes: 1 }
-/** How often time limits are checked, at most. */
-const LOOK_MS_MAX = 500
+/** The longest interval between two timeout checks. */
+const CHECK_MS_MAX = 500
 /** The last commit gets one attempt, even if closing has used up the time limit. */
 const LAST_COMMIT_MS_MIN = 1000
 
 const WAIT_MS_MAX = 2 ** 31 - 1
 
-/** Brings the notices to the store thread, and to the next one if that is replaced. */
+/** Delivers notices to the store thread, and replays the open topics to its replacement after a restart. */
 class Notices {
   count = 0
-  /** The last `opened` of each open topic. */
+  /** The last `opened` notice of each open topic. */
   readonly #opened = new Map<string, LogNotice>()
   #port: MessagePort | undefined
 
@@ -57,7 +57,7 @@ class Notices {
   }
 }
 
-/** A writing log's object store, as its host uses it: tells it of changes, waits for it, and ends waits that take too long. */
+/** The host's side of a writable log's object store. Notifies the store of changes, waits for its commits, and times out those waits. */
 export class HostStore {
   readonly store: OpenStore
   readonly isScratch: boolean
@@ -68,12 +68,12 @@ export class HostStore {
   readonly #memory: SharedMemory
   readonly #notices: Notices
   readonly #waits: StoreWaits
-  readonly #lookMs: number
+  readonly #checkMs: number
   readonly #timer: NodeJS.Timeout
   readonly #keepAlive = new KeepAlive()
-  /** Since when appends have been waiting for the store without a break. */
+  /** When appends began to wait continuously for the store. */
   #laggingSinceMs: number | undefined
-  /** The changes for which `beforeExit` has last waited. */
+  /** The change count at the last `beforeExit` wait. */
   #changesAtExit = 0
 
   private constructor(store: OpenStore, isScratch: boolean, memory: SharedMemory, notices: Notices) {
@@ -82,15 +82,15 @@ export class HostStore {
     this.#memory = memory
     this.#notices = notices
     this.#waits = new StoreWaits(store.url, store.timeoutMs)
-    this.#lookMs = Math.ceil(Math.min(store.timeoutMs / 4, LOOK_MS_MAX))
-    this.#timer = setInterval(() => this.#look(), this.#lookMs).unref()
+    this.#checkMs = Math.ceil(Math.min(store.timeoutMs / 4, CHECK_MS_MAX))
+    this.#timer = setInterval(() => this.#checkTimeouts(), this.#checkMs).unref()
     Atomics.store(memory.words, HEADER_STORE_WAIT_MS_AT, Math.min(store.timeoutMs, WAIT_MS_MAX))
     Atomics.store(memory.words, HEADER_SCRATCH_AT, Number(isScratch))
     // The store thread may have been fenced already.
     Atomics.compareExchange(memory.words, HEADER_STORE_AT, STORE_NONE, STORE_OPEN)
   }
 
-  /** The directory is locked, and not recovered yet. */
+  /** The directory must be locked, and not yet recovered. */
   static async open(location: LogLocation, memory: SharedMemory, lockWaitMs: number): Promise<HostStore | undefined> {
     const notices = new Notices()
     let opened: HostStore | undefined
@@ -99,7 +99,7 @@ export class HostStore {
         newLink: () => notices.newLink(memory),
         lockWaitMs,
         onEvent: ({ type }) => {
-          if (type === 'store-fenced' && opened !== undefined) opened.#look()
+          if (type === 'store-fenced' && opened !== undefined) opened.#checkTimeouts()
         },
         onSettled: () => opened?.onSettled(),
       })
@@ -110,20 +110,20 @@ export class HostStore {
     }
   }
 
-  /** The settings that hold on this host. A scratch directory outlives nothing, so there every durability but `'none'` means the bucket. */
+  /** Returns the settings that apply on this host. A scratch directory is temporary, so every durability except `'none'` becomes `'store'`. */
   effective(config: TopicConfig): TopicConfig {
     if (!this.isScratch || config.name === CURSOR_TOPIC) return config
     return { ...config, durability: config.durability === 'none' ? 'none' : 'store' }
   }
 
-  /** The same for maintenance: a scratch directory does not keep the whole log. */
+  /** Returns the settings for maintenance. A scratch directory does not keep the whole log. */
   maintained(config: TopicConfig): TopicConfig {
     return this.isScratch && !hasLocalLimits(config) ? { ...config, localRetention: SCRATCH_RETENTION } : config
   }
 
   readonly notify = (notice: LogNotice): void => this.#notices.post(notice)
 
-  /** Resolves when all that has its local durability is in the bucket. See `StoreWaits.limit` and `OpenStore.stored`. */
+  /** Resolves when everything that has reached its local durability is in the bucket. See `StoreWaits.limit` and `OpenStore.stored`. */
   async stored(isPatient: boolean, topic?: string): Promise<void> {
     if (this.#memory.isFenced) throw storeFencedError()
     this.#keepAlive.hold()
@@ -136,15 +136,15 @@ export class HostStore {
     }
   }
 
-  /** The same after a change of `topic`. The change is made and will be uploaded, so a failure does not say that nothing has happened. */
+  /** Like `stored`, after a change of `topic`. The change is already applied and will be uploaded, so a failure is an `UNKNOWN_OUTCOME`. */
   async changeStored(isPatient: boolean, topic: string): Promise<void> {
     await this.stored(isPatient, topic).catch((cause: Error) => {
-      const message = `the change is made on this host, but the object store has not confirmed it; check whether it holds before you repeat it (${cause.message})`
+      const message = `the change was applied on this host, but the object store has not confirmed it; check whether it took effect before you repeat it (${cause.message})`
       throw new WalrusError('UNKNOWN_OUTCOME', message, { cause })
     })
   }
 
-  /** A time limit does not know why the store has made no progress. */
+  /** Adds the store's last failure to a timeout error, which has no cause of its own. */
   #withCause(error: unknown): unknown {
     const { failure: cause } = this.store.health()
     if (!isWalrusError(error) || error.code !== 'STORE_UNAVAILABLE' || error.cause !== undefined || cause === undefined)
@@ -153,15 +153,21 @@ export class HostStore {
     return new WalrusError(error.code, message, { cause })
   }
 
-  /** The process is about to end by itself. Keeps it alive for one more commit if the log has changed. `records`: written so far. */
+  /**
+   * Called when the event loop has drained. Keeps the process alive for one more commit if the log has changed. `records` is the number
+   * written so far.
+   */
   beforeExit(records: number): void {
     const changes = records + this.#notices.count
     if (changes === this.#changesAtExit) return
     this.#changesAtExit = changes
     this.stored(false).catch((error: Error) => {
-      process.emitWarning(`the process ends with changes that may not be in ${this.store.url}: ${error.message}`, {
-        code: 'WALRUS_NOT_STORED',
-      })
+      process.emitWarning(
+        `the process is exiting with changes that may not be in ${this.store.url}: ${error.message}`,
+        {
+          code: 'WALRUS_NOT_STORED',
+        },
+      )
     })
   }
 
@@ -176,11 +182,11 @@ export class HostStore {
       await this.store.close(Math.max(this.#waits.leftMs(performance.now()), Math.min(timeoutMs, LAST_COMMIT_MS_MIN)))
     } catch (error) {
       if (!this.isScratch || !isWalrusError(error) || error.code !== 'STORE_UNAVAILABLE') throw this.#withCause(error)
-      // The store's advice is to keep the directory, which is about to be removed.
+      // The store's own error advises keeping the directory, but a scratch directory is about to be removed.
       throw this.#withCause(
         new WalrusError(
           'STORE_UNAVAILABLE',
-          `${this.store.url} makes no progress, and may lack the last changes. It has every append acknowledged with 'store'; open the log again and check the others`,
+          `${this.store.url} makes no progress, and may lack the last changes. It has every append that was acknowledged with durability 'store'; reopen the log and check the other appends`,
         ),
       )
     } finally {
@@ -190,7 +196,7 @@ export class HostStore {
     }
   }
 
-  #look(): void {
+  #checkTimeouts(): void {
     const lagging = [...this.awaiting]
       .map((slot) => new SharedPartition(this.#memory, slot))
       .filter((shared) => shared.localOffset > shared.durableOffset)
@@ -198,16 +204,16 @@ export class HostStore {
     const { progress, hasDamage } = this.store.health()
     this.#waits.look({ ...this.store.stats(), progress }, nowMs, lagging.length > 0)
     this.#laggingSinceMs = lagging.length > 0 ? (this.#laggingSinceMs ?? nowMs) : undefined
-    // Appends wait for as long as an upload advances, unless they may be those of a topic that is left out of it.
+    // Appends keep waiting while an upload makes progress, unless a damaged topic is excluded from the uploads and they may belong to it.
     const isExtended = this.#waits.hasRecentProgress(nowMs) && !hasDamage
     const waitMs =
-      this.store.timeoutMs + (isExtended ? Math.ceil(nowMs - (this.#laggingSinceMs ?? nowMs)) + this.#lookMs : 0)
+      this.store.timeoutMs + (isExtended ? Math.ceil(nowMs - (this.#laggingSinceMs ?? nowMs)) + this.#checkMs : 0)
     Atomics.store(
       this.#memory.words,
       HEADER_STORE_WAIT_MS_AT,
       this.#waits.hasGivenUp ? 0 : Math.min(waitMs, WAIT_MS_MAX),
     )
-    // The writers end the appends that have waited too long.
+    // Wake the writers, which reject the appends that have timed out.
     for (const shared of lagging) shared.callForStore()
   }
 }

@@ -7,17 +7,20 @@ import {
   isDeepEqual,
   isIncomplete,
   isWalrusError,
+  lockDirectory,
   NodeFileSystem,
   requireNoNodeFolder,
   SCHEDULE_TOPIC,
+  systemErrorCode,
   type TopicConfig,
   type TopicRequest,
+  WalrusError,
   WatermarkPlaces,
 } from '@walrus-log/core'
 import { tellUser } from '../../runtime/async-context.js'
 import { HEADER_STATE_AT, STATE_CLOSED, STATE_CLOSING } from '../../runtime/memory/layout.js'
 import type { SharedMemory } from '../../runtime/memory/shared-memory.js'
-import { performance } from '../../runtime/timers.js'
+import { performance, sleep } from '../../runtime/timers.js'
 import { publishPartitions } from '../client/added-partitions.js'
 import type {
   OpenedProducer,
@@ -32,26 +35,26 @@ import type { LogClient } from '../client/log-client.js'
 import type { TopicPlace } from '../client/place.js'
 import { CURSOR_TOPIC, CURSOR_TOPIC_REQUEST, requireNotReserved } from '../groups/coordinator/cursor-log.js'
 import { type GroupHost, GroupService } from '../groups/coordinator/group-service.js'
+import { openLanes } from '../lanes/lane-table.js'
 import { Maintenance } from '../maintenance/maintenance.js'
 import { keptRange, trimTopic } from '../maintenance/trimmable.js'
-import { ReaderPool } from '../pool/reader-pool.js'
+import { ReaderPool, type StandIn } from '../pool/reader-pool.js'
 import type { AheadRequest, FillReply, FillRequest } from '../pool/tasks.js'
 import { closedError, deletedTopicError, storeFencedError } from '../shared/errors.js'
 import type { CursorEvent } from '../shared/events.js'
-import type { OpenedFiles, TopicFiles } from '../shared/opening-calls.js'
+import type { OpenedFiles, OpeningCalls, TopicFiles } from '../shared/opening-calls.js'
 import type { FilledLogOptions } from '../shared/options.js'
 import type { PendingQuery, PendingReply, ScheduleReply, ScheduleRequest } from '../shared/schedule.js'
 import { endReading, SharedPartition } from '../shared/shared-partition.js'
 import type { InspectedLog, WalrusStats } from '../shared/stats.js'
 import type { OpenStore } from '../shared/store.js'
 import { requireNoStoreSettings } from '../shared/store-options.js'
+import type { StateCalls } from '../write/messages.js'
 import type { SupervisedWriter } from '../write/supervised-writer.js'
 import type { StartWriter } from '../write/writer-threads.js'
 import { Changes } from './changes.js'
-import { firstWriterAsStandIn } from './first-writer.js'
 import { HostSchedule } from './host-schedule.js'
 import { HostStore, STORE_SEGMENT_BYTES } from './host-store.js'
-import { directoryError, waitForLock } from './log-directory.js'
 import type { LogHost } from './log-host.js'
 import { inspectLog } from './log-tree.js'
 import { OpenPartitions, startSupervisedWriter } from './open-partitions.js'
@@ -69,16 +72,16 @@ interface OpenTopic {
 }
 
 /**
- * What the opener of a log owns: the lock, the writers, the reader pool, the open topics. It answers the control calls of
- * all threads. Only the opener's thread runs it, and it waits for no disk there.
+ * The host of a writable log. Owns the directory lock, the writers, the reader pool and the open topics, and answers the control calls of
+ * all threads. Runs only in the thread that opened the log, and never blocks it on the disk.
  *
- * Invariants: `#lock` is held as long as a thread of the log may write; a topic has one `change` under way at most.
+ * Invariants: `#lock` is held as long as any thread of the log may write; each topic has at most one `change` in progress.
  */
 export class Host implements LogHost, GroupHost {
   readonly directory: string
   readonly memory: SharedMemory
   readonly maintenance: Maintenance
-  /** Set once, before anything is opened. */
+  /** Set by `begin`, before any topic is opened. */
   groups!: GroupService
   readonly #options: FilledLogOptions
   readonly #lock: DirectoryLock
@@ -89,7 +92,7 @@ export class Host implements LogHost, GroupHost {
   #stats: StatsPublisher | undefined
   readonly #topics = new Map<string, OpenTopic>()
   readonly #changes = new Changes()
-  /** The `'store'` topics that were created or altered, as long as the bucket has not confirmed that. */
+  /** The `'store'` topics whose creation or alteration the bucket has not confirmed yet. */
   readonly #unconfirmed = new Set<string>()
   readonly #producers: ProducerOpenings
   readonly #feed: TopicFeed
@@ -155,8 +158,8 @@ export class Host implements LogHost, GroupHost {
   }
 
   /**
-   * Takes the namespace's directory. Throws `LOCKED` if another opener has it, and does not close it within `lockWaitMs`, and
-   * `INVALID_ARGUMENT` if it is a cluster node's. With `startsWriter`, the first writer starts at once and does the file operations.
+   * Locks and opens the namespace's directory. Throws `LOCKED` if it is still locked after `lockWaitMs`, and `INVALID_ARGUMENT` if it
+   * belongs to a cluster node. With `startsWriter`, the first writer starts at once and performs the file operations.
    */
   static async open(
     location: LogLocation,
@@ -178,7 +181,8 @@ export class Host implements LogHost, GroupHost {
         throw directoryError(directory, cause)
       })
       const fs = new NodeFileSystem()
-      // Before the lock, so that a running node is named as such; after it, because a node may have started there meanwhile.
+      // Check before locking, so that a running node gets the specific error, and again afterwards, because a node may have started
+      // meanwhile.
       requireNoNodeFolder(fs, directory)
       lock = await waitForLock(directory, options.lockWaitMs)
       requireNoNodeFolder(fs, directory)
@@ -209,7 +213,7 @@ export class Host implements LogHost, GroupHost {
     }
   }
 
-  /** For the groups, which use the log as all others do. */
+  /** Starts the services that use the log as ordinary clients. */
   begin(client: LogClient): void {
     this.groups = new GroupService(this, client, this.#options.onEvent ?? (() => {}))
     this.#schedule = new HostSchedule({
@@ -244,17 +248,16 @@ export class Host implements LogHost, GroupHost {
     else await this.#store?.changeStored(isPatient, changedTopic)
   }
 
-  /** Resolves when the bucket has all of a `'store'` topic, and readers see it. Call it outside a change where that is possible. */
+  /** Resolves when a `'store'` topic is completely in the bucket and visible to readers. If possible, call it outside a change. */
   async #whenStored({ config, partitions }: TopicPlace, isPatient = false): Promise<void> {
     if (config.durability !== 'store') return
-    // Once the settings have changed, the repeated call has to wait as well.
+    // A retried call finds the settings already changed, but must still wait for the confirmation.
     if (!isPatient && this.#unconfirmed.has(config.name)) await this.stored(false, config.name)
     else await this.#store?.stored(isPatient, config.name)
     if (!isPatient) this.#unconfirmed.delete(config.name)
     await this.#partitions.acknowledgeStored(partitions)
   }
 
-  /** A fenced log changes nothing. */
   #requireUnfenced(): void {
     if (this.memory.isFenced) throw storeFencedError()
   }
@@ -271,7 +274,7 @@ export class Host implements LogHost, GroupHost {
   async openTopic(name: string, request: TopicRequest, create = true): Promise<TopicPlace> {
     requireNotReserved(name)
     return this.change(name, async () => {
-      // Throws `UNKNOWN_TOPIC`. A deletion is a change too, so none can come in between.
+      // Throws `UNKNOWN_TOPIC`. Deletions are changes too, so the topic cannot be deleted before it is opened.
       if (!create) await this.#pool.store.topic(name)
       return this.#feed.opened(await this.#openTopic(name, request))
     })
@@ -281,7 +284,7 @@ export class Host implements LogHost, GroupHost {
   unfollowTopics = () => this.#feed.unfollowTopics()
   createTopic = (name: string, request: TopicRequest) => this.#feed.createTopic(name, request)
 
-  /** The topic that has that slot, after all changes of it. One of its name that was made later is not meant. */
+  /** Returns the topic that owns the slot, after its pending changes. Throws if it was deleted, even if it has since been recreated. */
   #require({ topic, slot }: TopicSlot): Promise<TopicPlace> {
     return this.change(topic, () => this.#opened({ topic, slot }))
   }
@@ -304,7 +307,7 @@ export class Host implements LogHost, GroupHost {
     })
   }
 
-  /** Makes an open topic follow its files. If added partitions cannot be opened, the next call tries again. */
+  /** Applies the stored settings to an open topic. If new partitions cannot be opened, the next call tries again. */
   async #reconfigure(place: TopicPlace, { config, registry }: TopicFiles): Promise<void> {
     if (isDeepEqual(config, place.config) && !this.#unconfirmed.has(config.name)) return this.#watch(place)
     if (config.durability === 'store') this.#unconfirmed.add(config.name)
@@ -347,7 +350,7 @@ export class Host implements LogHost, GroupHost {
     return opened
   }
 
-  /** Creates or changes the topic's settings, and returns those that hold on this host. */
+  /** Creates or updates the topic's settings, and returns those that apply on this host. */
   async #settleSettings(name: string, request: TopicRequest): Promise<OpenedFiles> {
     const store = this.#store
     if (store === undefined) requireNoStoreSettings(request)
@@ -364,7 +367,7 @@ export class Host implements LogHost, GroupHost {
   }
 
   async #recover({ config, registry, isNew }: OpenedFiles): Promise<TopicPlace> {
-    // No offset of the cursor log is kept anywhere else.
+    // The cursor log needs no history, because its offsets are not stored anywhere else.
     const isCursors = config.name === CURSOR_TOPIC
     const known = isNew || isCursors ? undefined : await this.#pool.store.loadHistory(config.name)
     const endsOf = ({ partitions }: TopicPlace): number[] =>
@@ -373,7 +376,7 @@ export class Host implements LogHost, GroupHost {
       open: (leaseEpochMin) => this.#partitions.open(config, registry, leaseEpochMin),
       close: (place) => this.#closeTopic(place),
       endsOf,
-      // With `'store'`, the disk may have records that nothing may see before the bucket has them.
+      // With `'store'` durability, the disk may have records that must stay invisible until they are in the bucket.
       announce: (place) => {
         this.#notifyOpened(place)
         return this.#whenStored(place)
@@ -438,7 +441,7 @@ export class Host implements LogHost, GroupHost {
     }
   }
 
-  // What consumers in other threads ask of the groups comes over the same lanes as all other calls.
+  // Consumers in other threads reach the groups over the ordinary control lanes.
   cursorLog = () => this.groups.cursorLog()
   compactCursors = (isLong?: boolean) => this.groups.compactCursors(isLong)
   joinGroup = (request: JoinRequest) => this.groups.joinGroup(request)
@@ -507,8 +510,8 @@ export class Host implements LogHost, GroupHost {
   }
 
   /**
-   * Opens an idempotent producer once more. Its new epoch is on the disk before any writer hears of it, and each writer refuses
-   * the older ones before this resolves. With `'store'` the bucket has the epoch by then, and every record that the last sequences count.
+   * Opens an idempotent producer with a new epoch. The epoch is durable before any writer learns of it, and all writers reject older epochs
+   * before this resolves. With `'store'` durability, the bucket then also has the epoch and every record up to the returned sequences.
    */
   async openProducer(request: OpenProducerRequest): Promise<OpenedProducer> {
     this.#requireUnfenced()
@@ -517,12 +520,12 @@ export class Host implements LogHost, GroupHost {
     if (place === undefined) return opened
     const partitions =
       request.partition === null ? place.partitions : place.partitions.slice(request.partition, request.partition + 1)
-    // Patient, so that a journal that has failed in an outage recovers when that is over.
+    // No timeout, so that a journal that failed during an outage recovers when the outage ends.
     await this.#whenStored({ ...place, partitions }, true)
     return opened
   }
 
-  // What this process acknowledges, its readers see at once.
+  // Readers in this process see acknowledged records immediately.
   async refresh(): Promise<void> {}
   async recheck(): Promise<void> {}
 
@@ -541,7 +544,7 @@ export class Host implements LogHost, GroupHost {
   async inspect(): Promise<InspectedLog> {
     const { writers } = this.stats()
     const writerNodes = this.#partitions.actors()
-    // Cursors that cannot be read are told to those who consume.
+    // An unreadable cursor log is reported to consumers, not here.
     const groups = await this.groups.lags().catch(() => [])
     return inspectLog(this.#pool, writers, writerNodes, groups)
   }
@@ -550,7 +553,7 @@ export class Host implements LogHost, GroupHost {
     return this.#partitions.stats()
   }
 
-  /** Settles everything that was accepted and ends all threads. The callers' own producers have been flushed. */
+  /** Settles all accepted appends and stops all threads. The caller must already have flushed its own producers. */
   close(): Promise<void> {
     this.#closing ??= this.#close()
     return this.#closing
@@ -577,9 +580,85 @@ export class Host implements LogHost, GroupHost {
     }
   }
 
-  /** Runs what changes a topic when no other change of that topic is under way. */
+  /** Runs `action` once no other change of the topic is in progress. */
   change<Result>(topic: string, action: () => Promise<Result>): Promise<Result> {
     if (!this.memory.isOpen) return Promise.reject(closedError())
     return this.#changes.run(topic, action)
+  }
+}
+
+/** The lock is polled, because Node cannot block on it without a separate thread. */
+const LOCK_POLL_MS = 25
+
+/** Throws `LOCKED` if the directory is still locked after `waitMs`. */
+async function waitForLock(directory: string, waitMs: number): Promise<DirectoryLock> {
+  const untilMs = performance.now() + waitMs
+  for (;;) {
+    try {
+      return lockDirectory(directory)
+    } catch (error) {
+      const leftMs = untilMs - performance.now()
+      if (leftMs <= 0 || !isWalrusError(error) || error.code !== 'LOCKED') throw error
+      await sleep(Math.min(leftMs, LOCK_POLL_MS))
+    }
+  }
+}
+
+/** The system errors for a path that is invalid or inaccessible. */
+const NO_DIRECTORY: ReadonlySet<string> = new Set([
+  // Reported for a path below /proc, where directories cannot be created.
+  'ENOENT',
+  'ENOTDIR',
+  'EEXIST',
+  'EACCES',
+  'EPERM',
+  'EROFS',
+  'ENAMETOOLONG',
+  'ELOOP',
+])
+
+/** The error to report for a directory that could not be created. */
+function directoryError(directory: string, cause: Error): Error {
+  if (!NO_DIRECTORY.has(systemErrorCode(cause))) return cause
+  return new WalrusError(
+    'INVALID_ARGUMENT',
+    `${directory} cannot be created or used as a directory (${systemErrorCode(cause)}); ${systemErrorCode(cause) === 'EEXIST' ? 'check whether the file at that path says that the log has moved to a cluster, or ' : ''}choose another path, or grant this process access`,
+    { field: 'directory', cause },
+  )
+}
+
+const OPENING_CALLS: Record<keyof OpeningCalls, true> = {
+  makeDirectory: true,
+  requireWhole: true,
+  prepare: true,
+  openTopic: true,
+  loadHistory: true,
+  saveHistory: true,
+  topic: true,
+  openProducers: true,
+}
+
+/**
+ * Lets a log's first segment writer stand in for the reader pool, so that the first append waits for one thread fewer to start. The writer
+ * accepts a call only while it is idle: no producer has a lane to it, it is not opening a partition, and it is not running another such
+ * call.
+ */
+function firstWriterAsStandIn(writer: SupervisedWriter, memory: SharedMemory, directory: string): StandIn {
+  let isBusy = false
+  return {
+    takes: (name) =>
+      Object.hasOwn(OPENING_CALLS, name) &&
+      !isBusy &&
+      !writer.hasFailed &&
+      writer.load === writer.assignments.size &&
+      openLanes(memory, writer.writer).length === 0,
+    async run(name, args) {
+      isBusy = true
+      try {
+        return await writer.asking<StateCalls>().runOpeningCall(directory, name as keyof OpeningCalls, args)
+      } finally {
+        isBusy = false
+      }
+    },
   }
 }

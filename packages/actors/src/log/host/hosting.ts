@@ -22,7 +22,7 @@ export interface HostedLog {
   client: LogClient
   host: LogHost
   store: OpenStore | undefined
-  /** Gives back what the host does not own. Call it once, when that has closed. */
+  /** Releases the resources that the host does not own. Call it once, after the host has closed. */
   release(): Promise<void>
 }
 
@@ -58,7 +58,7 @@ async function startHost(
 ): Promise<Pick<HostedLog, 'client' | 'host'>> {
   const { root, options: given } = location
   const turns = given.writers === 'inline' && !given.readOnly ? new InlineTurns() : undefined
-  // This thread is one, however many there might be.
+  // Inline writing uses only this thread, regardless of `writerThreadsMax`.
   const options = turns === undefined ? given : { ...given, writerThreadsMax: 1 }
   const startWriter: StartWriter =
     turns === undefined ? (start) => new WriterGroup(start, early) : await startInline(turns)
@@ -90,7 +90,7 @@ async function startHost(
   return { client, host }
 }
 
-/** Only there the opener's thread needs what writes. */
+/** Loads the writer's code lazily, because the host's thread needs it only for inline writing. */
 async function startInline(turns: InlineTurns): Promise<StartWriter> {
   const { InlineWriter } = await loadPart(() => import('../write/inline-writer.js'))
   return (start) => new InlineWriter(start, turns)

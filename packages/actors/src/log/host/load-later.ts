@@ -2,12 +2,12 @@ import { closeSync, openSync } from 'node:fs'
 import { withCode } from '@walrus-log/core'
 import { loadPart } from '../../runtime/load-part.js'
 
-/** More than a part with its libraries opens at once. */
+/** More file descriptors than a module and its dependencies open at once. */
 const FILES_FREE_MIN = 32
 
 /**
- * Loads a part that most threads never need. Where a module finds no descriptor, Node never tries again: so it is only begun where there
- * are some. Throws `RESOURCE_EXHAUSTED` elsewhere.
+ * Loads a module that most threads never need. Node never retries an import that ran out of file descriptors, so this first checks that
+ * enough are free, and throws `RESOURCE_EXHAUSTED` otherwise.
  */
 export async function loadLater<Part>(load: () => Promise<Part>): Promise<Part> {
   const files: number[] = []

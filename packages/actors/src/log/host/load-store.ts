@@ -3,17 +3,17 @@ import { WalrusError } from '@walrus-log/core'
 import { loadPart } from '../../runtime/load-part.js'
 import type { StoreModule } from '../shared/store.js'
 
-/** From this file to the store's entry: within `walrus-log`, and as a package beside this one. */
+/** The relative paths of the store's entry point: inside `walrus-log`, and as a sibling package. */
 const STORE_ENTRIES = ['../../../store/index.js', '../../../../store/dist/index.js']
 
-/** A simulation puts a store without threads here. */
+/** Simulations set this to a store that uses no threads. */
 export const simulatedStore: { module?: StoreModule } = {}
 
-/** The store's package depends on this one, so it is found by its place and not by its name. */
+/** Imports the store package by path instead of by name, because it depends on this package. */
 export function loadStore(): Promise<StoreModule> {
   if (simulatedStore.module !== undefined) return Promise.resolve(simulatedStore.module)
   return loadPart(async () => {
-    // Its `receiveMessageOnPort` finds nothing on a `BroadcastChannel`, which cold reads need.
+    // Bun's `receiveMessageOnPort` does not work on a `BroadcastChannel`, which cold reads need.
     if ('bun' in process.versions)
       throw new WalrusError('INVALID_ARGUMENT', 'Bun cannot read from an object store; use Node', { field: 'store' })
     const entry = STORE_ENTRIES.map((file) => new URL(file, import.meta.url)).find((url) => existsSync(url))

@@ -4,7 +4,7 @@ import { CONTROL_WORDS, HEADER_MAGIC_AT, MEMORY_MAGIC } from '../../runtime/memo
 import { type SharedBuffers, SharedMemory } from '../../runtime/memory/shared-memory.js'
 import type { HostPlace } from '../client/group-messages.js'
 
-/** What another thread needs to attach to an open log. */
+/** Lets another thread attach to an open log. */
 export interface LogHandle {
   /** Distinguishes the handle from other messages. */
   kind: 'walrus-handle'
@@ -21,14 +21,14 @@ export interface LogHandle {
    */
   buffers: SharedBuffers
   /**
-   * The thread that has opened it.
+   * The thread that opened the log.
    *
    * @internal
    */
   host: HostPlace
 }
 
-/** A log's memory is mapped once a thread, however often the thread attaches. */
+/** Each thread maps a log's memory only once, even if it attaches repeatedly. */
 const memories = new WeakMap<SharedArrayBuffer, SharedMemory>()
 
 export function memoryOf(handle: LogHandle): SharedMemory {
@@ -46,7 +46,7 @@ export function memoryOf(handle: LogHandle): SharedMemory {
   return memory
 }
 
-/** The handle's parts, each read once, with those that `takeMore` reads. Throws `INVALID_ARGUMENT` unless it is one. */
+/** Validates and copies a handle, reading each property only once, and adds the properties from `takeMore`. Throws `INVALID_ARGUMENT`. */
 export function takeHandle<More extends object>(handle: LogHandle, takeMore?: () => More): LogHandle & More {
   let cause: unknown
   try {

@@ -3,20 +3,20 @@ import type { ControlCalls } from '../client/calls.js'
 import type { HostPlace } from '../client/group-messages.js'
 import type { InspectedLog, WalrusStats } from '../shared/stats.js'
 
-/** What stands behind an open log in its opener's thread: one that writes, or one that only reads. */
+/** The implementation of an open log in the thread that opened it: writable, read-only or forwarding. */
 export interface LogHost extends ControlCalls {
-  /** The namespace's. */
+  /** The namespace's directory. */
   readonly directory: string
   readonly memory: SharedMemory
   readonly groups: { readonly place: HostPlace; close(): void }
-  /** Called whenever the host's doorbell was rung. */
+  /** Called whenever the host's doorbell rings. */
   poll(): void
   stats(): WalrusStats
   inspect(): Promise<InspectedLog>
-  /** `Walrus.close` has been called: the store's time limit runs from here. */
+  /** Called when `Walrus.close` starts. The store's time limit runs from this point. */
   beginClosing?(): void
-  /** The process is about to end by itself. */
+  /** Called when the event loop has drained and the process is about to exit. */
   beforeExit?(): void
-  /** Ends all threads. */
+  /** Stops all threads. */
   close(): Promise<void>
 }

@@ -19,9 +19,9 @@ import { type GroupLag, type InspectedLog, LOG_PATH, type LogNode, type WriterSt
 import type { AssignedPartition } from '../write/messages.js'
 import type { SupervisedWriter } from '../write/supervised-writer.js'
 
-/** What a log shows of itself beside its users' actors. */
+/** Describes the log's own threads, which `inspect()` shows next to the application's actors. */
 export function inspectLog(
-  /** Undefined where no thread of this process reads files. */
+  /** Undefined if this process reads no segment files. */
   pool: ReaderPool | undefined,
   writers: WriterStats[],
   writerNodes: LogNode[],
@@ -40,14 +40,14 @@ type SupervisedNode = Pick<
 >
 
 /**
- * A segment writer, whose messages are batches, above its sync threads, whose messages are partitions to be synced. All of
- * them are started again together. `thread`: of the system, if the writer runs in one.
+ * Describes a segment writer as an actor whose messages are batches. Its children are its sync threads, whose messages are partitions to
+ * sync; they restart together with it. `thread` is the actor system's thread, if the writer runs in one.
  */
 export function writerNode(memory: SharedMemory, supervised: SupervisedNode, thread: number | undefined): LogNode {
   const { words, doubles } = memory
   const { writer, assignments, syncThreads, restarts, isRestarting } = supervised
   const path = `${LOG_PATH}/writer-${writer}`
-  const life = { state: isRestarting ? 'restarting' : 'running', restarts } as const
+  const status = { state: isRestarting ? 'restarting' : 'running', restarts } as const
   const children = Array.from({ length: syncThreads }, (_none, number): LogNode => {
     const counters = (syncThreadAt(writer, number) + SYNC_COUNTERS_AT) >>> 1
     const waiting = [...assignments.values()].filter(
@@ -55,7 +55,7 @@ export function writerNode(memory: SharedMemory, supervised: SupervisedNode, thr
     )
     return {
       path: `${path}/sync-${number}`,
-      ...life,
+      ...status,
       mailbox: waiting.length,
       handled: doubles[counters + COUNTER_SYNCS],
       busyMs: doubles[counters + COUNTER_SYNC_BUSY_MS],
@@ -67,5 +67,5 @@ export function writerNode(memory: SharedMemory, supervised: SupervisedNode, thr
   }
   const counters = (writerAt(writer) + WRITER_COUNTERS_AT) >>> 1
   const handled = doubles[counters + COUNTER_BATCHES]
-  return { path, ...life, thread, mailbox, handled, busyMs: doubles[counters + COUNTER_BUSY_MS], children }
+  return { path, ...status, thread, mailbox, handled, busyMs: doubles[counters + COUNTER_BUSY_MS], children }
 }

@@ -17,7 +17,7 @@ import { writerNode } from './log-tree.js'
 import { PartitionSlots } from './partition-slots.js'
 import { readStats } from './writer-stats.js'
 
-/** The writers of an open log, and the slot and the writer of each open partition. Owned by the host. */
+/** The writers of an open log, and the slot and writer of each open partition. Owned by the host. */
 export class OpenPartitions {
   readonly #directory: string
   readonly #memory: SharedMemory
@@ -28,7 +28,7 @@ export class OpenPartitions {
   readonly #writers: SupervisedWriter[]
   readonly #slots: PartitionSlots
 
-  /** `directory` is the namespace's. */
+  /** `directory` is the namespace's directory. */
   constructor(
     directory: string,
     memory: SharedMemory,
@@ -52,7 +52,7 @@ export class OpenPartitions {
     return this.#slots.used
   }
 
-  /** Opens all of a topic's partitions from `from` on, or none. */
+  /** Opens a topic's partitions starting at `from`. If any fails, closes the others again. */
   async open(
     config: TopicConfig,
     registry: ProducerRegistry | undefined,
@@ -70,7 +70,7 @@ export class OpenPartitions {
     throw failed.reason
   }
 
-  /** Gives open partitions another durability; what they have acknowledged gets it too. */
+  /** Changes the durability of open partitions, including that of records already acknowledged. */
   async setDurability(places: readonly PartitionPlace[], durability: Durability): Promise<void> {
     if (durability === 'store') for (const { slot } of places) this.#store?.awaiting.add(slot)
     await Promise.all(places.map(({ writer, slot }) => this.#writers[writer].setDurability(slot, durability)))
@@ -92,7 +92,7 @@ export class OpenPartitions {
     )
   }
 
-  /** Refuses older epochs of a producer in one partition. Resolves to its last sequence that was accepted. */
+  /** Fences a producer's older epochs in one partition. Resolves to its last accepted sequence. */
   openProducer({ writer, slot }: PartitionPlace, producerId: number, epoch: number, since: number): Promise<number> {
     return this.#writers[writer].openProducer(slot, producerId, epoch, since)
   }
@@ -102,7 +102,7 @@ export class OpenPartitions {
     return this.#writers[writer].asking<StateCalls>().raiseFirstOffset(slot, offset)
   }
 
-  /** The acknowledged point. */
+  /** The partition's high watermark, with its file position. */
   durable(slot: number): Point {
     return new SharedPartition(this.#memory, slot).durable
   }
@@ -111,13 +111,13 @@ export class OpenPartitions {
     return readStats(this.#memory, this.#writers)
   }
 
-  /** The writers as `inspect()` shows them. Those that were given up have ended. */
+  /** The writers as `inspect()` shows them, except those that have failed permanently. */
   actors(): LogNode[] {
     const thread = this.#options.writers === 'inline' ? 0 : undefined
     return this.#writers.filter(({ hasFailed }) => !hasFailed).map((writer) => writerNode(this.#memory, writer, thread))
   }
 
-  /** Lets the writers settle all that was accepted, ends their threads, makes the last commit, and refuses what came too late. */
+  /** Lets the writers settle all accepted appends, stops their threads, makes the store's last commit, and rejects late appends. */
   async stop(): Promise<PromiseSettledResult<void>[]> {
     const ends = await Promise.allSettled(this.#writers.map((writer) => writer.stop()))
     if (this.#store !== undefined) {
@@ -152,7 +152,7 @@ export class OpenPartitions {
         watermark: this.#watermarks.take(config.name, config.createdMs, partition),
         producers: namedProducers(registry, partition),
         leaseEpochMin,
-        // The reader pool trims it.
+        // The cursor log is trimmed by the reader pool, not by its writer.
         avoidsWal: config.name === CURSOR_TOPIC,
         isScratch: this.#store?.isScratch,
       })
@@ -164,7 +164,7 @@ export class OpenPartitions {
     return { partition, slot, writer: writer.writer, directory, skip: this.#options.recovery === 'skip' }
   }
 
-  /** A new thread as long as there may be one more, else the one with the fewest partitions. */
+  /** Prefers an idle writer, then a new thread if the limit allows, then the writer with the fewest partitions. */
   #chooseWriter(): SupervisedWriter {
     const alive = this.#writers.filter(({ hasFailed }) => !hasFailed)
     const idle = alive.find(({ load }) => load === 0)
@@ -196,7 +196,7 @@ export function startSupervisedWriter(
   })
 }
 
-/** What a partition's writer is to know of them; undefined where none was ever opened there. */
+/** Returns the producer epochs for a partition's writer, or undefined if no named producer was ever opened in the partition. */
 function namedProducers(registry: ProducerRegistry | undefined, partition: number): PartitionAssignment['producers'] {
   const since = registry?.since[partition] ?? undefined
   if (registry === undefined || since === undefined) return undefined

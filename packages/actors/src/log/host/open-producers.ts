@@ -5,42 +5,42 @@ import type { StoreCalls } from '../pool/store-calls.js'
 import { deletedTopicError } from '../shared/errors.js'
 import type { OpenPartitions } from './open-partitions.js'
 
-/** What opening producers needs of the host. */
+/** The host services that opening a producer needs. */
 export interface ProducerHost {
   partitions: OpenPartitions
   placeOf(topic: string): Promise<TopicPlace> | undefined
-  /** Raises the names' epochs on the disk. */
+  /** Durably increments the producers' epochs. */
   register(topic: string, openings: ProducerOpening[]): Promise<ReturnType<StoreCalls['openProducers']>>
 }
 
-/** Opens idempotent producers of one topic, within a change of it. Each has an answer, or an error, of its own. */
+/** Opens idempotent producers of one topic. Must be called within a change of the topic. Returns a result or an error for each request. */
 export async function openProducers(
   host: ProducerHost,
   name: string,
   requests: readonly OpenProducerRequest[],
 ): Promise<(OpenedProducer | Error)[]> {
   const { partitions } = (await host.placeOf(name)) ?? { partitions: [] }
-  const meant = requests.map(({ slot, partition }) =>
+  const targets = requests.map(({ slot, partition }) =>
     partitions.filter((place) => partitions[0].slot === slot && (partition ?? place.partition) === place.partition),
   )
   const openings = requests.map(({ name: producer }, index) => ({
     name: producer,
     offsets: partitions.map((place) =>
-      meant[index].includes(place) ? host.partitions.durable(place.slot).offset : null,
+      targets[index].includes(place) ? host.partitions.durable(place.slot).offset : null,
     ),
   }))
-  const asked = openings.filter((_, index) => meant[index].length > 0)
+  const asked = openings.filter((_, index) => targets[index].length > 0)
   if (asked.length === 0) return requests.map(({ topic }) => deletedTopicError(topic))
   const { producers, registry } = await host.register(name, asked)
   const answers = producers[Symbol.iterator]()
   return Promise.all(
     requests.map(async ({ topic }, index) => {
-      if (meant[index].length === 0) return deletedTopicError(topic)
+      if (targets[index].length === 0) return deletedTopicError(topic)
       const answer = answers.next().value!
       if (!('id' in answer)) return decodeError(answer)
       const { id, epoch } = answer
       const lastSequences = partitions.map(() => -1)
-      const opening = meant[index].map(async (place) => {
+      const opening = targets[index].map(async (place) => {
         const since = registry.since[place.partition]!
         lastSequences[place.partition] = await host.partitions.openProducer(place, id, epoch, since)
       })

@@ -4,23 +4,23 @@ import type { SharedMemory } from '../../runtime/memory/shared-memory.js'
 import { performance } from '../../runtime/timers.js'
 import { SharedPartition } from '../shared/shared-partition.js'
 
-/** A closed partition's words rest this long, because its sync thread and the store's thread learn of the close by a message. */
-const REST_MS = 60_000
+/** How long a closed partition's words stay unused, because the sync thread and the store thread learn of the close asynchronously. */
+const REUSE_DELAY_MS = 60_000
 /** A slot is stored in a signed word. */
 const SLOT_MAX = 2 ** 31 - 2
 
 /**
- * Gives each partition of an open log a slot. Owned by the host.
+ * Allocates a slot for each partition of an open log. Owned by the host.
  *
- * A slot's number is never given twice, so a lane, a reader or a call that still has it reaches no other partition. But numbers that
- * differ by `PARTITIONS_OPEN_MAX` share their words in memory, which go to a new partition once all others have been used.
+ * Slot numbers are never reused, so a stale lane, reader or call cannot reach another partition. Numbers that differ by a multiple of
+ * `PARTITIONS_OPEN_MAX` share their words in memory, which are reused only after all others have been used.
  */
 export class PartitionSlots {
-  /** How many partitions' words have been used. */
+  /** The number of partitions' words that have ever been in use. */
   used = 0
   readonly #memory: SharedMemory
   readonly #now: () => number
-  /** When each was closed, the oldest first. */
+  /** The time at which each slot was closed, oldest first. */
   readonly #closed = new Map<number, number>()
   readonly #unused: number[] = []
 
@@ -38,7 +38,7 @@ export class PartitionSlots {
 
   #reuse(): number {
     for (const [slot, closedMs] of this.#closed) {
-      if (this.#now() - closedMs < REST_MS) break
+      if (this.#now() - closedMs < REUSE_DELAY_MS) break
       if (new SharedPartition(this.#memory, slot).isSyncBusy || slot + PARTITIONS_OPEN_MAX > SLOT_MAX) continue
       this.#closed.delete(slot)
       return slot + PARTITIONS_OPEN_MAX
@@ -49,12 +49,12 @@ export class PartitionSlots {
     )
   }
 
-  /** The partition is closed. */
+  /** Called when the partition has been closed. */
   retire(slot: number): void {
     this.#closed.set(slot, this.#now())
   }
 
-  /** The partition could not be opened, so no other thread has its slot. */
+  /** Frees a slot at once. Only for a partition that failed to open, whose slot no other thread knows. */
   giveBack(slot: number): void {
     this.#unused.push(slot)
   }

@@ -7,12 +7,12 @@ interface Opening {
   reject: (error: unknown) => void
 }
 
-/** Opens names of one topic, all with one write of its file. Each has an answer, or an error, of its own. */
+/** Opens several producers of one topic with one write of its registry. Returns a result or an error for each request. */
 type OpenAll = (topic: string, requests: readonly OpenProducerRequest[]) => Promise<(OpenedProducer | Error)[]>
 
 /**
- * Names of producers that wait to be opened. Names that are asked for while their topic changes are opened together.
- * So an ingest that opens a stream for each of hundreds of partitions waits for a few writes only.
+ * Batches the requests to open producers. Requests that arrive during a change of their topic are processed together, so an ingest that
+ * opens a stream for each of hundreds of partitions waits for only a few writes.
  */
 export class ProducerOpenings {
   readonly #change: (topic: string, action: () => Promise<void>) => Promise<void>

@@ -15,19 +15,19 @@ export interface PublishedWriter extends Omit<WriterStats, 'partitions'> {
   lanes: number
   /** The capacity of these lanes in bytes. */
   laneBytes: number
-  /** Bytes in them that are not written yet. */
+  /** The bytes in these lanes that are not written yet. */
   laneBytesUsed: number
 }
 
 /** The statistics that the writing process publishes for other processes. */
 export interface PublishedStats {
-  /** The process that writes. */
+  /** The id of the writing process. */
   pid: number
-  /** Version of Node. */
+  /** Its Node version. */
   node: string
-  /** When they were published. They are not republished while nothing changes. */
+  /** The time of publication. Unchanged statistics are not republished. */
   timeMs: number
-  /** Its threads that write segments. */
+  /** Its segment writer threads. */
   writers: PublishedWriter[]
   /** Set if the log has an object store. */
   store?: StoreStats | undefined
@@ -38,8 +38,8 @@ type Counted = Pick<PublishedStats, 'writers' | 'store'>
 const PUBLISH_MS = 1000
 
 /**
- * Says once a second what the writers have counted, for `walrus stats --watch` in other processes: the host's thread reads
- * the counters that are there anyway, so that no writer does anything for it. Keeps no process alive.
+ * Publishes the writers' counters once a second, for `walrus stats --watch` in other processes. The host's thread reads counters that exist
+ * anyway, so publishing costs the writers nothing. Does not keep the process alive.
  */
 export class StatsPublisher {
   readonly #file: string
@@ -47,8 +47,8 @@ export class StatsPublisher {
   readonly #timer: NodeJS.Timeout
   readonly #onFailed: (error: Error) => void
   #hasFailed = false
-  #said = ''
-  #saying: Promise<void> | undefined
+  #published = ''
+  #writing: Promise<void> | undefined
 
   constructor(directory: string, collect: () => Counted, onFailed: (error: Error) => void) {
     this.#onFailed = onFailed
@@ -62,16 +62,16 @@ export class StatsPublisher {
     const counted = this.#collect()
     if (counted.writers.length === 0 && counted.store === undefined) return
     const now = JSON.stringify(counted)
-    // A disk that is slower than a second misses one.
-    if (now === this.#said || this.#saying !== undefined) return
-    this.#said = now
+    // Skip this tick if nothing has changed, or if the previous write is still in progress.
+    if (now === this.#published || this.#writing !== undefined) return
+    this.#published = now
     const stats: PublishedStats = { pid: process.pid, node: process.version, timeMs: Date.now(), ...counted }
-    this.#saying = this.#write(`${JSON.stringify(stats)}\n`).finally(() => {
-      this.#saying = undefined
+    this.#writing = this.#write(`${JSON.stringify(stats)}\n`).finally(() => {
+      this.#writing = undefined
     })
   }
 
-  /** Atomic, so that no reader sees half a file. Nothing is synced, for nothing depends on it. */
+  /** Replaces the file atomically, so that no reader sees half of it. Nothing depends on the file, so it is not synced. */
   async #write(text: string): Promise<void> {
     try {
       await files.writeFile(`${this.#file}.tmp`, text)
@@ -81,22 +81,22 @@ export class StatsPublisher {
       if (!this.#hasFailed) this.#onFailed(error as Error)
       this.#hasFailed = true
       // The next tick tries again.
-      this.#said = ''
+      this.#published = ''
     }
   }
 
   async close(): Promise<void> {
     clearInterval(this.#timer)
-    await this.#saying
+    await this.#writing
     await files.rm(this.#file, { force: true }).catch(() => {})
   }
 }
 
-/** What was said last; undefined where the log is not open for writing, or has not been for a second. */
+/** Returns the latest published statistics, or undefined if the log is not open for writing or was opened less than a second ago. */
 export async function readPublishedStats(directory: string): Promise<PublishedStats | undefined> {
   try {
     const stats = JSON.parse(await files.readFile(path.join(directory, STATS_FILE), 'utf8')) as PublishedStats
-    // One that was killed has left its last word.
+    // A killed process leaves its file behind.
     return isAlive(directory, stats.pid) ? stats : undefined
   } catch {
     return undefined
@@ -112,7 +112,7 @@ function isAlive(directory: string, pid: number): boolean {
   }
 }
 
-/** Of all writers; `stats` are the same process' own. */
+/** Adds lane usage to the statistics of this process's writers. */
 export function publishedWriters(memory: SharedMemory, { writers }: WalrusStats): PublishedWriter[] {
   const { words } = memory
   return writers.map(({ partitions, ...counted }) => {
@@ -122,7 +122,7 @@ export function publishedWriters(memory: SharedMemory, { writers }: WalrusStats)
     for (const lane of lanes) {
       const at = laneAt(lane)
       laneBytes += words[at + LANE_RING_BYTES_AT]
-      // The head first: so the tail is not behind it.
+      // Load the head first, so that the difference cannot be negative.
       const head = Atomics.load(words, at + LANE_HEAD_AT)
       laneBytesUsed += ((Atomics.load(words, at + LANE_TAIL_AT) - head) | 0) * 8
     }

@@ -44,27 +44,27 @@ import { wakeAll } from './wake-all.js'
 import { WatermarkFollower } from './watermark-follower.js'
 
 /**
- * The opener's part of a log with `readOnly`: a reader pool, and shared memory like that of a log that writes. It
- * moves the watermarks there as the writers of another process do. It takes no lock, and changes no file.
+ * The host of a `readOnly` log. It has a reader pool and the same shared memory as a writable log, into which it copies the watermarks that
+ * the writing process publishes. It takes no lock and changes no file.
  *
- * For a log in a bucket, the store's thread plays that other process in a scratch directory. Each call first has it catch up.
+ * For a log in a bucket, the store thread acts as the writing process in a scratch directory. Each call first makes it catch up.
  */
 export class ReadOnlyHost implements LogHost {
   readonly directory: string
   readonly memory: SharedMemory
-  /** Set once, before anything is opened. */
+  /** Set by `begin`, before any topic is opened. */
   groups!: ReadOnlyGroups
   readonly #options: FilledLogOptions
   readonly #store: OpenStore | undefined
   readonly #pool: ReaderPool
   readonly #follower: WatermarkFollower
   readonly #topics = new Map<string, TopicPlace>()
-  /** Topics that have partitions which are not open here yet. */
+  /** Topics with new partitions that are not open in this process yet. */
   readonly #grown = new Set<TopicPlace>()
   readonly #slots: PartitionSlots
-  /** Topics are opened and found to be gone one after the other. */
+  /** Serializes opening topics and detecting their deletion. */
   #changes: Promise<unknown> = Promise.resolve()
-  /** Of the schedule's topic, once that was found. */
+  /** Set once the schedule's topic has been found. */
   #schedule: { place: TopicPlace; followed: FollowedSchedule } | undefined
   #closing: Promise<void> | undefined
 
@@ -89,7 +89,7 @@ export class ReadOnlyHost implements LogHost {
     memory.words[HEADER_READ_ONLY_AT] = 1
   }
 
-  /** Throws `INVALID_ARGUMENT` where there is no such directory: none is made. Without the namespace's it is an empty log. */
+  /** Throws `INVALID_ARGUMENT` if `root` does not exist. A missing namespace directory counts as an empty log. */
   static async open(
     root: string,
     memory: SharedMemory,
@@ -102,14 +102,14 @@ export class ReadOnlyHost implements LogHost {
     } catch (cause) {
       throw new WalrusError(
         'INVALID_ARGUMENT',
-        `there is no log in ${path.resolve(root)} that could be read; open it once without readOnly`,
+        `there is no log in ${path.resolve(root)}; open it once without readOnly`,
         { field: 'directory', cause },
       )
     }
     return new ReadOnlyHost(directory, memory, options, store)
   }
 
-  /** For the groups, which use the log as all others do. */
+  /** Creates the groups, which use the log as an ordinary client. */
   begin(client: LogClient): void {
     this.groups = new ReadOnlyGroups(this, client)
   }
@@ -128,7 +128,7 @@ export class ReadOnlyHost implements LogHost {
     })
   }
 
-  /** One that is open stays so, unless another topic has its name by now. */
+  /** Reuses an already open topic, unless it has since been recreated. */
   async #open(name: string): Promise<TopicPlace> {
     const config = await this.#configOf(name)
     const known = this.#topics.get(name)
@@ -152,14 +152,14 @@ export class ReadOnlyHost implements LogHost {
     return partitions.slice(from).map((view) => ({
       partition: view.partition,
       slot: this.#takeSlot(config, view),
-      // There is none in this process.
+      // Unused: this process has no writers.
       writer: 0,
       directory: view.directory,
       skip: this.#options.recovery === 'skip',
     }))
   }
 
-  /** The writer publishes a watermark for each partition that it adds, so the follower looks out for the next one's. */
+  /** The writer publishes a watermark for each partition that it adds, so watch for the watermark of the next partition number. */
   #watchForGrowth(place: TopicPlace): void {
     const { name, createdMs } = place.config
     this.#follower.follow(
@@ -183,7 +183,7 @@ export class ReadOnlyHost implements LogHost {
 
   async #grow(place: TopicPlace): Promise<void> {
     const { name, createdMs } = place.config
-    await this.#requireThere(name)
+    await this.#closeIfDeleted(name)
     const view = this.#topics.get(name) === place ? await this.#view(name) : undefined
     this.#grown.delete(place)
     if (view?.config.createdMs !== createdMs || view.partitions.length <= place.partitions.length) return
@@ -207,9 +207,9 @@ export class ReadOnlyHost implements LogHost {
     return shared
   }
 
-  /** A name in the directory has changed: the topic of that name may be gone, also one that is being opened. */
+  /** Called when a directory entry has changed. The topic of that name may have been deleted, even while it is being opened. */
   #onChanged(name: string): void {
-    void this.#change(() => this.#requireThere(name)).catch(this.#reporter('looking for deleted topics'))
+    void this.#change(() => this.#closeIfDeleted(name)).catch(this.#reporter('looking for deleted topics'))
   }
 
   #reporter(task: string): (error: Error) => void {
@@ -219,7 +219,7 @@ export class ReadOnlyHost implements LogHost {
     }
   }
 
-  async #requireThere(name: string): Promise<void> {
+  async #closeIfDeleted(name: string): Promise<void> {
     const known = this.#topics.get(name)
     if (known === undefined) return
     try {
@@ -230,7 +230,7 @@ export class ReadOnlyHost implements LogHost {
     this.#end(known)
   }
 
-  /** Its readers are told that it was deleted. */
+  /** Closes a deleted topic and notifies its readers. */
   #end(place: TopicPlace): void {
     const { config, partitions } = place
     this.#follower.unfollow(growthWatchOf(place))
@@ -253,16 +253,16 @@ export class ReadOnlyHost implements LogHost {
   async topicStats({ topic, slot }: TopicSlot): Promise<TopicStats> {
     await this.refresh()
     const place = await this.#change(async () => {
-      await this.#requireThere(topic)
+      await this.#closeIfDeleted(topic)
       const known = this.#topics.get(topic)
       if (known?.partitions[0].slot !== slot) throw deletedTopicError(topic)
       return known
     })
-    // In this order, so that no cursor is seen to be past the data.
+    // Read the cursors before the watermarks, so that no cursor appears to be past the end.
     const groups = await this.groups.stats(place)
     await this.#follower.refresh()
     const stats = await topicStatsOf(this.memory, place, groups, sizeByFiles(this.#pool))
-    // As in a log that writes, a schedule that cannot be read leaves the other figures.
+    // As in a writable log, an unreadable schedule does not hide the other statistics.
     const pending = await this.#pending({ topic, createdMs: place.config.createdMs, limit: 0, key: null }).catch(
       () => undefined,
     )
@@ -274,11 +274,11 @@ export class ReadOnlyHost implements LogHost {
     return (await this.#pending(query)) ?? { count: 0, items: [] }
   }
 
-  /** As of the last refresh. Undefined: nothing was ever scheduled in this log. */
+  /** Returns the pending records as of the last refresh, or undefined if nothing was ever scheduled in this log. */
   async #pending(query: PendingQuery): Promise<PendingReply | undefined> {
     if (!existsSync(path.join(this.directory, SCHEDULE_TOPIC))) return undefined
     const { FollowedSchedule } = await loadPart(() => import('../schedule/pending-records.js'))
-    const place = this.#topics.get(SCHEDULE_TOPIC) ?? (await this.#openIfThere(SCHEDULE_TOPIC))
+    const place = this.#topics.get(SCHEDULE_TOPIC) ?? (await this.#openIfExists(SCHEDULE_TOPIC))
     if (place === undefined) return undefined
     if (this.#schedule?.place.partitions !== place.partitions) {
       const [{ slot, directory }] = place.partitions
@@ -313,12 +313,12 @@ export class ReadOnlyHost implements LogHost {
     if (this.#closing === undefined) await this.#store?.refresh()
   }
 
-  /** A read of the topic has failed: finds out whether for a reason that readers are told of. */
+  /** Called after a failed read. Checks whether the topic was deleted or trimmed, so that the reader can report that instead. */
   async recheck(topic: string): Promise<void> {
-    // The read's own error says more.
+    // The read's own error is more informative.
     await this.#catchUp().catch(() => {})
     if (this.#closing !== undefined) return
-    await this.#change(() => this.#requireThere(topic))
+    await this.#change(() => this.#closeIfDeleted(topic))
     const place = this.#topics.get(topic)
     if (place === undefined) return
     await this.#follower.refresh()
@@ -331,10 +331,10 @@ export class ReadOnlyHost implements LogHost {
   }
 
   openCursorTopic(): Promise<TopicPlace | undefined> {
-    return this.#openIfThere(CURSOR_TOPIC)
+    return this.#openIfExists(CURSOR_TOPIC)
   }
 
-  async #openIfThere(name: string): Promise<TopicPlace | undefined> {
+  async #openIfExists(name: string): Promise<TopicPlace | undefined> {
     try {
       return await this.#change(() => this.#open(name))
     } catch (error) {
@@ -366,9 +366,9 @@ export class ReadOnlyHost implements LogHost {
   releasePartitions = async (): Promise<void> => {}
   cursorMoved = async (): Promise<void> => {}
 
-  trimCursors = (): Promise<never> => refuse('shortening the cursor log')
+  trimCursors = (): Promise<never> => refuse('compacting the cursor log')
   cursorLog = (): Promise<never> => refuse('moving a cursor')
-  compactCursors = (): Promise<never> => refuse('shortening the cursor log')
+  compactCursors = (): Promise<never> => refuse('compacting the cursor log')
   changeGroup = (): Promise<never> => refuse('resetting or deleting a group')
   deleteTopic = (): Promise<never> => refuse('deleting a topic')
   alterTopic = (): Promise<never> => refuse('altering a topic')
@@ -377,7 +377,7 @@ export class ReadOnlyHost implements LogHost {
 
   async fill(request: FillRequest): Promise<FillReply> {
     const reply = await this.#pool.fill(request)
-    // A cold read that names its file has missed an object. After a long pause, the stub may just be out of date.
+    // An error that names a file means that a cold read missed an object. After a long pause, the stub may just be out of date.
     if (reply.ok || this.#store === undefined || reply.error.details?.['file'] === undefined) return reply
     await this.#catchUp().catch(() => {})
     return this.#closing === undefined ? this.#pool.fill(request) : reply
@@ -418,26 +418,26 @@ export class ReadOnlyHost implements LogHost {
   }
 }
 
-/** What the follower knows a topic's next partition by: a number that is no slot's. */
+/** The id under which the follower watches a topic's next partition. It is negative, so it cannot collide with a slot. */
 const growthWatchOf = ({ partitions }: TopicPlace): number => -1 - partitions[0].slot
 
 async function refuse(what: string): Promise<never> {
   throw readOnlyError(what)
 }
 
-/** What a topic has that nothing was ever said of; other settings are written down when it is made. */
-const UNSAID: TopicRequest = { retention: {}, cleanup: 'delete', compression: 'none' }
+/** The defaults of settings that are stored only if given. All other settings are stored when the topic is created. */
+const UNSTORED_DEFAULTS: TopicRequest = { retention: {}, cleanup: 'delete', compression: 'none' }
 
-/** An option that says what the topic has already changes nothing. */
+/** Throws unless every requested setting equals the topic's current one. */
 function requireUnchanged(config: TopicConfig, request: TopicRequest): void {
-  const settings = { ...UNSAID, ...config }
+  const settings = { ...UNSTORED_DEFAULTS, ...config }
   for (const [name, value] of Object.entries(request) as [keyof TopicRequest, unknown][]) {
     if (value === undefined || isDeepEqual(value, settings[name])) continue
     if (name === 'partitions' && acceptsPartitions(config, value as number)) continue
-    if (name !== 'partitions' && name !== 'codec') throw readOnlyError(`another ${name} for topic ${config.name}`)
+    if (name !== 'partitions' && name !== 'codec') throw readOnlyError(`changing the ${name} of topic ${config.name}`)
     throw new WalrusError(
       'TOPIC_MISMATCH',
-      `topic ${JSON.stringify(config.name)} has ${name} ${JSON.stringify(config[name])}, but ${JSON.stringify(value)} was asked for; open it without ${name}`,
+      `topic ${JSON.stringify(config.name)} has ${name} ${JSON.stringify(config[name])}, but ${JSON.stringify(value)} was requested; open it without ${name}`,
       { field: name },
     )
   }

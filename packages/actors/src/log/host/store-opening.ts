@@ -8,15 +8,15 @@ import type { LinkPlace, OpenStore, ScratchDirectory } from '../shared/store.js'
 import { isUrl, needsStore, storeAt } from '../shared/store-options.js'
 import { loadStore } from './load-store.js'
 
-/** Where a log's files are, and its options with the defaults of that place. */
+/** A log's local directory, and its options with the defaults for that kind of location. */
 export interface LogLocation {
   root: string
   options: FilledLogOptions
-  /** Of a log that is opened by its URL. The caller removes it. */
+  /** Set if the log was opened by URL. The caller must remove it. */
   scratch: ScratchDirectory | undefined
 }
 
-/** Checks the options that concern a store, before any directory is created. `given` is a path or a URL. */
+/** Validates the store options before any directory is created. `given` is a path or a URL. */
 export async function locateLog(given: string, options: FilledLogOptions): Promise<LogLocation> {
   const isScratch = isUrl(given)
   const store = isScratch ? storeAt(given, options.store) : options.store
@@ -37,7 +37,7 @@ export const directoryOf = ({ root, options }: LogLocation): string => path.join
 export const hasStore = (location: LogLocation): boolean =>
   location.options.store !== undefined || existsSync(path.join(directoryOf(location), STORE_NOTE))
 
-/** What only a writing log gives its store. */
+/** The store options that only a writable log has. */
 interface Writing {
   newLink: () => LinkPlace
   lockWaitMs: number
@@ -45,7 +45,7 @@ interface Writing {
   onSettled: () => void
 }
 
-/** Opens the store that the options or the directory name. */
+/** Opens the store named by the options or by the directory's store note. */
 export async function openStore(location: LogLocation, writing?: Writing): Promise<OpenStore | undefined> {
   const { store, namespace, fileSystem, onEvent } = location.options
   return (await loadStore()).openStore({

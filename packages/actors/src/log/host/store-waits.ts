@@ -10,11 +10,11 @@ interface Wait {
 type Lag = Pick<StoreStats, 'lagSeconds' | 'lagBytes'> & { progress?: number }
 
 /**
- * The calls that wait for a log's store, and their time limit. The limit counts from the store's last progress, so that the upload
- * of a large backlog is not cut short. Pure: its owner calls `look` now and then.
+ * Times out the calls that wait for a log's store. The limit counts from the store's last progress, so that the upload of a large backlog
+ * is not cut short. Uses no timers: the owner calls `check` periodically.
  */
 export class StoreWaits {
-  /** The log is closing, and the store has made no progress for the whole limit. */
+  /** Whether the store made no progress for the whole time limit while the log was closing. */
   hasGivenUp = false
   readonly #url: string
   readonly #timeoutMs: number
@@ -36,7 +36,7 @@ export class StoreWaits {
     return this.#leftMs(Number.NEGATIVE_INFINITY, nowMs) > 0
   }
 
-  /** Settles as `work` does, or rejects at the limit. A patient wait has no limit until the log closes. */
+  /** Settles like `work`, or rejects on timeout. With `isPatient`, there is no timeout until the log closes. */
   limit(work: Promise<void>, isPatient: boolean, nowMs: number): Promise<void> {
     return new Promise((resolve, reject) => {
       const wait = { sinceMs: nowMs, isPatient, reject }
@@ -50,18 +50,18 @@ export class StoreWaits {
     this.#closingMs ??= nowMs
   }
 
-  /** What is left of the limit for closing. */
+  /** The time remaining for closing. */
   leftMs(nowMs: number): number {
     return this.hasGivenUp ? 0 : this.#leftMs(this.#closingMs ?? nowMs, nowMs)
   }
 
-  /** `hasAppends`: some wait for the store, which `lag` shows only once per `everyMs`. */
+  /** `hasAppends` is set if appends are waiting for the store, which `lag` reflects only once per `everyMs`. */
   look(lag: Lag, nowMs: number, hasAppends = false): void {
     const { lagSeconds, lagBytes, progress = 0 } = this.#lag
     if (lag.lagSeconds < lagSeconds || lag.lagBytes < lagBytes || (lag.progress ?? 0) !== progress)
       this.#progressMs = nowMs
     this.#lag = lag
-    // The actors may take long to stop, while the store has nothing to do.
+    // Stopping the actors may take a long time. That time does not count while the store is idle.
     if (this.#closingMs !== undefined && lag.lagSeconds === 0 && this.isEmpty && !hasAppends) this.#closingMs = nowMs
     if (this.leftMs(nowMs) <= 0) this.hasGivenUp = true
     for (const wait of this.#waits)

@@ -12,25 +12,25 @@ import { requireNotReserved } from '../groups/coordinator/cursor-log.js'
 import type { ReaderPool } from '../pool/reader-pool.js'
 import { openProducers, type ProducerHost } from './open-producers.js'
 
-/** Recovery rebuilds a producer table only where a `producerId` has been opened. This one stands for all producers that have none. */
+/** Recovery rebuilds a producer table only in partitions where a `producerId` has been opened. This name represents all producers without one. */
 const FOREIGN_PRODUCERS = 'walrus.foreign-producers'
 
-/** What the feed needs of the host. */
+/** The host services that `TopicFeed` needs. */
 export interface FeedHost extends ProducerHost {
   memory: SharedMemory
   pool: ReaderPool
   defaults: Pick<NewTopicDefaults, 'durability'> & { segmentBytes: number | undefined }
   topics(): Promise<TopicConfig[]>
   change<Result>(topic: string, action: () => Promise<Result>): Promise<Result>
-  /** Opens or creates a topic, within a change of it. */
+  /** Opens or creates a topic. Must be called within a change of the topic. */
   open(name: string, request: TopicRequest): Promise<TopicPlace>
 }
 
-/** The host's end of `topic-news.ts`. It costs nothing while no thread follows. */
+/** The host's side of `topic-news.ts`. It costs nothing while no thread follows the topics. */
 export class TopicFeed implements TopicFeedCalls {
   readonly #host: FeedHost
   #followers = 0
-  /** What was posted last of each open topic. */
+  /** The last state posted for each open topic. */
   #posted = new WeakMap<TopicPlace, KnownTopic>()
 
   constructor(host: FeedHost) {
@@ -62,7 +62,7 @@ export class TopicFeed implements TopicFeedCalls {
     })
   }
 
-  /** To be called within the change that has opened or altered the topic. Never rejects. */
+  /** Must be called within the change that opened or altered the topic. Never rejects. */
   async opened(place: TopicPlace): Promise<TopicPlace> {
     if (this.#followers === 0) return place
     const { config, partitions } = place
@@ -80,7 +80,7 @@ export class TopicFeed implements TopicFeedCalls {
     if (this.#followers > 0) this.#post({ name })
   }
 
-  /** A topic that cannot be opened is posted too. Its user gets the error by opening it again. */
+  /** A topic that cannot be opened is posted too. The follower gets the error when it tries to open the topic. */
   async #openExisting(name: string): Promise<void> {
     const config = await this.#configOf(name)
     if (config === undefined) return
@@ -100,7 +100,7 @@ export class TopicFeed implements TopicFeedCalls {
     }
   }
 
-  /** Returns false if it failed, as on a full disk, where the topic must still be readable. */
+  /** Returns false on failure instead of throwing, because the topic must stay readable on a full disk. */
   async #register({ config: { name: topic }, partitions }: TopicPlace): Promise<boolean> {
     if (this.#host.memory.isFenced) return false
     const request = { topic, slot: partitions[0].slot, name: FOREIGN_PRODUCERS, partition: null }

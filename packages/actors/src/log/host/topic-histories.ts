@@ -1,4 +1,4 @@
-// Begins an epoch when a topic is opened, and finds out whether the topic may have lost records. See `core/log/history.ts`.
+// Starts an epoch when a topic is opened, and detects whether the topic may have lost records. See `core/log/history.ts`.
 
 import { uptime } from 'node:os'
 import {
@@ -15,12 +15,12 @@ import {
 import type { PartitionPlace, TopicPlace } from '../client/place.js'
 import type { DivergenceEvent } from '../shared/events.js'
 
-/** The steps of a topic's opening that the host takes. */
+/** The steps that the host performs to open a topic. */
 export interface TopicOpening {
   /** Recovers the partitions. Their batches get at least this lease epoch. */
   open(leaseEpochMin: number): Promise<TopicPlace>
   close(place: TopicPlace): Promise<void>
-  /** Where the partitions' files end. */
+  /** Returns the end offsets of the partitions' files. */
   endsOf(place: TopicPlace): number[]
   announce(place: TopicPlace): Promise<void>
   /** Whether a watermark or a cursor is past the end. */
@@ -28,12 +28,12 @@ export interface TopicOpening {
   rewindGroups(place: TopicPlace): Promise<void>
 }
 
-/** The histories of the open topics. Owned by the host, which calls it within a change of the topic. */
+/** The histories of the open topics. Owned by the host, which calls it only within a change of the topic. */
 export class TopicHistories {
   readonly #save: (topic: string, history: TopicHistory) => Promise<void>
   readonly #onEvent: (event: DivergenceEvent) => void
   readonly #histories = new WeakMap<TopicPlace, TopicHistory>()
-  /** The disk had no room for their histories. */
+  /** The topics whose history could not be saved because the disk was full. */
   readonly #unsaved = new Set<TopicPlace>()
 
   constructor(
@@ -45,8 +45,8 @@ export class TopicHistories {
   }
 
   /**
-   * Resolves before any producer can append. `known` is undefined for a topic that needs no new epoch, because it was just created. A loss
-   * stays noted until the groups are rewound, so a crash in between repeats these steps.
+   * Resolves before any producer can append. `known` is undefined for a new topic, which needs no new epoch. A loss stays recorded until
+   * the groups are rewound, so these steps are repeated after a crash in between.
    */
   async open(config: TopicConfig, known: TopicHistory | undefined, steps: TopicOpening): Promise<TopicPlace> {
     const { name: topic, createdMs } = config
@@ -85,7 +85,7 @@ export class TopicHistories {
     await this.#maybeSave(place)
   }
 
-  /** A topic has to open on a full disk, so that it can be trimmed. Its history is saved once there is room. */
+  /** A topic must open even on a full disk, so that it can be trimmed. Its history is saved once there is space. */
   async #maybeSave(place: TopicPlace): Promise<void> {
     if (!this.#unsaved.has(place)) return
     try {
@@ -96,7 +96,7 @@ export class TopicHistories {
     }
   }
 
-  /** Tries again, each within a `change` of its topic. Never rejects, because the next opening records an epoch in any case. */
+  /** Retries the failed saves, each within a `change` of its topic. Never rejects, because the next opening records an epoch anyway. */
   async saveUnsaved(change: (topic: string, action: () => Promise<void>) => Promise<void>): Promise<void> {
     await Promise.allSettled([...this.#unsaved].map((place) => change(place.config.name, () => this.#maybeSave(place))))
   }
@@ -109,7 +109,7 @@ export class TopicHistories {
     return this.#histories.get(place)?.leaderEpoch ?? 0
   }
 
-  /** Gives the topic's partitions their divergences, before other threads learn of them. */
+  /** Sets the partitions' `divergences`. Must be called before other threads learn of the partitions. */
   describe(place: TopicPlace, partitions: readonly PartitionPlace[]): void {
     const history = this.#histories.get(place)
     if (history === undefined) return
@@ -123,10 +123,10 @@ export class TopicHistories {
   }
 }
 
-/** A clock that has gone back by less hides no reboot. */
+/** A backward clock step smaller than this cannot hide a reboot. */
 const CLOCK_SLACK_MS = 1000
 
-/** Nothing on the disk tells reliably whether unsynced records were lost, so any reboot counts, as does a clock that could hide one. */
+/** The disk does not reliably show whether unsynced records were lost, so any reboot counts, as does a clock step that could hide one. */
 function mayHaveLostPower({ durability, createdMs }: TopicConfig, { epochId, openedMs }: TopicHistory): boolean {
   if (durability === 'disk' || durability === 'store') return false
   const ageMs = Date.now() - (openedMs ?? (epochId || createdMs))

@@ -5,24 +5,24 @@ import type { LogEvent } from '../shared/events.js'
 /** The events that report a failure. Any other event that has an `error` is named by its type. */
 const FAILURES: Partial<Record<LogEvent['type'], string>> = {
   'writer-ended': 'a writer thread has ended unexpectedly',
-  'writer-failed': 'a writer thread has ended too often and is not restarted; reopen the log',
-  'maintenance-failed': 'retention, compaction or compression has failed, and is retried',
+  'writer-failed': 'a writer thread has crashed too often and will not be restarted; reopen the log',
+  'maintenance-failed': 'retention, compaction or compression has failed, and will be retried',
   'sync-failed': 'a sync has failed, and the unacknowledged records were rejected',
-  'wal-failed': 'the write-ahead log has failed, so each partition syncs by itself for a while',
+  'wal-failed': 'the write-ahead log has failed, so each partition is synced separately for a while',
   'store-failed': 'the object store cannot be used',
   'store-fenced': 'another host has taken the log over',
 }
 
-/** The listener of a log whose application has no `onEvent`. It turns failures into process warnings. */
+/** The default listener for a log without `onEvent`. It turns failures into process warnings. */
 export function warnOfFailures(log: string): (event: { type: string }) => void {
   const warnings = new FailureWarnings({ emit: emitWarning })
   return (given) => {
-    // An actor's event has none of the types below, and is reported only for its `error`.
+    // Actor events have none of the types below, and are reported only if they have an `error`.
     const event = given as LogEvent
     const error = 'error' in event ? event.error : undefined
     const kept = event.type === 'recovered' && event.kept.length > 0 ? event.kept.join(', ') : undefined
     const lost = kept && `acknowledged records were truncated at damage, and saved in ${kept}`
-    const task = event.type === 'task-failed' ? `${event.task} has failed, and is retried` : undefined
+    const task = event.type === 'task-failed' ? `${event.task} has failed, and will be retried` : undefined
     const what = FAILURES[event.type] ?? task ?? lost ?? (error && event.type)
     if (what === undefined) return
     const topic = 'topic' in event ? `, topic '${event.topic}'` : ''

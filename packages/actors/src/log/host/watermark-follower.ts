@@ -12,37 +12,37 @@ import {
 } from '@walrus-log/core'
 import { clearTimeout, setTimeout } from '../../runtime/timers.js'
 
-/** The system says when the file was written; this is for what it does not say (a network file system, a full queue). */
-const LOOK_MS = 250
-/** Where it says nothing at all. */
-const LOOK_MS_UNWATCHED = 20
-/** Between two looks, however often the file is written. */
+/** A fallback poll for changes that `fs.watch` misses, as on a network file system or after a queue overflow. */
+const POLL_MS = 250
+/** The poll interval if the directory cannot be watched. */
+const POLL_MS_UNWATCHED = 20
+/** The minimum interval between two reads, no matter how often the file is written. */
 const PAUSE_MS = 1
 
 interface Followed {
   key: string
-  /** Byte of its entry; -1: it had none at the last search. */
+  /** The byte position of the partition's entry, or -1 if the last search found none. */
   at: number
   seen: Watermark | undefined
   onMoved: (watermark: Watermark) => void
 }
 
 export interface FollowerOptions {
-  /** The namespace's. */
+  /** The namespace's directory. */
   directory: string
-  /** Something else in it has come, gone, or been renamed. */
+  /** Called when another entry of the directory is created, removed or renamed. */
   onChanged: (name: string) => void
   /** Called once for each series of failed reads. */
   onFailed?: (error: Error) => void
-  /** The file is replaced as a whole at each change, so it is opened for each look. */
+  /** Whether each change replaces the file, so that it must be reopened for every read. */
   isReplaced?: boolean
-  /** Tells of each change of a name in the directory until it is closed; throws where the system cannot. */
+  /** Reports each changed directory entry until closed. Throws if the directory cannot be watched. */
   watch?: typeof watchDirectory
 }
 
 /**
- * Reads what the writers of another process say in the namespace's file of watermarks, whenever they have said something.
- * Owned by the thread that opened the log; it waits for no disk, and keeps no process alive.
+ * Follows the watermarks that the writers of another process publish in the namespace's watermark file. Owned by the thread that opened the
+ * log. Never blocks on the disk, and does not keep the process alive.
  */
 export class WatermarkFollower {
   readonly #file: string
@@ -53,11 +53,11 @@ export class WatermarkFollower {
   #timer: NodeJS.Timeout | undefined
   #handle: fs.promises.FileHandle | undefined
   #region = Region.allocate(WATERMARK_BYTES)
-  #looking: Promise<void> | undefined
+  #polling: Promise<void> | undefined
   readonly #onFailed: FollowerOptions['onFailed']
   #hasFailed = false
-  #isStirred = false
-  /** Entries without a place are looked for at the next look. */
+  #isDirty = false
+  /** Whether the next read searches for the entries whose position is unknown. */
   #isSearchDue = true
   #isClosed = false
 
@@ -67,13 +67,13 @@ export class WatermarkFollower {
     this.#file = path.join(directory, WATERMARKS_FILE)
     this.#watch = () =>
       watch(directory, (name) => {
-        if (name === null || name === WATERMARKS_FILE) this.#stir()
+        if (name === null || name === WATERMARKS_FILE) this.#markDirty()
         else onChanged(name)
       })
-    this.#lookLater()
+    this.#schedulePoll()
   }
 
-  /** Tells `onMoved` of each word of the partition's writer that differs from the last one, which was `seen`. */
+  /** Calls `onMoved` whenever the partition's watermark changes. `seen` is its last known value. */
   follow(slot: number, key: string, seen: Watermark | undefined, onMoved: (watermark: Watermark) => void): void {
     this.#followed.set(slot, { key, at: -1, seen, onMoved })
     this.#isSearchDue = true
@@ -83,78 +83,78 @@ export class WatermarkFollower {
     this.#followed.delete(slot)
   }
 
-  /** Resolves when all is told that was said before the call. */
+  /** Resolves once all earlier changes have been delivered. */
   async refresh(): Promise<void> {
-    // A look that has begun may have read already.
-    await this.#looking
+    // A poll in progress may have read the file before this call.
+    await this.#polling
     this.#isSearchDue = true
-    await this.#look()
+    await this.#poll()
   }
 
   async close(): Promise<void> {
     this.#isClosed = true
     clearTimeout(this.#timer)
     this.#watcher?.close()
-    await this.#looking
+    await this.#polling
     await this.#handle?.close()
     this.#handle = undefined
   }
 
-  #lookLater(): void {
+  #schedulePoll(): void {
     try {
       this.#watcher ??= this.#watch()
     } catch {
-      // What is not told is looked for. The directory may only come later.
+      // Fall back to polling. The directory may not exist yet.
     }
-    this.#timer = setTimeout(() => void this.#lookAnew(), this.#watcher === undefined ? LOOK_MS_UNWATCHED : LOOK_MS)
+    this.#timer = setTimeout(() => void this.#onTimer(), this.#watcher === undefined ? POLL_MS_UNWATCHED : POLL_MS)
     this.#timer.unref()
   }
 
-  #stir(): void {
-    this.#isStirred = true
-    if (this.#looking === undefined) void this.#look()
+  #markDirty(): void {
+    this.#isDirty = true
+    if (this.#polling === undefined) void this.#poll()
   }
 
-  /** The same look for all who want one while it has not begun to read. */
-  #look(): Promise<void> {
-    this.#looking ??= this.#lookOnce().finally(() => {
-      this.#looking = undefined
-      if (this.#isStirred && !this.#isClosed) setTimeout(() => this.#stir(), PAUSE_MS).unref()
+  /** Concurrent callers share one poll. */
+  #poll(): Promise<void> {
+    this.#polling ??= this.#pollOnce().finally(() => {
+      this.#polling = undefined
+      if (this.#isDirty && !this.#isClosed) setTimeout(() => this.#markDirty(), PAUSE_MS).unref()
     })
-    return this.#looking
+    return this.#polling
   }
 
-  async #lookAnew(): Promise<void> {
-    if (this.#followed.size > 0) await this.#lookByName()
-    if (!this.#isClosed) this.#lookLater()
+  async #onTimer(): Promise<void> {
+    if (this.#followed.size > 0) await this.#pollByName()
+    if (!this.#isClosed) this.#schedulePoll()
   }
 
-  async #lookByName(): Promise<void> {
-    await this.#looking
+  async #pollByName(): Promise<void> {
+    await this.#polling
     this.#isSearchDue = true
     const handle = this.#handle
     try {
-      // Another file may have its name by now.
+      // The file may have been replaced.
       if (handle !== undefined && (await handle.stat()).ino !== (await fs.promises.stat(this.#file)).ino) {
-        await this.#looking
+        await this.#polling
         if (this.#handle === handle) this.#handle = undefined
         await handle.close()
       }
     } catch {
-      // It is gone, or cannot be asked: what was known stays.
+      // The file is missing or inaccessible. Keep the last known watermarks.
     }
-    if (!this.#isClosed) await this.#look()
+    if (!this.#isClosed) await this.#poll()
   }
 
-  async #lookOnce(): Promise<void> {
-    // Before anything is waited for: whatever stirs from here on may not be seen any more.
+  async #pollOnce(): Promise<void> {
+    // Clear the flag before reading, because the read may miss any later change.
     await undefined
-    this.#isStirred = false
+    this.#isDirty = false
     if (this.#followed.size === 0 || this.#isClosed) return
     try {
       const bytes = await this.#read()
       this.#region.u8.fill(0, bytes)
-      this.#tell()
+      this.#deliverChanges()
       this.#hasFailed = false
     } catch (error) {
       // The log has not been opened for writing yet.
@@ -180,7 +180,7 @@ export class WatermarkFollower {
     }
   }
 
-  #tell(): void {
+  #deliverChanges(): void {
     const region = this.#region
     let places: Map<string, number> | undefined
     for (const followed of this.#followed.values()) {
@@ -192,7 +192,7 @@ export class WatermarkFollower {
         if (followed.at < 0) continue
       }
       const watermark = decodeWatermark(region, followed.at)
-      // One that is just being written is seen with the next look, which its writing calls for.
+      // An entry that is being written is skipped. That write triggers another poll.
       if (watermark === undefined || isSame(watermark, followed.seen)) continue
       followed.seen = watermark
       followed.onMoved(watermark)
@@ -214,7 +214,7 @@ function isSame(watermark: Watermark, seen: Watermark | undefined): boolean {
 
 function watchDirectory(directory: string, onName: (name: string | null) => void): { close(): void } {
   const watcher = fs.watch(directory, { persistent: false }, (_event, name) => onName(name))
-  // A watch that ends leaves the looks at intervals.
+  // If the watch fails, the periodic polls continue.
   watcher.on('error', () => watcher.close())
   return watcher
 }

@@ -18,7 +18,7 @@ import type { LatencyStats, WalrusStats, WriterStats } from '../shared/stats.js'
 import type { AssignedPartition } from '../write/messages.js'
 import type { SupervisedWriter } from '../write/supervised-writer.js'
 
-/** Reads what the writers' threads have counted. */
+/** Reads the writer threads' counters. */
 export function readStats(
   { words, doubles }: SharedMemory,
   writers: readonly Pick<SupervisedWriter<AssignedPartition>, 'writer' | 'assignments'>[],

@@ -12,7 +12,7 @@ import { isUrl } from '../shared/store-options.js'
 export type BackupOptions = {
   /** Reads the backup again and verifies every batch. Default: true. */
   verify?: boolean | undefined
-  /** Aborts the backup, which rejects with the signal's reason. The next backup resumes from there. */
+  /** Aborts the backup, which rejects with the signal's reason. The next backup resumes where this one stopped. */
   signal?: AbortSignal | undefined
   /**
    * For a cluster node's folder: copies its files as they are, although they are not a consistent cut and may lack
@@ -32,13 +32,13 @@ const backupOptions = z.later(() =>
   }),
 )
 
-/** Where the cluster's package, if it is installed with this one, leaves the URL of the module that backs up a cluster. */
+/** The global under which the cluster package, if installed, registers the URL of its backup module. */
 const CLUSTER_BACKUP = Symbol.for('walrus-log.cluster-backup')
 
-/** A cluster's backup is this namespace of its target. */
+/** The namespace in the target directory that receives a cluster's backup. */
 const CLUSTER_NAMESPACE = 'default'
 
-/** See `Walrus.backup`. Works in a thread of its own, in whichever thread it is called. `source`: a namespace's directory, or a cluster. */
+/** See `Walrus.backup`. Can be called from any thread, and runs in a separate one. `source` is a namespace's directory or a cluster's backup task. */
 export async function runBackup(
   source: string | BackupTask,
   target: string,
@@ -47,7 +47,7 @@ export async function runBackup(
 ): Promise<BackupReport> {
   const { verify, partial, signal, onProgress } = checkOptions(backupOptions(), options)
   if (typeof target !== 'string' || target === '' || target.includes('\0')) {
-    throw new WalrusError('INVALID_ARGUMENT', `the directory of a backup must be a path, ${shown(target)} was given`, {
+    throw new WalrusError('INVALID_ARGUMENT', `the directory of a backup must be a path; got ${shown(target)}`, {
       field: 'target',
     })
   }
@@ -73,7 +73,7 @@ export async function runBackup(
   if (onProgress !== undefined) port1.on('message', onProgress)
   const stop = new Int32Array(new SharedArrayBuffer(4))
   const abort = (): void => void Atomics.store(stop, 0, 1)
-  const letGo = signal && whenAborted(signal, abort)
+  const removeAbortListener = signal && whenAborted(signal, abort)
   try {
     const report = await pool.backup({
       target: place,
@@ -88,13 +88,13 @@ export async function runBackup(
     if (report.warning !== undefined) process.emitWarning(report.warning, { code: 'WALRUS_INCOMPLETE_BACKUP' })
     return report
   } finally {
-    letGo?.()
+    removeAbortListener?.()
     port1.close()
     await pool.close()
   }
 }
 
-/** Where a path leads to. What is not there yet will be where its parent leads to. */
+/** Resolves symbolic links. For a path that does not exist yet, resolves its nearest existing ancestor. */
 function withoutLinks(place: string): string {
   try {
     return fs.realpathSync(place)

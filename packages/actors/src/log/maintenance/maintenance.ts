@@ -28,16 +28,16 @@ import type { LogNotice } from '../shared/store.js'
 import { isOffloaded, Offloading, type OffloadState, type Settled } from './offloading.js'
 import { isRewritten, Rewriting } from './rewriting.js'
 
-/** What could not be forgotten is tried again after this long, or at the next seal. */
-const AGAIN_MS = 60_000
+/** Failed maintenance is retried after this delay, or at the next seal. */
+const RETRY_MS = 60_000
 
-/** A rewrite that waits for the store's upload is tried again after this long. */
+/** The retry delay of a rewrite that is waiting for the store's upload. */
 const PAUSED_MS = 1000
 
-/** No timer is set shorter than this: what is due at once is done at once, and what follows can wait. */
+/** The shortest timer delay. Work that is already due runs at once, and work due shortly after can wait. */
 const PAUSE_MS_MIN = 50
 
-/** Has the partition's writer make a higher first offset durable. */
+/** Asks the partition's writer to make a higher first offset durable. */
 type RaiseFirstOffset = (place: PartitionPlace, offset: number) => Promise<void>
 
 interface Watched {
@@ -45,29 +45,29 @@ interface Watched {
   place: PartitionPlace
   shared: SharedPartition
   config: TopicConfig
-  /** Seals and open segment of the last run: another run has something to look at when these are others. */
+  /** The seal count and the open segment's base offset at the last run. A new run is needed when either changes. */
   sealedSeen: number
   baseSeen: number
   /** When that open segment was first seen. */
   baseSeenMs: number
-  /** When age alone gives something to do; infinite where it does not. */
+  /** When time-based retention and rolling are next due, or Infinity if never. */
   retainDueMs: number
   rollDueMs: number
   isQueued: boolean
   rewriting: Rewriting
   offload: OffloadState
-  /** The partition's runs, one after the other. */
+  /** Serializes the partition's runs. */
   runs: Promise<unknown>
 }
 
 /**
- * Removes old records of each open partition. This is the host's part, which decides when: after a seal, at a time
- * (one timer for all partitions), or at a call. The reader pool reads and removes, and the writers end segments and store first offsets.
+ * Schedules retention, compaction, compression and offloading for the open partitions: after a seal, on a timer shared by all partitions,
+ * or on request. The reader pool reads and removes the files, and the writers roll segments and store first offsets.
  *
- * Order of forgetting: the first offset is durable (`partition.state`), then in shared memory, then files are
- * removed. So a reader that finds a file gone also finds a first offset above its own.
+ * Removal order: the new first offset is made durable (`partition.state`), then published in shared memory, and only then are files
+ * removed. A reader that finds a file missing therefore also finds a first offset above its own.
  *
- * Invariants: a partition has one run at a time; until `close`, `#timerDueMs <= #due.nextMs` between two calls.
+ * Invariants: a partition has one run at a time; until `close`, `#timerDueMs <= #due.nextMs` between calls.
  */
 export class Maintenance {
   readonly #memory: SharedMemory
@@ -75,11 +75,11 @@ export class Maintenance {
   readonly #raiseFirstOffset: RaiseFirstOffset
   readonly #onEvent: (event: WriterEvent) => void
   readonly #watched = new Map<number, Watched>()
-  /** What is to be rewritten, one after the other: of the pool's threads, the others are for readers. */
+  /** Serializes rewrites, which leaves the pool's other threads free for readers. */
   #rewrites: Promise<unknown> = Promise.resolve()
   #signalSeen = 0
   readonly #sealedBits: SlotBits
-  /** When age gives a partition something to do. */
+  /** When each partition's next time-based task is due. */
   readonly #due = new DueQueue()
   #timer: NodeJS.Timeout | undefined
   #timerDueMs = Number.POSITIVE_INFINITY
@@ -101,19 +101,19 @@ export class Maintenance {
     this.#onEvent = onEvent
   }
 
-  /** For a log with a store, before any topic is watched. `notify` is told whenever records are removed or files rewritten. */
+  /** For a log with a store. Must be called before any topic is watched. `notify` is called whenever records are removed or files are rewritten. */
   useStore(settled: Settled, notify: (notice: LogNotice) => void, areRewritesPaused: () => boolean): void {
     this.#areRewritesPaused = areRewritesPaused
     this.#offloading = new Offloading(this.#pool, settled)
     this.#notify = notify
   }
 
-  /** A commit has settled segments, which may now leave the disk. */
+  /** Called when a commit has settled segments, which can now be offloaded. */
   onSettled(): void {
     for (const watched of this.#watched.values()) if (watched.offload.isWaiting) this.#queue(watched)
   }
 
-  /** Looks after an open topic's partitions; called again with settings that have changed. */
+  /** Starts maintaining an open topic's partitions. Call it again when the settings change. */
   watch(config: TopicConfig, places: readonly PartitionPlace[]): void {
     for (const place of places) {
       const known = this.#watched.get(place.slot)
@@ -140,7 +140,7 @@ export class Maintenance {
     }
   }
 
-  /** Begins a run: since the last seal, as many records may have come as make a segment surplus. */
+  /** Queues a run, because the records appended since the last seal may have pushed a segment over the retention limit. */
   look(places: readonly PartitionPlace[]): void {
     for (const { slot } of places) {
       const watched = this.#watched.get(slot)
@@ -148,7 +148,7 @@ export class Maintenance {
     }
   }
 
-  /** Ends what is under way for partitions that are closed. */
+  /** Stops the maintenance of closed partitions, and waits for their runs. */
   async unwatch(slots: readonly number[]): Promise<void> {
     const ended = slots.map((slot) => this.#watched.get(slot)).filter((watched) => watched !== undefined)
     for (const slot of slots) this.#watched.delete(slot)
@@ -156,15 +156,15 @@ export class Maintenance {
     await Promise.allSettled(ended.map(({ runs }) => runs))
   }
 
-  /** Looks whether a sync thread has sealed anything; to be asked whenever the host's bell rings. */
+  /** Checks whether a sync thread has sealed a segment. Must be called whenever the host's doorbell rings. */
   poll(): void {
     const signal = Atomics.load(this.#memory.words, HEADER_SEALED_SIGNAL_AT)
     if (signal === this.#signalSeen) return
     this.#signalSeen = signal
-    this.#sealedBits.take(this.#lookAtSealed)
+    this.#sealedBits.take(this.#onSealed)
   }
 
-  readonly #lookAtSealed = (slot: number): void => {
+  readonly #onSealed = (slot: number): void => {
     const watched = this.#watched.get(slot)
     if (watched === undefined) return
     const { shared, sealedSeen, baseSeen } = watched
@@ -172,13 +172,13 @@ export class Maintenance {
     this.#queue(watched)
   }
 
-  /** Forgets what lies before an offset or a time. Resolves to the first offset. */
+  /** Removes the records before an offset or a time. Resolves to the new first offset. */
   trim(slot: number, before: number | { timestampMs: number }): Promise<number> {
     const watched = this.#watched.get(slot)
     if (watched === undefined || this.#isClosed) {
       return Promise.reject(new WalrusError('CLOSED', 'the log or the topic is closed; open it again'))
     }
-    // What is begun is done again behind the trim.
+    // An interrupted rewrite is repeated after the trim.
     watched.rewriting.stop()
     const trimmed = watched.runs.then(async () => {
       const plan = await this.#pool.store.forget({ ...this.#request(watched), step: 'trim', before })
@@ -195,7 +195,7 @@ export class Maintenance {
     await Promise.all([this.#pool.endCold(), this.unwatch([...this.#watched.keys()])])
   }
 
-  /** Whether nothing of the partition is to be rewritten or forgotten, and never was. */
+  /** Whether the partition needs no maintenance, and has never been trimmed. */
   #isIdle({ config, shared }: Watched): boolean {
     return isKept(config) && !isRewritten(config) && !isOffloaded(config) && shared.firstOffset === 0
   }
@@ -211,17 +211,17 @@ export class Maintenance {
         this.#rewriteLater(watched)
         await this.#offload(watched)
       } catch (error) {
-        watched.retainDueMs = performance.now() + AGAIN_MS
-        // A roll that is due would repeat the failure at once.
+        watched.retainDueMs = performance.now() + RETRY_MS
+        // A roll that is already due would repeat the failure at once.
         watched.rollDueMs = Math.max(watched.rollDueMs, watched.retainDueMs)
-        if (!this.#isClosed) this.#tell(watched, error as Error)
+        if (!this.#isClosed) this.#reportFailure(watched, error as Error)
       }
       this.#due.add(watched.place.slot, Math.min(watched.retainDueMs, watched.rollDueMs))
       this.#arm()
     })
   }
 
-  /** Has segments rewritten when it is this partition's turn: one at a time in the whole log, a step a turn. */
+  /** Queues one rewrite step. The whole log runs one step at a time, and partitions take turns. */
   #rewriteLater(watched: Watched): void {
     const { rewriting } = watched
     if (rewriting.isQueued || this.#isClosed || !isRewritten(watched.config)) return
@@ -252,21 +252,21 @@ export class Maintenance {
         knownTimes(watched, openBaseOffset),
         (rewritten) => this.#notify({ type: 'partition', topic: watched.topic, partition: place.partition, rewritten }),
       )
-      if (error !== undefined) this.#tell(watched, error)
+      if (error !== undefined) this.#reportFailure(watched, error)
       if (isMore) this.#rewriteLater(watched)
       retainDueMs = Math.min(retainDueMs, dueMs)
     } catch (error) {
-      retainDueMs = Math.min(retainDueMs, performance.now() + AGAIN_MS)
-      if (!this.#isClosed) this.#tell(watched, error as Error)
+      retainDueMs = Math.min(retainDueMs, performance.now() + RETRY_MS)
+      if (!this.#isClosed) this.#reportFailure(watched, error as Error)
     }
     watched.retainDueMs = retainDueMs
-    // Segments may have waited for their compression.
+    // Segments may have been waiting for compression before they can be offloaded.
     await this.#offload(watched)
     this.#due.add(place.slot, Math.min(watched.retainDueMs, watched.rollDueMs))
     this.#arm()
   }
 
-  /** Replaces segments by stubs. Part of a run, so no trim or rewrite is under way. Never rejects. */
+  /** Replaces segments with stubs. Runs as part of a run, so no trim or rewrite is in progress. Never rejects. */
   async #offload(watched: Watched): Promise<void> {
     const { config, place, rewriting, shared } = watched
     if (this.#offloading === undefined || !isOffloaded(config)) {
@@ -277,19 +277,19 @@ export class Maintenance {
     rewriting.stubsFrom = 0
     const open = shared.durable
     const times = knownTimes(watched, open.baseOffset)
-    let pauseMs = AGAIN_MS
+    let pauseMs = RETRY_MS
     try {
       const request = { config, place, open, times, compressedTo: rewriting.compressedTo(config) }
       const { isMore, dueMs = Number.POSITIVE_INFINITY } = await this.#offloading.step(watched.offload, request)
       pauseMs = dueMs - Date.now()
       if (isMore) this.#queue(watched)
     } catch (error) {
-      if (!this.#isClosed) this.#tell(watched, error as Error)
+      if (!this.#isClosed) this.#reportFailure(watched, error as Error)
     }
     watched.retainDueMs = Math.min(watched.retainDueMs, performance.now() + pauseMs)
   }
 
-  #tell({ topic, place: { partition, writer } }: Watched, error: Error): void {
+  #reportFailure({ topic, place: { partition, writer } }: Watched, error: Error): void {
     this.#onEvent({ type: 'maintenance-failed', writer, topic, partition, error })
   }
 
@@ -318,32 +318,33 @@ export class Maintenance {
     }
     if (offsetFirst === 0) return
     const notify = (): void => this.#notify({ type: 'partition', topic: watched.topic, partition: place.partition })
-    // Before the removal too, which may fail.
+    // Also notify before the removal, which may fail.
     if (isRaised) notify()
     const { removed } = await this.#pool.store.forget({ ...this.#request(watched), step: 'remove' })
     if (removed > 0) notify()
   }
 
-  /** Asks the writer to end a segment of that age, and sees to it that the next look comes when there is one. */
+  /** Asks the writer to roll the open segment if it is older than `segmentMs`, and schedules the next check. */
   #rollByAge(watched: Watched, nowMs: number, ageMs: number | undefined): void {
     const segmentMs = effectiveSegmentMs(watched.config)
     if (segmentMs === undefined) {
       watched.rollDueMs = Number.POSITIVE_INFINITY
       return
     }
-    // One whose date cannot be true is ended at once: the next one's tells how old the records before it are at least.
+    // A segment with an implausible date is rolled at once, because the next segment's date then gives a minimum age for the earlier
+    // records.
     if (ageMs !== undefined) watched.rollDueMs = nowMs + segmentMs - ageMs
     else watched.rollDueMs = Math.min(watched.rollDueMs, nowMs + segmentMs)
     if (watched.rollDueMs > nowMs) return
     const { baseOffset, offset } = watched.shared.durable
-    // An empty segment is as good as a new one.
+    // An empty segment is not rolled, and counts as new.
     watched.rollDueMs = nowMs + segmentMs
     if (offset === baseOffset) return
     watched.shared.setRollWanted()
     this.#callWriter(watched)
   }
 
-  /** Has the writer look at what is wanted of it. */
+  /** Wakes the writer to handle the requests flagged in the partition's shared state. */
   #callWriter({ place: { slot, writer } }: Watched): void {
     const { words } = this.#memory
     setBit(words, writerAt(writer) + WRITER_ATTENTION_AT, slot)
@@ -351,7 +352,7 @@ export class Maintenance {
     ring(words, writerAt(writer) + WRITER_DOORBELL_AT)
   }
 
-  /** One timer for all, for the earliest that is due. It does not keep the process alive. */
+  /** Sets the shared timer for the earliest due task. It does not keep the process alive. */
   #arm(): void {
     const dueMs = this.#due.nextMs
     if (this.#isClosed || dueMs >= this.#timerDueMs) return
@@ -380,7 +381,7 @@ export class Maintenance {
   }
 }
 
-/** The wall clock may be set at any time: it dates what the files say, and all waiting goes by the other one. */
+/** The wall clock can jump, so it is used only to interpret the files' dates. All waiting uses the monotonic clock. */
 function knownTimes({ config, baseSeen, baseSeenMs }: Watched, openBase: number): KnownTimes {
   const nowMs = Date.now()
   const openMs = openBase === baseSeen ? performance.now() - baseSeenMs : 0

@@ -2,23 +2,23 @@ import { CURSOR_TOPIC, type KnownTimes, type OpenPlace, type SettledSegment, typ
 import type { PartitionPlace } from '../client/place.js'
 import type { ReaderPool } from '../pool/reader-pool.js'
 
-/** Of these segments, the ones that the committed manifest has whole and settled. Makes no request. */
+/** Returns those of the given segments that are complete and settled in the committed manifest. Sends no request to the store. */
 export type Settled = (topic: string, partition: number, baseOffsets: number[]) => Promise<SettledSegment[]>
 
-/** A step replaces at most this many segments, so that trims and `close` come in between. */
+/** A step replaces at most this many segments, so that trims and `close` can run in between. */
 const STEP_SEGMENTS_MAX = 64
 
-/** Whether old segments of a topic with these settings leave the disk. Compacted topics are looked up and rewritten, so they stay. */
+/** Whether the topic's old segments are removed from the local disk. Compacted topics stay local, because they need lookups and rewrites. */
 export function isOffloaded({ name, cleanup, localRetention }: TopicConfig): boolean {
   if (name === CURSOR_TOPIC || cleanup === 'compact') return false
   return localRetention?.ms !== undefined || localRetention?.bytes !== undefined
 }
 
-/** How far a partition is with its stubs. */
+/** The progress of offloading in one partition. */
 export interface OffloadState {
   /** All segments below this offset are stubs. */
   localFrom: number
-  /** Segments may leave the disk as soon as the store has them. */
+  /** Whether segments are due to be offloaded, but are still waiting for the store. */
   isWaiting: boolean
 }
 
@@ -32,13 +32,13 @@ export interface OffloadRequest {
 }
 
 export interface OffloadStep {
-  /** Whether another step has something to do now. */
+  /** Whether another step has work to do right away. */
   isMore: boolean
-  /** When the next segment comes of age, by the clock of `times`. */
+  /** When the next segment becomes old enough, by the clock of `times`. */
   dueMs: number | undefined
 }
 
-/** Replaces the segments that `localRetention` lets go by stubs, once the store has them. One for all partitions of a log. */
+/** Replaces segments that exceed `localRetention` with stubs, once they are in the store. Shared by all partitions of a log. */
 export class Offloading {
   readonly #pool: ReaderPool
   readonly #settled: Settled
@@ -56,7 +56,7 @@ export class Offloading {
     const plan = await this.#pool.store.planOffload(directory, open, config.localRetention!, times, state.localFrom)
     state.localFrom = plan.localFrom
     const bases = plan.bases.filter((base) => base < compressedTo)
-    // Before the question, so that a commit which overtakes the answer starts another step.
+    // Set before asking the store, so that a commit that overtakes the reply starts another step.
     state.isWaiting = bases.length > 0
     const settled = state.isWaiting
       ? await this.#settled(config.name, partition, bases.slice(0, STEP_SEGMENTS_MAX))

@@ -11,30 +11,30 @@ import { performance } from '../../runtime/timers.js'
 import type { ReaderPool } from '../pool/reader-pool.js'
 
 export interface RewriteStep {
-  /** Whether another step has something to do now, and not only after the next seal. */
+  /** Whether another step has work to do right away, without waiting for the next seal. */
   isMore: boolean
-  /** When time alone gives it something to do, by `performance.now`; infinite where it does not. */
+  /** When time-based work is next due, by `performance.now`, or Infinity if never. */
   dueMs: number
-  /** Why a segment was left as it was. */
+  /** The error that left a segment unchanged. */
   error?: WalrusError
 }
 
-/** Whether sealed segments of a topic with these settings are ever rewritten. */
+/** Whether the topic's sealed segments are ever compacted or compressed. */
 export const isRewritten = (config: CleanupConfig): boolean =>
   config.cleanup === 'compact' || compressionOf(config) !== undefined
 
 const compressionOf = ({ compression }: CleanupConfig): Compression | undefined =>
   compression === 'none' ? undefined : compression
 
-/** A partition's sealed segments that are to be compacted, and then compressed: how far that is, as its host knows it. */
+/** The host's progress in compacting and then compressing one partition's sealed segments. */
 export class Rewriting {
   isQueued = false
-  /** Nothing below this base offset is to be looked at again for compression. */
+  /** Segments below this base offset need no further compression. */
   #compressedTo = 0
   #dueMs = Number.POSITIVE_INFINITY
-  /** The word that ends the current step. */
+  /** The shared flag that aborts the current step. */
   #stop: SharedArrayBuffer | undefined
-  /** There may be stubs from this offset on. Compaction would download them in every pass, so they are brought back first. */
+  /** Segments from this offset on may be stubs. They are recalled first, because compaction would otherwise download them in every pass. */
   stubsFrom: number | undefined
   #isDiskFull = false
 
@@ -42,12 +42,12 @@ export class Rewriting {
     if (mayHaveStubs) this.stubsFrom = 0
   }
 
-  /** Segments from this offset on are to be compressed before they leave the disk, unless the disk has no room for that. */
+  /** Segments from this offset on must be compressed before they are offloaded, unless the disk is too full for that. */
   compressedTo(config: CleanupConfig): number {
     return compressionOf(config) === undefined || this.#isDiskFull ? Number.POSITIVE_INFINITY : this.#compressedTo
   }
 
-  /** A pass of compaction, or else one segment compressed. Throws what the system, or a damaged segment, says. */
+  /** Runs one compaction pass, or else compresses one segment. Throws I/O and corruption errors. */
   async step(
     pool: ReaderPool,
     config: CleanupConfig,
@@ -96,7 +96,7 @@ export class Rewriting {
     }
   }
 
-  /** Ends the current step before long; what it had not finished is as it was. */
+  /** Asks the current step to stop soon. Unfinished segments stay unchanged. */
   stop(): void {
     if (this.#stop !== undefined) Atomics.store(new Int32Array(this.#stop), 0, 1)
   }

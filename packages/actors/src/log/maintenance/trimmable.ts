@@ -5,7 +5,7 @@ import type { PartitionPlace, TopicPlace } from '../client/place.js'
 import { choosePartitions } from '../read/reader.js'
 import { SharedPartition } from '../shared/shared-partition.js'
 
-/** See `Topic.trim`. `trim` does it in one partition, and resolves to its first offset. */
+/** See `Topic.trim`. The `trim` callback trims one partition, and resolves to its new first offset. */
 export async function trimTopic(
   memory: SharedMemory,
   topic: TopicPlace,
@@ -26,15 +26,15 @@ export async function trimTopic(
   )
 }
 
-/** What a trim before an offset leaves of the topic's first partition. Undefined for other trims. */
+/** Returns the offsets that a trim by offset keeps in the topic's first partition, or undefined for other trims. */
 export function keptRange(memory: SharedMemory, topic: TopicPlace, { before }: TrimRequest): OffsetRange | undefined {
   if (typeof before !== 'number') return undefined
   return { from: before, end: new SharedPartition(memory, topic.partitions[0].slot).durableOffset }
 }
 
 /**
- * Before which offset each partition is to be trimmed where a trim names one: see `offsetInAll`. Throws
- * `OFFSET_OUT_OF_RANGE` beyond the end of all of them.
+ * Returns each partition's trim offset for a trim by offset; see `offsetInAll`. Throws `OFFSET_OUT_OF_RANGE` if `before` is past the end of
+ * all partitions.
  */
 function trimsOf(
   { config: { name } }: TopicPlace,
@@ -49,7 +49,7 @@ function trimsOf(
     if (offset <= next) return offset
     throw new WalrusError(
       'OFFSET_OUT_OF_RANGE',
-      `partition ${partition} of ${name} ends at offset ${next}, it cannot be trimmed before ${before}; trim before ${next} to remove all records`,
+      `partition ${partition} of ${name} ends at offset ${next}, so it cannot be trimmed before ${before}; trim before ${next} to remove all records`,
       { first: offsetsOf(slot).first, next },
     )
   })

@@ -7,10 +7,10 @@ import { encodeRefusal } from '../lanes/outcome.js'
 import type { EncodedRecords, ForeignProducer, PartitionLane } from '../lanes/partition-lane.js'
 import { LEVEL_NONE } from '../shared/durability.js'
 
-/** Beyond this, idle lanes are closed at once, so that the application's own producers find lanes and memory. */
+/** Above this many lanes, idle ones are closed at once, which leaves lanes and memory for the application's own producers. */
 const LANES_MAX = 256
 
-/** `outcome` is an offset, or a refusal of `lanes/outcome.ts`. */
+/** `outcome` is an offset, or a refusal code from `lanes/outcome.ts`. */
 export type OnSettled = (outcome: number) => void
 
 interface Append {
@@ -19,9 +19,9 @@ interface Append {
   settle: OnSettled
 }
 
-/** One lane to a partition, and the batches that wait for room in it. Batches enter the lane in the order of the calls. */
+/** One lane to a partition, and the batches waiting for room in it. Batches enter the lane in call order. */
 class PartitionAppender implements Waiter {
-  /** Whether it has had a batch since the last sweep. */
+  /** Whether a batch was appended since the last sweep. */
   wasUsed = true
   readonly lane: PartitionLane
   readonly #client: LogClient
@@ -62,7 +62,7 @@ class PartitionAppender implements Waiter {
     const { lane } = this
     if (this.#client.isClosed) settle(encodeRefusal('closed'))
     else if (lane.hasWriterFailed) settle(encodeRefusal('writer'))
-    // The writer applies the topic's durability, whatever it is by then.
+    // The writer applies the durability that the topic has when it writes the batch.
     else if (lane.sendEncoded(batch, LEVEL_NONE, producer))
       lane.await({ batch: lane.lastBatch, index: 0, timestamp: 0, settle })
     else return false
@@ -70,7 +70,7 @@ class PartitionAppender implements Waiter {
   }
 }
 
-/** A thread's lanes for encoded batches: one for each partition that was written to lately. */
+/** A thread's lanes for encoded batches, one for each recently written partition. */
 export class RawAppender {
   readonly #client: LogClient
   readonly #appenders = new Map<PartitionPlace, PartitionAppender>()
@@ -79,10 +79,10 @@ export class RawAppender {
     this.#client = client
   }
 
-  /** The records are copied before it returns. Throws `MAILBOX_FULL` if there is no lane, and `CLOSED`. */
+  /** Copies the records before returning. Throws `MAILBOX_FULL` if no lane is available, or `CLOSED`. */
   append(place: PartitionPlace, batch: EncodedRecords, producer: ForeignProducer | undefined, settle: OnSettled): void {
     const appender = this.#appenders.get(place) ?? this.#open(place)
-    // Requests that arrived together append in microtasks that are queued by now, so they share one wake-up and one write.
+    // Requests that arrived together append in microtasks that are already queued, so they share one wake-up and one write.
     if (holdRings()) queueMicrotask(releaseRings)
     appender.append({ batch, producer, settle })
   }

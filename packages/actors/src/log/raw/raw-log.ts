@@ -1,5 +1,5 @@
-// An embedded log for a thread that serves another protocol: whole batches in and out, and lookups that never wait for the host's
-// thread. This module is an entry of the bundle, and not part of the public API.
+// Access to an embedded log for a thread that serves another protocol. It appends and reads whole batches, and its lookups never wait for
+// the host's thread. This module is an entry point of the bundle, and not part of the public API.
 
 import { type BroadcastChannel, type MessagePort, receiveMessageOnPort } from 'node:worker_threads'
 import { type FileSystem, loadLogId, type TopicRequest, WalrusError } from '@walrus-log/core'
@@ -25,23 +25,23 @@ import { RawReader } from './raw-reader.js'
 
 export type { RawPartition }
 
-/** Lanes and files are closed when they have been unused for one or two of these. */
+/** Lanes and files are closed after being unused for one to two of these intervals. */
 const SWEEP_MS = 5000
 
 export interface RawTopic extends Omit<KnownTopic, 'partitions'> {
-  /** Undefined if the topic could not be opened: see `reopen`. A partition keeps its object as long as its topic exists. */
+  /** Undefined if the topic could not be opened; see `reopen`. A partition's object stays the same as long as its topic exists. */
   partitions: readonly RawPartition[] | undefined
 }
 
 export class RawLog {
   readonly client: LogClient
-  /** Undefined if the disk was too full for it. */
+  /** The log's id, or undefined if the disk was too full to store one. */
   readonly id: string | undefined
-  /** Resolves when the log takes no more work. */
+  /** Resolves when the log stops accepting work. */
   readonly closing: Promise<void>
   readonly fs: FileSystem
   topicDefaults!: NewTopicDefaults
-  /** Rises with each change of `topics`. */
+  /** Incremented on each change of `topics`. */
   topicsVersion = 0
   readonly #connection: HostConnection
   readonly #control: ControlCalls & TopicFeedCalls
@@ -64,7 +64,7 @@ export class RawLog {
       onUse: () => this.#sweepLater(),
     }
     this.#news = topicNewsChannel(client.memory)
-    this.#news.onmessage = (event) => this.#learn((event as { data: TopicNews }).data)
+    this.#news.onmessage = (event) => this.#applyNews((event as { data: TopicNews }).data)
     this.#news.unref()
     this.closing = new Promise((resolve) => {
       const poll = (): boolean => {
@@ -75,7 +75,7 @@ export class RawLog {
     })
   }
 
-  /** Opens all topics. Rejects with `READ_ONLY`, or with `INVALID_ARGUMENT` if the log is kept elsewhere. `user` is for the messages. */
+  /** Opens all topics. Rejects with `READ_ONLY`, or with `INVALID_ARGUMENT` for a cluster's log. `user` and `remedy` appear in the messages. */
   static async attach(given: LogHandle, user: string, remedy: string): Promise<RawLog> {
     const handle = takeHandle(given)
     const { words } = memoryOf(handle)
@@ -92,11 +92,11 @@ export class RawLog {
     return log
   }
 
-  /** All topics but the hidden ones, with every change that has resolved in any thread. A changed topic is a new object. */
+  /** All topics except the hidden ones, including every change that has resolved in any thread. A changed topic is a new object. */
   get topics(): ReadonlyMap<string, RawTopic> {
-    // It takes either kind of port; the types of the oldest Node know of one only.
+    // `receiveMessageOnPort` also accepts a `BroadcastChannel`, but the types of the oldest supported Node do not say so.
     const port = this.#news as unknown as MessagePort
-    for (let got = receiveMessageOnPort(port); got; got = receiveMessageOnPort(port)) this.#learn(got.message)
+    for (let got = receiveMessageOnPort(port); got; got = receiveMessageOnPort(port)) this.#applyNews(got.message)
     return this.#topics
   }
 
@@ -105,12 +105,12 @@ export class RawLog {
     if (!this.client.memory.hasStore) requireNoStoreSettings(request)
   }
 
-  /** Resolves to false if it exists. */
+  /** Resolves to false if the topic already exists. */
   createTopic(name: string, request: TopicRequest): Promise<boolean> {
     return this.#control.createTopic(name, request)
   }
 
-  /** Tries again to open the topic, and to make recovery keep its producers. Rejects if it cannot be opened. */
+  /** Retries opening the topic and registering its producers for recovery. Rejects if the topic cannot be opened. */
   async reopen(name: string): Promise<void> {
     await this.#control.openTopic(name, {}, false)
   }
@@ -123,7 +123,7 @@ export class RawLog {
     return this.#control.deleteTopic(name)
   }
 
-  /** Resolves to the first offset that remains. */
+  /** Resolves to the new first offset. */
   async trim(name: string, partition: RawPartition, before: number): Promise<number> {
     const { partitions } = this.topics.get(name) ?? {}
     if (!partitions?.includes(partition)) throw unknownTopicError(name)
@@ -149,7 +149,7 @@ export class RawLog {
     return { topic: name, slot: partitions[0].slot }
   }
 
-  #learn({ name, topic }: TopicNews): void {
+  #applyNews({ name, topic }: TopicNews): void {
     this.topicsVersion++
     const before = this.#topics.get(name)?.partitions ?? []
     const partitions = topic?.partitions?.map((place, index) =>

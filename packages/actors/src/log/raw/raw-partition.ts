@@ -22,16 +22,16 @@ import { ReadPositions } from './read-positions.js'
 const SEARCH_BYTES = 256 * 1024
 const NO_BYTES = Region.allocate(0)
 
-/** What a thread's partitions share. */
+/** The services shared by one thread's partitions. */
 export interface RawServices {
   client: LogClient
   appender: RawAppender
   reader: RawReader
-  /** A lane or a file may have been opened. */
+  /** Called when a lane or a file may have been opened. */
   onUse(): void
 }
 
-/** Whole, verified batches, which lie in `region` from `from` up to `to`. `next` is the offset after them. */
+/** Complete, verified batches in bytes [from, to) of `region`. `next` is the offset after them. */
 export interface RawBatches {
   region: Region
   from: number
@@ -63,7 +63,7 @@ export class RawPartition {
     return this.#shared.durableOffset
   }
 
-  /** Resolves to the batch's offset, or to that of the batch that it repeats. The records are copied before it returns. */
+  /** Resolves to the batch's offset, or to the original's offset for a duplicate. Copies the records before returning. */
   append(batch: EncodedRecords, producer?: ForeignProducer): Promise<number> {
     return new Promise((resolve, reject) => {
       this.#requireLive()
@@ -76,7 +76,10 @@ export class RawPartition {
     })
   }
 
-  /** Lends `use` about `bytesMax` of batches, from the one that contains `offset`. They are empty only at the end. */
+  /**
+   * Calls `use` with about `bytesMax` of batches, starting with the one that contains `offset`. They are valid only during that call, and
+   * are empty only at the end of the partition.
+   */
   async read<T>(offset: number, bytesMax: number, use: (batches: RawBatches) => T): Promise<T> {
     this.#requireLive()
     const { end } = this
@@ -95,7 +98,7 @@ export class RawPartition {
     return result
   }
 
-  /** The first offset whose record has that time or a later one, or else the end. */
+  /** Returns the offset of the first record at or after that time, or the end if there is none. */
   async offsetOfTime(timestampMs: number): Promise<number> {
     const { first, end } = this
     if (first === end) return end
@@ -109,7 +112,7 @@ export class RawPartition {
     })
   }
 
-  /** Calls `wake` once, and later: when the end is above `offset`, the topic is deleted, or the log closes. It may call it earlier. */
+  /** Calls `wake` once, asynchronously, when the end passes `offset`, the topic is deleted or the log closes. Spurious wake-ups are possible. */
   watch(offset: number, wake: () => void): () => void {
     const shared = this.#shared
     const { client } = this.#services
@@ -128,13 +131,16 @@ export class RawPartition {
       })
     shared.addWaiter()
     const { signals } = shared
-    // In the next turn: a caller that watches again at once would otherwise starve the event loop.
+    // Defer to the next turn, or a caller that immediately watches again would starve the event loop.
     if (this.end > offset || shared.isDeleted || client.isClosed) setImmediate(onSignal)
     else client.waits.add(shared.signalAt, signals, onSignal)
     return cancel
   }
 
-  /** Shows `visit` one window after the other, until it returns a result. It must return one for the last. `offset` has to be kept. */
+  /**
+   * Calls `visit` with successive windows until it returns a result, which it must do for the last one. Throws `OFFSET_OUT_OF_RANGE` if
+   * `offset` is trimmed meanwhile.
+   */
   async #scan<T>(
     start: ReadFrom,
     offset: number | undefined,
@@ -145,21 +151,21 @@ export class RawPartition {
     const end = this.#shared.durable
     let from = start
     const show = (filled: Filled): T | undefined => {
-      // The files may belong to a new topic of the same name by now.
+      // The files may now belong to a new topic with the same name.
       this.#requireLive()
       from = filled.next
       return visit(filled, filled.next.offset >= end.offset)
     }
     this.#services.onUse()
     try {
-      // A search that the first window does not end may be long.
+      // A search that goes past the first window may be long, so use larger windows from then on.
       for (let bytes = bytesWanted; ; bytes = Math.max(bytes, SEARCH_BYTES)) {
         const local = reader.fillLocal(this.place, from, end, bytes)
         const result = local === undefined ? await reader.fillCold(this.place, from, end, show) : show(local)
         if (result !== undefined) return result
       }
     } catch (error) {
-      // A deletion or a trim has removed the file that was being read.
+      // A deletion or a trim may have removed the file that was being read.
       this.#requireLive()
       throw offset !== undefined && offset < this.first ? this.#outOfRange(offset) : error
     }
@@ -171,7 +177,7 @@ export class RawPartition {
 
   #outOfRange(offset: number): WalrusError {
     const { first, end: next } = this
-    const message = `${this.#topic}/${this.place.partition} has offsets ${first} to ${next}, but ${offset} was asked for`
+    const message = `${this.#topic}/${this.place.partition} has offsets ${first} to ${next}, but ${offset} was requested`
     return new WalrusError('OFFSET_OUT_OF_RANGE', message, { first, next, offset })
   }
 }

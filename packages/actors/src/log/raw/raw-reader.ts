@@ -16,12 +16,12 @@ import type { PartitionPlace } from '../client/place.js'
 import { locate } from '../pool/tasks.js'
 import type { SearchStart } from './read-positions.js'
 
-/** Each keeps a descriptor. */
+/** Each reader holds a file descriptor. */
 const READERS_MAX = 64
 
 export type ReadFrom = SearchStart | { timestampMs: number }
 
-/** Whole, verified batches, from byte 0 of the region. Without bytes, `next` may still be further on: after a gap. */
+/** Complete, verified batches, starting at byte 0 of the region. After a gap, `next` may have advanced even if `bytes` is 0. */
 export interface Filled {
   region: Region
   bytes: number
@@ -33,9 +33,9 @@ export class RawReader {
   readonly #client: LogClient
   readonly #fs: FileSystem
   readonly #fileSystem: string | undefined
-  /** The most recently used is last. */
+  /** Least recently used first. */
   readonly #readers = new Map<PartitionPlace, { reader: SegmentReader; wasUsed: boolean }>()
-  /** Views of one piece of memory, by their size. */
+  /** Views of one shared buffer, by size. */
   readonly #regions = new Map<number, Region>()
   #memory: ReturnType<typeof allocateShared> | undefined
 
@@ -45,7 +45,7 @@ export class RawReader {
     this.#fileSystem = fileSystem
   }
 
-  /** The bytes are valid until the next call. Undefined if they are in the object store. `end` is the acknowledged point. */
+  /** The bytes are valid until the next call. Returns undefined if they are in the object store. `end` is the high watermark. */
   fillLocal(place: PartitionPlace, from: ReadFrom, end: Point, bytesWanted: number): Filled | undefined {
     const reader = this.#readerOf(place)
     try {
@@ -92,7 +92,7 @@ export class RawReader {
     }
   }
 
-  /** Closes the files that were not read since the last call, whose space retention may want. Returns whether any is still open. */
+  /** Closes the files that were not read since the last call, so that retention can free their space. Returns whether any is still open. */
   sweep(): boolean {
     for (const [place, open] of this.#readers) {
       if (!open.wasUsed) this.closeFile(place)

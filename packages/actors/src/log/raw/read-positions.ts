@@ -2,25 +2,25 @@ import { batchBaseOffset, batchLength, type ReadPosition, type Region } from '@w
 
 const WINDOWS_MAX = 32
 const ENDS_MAX = 4
-/** A reader that continues between two remembered positions reads at most about so much a second time. */
+/** The spacing of remembered positions, and so roughly the most that a reader rereads when it continues between two of them. */
 const SPACING_BYTES = 8 * 1024
 
-/** Batches of one read: the first, the one after the last, and some in between. */
+/** The positions from one read: its first batch, some batches in between, and its end. */
 interface KnownWindow {
   next: ReadPosition
   offsets: number[]
   positions: number[]
 }
 
-/** Where a search for an offset begins: at a position close to it, or else by the index, unless `floor` is closer. */
+/** Where a search for an offset starts: at a nearby position, or else at the index entry or `floor`, whichever is closer. */
 export type SearchStart = ReadPosition | { offset: number; floor: ReadPosition | undefined }
 
 /**
- * Where recent reads and writes of a partition found its batches. Callers name only an offset, and mostly continue within or right
- * after what they were given, or ask for the last batch. The index of an open segment may lag by megabytes.
+ * Caches the batch positions found by a partition's recent reads and writes, because the index of an open segment may lag by megabytes.
+ * Callers give only an offset, and usually continue within or right after their previous read, or ask for the last batch.
  */
 export class ReadPositions {
-  /** The most recent is last, in both. */
+  /** Both are ordered oldest first. */
   readonly #windows: KnownWindow[] = []
   readonly #ends: ReadPosition[] = []
 
@@ -50,7 +50,7 @@ export class ReadPositions {
     if (this.#windows.length > WINDOWS_MAX) this.#windows.shift()
   }
 
-  /** Notes an acknowledged point. */
+  /** Remembers the position of a high watermark. */
   addEnd(end: ReadPosition): void {
     if (this.#ends.at(-1)?.offset === end.offset) return
     this.#ends.push(end)

@@ -28,11 +28,10 @@ import { KEPT_CONTENT, type WindowContent } from '../pool/window-content.js'
 import { decodeHeaders, type ValueCodec } from '../values/codec.js'
 import { shortText } from '../values/short-text.js'
 
-// What is done for each record is written to be short. A reader's first hundred thousand records come before V8 has compiled
-// its loop, and once it has, it puts into the loop what fits there, and makes no object for a record that is not kept. So
-// the words of a record's header are numbers here, which are shorter code than constants: the value's length, the key's,
-// that of the headers, and the time. They are taken as signed ones, of which -1 says that there is none: as an unsigned one
-// it would be a number on the heap until then.
+// The per-record code is deliberately short. A reader's first hundred thousand records run before V8 optimizes its loop. V8 then inlines
+// whatever is small enough, and allocates no object for a record that does not escape. The record header's words (value length, key length,
+// headers length, timestamp) are therefore addressed by literals, which need less bytecode than constants. They are read as signed, with -1
+// for "absent", because the unsigned value would be a heap number in unoptimized code.
 assert(
   RECORD_HEADER_BYTES === 16 &&
     RECORD_VALUE_LENGTH_AT === 0 &&
@@ -40,31 +39,31 @@ assert(
     RECORD_HEADERS_LENGTH_AT === 8 &&
     RECORD_TIMESTAMP_DELTA_AT === 12 &&
     (LENGTH_NULL | 0) === -1,
-  'a record has the header that is read here',
+  'the record header has the layout that this file assumes',
 )
 
-/** A record as `JSON.stringify` and `walrus read --json` give it: bytes are base64, and a key only where it is no text. */
+/** A record as printed by `JSON.stringify` and `walrus read --json`. Bytes are base64, and so is a key that is not valid text. */
 export interface RecordJson {
-  /** Where the record is. */
+  /** The record's partition. */
   partition: number
   /** The record's position in its partition. */
   offset: number
   /** Milliseconds since 1970. */
   timestamp: number
-  /** Text, or base64 where it is none. */
+  /** The key as text, or as base64 if it is not valid text. */
   key: string | null
-  /** Only of a record that has some. */
+  /** Omitted if the record has no headers. */
   headers?: Record<string, unknown>
-  /** As JSON: bytes are base64, an error is `{ name, message, … }`. */
+  /** The value as JSON: bytes are base64, and an error is `{ name, message, … }`. */
   value: unknown
 }
 
-/** A record that was redriven has a `DeadLetter` under this name in its headers. Only the group that it names is given the record. */
+/** The name of the header that holds a redriven record's `DeadLetter`. Only the group named there receives the record. */
 export const REDRIVEN_HEADER = 'walrus-redriven'
 const REDRIVEN_BYTES = Buffer.from(REDRIVEN_HEADER)
 
-/** What a record needs of its batch. */
-interface RecordHome {
+/** The parts of a batch that its records need. */
+interface RecordSource {
   readonly partition: number
   readonly leaseEpoch: number
   readonly timestampFirst: number
@@ -80,12 +79,12 @@ interface RecordHome {
 export class LogRecord<Value = unknown> {
   /** The record's position in its partition. */
   readonly offset: number
-  readonly #batch: RecordHome
-  /** Where the record's header begins; iteration has checked that the record lies within its batch. */
+  readonly #batch: RecordSource
+  /** The position of the record's header. Iteration has checked that the record is within its batch. */
   readonly #at: number
 
   /** @internal */
-  constructor(batch: RecordHome, at: number, offset: number) {
+  constructor(batch: RecordSource, at: number, offset: number) {
     this.offset = offset
     this.#batch = batch
     this.#at = at
@@ -97,7 +96,7 @@ export class LogRecord<Value = unknown> {
   }
 
   /**
-   * Epoch of the writer that stored it.
+   * The lease epoch of the writer that stored the record.
    *
    * @internal
    */
@@ -105,25 +104,24 @@ export class LogRecord<Value = unknown> {
     return this.#batch.leaseEpoch
   }
 
-  // Each of these only passes on: what is that short, V8 puts into every loop that asks for it, and makes no object for a
-  // record that is not kept.
+  // These getters only delegate, so that V8 always inlines them and allocates no object for a record that does not escape.
 
   /** Milliseconds since 1970. */
   get timestamp(): number {
     return readTimestamp(this.#batch, this.#at)
   }
 
-  /** The value as the topic's codec decodes it; null for a record without one. */
+  /** The value, decoded by the topic's codec. Null if the record has no value. */
   get value(): Value {
     return readValue(this.#batch, this.#at, this.offset)
   }
 
-  /** The value's bytes as they are stored; a view. */
+  /** A view of the value's stored bytes. */
   get bytes(): Uint8Array | null {
     return viewBytes(this.#batch, this.#at)
   }
 
-  /** The key's bytes; a view. Null for a record without one. */
+  /** A view of the key's bytes, or null if the record has no key. */
   get key(): Uint8Array | null {
     return viewKey(this.#batch, this.#at)
   }
@@ -133,13 +131,13 @@ export class LogRecord<Value = unknown> {
     return readHeaders(this.#batch, this.#at, this.offset)
   }
 
-  /** Whether `topic.redrive` has appended it, as the copy of an earlier record. Its header `walrus-redriven` says of which. */
+  /** Whether `topic.redrive` appended this record as a copy of an earlier one. The `walrus-redriven` header identifies the original. */
   get isRedriven(): boolean {
     return this.headersContain(REDRIVEN_BYTES) && this.headers?.[REDRIVEN_HEADER] !== undefined
   }
 
   /**
-   * The headers as they are stored: a view, like `bytes`.
+   * A view of the encoded headers.
    *
    * @internal
    */
@@ -155,7 +153,7 @@ export class LogRecord<Value = unknown> {
   }
 
   /**
-   * The key as a string that no other key has.
+   * The key as a string. Different keys give different strings.
    *
    * @internal
    */
@@ -168,7 +166,7 @@ export class LogRecord<Value = unknown> {
   }
 
   /**
-   * Of its header, key, headers and value.
+   * The total size of the record's header, key, headers and value.
    *
    * @internal
    */
@@ -178,7 +176,7 @@ export class LogRecord<Value = unknown> {
   }
 
   /**
-   * Whether these bytes occur in its headers, which are not decoded for that.
+   * Whether these bytes occur in the encoded headers. Does not decode them.
    *
    * @internal
    */
@@ -188,7 +186,7 @@ export class LogRecord<Value = unknown> {
   }
 
   /**
-   * The same record in memory that has no other one.
+   * Copies the record to its own memory, so that it does not pin its batch.
    *
    * @internal
    */
@@ -200,7 +198,7 @@ export class LogRecord<Value = unknown> {
     return new LogRecord({ partition, leaseEpoch, timestampFirst, codec, region }, 0, this.offset)
   }
 
-  /** For `JSON.stringify`: the same as `walrus read --json` prints. */
+  /** Returns the record as `walrus read --json` prints it. */
   toJSON(): RecordJson {
     const { partition, offset, timestamp, key, headers, value } = this
     return {
@@ -213,7 +211,7 @@ export class LogRecord<Value = unknown> {
     }
   }
 
-  /** For `console.log`, which must not fail. */
+  /** Used by `console.log`, so it must not throw. */
   [inspect.custom](): unknown {
     const { offset } = this
     try {
@@ -225,14 +223,13 @@ export class LogRecord<Value = unknown> {
   }
 }
 
-// Of the record whose header begins at `at`. The region is asked for once: the batch looks each time whether its records
-// are still there.
+// These functions read the record whose header is at `at`. Each gets `region` only once, because that getter checks for overwriting.
 
-function readTimestamp({ timestampFirst, region }: RecordHome, at: number): number {
+function readTimestamp({ timestampFirst, region }: RecordSource, at: number): number {
   return timestampFirst + region.i32[(at >>> 2) + 3]
 }
 
-function readValue<Value>(batch: RecordHome, at: number, offset: number): Value {
+function readValue<Value>(batch: RecordSource, at: number, offset: number): Value {
   const { region } = batch
   const { i32 } = region
   const length = i32[at >>> 2]
@@ -243,17 +240,17 @@ function readValue<Value>(batch: RecordHome, at: number, offset: number): Value 
   }
 }
 
-function viewBytes({ region }: RecordHome, at: number): Uint8Array | null {
+function viewBytes({ region }: RecordSource, at: number): Uint8Array | null {
   const length = region.i32[at >>> 2]
   return length === -1 ? null : region.view(valueAt(region.i32, at), length)
 }
 
-function viewKey({ region }: RecordHome, at: number): Uint8Array | null {
+function viewKey({ region }: RecordSource, at: number): Uint8Array | null {
   const length = region.i32[(at >>> 2) + 1]
   return length === -1 ? null : region.view(at + 16, length)
 }
 
-function readHeaders(batch: RecordHome, at: number, offset: number): Record<string, unknown> | null {
+function readHeaders(batch: RecordSource, at: number, offset: number): Record<string, unknown> | null {
   const { region } = batch
   const length = region.i32[(at >>> 2) + 2]
   try {
@@ -276,17 +273,17 @@ function findInHeaders({ i32, u8 }: Region, at: number, wanted: Uint8Array): boo
 function valueAt(i32: Int32Array, at: number): number {
   const word = at >>> 2
   // Most records have neither key nor headers.
-  return (i32[word + 1] & i32[word + 2]) === -1 ? at + 16 : behindKey(i32, at)
+  return (i32[word + 1] & i32[word + 2]) === -1 ? at + 16 : afterKeyAndHeaders(i32, at)
 }
 
-function behindKey(i32: Int32Array, at: number): number {
+function afterKeyAndHeaders(i32: Int32Array, at: number): number {
   const word = at >>> 2
   const keyEnd = at + 16 + lengthOf(i32[word + 1])
   // Most records with a key have no headers.
   return i32[word + 2] === -1 ? keyEnd : keyEnd + lengthOf(i32[word + 2])
 }
 
-/** A producer may have written any number. */
+/** Read as unsigned, because a producer may have written any number. */
 function lengthOf(length: number): number {
   return length === -1 ? 0 : length >>> 0
 }
@@ -320,7 +317,7 @@ export class Batch<Value = unknown> implements Iterable<LogRecord<Value>> {
   readonly #end: number
   readonly #skip: number
 
-  /** `from`: records of the batch before this offset are left out. `content`: whether they are still there. */
+  /** Records before offset `from` are skipped. `content` tracks whether the memory has been overwritten. */
   constructor(
     region: Region,
     at: number,
@@ -356,7 +353,7 @@ export class Batch<Value = unknown> implements Iterable<LogRecord<Value>> {
   }
 
   /**
-   * `count` of its records, from an offset on, in the same memory.
+   * Returns `count` records starting at offset `from`, sharing this batch's memory.
    *
    * @internal
    */
@@ -365,7 +362,7 @@ export class Batch<Value = unknown> implements Iterable<LogRecord<Value>> {
   }
 
   /**
-   * Its records below that offset, in the same memory.
+   * Returns the records below `offset`, sharing this batch's memory.
    *
    * @internal
    */
@@ -376,13 +373,13 @@ export class Batch<Value = unknown> implements Iterable<LogRecord<Value>> {
     return this.part(this.baseOffset, count)
   }
 
-  /** False if no key, header or value of the batch has these bytes as it is stored. Much faster than a look at each record. */
+  /** False if these bytes occur in no stored key, header or value of the batch. Much faster than checking each record. */
   mayContain(bytes: Uint8Array): boolean {
     return this.region.bytes.subarray(this.#at, this.#end).includes(bytes as Buffer)
   }
 
   /**
-   * The memory that the records are in. Throws `RECORD_OVERWRITTEN` once others are there.
+   * The memory that holds the records. Throws `RECORD_OVERWRITTEN` once it has been reused.
    *
    * @internal
    */
@@ -392,7 +389,7 @@ export class Batch<Value = unknown> implements Iterable<LogRecord<Value>> {
   }
 
   /**
-   * Epoch of the writer that stored it.
+   * The lease epoch of the writer that stored the batch.
    *
    * @internal
    */
@@ -401,7 +398,7 @@ export class Batch<Value = unknown> implements Iterable<LogRecord<Value>> {
   }
 
   /**
-   * The offset after the last record that iteration yields. The batch has one.
+   * The offset after the last record that iteration yields. The batch must not be empty.
    *
    * @internal
    */
@@ -417,7 +414,7 @@ export class Batch<Value = unknown> implements Iterable<LogRecord<Value>> {
   }
 
   /**
-   * From a record's offset to its producer's number of it.
+   * Add this to a record's offset to get its producer's sequence number.
    *
    * @internal
    */
@@ -439,13 +436,13 @@ export class Batch<Value = unknown> implements Iterable<LogRecord<Value>> {
     const region = Region.allocate(length)
     region.u8.set(this.region.u8.subarray(this.#at, this.#end))
     const copy = new Batch<Value>(region, 0, length, this.partition, this.codec, Math.max(from, this.baseOffset))
-    // A part ends before its batch does.
+    // This may be a `part` that ends before the stored batch does.
     const count = Math.max(this.#skip + this.count - copy.#skip, 0)
     return count < copy.count ? copy.part(copy.baseOffset, count) : copy
   }
 
   /**
-   * Shows each key where it lies, without a view of it. Returns the last record.
+   * Visits each key in place, without creating a view. Returns the last record.
    *
    * @internal
    */
@@ -467,16 +464,16 @@ export class Batch<Value = unknown> implements Iterable<LogRecord<Value>> {
   }
 }
 
-/** Walks over a batch's records. Without private names, which are longer code. */
+/** Iterates over a batch's records. Avoids private names, which need more bytecode. */
 class RecordIterator<Value> implements Iterator<LogRecord<Value>, undefined> {
   readonly batch: Batch<Value>
   readonly i32: Int32Array
   /** Where the records end, a multiple of 8. */
   readonly end: number
-  /** How many records there are, with those before the first one that is given. */
+  /** The number of records, including the skipped ones at the start. */
   readonly count: number
   readonly offsetFirst: number
-  /** Of a thinned batch: the offset of each record that is there. */
+  /** For a compacted batch, returns the offset of each remaining record. */
   readonly offsets: ((index: number) => number) | undefined
   at: number
   index = 0
@@ -497,9 +494,9 @@ class RecordIterator<Value> implements Iterator<LogRecord<Value>, undefined> {
     if (index === this.count) return { done: true, value: undefined }
     const word = at >>> 2
     const length = i32[word]
-    // With a value, and neither key nor headers.
+    // The record has a value, but no key and no headers.
     const isPlain = length >= 0 && (i32[word + 1] & i32[word + 2]) === -1
-    const end = isPlain ? at + 16 + length : behindKey(i32, at) + lengthOf(length)
+    const end = isPlain ? at + 16 + length : afterKeyAndHeaders(i32, at) + lengthOf(length)
     if (end > this.end) throw outsideBatch(this.batch, this.offsetFirst + index)
     this.at = (end + 7) & -8
     this.index = index + 1
@@ -508,7 +505,7 @@ class RecordIterator<Value> implements Iterator<LogRecord<Value>, undefined> {
   }
 }
 
-/** For messages. */
+/** Names a partition in error messages. */
 export const partitionName = ({ topic }: ValueCodec, partition: number): string =>
   topic === undefined ? `partition ${partition}` : `partition ${partition} of ${topic}`
 
@@ -520,9 +517,9 @@ function overwritten({ codec, partition, baseOffset: offset }: Batch): WalrusErr
   )
 }
 
-/** A `SyntaxError` with the fields of a `WalrusError`, because applications tell records that cannot be parsed by that class. */
-function undecodable(field: 'value' | 'headers', batch: RecordHome, offset: number, cause: unknown): SyntaxError {
-  // Throws if the record was overwritten while it was decoded.
+/** Returns a `SyntaxError` with the fields of a `WalrusError`, because applications recognize unparsable records by that class. */
+function undecodable(field: 'value' | 'headers', batch: RecordSource, offset: number, cause: unknown): SyntaxError {
+  // Throws if the record was overwritten during decoding.
   void batch.region
   const { partition, codec } = batch
   const topic = codec.topic === undefined ? '' : ` of topic ${codec.topic}`
@@ -533,16 +530,16 @@ function undecodable(field: 'value' | 'headers', batch: RecordHome, offset: numb
 }
 
 function outsideBatch(batch: Batch, offset: number): WalrusError {
-  // Throws where others are in the batch's memory by now: what was read here is none of its records then.
+  // Throws if the batch's memory has been reused, in which case the record only seemed to be malformed.
   void batch.region
   return new WalrusError(
     'SEGMENT_CORRUPT',
-    `the record at offset ${offset} of ${partitionName(batch.codec, batch.partition)} reaches outside its batch; its producer wrote it malformed: continue from a later offset`,
+    `the record at offset ${offset} of ${partitionName(batch.codec, batch.partition)} extends past the end of its batch, because its producer wrote a malformed record; continue from a later offset`,
     { offset },
   )
 }
 
-/** The key is `length` bytes from `at` on, and the packed headers follow it. Their length is -1 if there are none. */
+/** The key is the `length` bytes at `at`, and the encoded headers follow it. `headersLength` is -1 if there are none. */
 export type KeyVisitor = (
   bytes: Uint8Array,
   at: number,

@@ -1,12 +1,11 @@
 // A fast path for async generators: returns values that are already buffered without resuming the generator.
 
 /**
- * A generator needs several microtasks for each value; this needs one. It calls `takeNext` first, and the generator if
+ * A generator needs several microtasks for each value; this wrapper needs one. It tries `takeNext` first, and resumes the generator only if
  * that returns nothing.
  *
- * While the generator works on a call, it gets the later calls too, so values arrive in call order, and none after
- * `return` or `throw`. `takeNext` must not throw, and must return nothing before the generator's first value or after
- * its end.
+ * While a call to the generator is pending, later calls go to the generator too, so values arrive in call order, and none after `return` or
+ * `throw`. `takeNext` must not throw, and must return nothing before the generator's first value or after its end.
  */
 export function giveAtHand<Value>(
   values: AsyncGenerator<Value, void, undefined>,
@@ -14,7 +13,7 @@ export function giveAtHand<Value>(
 ): AsyncGenerator<Value, void, undefined> {
   type Step = IteratorResult<Value, void>
   const { next, return: end, throw: fail } = values
-  /** Calls in flight in the generator. */
+  /** The number of pending calls to the generator. */
   let calls = 0
   const settled = (step: Step): Step => {
     calls--

@@ -10,7 +10,7 @@ import { closedError } from '../shared/errors.js'
 import { readFirstOffset } from '../shared/shared-partition.js'
 import type { Window, WindowSource } from './window-source.js'
 
-/** A prefetch waits so long for records. After that an idle reader holds no memory of the arena, and is woken as any other. */
+/** How long a prefetch waits for records. After that, an idle reader holds no arena memory, and is woken like any other reader. */
 const PREFETCH_MS = 100
 const PREFETCH_BYTES = 64 * 1024
 
@@ -57,11 +57,11 @@ export class ClusterSource implements WindowSource {
     const forget = (): void => {
       if (this.#prefetch === prefetch) this.#prefetch = undefined
     }
-    // The next `fill` may be hours away, and must not get an error of now.
+    // The next `fill` may be hours away, and must not get a stale error.
     prefetch.then((fetched) => typeof fetched === 'object' && fetched.bytes === 0 && forget(), forget)
   }
 
-  /** A number: the first batch needs so many bytes. */
+  /** If the first batch does not fit, returns the number of bytes that it needs. */
   async #fetch(wanted: Omit<FetchRequest, 'slot' | 'into'>, bytes: number): Promise<Window | number> {
     const { memory, control } = this.#client
     const into = { at: memory.chunks.take(bytes), bytes }

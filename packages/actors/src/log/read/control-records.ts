@@ -1,5 +1,5 @@
-// Entities keep records among their events that are no events: changes of reminders, and deletions. Like Kafka's control records,
-// these take offsets, and are hidden from readers, scans and consumers.
+// Entities store control records among their events: reminder changes and deletions. Like Kafka's control records, these occupy offsets,
+// but are hidden from readers, scans and consumers.
 
 import type { Batch, LogRecord } from './batch.js'
 import type { Gap } from './gap.js'
@@ -10,11 +10,11 @@ export const CONTROL_HEADER = 'walrus-control'
 const CONTROL_BYTES = Buffer.from(CONTROL_HEADER)
 
 export function isControlRecord(record: LogRecord<unknown>): boolean {
-  // The search spares most tombstones the decoding. It also finds the name within other names and in values.
+  // The byte search avoids decoding the headers of most tombstones. It can also match inside other header names and values.
   return !record.hasValue && record.headersContain(CONTROL_BYTES) && record.headers?.[CONTROL_HEADER] === true
 }
 
-/** The parts of a batch between its control records. */
+/** Splits a batch at its control records, and omits them. */
 export function visibleParts<Value>(batch: Batch<Value>): Batch<Value>[] {
   const parts: Batch<Value>[] = []
   let from = batch.baseOffset

@@ -22,15 +22,17 @@ import type { Window, WindowSource } from './window-source.js'
 
 export interface SourceOptions {
   fileSystem: string | undefined
-  /** Ends waits for the object store: `fill` rejects with its reason. Reads of local files are not affected. */
+  /** Aborts waits for the object store: `fill` rejects with its reason. Reads of local files are not affected. */
   signal?: AbortSignal | undefined
 }
 
-/** The index names a batch this near before any record, and batches are published at about as much: who wants one record
- *  reads a fifth of a whole window, and touches no memory for the rest. */
+/**
+ * Every record is within one index interval of an indexed batch, and batches are about that large. Reading a single record thus needs only
+ * a fifth of a full window, and touches no other memory.
+ */
 const FIRST_WINDOW_BYTES = 3 * INDEX_INTERVAL_BYTES
 
-/** Reads in the calling thread, into its own memory. For threads that may wait for a disk. Stubs are left to the cold pool. */
+/** Reads in the calling thread, into its own memory. For threads that may block on the disk. Stubs are read by the cold pool. */
 export class ThreadSource implements WindowSource {
   readonly #openCold: () => PoolSource
   #cold: PoolSource | undefined
@@ -39,7 +41,7 @@ export class ThreadSource implements WindowSource {
   readonly #reader: SegmentReader
   #window: ReadWindow | undefined
   #hasFilled = false
-  /** Used again for each fill. */
+  /** Reused by each fill. */
   readonly #written: Point = { baseOffset: 0, position: 0, offset: 0 }
 
   constructor(client: LogClient, fs: FileSystem, place: PartitionPlace, options: SourceOptions) {
@@ -90,11 +92,11 @@ export class ThreadSource implements WindowSource {
 }
 
 /**
- * Reads on the pool's threads into shared memory, some windows ahead: while the caller walks over a window, the next ones
- * are read and their checksums are checked on another core.
+ * Reads several windows ahead into shared memory, on the pool's threads. While the caller iterates over one window, the next ones are read
+ * and verified on another core.
  */
 export class PoolSource implements WindowSource {
-  /** The reader is in a stub, so its tasks go to the cold pool. */
+  /** Whether the reader is in an offloaded segment, so that its tasks go to the cold pool. */
   isCold = false
   readonly #signal: AbortSignal | undefined
   #hasStoreFailed = false
@@ -102,9 +104,9 @@ export class PoolSource implements WindowSource {
   readonly #shared: SharedPartition
   readonly #request: Pick<FillRequest, 'fileSystem' | 'slot' | 'directory' | 'skip'>
   readonly #ahead: ReadAhead
-  /** For what does not come out of the ring: the first window, and whatever ends a session. */
+  /** For reads that bypass the read-ahead ring: the first window, and the read after a read-ahead session ends. */
   #window: ReadWindow | undefined
-  /** A thread of the pool has the window. */
+  /** Whether a pool thread is filling the window. */
   #isFilling = false
 
   constructor(client: LogClient, place: PartitionPlace, { fileSystem, signal }: SourceOptions) {
@@ -125,21 +127,21 @@ export class PoolSource implements WindowSource {
   }
 
   fill(from: FillRequest['from'], highWatermark: number): Window | Promise<Window> {
-    // A reader that finds everything there would never let its thread's event loop go round.
+    // A reader that always finds its data ready would starve the event loop.
     if (isReadTurnOver()) return nextTurn().then(() => this.#fill(from, highWatermark))
     return this.#ahead.take(from, highWatermark) ?? this.#fill(from, highWatermark)
   }
 
   async #fill(from: FillRequest['from'], highWatermark: number): Promise<Window> {
-    await this.#unlessGivenUp(this.#ahead.wait(from, highWatermark))
-    const there = this.#ahead.take(from, highWatermark)
-    if (there !== undefined) return there
+    await this.#abortableIfCold(this.#ahead.wait(from, highWatermark))
+    const ready = this.#ahead.take(from, highWatermark)
+    if (ready !== undefined) return ready
     const window = await this.#read(from, highWatermark)
     if (window.bytes > 0) this.#ahead.start(window.next, highWatermark)
     return window
   }
 
-  #unlessGivenUp<Result>(work: Promise<Result>): Promise<Result> {
+  #abortableIfCold<Result>(work: Promise<Result>): Promise<Result> {
     return this.isCold ? unlessAborted(this.#signal, work) : work
   }
 
@@ -147,7 +149,7 @@ export class PoolSource implements WindowSource {
     const { windows, control } = this.#client
     if (this.#hasStoreFailed) await pauseForStore()
     for (let start = from; ; ) {
-      // Once the signal has aborted, a task that was given up may still fill the window.
+      // After an abort, the abandoned task may still be filling the window.
       if (this.isCold) this.#signal?.throwIfAborted()
       this.#window ??= windows.takeWindow()
       const window = this.#window
@@ -155,7 +157,7 @@ export class PoolSource implements WindowSource {
       const content = refill(window)
       this.#isFilling = true
       const { isCold } = this
-      const reply = await this.#unlessGivenUp(
+      const reply = await this.#abortableIfCold(
         control.fill({ ...this.#request, isCold, from: start, memory, highWatermark, written: this.#shared.durable }),
       )
       this.#isFilling = false
@@ -165,7 +167,7 @@ export class PoolSource implements WindowSource {
       if (!reply.ok) throw decodeError(reply.error)
       const { bytes, next, gap } = reply
       if (reply.bytesNeeded === undefined) return { region, bytes, content, next, gap }
-      assert(reply.bytesNeeded > region.byteLength, 'a larger window is asked for than the one that did not do')
+      assert(reply.bytesNeeded > region.byteLength, 'the requested window is larger than the current one')
       this.#window = windows.takeLarger(window, reply.bytesNeeded)
       start = reply.next
     }

@@ -20,17 +20,17 @@ import { PoolSource, type SourceOptions, ThreadSource } from './file-sources.js'
 import { Gap } from './gap.js'
 import type { Window, WindowSource } from './window-source.js'
 
-/** Where a reader begins: an offset, or a time and the first offset that there is. */
+/** Where a reader starts: at `offset`, or at the first record from `offset` on that is not older than `timestampMs`. */
 export type ReadStart = { offset: number; timestampMs?: number }
 
 /**
- * Reads one partition from a place on, batch by batch, never beyond the high watermark.
+ * Reads one partition batch by batch, never past the high watermark.
  *
- * Invariant: batches in [at, window.bytes) are whole, checked, and below a watermark that was read before they were.
+ * Invariant: the batches in [at, window.bytes) are complete, verified, and below a watermark that was loaded before they were read.
  */
 export class PartitionReader<Value> {
   readonly place: PartitionPlace
-  /** Of the last batch that `take` has passed; 0 before the first. */
+  /** The lease epoch of the last batch that `take` returned or skipped; 0 before the first. */
   leaseEpoch = 0
   readonly #shared: SharedPartition
   readonly #codec: ValueCodec
@@ -62,12 +62,12 @@ export class PartitionReader<Value> {
     else this.#source = new ThreadSource(client, options.fs, place, options)
   }
 
-  /** The partition's high watermark, at most the offset where this reader ends. */
+  /** The partition's high watermark, capped at this reader's end offset. */
   get highWatermark(): number {
     return Math.min(this.#shared.durableOffset, this.#offsetEnd)
   }
 
-  /** The next batch if it is in memory already, or what is missing in its place. */
+  /** Returns the next batch or gap, if it is already in memory. */
   take(): Batch<Value> | Gap | undefined {
     if (this.#gap !== undefined) {
       const gap = this.#gap
@@ -86,16 +86,13 @@ export class PartitionReader<Value> {
       if (batchTimestampMax(region, at) < this.#timestampFrom) continue
       if (this.#timestampFrom !== Number.NEGATIVE_INFINITY && !this.#maybeBeginInBatch(region, at)) continue
       const batch = new Batch<Value>(region, at, this.#at, partition, this.#codec, this.#offsetFrom, content)
-      // Compaction may have left nothing of it.
+      // Compaction may have removed all of its records.
       if (batch.count > 0) return batch
     }
     return undefined
   }
 
-  /**
-   * Whether a record of the time asked for is in this batch, and not forgotten; from there on, all are given in the order of
-   * offsets.
-   */
+  /** Searches the batch for the first retained record at or after the start time. From that record on, all are returned in offset order. */
   #maybeBeginInBatch(region: Region, at: number): boolean {
     const { partition } = this.place
     for (const { offset, timestamp } of new Batch<Value>(
@@ -119,7 +116,7 @@ export class PartitionReader<Value> {
     return 'offset' in this.#from ? this.#from.offset : this.#offsetFrom
   }
 
-  /** Whether there is something below the watermark that is not in memory. */
+  /** Whether there are records below the high watermark that `take` has not returned yet. */
   get hasMore(): boolean {
     const from = this.#from
     if (this.#gap !== undefined || (this.#window !== undefined && this.#at < this.#window.bytes)) return true
@@ -127,26 +124,26 @@ export class PartitionReader<Value> {
     return offset < this.highWatermark
   }
 
-  /** Brings the next batches into memory; those that `take` gave before may be overwritten from the call on. */
+  /** Reads the next batches into memory. This may overwrite the batches that `take` returned earlier. */
   fill(): void | Promise<void> {
     const highWatermark = this.highWatermark
     if (highWatermark === 0) return undefined
-    this.#requireKept()
+    this.#requireRetained()
     const window = this.#source.fill(this.#from, highWatermark)
     if (isPromise(window)) return window.then((filled) => this.#enter(filled))
     this.#enter(window)
   }
 
-  /** Asks for the next batches before they exist. Only while not `hasMore`; those that `take` gave may be overwritten from the call on. */
+  /** Requests the next batches before they exist. Call it only while `hasMore` is false. It may overwrite the batches that `take` returned. */
   prefetch(): void {
     if ('offset' in this.#from) this.#source.prefetch?.(this.#from.offset)
   }
 
-  /** Throws `OFFSET_OUT_OF_RANGE` where what comes next has been forgotten: nothing is ever passed over unsaid. */
-  #requireKept(): void {
-    const forgotten = this.#forgotten()
-    if (forgotten === undefined) return
-    const { offset, first } = forgotten
+  /** Throws `OFFSET_OUT_OF_RANGE` if the next record has been trimmed. Records are never skipped silently. */
+  #requireRetained(): void {
+    const trimmed = this.#trimmed()
+    if (trimmed === undefined) return
+    const { offset, first } = trimmed
     const { partition } = this.place
     const next = this.#shared.durableOffset
     throw new WalrusError(
@@ -157,14 +154,14 @@ export class PartitionReader<Value> {
   }
 
   /**
-   * Where what comes next has been forgotten and gaps are shown, continues with the first record that is kept, and has `take`
-   * give the gap before it; where they are not, throws `OFFSET_OUT_OF_RANGE`. False where it is kept.
+   * Returns false unless the next record has been trimmed. If gaps are reported (`skip`), moves to the first retained record and makes
+   * `take` return the gap; otherwise throws `OFFSET_OUT_OF_RANGE`.
    */
   passForgotten(): boolean {
-    if (!this.place.skip) this.#requireKept()
-    const forgotten = this.#forgotten()
-    if (forgotten === undefined) return false
-    const { offset, first } = forgotten
+    if (!this.place.skip) this.#requireRetained()
+    const trimmed = this.#trimmed()
+    if (trimmed === undefined) return false
+    const { offset, first } = trimmed
     const to = Math.min(first, this.#offsetEnd)
     if (offset < to) this.#gap = new Gap({ reason: 'trimmed', from: offset, to }, this.place.partition)
     this.#from = { offset: first }
@@ -172,8 +169,8 @@ export class PartitionReader<Value> {
     return true
   }
 
-  /** The next offset and the first one that there is, where that is a later one. */
-  #forgotten(): { offset: number; first: number } | undefined {
+  /** If the next record has been trimmed, returns its offset and the first retained offset. */
+  #trimmed(): { offset: number; first: number } | undefined {
     if (!('offset' in this.#from)) return undefined
     const first = this.#shared.firstOffset
     const offset = Math.max(this.#from.offset, this.#offsetFrom)
@@ -181,8 +178,8 @@ export class PartitionReader<Value> {
   }
 
   /**
-   * Throws `OFFSET_OUT_OF_RANGE` where the log ends before what has been read: the process that writes had to cut it, and
-   * what comes at these offsets now is something else.
+   * Throws `OFFSET_OUT_OF_RANGE` if the log now ends before the reader's position. The writing process has then truncated it, and will
+   * reuse these offsets for other records.
    */
   requireThere(): void {
     if (!('offset' in this.#from)) return
@@ -207,7 +204,7 @@ export class PartitionReader<Value> {
     if (from < to) this.#gap = new Gap({ ...window.gap, from, to }, this.place.partition)
   }
 
-  /** `isFree`: no view of what `take` gave is valid any more, so that the memory may be another reader's. */
+  /** `isFree` means that no view from `take` is still in use, so another reader may reuse the memory. */
   close(isFree: boolean): void {
     this.#window = undefined
     this.#source.close(isFree)

@@ -14,7 +14,7 @@ import { type ReadAccess, readTopic } from './reader.js'
 
 /** A batch or a gap of a read with `positions`. */
 export type Positioned<Item> = Item & {
-  /** The partition's position after it. Store it together with the batch's effects, and pass it in `positions` to continue. */
+  /** The partition's position after this batch. Store it together with the batch's effects, and pass it in `positions` to continue. */
   readonly position: string
 }
 
@@ -25,7 +25,7 @@ interface Position {
   epochs: readonly Epoch[]
 }
 
-/** With several, a divergence is found exactly even if the last ones were lost, whatever the clocks say. */
+/** Keeping several epochs locates a divergence exactly even if the latest ones were lost, regardless of the clocks. */
 const EPOCHS_KEPT = 4
 const POSITION = /^\d{1,4}:\d{1,15}:[0-9a-z]{1,10}(:[0-9a-z]{1,10}-[0-9a-z]{1,10}){0,4}$/
 
@@ -43,7 +43,7 @@ function decodePosition(text: string): Position {
   })
   if (POSITION.test(text) && (epochs.at(-1)?.offset ?? -1) < Number(offset) && epochs.length > 0 === Number(offset) > 0)
     return { partition: Number(partition), offset: Number(offset), createdMs: Number.parseInt(created, 36), epochs }
-  throw refused(`${shown(text)} is not a position; pass what batch.position has returned`)
+  throw refused(`${shown(text)} is not a position; pass a value of batch.position`)
 }
 
 /** See `Topic.read`. */
@@ -61,14 +61,14 @@ export function readFromPositions<Value>(
       throw refused(`partition ${partition} of ${topic.config.name} has two positions; keep only its latest one`)
     if ((options.partition ?? partition) === partition) positions.set(partition, position)
   }
-  return readOn(client, topic, access, options, positions)
+  return readChecked(client, topic, access, options, positions)
 }
 
 /**
- * A batch is yielded only if the history was the same before and after it was read. Only a new writer begins an epoch, so the history is
- * fetched again when a batch has another lease epoch than the one before.
+ * Yields a batch only if the history was the same before and after it was read. Only a new writer starts an epoch, so the history is
+ * fetched again only when the lease epoch changes between batches.
  */
-async function* readOn<Value>(
+async function* readChecked<Value>(
   client: LogClient,
   topic: TopicPlace,
   access: ReadAccess,

@@ -18,13 +18,13 @@ import type { Gap } from './gap.js'
 import { PartitionReader, type ReadStart } from './partition-reader.js'
 import { RescueWatch } from './rescue-watch.js'
 
-/** How a thread reaches the files: `fs` in threads that may wait for a disk, the reader pool elsewhere. */
+/** How a thread reads files: through `fs` if it may block on the disk, and through the reader pool otherwise. */
 export interface ReadAccess {
   fs: FileSystem
   fileSystem: string | undefined
 }
 
-/** By partition: where to begin instead of `from`. */
+/** Start offsets by partition, which override `from`. */
 type Starts = ReadonlyMap<number, number>
 
 /** See `Topic.read`. */
@@ -43,7 +43,7 @@ export function readTopic<Value>(
   return topic.config.owner === 'events' ? withoutControlRecords(batches) : batches
 }
 
-/** One partition after the other, because each has an end of its own. */
+/** Reads the partitions one at a time, because each has its own end offset. */
 function readBefore<Value>(
   client: LogClient,
   topic: TopicPlace,
@@ -70,7 +70,7 @@ function readBefore<Value>(
   })()
 }
 
-/** Offset of the first acknowledged record of that time or later; where there is none, the end of what is there. */
+/** Returns the offset of the first acknowledged record at or after the given time, or the high watermark if there is none. */
 export async function offsetOfTime(
   client: LogClient,
   topic: TopicPlace,
@@ -93,7 +93,7 @@ export async function offsetOfTime(
   }
 }
 
-/** An offset stands for itself. */
+/** Resolves a time to an offset. An offset is returned unchanged. */
 export async function offsetAt(
   client: LogClient,
   topic: TopicPlace,
@@ -105,8 +105,8 @@ export async function offsetAt(
 }
 
 /**
- * The same with control records. Ends at the last record that was there at the call, or, with `follow`, when the signal or the log
- * says so. The ends are taken here, because the code of a generator only runs at the first pull.
+ * Like `readTopic`, but includes control records. Stops at the last record that existed at the call or, with `follow`, when the signal
+ * aborts or the log closes. The end offsets are captured here, because a generator's body runs only at the first pull.
  */
 export function readStored<Value>(
   client: LogClient,
@@ -116,11 +116,11 @@ export function readStored<Value>(
   starts?: Starts,
 ): AsyncGenerator<Batch<Value> | Gap, void, undefined> {
   const places = choosePartitions(topic, options.partition)
-  // What another process has acknowledged by now has to be asked for, which the first pull does.
+  // Another process's high watermarks have to be fetched, which happens at the first pull.
   const ends = client.hasOtherWriters ? undefined : highWatermarks(client, places)
-  const atHand: AtHand<Value> = { take: () => undefined }
-  return giveAtHand(readPlaces<Value>({ client, topic, access, places, ends, starts, atHand }, options), () =>
-    atHand.take(),
+  const buffered: Buffered<Value> = { take: () => undefined }
+  return giveAtHand(readPlaces<Value>({ client, topic, access, places, ends, starts, buffered }, options), () =>
+    buffered.take(),
   )
 }
 
@@ -129,20 +129,20 @@ interface ReadCall<Value> {
   topic: TopicPlace
   access: ReadAccess
   places: PartitionPlace[]
-  /** By place: its high watermark at the call. */
+  /** The high watermark of each of `places` at the time of the call. */
   ends: number[] | undefined
   starts: Starts | undefined
-  atHand: AtHand<Value>
+  buffered: Buffered<Value>
 }
 
-/** The generator's, for `giveAtHand`. */
-interface AtHand<Value> {
-  /** The next batch if it is in memory, and may still be read. */
+/** Set by the generator, and used by `withBufferedValues`. */
+interface Buffered<Value> {
+  /** Returns the next batch if it is in memory and the topic is still readable. */
   take: () => Batch<Value> | Gap | undefined
 }
 
 async function* readPlaces<Value>(
-  { client, topic, access, places: known, ends, starts, atHand }: ReadCall<Value>,
+  { client, topic, access, places: known, ends, starts, buffered }: ReadCall<Value>,
   options: FilledReadOptions,
 ): AsyncGenerator<Batch<Value> | Gap, void, undefined> {
   const { signal, follow } = options
@@ -167,13 +167,13 @@ async function* readPlaces<Value>(
       outlast(client, () => follow, attempt),
     )
   }
-  // After a rescue, a partition ends before the high watermark that this process has seen.
-  const told = client.isForwarded ? await ask(() => control.ends!(name)) : undefined
-  if (told === undefined && client.hasOtherWriters) await ask(() => control.refresh(name))
+  // After a rescue, a partition may end before the high watermark that this process has seen.
+  const clusterEnds = client.isForwarded ? await ask(() => control.ends!(name)) : undefined
+  if (clusterEnds === undefined && client.hasOtherWriters) await ask(() => control.refresh(name))
   const fs = isMainThread || options.readAhead === true ? undefined : access.fs
-  const isOfAll = options.partition === undefined
-  const places = isOfAll && ends === undefined ? currentPartitions(client.memory, topic) : known
-  const nexts = ends ?? places.map((place) => told?.[place.partition] ?? highWatermark(client, place))
+  const readsAll = options.partition === undefined
+  const places = readsAll && ends === undefined ? currentPartitions(client.memory, topic) : known
+  const nexts = ends ?? places.map((place) => clusterEnds?.[place.partition] ?? highWatermark(client, place))
   // Positions are checked by their own reader, and journals and entities check their own offsets.
   const isWatched = follow && client.isForwarded && starts === undefined && !topic.config.owner
   const rescues = isWatched ? new RescueWatch(client, topic) : undefined
@@ -189,25 +189,25 @@ async function* readPlaces<Value>(
     return readerOf(place, start, follow ? Infinity : nexts[index])
   })
   requireReadable()
-  /** Whose batch the caller has, which stays valid until it pulls the next: for good, where it leaves instead. */
-  let inHand: PartitionReader<Value> | undefined
-  atHand.take = () => (isReadable() ? inHand?.take() : undefined)
+  /** The reader whose batch the caller holds. The batch stays valid until the next pull, or forever if the caller exits the loop. */
+  let current: PartitionReader<Value> | undefined
+  buffered.take = () => (isReadable() ? current?.take() : undefined)
   let wait = follow ? new WatermarkWait(client, places, signal) : undefined
   try {
     for (;;) {
-      // What moves after this look is seen by the wait below, which compares with it.
+      // The wait below resolves on any change after this point.
       wait?.look()
-      // A deletion signals once, and may have done so just before the look.
+      // A deletion signals only once, and may have done so just before `arm`.
       requireReadable()
-      if (wait !== undefined && isOfAll && currentPartitions(client.memory, topic).length > readers.length) {
-        // All records of an added partition are new, wherever the read began.
+      if (wait !== undefined && readsAll && currentPartitions(client.memory, topic).length > readers.length) {
+        // All records of an added partition are new, regardless of where the read started.
         for (const place of topic.partitions.slice(readers.length))
           readers.push(readerOf(place, { offset: readFirstOffset(client.memory, place.slot) }, Infinity))
         wait.close()
         wait = new WatermarkWait(client, topic.partitions, signal)
         continue
       }
-      let gave = false
+      let hasProgressed = false
       for (const reader of readers) {
         if (!reader.hasMore) continue
         let batch = reader.take()
@@ -218,30 +218,30 @@ async function* readPlaces<Value>(
             if (filling !== undefined) await unlessGivenUp(client, signal, filling)
           } catch (error) {
             signal?.throwIfAborted()
-            const isAway = isOutage(client, error)
-            if (client.hasOtherWriters && !isAway) {
+            const isUnreachable = isOutage(client, error)
+            if (client.hasOtherWriters && !isUnreachable) {
               await ask(() => control.recheck(name))
               reader.requireThere()
             }
-            // Files that are gone with their topic, or with the log's threads, are no damage.
+            // Files that vanished because the topic was deleted or the log was closed are not corruption.
             requireReadable()
-            if (isAway ? !follow : !reader.passForgotten()) throw error
+            if (isUnreachable ? !follow : !reader.passForgotten()) throw error
           }
-          // A window may hold nothing but what lies before the start: there is more behind it.
-          gave = true
+          // The window may contain only records before the start position, so keep reading.
+          hasProgressed = true
           batch = reader.take()
           if (rescues !== undefined && reader.leaseEpoch !== leaseEpoch)
             await ask(() => rescues.check(reader.place.partition, offsetNext, leaseEpoch))
         }
         for (; batch !== undefined; batch = reader.take()) {
-          gave = true
-          inHand = reader
+          hasProgressed = true
+          current = reader
           yield batch
-          inHand = undefined
+          current = undefined
           requireReadable()
         }
       }
-      if (gave) continue
+      if (hasProgressed) continue
       if (wait === undefined) return
       // With many partitions, most prefetches would wait in vain.
       if (readers.length === 1) readers[0].prefetch()
@@ -251,7 +251,7 @@ async function* readPlaces<Value>(
     }
   } finally {
     wait?.close()
-    for (const reader of readers) reader.close(inHand === undefined)
+    for (const reader of readers) reader.close(current === undefined)
   }
 }
 
@@ -261,7 +261,7 @@ export function choosePartitions(topic: TopicPlace, partition: number | undefine
   if (place !== undefined) return [place]
   throw new WalrusError(
     'INVALID_ARGUMENT',
-    `topic ${topic.config.name} has partitions 0 to ${topic.partitions.length - 1}, but ${partition} was asked for; use one of these`,
+    `topic ${topic.config.name} has partitions 0 to ${topic.partitions.length - 1}, but ${partition} was requested; use one of these`,
     { field: 'partition' },
   )
 }
@@ -270,12 +270,11 @@ export function highWatermark(client: LogClient, place: PartitionPlace): number 
   return new SharedPartition(client.memory, place.slot).durableOffset
 }
 
-/** Of each of the partitions. */
 export function highWatermarks(client: LogClient, places: readonly PartitionPlace[]): number[] {
   return places.map((place) => highWatermark(client, place))
 }
 
-/** `next`: where the partition ended at the call, and `nexts` where each did that is read. */
+/** `next` is this partition's end at the time of the call, and `nexts` are the ends of all partitions being read. */
 function startOf(
   client: LogClient,
   topic: string,
@@ -288,32 +287,32 @@ function startOf(
   if (from === 'start') return { offset: first }
   if (from === 'end') return { offset: next }
   if (isDate(from)) return { timestampMs: from.getTime(), offset: first }
-  // With gaps shown, what lies before the first offset is one.
+  // With `skip`, offsets before the first retained one are reported as a gap.
   const offset = offsetInAll(from, next, nexts)
   if ((offset >= first || place.skip) && offset <= next) return { offset }
   throw new WalrusError(
     'OFFSET_OUT_OF_RANGE',
-    `partition ${place.partition} of ${topic} has offsets ${first} to ${next - 1}, but ${from} was asked for; read from ${from < first ? first : next}`,
+    `partition ${place.partition} of ${topic} has offsets ${first} to ${next - 1}, but ${from} was requested; read from ${from < first ? first : next}`,
     { topic, partition: place.partition, first, next, offset: from },
   )
 }
 
-/** Waits until the high watermark of one of some partitions moves, or `wake` is called. */
+/** Waits until the high watermark of any of the given partitions advances, or `wake` is called. */
 export class WatermarkWait {
   readonly #client: LogClient
   readonly #places: readonly PartitionPlace[]
   readonly #waits: SharedWaits
   readonly #partitions: readonly SharedPartition[]
-  /** What each partition's signal said at the last look. */
+  /** Each partition's signal count at the last `arm`. */
   readonly #seen: number[]
-  /** In a cluster: each partition's count of denials at the last look. */
+  /** In a cluster: each partition's denial count at the last `arm`. */
   readonly #denials: number[]
   readonly #keepAlive = new KeepAlive()
   readonly #signal: AbortSignal | undefined
-  readonly #letGo: (() => void) | undefined
+  readonly #removeAbortListener: (() => void) | undefined
   /** Ends the current wait. */
   #wake: () => void = () => {}
-  /** One function for all waits. */
+  /** Shared by all waits. */
   readonly #onSignal = (): void => this.#wake()
 
   constructor(client: LogClient, places: PartitionPlace[], signal: AbortSignal | undefined) {
@@ -326,7 +325,7 @@ export class WatermarkWait {
     for (const partition of this.#partitions) partition.addWaiter()
     if (client.isForwarded) for (const place of places) client.follow(place)
     this.#signal = signal
-    this.#letGo = signal && whenAborted(signal, this.#onSignal)
+    this.#removeAbortListener = signal && whenAborted(signal, this.#onSignal)
   }
 
   look(): void {
@@ -335,13 +334,13 @@ export class WatermarkWait {
     }
     for (let index = 0; index < this.#denials.length; index++) {
       const { denials } = this.#partitions[index]
-      // A denial has ended the following of the partition, and may be outdated by now.
+      // A denial stopped following the partition. Follow it again, because the denial may be outdated.
       if (denials !== this.#denials[index]) this.#client.follow(this.#places[index])
       this.#denials[index] = denials
     }
   }
 
-  /** Resolves when a signal has moved since `look`, or the abort signal came. Rejects if a cluster has denied access since `look`. */
+  /** Resolves when a partition has been signalled since `arm`, or on abort. Rejects if the cluster has denied access since `arm`. */
   async wait(): Promise<void> {
     this.#keepAlive.hold()
     try {
@@ -368,7 +367,7 @@ export class WatermarkWait {
 
   close(): void {
     for (const partition of this.#partitions) partition.removeWaiter()
-    this.#letGo?.()
+    this.#removeAbortListener?.()
     this.#keepAlive.close()
   }
 }

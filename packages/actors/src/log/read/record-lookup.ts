@@ -20,15 +20,15 @@ import { ClusterSource } from './cluster-source.js'
 
 export interface FoundRecord<Found = LogRecord> {
   readonly record: Found
-  /** Its producer's number of it. */
+  /** The record's producer sequence number. */
   readonly sequence: number
 }
 
 /** Finds single acknowledged records of one partition by their offsets, in any order. Owned by one thread. */
 export interface RecordLookup<Found = LogRecord> {
-  /** Undefined where the record is gone. One that comes at once is valid until the next call. Throws `SEGMENT_CORRUPT`. */
+  /** Returns undefined if the record no longer exists. A synchronous result is valid until the next call. Throws `SEGMENT_CORRUPT`. */
   get(offset: number): FoundRecord<Found> | undefined | Promise<FoundRecord<Found> | undefined>
-  /** Gives back files and memory. The next `get` takes them again. */
+  /** Releases files and memory. The next `get` acquires them again. */
   rest(): void
 }
 
@@ -41,26 +41,26 @@ export function lookUpRecords(
   return client.isForwarded ? new ClusterLookup(client, place, codec) : new FileLookup(client, fs, place, codec)
 }
 
-/** Batches that lie together in a segment's file, and are read with one call. */
+/** Adjacent batches in a segment file, which are read with one call. */
 interface Stretch extends ReadPosition {
   offsetEnd: number
   positionEnd: number
 }
 
-/** A stretch ends with the batch that makes it this long: a page costs no more to read than one record. */
+/** The target size of a stretch. Reading a page costs no more than reading one record. */
 const STRETCH_BYTES = 2048
-/** Some 8 MB. Beyond, all are forgotten, and with them those of records that compaction has removed. */
+/** About 8 MB. Above this the cache is cleared, which also drops the stretches of records that compaction has removed. */
 const STRETCHES_MAX = 100_000
-/** Reading on from a known stretch is faster than loading a segment's index, for about this many records. */
-const READ_ON_RECORDS = 4096
+/** Up to about this many records, scanning from a known stretch is faster than loading the segment's index. */
+const SCAN_RECORDS_MAX = 4096
 const FILES_OPEN_MAX = 16
 const WINDOW_BYTES = 2 * INDEX_INTERVAL_BYTES
 
 /**
- * A segment's index names a batch each 64 KiB, and lies in a file. This remembers the places of the batches that it has come by, so that
- * the next record among them takes one small read. It reads in the calling thread.
+ * A segment's index has only one entry per 64 KiB, and must be read from a file. This class caches the positions of the batches it has
+ * seen, so that another record among them takes one small read. It reads in the calling thread.
  *
- * Invariant: `#stretches` ascend, and do not overlap.
+ * Invariant: `#stretches` are sorted and do not overlap.
  */
 class FileLookup implements RecordLookup {
   readonly #client: LogClient
@@ -68,7 +68,7 @@ class FileLookup implements RecordLookup {
   readonly #place: PartitionPlace
   readonly #codec: ValueCodec
   readonly #shared: SharedPartition
-  /** By the base offset of their segment, because a reader keeps one file open. */
+  /** By segment base offset, because a reader keeps only one file open. */
   readonly #readers = new Map<number, SegmentReader>()
   #stretches: Stretch[] = []
   #window: ReadWindow | undefined
@@ -83,7 +83,7 @@ class FileLookup implements RecordLookup {
 
   get(offset: number): FoundRecord | undefined {
     const stretch: Stretch | undefined = this.#stretches[this.#indexAfter(offset) - 1]
-    if (stretch === undefined || offset >= stretch.offsetEnd + READ_ON_RECORDS) return this.#search(offset, undefined)
+    if (stretch === undefined || offset >= stretch.offsetEnd + SCAN_RECORDS_MAX) return this.#search(offset, undefined)
     const { baseOffset, generation, offsetEnd, positionEnd: position } = stretch
     if (offset >= offsetEnd) return this.#search(offset, { baseOffset, position, offset: offsetEnd, generation })
     const { bytes, next } = this.#fill(stretch, offsetEnd, { baseOffset, position })
@@ -125,7 +125,7 @@ class FileLookup implements RecordLookup {
     return batch && firstOf(batch, offset)
   }
 
-  /** Notes the places of the batches in the window, instead of what was known of their offsets. */
+  /** Caches the positions of the batches in the window, replacing any earlier stretches for their offsets. */
   #learn({ bytes, next }: ReadFill): void {
     if (bytes === 0) return
     if (this.#stretches.length > STRETCHES_MAX) this.#stretches = []
@@ -145,7 +145,7 @@ class FileLookup implements RecordLookup {
     this.#stretches.splice(first, this.#indexAfter(next.offset - 1) - first, ...learned)
   }
 
-  /** Index of the first stretch that begins behind the offset. */
+  /** Returns the index of the first stretch that starts after the offset. */
   #indexAfter(offset: number): number {
     let [low, high] = [0, this.#stretches.length]
     while (low < high) {
@@ -172,7 +172,7 @@ class FileLookup implements RecordLookup {
   }
 }
 
-/** This many fetches are in flight at once, each with a window of its own. */
+/** At most this many fetches are in flight at once, each with its own window. */
 const FETCHES_MAX = 8
 const FETCH_BYTES = 16 * 1024
 
@@ -180,8 +180,8 @@ class ClusterLookup implements RecordLookup {
   readonly #client: LogClient
   readonly #place: PartitionPlace
   readonly #codec: ValueCodec
-  /** Each is the last of a row of fetches. */
-  readonly #rows: Promise<unknown>[] = Array.from({ length: FETCHES_MAX }, () => Promise.resolve())
+  /** The tails of the fetch queues. */
+  readonly #queues: Promise<unknown>[] = Array.from({ length: FETCHES_MAX }, () => Promise.resolve())
   #turn = 0
 
   constructor(client: LogClient, place: PartitionPlace, codec: ValueCodec) {
@@ -192,8 +192,8 @@ class ClusterLookup implements RecordLookup {
 
   get(offset: number): Promise<FoundRecord | undefined> {
     this.#turn = (this.#turn + 1) % FETCHES_MAX
-    const found = this.#rows[this.#turn].then(() => this.#fetch(offset))
-    this.#rows[this.#turn] = found.catch(() => {})
+    const found = this.#queues[this.#turn].then(() => this.#fetch(offset))
+    this.#queues[this.#turn] = found.catch(() => {})
     return found
   }
 
@@ -211,7 +211,7 @@ class ClusterLookup implements RecordLookup {
   }
 }
 
-/** The batch that spans the offset, from there on. */
+/** Returns the batch that contains the offset, starting at that offset. */
 function batchWith(
   region: Region,
   bytes: number,

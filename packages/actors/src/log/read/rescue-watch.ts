@@ -3,7 +3,7 @@ import type { LogClient } from '../client/log-client.js'
 import type { TopicPlace } from '../client/place.js'
 
 /**
- * Stops a reader that follows a topic of a cluster if a rescue has given up records before its offset. Otherwise it would skip the records
+ * Stops a reader that follows a cluster's topic if a rescue has discarded records before its offset. Otherwise it would skip the records
  * that replace them. On one host, no reader outlives such a loss.
  */
 export class RescueWatch {
@@ -20,7 +20,7 @@ export class RescueWatch {
     this.#atStart = await this.#histories()
   }
 
-  /** For a reader at `offset` whose next batch has another lease epoch than its last one, which is 0 if there was none. */
+  /** Called when the lease epoch changes at a reader's `offset`. `leaseEpochLast` is that of its previous batch, or 0 if there was none. */
   async check(partition: number, offset: number, leaseEpochLast: number): Promise<void> {
     const known = this.#atStart[partition]?.findLast(isDivergence)?.leaderEpoch ?? 0
     const lost = (await this.#histories())[partition]
@@ -35,7 +35,7 @@ export class RescueWatch {
     )
   }
 
-  /** A node of an earlier release has none. */
+  /** Nodes of earlier releases keep no histories. */
   #histories(): Promise<History[]> {
     const { config, partitions } = this.#topic
     return this.#client.control

@@ -1,12 +1,11 @@
 import { TaskPool } from '../pool/task-pool.js'
 import type { ScanPlanRequest, ScanReply, ScanRequest } from './scan-task.js'
 
-/** Most threads of a scan. */
 export const SCAN_THREADS_MAX = 256
 
 /**
- * Threads for scans through one module. They do nothing else, so whatever the user's code does to its thread, reads
- * of the log continue. There are as many as there are requests at a time.
+ * The threads that run one scan module, one for each concurrent request. They do nothing else, so user code that blocks or crashes its
+ * thread does not affect reads of the log.
  */
 export class ScanPool {
   readonly module: string
@@ -25,18 +24,18 @@ export class ScanPool {
     return this.#pool.run(request, { name: 'scan' })
   }
 
-  /** Ends the threads, also in the middle of something. */
+  /** Terminates the threads, even if they are busy. */
   async close(): Promise<void> {
     await this.#pool.destroy()
   }
 }
 
-/** The pools of one thread's scans of a log: that of the last one is kept for the next one through the same module. */
+/** One thread's scan pools for a log. The most recent pool is kept for the next scan with the same module. */
 export class ScanPools {
   #kept: ScanPool | undefined
   #isClosed = false
 
-  /** The caller's until he gives it back, or closes it. */
+  /** The caller must `give` the pool back or close it. */
   take(module: string): ScanPool {
     const kept = this.#kept
     if (kept?.module !== module) return new ScanPool(module)
@@ -44,7 +43,7 @@ export class ScanPools {
     return kept
   }
 
-  /** Takes back a pool in which nothing runs. */
+  /** Takes back an idle pool. */
   async give(pool: ScanPool): Promise<void> {
     const former = this.#isClosed ? pool : this.#kept
     if (!this.#isClosed) this.#kept = pool

@@ -27,19 +27,21 @@ import { Batch } from './batch.js'
 import { visibleParts } from './control-records.js'
 import { Gap } from './gap.js'
 
-/** About so much of a partition, of a sealed segment or of several, is one call of the user's function: many enough that threads end at about
- *  the same time, and few enough that what they say costs nothing. */
+/**
+ * The approximate amount of data for one call of the map function. Small enough that the threads finish at about the same time, and large
+ * enough that the cost of their replies is negligible.
+ */
 const SLICE_BYTES = 32 * 1024 * 1024
 
-/** Batches that one call of the user's function is given. */
+/** The batches for one call of the map function. */
 export interface ScanSlice {
   partition: number
   directory: string
   from: ReadPosition
-  /** Records before it are not shown, and none from `offsetTo` on. */
+  /** The slice covers the offsets [offsetFrom, offsetTo). */
   offsetFrom: number
   offsetTo: number
-  /** Of a log that is kept elsewhere: the batches themselves. */
+  /** For a cluster's log, the batches themselves. */
   fetched?: Uint8Array
   /** The partition has stubs. */
   isCold?: boolean
@@ -58,12 +60,12 @@ export interface ScanRequest extends ScanSlice {
   skip: boolean
   topic: string
   codec: Codec
-  /** The topic has the events of entities. */
+  /** Set for an entities' event topic. */
   hidesControlRecords: boolean
   /** URL of the user's module. */
   module: string
   args: unknown
-  /** One word: not 0 once the scan is cancelled. */
+  /** One word, which is nonzero once the scan is cancelled. */
   stop: SharedArrayBuffer
 }
 
@@ -75,9 +77,9 @@ export interface ScanInfo {
   partition: number
   /** The `args` option of `scan`. */
   args: unknown
-  /** The batches have all records of the partition from this offset on. */
+  /** The first offset of the range that the batches cover. */
   from: number
-  /** And before this one. */
+  /** One past the last offset of that range. */
   to: number
 }
 
@@ -92,7 +94,7 @@ export type ScanReply =
   | { ok: true; slices: ScanSlice[] }
   | { ok: false; isUsers: boolean; error: EncodedError }
 
-/** Cuts a partition where its batches begin; what is not sealed is cut by segments only. */
+/** Splits a partition into slices at batch boundaries. Unsealed segments are not split. */
 export async function scanPlan(request: ScanPlanRequest): Promise<ScanReply> {
   try {
     return { ok: true, slices: slicesOf(await loadFileSystem(request.fileSystem), request) }
@@ -104,7 +106,7 @@ export async function scanPlan(request: ScanPlanRequest): Promise<ScanReply> {
 function slicesOf(fs: FileSystem, { partition, directory, offsetFrom, offsetTo }: ScanPlanRequest): ScanSlice[] {
   if (offsetFrom >= offsetTo) return []
   const starts: ReadPosition[] = []
-  // Behind the last start: small segments go together.
+  // The bytes since the last slice start. Small segments are combined into one slice.
   let bytes = SLICE_BYTES
   let isCold = false
   const pass = (from: number, start: ReadPosition): void => {
@@ -114,7 +116,7 @@ function slicesOf(fs: FileSystem, { partition, directory, offsetFrom, offsetTo }
     starts.push(start)
   }
   const bases = segmentBases(fs.list(directory))
-  // What lies wholly before the first offset is forgotten, and may go at any moment.
+  // Segments entirely before the first offset may be deleted at any moment.
   const first = bases.findLast((base) => base <= offsetFrom) ?? 0
   for (const baseOffset of bases) {
     if (baseOffset < first) continue
@@ -123,7 +125,7 @@ function slicesOf(fs: FileSystem, { partition, directory, offsetFrom, offsetTo }
     pass(position, { baseOffset, position, offset: baseOffset })
     const index = loadIndex(fs, directory, baseOffset)
     const name = path.join(directory, segmentFileName(baseOffset))
-    // A stub is not cut: its index may take a request, and one thread's read-ahead would fetch another's bytes.
+    // Do not split a stub: loading its index may need a request, and one thread's read-ahead would fetch another's bytes.
     const isStub = fs.local !== undefined && isStubFile(fs, name)
     const entries = index === undefined || isStub ? [] : index.entries
     isCold ||= isStub
@@ -142,7 +144,7 @@ function slicesOf(fs: FileSystem, { partition, directory, offsetFrom, offsetTo }
   return slices.filter((slice) => slice.offsetTo > slice.offsetFrom)
 }
 
-/** Reads a slice through the user's function. */
+/** Runs the map function on one slice. */
 export async function scan(request: ScanRequest): Promise<ScanReply> {
   const source = new SliceSource(await loadFileSystem(request.fileSystem), request)
   try {
@@ -160,11 +162,11 @@ export async function scan(request: ScanRequest): Promise<ScanReply> {
 async function loadMap(module: string): Promise<ScanMap> {
   const map = await importDefault(module)
   if (typeof map === 'function') return map as ScanMap
-  throw new TypeError(`${module} has no default export that is a function`)
+  throw new TypeError(`${module} must have a function as its default export`)
 }
 
 class SliceSource {
-  /** What reading failed with, which is not the user's. */
+  /** A read error, recorded to distinguish it from errors of the map function. */
   failure: unknown
   readonly #request: ScanRequest
   readonly #reader: SegmentReader
@@ -176,7 +178,7 @@ class SliceSource {
     this.#stop = new Int32Array(request.stop)
   }
 
-  /** Batches and their views are valid until the next one is asked for. */
+  /** Batches and their views are valid until the next one is requested. */
   *batches(): Generator<Batch | Gap, void, undefined> {
     const { from, partition, offsetFrom, offsetTo, fetched } = this.#request
     if (fetched !== undefined) {
@@ -202,10 +204,10 @@ class SliceSource {
     const decoder = codecOf({ name: topic, codec })
     for (let at = 0, end = 0; at < bytes; at = end) {
       end = at + batchLength(region, at)
-      // A trim forgets whole batches of the segment that it ends in.
+      // The segment in which a trim ended can still contain whole trimmed batches.
       if (batchBaseOffset(region, at) + batchRecordCount(region, at) <= offsetFrom) continue
       const batch = new Batch(region, at, end, partition, decoder, offsetFrom).before(offsetTo)
-      // Compaction may have left nothing of it.
+      // Compaction may have removed all of its records.
       if (this.#request.hidesControlRecords) yield* visibleParts(batch)
       else if (batch.count > 0) yield batch
     }

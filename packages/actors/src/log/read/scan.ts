@@ -29,7 +29,7 @@ export interface ScanOptions<Part> {
   initial?: Part | undefined
   /** Passed to every call of the map function. Must be structured-cloneable. */
   args?: unknown
-  /** The partition. Default: all partitions. */
+  /** Scans only this partition. Default: all partitions. */
   partition?: number | undefined
   /** Starts at this offset, or at the first record at or after this time, in each partition. Default: the first record. */
   from?: ConsumeTo | undefined
@@ -41,7 +41,7 @@ export interface ScanOptions<Part> {
   signal?: AbortSignal | undefined
 }
 
-/** One thread fetches for all of them, so more would only take memory, about 27 MB each. */
+/** One thread fetches for all scan threads, so more would only use memory, about 27 MB each. */
 const COLD_THREADS_DEFAULT = 4
 
 const scanOptions = z.later(() =>
@@ -96,7 +96,7 @@ export async function scanTopic<Part>(
       offsetTo: Math.min(offsetTo, highWatermark(client, place)),
     })
   }
-  // From here to the listener below, nothing is waited for.
+  // Nothing is awaited between this check and adding the abort listener.
   signal?.throwIfAborted()
   const pool = pools.take(url)
   const stop = new SharedArrayBuffer(4)
@@ -106,7 +106,7 @@ export async function scanTopic<Part>(
     abort = () => reject(signal?.reason)
   })
   aborted.catch(() => {})
-  const letGo = signal && whenAborted(signal, abort)
+  const removeAbortListener = signal && whenAborted(signal, abort)
   const { skip } = places[0]
   const { name, codec } = topic.config
   const hidesControlRecords = topic.config.owner === 'events'
@@ -118,7 +118,7 @@ export async function scanTopic<Part>(
       threads,
       ranges.values(),
       async ({ place: { slot, directory, partition }, offsetTo, ...range }) => {
-        // Retention may have gone on while earlier partitions were planned.
+        // Retention may have advanced while earlier partitions were being planned.
         const offsetFrom = Math.max(range.offsetFrom, readFirstOffset(client.memory, slot))
         const reply = await pool.plan({ fileSystem, partition, directory, offsetFrom, offsetTo })
         if (!reply.ok) throw decodeError(reply.error)
@@ -133,7 +133,7 @@ export async function scanTopic<Part>(
     let total = initial as Part | undefined
     const threadsMax = isCold && options.threads === undefined ? Math.min(threads, COLD_THREADS_DEFAULT) : threads
     const scanned = inParallel(threadsMax, slices, async (slice) => {
-      // A slice that was being fetched as the scan ended.
+      // The scan ended while this slice was being fetched.
       if (Atomics.load(stopped, 0) !== 0) throw closedError()
       const reply = await pool
         .scan({ ...slice, fileSystem, skip, topic: name, codec, hidesControlRecords, module: url, args, stop })
@@ -145,7 +145,7 @@ export async function scanTopic<Part>(
         throw reply.isUsers ? scanFailed(url, error) : await readFailed(client, topic, slice, error)
       }
       const { part } = reply as Extract<ScanReply, { part: unknown }>
-      // A function that has nothing to say of its batches says nothing.
+      // The map function returns undefined if it has no result for a slice.
       if (part === undefined) return
       total = (total === undefined ? part : reduce(total, part)) as Part
     })
@@ -154,22 +154,22 @@ export async function scanTopic<Part>(
     return total
   } finally {
     Atomics.store(stopped, 0, 1)
-    letGo?.()
-    // Where it failed, threads may be in the middle of the user's function.
+    removeAbortListener?.()
+    // After a failure, threads may still be running the map function.
     await (isDone ? pools.give(pool) : pool.close())
   }
 }
 
-/** Does at most `most` at once. Rejects with the first failure. */
+/** Runs `action` on up to `concurrency` items at once. Rejects with the first failure. */
 async function inParallel<Item>(
-  most: number,
+  concurrency: number,
   items: Iterator<Item> | AsyncIterator<Item>,
   action: (item: Item) => Promise<void>,
 ): Promise<void> {
-  const goOn = async (): Promise<void> => {
+  const work = async (): Promise<void> => {
     for (let item = await items.next(); !item.done; item = await items.next()) await action(item.value)
   }
-  await Promise.all(Array.from({ length: most }, goOn))
+  await Promise.all(Array.from({ length: concurrency }, work))
 }
 
 function moduleUrl(module: URL | string): string {
@@ -184,12 +184,12 @@ function scanFailed(module: string, cause: unknown): WalrusError {
   const what = isError(cause) ? `${cause.name}: ${cause.message}` : String(cause)
   return new WalrusError(
     'SCAN_FAILED',
-    `the function of ${module} failed (${what}); error.cause has its own error and stack`,
+    `the map function of ${module} failed (${what}); see error.cause for the original error and stack`,
     { cause },
   )
 }
 
-/** Files that are gone with their topic, or with retention, are no damage. */
+/** Explains a failed read. Files that vanished because of a topic deletion or retention are not corruption. */
 async function readFailed(client: LogClient, topic: TopicPlace, slice: ScanSlice, error: Error): Promise<Error> {
   if (client.isReadOnly && !client.isClosed) await client.control.recheck(topic.config.name)
   if (client.isClosed) return closedError()

@@ -2,25 +2,25 @@ import type { ReadGap, ReadPosition, Region } from '@walrus-log/core'
 import type { FillRequest } from '../pool/tasks.js'
 import type { WindowContent } from '../pool/window-content.js'
 
-/** A window of file bytes in memory: whole, checked batches. */
+/** A window of file bytes in memory. It contains only complete, verified batches. */
 export interface Window {
   region: Region
   bytes: number
   content: WindowContent
   next: ReadPosition
-  /** In place of batches: what is missing before `next`. */
+  /** Set instead of batches if the records before `next` are missing. */
   gap?: ReadGap
 }
 
-/** Fills windows: from this thread, or from a thread of the reader pool. */
+/** Fills windows from local files, the reader pool or a cluster. */
 export interface WindowSource {
-  /** Fills a window from `from` on. The one that it gave before may be overwritten from the call on. */
+  /** Fills a window starting at `from`. This may overwrite the previous window. */
   fill(from: FillRequest['from'], highWatermark: number): Window | Promise<Window>
   /**
-   * The reader is at the high watermark, and about to wait. Its next `fill` is from `offset`, and the window that it has may be
-   * overwritten from this call on.
+   * Called when the reader has reached the high watermark and is about to wait. Its next `fill` starts at `offset`. This may overwrite the
+   * current window.
    */
   prefetch?(offset: number): void
-  /** `isFree`: no view of what it gave is valid any more. */
+  /** `isFree` means that no view of a returned window is still in use. */
   close(isFree: boolean): void
 }

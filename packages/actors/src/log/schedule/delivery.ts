@@ -8,13 +8,13 @@ import { keyOf, type Pending, type Progress } from './schedule-state.js'
 import { isDamage, type ScheduleStore } from './schedule-store.js'
 import type { OpenWriter, WriterPool } from './writer-pool.js'
 
-/** One step appends at most this many items, and ends with the one that brings it to this many bytes. */
+/** A step appends at most this many items, and stops after the item that reaches `STEP_BYTES`. */
 const STEP_ITEMS_MAX = 1024
 const STEP_BYTES = 1024 * 1024
 /** Delay before a failed step is retried. */
 export const RETRY_MS_MIN = 20
 export const RETRY_MS_MAX = 500
-/** A damaged item is read again after this time, because a repair or another replica may bring it back. */
+/** A corrupt item is read again after this delay, because a repair or another replica may restore it. */
 const DAMAGED_RETRY_MS = 60_000
 
 interface DueItem {
@@ -24,20 +24,20 @@ interface DueItem {
 }
 
 /**
- * Appends one topic's items when they are due, exactly once. A step has three writes:
+ * Appends one topic's items exactly once when they are due. A step has three writes:
  *
  * 1. The *intent* is stored: which items get which sequences of which partition's idempotent producer.
  * 2. The items are appended with those sequences.
- * 3. The outcome is stored, which removes the items and ends the intent.
+ * 3. The outcome is stored, which removes the items and closes the intent.
  *
- * An intent that is found open is settled by opening its producers again. That fences every earlier attempt, and the partitions' last
- * sequences tell which items they have. The others stay pending. A scheduler that was replaced may open a producer too, but
- * cannot store an intent, and so appends nothing with it.
+ * An intent that is found open is settled by reopening its producers. That fences all earlier attempts, and the partitions' last sequences
+ * show which items were appended. The other items stay pending. A replaced scheduler may also open a producer, but it cannot store an
+ * intent, so it appends nothing.
  *
- * If the schedule's log has lost its end, the topic has records that no entry accounts for. They are matched with the pending items
- * before anything else is appended: see `reconcile.ts`.
+ * If the schedule's log has lost its tail, the topic has records that no entry accounts for. They are matched against the pending items
+ * before anything else is appended; see `reconcile.ts`.
  *
- * Steps and cancellations run one after the other. Each topic has its own `Delivery`, so a topic that refuses holds up no other.
+ * Steps and cancellations run one at a time. Each topic has its own `Delivery`, so a topic that rejects appends does not delay the others.
  */
 export class Delivery {
   readonly #port: SchedulerPort
@@ -49,15 +49,15 @@ export class Delivery {
   readonly #onDropped: () => void
   #retry: { cancel(): void } | undefined
   #failures = 0
-  /** A step is under way, or waits to be retried. */
+  /** Whether a step is in progress or waiting to be retried. */
   #isBusy = false
   #isCheckDue = false
-  /** Entities or a journal have taken the topic over, so its items are held back. */
+  /** Whether entities or a journal now own the topic. Its items are then held back. */
   #isOwned = false
   #isStopped = false
-  /** The intent that an earlier scheduler has left open. The log may have lost what followed it. */
+  /** The intent that an earlier scheduler left open. The log may have lost the entries after it. */
   readonly #inherited: IntentPart[] | undefined
-  /** A producer has turned out to be ahead of the log. Not every loss is in the log's history. */
+  /** Whether a producer was found to be ahead of the schedule's log. Not every loss appears in the log's history. */
   #isBehind = false
 
   constructor(
@@ -84,7 +84,7 @@ export class Delivery {
     return this.#store.state.progress.get(keyOf(this.#target))
   }
 
-  /** Whether the topic may have pending items already. */
+  /** Whether some pending items may already be in the topic. */
   get #isInDoubt(): boolean {
     if (this.#pending === undefined) return false
     const lossAt = this.#store.history.findLast(isDivergence)?.offset ?? -1
@@ -95,13 +95,13 @@ export class Delivery {
     return sequenceNext > (this.#progress?.sequences.get(partition) ?? 0)
   }
 
-  /** Finds out whether the topic was deleted, and drops its items if so. */
+  /** Checks whether the topic was deleted, and drops its items if so. */
   check(): void {
     this.#isCheckDue = true
     this.wake()
   }
 
-  /** To be called after each change of the topic's items. */
+  /** Must be called after each change of the topic's items. */
   wake(): void {
     if (this.#isBusy || this.#isStopped) return
     const nextMs = (this.#isOwned ? undefined : this.#pending?.due.nextMs) ?? Number.POSITIVE_INFINITY
@@ -149,7 +149,7 @@ export class Delivery {
         return { partition, sequence: writers[index].sequenceNext, ids, bytes: records.map(itemBytes) }
       })
       await this.#store.write({ type: 'intent', target, parts })
-      // No record is dated before its due time, even if the clock has just gone back.
+      // Never give a record a timestamp before its due time, even if the clock has just gone back.
       const dateMs = Math.max(nowMs, this.#port.clock.dateMs())
       await all(shares.map(({ records }, at) => writers[at].writer.append(records, parts[at].sequence, dateMs)))
       for (const [index, { ids }] of parts.entries()) writers[index].sequenceNext += ids.length
@@ -157,7 +157,7 @@ export class Delivery {
     })
   }
 
-  /** The first items that are due, in order. Damaged ones are reported and postponed. */
+  /** Reads the first due items, in order. Corrupt items are reported and postponed. */
   async #readDue(partitions: number, nowMs: number): Promise<DueItem[]> {
     const items: DueItem[] = []
     const pending = this.#pending
@@ -185,12 +185,12 @@ export class Delivery {
     if (damaged.length === 0) return items
     for (const id of damaged) pending.due.set(id, this.#port.clock.dateMs() + DAMAGED_RETRY_MS)
     const ids = damaged.map((id) => scheduleId(id, epochAt(this.#store.history, id).id))
-    const message = `${SCHEDULE_TOPIC} cannot read the records with the ids ${ids.join(', ')}, which stay pending while the others go on; run 'walrus verify', or unschedule them`
+    const message = `${SCHEDULE_TOPIC} cannot read the records with the ids ${ids.join(', ')}, which stay pending while the others are delivered; run 'walrus verify', or unschedule them`
     this.#report(new WalrusError('SEGMENT_CORRUPT', message, { offset: damaged[0], cause }))
     return items
   }
 
-  /** Finds out what became of an intent that is still open. Its writers were discarded, so they are opened again. */
+  /** Determines the outcome of an intent that is still open. Its writers were discarded, so this reopens them. */
   async #settle(): Promise<void> {
     const pending = this.#pending
     if (pending === undefined || pending.intent.length === 0) return
@@ -209,7 +209,7 @@ export class Delivery {
     })
   }
 
-  /** Removes the pending items that the topic has already, and stores the sequences of all its partitions. No intent may be open. */
+  /** Removes the pending items that are already in the topic, and stores the sequences of all its partitions. No intent may be open. */
   async #reconcile(partitions: number): Promise<void> {
     const pending = this.#pending!
     const { history, state } = this.#store
@@ -254,7 +254,7 @@ export class Delivery {
     ])
   }
 
-  /** After a failure all the writers are closed, so a delivery that waits for its retry holds none. */
+  /** After a failure all the writers are closed, so a delivery holds none while it waits to retry. */
   async #withWriters(
     parts: readonly { partition: number }[],
     use: (writers: OpenWriter[]) => Promise<void>,
@@ -290,7 +290,7 @@ export class Delivery {
     this.#port.onFailed(`appending scheduled records to topic ${this.#target.topic}`, error)
   }
 
-  /** Calls `write` at a time when none of the items is in doubt, with the bytes of those that are pending. No step begins before it ends. */
+  /** Calls `write` once none of the items is in doubt, passing the size of those that are still pending. No step starts until it has finished. */
   cancel(ids: readonly number[], write: (bytes: number) => Promise<void>): Promise<void> {
     return this.#inOrder(async () => {
       const distinct = new Set(ids)
@@ -305,7 +305,7 @@ export class Delivery {
       if (pending !== undefined) {
         const read = this.#store.reader(pending)
         for (const id of distinct) {
-          // A damaged item stays pending until it is cancelled, so that must work.
+          // A corrupt item stays pending until it is cancelled, so cancelling must not fail.
           const record = await read(id).catch(() => undefined)
           if (record !== undefined) bytes += itemBytes(record)
         }
@@ -314,7 +314,7 @@ export class Delivery {
     })
   }
 
-  /** Begins no further step. One that is under way may end or fail: the next scheduler settles it. */
+  /** Starts no further steps. A step in progress may complete or fail; the next scheduler settles it. */
   stop(): void {
     this.#isStopped = true
     this.#alarm.cancel()
@@ -328,7 +328,7 @@ interface Share {
   records: ScheduledRecord[]
 }
 
-/** Groups the first items: as many as the pool has writers for. */
+/** Groups the first items by partition, for as many partitions as the pool has writers. */
 function byPartition(items: readonly DueItem[], { room }: WriterPool): Share[] {
   const shares = new Map<number, Share>()
   for (const { id, partition, record } of items) {
@@ -347,11 +347,11 @@ function partitionOf(pending: Pending, id: number, { key, partition }: Scheduled
   return chosen ?? (key === null ? spread(id, partitions) : partitionOfKey(key, partitions))
 }
 
-/** Ids often rise in equal steps, so a remainder alone would leave out partitions. */
+/** Ids often increase in equal steps, so a plain modulo would skip some partitions. */
 const spread = (id: number, partitions: number): number =>
   Math.floor(((Math.imul(id, 0x9e37_79b1) >>> 0) / 2 ** 32) * partitions)
 
-/** Like `Promise.all`, but nothing is still under way when it rejects. */
+/** Like `Promise.all`, but waits for all promises to settle before it rejects. */
 async function all<Result>(promises: Promise<Result>[]): Promise<Result[]> {
   await Promise.allSettled(promises)
   return Promise.all(promises)

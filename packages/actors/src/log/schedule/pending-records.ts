@@ -1,4 +1,4 @@
-// Lists pending records: for the scheduler, and for a read-only log, which follows the schedule's log and never writes it.
+// Lists pending records, both for the scheduler and for a read-only log, which follows the schedule's log without writing it.
 
 import { epochAt, type History, inOrder, SCHEDULED_BYTES_MAX } from '@walrus-log/core'
 import {
@@ -12,10 +12,10 @@ import type { StoredItem } from './schedule-format.js'
 import { keyOf } from './schedule-state.js'
 import { isDamage, ScheduleStore } from './schedule-store.js'
 
-/** The writer may trim what a read-only log is reading. It then starts over, up to this often. */
+/** The writer may trim the records that a read-only log is reading. The read then starts over, for at most this many attempts. */
 const ATTEMPTS_MAX = 3
 
-/** Records that are appended or cancelled meanwhile are left out. With `skipsDamage`, so are those that cannot be read. */
+/** Omits records that are appended or cancelled during the listing. With `skipsDamage`, also omits unreadable records. */
 export async function listPending(
   store: ScheduleStore,
   history: History,
@@ -31,7 +31,7 @@ export async function listPending(
     reader(id).catch((error) => (skipsDamage && isDamage(error) ? undefined : Promise.reject(error)))
   const firstWith = async (wanted: Uint8Array): Promise<number[]> => {
     const found: [id: number, dueMs: number][] = []
-    // By id, which is close to the order in the log.
+    // Read in id order, which is close to the order in the log.
     for (const id of pending.due.items().ids.sort()) {
       const [item, dueMs] = [await read(id), pending.due.get(id)]
       if (item?.key && dueMs !== undefined && Buffer.compare(item.key, wanted) === 0) found.push([id, dueMs])
@@ -45,7 +45,7 @@ export async function listPending(
   for (const id of key === null ? pending.firstDue(Number.MAX_VALUE, limit) : await firstWith(key)) {
     const [item, dueMs] = [await read(id), pending.due.get(id)]
     if (item === undefined || dueMs === undefined) continue
-    // One record never has more.
+    // A single record never exceeds this limit.
     bytes += recordPartBytes(item)
     if (bytes > SCHEDULED_BYTES_MAX) break
     const parts = { key: copyOf(item.key), headers: copyOf(item.headers), value: copyOf(item.value) }
@@ -54,24 +54,24 @@ export async function listPending(
   return reply
 }
 
-/** A view would keep all that was read with it. */
+/** A view would pin the whole buffer that was read. */
 const copyOf = (bytes: Uint8Array | null): Uint8Array | null => bytes && new Uint8Array(bytes)
 
-/** The schedule's log as a read-only log sees it now. */
+/** A read-only log's current view of the schedule's log. */
 export type ReadOnlyScheduleLog = Pick<ScheduleLog, 'first' | 'next' | 'read'>
 
-/** Replays the schedule once, and afterwards reads only what was appended since. */
+/** Replays the schedule once, and afterwards reads only new entries. */
 export class FollowedSchedule {
   readonly #logNow: (hasFailed: boolean) => Promise<ReadOnlyScheduleLog>
   readonly #inOrder = inOrder()
   #known: { store: ScheduleStore; next: number; hasLost: boolean } | undefined
 
-  /** `hasFailed`: the last attempt has met records that are trimmed or damaged. */
+  /** `hasFailed` is set if the previous attempt hit trimmed or corrupt records. */
   constructor(logNow: (hasFailed: boolean) => Promise<ReadOnlyScheduleLog>) {
     this.#logNow = logNow
   }
 
-  /** `history` is loaded after the log's end is known, so it has the epochs of all items. */
+  /** `history` is loaded after the log's end is known, so it includes the epochs of all items. */
   list(query: PendingQuery, history: () => Promise<History>): Promise<PendingReply> {
     return this.#inOrder(async () => {
       for (let attempt = 1; ; attempt++) {

@@ -1,7 +1,7 @@
-// Finds out which pending items a target already has, after the schedule's log has lost the entries that said so.
+// Determines which pending items are already in a target, after the schedule's log has lost the entries that recorded their delivery.
 //
-// The state knows the sequence that each of the scheduler's producers should have reached. Records with later sequences were appended
-// by steps that the log has lost. They carry no id, so they are matched with pending items by content and time, one record for one item.
+// The state has the sequence that each of the scheduler's producers should have reached. Records with later sequences were appended by
+// steps that the log has lost. They carry no id, so they are matched one-to-one with pending items by content and time.
 
 import { createHash } from 'node:crypto'
 import {
@@ -20,10 +20,10 @@ import type { Pending } from './schedule-state.js'
 import { type ItemReader, isDamage } from './schedule-store.js'
 import { type OpenWriter, producerNameOf } from './writer-pool.js'
 
-/** The search for a sequence begins this many offsets before the partition's end, and doubles the distance. */
+/** The search for a sequence starts this many offsets before the partition's end, and doubles the distance each time. */
 const SPAN_MIN = 16
 
-/** A record of the scheduler's producer in a target. */
+/** A record that the scheduler's producer appended to a target. */
 export interface AppendedRecord {
   sequence: number
   timestampMs: number
@@ -36,7 +36,7 @@ function digestOf({ key, headers, value }: Omit<ScheduledRecord, 'partition'>): 
   return hash.digest('base64')
 }
 
-/** The producer's records from offset `from` to about `end`, one read at a time. Leaves out what is trimmed or damaged. */
+/** Yields the producer's records from offset `from` to about `end`, one read at a time. Skips trimmed and corrupt records. */
 async function* scan({ writer, partition }: OpenWriter, from: number, end: number): AsyncGenerator<AppendedRecord[]> {
   const producerId = producerIdOf(producerNameOf(partition))
   for (let offset = from, skip = 1; offset < end; ) {
@@ -67,8 +67,8 @@ async function* scan({ writer, partition }: OpenWriter, from: number, end: numbe
 }
 
 /**
- * The producer's records from that sequence on, without those older than `sinceMs`. If the partition still has the first of them, the
- * reads stay within twice its distance from the end.
+ * Yields the producer's records from `sequence` on, except those older than `sinceMs`. If the partition still has the first of them, the
+ * reads go back at most twice its distance from the end.
  */
 export async function* appendedFrom(
   open: OpenWriter,
@@ -91,8 +91,8 @@ export async function* appendedFrom(
 }
 
 /**
- * How many of the first `count` items of an intent really have its sequences. A lost step may have given those to other items. The
- * sequence decides alone where the record or the item cannot be read any more.
+ * Returns how many of an intent's first `count` items were really appended with its sequences. A lost step may have used those sequences
+ * for other items. If the record or the item is no longer readable, the sequence alone decides.
  */
 export async function countConfirmed(
   open: OpenWriter,
@@ -122,16 +122,16 @@ export interface Candidate {
   isTaken: boolean
 }
 
-/** Undefined: the item may have gone to any partition. */
+/** Returns undefined if the item may have gone to any partition. */
 type PartitionOf = (id: number, record: ScheduledRecord) => number | undefined
 
-/** The pending items that a lost step may have appended. An item is read only once a record is at least as late as its due time. */
+/** The pending items that a lost step may have appended. An item is read only once a record at or after its due time is found. */
 export class Candidates {
-  /** The last to fall due first. */
+  /** Sorted by due time, latest first. */
   readonly #unread: Candidate[]
-  /** By partition and digest, in the order of delivery. Those before `at` are taken. */
+  /** By partition and digest, in delivery order. The items before `at` are already matched. */
   readonly #queues = new Map<string, { items: Candidate[]; at: number }>()
-  /** By digest, in the same order: those that name no partition. The topic may have grown since they were appended. */
+  /** The items without an explicit partition, by digest, in delivery order. The topic may have grown since they were appended. */
   readonly #movable = new Map<string, Candidate[]>()
   readonly #read: ItemReader
   readonly #partitionOf: PartitionOf
@@ -148,7 +148,7 @@ export class Candidates {
     this.#partitionOf = partitionOf
   }
 
-  /** The item that the record stands for, if any. */
+  /** Returns the item that matches the record, if any. */
   async take(partition: number, { digest, timestampMs }: AppendedRecord): Promise<Candidate | undefined> {
     while (this.#unread.length > 0 && this.#unread.at(-1)!.dueMs <= timestampMs) await this.#index(this.#unread.pop()!)
     const item = this.#firstIn(`${partition} ${digest}`, timestampMs) ?? this.#lastMovable(digest, timestampMs)
@@ -156,7 +156,7 @@ export class Candidates {
     return item
   }
 
-  /** A partition gets its items in order. */
+  /** Items are appended to a partition in order, so only the first unmatched one can match. */
   #firstIn(key: string, timestampMs: number): Candidate | undefined {
     const queue = this.#queues.get(key)
     if (queue === undefined) return undefined
@@ -165,7 +165,7 @@ export class Candidates {
     return item !== undefined && item.dueMs <= timestampMs ? item : undefined
   }
 
-  /** The last one that was due, because another partition may have an earlier record that needs the first. */
+  /** Takes the latest item that was due, because an earlier record in another partition may need the earliest. */
   #lastMovable(digest: string, timestampMs: number): Candidate | undefined {
     const items = this.#movable.get(digest) ?? []
     let end = 0

@@ -17,11 +17,11 @@ import {
 import { Packr } from '../../runtime/messages/packr.js'
 import { recordPartBytes, type ScheduledRecord, type ScheduleReply, type ScheduleTarget } from '../shared/schedule.js'
 
-/** A scheduled record as it is stored. It counts only once an entry names it. */
+/** A stored scheduled record. It takes effect only once an entry refers to it. */
 export interface StoredItem extends ScheduledRecord {
-  /** Its target's. */
+  /** The target topic's `createdMs`. */
   createdMs: number
-  /** Of a copy. null: the id is this record's offset. */
+  /** The original id, if this is a copy. If null, the id is this record's offset. */
   id: number | null
 }
 
@@ -30,18 +30,18 @@ export interface IntentPart {
   partition: number
   sequence: number
   ids: number[]
-  /** Of each item: see `itemBytes`. */
+  /** The size of each item; see `itemBytes`. */
   bytes: number[]
 }
 
-/** A client's last request, with its answer. */
+/** A client's last request and its reply. */
 export interface Receipt extends ScheduleReply {
   request: number
-  /** When it was stored. Earlier releases do not note it. */
+  /** When the request was stored. Earlier releases do not record this. */
   dateMs?: number | undefined
 }
 
-/** What changes the state. Items that an entry adds or moves are the records just before it. */
+/** An entry that changes the state. The items that it adds or moves are the records directly before it. */
 export type Change =
   | {
       type: 'request'
@@ -51,7 +51,7 @@ export type Change =
       dateMs?: number
       dueMs: number[]
       cancels: number[]
-      /** Those of the new items, less those of the cancelled ones. */
+      /** The size of the new items, minus that of the cancelled ones. */
       bytes: number
     }
   | {
@@ -59,18 +59,18 @@ export type Change =
       target: ScheduleTarget
       parts: IntentPart[]
       /**
-       * The items were found in the target, so the intent ends at once. `all`: no partition has further ones. Earlier releases ignore
-       * this, and get the same result from the `appended` that follows.
+       * Set if the items were found in the target, which closes the intent at once. `'all'` means that no partition has any more. Earlier
+       * releases ignore this, and get the same result from the `appended` entry that follows.
        */
       found?: 'some' | 'all'
     }
-  /** Ends the intent. `counts`: how many items of each part were appended. */
+  /** Closes the intent. `counts` has the number of items appended from each part. */
   | { type: 'appended'; target: ScheduleTarget; counts: number[] }
   | { type: 'dropped'; target: ScheduleTarget }
-  /** No pending item is below `cleanedTo` any more. `bytes`: by how much that shortens the log. */
+  /** No pending item remains below `cleanedTo`. `bytes` is the amount by which the log shrinks. */
   | { type: 'moved'; items: [target: ScheduleTarget, ids: number[]][]; cleanedTo: number; bytes: number }
 
-/** A checkpoint is the whole state, from a `begin` to an `end`. */
+/** A checkpoint stores the whole state, as entries from `begin` to `end`. */
 export type CheckpointPart =
   | {
       type: 'begin'
@@ -87,15 +87,18 @@ export type CheckpointPart =
       sizes: [due: number, offsets: number]
       bytes: number
       intent: IntentPart[]
-      /** See `Pending.retries`. Earlier releases have none. */
+      /** See `Pending.retries`. Earlier releases omit this. */
       retries?: [id: number, partition: number][]
     }
-  /** Both are arrays of 64-bit floats. */
+  /** `ids` and `numbers` are arrays of 64-bit floats. */
   | { type: 'due' | 'offsets'; target: ScheduleTarget; ids: Uint8Array; numbers: Uint8Array }
   | { type: 'end' }
 
 export type Entry = (Change | CheckpointPart) & {
-  /** The offset that its writer expected. At any other, a record before it was lost or another writer came between, and it is void. */
+  /**
+   * The offset that the entry's writer expected. At any other offset the entry is void, because an earlier record was lost or another
+   * writer intervened.
+   */
   at: number
   /** Where the last complete checkpoint begins. */
   checkpoint: number | null
@@ -103,12 +106,12 @@ export type Entry = (Change | CheckpointPart) & {
 
 const VERSION = 1
 const FIXARRAY = 0x90
-/** More than an item needs in the log beside its parts. */
+/** An upper bound on an item's size in the log, excluding its key, headers and value. */
 const ITEM_OVERHEAD_BYTES = 64
 
 const packr = new Packr({ useRecords: false })
 
-/** What an item counts for when the log's garbage is estimated. */
+/** An item's size, for estimating the log's garbage. */
 export const itemBytes = (record: ScheduledRecord): number => recordPartBytes(record) + ITEM_OVERHEAD_BYTES
 
 export const encodeItem = (record: ScheduledRecord, createdMs: number, id: number | null): Uint8Array =>
@@ -127,7 +130,7 @@ export const isChange = (entry: Change | CheckpointPart): entry is Change => !CH
 
 export const encodeEntry = (entry: Entry): Uint8Array => packr.pack({ version: VERSION, ...entry })
 
-/** Undefined for an item, and for an entry that is void. Throws `FORMAT_VERSION`. */
+/** Returns undefined for an item or a void entry. Throws `FORMAT_VERSION`. */
 export function decodeEntry(bytes: Uint8Array, offset: number): Entry | undefined {
   if (isItem(bytes)) return undefined
   const entry = packr.unpack(bytes)
@@ -136,7 +139,7 @@ export function decodeEntry(bytes: Uint8Array, offset: number): Entry | undefine
   throw new WalrusError('FORMAT_VERSION', message, { offset })
 }
 
-/** Shows the values from offset `from` to below `end`, as views of `batches`. Returns the offset to go on from. */
+/** Visits the values at offsets [from, end), as views of `batches`. Returns the offset at which to continue. */
 export function visitValues(
   batches: Uint8Array,
   from: number,

@@ -9,49 +9,49 @@ export interface ScheduleOptions extends CallOptions {
   at?: Date | number | undefined
   /** The record is due this many milliseconds after the call. */
   afterMs?: number | undefined
-  /** Text or bytes. It chooses among the partitions that the topic has when the record is due. */
+  /** Text or bytes. The key selects one of the partitions that the topic has when the record is due. */
   key?: string | Uint8Array | null | undefined
   /** Metadata as names and values, encoded with msgpack. */
   headers?: Record<string, unknown> | null | undefined
-  /** The partition to append to, whatever the key. */
+  /** The partition to append to, regardless of the key. */
   partition?: number | undefined
 }
 
 /** A record that is durably scheduled. */
 export interface Scheduled {
-  /** For `topic.unschedule`, in any process. */
+  /** The id to pass to `topic.unschedule`, from any process. */
   id: string
-  /** When it is due, in milliseconds since 1970. */
+  /** When the record is due, in milliseconds since 1970. */
   dueMs: number
 }
 
 /** Options of `topic.scheduled`. */
 export interface ListScheduledOptions extends CallOptions {
-  /** The most records to list, up to 10,000. Default: 100. */
+  /** The maximum number of records to list, up to 10,000. Default: 100. */
   limit?: number | undefined
-  /** Lists only the records with this key. That reads all pending records of the topic. */
+  /** Lists only the records with this key. This reads all pending records of the topic. */
   key?: string | Uint8Array | undefined
 }
 
 /** The pending scheduled records of a topic. */
 export interface ListedSchedule<Value = unknown> {
-  /** How many are pending, whatever their key. */
+  /** The number of pending records, regardless of `key`. */
   count: number
-  /** In the order in which they are due. The list ends before the record that would bring it over 8 MiB. */
+  /** The records in order of due time, up to 8 MiB in total. */
   records: PendingRecord<Value>[]
 }
 
-/** A scheduled record that is not appended yet. */
+/** A scheduled record that has not been appended yet. */
 export interface PendingRecord<Value = unknown> extends Scheduled {
-  /** The partition that was given to `schedule`. Null: it is chosen when the record is due. */
+  /** The partition that was passed to `schedule`, or null if it is chosen when the record is due. */
   partition: number | null
-  /** The key's bytes, or null if it has none. */
+  /** The key's bytes, or null if the record has no key. */
   key: Uint8Array | null
-  /** The headers, or null if it has none. */
+  /** The headers, or null if the record has none. */
   headers: Record<string, unknown> | null
   /** The value as it is stored. Null for a tombstone. */
   bytes: Uint8Array | null
-  /** Decoded from `bytes` each time it is read. */
+  /** The value, decoded from `bytes` on each access. */
   readonly value: Value | null
 }
 
@@ -59,7 +59,7 @@ const listOptions = z.later(() =>
   z.optionsOf<ListScheduledOptions>()({
     signal: z.optional(abortSignal()),
     limit: z.optional(z.whole(0, SCHEDULE_LISTED_MAX)),
-    // Its encoder checks it.
+    // `encodeKey` validates the key.
     key: z.optional(z.known<string | Uint8Array>(() => true, 'a key')),
   }),
 )
@@ -68,7 +68,7 @@ const listOptions = z.later(() =>
 export const checkListOptions = (options: ListScheduledOptions): ListScheduledOptions =>
   checkOptions(listOptions(), options)
 
-/** The latest time that a `Date` can have. */
+/** The latest time that a `Date` can represent. */
 const DATE_MS_MAX = 8.64e15
 
 const isTime = (ms: unknown): boolean => typeof ms === 'number' && ms >= 0 && ms <= DATE_MS_MAX
@@ -77,8 +77,8 @@ const scheduleOptions = z.later(() =>
   z.optionsOf<ScheduleOptions>()({
     signal: z.optional(abortSignal()),
     at: z.optional(z.union([z.date(), z.known<number>(isTime, 'milliseconds since 1970')])),
-    afterMs: z.optional(z.known<number>(isTime, 'milliseconds, at least 0')),
-    // Their encoders check these two.
+    afterMs: z.optional(z.known<number>(isTime, 'a non-negative number of milliseconds')),
+    // `encodeKey` and `encodeHeaders` validate these two.
     key: z.optional(z.known<string | Uint8Array | null>(() => true, 'a key')),
     headers: z.optional(z.known<Record<string, unknown> | null>(() => true, 'headers')),
     partition: z.optional(z.whole(0)),

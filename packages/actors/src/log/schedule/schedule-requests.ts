@@ -27,9 +27,9 @@ import {
   type ScheduleOptions,
 } from './schedule-options.js'
 
-/** A request ends before the item that would bring it over this size. */
+/** The size limit of a request, unless a single item is larger. */
 const REQUEST_BYTES = 1024 * 1024
-/** An offset of the schedule's log, and its epoch in base 36. Earlier releases issued the offset alone. */
+/** An id is an offset in the schedule's log, plus its epoch in base 36. Earlier releases issued only the offset. */
 const ID = /^(0|[1-9]\d{0,14})(-[0-9a-z]{1,10})?$/
 
 const LISTED_DEFAULT = 100
@@ -70,8 +70,8 @@ interface Gathered extends Pick<ScheduleRequest, 'items' | 'cancels'> {
 }
 
 /**
- * Gathers one thread's calls for one topic into requests, and sends those one at a time. So they are stored in the order of the calls. The
- * log treats it as a producer while it is busy, and waits for it when it closes.
+ * Batches one thread's calls for one topic into requests. Sends the requests one at a time, so that they are stored in call order. While it
+ * is busy, it is registered as a producer, so that closing the log waits for it.
  */
 export class ScheduleRequests implements OpenProducer {
   static readonly #ofClient = new WeakMap<LogClient, Map<number, ScheduleRequests>>()
@@ -80,7 +80,7 @@ export class ScheduleRequests implements OpenProducer {
   readonly #id: number
   #requests = 0
   #gathering: Gathered | undefined
-  /** The end of the last request. Undefined: all are answered. */
+  /** Resolves when the last request has finished. Undefined if none is pending. */
   #last: Promise<void> | undefined
 
   private constructor(client: LogClient, config: TopicConfig) {
@@ -97,13 +97,13 @@ export class ScheduleRequests implements OpenProducer {
     return bySlot.get(slot)!
   }
 
-  /** `partitions`: how many the topic is known to have. */
+  /** `partitions` is the topic's known partition count. */
   async schedule(value: unknown, options: ScheduleOptions, partitions: number): Promise<Scheduled> {
     this.#client.requireWritable('scheduling a record')
     const { name, codec } = this.#config
     const { dueMs, partition = null, signal, ...given } = checkScheduleOptions(options, name, partitions)
     signal?.throwIfAborted()
-    // Copies, because the caller may reuse its memory at once.
+    // Copy, because the caller may reuse its buffers immediately.
     const key = copyOf(encodeKey(given.key))
     const headers = copyOf(encodeHeaders(given.headers))
     const encoded = value === null && key !== null ? null : copyOf(CODECS[codec].encode(value, name))
@@ -133,7 +133,7 @@ export class ScheduleRequests implements OpenProducer {
     return (await unlessAborted(signal, gathered.reply)).cancelled[index]
   }
 
-  /** The request that has room for one more call. */
+  /** Returns a request that has room for one more call. */
   #gather(bytes: number): Gathered {
     const open = this.#gathering
     const hasRoom =
@@ -180,7 +180,7 @@ export class ScheduleRequests implements OpenProducer {
     return this.#last !== undefined
   }
 
-  /** Each caller learns of its own failure. */
+  /** Never rejects, because each caller gets its own error. */
   async flush(): Promise<void> {
     await this.#last
   }
@@ -189,7 +189,7 @@ export class ScheduleRequests implements OpenProducer {
     return this.flush()
   }
 
-  // It has no lanes, and a closed log rejects its calls.
+  // Nothing to do: there are no lanes, and a closed log rejects the calls.
   leave(): void {}
   abandon(): void {}
 }

@@ -2,39 +2,39 @@ import { DueIndex } from '../../runtime/due-index.js'
 import { REPEAT_MS_MAX, type ScheduleTarget } from '../shared/schedule.js'
 import type { Change, CheckpointPart, IntentPart, Receipt } from './schedule-format.js'
 
-/** A request that is repeated without its receipt would be stored twice. So a receipt outlasts the time in which clients repeat. */
+/** A request that is retried after its receipt has expired would be stored twice, so receipts outlive the clients' retry period. */
 const RECEIPT_MS = 2 * REPEAT_MS_MAX
-/** This many are kept whatever their age, for clients of earlier releases and against clock jumps. */
+/** This many receipts are kept regardless of age, for clients of earlier releases and in case of clock jumps. */
 const RECEIPTS_MIN = 10_000
-/** At this many recent ones, further clients have to wait. They are all in one record of a checkpoint. */
+/** With this many recent receipts, new clients have to wait, because all receipts must fit into one checkpoint record. */
 const RECEIPTS_MAX = 100_000
-/** Items in one record of a checkpoint, which then has 1 MiB. */
+/** The number of items in one checkpoint record, which makes it 1 MiB. */
 const CHUNK_ITEMS = 65_536
-/** About what a checkpoint needs for an item in one index, and for a receipt or a target. */
+/** The approximate checkpoint size of an item in one index, and of a receipt or a target. */
 const INDEXED_BYTES = 16
 const NAMED_BYTES = 128
 
 export const keyOf = ({ topic, createdMs }: ScheduleTarget): string => `${topic} ${createdMs}`
 export const clientKeyOf = (target: ScheduleTarget, client: number): string => `${keyOf(target)} ${client}`
 
-/** The pending items of one topic. Invariant: `due` has every id of `offsets` and of `intent`. */
+/** The pending items of one topic. Invariant: `due` contains every id in `offsets` and `intent`. */
 export class Pending {
   readonly target: ScheduleTarget
   readonly due = new DueIndex()
-  /** Where the items are that were moved. Any other is at the offset that is its id. */
+  /** The offsets of moved items. For any other item, the offset equals the id. */
   readonly offsets = new DueIndex()
   /** See `itemBytes`. */
   bytes = 0
   /** The items that may or may not be in the topic. */
   intent: IntentPart[] = []
-  /** The partitions of items whose append has failed. After the topic has grown, another partition may already have later items. */
+  /** The partitions of items whose append failed. They are pinned because, if the topic has grown, another partition may already have later items. */
   retries = new Map<number, number>()
 
   constructor({ topic, createdMs }: ScheduleTarget) {
     this.target = { topic, createdMs }
   }
 
-  /** Undefined: it is not pending. */
+  /** Returns undefined if the item is not pending. */
   offsetOf(id: number): number | undefined {
     return this.due.get(id) === undefined ? undefined : (this.offsets.get(id) ?? id)
   }
@@ -57,28 +57,28 @@ export class Pending {
   }
 }
 
-/** How far the log knows the scheduler's producers in one topic to have come. It outlasts the topic's items. */
+/** The recorded progress of the scheduler's producers in one topic. It is kept even when the topic has no pending items. */
 export interface Progress {
   readonly target: ScheduleTarget
   /** By partition: the next sequence, or the first one of the open intent. */
   readonly sequences: Map<number, number>
-  /** The offset of the entry that ended the last comparison with the topic; -1 if there was none. */
+  /** The offset of the entry that completed the last reconciliation, or -1 if there was none. */
   reconciledAt: number
 }
 
-/** What the entries of the schedule's log add up to. Pure: the same entries give the same state, live and in a replay. */
+/** The state built from the entries of the schedule's log. Deterministic: the same entries give the same state, live or in a replay. */
 export class ScheduleState {
-  /** By `keyOf`. Only those that have items. */
+  /** By `keyOf`. Only targets that have pending items. */
   readonly targets = new Map<string, Pending>()
-  /** By `keyOf`, until the target is deleted. */
+  /** By `keyOf`. Kept until the target is deleted. */
   readonly progress = new Map<string, Progress>()
-  /** A partition without a sequence in `progress` has had no append since then. Checkpoints of earlier releases omit the sequences. */
+  /** A partition without a sequence in `progress` has had no append since this time. Checkpoints of earlier releases omit the sequences. */
   progressSinceMs = Number.NEGATIVE_INFINITY
-  /** By `clientKeyOf`, the oldest first. */
+  /** By `clientKeyOf`, oldest first. */
   receipts = new Map<string, Receipt>()
-  /** No pending item is stored below it. */
+  /** No pending item is stored below this offset. */
   cleanedTo = 0
-  /** The size of the log from there on. */
+  /** The size of the log from `cleanedTo` on. */
   logBytes = 0
   #hasCheckpoint = false
 
@@ -96,7 +96,7 @@ export class ScheduleState {
     return bytes
   }
 
-  /** `offset`: the entry's. */
+  /** `offset` is the offset of the entry. */
   apply(change: Change, offset: number): void {
     if (change.type === 'moved') return this.#move(change, offset)
     const pending = this.#pending(change.target)
@@ -148,7 +148,7 @@ export class ScheduleState {
     }
   }
 
-  /** Whether a request of this client can get a receipt. */
+  /** Whether there is room for a receipt for this client. */
   hasRoomFor(client: string, nowMs: number): boolean {
     const { receipts } = this
     return receipts.size < RECEIPTS_MAX || receipts.has(client) || isOld(receipts.values().next().value!, nowMs)
@@ -159,7 +159,7 @@ export class ScheduleState {
     for (const [target, ids] of items) {
       const pending = this.targets.get(keyOf(target))
       for (const id of ids) {
-        // It may have been appended or cancelled while it was copied.
+        // The item may have been appended or cancelled while it was being copied.
         if (pending?.due.get(id) !== undefined) pending.offsets.set(id, next)
         next++
       }
@@ -168,7 +168,7 @@ export class ScheduleState {
     this.logBytes -= bytes
   }
 
-  /** The log begins at `first`. Forgets the items that were stored before it, and returns their number. */
+  /** Drops the items stored below `first`, the log's first offset. Returns their number. */
   dropBelow(first: number): number {
     let count = 0
     for (const [key, pending] of this.targets) {
@@ -176,7 +176,7 @@ export class ScheduleState {
       if (pending.due.size === 0) this.targets.delete(key)
     }
     this.cleanedTo = first
-    // Only a checkpoint has the sequences of the intents that are gone.
+    // Without a checkpoint, the sequences of the trimmed intents are unknown.
     if (!this.#hasCheckpoint) this.progressSinceMs = Number.POSITIVE_INFINITY
     return count
   }
@@ -187,7 +187,7 @@ export class ScheduleState {
     return this.targets.get(key)!
   }
 
-  /** All but the `end`. Nothing may be applied before the last part is taken. */
+  /** Yields all parts except `end`. No change may be applied until the last part has been consumed. */
   *checkpoint(): Generator<CheckpointPart> {
     yield {
       type: 'begin',
@@ -242,7 +242,7 @@ function chunkOf(floats: Float64Array, at: number): Uint8Array {
 
 const viewOf = ({ buffer, byteOffset, length }: Uint8Array): DataView => new DataView(buffer, byteOffset, length)
 
-/** Through views, because the bytes need not be aligned. */
+/** Uses `DataView`s, because the bytes may be unaligned. */
 function loadChunk(index: DueIndex, ids: DataView, numbers: DataView): void {
   for (let at = 0; at < ids.byteLength; at += Float64Array.BYTES_PER_ELEMENT)
     index.set(ids.getFloat64(at, true), numbers.getFloat64(at, true))

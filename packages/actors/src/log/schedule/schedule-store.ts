@@ -21,15 +21,15 @@ import {
 } from './schedule-format.js'
 import { type Pending, ScheduleState } from './schedule-state.js'
 
-/** A batch is read whole to find one item in it, so batches are small. */
+/** Batches are small, because finding one item reads its whole batch. */
 const BATCH_BYTES = 16 * 1024
 const LOOKUP_BYTES = 32 * 1024
 const CACHE_BYTES = 4 * 1024 * 1024
-/** What one append, or one read of a scan, has at most, unless a single record or request is larger. */
+/** The size limit of one append or one scan read, unless a single record or request is larger. */
 const STEP_BYTES = 1024 * 1024
-/** No checkpoint is written, and nothing is trimmed, for less than this. */
+/** Less than this much data triggers neither a checkpoint nor a trim. */
 const SLACK_BYTES = 4 * 1024 * 1024
-/** With less, the entries of a trim would be reason enough for the next one. */
+/** With less slack, the entries written by one trim would trigger the next. */
 const SLACK_BYTES_MIN = 4096
 
 interface Write {
@@ -46,20 +46,21 @@ interface Group {
 
 type StorePort = Pick<SchedulerPort, 'openLog' | 'onFailed' | 'sooner'>
 
-/** Undefined: the item is not pending, or the log has lost it. */
+/** Returns undefined if the item is not pending, or if the log has lost it. */
 export type ItemReader = (id: number) => Promise<StoredItem | undefined>
 
-/** Of a read. A repair removes damaged records, and a trim may then pass the place of a pending item. */
+/** Whether a read failed on corrupt or missing records. A repair removes corrupt records, and a trim may then pass a pending item's offset. */
 export const isDamage = (error: unknown): boolean =>
   /^(SEGMENT_CORRUPT|OFFSET_OUT_OF_RANGE)$/.test(systemErrorCode(error))
 
 const storedBytes = (value: Uint8Array): number => value.length + RECORD_HEADER_BYTES
 
 /**
- * The schedule's state, kept in its log. Values stay on the disk. A checkpoint bounds what a restart reads, and pending items are copied
- * from the log's start to its end so that it can be trimmed. After any failed write it is over, and its successor reads the log again.
+ * Stores the schedule's state in its log. Values stay on disk. Checkpoints bound the replay at a restart, and pending items are copied from
+ * the start of the log to its end so that it can be trimmed. After any failed write the store is unusable, and its successor replays the
+ * log.
  *
- * Invariants: `state` has exactly the entries below `#next`, which are durable; `state.cleanedTo <= #checkpoint`.
+ * Invariants: `state` reflects exactly the entries below `#next`, which are durable; `state.cleanedTo <= #checkpoint`.
  */
 export class ScheduleStore {
   readonly state = new ScheduleState()
@@ -67,18 +68,18 @@ export class ScheduleStore {
   readonly #log: ScheduleLog
   readonly #slackBytes: number
   readonly #onFailed: (error: Error) => void
-  /** Appends and checkpoints run one after the other. */
+  /** Serializes appends and checkpoints. */
   readonly #inOrder = inOrder()
   #next: number
   #checkpoint: number | null = null
-  /** The size of the checkpoint, and what was written after it. */
+  /** The size of the checkpoint, and of the records written after it. */
   #checkpointBytes = 0
   #tailBytes = 0
-  /** A pending item at the log's start is damaged. Trimming is tried again after the next checkpoint. */
+  /** Whether a corrupt pending item at the start of the log blocks trimming. Trimming is retried after the next checkpoint. */
   #isTrimBlocked = false
   #gathering: Group | undefined
   #maintaining: Promise<void> | undefined
-  /** Why nothing more is written. */
+  /** Set once the store has failed or closed. Further writes throw this error. */
   #ended: Error | undefined
 
   private constructor(port: StorePort, log: ScheduleLog, onFailed: (error: Error) => void) {
@@ -127,7 +128,7 @@ export class ScheduleStore {
     if (state.cleanedTo < this.#log.first) await this.#dropTrimmed()
   }
 
-  /** For a store that never writes: applies what the log's writer has appended below `next`. If it rejects, open another store. */
+  /** For a read-only store: applies the entries that the writer has appended below `next`. If this rejects, open a new store. */
   async follow(next: number): Promise<void> {
     await this.#scan(this.#next, next, (value, offset) => {
       const entry = decodeEntry(value, offset)
@@ -136,7 +137,10 @@ export class ScheduleStore {
     this.#next = next
   }
 
-  /** A rescue from a replica that was starting over may have neither a pending item nor its copy. Those items would block all others. */
+  /**
+   * After a rescue from a replica that was being rebuilt, the log may have neither a pending item nor its copy. Such items would block all
+   * others.
+   */
   async #dropTrimmed(): Promise<void> {
     const { state } = this
     const { first } = this.#log
@@ -150,7 +154,7 @@ export class ScheduleStore {
     this.#port.onFailed('reading the scheduled records', new WalrusError('SEGMENT_CORRUPT', message, { offset: first }))
   }
 
-  /** The last entry knows. It is the last record, unless a write was cut short. */
+  /** Every entry has the checkpoint's offset, so find the last entry. It is the last record, unless a write was interrupted. */
   async #findCheckpoint(): Promise<number | null> {
     for (let end = this.#next, span = 1; end > this.#log.first; end -= span, span *= 8) {
       let checkpoint: number | null | undefined
@@ -168,7 +172,7 @@ export class ScheduleStore {
       next = visitValues(await this.#log.read(next, STEP_BYTES, true), next, end, visit)
   }
 
-  /** Resolves when the change is durable, and applied to `state`. `items`: those that it adds or moves. */
+  /** Resolves when the change is durable and applied to `state`. `items` are the items that it adds or moves. */
   write(change: Change, items: readonly Uint8Array[] = []): Promise<void> {
     const bytes = items.reduce((sum, { length }) => sum + length, 0)
     if (this.#gathering === undefined || this.#gathering.bytes + bytes > STEP_BYTES) {
@@ -223,7 +227,7 @@ export class ScheduleStore {
     this.#tailBytes += bytes
   }
 
-  /** Reads items of one target. It remembers its reads, which often have the next items too. */
+  /** Returns a reader for one target's items. It caches its reads, which often contain the next items too. */
   reader(pending: Pending): ItemReader {
     const values = new Map<number, Uint8Array>()
     let cachedBytes = 0
@@ -242,7 +246,7 @@ export class ScheduleStore {
         } catch (error) {
           if (pending.offsetOf(id) === offset) throw error
         }
-        // It was moved meanwhile, and its old place may be trimmed.
+        // The item was moved during the read, and its old offset may have been trimmed.
         if (pending.offsetOf(id) !== offset) return read(id)
       }
       const value = values.get(offset)
@@ -265,7 +269,7 @@ export class ScheduleStore {
       })
   }
 
-  /** Both cost a bounded share of what was written: a checkpoint half at most, and copying about as much again. */
+  /** Bounds write amplification: checkpoints add at most half of the bytes written, and copying adds about as much as was written. */
   #nextTask(): 'checkpoint' | 'clean' | undefined {
     if (this.#ended !== undefined) return undefined
     const { logBytes, pendingBytes, checkpointBytes, cleanedTo } = this.state
@@ -295,7 +299,7 @@ export class ScheduleStore {
     this.#isTrimBlocked = false
   }
 
-  /** Copies the pending items of the log's first records to its end, and trims those records. */
+  /** Copies the pending items among the log's first records to its end, and trims those records. */
   async #clean(): Promise<void> {
     const from = Math.max(this.state.cleanedTo, this.#log.first)
     try {
@@ -330,7 +334,7 @@ export class ScheduleStore {
     )
   }
 
-  /** Trims damaged records, but none that is a pending item: a repair or another replica may still have it. */
+  /** Trims corrupt records, but stops at a pending item, which a repair or another replica may still restore. */
   async #skipDamage(from: number, damage: Error): Promise<void> {
     let end = this.#checkpoint!
     for (const pending of this.state.targets.values()) {
@@ -345,7 +349,7 @@ export class ScheduleStore {
   }
 
   async #trim(change: Extract<Change, { type: 'moved' }>, copies: readonly Uint8Array[]): Promise<void> {
-    // The size of damaged records is not known, so the count is corrected where it can be.
+    // The size of corrupt records is unknown, so correct the byte count when everything before the checkpoint is trimmed.
     const isAll = change.cleanedTo === this.#checkpoint
     const bytes = isAll ? this.state.logBytes - this.#checkpointBytes - this.#tailBytes : change.bytes
     await this.write({ ...change, bytes }, copies)
@@ -358,7 +362,7 @@ export class ScheduleStore {
     this.#onFailed(error)
   }
 
-  /** Waits for the append that is under way, and refuses all others. */
+  /** Waits for the append in progress, and rejects all others. */
   async close(): Promise<void> {
     this.#ended ??= closedError()
     await this.#maintaining

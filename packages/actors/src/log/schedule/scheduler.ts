@@ -18,19 +18,19 @@ import { WriterPool } from './writer-pool.js'
 
 /** Opening reads a checkpoint, so it is retried less often than a step. */
 const REOPEN_MS_MAX = 5000
-/** Stands for the id of a record that the log has lost. */
+/** Replaces the id of a record that the log has lost, so that it matches no item. */
 const LOST_ID = Number.MAX_SAFE_INTEGER
 
 /**
- * Stores scheduled records, and appends them when they are due. A log has one: in its host's thread, or on the node that leads
- * `SCHEDULE_TOPIC`. It reaches logs and time only through its port.
+ * Stores scheduled records, and appends them when they are due. Each log has one scheduler, in the host's thread or on the node that leads
+ * `SCHEDULE_TOPIC`. All I/O and time go through its port.
  *
- * Invariant: `#deliveries` use `#writers` and the store that `#store` resolves to, and are stopped when that fails.
+ * Invariant: `#deliveries` use `#writers` and the store that `#store` resolves to, and are stopped when that store fails.
  */
 export class Scheduler {
   readonly #port: SchedulerPort
   readonly #deliveries = new Map<string, Delivery>()
-  /** The end of each client's last request, while one is under way. A repeated request waits for its original. */
+  /** Each client's last request, while it is in progress. A retried request waits for its original. */
   readonly #running = new Map<string, Promise<unknown>>()
   #store: Promise<ScheduleStore> | undefined
   #writers: WriterPool
@@ -41,14 +41,14 @@ export class Scheduler {
   #isDelivering = true
   #isClosed = false
 
-  /** Starts to read the log at once, and keeps trying until it is closed. */
+  /** Starts reading the log at once, and keeps retrying until the scheduler is closed. */
   constructor(port: SchedulerPort) {
     this.#port = port
     this.#writers = new WriterPool(port)
     this.#start()
   }
 
-  /** Resolves when the request is durable. Throws `UNKNOWN_TOPIC`, `INVALID_ARGUMENT`, `MAILBOX_FULL`, and what the port throws. */
+  /** Resolves when the request is durable. Throws `UNKNOWN_TOPIC`, `INVALID_ARGUMENT`, `MAILBOX_FULL`, or any error of the port. */
   handle(request: ScheduleRequest): Promise<ScheduleReply> {
     const client = clientKeyOf(request, request.client)
     const reply = (this.#running.get(client) ?? Promise.resolve()).then(() => this.#handle(client, request))
@@ -101,18 +101,18 @@ export class Scheduler {
     throw new WalrusError('UNKNOWN_OUTCOME', 'the client has made a later request; wait for the answer to that')
   }
 
-  /** How many records are pending for the topic. */
+  /** Returns the number of pending records for the topic. */
   async count(target: ScheduleTarget): Promise<number> {
     return (await this.#open()).state.targets.get(keyOf(target))?.due.size ?? 0
   }
 
-  /** A record that is damaged is counted, and not listed. */
+  /** Corrupt records are counted, but not listed. */
   async list(query: PendingQuery): Promise<PendingReply> {
     const store = await this.#open()
     return listPending(store, store.history, query, true)
   }
 
-  /** A topic was deleted: its items are dropped. */
+  /** Drops the items of topics that have been deleted. */
   dropDeleted(): void {
     for (const delivery of this.#deliveries.values()) delivery.check()
   }
@@ -156,7 +156,7 @@ export class Scheduler {
   #failed(error: Error): void {
     if (this.#isClosed) return
     this.#release()
-    this.#port.onFailed('keeping the scheduled records', error)
+    this.#port.onFailed('storing the scheduled records', error)
     const delayMs = backoffMs(this.#failures++, RETRY_MS_MIN, REOPEN_MS_MAX)
     this.#reopening = this.#port.clock.after(delayMs, () => this.#start())
   }
@@ -170,7 +170,7 @@ export class Scheduler {
     this.#store = undefined
   }
 
-  /** The log is about to close. Requests are still answered. */
+  /** Called when the log is about to close. Requests are still answered. */
   stopDelivering(): void {
     this.#isDelivering = false
     for (const delivery of this.#deliveries.values()) delivery.stop()

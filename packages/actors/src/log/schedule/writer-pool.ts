@@ -2,13 +2,13 @@ import { SCHEDULE_TOPIC } from '@walrus-log/core'
 import type { SchedulerPort, ScheduleTarget, TargetWriter } from '../shared/schedule.js'
 import { keyOf } from './schedule-state.js'
 
-/** Where the port limits the writers, one that has not been used for this long is closed. */
+/** If the port limits the number of writers, a writer that has been idle for this long is closed. */
 const IDLE_MS = 10_000
 
 export const producerNameOf = (partition: number): string => `${SCHEDULE_TOPIC}/${partition}`
 
 export interface OpenWriter {
-  /** Its target's `keyOf`. */
+  /** The `keyOf` of its target. */
   readonly target: string
   readonly partition: number
   readonly writer: TargetWriter
@@ -16,15 +16,15 @@ export interface OpenWriter {
 }
 
 /**
- * The producers of all deliveries. On one host each holds a lane, which the application needs too. A writer that was taken is passed to
- * `keep` or `discard`.
+ * The producers of all deliveries. On one host, each occupies a lane that the application could otherwise use. Every writer from `take`
+ * must be passed to `keep` or `discard`.
  *
  * Invariant: `#idle.size <= max(#writersMax - #taken, 0)`.
  */
 export class WriterPool {
   readonly #port: SchedulerPort
   readonly #writersMax: number
-  /** By target and partition, the least recently used first. */
+  /** By target and partition, least recently used first. */
   readonly #idle = new Map<string, { open: OpenWriter; sweeps: number }>()
   #taken = 0
   #sweeps = 0
@@ -36,12 +36,12 @@ export class WriterPool {
     this.#writersMax = port.writersMax ?? Number.POSITIVE_INFINITY
   }
 
-  /** How many writers a step may take. At least one, so that no topic holds up another. */
+  /** How many writers a step may take. Always at least one, so that no topic blocks another. */
   get room(): number {
     return Math.max(this.#writersMax - this.#taken, 1)
   }
 
-  /** Unless the writer is idle, this opens a producer, which fences its predecessors. */
+  /** Reuses an idle writer, or opens a new producer, which fences its predecessors. */
   async take(target: ScheduleTarget, partition: number): Promise<OpenWriter> {
     const key = `${keyOf(target)} ${partition}`
     const idle = this.#idle.get(key)
@@ -60,7 +60,7 @@ export class WriterPool {
     }
   }
 
-  /** The partition has all that the writer has appended. */
+  /** Returns a writer to the pool. All of its appends must have succeeded. */
   keep(open: OpenWriter): void {
     if (this.#isClosed) return this.discard(open)
     this.#taken--
@@ -74,13 +74,13 @@ export class WriterPool {
     writer.close()
   }
 
-  /** The target was deleted. */
+  /** Closes the idle writers of a deleted target. */
   forget(target: ScheduleTarget): void {
     const key = keyOf(target)
     for (const [name, { open }] of this.#idle) if (open.target === key) this.#closeIdle(name)
   }
 
-  /** Writers that are taken are closed when they come back. */
+  /** Writers that are in use are closed when they are returned. */
   close(): void {
     this.#isClosed = true
     this.#timer?.cancel()

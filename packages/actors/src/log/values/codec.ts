@@ -4,23 +4,22 @@ import { tellLoss } from './json-losses.js'
 import { pack, unpackIn } from './msgpack.js'
 import { shortText } from './short-text.js'
 
-/** A value as `put` takes it: text that is encoded in place, or bytes that are copied. */
+/** A value for `putPrepared`: text that is encoded in place, or bytes that are copied. */
 export type PreparedValue = string | Uint8Array
 
-/** How a topic's values become bytes and back: first prepared, then written straight into the lane. */
+/** Converts a topic's values to and from bytes. A value is first prepared, and then written straight into the lane. */
 export interface ValueCodec {
   readonly name: Codec
-  /** Whose values it decodes, for error messages: see `codecOf`. */
+  /** The topic's name, for error messages; see `codecOf`. */
   readonly topic?: string
   /**
-   * Checks a value and turns it into text or bytes, which are valid until the next call. Runs what code the value has
-   * (getters, `toJSON`), which may send in its turn: so never while room in a lane is reserved. `topic`: its name, for what
-   * is said of the value.
+   * Validates a value and converts it to text or bytes, which are valid until the next call. This runs the value's getters and `toJSON`,
+   * which may themselves send records, so never call it while space in a lane is reserved. `topic` is used in messages.
    */
   prepare(value: unknown, topic?: string): PreparedValue
-  /** Encodes into memory of its own. */
+  /** Encodes a value without using a shared buffer. */
   encode(value: unknown, topic?: string): Uint8Array
-  /** Decodes [at, at + length). `bytes` gives a view; the others give values of their own. */
+  /** Decodes [at, at + length). The `bytes` codec returns a view; the others return independent values. */
   decode(region: Region, at: number, length: number): unknown
 }
 
@@ -62,10 +61,10 @@ export interface CodecValues {
   /** Text. */
   utf8: string
   /** The result of `JSON.parse`. */
-  // biome-ignore lint/suspicious/noExplicitAny: whatever was stored
+  // biome-ignore lint/suspicious/noExplicitAny: stored values are untyped
   json: any
   /** Plain objects and arrays, dates, sets, errors and bytes. */
-  // biome-ignore lint/suspicious/noExplicitAny: whatever was stored
+  // biome-ignore lint/suspicious/noExplicitAny: stored values are untyped
   msgpack: any
 }
 
@@ -81,11 +80,11 @@ export function codecOf({ name, codec }: { name: string; codec: Codec }): ValueC
   return { ...CODECS[codec], topic: name }
 }
 
-/** Encodes a prepared value into `region` at `at` where [at, limit) has room, and returns the length; -1 where it has not. */
+/** Encodes a prepared value into [at, limit) of `region`. Returns its length, or -1 if it does not fit. */
 export function putPrepared(value: PreparedValue, region: Region, at: number, limit: number): number {
   const room = limit - at
   if (typeof value === 'string') {
-    // Three bytes a UTF-16 unit is the most: then the encoder needs no bound of its own.
+    // A UTF-16 unit needs at most three bytes, so the exact length is computed only if the value might not fit.
     if (value.length * 3 > room && Buffer.byteLength(value, 'utf8') > room) return -1
     return region.bytes.write(value, at, room, 'utf8')
   }
@@ -95,7 +94,7 @@ export function putPrepared(value: PreparedValue, region: Region, at: number, li
   return length
 }
 
-/** Length of a prepared value as it is stored. */
+/** The stored length of a prepared value. */
 export function preparedBytes(value: PreparedValue): number {
   return typeof value === 'string' ? Buffer.byteLength(value, 'utf8') : value.length
 }
@@ -126,8 +125,8 @@ function requireBytes(value: unknown, topic?: string): Uint8Array {
 }
 
 /**
- * Whether it is a Uint8Array that still has its memory: one whose buffer was transferred to another thread, or was made
- * too short, has length 0 and looks like an empty value.
+ * Whether the value is a Uint8Array that still has its memory. An array whose buffer was transferred or shrunk has length 0, and would look
+ * like an empty value.
  */
 export function isBytes(value: unknown): value is Uint8Array {
   return types.isUint8Array(value) && (value.length > 0 || hasMemory(value))
@@ -155,12 +154,12 @@ const NEEDS: Record<Codec, string> = {
 }
 
 function invalidValue(codec: Codec, value: unknown, cause?: unknown, topic?: string): WalrusError {
-  // The value's own code may have thrown whatever it likes. JSON's words for a circle continue with a drawing, in lines of their own.
+  // A getter may have thrown anything. Keep only the first line, because JSON's message for a circular structure continues with a diagram.
   const message = types.isNativeError(cause) ? Object.getOwnPropertyDescriptor(cause, 'message')?.value : undefined
   const reason = typeof message === 'string' ? ` (${message.split('\n')[0]})` : ''
   return new WalrusError(
     'INVALID_ARGUMENT',
-    `a topic with codec '${codec}' takes ${NEEDS[codec]}, ${shown(value)} was given${reason}; ${remedy(value, topic)}`,
+    `a topic with codec '${codec}' requires ${NEEDS[codec]}, but got ${shown(value)}${reason}; ${remedy(value, topic)}`,
     {
       field: 'value',
       cause,
@@ -168,14 +167,14 @@ function invalidValue(codec: Codec, value: unknown, cause?: unknown, topic?: str
   )
 }
 
-/** Most often the codec was forgotten as the topic was made, which has made it one of bytes. */
+/** The usual cause is a topic that was created without a codec, and so defaults to `'bytes'`. */
 function remedy(value: unknown, topic: string | undefined): string {
-  const meant = codecFor(value)
-  if (topic === undefined || meant === undefined) return 'convert it, or choose another codec'
-  return `set the codec when you create the topic: walrus.topic('${topic}', { codec: '${meant}' }). The topic exists already, and keeps its codec: if it is empty, delete it first by walrus.deleteTopic('${topic}'); if not, choose another name, or convert the value`
+  const suggested = codecFor(value)
+  if (topic === undefined || suggested === undefined) return 'convert it, or choose another codec'
+  return `set the codec when you create the topic: walrus.topic('${topic}', { codec: '${suggested}' }). An existing topic keeps its codec: if it is empty, delete it first with walrus.deleteTopic('${topic}'); if not, choose another name, or convert the value`
 }
 
-/** The codec that takes a value as it is. Undefined for what was hardly meant to be one. */
+/** Returns the codec that accepts the value as it is, or undefined if the value itself is probably a mistake. */
 function codecFor(value: unknown): Codec | undefined {
   switch (typeof value) {
     case 'string':
@@ -191,11 +190,10 @@ function codecFor(value: unknown): Codec | undefined {
   }
 }
 
-/** A record's key as bytes. */
 export function encodeKey(key: unknown): Uint8Array | undefined {
   if (key === undefined || key === null) return undefined
   if (typeof key === 'string') {
-    // Half of a surrogate pair has no bytes of its own: two keys would become one.
+    // UTF-8 cannot encode a lone surrogate, so two different keys could become equal.
     if (key.isWellFormed()) return Buffer.from(key, 'utf8')
     throw new WalrusError(
       'INVALID_ARGUMENT',
@@ -206,7 +204,7 @@ export function encodeKey(key: unknown): Uint8Array | undefined {
   if (isBytes(key)) return key
   throw new WalrusError(
     'INVALID_ARGUMENT',
-    `a key must be a string or a Uint8Array whose buffer was not transferred, but ${shown(key)} was given; convert it`,
+    `key must be a string or a Uint8Array whose buffer was not transferred; got ${shown(key)}`,
     { field: 'key' },
   )
 }
@@ -219,35 +217,35 @@ export class EncodedHeaders {
     this.#bytes = encodeHeaders(headers)!
   }
 
-  /** Of headers that were stored in their encoded form. */
+  /** Wraps headers that are already encoded. */
   static of(bytes: Uint8Array): Record<string, unknown> {
     const headers = new EncodedHeaders({})
     headers.#bytes = bytes
     return headers as object as Record<string, unknown>
   }
 
-  /** Undefined for any other object. `instanceof` would run the traps of a proxy, which may throw. */
+  /** Returns undefined for any other object. Avoids `instanceof`, which would run a proxy's traps and might throw. */
   static bytesOf(headers: object): Uint8Array | undefined {
     return #bytes in headers ? headers.#bytes : undefined
   }
 }
 
-/** A record's headers as a msgpack map, in a view of the packer's buffer. */
+/** Encodes a record's headers as a msgpack map. The result is a view of the packer's buffer. */
 export function encodeHeaders(headers: unknown): Uint8Array | undefined {
   if (headers === undefined || headers === null) return undefined
   const encoded = typeof headers === 'object' ? EncodedHeaders.bytesOf(headers) : undefined
   if (encoded !== undefined) return encoded
   const bytes = typeof headers === 'object' ? packValue(headers, 'headers') : undefined
-  // Whatever else an object may be to the packer (a date, a set, an array), it is read back as no headers.
+  // An object that is packed as anything but a map (a date, a set, an array) could not be read back as headers.
   if (bytes !== undefined && isMap(bytes[0])) return bytes
   throw new WalrusError(
     'INVALID_ARGUMENT',
-    `headers are an object of names and values, ${shown(headers)} was given; pass { name: value }`,
+    `headers must be an object such as { name: value }; got ${shown(headers)}`,
     { field: 'headers' },
   )
 }
 
-/** The first byte of msgpack's `fixmap`, `map 16` and `map 32`. */
+/** Whether this is the first byte of a msgpack `fixmap`, `map 16` or `map 32`. */
 function isMap(first: number): boolean {
   return (first & 0xf0) === 0x80 || first === 0xde || first === 0xdf
 }

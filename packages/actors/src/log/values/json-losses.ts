@@ -3,23 +3,23 @@ import { isError } from '@walrus-log/core'
 import { described } from '../../runtime/messages/naming.js'
 import { findMember, isOpaque } from './opaque.js'
 
-// `JSON.stringify` makes `{}` of a `Map`, and leaves out an error's name and message. Applications may live with that, so such values are
-// stored, and their topic says once what it has dropped.
+// `JSON.stringify` turns a `Map` into `{}`, and omits an error's name and message. Applications may accept that, so such values are stored,
+// with one warning per topic.
 
-/** An empty object is `{}` as well, and looking for a loss takes longer than writing JSON: it is done for this many values of a topic. */
-const LOOKS_MAX = 1_000
+/** An empty object is also `{}`, and searching for a loss is slower than serializing, so only this many values per topic are searched. */
+const SEARCHES_MAX = 1_000
 
-const looksLeft = new Map<string, number>()
+const searchesLeft = new Map<string, number>()
 
-/** Says by a warning of the process, once for each topic and thread, which part of a value is not in its JSON. */
+/** Emits a process warning that names the part of a value that its JSON omits. Warns once per topic and thread. */
 export function tellLoss(value: unknown, json: string, topic: string): void {
-  // What has no members that JSON sees is `{}`. Errors of the system have some: a code such as `ENOENT`.
-  // Without the quote at its begin, which is everywhere, the second one is found in a fifth of the time.
+  // An object without enumerable properties becomes `{}`. System errors do have some, including a code such as `ENOENT`. Omitting the
+  // leading quote, which is a very common character, makes the second search five times faster.
   if (!json.includes('{}') && !json.includes('code":"E')) return
-  const left = looksLeft.get(topic) ?? LOOKS_MAX
+  const left = searchesLeft.get(topic) ?? SEARCHES_MAX
   if (left === 0) return
   const loss = findLoss(value)
-  looksLeft.set(topic, loss === undefined ? left - 1 : 0)
+  searchesLeft.set(topic, loss === undefined ? left - 1 : 0)
   if (loss === undefined) return
   process.emitWarning(
     `topic ${topic} has codec 'json', which drops the content of ${loss}; store it as plain data, or use a topic with codec 'msgpack'`,
@@ -27,7 +27,7 @@ export function tellLoss(value: unknown, json: string, topic: string): void {
   )
 }
 
-/** The place of what is lost, and what it is. */
+/** Returns the path and a description of the first lost member. */
 function findLoss(value: unknown): string | undefined {
   let lost: object | undefined
   try {
@@ -37,7 +37,7 @@ function findLoss(value: unknown): string | undefined {
     }, value)
     return lost && `value${place} (${described(lost)})`
   } catch {
-    // A getter of the value threw, which JSON had no need of.
+    // A getter that `JSON.stringify` did not call has thrown.
     return undefined
   }
 }

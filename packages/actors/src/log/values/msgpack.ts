@@ -6,9 +6,9 @@ import { addExtension, Packr } from '../../runtime/messages/packr.js'
 import { isOpaque, mapError, opaqueError } from './opaque.js'
 import { StoredMap } from './stored-map.js'
 
-// Values of the codec 'msgpack', and headers: self-contained, without record structures that would have to be kept beside the log. msgpackr
-// takes objects, arrays and Maps as they are. For any other object it looks for an extension, and there it is found out whether the object
-// would come back. So this costs most values nothing.
+// Packs the values of the 'msgpack' codec, and headers. Each is self-contained, without record structures that would have to be stored
+// outside the log. msgpackr packs objects, arrays and Maps directly, and consults its extensions for any other object. The check that a
+// value survives a round trip runs in an extension, so it costs most values nothing.
 
 const options = () => ({ useRecords: false, moreTypes: true, copyBuffers: true })
 
@@ -16,7 +16,7 @@ let isPacking = false
 let hasMaps = false
 
 class ValuePackr extends Packr {
-  /** msgpackr asks for this option where it meets a `Map`, and nowhere else. */
+  /** msgpackr reads this option only when it encounters a `Map`. */
   get mapAsEmptyObject(): boolean {
     hasMaps = true
     return false
@@ -24,28 +24,28 @@ class ValuePackr extends Packr {
 }
 
 const packr = new ValuePackr(options())
-/** For objects with more than 65,535 members; others take it a tenth longer. */
+/** For objects with more than 65,535 properties. It is 10% slower for other objects. */
 const widePackr = new ValuePackr({ ...options(), variableMapSize: true })
-/** Reads each map as a `Map`. */
+/** Decodes every map as a `Map`. */
 const mapPackr = new Packr({ ...options(), mapsAsObjects: false })
 
-/** Ends the packing of a value with something in it that would not come back. */
+/** Aborts the packing of a value that contains something that would not survive a round trip. */
 class OpaqueFound extends Error {
   readonly found: object
 
   constructor(found: object) {
-    super('it would not come back')
+    super('the value cannot be stored')
     this.found = found
   }
 }
 
 /**
- * The bytes are a view of msgpackr's buffer, which it fills once and which stays as long as they do. Throws `INVALID_ARGUMENT` with the place of what would not come back, and
- * msgpackr's own errors. `name`: what the caller knows the value as.
+ * Returns a view of msgpackr's buffer, which is never overwritten and lives as long as the view. Throws `INVALID_ARGUMENT` with the path of
+ * any part that would not survive a round trip, or msgpackr's own errors. `name` is the root of that path.
  */
 export function pack(value: unknown, name: string): Uint8Array {
-  // There is one buffer: a getter that packs would write over what is in it.
-  if (isPacking) throw new Error('a getter of the value packs another one')
+  // There is only one buffer, so a getter that packs another value would overwrite it.
+  if (isPacking) throw new Error('a getter of the value tried to encode another value')
   isPacking = true
   hasMaps = false
   try {
@@ -68,7 +68,7 @@ function packAny(value: unknown): Uint8Array {
   }
 }
 
-/** A `Map` is read as an object, which cannot have keys that are objects. */
+/** A `Map` is decoded as an object, which cannot have objects as keys. */
 function isReadable(bytes: Uint8Array): boolean {
   try {
     packr.unpack(bytes)
@@ -78,10 +78,10 @@ function isReadable(bytes: Uint8Array): boolean {
   }
 }
 
-/** Of the classes that come most, so that they are not looked at further. */
+/** The prototypes of the most common classes, which need no further checks. */
 const KNOWN = new Set<unknown>([Date.prototype, Buffer.prototype, Uint8Array.prototype, Set.prototype])
 
-/** What msgpackr is given for a value: it knows the classes of its own realm. Throws `OpaqueFound` for what would not come back. */
+/** Returns the object to pack in place of `value`, as msgpackr knows only its own realm's classes. Throws `OpaqueFound` if it cannot be stored. */
 function storedAs(value: object): unknown {
   if (KNOWN.has(Object.getPrototypeOf(value))) return value
   if (!hasJson(value)) {
@@ -102,16 +102,16 @@ function storedAs(value: object): unknown {
   }
 }
 
-/** As JSON does, msgpackr stores what a value makes of itself. */
+/** Like JSON, msgpackr stores the result of `toJSON`. */
 function hasJson(value: object): boolean {
   const { toJSON } = value as { toJSON?: unknown }
-  // It passes over that of `Buffer`, which a class that extends it has too.
+  // msgpackr ignores `Buffer`'s `toJSON`, which subclasses inherit.
   return typeof toJSON === 'function' && toJSON !== Buffer.prototype.toJSON
 }
 
 let replacement: unknown
 
-/** The class of all that is stored as something else. */
+/** A pseudo-class that matches every value for which `storedAs` has a replacement. */
 const Replaced = {
   [Symbol.hasInstance](value: object): boolean {
     if (!isPacking) return false
@@ -122,8 +122,8 @@ const Replaced = {
 
 addExtension({ Class: Replaced as never, write: () => replacement })
 
-// The numbers of these types stand in records. All but that of a `Map` are msgpackr's, which has no room for the errors of an
-// `AggregateError` and an error's own fields, and does not read binary data of a class that it does not know.
+// These extension type numbers are stored in records. All except that of `Map` are msgpackr's own. They are overridden because msgpackr
+// drops the errors of an `AggregateError` and an error's own fields, and cannot read binary data of a class that it does not know.
 
 type ErrorParts = [name: string, message: string, cause: unknown, errors?: readonly unknown[], fields?: object]
 
@@ -161,7 +161,7 @@ addExtension({
   unpack: (data: Uint8Array) => bodyOf(Uint8Array.prototype.slice.call(data, 1).buffer as ArrayBuffer, data[0]),
 })
 
-/** Those that were read while maps are read as a `Map`, too. */
+/** The `StoredMap`s decoded during `unpackMaps`, which must stay `Map`s. */
 let storedMaps: Set<unknown> | undefined
 
 addExtension({
@@ -185,13 +185,13 @@ export function unpack(bytes: Uint8Array): unknown {
   }
 }
 
-/** msgpackr makes a `DataView` for each source that it has not seen, which takes longer than unpacking a small value. */
+/** msgpackr creates a `DataView` for each new source, which takes longer than unpacking a small value. */
 const sources = new WeakMap<Region, Uint8Array>()
 
-/** msgpackr uses its cache of keys, and its fast way to read short strings, only for a value that ends this early in its source. */
+/** msgpackr uses its key cache and its fast path for short strings only if the value ends within this many bytes of its source's start. */
 const small = new Uint8Array(180)
 
-/** The same for some bytes of a region. */
+/** Like `unpack`, for a range of a region. */
 export function unpackIn(region: Region, at: number, length: number): unknown {
   unpackNatively()
   const { u8 } = region
@@ -216,7 +216,7 @@ function sourceOf(region: Region): Uint8Array {
   return source
 }
 
-/** Of a producer that took each `Map`: with an object for every map but those that have keys which no object can have. */
+/** Decodes a value from a producer that accepted any `Map`. Maps become objects, unless they have keys that an object cannot have. */
 function unpackMaps(bytes: Uint8Array): unknown {
   storedMaps = new Set()
   try {

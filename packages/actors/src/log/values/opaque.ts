@@ -4,23 +4,23 @@ import { bodyKindOf } from '../../runtime/messages/body-classes.js'
 import { builtInClass } from '../../runtime/messages/kinds.js'
 import { described, stepTo } from '../../runtime/messages/naming.js'
 
-/** Deeper, or among more objects, the way to a value is not looked for. */
+/** `findMember` gives up beyond this depth or number of objects. */
 const DEPTH_MAX = 100
 const OBJECTS_MAX = 10_000
 
 /**
- * Whether a value's content is not in its properties, so that it would come back as an empty object, or not at all: a function, a promise, a
- * `WeakMap`, an iterator, a `URL`, binary data of a class that has no number. For values that are no plain objects and arrays.
+ * Whether a value's content is not in its properties, so that it would be decoded as an empty object or not at all: a function, a promise,
+ * a `WeakMap`, an iterator, a `URL`, or binary data of a class without a type number. Not for plain objects and arrays.
  */
 export function isOpaque(value: object): boolean {
   if (typeof value === 'function' || types.isBoxedPrimitive(value)) return true
   if (ArrayBuffer.isView(value)) return bodyKindOf(value) < 0
-  // Built-in classes have one, but for those that msgpack has a form for. So may a caller's class, whose fields are stored.
+  // Built-in classes have a tag, except those that msgpack can represent. A user's class may have one too, and its fields are stored.
   if (tagOf(value) === undefined || types.isSet(value) || types.isArrayBuffer(value) || isError(value)) return false
   return types.isMap(value) ? builtInClass(value) === undefined : Object.keys(value).length === 0
 }
 
-/** `root`: what the caller knows the whole value as. */
+/** `root` is the name of the whole value in the message. */
 export function opaqueError(value: object, whole: unknown, root: string): WalrusError {
   const remedy = types.isPromise(value)
     ? 'await it first'
@@ -33,7 +33,7 @@ export function opaqueError(value: object, whole: unknown, root: string): Walrus
 
 export function mapError(whole: unknown, root: string): WalrusError {
   const why =
-    'has a Map with objects, dates or bytes as keys, and would come back as an object; store its entries: [...map]'
+    'has a Map with objects, dates or bytes as keys, and would be decoded as an object; store its entries: [...map]'
   return refusal((member) => types.isMap(member) && [...member.keys()].some(isObject), why, whole, root)
 }
 
@@ -46,19 +46,19 @@ function refusal(isWanted: (value: unknown) => boolean, why: string, whole: unkn
   return new WalrusError('INVALID_ARGUMENT', `${field} ${why}`, { field })
 }
 
-/** The way from a value to the first wanted one in it, through plain objects and arrays: `.list[1]`, or nothing for the value itself. */
+/** Returns the path to the first matching member, such as `.list[1]`, or `''` for the value itself. Searches plain objects and arrays. */
 export function findMember(isWanted: (value: unknown) => boolean, whole: unknown): string | undefined {
   const seen = new Set<object>()
-  const look = (value: unknown, depth: number): string | undefined => {
+  const search = (value: unknown, depth: number): string | undefined => {
     if (isWanted(value)) return ''
     if (typeof value !== 'object' || value === null || types.isProxy(value)) return undefined
     if (depth > DEPTH_MAX || seen.size > OBJECTS_MAX || seen.has(value)) return undefined
     seen.add(value)
     for (const [key, { value: member }] of Object.entries(Object.getOwnPropertyDescriptors(value))) {
-      const rest = look(member, depth + 1)
+      const rest = search(member, depth + 1)
       if (rest !== undefined) return `${Array.isArray(value) ? `[${key}]` : stepTo(key)}${rest}`
     }
     return undefined
   }
-  return look(whole, 0)
+  return search(whole, 0)
 }

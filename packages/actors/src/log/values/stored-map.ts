@@ -3,8 +3,8 @@ import { isPlainObject, WalrusError } from '@walrus-log/core'
 import { isOpaque, opaqueError } from './opaque.js'
 
 /**
- * A `Map` as values of the codec `'msgpack'` hold it, so that it comes back as one: msgpack has one kind of map, and a topic's
- * values are objects in it. It is an extension of type 0x4d, an array of keys and values in turn.
+ * Wraps a `Map` so that the `'msgpack'` codec decodes it as a `Map`. msgpack has only one map type, which is decoded as an object. This is
+ * extension type 0x4d: an array of alternating keys and values.
  */
 export class StoredMap {
   readonly entries: readonly unknown[]
@@ -14,20 +14,19 @@ export class StoredMap {
   }
 }
 
-/** What lies deeper stays as it is. */
+/** More deeply nested members are left unchanged. */
 const DEPTH_MAX = 500
 const SIMPLE_DEPTH_MAX = 8
 
 /**
- * The value with every `Map` in it as it is stored; the same one where there is none. Throws `INVALID_ARGUMENT` for one with
- * something in it that would come back as nothing of it, or that contains itself: if by two ways, a look at all of it would
- * never end.
+ * Replaces every `Map` in the value with a `StoredMap`, or returns the same value if there is none. Throws `INVALID_ARGUMENT` if a member
+ * would lose its content, or if the value is circular; with two cycles, the traversal would practically never end.
  */
 export function withStoredMaps(value: unknown): unknown {
   return isSimple(value, SIMPLE_DEPTH_MAX) ? value : storedValue(value, [])
 }
 
-/** As most values are: only plain objects, arrays and bytes, and not deeply nested. Allocates nothing. */
+/** Whether the value has only plain objects, arrays and bytes, and is not deeply nested, like most values. Allocates nothing. */
 function isSimple(value: unknown, depthLeft: number): boolean {
   if (typeof value !== 'object' || value === null) return true
   if (depthLeft === 0) return false
@@ -41,7 +40,7 @@ function isSimple(value: unknown, depthLeft: number): boolean {
   return true
 }
 
-/** `above`: the objects that contain it. */
+/** `above` lists the objects that contain `value`. */
 function storedValue(value: unknown, above: object[]): unknown {
   if (typeof value !== 'object' || value === null || above.length > DEPTH_MAX) return value
   if (above.includes(value)) throw containsItself()
@@ -63,7 +62,7 @@ function storedObject(value: object, above: object[]): unknown {
     return members === undefined ? value : new Set(members)
   }
   if (!isPlainObject(value)) {
-    // Also where it has a `toJSON`: a journal has to give back what the actor had.
+    // Reject it even if it has a `toJSON`, because a journal must restore exactly what the actor had.
     if (isOpaque(value)) throw opaqueError(value, above[0], 'value')
     return value
   }
@@ -73,7 +72,7 @@ function storedObject(value: object, above: object[]): unknown {
     : Object.fromEntries(Object.keys(value).map((key, index) => [key, members[index]]))
 }
 
-/** Undefined where there is no `Map` in any of them. */
+/** Returns undefined if none of the members contains a `Map`. */
 function storedMembers(members: readonly unknown[], above: object[]): unknown[] | undefined {
   let stored: unknown[] | undefined
   for (const [index, member] of members.entries()) {

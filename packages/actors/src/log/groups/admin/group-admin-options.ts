@@ -1,4 +1,4 @@
-// What the calls that administer groups take and return.
+// Options and results of the group administration calls.
 
 import { checkOptions, type MemberIdentity } from '@walrus-log/core'
 import * as z from '../../../runtime/schema.js'
@@ -9,33 +9,33 @@ import type { GroupDeliveries } from '../../shared/stats.js'
 /** Options of `topic.resetGroup`. */
 export interface ResetGroupOptions {
   /**
-   * Where the group continues: at `'start'`, at `'end'`, at an offset, or at the first record of a time or later (the end, if there is none).
-   * An object such as `{ 0: 120, 2: 75 }` gives offsets by partition, and leaves the other partitions as they are.
+   * The new position: `'start'`, `'end'`, an offset, or the first record at or after a time (the end, if there is none).
+   * An object such as `{ 0: 120, 2: 75 }` sets offsets by partition, and leaves the other partitions unchanged.
    */
   to: ConsumeFrom | Readonly<Record<number, number>>
   /** Resets only this partition. Default: all. */
   partition?: number | undefined
-  /** Returns the plan, and changes nothing. That also works while the group has members, and with `readOnly`. Default: false. */
+  /** Returns the plan without changing anything. Also works while the group has members, and with `readOnly`. Default: false. */
   dryRun?: boolean | undefined
-  /** Ends the wait. A reset that has begun may still complete. */
+  /** Aborts the wait. A reset that has already started may still complete. */
   signal?: AbortSignal | undefined
 }
 
 /** Options of `topic.deleteGroup`. */
 export interface DeleteGroupOptions {
-  /** Returns what would be deleted, and changes nothing. That also works while the group has members, and with `readOnly`. Default: false. */
+  /** Returns what would be deleted without deleting it. Also works while the group has members, and with `readOnly`. Default: false. */
   dryRun?: boolean | undefined
-  /** Ends the wait. A deletion that has begun may still complete. */
+  /** Aborts the wait. A deletion that has already started may still complete. */
   signal?: AbortSignal | undefined
 }
 
-/** What `topic.resetGroup` has done, or would do. */
+/** The result of `topic.resetGroup`, or its plan in a dry run. */
 export interface GroupReset {
   /** The topic's name. */
   topic: string
   /** The group's name. */
   group: string
-  /** Whether this is only a plan. */
+  /** Whether this was a dry run. */
   dryRun: boolean
   /** In a dry run, the number of consumers that have to stop, or be paused, before the reset. Otherwise 0. */
   members: number
@@ -61,21 +61,21 @@ export interface GroupDescription {
   topic: string
   /** The group's name. */
   group: string
-  /** Its consumers: in this process, or in all clients of a cluster. A read-only log sees none. */
+  /** The group's consumers in this process, or in all clients of a cluster. Always empty in a read-only log. */
   members: GroupMember[]
   /** Acknowledged records that the group has not committed, in all partitions. */
   lag: number
-  /** The age of the oldest of these records, by its timestamp. Left out if the caller may not read it, or it cannot be read within 5 s. */
+  /** The age of the oldest uncommitted record, by its timestamp. Omitted if the caller may not read that record, or if reading takes over 5 s. */
   lagSeconds?: number | undefined
   /** Set while the group is paused. */
   isPaused?: true | undefined
-  /** The sum over all partitions, if any has deliveries. */
+  /** The delivery counts, summed over all partitions. Omitted if there are none. */
   deliveries?: GroupDeliveries | undefined
-  /** The figures of each partition. */
+  /** The group's progress in each partition. */
   partitions: GroupPartition[]
 }
 
-/** A consumer in its group. */
+/** A member of a consumer group. */
 export interface GroupMember extends MemberIdentity {
   /** Identifies the consumer until it leaves. */
   id: number
@@ -83,9 +83,9 @@ export interface GroupMember extends MemberIdentity {
   partitions: number[]
 }
 
-/** A group's progress in one partition, and who reads it. */
+/** A group's progress in one partition, and the partition's owner. */
 export interface GroupPartition extends GroupPartitionStats {
-  /** First offset that exists. */
+  /** The first retained offset. */
   first: number
   /** One past the last acknowledged offset. */
   next: number

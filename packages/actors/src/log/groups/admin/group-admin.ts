@@ -1,5 +1,5 @@
-// Lists, describes, resets, pauses and deletes a topic's groups. It runs in the caller's thread, and plans alike on one host and in a cluster. Only
-// the change itself is left to the group's coordinator (core/cursor/group-change.ts).
+// Lists, describes, resets, pauses and deletes a topic's groups. Planning runs in the caller's thread, and is the same on one host and in a
+// cluster. The group coordinator only applies the change (core/cursor/group-change.ts).
 
 import {
   checkName,
@@ -38,9 +38,9 @@ import {
 
 /** How long a pause and a reset wait for the records that are in flight. */
 const RELEASE_MS = 5000
-const LOOK_MS = 25
-/** Idle members release within a few turns. These first looks wait for no timer, because the test kit's clock stands still. */
-const QUICK_LOOKS = 16
+const POLL_MS = 25
+/** Idle members release their partitions within a few turns. The first polls use no timer, because the test kit's clock does not advance. */
+const QUICK_POLLS = 16
 const LAG_READ_MS = 5000
 
 export interface AdministeredTopic {
@@ -88,36 +88,36 @@ export async function setGroupPaused(
   try {
     return describe(topic, await untilReleased(topic, await unlessAborted(signal, readGroup(topic, group)), signal))
   } catch (error) {
-    // The change is durable, and the error of an outage would say that nothing was done.
+    // The change is already durable, so reporting the outage would wrongly suggest that it failed.
     if (!isOutage(topic.client, error)) throw error
     return describe(topic, { ...known, isPaused })
   }
 }
 
-/** Waits, for `RELEASE_MS` at most, until the members of a paused group have released their partitions. */
+/** Waits up to `RELEASE_MS` for the members of a paused group to release their partitions. */
 async function untilReleased(
   topic: AdministeredTopic,
   known: GroupCursors,
   signal: AbortSignal | undefined,
 ): Promise<GroupCursors> {
   let cursors = known
-  for (let look = 0; look < QUICK_LOOKS + RELEASE_MS / LOOK_MS; look++) {
+  for (let poll = 0; poll < QUICK_POLLS + RELEASE_MS / POLL_MS; poll++) {
     if (!cursors.isPaused || !cursors.assignments?.some(({ partitions }) => partitions.length > 0)) break
-    const turn = look < QUICK_LOOKS ? new Promise((resolve) => setImmediate(resolve)) : sleep(LOOK_MS)
+    const turn = poll < QUICK_POLLS ? new Promise((resolve) => setImmediate(resolve)) : sleep(POLL_MS)
     await unlessAborted(signal, turn)
     cursors = await unlessAborted(signal, readGroup(topic, known.group))
   }
   return cursors
 }
 
-/** Looks at the record at each cursor, which is the oldest that its group has not handled. */
+/** Computes `lagSeconds` from the record at each cursor, which is the group's oldest unhandled record. */
 async function withLagSeconds(topic: AdministeredTopic, groups: GroupDescription[]): Promise<GroupDescription[]> {
   if (groups.every(({ lag }) => lag === 0)) return groups.map((group) => ({ ...group, lagSeconds: 0 }))
   const { client, place, access } = topic
-  const late = new AbortController()
-  const timer = setTimeout(() => late.abort(), LAG_READ_MS)
+  const timeout = new AbortController()
+  const timer = setTimeout(() => timeout.abort(), LAG_READ_MS)
   const timestampAt = async (partition: number, from: number): Promise<number> => {
-    const options = { partition, from, follow: false, signal: late.signal }
+    const options = { partition, from, follow: false, signal: timeout.signal }
     for await (const batch of readStored(client, place, access, options))
       for (const { timestamp } of batch) return timestamp
     return Number.POSITIVE_INFINITY
@@ -188,7 +188,7 @@ export async function deleteGroup(
   return description
 }
 
-/** Afterwards this thread knows the partitions and their ends as of the cursors, or later. */
+/** Also refreshes this thread's view of the partitions and their ends, so that it is at least as recent as the cursors. */
 async function readGroups({ client, place }: AdministeredTopic): Promise<GroupCursors[]> {
   client.requireTaking()
   const groups = await client.control.groupCursors(place.config.name, place.config.createdMs)
@@ -197,7 +197,7 @@ async function readGroups({ client, place }: AdministeredTopic): Promise<GroupCu
 }
 
 async function readGroup(topic: AdministeredTopic, group: string): Promise<GroupCursors> {
-  // Kafka's clients may give a group any name.
+  // Kafka clients allow any group name.
   if (!isGroupId(group)) checkName('group', group)
   const known = (await readGroups(topic)).find((cursors) => cursors.group === group)
   if (known !== undefined) return known
@@ -234,7 +234,7 @@ function targetsOf(
   if (isPosition(to)) return choosePartitions(place, partition).map((chosen) => [chosen.partition, to])
   if (partition === undefined)
     return Object.entries(to).map(([key, offset]) => [choosePartitions(place, Number(key))[0].partition, offset])
-  throw new WalrusError('INVALID_ARGUMENT', 'option to names its partitions itself; leave out option partition', {
+  throw new WalrusError('INVALID_ARGUMENT', 'partition cannot be combined with offsets by partition; omit it', {
     field: 'partition',
   })
 }

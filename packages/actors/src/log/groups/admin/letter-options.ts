@@ -1,4 +1,4 @@
-// What the calls for dead letters take and return, and which letters a filter chooses.
+// Options, results and filters of the dead-letter calls.
 
 import { checkOptions, isUint8Array } from '@walrus-log/core'
 import * as z from '../../../runtime/schema.js'
@@ -6,23 +6,23 @@ import type { LogRecord } from '../../read/batch.js'
 import { abortSignal } from '../../shared/options.js'
 import type { DeadLetter } from '../dead-letters.js'
 
-/** Chooses dead letters. A letter has to meet all conditions that are given. */
+/** Selects dead letters. A letter must meet all of the given conditions. */
 export type DeadLetterFilter = {
-  /** Its error contains this text, or has this pattern. */
+  /** Matches letters whose error contains this text or has this pattern. */
   error?: string | undefined
-  /** Its error has this pattern, as `DeadLetterError` shows it. */
+  /** Matches letters whose error has this pattern, as shown by `DeadLetterError`. */
   pattern?: string | undefined
-  /** It has this key. */
+  /** Matches letters with this key. */
   key?: string | Uint8Array | undefined
-  /** It has failed in this topic. */
+  /** Matches letters that failed in this topic. */
   topic?: string | undefined
-  /** It has failed in this group. */
+  /** Matches letters that failed in this group. */
   group?: string | undefined
-  /** It is in this partition of the dead-letter topic. */
+  /** Matches letters in this partition of the dead-letter topic. */
   partition?: number | undefined
-  /** It is at this offset of the dead-letter topic. Needs `partition` if that topic has several. */
+  /** Matches the letter at this offset of the dead-letter topic. Requires `partition` if that topic has several partitions. */
   offset?: number | undefined
-  /** It is before these offsets, by partition. With `DeadLetterList.ends`, letters that came after that list are left alone. */
+  /** Matches letters below these offsets, by partition. Pass `DeadLetterList.ends` to exclude letters that arrived after the listing. */
   ends?: readonly number[] | undefined
 }
 
@@ -44,19 +44,19 @@ export type DeadLetterOptions = DeadLetterFilter & {
   signal?: AbortSignal | undefined
 }
 
-/** The dead letters that are pending: neither redriven nor discarded. */
+/** The pending dead letters, which have been neither redriven nor discarded. */
 export interface DeadLetterList<Value = unknown> {
-  /** How many match the filter. */
+  /** The number of letters that match the filter. */
   count: number
-  /** How many records of the topic are pending, whatever the filter. */
+  /** The number of pending records in the topic, regardless of the filter. */
   pending: number
-  /** False if `examineMax` has ended the count early. */
+  /** False if counting stopped early because of `examineMax`. */
   isComplete: boolean
-  /** The matching letters by error, the most frequent first. At most 1,000. */
+  /** The matching letters grouped by error, most frequent first. At most 1,000 entries. */
   errors: DeadLetterError[]
-  /** The oldest matching letters, as far as they fit into 32 MiB. */
+  /** The oldest matching letters, up to 32 MiB in total. */
   letters: PendingLetter<Value>[]
-  /** Where each partition ended. */
+  /** The end offset of each partition at the time of the listing. */
   ends: number[]
 }
 
@@ -64,31 +64,31 @@ export interface DeadLetterList<Value = unknown> {
 export interface PendingLetter<Value = unknown> {
   /** The record in the dead-letter topic. It owns its memory. */
   record: LogRecord<Value>
-  /** Where it came from, and why. */
+  /** The letter's origin and error. */
   cause: DeadLetter
 }
 
-/** Dead letters that have failed in one group with the same error. */
+/** Dead letters that failed in the same group with the same error pattern. */
 export interface DeadLetterError {
   /** The error's first line, with `*` in place of numbers, ids and e-mail addresses. */
   pattern: string
-  /** The error of the newest one. */
+  /** The full error of the newest letter. */
   example: string
-  /** The topic in which they have failed. */
+  /** The topic in which the records failed. */
   topic: string
-  /** The group in which they have failed. */
+  /** The group in which the records failed. */
   group: string
-  /** How many they are. */
+  /** The number of letters. */
   count: number
-  /** When the first one failed, in milliseconds since 1970. */
+  /** The time of the first failure, in milliseconds since 1970. */
   firstMs: number
-  /** When the last one failed. */
+  /** The time of the last failure, in milliseconds since 1970. */
   lastMs: number
 }
 
 /** The result of `topic.redrive`. */
 export interface RedriveReport {
-  /** Dead letters that were put back. */
+  /** The number of dead letters appended to their original topics. */
   redriven: number
   /** Records skipped because they are not dead letters. */
   skipped: number
@@ -96,7 +96,7 @@ export interface RedriveReport {
 
 /** The result of `topic.discard`. */
 export interface DiscardReport {
-  /** Dead letters that are no longer pending. */
+  /** The number of dead letters discarded. */
   discarded: number
   /** Records skipped because they are not dead letters. */
   skipped: number
@@ -107,7 +107,7 @@ const isOffsets = (value: unknown): boolean =>
 
 const redriveOptions = z.later(() =>
   z.optionsOf<RedriveOptions>()({
-    // An unset variable in a script must not choose every letter.
+    // An unset variable in a script must not match every letter.
     error: z.optional(z.string().check(z.minLength(1))),
     pattern: z.optional(z.string()),
     key: z.optional(
@@ -132,7 +132,7 @@ export const checkDeadLetterOptions = (options: DeadLetterOptions): DeadLetterOp
   checkOptions(deadLetterOptions(), options)
 
 const PATTERN_LENGTH_MAX = 200
-/** A status code stays, because it tells errors apart. */
+/** Status codes are not masked, because they distinguish errors. */
 const STATUS = /\b((?:HTTP|status(?: code)?|code)\W{1,2}\d{3})\b/i
 const WORD = /[\w.+@-]*\w/g
 
@@ -147,7 +147,7 @@ export function errorPattern(error: string): string {
     .join('')
 }
 
-/** For the conditions that are not offsets. */
+/** Returns a predicate for the filter's conditions other than partition and offsets. */
 export function letterMatcher(filter: DeadLetterFilter): (record: LogRecord<unknown>, letter: DeadLetter) => boolean {
   const { error, pattern, topic, group } = filter
   const key = filter.key === undefined ? undefined : Buffer.from(filter.key)

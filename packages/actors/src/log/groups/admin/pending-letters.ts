@@ -1,5 +1,5 @@
-// Reads the dead letters that are pending. The cursors of `REDRIVE_GROUP` say which: like those of `each`, they list the spans of offsets
-// that are still open, so letters can be redriven or discarded in any order.
+// Reads the pending dead letters, which the cursors of `REDRIVE_GROUP` track. Like the cursors of `each`, they list the unhandled offset
+// spans, so letters can be redriven or discarded in any order.
 
 import { type Cursor, REDRIVE_GROUP, unhandledSpans, unlessAborted, WalrusError } from '@walrus-log/core'
 import { currentPartitions } from '../../client/added-partitions.js'
@@ -17,19 +17,19 @@ import {
   letterMatcher,
 } from './letter-options.js'
 
-/** To skip more records than this, a new read is faster. */
+/** Starting a new read is faster than skipping this many records. */
 const SEEK_RECORDS_MIN = 4096
 const ERRORS_MAX = 1000
 const LETTERS_BYTES_MAX = 32 * 1024 * 1024
 
-/** The offsets of one partition that a call looks at. */
+/** The offsets that a call examines in one partition. */
 export interface LetterRange {
   partition: number
   from: number
   to: number
 }
 
-/** The cursors by partition, and the ranges that the filter leaves. Letters that come later are in none of them. */
+/** Returns the cursors by partition, and the offset ranges that the filter selects. The ranges exclude letters that arrive later. */
 export async function planLetters(
   { client, place }: AdministeredTopic,
   { partition, offset, ends }: DeadLetterFilter,
@@ -40,7 +40,7 @@ export async function planLetters(
   const nexts = currentPartitions(client.memory, place).map((at) => highWatermark(client, at))
   const places = choosePartitions(place, partition)
   if (offset !== undefined && places.length > 1) {
-    const message = `topic ${name} has ${places.length} partitions with offsets of their own; name the partition too`
+    const message = `topic ${name} has ${places.length} partitions, each with its own offsets; specify the partition too`
     throw new WalrusError('INVALID_ARGUMENT', message, { field: 'partition' })
   }
   const ranges = places.map(({ partition }) => {
@@ -51,7 +51,7 @@ export async function planLetters(
   return { cursors: new Map(cursors.map((cursor) => [cursor.partition, cursor])), ranges, nexts }
 }
 
-/** Pairs `from, to` of the pending offsets below `next`. */
+/** Returns the pending offsets below `next`, as flattened `from, to` pairs. */
 export function pendingSpans(
   { client, place }: AdministeredTopic,
   partition: number,
@@ -61,7 +61,7 @@ export function pendingSpans(
   return unhandledSpans(cursor ?? { offset: 0 }, readFirstOffset(client.memory, place.partitions[partition].slot), next)
 }
 
-/** The part of the spans from `from` to before `to`. */
+/** Clips the spans to [from, to). */
 export function spansWithin(spans: readonly number[], from: number, to: number): number[] {
   const within: number[] = []
   for (let index = 0; index < spans.length; index += 2) {
@@ -71,7 +71,7 @@ export function spansWithin(spans: readonly number[], from: number, to: number):
   return within
 }
 
-/** The records in the spans, batch by batch. They are views, valid until the next pull. */
+/** Yields the records in the spans, batch by batch. The records are views, valid until the next iteration. */
 export async function* readSpans(
   { client, place, access }: AdministeredTopic,
   partition: number,
@@ -85,7 +85,7 @@ export async function* readSpans(
       const records: LogRecord<unknown>[] = []
       let next = batch.baseOffset
       for (const record of batch) {
-        // The rest of a span may be compacted away, or lost.
+        // The rest of a span may have been compacted away or lost.
         while (record.offset >= spans[span + 1]) span += 2
         if (record.offset >= spans[span]) records.push(record)
         next = record.offset + 1
@@ -99,7 +99,7 @@ export async function* readSpans(
   }
 }
 
-/** Undefined for a record that is no dead letter. */
+/** Returns undefined if the record is not a dead letter. */
 export function letterOf(record: LogRecord<unknown>): DeadLetter | undefined {
   const letter = record.headers?.[DEAD_LETTER_HEADER] as Partial<DeadLetter> | null | undefined
   const { topic, partition, group } = letter ?? {}

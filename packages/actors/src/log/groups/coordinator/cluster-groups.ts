@@ -30,10 +30,10 @@ export interface ClusterGroupsOptions {
   /** The heartbeat call, which does not keep the process alive. */
   listen: Destination['attend']
   openCursorTopic: () => Promise<TopicPlace>
-  /** An open topic. */
+  /** Returns undefined unless the topic is open. */
   placeOf: (topic: string) => TopicPlace | undefined
   refresh: (topic: string) => Promise<void>
-  /** Opens the partitions that the topic lacks here to have this many. */
+  /** Opens new partitions until the topic has `partitions` of them in this process. */
   grow: (topic: string, createdMs: number, partitions: number) => Promise<void>
   onEvent: (event: CursorEvent) => void
 }
@@ -46,11 +46,10 @@ interface Member {
 }
 
 /**
- * Consumers call it like a `GroupService`, and it answers from the coordinator's last reply. Owned by the host's
- * thread.
+ * Has the interface of `GroupService`, and answers from the coordinator's last reply. Owned by the host's thread.
  *
- * Invariant: each member without a `failure` has one `attend` in flight that names its current `state`. Replies to
- * earlier ones are dropped.
+ * Invariant: each member without a `failure` has one `attend` in flight that carries its current `state`. Replies to earlier calls are
+ * dropped.
  */
 export class ClusterGroups implements GroupCalls, GroupAdminCalls {
   readonly #links: GroupLinks<ClusterGroups> = new GroupLinks(this, (thread) => this.#ended(thread))
@@ -65,7 +64,7 @@ export class ClusterGroups implements GroupCalls, GroupAdminCalls {
 
   async cursorLog(): Promise<CursorLogPlace> {
     this.#cursors ??= await this.#options.openCursorTopic()
-    // The first commit asks when to shorten the cursor log.
+    // The first commit asks for the compaction threshold.
     return { place: this.#cursors, compactAt: 0 }
   }
 
@@ -94,7 +93,7 @@ export class ClusterGroups implements GroupCalls, GroupAdminCalls {
     const member = { thread: request, state }
     this.#members.set(id, member)
     try {
-      this.#take(member, await destination.attend(member.state))
+      this.#applyReply(member, await destination.attend(member.state))
     } catch (error) {
       this.#members.delete(id)
       throw error
@@ -115,22 +114,22 @@ export class ClusterGroups implements GroupCalls, GroupAdminCalls {
     return { from: 'end', ends: await Promise.all(found) }
   }
 
-  #take(member: Member, attendance: Attendance | undefined): void {
+  #applyReply(member: Member, attendance: Attendance | undefined): void {
     const { id, group, topic } = member.state
     if (attendance === undefined || !this.#members.has(id)) return
     for (const move of attendance.moves) this.#options.onEvent({ type: 'cursor-moved', topic, group, ...move })
-    this.#attend(member, { shares: attendance.shares, isAssigned: attendance.isAssigned })
+    this.#heartbeat(member, { shares: attendance.shares, isAssigned: attendance.isAssigned })
     this.#links.notify(member.thread, id)
   }
 
-  #attend(member: Member, change: Partial<DistantMember>): void {
+  #heartbeat(member: Member, change: Partial<DistantMember>): void {
     const state = { ...member.state, ...change }
     member.state = state
-    // The coordinator has the marks of the cursors, which may be large.
+    // Omit the cursors' marks, which may be large and which the coordinator already has.
     const shares = state.shares?.map(({ marks: _marks, ...share }) => share) ?? null
     this.#options.listen({ ...state, shares }).then(
       (attendance) => {
-        if (member.state === state) this.#take(member, attendance)
+        if (member.state === state) this.#applyReply(member, attendance)
       },
       (error) => {
         member.failure = error
@@ -144,18 +143,18 @@ export class ClusterGroups implements GroupCalls, GroupAdminCalls {
     if (member === undefined) throw consumerFenced(group)
     if (member.failure !== undefined) throw member.failure
     const { topic, createdMs, shares } = member.state
-    // The coordinator may be the first to tell this process of added partitions.
+    // This process may first learn of new partitions from the coordinator.
     await this.#options.grow(topic, createdMs, Math.max(0, ...(shares ?? []).map(({ partition }) => partition + 1)))
     return [...(shares ?? [])]
   }
 
-  /** Tells the coordinator at once, so that a consumer that stops at the end of the topic waits for the added partitions. */
+  /** Notifies the coordinator at once, so that a consumer that stops at the end of the topic waits for the new partitions. */
   topicGrown({ config, partitions }: TopicPlace): void {
     for (const member of this.#members.values()) {
       const { topic, shares, isAssigned } = member.state
       if (topic !== config.name || member.failure !== undefined) continue
       // A member that is still joining has a call in flight.
-      if (shares !== null) this.#attend(member, { partitions: partitions.length, isAssigned: isAssigned && false })
+      if (shares !== null) this.#heartbeat(member, { partitions: partitions.length, isAssigned: isAssigned && false })
     }
   }
 
@@ -172,7 +171,7 @@ export class ClusterGroups implements GroupCalls, GroupAdminCalls {
     const earlier = released.filter(({ partition }) => !releases.some((release) => release.partition === partition))
     // A new coordinator may grant the partitions to this member again.
     const isAssigned = member.state.isAssigned === undefined ? undefined : false
-    this.#attend(member, { shares: shares?.filter(isKept) ?? null, released: [...earlier, ...releases], isAssigned })
+    this.#heartbeat(member, { shares: shares?.filter(isKept) ?? null, released: [...earlier, ...releases], isAssigned })
   }
 
   leaveGroup({ member }: Membership): Promise<void> {
@@ -200,7 +199,7 @@ export class ClusterGroups implements GroupCalls, GroupAdminCalls {
     return this.#options.destination.changeGroup(change)
   }
 
-  /** Every group that has a cursor in the topic. */
+  /** Returns the statistics of every group that has a cursor in the topic. */
   async stats(place: TopicPlace): Promise<GroupStats[]> {
     const { client, destination, refresh } = this.#options
     const groups = await destination.groups(place.config.name)
@@ -208,7 +207,7 @@ export class ClusterGroups implements GroupCalls, GroupAdminCalls {
     return groupStats(client, place, groups)
   }
 
-  /** Every group that has a cursor in an open topic. */
+  /** Returns the lag of every group that has a cursor in an open topic. */
   async lags(): Promise<GroupLag[]> {
     const { client, destination, refresh, placeOf } = this.#options
     const groups = await destination.groups(null)
@@ -216,7 +215,7 @@ export class ClusterGroups implements GroupCalls, GroupAdminCalls {
     return groupLags(client, groups, placeOf)
   }
 
-  /** A thread has ended. Its commits in flight still count, and then its partitions are reassigned. */
+  /** Removes the members of a thread that has exited, after its commits in flight have settled. */
   async #ended({ client, life }: ConsumerThread): Promise<void> {
     const dead = [...this.#members].filter(([, { thread }]) => thread.client === client && thread.life === life)
     if (dead.length === 0 || this.#cursors === undefined) return

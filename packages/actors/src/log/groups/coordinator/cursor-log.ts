@@ -18,23 +18,23 @@ import { CursorWriter } from '../cursor-writer.js'
 
 export { CURSOR_TOPIC, CURSOR_TOPIC_REQUEST }
 
-/** What the host does on threads that may wait for a disk. */
+/** File operations that the host runs on threads that may block. */
 export interface CursorFiles {
   readCursors(directory: string, from: number | undefined, end: number): Promise<CursorEntry[]>
   trimCursors(directory: string, before: number): Promise<void>
 }
 
-/** The cursor log as the host sees it: what it says, read on demand, and its length. Owned by the host's thread. */
+/** The host's view of the cursor log: reads it on demand and compacts it. Owned by the host's thread. */
 export class CursorLog {
   readonly place: TopicPlace
   readonly table = new CursorTable()
-  /** Where it is to be made shorter again. */
+  /** The offset at which the next compaction is due. */
   compactAt: number
   readonly #client: LogClient
   readonly #files: CursorFiles
   #writer: CursorWriter | undefined
   #readTo: number | undefined
-  /** Calls that read or shorten run one after the other. */
+  /** Serializes reads and compactions. */
   readonly #inOrder = inOrder()
 
   constructor(client: LogClient, files: CursorFiles, place: TopicPlace) {
@@ -44,7 +44,7 @@ export class CursorLog {
     this.compactAt = readFirstOffset(client.memory, place.partitions[0].slot) + commitsMax(this.table)
   }
 
-  /** Brings the table up to all that is durable at the call. */
+  /** Applies all entries that are durable at the time of the call to the table. */
   catchUp(): Promise<void> {
     return this.#inOrder(() => this.#catchUp())
   }
@@ -64,14 +64,14 @@ export class CursorLog {
     return this.#cursorWriter().write(cursors, isAtomic)
   }
 
-  /** Copies what is alive to the log's end and removes what is said again by that. `isLong`: however few commits it has. */
+  /** Copies the live entries to the end of the log and trims the originals. `isLong` forces this regardless of the number of commits. */
   compact(deadKeys: () => Promise<(key: CursorKey) => boolean>, isLong = false): Promise<number> {
     return this.#inOrder(async () => {
       const [partition] = this.place.partitions
       if (!isLong && highWatermark(this.#client, partition) < this.compactAt) return this.compactAt
       await this.#catchUp()
       const before = this.#readTo ?? 0
-      // Asked for only now: a cursor that has been read speaks of a topic that was there by then.
+      // List the topics only now, so that the list includes the topic of every cursor that has been read.
       this.table.forget(await deadKeys())
       await this.#cursorWriter().copy(cursorCopies(this.table))
       await this.#files.trimCursors(partition.directory, before)
@@ -81,7 +81,7 @@ export class CursorLog {
   }
 
   #cursorWriter(): CursorWriter {
-    // Grants make the log longer too, even if no consumer ever commits.
+    // Grants also grow the log, even if no consumer ever commits.
     this.#writer ??= new CursorWriter(this.#client, { place: this.place, compactAt: this.compactAt })
     return this.#writer
   }

@@ -2,16 +2,16 @@ import { threadId } from 'node:worker_threads'
 import { newPortName, takePorts } from '../../../runtime/threads/offered-ports.js'
 import type { HostPlace, JoinRequest, Notice } from '../../client/group-messages.js'
 
-/** One life of a thread that has consumers. */
+/** One incarnation of a thread that has consumers. */
 export type ConsumerThread = Pick<JoinRequest, 'client' | 'life'>
 
-/** Those of the logs that were opened in this thread, by number. */
+/** The links of the logs opened in this thread, by log number. */
 const opened = new Map<number, GroupLinks<unknown>>()
 
-/** The host's ways to the threads that have consumers: it tells members of changes, and learns when a thread has ended. */
+/** The host's connections to the threads that have consumers. Notifies members of changes, and detects when a thread exits. */
 export class GroupLinks<Owner> {
   readonly place: HostPlace = { thread: threadId, log: newPortName() }
-  /** Who keeps the groups. */
+  /** The service that manages the groups. */
   readonly owner: Owner
   readonly #links = new Map<number, { life: number; send: (notice: Notice) => void }>()
   readonly #onEnded: (thread: ConsumerThread) => Promise<void>
@@ -21,24 +21,24 @@ export class GroupLinks<Owner> {
     this.owner = owner
     this.#onEnded = onEnded
     opened.set(this.place.log, this)
-    // A thread that is attached to this log will have consumers.
+    // An attached thread connects when its first consumer joins a group.
     this.#stopTaking = takePorts(this.place.log, ({ thread, life }, port) => {
       this.add({ client: thread, life }, (notice) => port.postMessage(notice))
       port.once('close', () => void this.remove({ client: thread, life }))
     })
   }
 
-  /** Those of a log that was opened in this thread. */
+  /** Returns the links of a log, if it was opened in this thread. */
   static local(place: HostPlace): GroupLinks<unknown> | undefined {
     return place.thread === threadId ? opened.get(place.log) : undefined
   }
 
-  /** A thread of this process has consumers, and is told of what concerns them by `send`. */
+  /** Registers a thread of this process that has consumers. `send` delivers its notices. */
   add({ client, life }: ConsumerThread, send: (notice: Notice) => void): void {
     this.#links.set(client, { life, send })
   }
 
-  /** Whether the thread lives. */
+  /** Whether the thread is alive. */
   has({ client, life }: ConsumerThread): boolean {
     return this.#links.get(client)?.life === life
   }
@@ -47,7 +47,7 @@ export class GroupLinks<Owner> {
     if (this.has(thread)) this.#links.get(thread.client)!.send(member)
   }
 
-  /** The thread has ended. */
+  /** Called when the thread has exited. */
   async remove(thread: ConsumerThread): Promise<void> {
     if (this.has(thread)) this.#links.delete(thread.client)
     if (opened.has(this.place.log)) await this.#onEnded(thread)

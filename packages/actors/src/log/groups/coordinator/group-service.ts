@@ -40,22 +40,22 @@ import { type ConsumerThread, GroupLinks } from './group-links.js'
 import { groupLags, groupStats } from './group-stats.js'
 import { lanesSettled } from './lanes-settled.js'
 
-/** What the groups need of the host. */
+/** The host services that `GroupService` needs. */
 export interface GroupHost extends CursorFiles {
-  /** Opens the cursor log's topic; where there is none, makes it if `isWanted`. Not to be called twice at once. */
+  /** Opens the cursor topic, and creates it if it is missing and `isWanted` is set. Calls must not overlap. */
   openCursorTopic(isWanted: boolean): Promise<TopicPlace | undefined>
-  /** Runs what changes a topic when no other change of that topic is under way. */
+  /** Runs `action` once no other change of the topic is in progress. */
   change<Result>(topic: string, action: () => Promise<Result>): Promise<Result>
   topics(): Promise<TopicConfig[]>
-  /** An open topic. */
+  /** Returns undefined unless the topic is open. */
   placeOf(topic: string): Promise<TopicPlace> | undefined
-  /** Module of the file system that is read from. */
+  /** The module that provides the file system for reads. */
   readonly fileSystem: string | undefined
 }
 
 type Group = ConsumerGroup<JoinRequest>
 
-/** All consumer groups of an open log: who has which partition, and where every group is. Owned by the host's thread. */
+/** Tracks the assignments and cursors of all consumer groups of an open log. Owned by the host's thread. */
 export class GroupService implements GroupCalls, GroupAdminCalls {
   readonly #links: GroupLinks<GroupService> = new GroupLinks(this, (thread) => this.#ended(thread))
   readonly place: HostPlace = this.#links.place
@@ -63,15 +63,15 @@ export class GroupService implements GroupCalls, GroupAdminCalls {
   readonly #client: LogClient
   #loading: Promise<unknown> = Promise.resolve()
   readonly #onEvent: (event: CursorEvent | TaskFailed) => void
-  /** Those that have members: what else there is to know of a group is in the cursor log. */
+  /** Only the groups that have members. All other group state is in the cursor log. */
   readonly #groups = new Map<string, Group>()
   #log: CursorLog | undefined
-  /** There whenever `#log` is. */
+  /** Defined whenever `#log` is. */
   #kafka: KafkaGroups | undefined
   #kafkaListener: ConsumerThread | undefined
-  /** There is no cursor log, and only this service creates one. */
+  /** The cursor log is known not to exist. Only this service can create it. */
   #isAbsent = false
-  /** The topics by name, for all callers in this tick. */
+  /** The topics by name, cached for the current tick. */
   #configs: Promise<Map<string, TopicConfig>> | undefined
   #members = 0
   #isClosed = false
@@ -107,16 +107,16 @@ export class GroupService implements GroupCalls, GroupAdminCalls {
     const place = await this.#placeOf(request.topic, request.createdMs)
     const member = ++this.#members
     const group = await this.#enter(log, place, request.group, (group) => group.join(member, request))
-    // It may have ended while it joined; that would not be reported again.
+    // The thread may have exited during the join, and that would not be reported again.
     if (request.client !== this.#client.client && !this.#links.has(request)) group.leave(member)
     return member
   }
 
-  /** Runs a join or a change, unless Kafka's clients are in the group. */
+  /** Runs a join or a change, unless the group has Kafka members. */
   #enter(log: CursorLog, place: TopicPlace, name: string, use: (group: Group) => Promise<void>): Promise<Group> {
     const key = { group: name, topic: place.config.name }
     return this.#kafka!.enter(key, async () => {
-      // The topic may have been deleted while Kafka's commits were written.
+      // The topic may have been deleted while Kafka commits were being written.
       await this.#placeOf(key.topic, place.config.createdMs)
       const group = this.#groups.get(keyOf(key)) ?? this.#makeGroup(log, place, name)
       await use(group)
@@ -142,7 +142,7 @@ export class GroupService implements GroupCalls, GroupAdminCalls {
 
   #beginKafka(thread: ConsumerThread): HostPlace {
     if (this.#kafkaListener !== undefined)
-      throw new WalrusError('INVALID_ARGUMENT', 'this log has a Kafka listener already; close that one first')
+      throw new WalrusError('INVALID_ARGUMENT', 'this log already has a Kafka listener; close it first')
     this.#kafkaListener = thread
     return this.place
   }
@@ -154,7 +154,7 @@ export class GroupService implements GroupCalls, GroupAdminCalls {
     await this.#kafka?.releaseAll().catch(() => {})
   }
 
-  /** The cursors of a `'store'` topic wait for the bucket too. */
+  /** Waits until the cursors are in the bucket, if any of the topics has `'store'` durability. */
   async #stored(topics: readonly string[]): Promise<void> {
     const { memory, control } = this.#client
     if (!memory.hasStore) return
@@ -174,7 +174,7 @@ export class GroupService implements GroupCalls, GroupAdminCalls {
 
   async groupCursors(topic: string, createdMs: number): Promise<GroupCursors[]> {
     await this.#placeOf(topic, createdMs)
-    // Opening a topic ignores a cursor log that cannot be read. Here that must not look like a log without groups.
+    // Opening a topic ignores an unreadable cursor log. Here it must raise an error instead of returning no groups.
     if (!this.#isAbsent) await this.#loaded()
     return (await this.#cursors(topic)).filter((group) => group.createdMs === createdMs)
   }
@@ -209,12 +209,12 @@ export class GroupService implements GroupCalls, GroupAdminCalls {
     this.#onEvent(event)
   }
 
-  /** Every group that has a cursor or a member in the topic. */
+  /** Returns the statistics of every group that has a cursor or a member in the topic. */
   async stats(place: TopicPlace): Promise<GroupStats[]> {
     return groupStats(this.#client, place, await this.#cursors(place.config.name))
   }
 
-  /** Every group that has a cursor in an open topic. */
+  /** Returns the lag of every group that has a cursor in an open topic. */
   async lags(): Promise<GroupLag[]> {
     return groupLags(this.#client, await this.#cursors(undefined), (topic) => this.#host.placeOf(topic))
   }
@@ -231,7 +231,7 @@ export class GroupService implements GroupCalls, GroupAdminCalls {
     )
   }
 
-  /** Whether a group has handled records that the topic, which is being opened, no longer has. */
+  /** Whether any group's cursor is past the end of the topic that is being opened. */
   async isPastEnd(place: TopicPlace): Promise<boolean> {
     return (await this.#pastEnd(place)).length > 0
   }
@@ -246,7 +246,7 @@ export class GroupService implements GroupCalls, GroupAdminCalls {
     )
   }
 
-  /** Before any producer can append to a topic that may have lost records, so that no group skips the ones that replace them. */
+  /** Rewinds cursors that are past the end of a topic that lost records. Must run before any append, or groups would skip the new records. */
   async rewind(place: TopicPlace): Promise<void> {
     // If the cursor log cannot be read, the topic stays closed until it is repaired.
     const log = await this.#load(false)
@@ -267,7 +267,7 @@ export class GroupService implements GroupCalls, GroupAdminCalls {
     return [...this.#groups.keys()]
   }
 
-  /** The host has added partitions to this place, which its groups share. */
+  /** Called when the host has added partitions to the topic. */
   topicGrown({ config, partitions }: TopicPlace): void {
     for (const [key, group] of this.#groups) if (key.startsWith(`${config.name}/`)) group.grow(partitions.length)
   }
@@ -281,7 +281,7 @@ export class GroupService implements GroupCalls, GroupAdminCalls {
     this.#log?.table.forget((key) => key.topic === topic)
   }
 
-  /** A thread has ended: what it had on its way to the cursor log counts, then its partitions go to others. */
+  /** Removes the members of a thread that has exited, after its commits in flight have settled. */
   async #ended({ client, life }: ConsumerThread): Promise<void> {
     void this.#endKafka({ client, life })
     const dead: { group: Group; member: number }[] = []
@@ -295,7 +295,6 @@ export class GroupService implements GroupCalls, GroupAdminCalls {
     for (const { group, member } of dead) group.leave(member)
   }
 
-  /** Grants nothing any more. */
   close(): void {
     if (this.#isClosed) return
     this.#isClosed = true
@@ -305,7 +304,7 @@ export class GroupService implements GroupCalls, GroupAdminCalls {
   #makeGroup(log: CursorLog, place: TopicPlace, group: string): Group {
     const topic = place.config.name
     const key = keyOf({ topic, group })
-    const made = new ConsumerGroup<JoinRequest>({
+    const created = new ConsumerGroup<JoinRequest>({
       log,
       key: { group, topic, createdMs: place.config.createdMs },
       partitions: place.partitions.length,
@@ -319,14 +318,14 @@ export class GroupService implements GroupCalls, GroupAdminCalls {
       onMoved: (partition, from, to, reason) =>
         this.#onEvent({ type: 'cursor-moved', reason, topic, partition, group, from, to }),
       onIdle: () => {
-        if (this.#groups.get(key) === made) this.#groups.delete(key)
+        if (this.#groups.get(key) === created) this.#groups.delete(key)
       },
     })
-    this.#groups.set(key, made)
-    return made
+    this.#groups.set(key, created)
+    return created
   }
 
-  /** Throws what a member is told that is in no group any more. */
+  /** Throws `CONSUMER_FENCED` or `UNKNOWN_TOPIC` if the group no longer exists. */
   #groupOf(membership: Membership): Group {
     const group = this.#groups.get(keyOf(membership))
     if (group !== undefined) return group
@@ -335,7 +334,7 @@ export class GroupService implements GroupCalls, GroupAdminCalls {
   }
 
   #next({ partitions }: TopicPlace, partition: number): number {
-    // A restored topic may have fewer partitions than its groups know.
+    // A restored topic may have fewer partitions than its groups have cursors for.
     return partition < partitions.length ? highWatermark(this.#client, partitions[partition]) : 0
   }
 
@@ -348,7 +347,7 @@ export class GroupService implements GroupCalls, GroupAdminCalls {
     return this.#log ?? (await this.#host.change(CURSOR_TOPIC, async () => (await this.#load(true))!))
   }
 
-  /** Topics may be opened at once: the cursor log is opened by one of them, and the others wait. Called within a change. */
+  /** Loads the cursor log once, even if several topics are being opened concurrently. Must be called within a topic change. */
   #load(isWanted: boolean): Promise<CursorLog | undefined> {
     const loading = this.#loading.then(() => this.#loadNext(isWanted))
     this.#loading = loading.catch(() => {})
@@ -382,7 +381,7 @@ export class GroupService implements GroupCalls, GroupAdminCalls {
     return config && ownerBySettings(config, (name) => configs.get(name))
   }
 
-  /** Listing them reads the disk, and one request may ask about 100,000. */
+  /** Cached, because listing the topics reads the disk, and one request may ask about 100,000 of them. */
   #topics(): Promise<Map<string, TopicConfig>> {
     if (this.#configs !== undefined) return this.#configs
     void Promise.resolve().then(() => {
@@ -392,7 +391,7 @@ export class GroupService implements GroupCalls, GroupAdminCalls {
     return this.#configs
   }
 
-  /** Where the topics cannot be told, since the settings of one are damaged, none of them counts as deleted. */
+  /** If the topics cannot be listed because one has corrupt settings, no topic counts as deleted. */
   async #deadKeys(): Promise<(key: CursorKey) => boolean> {
     const topics = await this.#topics().catch(() => undefined)
     if (topics === undefined) return () => false
@@ -403,7 +402,7 @@ export class GroupService implements GroupCalls, GroupAdminCalls {
 const isSameThread = (one: ConsumerThread | undefined, other: ConsumerThread): boolean =>
   one?.client === other.client && one.life === other.life
 
-/** A topic's name holds no slash. A deleted topic's groups are gone before another one of its name is there. */
+/** Unambiguous, because topic names contain no slash, and a deleted topic's groups are removed before its name is reused. */
 function keyOf({ topic, group }: { topic: string; group: string }): string {
   return `${topic}/${group}`
 }

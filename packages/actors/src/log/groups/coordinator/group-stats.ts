@@ -9,7 +9,7 @@ import type { GroupLag } from '../../shared/stats.js'
 /** A cluster's group for the text protocol's `GET`, which reads only the first partition. */
 const GET_GROUP = '__get'
 
-/** How far these groups are in the topic, by what is committed. Those of an earlier topic of its name are left out. */
+/** Returns the groups' committed progress in the topic. Omits the groups of an earlier topic with the same name. */
 export function groupStats(client: LogClient, place: TopicPlace, groups: readonly GroupCursors[]): GroupStats[] {
   return groups
     .filter(({ createdMs }) => createdMs === place.config.createdMs)
@@ -18,7 +18,7 @@ export function groupStats(client: LogClient, place: TopicPlace, groups: readonl
       const known = new Map(cursors.map((cursor) => [cursor.partition, cursor]))
       for (const at of place.partitions) {
         const first = readFirstOffset(client.memory, at.slot)
-        // In a partition that was added since its last member left, the group begins at the first record.
+        // In a partition that was added after its last member left, the group starts at the first record.
         const cursor = known.get(at.partition) ?? (group === GET_GROUP ? undefined : { offset: first })
         if (cursor !== undefined) addCursor(stats, at.partition, cursor, first, highWatermark(client, at))
       }
@@ -26,7 +26,7 @@ export function groupStats(client: LogClient, place: TopicPlace, groups: readonl
     })
 }
 
-/** The lags of those groups whose topics are open. */
+/** Returns the lags of the groups whose topics are open. */
 export async function groupLags(
   client: LogClient,
   groups: readonly GroupCursors[],
@@ -47,7 +47,7 @@ export async function groupLags(
   return (await Promise.all(lags)).flat()
 }
 
-/** Adds what a committed cursor says of a partition that has the offsets [first, next). */
+/** Adds the statistics of one committed cursor. The partition has the offsets [first, next). */
 function addCursor(stats: GroupStats, partition: number, cursor: Cursor, first: number, next: number): void {
   const lag = cursorLag(cursor, first, next)
   const deliveries = cursorDeliveries(cursor, first, next)

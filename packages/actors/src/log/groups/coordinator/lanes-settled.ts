@@ -16,12 +16,12 @@ import { sleep } from '../../../runtime/timers.js'
 import type { PartitionPlace } from '../../client/place.js'
 import { openLanes } from '../../lanes/lane-table.js'
 
-/** A thread hardly ever dies with something on its way, and a sync is over in milliseconds. */
-const LOOK_MS = 2
+/** Polling is enough: threads rarely die with batches in flight, and a sync takes milliseconds. */
+const POLL_MS = 2
 
 /**
- * Resolves when all records that a thread has published to a partition's writer are settled. The thread has ended,
- * perhaps before it set the ready bit. Its lanes do not move any more, so this waits for their present ends.
+ * Resolves when all records that an exited thread published to a partition's writer are settled. The thread may have exited before setting
+ * the ready bit. Its lanes' tails no longer move, so this waits for their current values.
  */
 export async function lanesSettled(memory: SharedMemory, client: number, place: PartitionPlace): Promise<void> {
   const { words } = memory
@@ -34,9 +34,9 @@ export async function lanesSettled(memory: SharedMemory, client: number, place: 
       Atomics.or(words, writerAt(place.writer) + WRITER_READY_AT + (lane >>> 5), 1 << (lane & 31))
       ring(words, writerAt(place.writer) + WRITER_DOORBELL_AT)
     }
-    while (!isTaken() && memory.isOpen) await sleep(LOOK_MS)
+    while (!isTaken() && memory.isOpen) await sleep(POLL_MS)
     const written = Atomics.load(words, at + LANE_WRITTEN_AT)
     const isSettled = (): boolean => ((Atomics.load(words, at + LANE_SETTLED_AT) - written) | 0) >= 0
-    while (!isSettled() && memory.isOpen) await sleep(LOOK_MS)
+    while (!isSettled() && memory.isOpen) await sleep(POLL_MS)
   }
 }

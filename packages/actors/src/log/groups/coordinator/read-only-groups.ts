@@ -19,15 +19,15 @@ import { groupStats } from './group-stats.js'
 
 export interface ReadOnlyGroupHost extends CursorFiles {
   readonly fileSystem: string | undefined
-  /** Looks at what the process that writes has published by now. */
+  /** Reads the watermarks that the writing process has published. */
   refresh(): Promise<void>
-  /** The cursor log's topic; undefined if it does not exist. */
+  /** Returns undefined if the cursor topic does not exist. */
   openCursorTopic(): Promise<TopicPlace | undefined>
 }
 
 /**
- * Consumer groups as a read-only log sees them: where they have got to. A consumer here takes no part in its
- * group: it has all partitions, begins at the cursors, and moves none.
+ * The consumer groups of a read-only log. A consumer here does not join its group: it gets all partitions, starts at the committed cursors,
+ * and never commits.
  */
 export class ReadOnlyGroups {
   readonly place: HostPlace = { thread: threadId, log: 0 }
@@ -45,7 +45,7 @@ export class ReadOnlyGroups {
   async join({ group, from }: JoinRequest, place: TopicPlace): Promise<number> {
     const log = await this.#caughtUp()
     const { name, createdMs } = place.config
-    // A group that has begun reads partitions that were added since from their first record.
+    // A group that already has cursors reads newly added partitions from their first record.
     const hasBegun = place.partitions.some(({ partition }) =>
       log?.table.get({ group, topic: name, createdMs, partition }),
     )
@@ -117,16 +117,16 @@ export class ReadOnlyGroups {
   async #caughtUp(): Promise<CursorLog | undefined> {
     for (;;) {
       const isNew = this.#log === undefined
-      // Others may ask at the same time: each continues with the one that it has caught up with itself.
+      // Calls may overlap, so each one keeps using the instance that it has caught up.
       const log = this.#log ?? (await this.#open())
-      // Cursors that were committed before this call are seen.
+      // Make cursors that were committed before this call visible.
       await this.#host.refresh()
       try {
         await log?.catchUp()
         this.#log = log
         return log
       } catch (error) {
-        // Its writer has made it shorter: what it says now begins further on, and says everything.
+        // The writer has compacted the log. Read it again from its new start, which still has all cursors.
         if (this.#log === log) this.#log = undefined
         if (isNew || !(isWalrusError(error) && error.code === 'OFFSET_OUT_OF_RANGE')) throw error
       }

@@ -5,17 +5,17 @@ import type { DeliveryContext } from './each-options.js'
 const PARTITION_SIGNAL = Symbol('partition signal')
 
 /**
- * For the project's own functions, which need a signal for each record and remove their listeners: one that all calls of the
- * partition share. It aborts when the consumer is closed or loses the partition.
+ * Returns a signal that all calls of the partition share. It aborts when the consumer is closed or loses the partition. For internal
+ * handlers that need a signal for every record; they must remove their listeners.
  */
 export function partitionSignalOf(context: DeliveryContext): AbortSignal {
   return (context as DeliveryContext & { [PARTITION_SIGNAL]: AbortSignal })[PARTITION_SIGNAL]
 }
 
-/** One call of the function of `each`. Its signal is made on first use, because that costs as much as dozens of calls. */
+/** One call of an `each` handler. Its signal is created on first use, because creating one costs as much as dozens of calls. */
 export class Call<Item = unknown> {
   readonly attempt: number
-  /** Stands for the signal, which `context` gives in its place. */
+  /** A placeholder. The proxy from `contextOf` returns the real signal. */
   readonly signal = undefined
   readonly #signals: CallSignals
   readonly #delivery: Delivery<Item>
@@ -32,7 +32,7 @@ export class Call<Item = unknown> {
     return call.#delivery
   }
 
-  /** A proxy, because `{ ...context }` would drop a getter of the class, and a getter for each object is slow to define. */
+  /** Returns a proxy, because `{ ...context }` would drop a prototype getter, and defining a getter on each object is slow. */
   static contextOf(call: Call): DeliveryContext {
     return new Proxy(call, Call.#handler) as unknown as DeliveryContext
   }
@@ -53,20 +53,20 @@ export class Call<Item = unknown> {
     return this.#controller.signal
   }
 
-  /** Aborts its signal, also if that is first asked for later. */
+  /** Aborts the call's signal, even if the handler only reads it later. */
   static abort(call: Call, reason: unknown): void {
     call.#controller ??= new AbortController()
     call.#controller.abort(reason)
   }
 
-  /** Its signal does not abort from now on. */
+  /** After this, the call's signal no longer aborts. */
   static end(call: Call): void {
     call.#hasEnded = true
     if (call.#controller !== undefined) call.#signals.delete(call.#controller)
   }
 }
 
-/** The signals of the running calls that have asked for one. */
+/** The signals of the running calls that have requested one. */
 export class CallSignals {
   readonly #partitions = new Map<AbortController, Delivery<unknown>['of']>()
   readonly #shared = new WeakMap<Delivery<unknown>['of'], AbortSignal>()
@@ -91,7 +91,7 @@ export class CallSignals {
     this.#partitions.delete(controller)
   }
 
-  /** Aborts those of partitions that the consumer has lost. */
+  /** Aborts the signals of partitions that the consumer has lost. */
   abortLost(): void {
     for (const [controller, { isGone }] of this.#partitions) {
       if (!isGone && !this.#isStopped) continue
@@ -100,7 +100,7 @@ export class CallSignals {
     }
   }
 
-  /** Aborts all, also those that are asked for later. */
+  /** Aborts all signals, including those requested later. */
   stop(): void {
     this.#isStopped = true
     this.abortLost()

@@ -1,4 +1,5 @@
-// A crash ends all consumers of a thread. So while one runs a record that is suspected of a crash, the others start no calls.
+// A crash kills all consumers of a thread. While one consumer runs a record that is suspected of causing a crash, the others therefore
+// start no calls.
 
 import { clearTimeout, setTimeout } from '../../../runtime/timers.js'
 import type { LogClient } from '../../client/log-client.js'
@@ -6,11 +7,11 @@ import type { LogClient } from '../../client/log-client.js'
 /** One call of `each`. */
 export interface Contender {
   readonly running: number
-  /** It may have been excluded or admitted, or its exclusion has ended. */
+  /** Called when this contender may have been excluded, admitted or released. */
   onExclusion(): void
 }
 
-/** The longest wait for the others' calls, and then for the suspect's. A call may be waiting for another consumer's work. */
+/** Limits the wait for the other consumers' calls, and then for the suspect's call. A call may itself be waiting for another consumer. */
 export const EXCLUSION_MS_MAX = 30_000
 
 const exclusions = new WeakMap<LogClient, Exclusion>()
@@ -44,7 +45,7 @@ export class Exclusion {
     return this.#owner !== undefined && this.#owner !== contender
   }
 
-  /** Excludes all others, and calls `admit` when their calls have ended. `owner` is not excluded itself. */
+  /** Excludes all contenders except `owner`, and calls `admit` when their running calls have finished. */
   acquire(owner: Contender, admit: () => void): void {
     this.#owner = owner
     this.#admit = admit
@@ -52,7 +53,7 @@ export class Exclusion {
     this.maybeAdmit()
   }
 
-  /** To be called when calls have ended. */
+  /** Must be called whenever calls have finished. */
   maybeAdmit(): void {
     if (this.#admit !== undefined && [...this.#contenders].every(({ running }) => running === 0)) this.#admitOwner()
   }

@@ -1,4 +1,12 @@
-import { checkName, checkOptions, type DeliveryOrder, OPEN_RECORDS_MAX, shown, WalrusError } from '@walrus-log/core'
+import {
+  checkName,
+  checkOptions,
+  type DeliveryOrder,
+  invalidOption,
+  OPEN_RECORDS_MAX,
+  shown,
+  WalrusError,
+} from '@walrus-log/core'
 import * as z from '../../../runtime/schema.js'
 import type { LogRecord } from '../../read/batch.js'
 import type { CallOptions } from '../../shared/options.js'
@@ -47,11 +55,11 @@ export type EachOptions = {
 
 /** Options of `consumer.close` and `subscription.stop`. */
 export type StopOptions = CallOptions & {
-  /** How long running calls may take to finish. The rest are cut off and redelivered, and do not count as failed. */
+  /** How long running calls may take to finish. Unfinished calls are aborted and their records redelivered; they do not count as failed. */
   deadlineMs?: number | undefined
 }
 
-/** What `setTimeout` takes. */
+/** The longest delay that `setTimeout` accepts. */
 export const TIMER_MS_MAX = 2 ** 31 - 1
 /** A year. */
 const PAUSE_MS_MAX = 365 * 24 * 3_600_000
@@ -66,7 +74,7 @@ const eachOptions = z.later(() =>
     retryMs: z.optional(
       z.known<readonly number[] | RetryPause>(
         (given) => typeof given === 'function' || (Array.isArray(given) && Array.from(given).every(isPause)),
-        `a function, or an array in which each is ${PAUSE_WORDS}`,
+        `a function, or an array in which each element is ${PAUSE_WORDS}`,
       ),
     ),
     deadLetters: z.optional(z.string()),
@@ -83,10 +91,10 @@ const eachOptions = z.later(() =>
 )
 
 const deadline = z.later(() =>
-  z.known<number>((ms) => typeof ms === 'number' && ms >= 0, 'a number of milliseconds from 0 on'),
+  z.known<number>((ms) => typeof ms === 'number' && ms >= 0, 'a non-negative number of milliseconds'),
 )
 
-/** The deadline among the options of a stop, whatever else they have. Throws `INVALID_ARGUMENT`. */
+/** Returns the validated `deadlineMs`, ignoring all other options. Throws `INVALID_ARGUMENT`. */
 export function stopDeadlineOf(options: StopOptions | undefined): number | undefined {
   let given: number | undefined
   try {
@@ -102,8 +110,8 @@ export function stopDeadlineOf(options: StopOptions | undefined): number | undef
 const relays = new WeakSet<object>()
 
 /**
- * Declares that `deliver` only passes its records on to a durable queue. A bad record there crashes the process again whatever `each`
- * runs, so a crash must not count against the running record.
+ * Declares that `deliver` only forwards its records to a durable queue. A bad record in that queue crashes the process no matter which
+ * record `each` is running, so a crash must not count against the running record.
  */
 export function markAsRelay(deliver: Deliver<never>): void {
   relays.add(deliver)
@@ -111,7 +119,7 @@ export function markAsRelay(deliver: Deliver<never>): void {
 
 const longestPauses = new WeakMap<RetryPause, number>()
 
-/** Declares that the function gives no pause longer than `pauseMsMax`. */
+/** Declares that the function never returns a delay longer than `pauseMsMax`. */
 export function withLongestPause(pauseMs: RetryPause, pauseMsMax: number): RetryPause {
   longestPauses.set(pauseMs, pauseMsMax)
   return pauseMs
@@ -120,9 +128,9 @@ export function withLongestPause(pauseMs: RetryPause, pauseMsMax: number): Retry
 export interface FilledEachOptions {
   parallel: number
   order: DeliveryOrder
-  /** Throws what the user's function throws, and `INVALID_ARGUMENT` where that gives no pause. */
+  /** Rethrows errors of the user's function, and throws `INVALID_ARGUMENT` if it returns an invalid delay. */
   pauseMs: RetryPause
-  /** The longest pause that it can give. */
+  /** The longest delay that `pauseMs` can return. */
   pauseMsMax: number
   deadLetters: string | undefined
   timeoutMs: number | undefined
@@ -130,10 +138,10 @@ export interface FilledEachOptions {
   countsCrashes: boolean
 }
 
-/** `topic`: the one that is consumed. */
+/** `topic` is the topic being consumed. */
 export function checkEach(deliver: unknown, options: EachOptions, topic: string): FilledEachOptions {
   if (typeof deliver !== 'function') {
-    throw invalid('deliver', `each takes a function, but ${shown(deliver)} was given; pass one that handles a record`)
+    throw invalidOption('deliver', 'a function', deliver)
   }
   const { parallel, order, retryMs = [], deadLetters, timeoutMs, ratePerSecond } = checkOptions(eachOptions(), options)
   if (deadLetters !== undefined) checkName('topic', deadLetters)

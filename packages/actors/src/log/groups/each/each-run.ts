@@ -14,7 +14,7 @@ import { Call, CallSignals } from './call-signals.js'
 import { type Contender, Exclusion } from './each-exclusion.js'
 import { type Deliver, type FilledEachOptions, TIMER_MS_MAX } from './each-options.js'
 
-/** What `each` needs of its consumer. */
+/** The parts of the consumer that `each` uses. */
 export interface EachParts {
   client: LogClient
   topic: TopicPlace
@@ -22,17 +22,17 @@ export interface EachParts {
   options: FilledConsumerOptions
   session: ConsumerSession<unknown>
   watch: PartitionWatch
-  /** Runs `action` when no other call uses the session. Rejects where the consumer is over. */
+  /** Runs `action` when no other call is using the session. Rejects if the consumer is closed or has failed. */
   use: (action: () => Promise<void>) => Promise<void>
 }
 
-/** A look at the clock costs a third of a delivery. */
-const CALLS_BETWEEN_LOOKS = 16
+/** Reading the clock costs a third as much as a delivery. */
+const CALLS_PER_CLOCK_CHECK = 16
 
 /**
- * One call of `consumer.each`. `RetryScheduler` decides; this reads for it, calls the user's function, commits, and keeps
- * its time. Reading is one loop (`run`), each call that runs is in another (`#callInTurn`), and `#turn` does the rest once
- * in a turn of the event loop, so that one commit does for all calls that have ended in it.
+ * One call of `consumer.each`. `RetryScheduler` makes the decisions; this class reads records, calls the handler, commits and runs the
+ * timers. `run` is the read loop, and each concurrent call has its own loop (`#callInTurn`). `#turn` does the rest once per event loop
+ * turn, so that one commit covers all calls that finished in that turn.
  */
 export class EachRun implements Contender {
   readonly deliveries: RetryScheduler<LogRecord>
@@ -45,20 +45,20 @@ export class EachRun implements Contender {
   /** The record for which the thread's other consumers were excluded. */
   #suspect: Delivery<LogRecord> | undefined
   #isPaused = false
-  /** No call begins any more, and `each` resolves when those that run have ended. */
+  /** No new calls start, and `each` resolves when the running ones have finished. */
   #isFinishing = false
-  /** The generation of the consumer's partitions at the last look for lost ones. */
+  /** The generation of the consumer's partitions at the last check for lost partitions. */
   #generation = 0
-  /** Tries are due at dates, which outlast the process. Within it, the clock neither jumps nor is a test's. */
+  /** Retries are due at wall-clock times, which survive a restart. Within the process, time is monotonic and unaffected by a mocked `Date`. */
   readonly #originMs = Date.now() - performance.now()
   #deadLetters: DeadLetters | undefined
-  /** No call begins any more, and `each` rejects with this when those that run have ended. */
+  /** No new calls start, and `each` rejects with this error when the running ones have finished. */
   #failure: { error: unknown } | undefined
-  /** Nothing more can be read, and `each` rejects with this when the records before are done. */
+  /** Reading has failed. `each` rejects with this error when the records already read are handled. */
   #unreadable: { error: unknown } | undefined
   #isStopped = false
   #isDrained = false
-  /** Without `follow`: its partitions are done, but it may get more. */
+  /** Without `follow`: the current partitions are finished, but more may be assigned. */
   #awaitsAssignment = false
   #isCommitting = false
   #isYielding = false
@@ -83,19 +83,20 @@ export class EachRun implements Contender {
     this.#options = options
   }
 
-  /** Resolves when there is nothing more to do, or at `stop`. The caller closes the consumer, which commits. */
+  /** Resolves when all work is done, or after `stop`. The caller then closes the consumer, which commits. */
   async run(): Promise<void> {
     const { client, topic, session, watch, use, options } = this.#parts
     this.#exclusion.join(this)
     try {
       const { deadLetters } = this.#options
-      const insist = <Result>(attempt: () => Promise<Result>) => outlast(client, () => this.#isPatient, attempt)
+      const withRetries = <Result>(attempt: () => Promise<Result>) =>
+        outlast(client, () => this.#outlastsOutage, attempt)
       if (deadLetters !== undefined)
-        this.#deadLetters = await insist(() => DeadLetters.open(client, deadLetters, topic.config.codec))
-      await insist(() => use(() => session.deliverTo(this.deliveries, this.#options.order === 'key')))
+        this.#deadLetters = await withRetries(() => DeadLetters.open(client, deadLetters, topic.config.codec))
+      await withRetries(() => use(() => session.deliverTo(this.deliveries, this.#options.order === 'key')))
       while (!this.#isStopped) {
         const generation = watch.look()
-        await insist(() => use(() => this.#read()))
+        await withRetries(() => use(() => this.#read()))
         this.#proceed()
         this.#turnSoon()
         if (this.#isExhausted && !this.#isOver) {
@@ -118,7 +119,7 @@ export class EachRun implements Contender {
     if (end !== undefined) throw end.error
   }
 
-  /** At once: no call begins any more, and those that run are told. Only the first call's `reason` counts. */
+  /** Stops immediately: starts no new calls and aborts the signals of the running ones. Only the first `reason` is kept. */
   stop(reason?: { error: unknown }): void {
     if (this.#isStopped) return
     this.#failure ??= reason
@@ -130,7 +131,7 @@ export class EachRun implements Contender {
     this.#signals.stop()
   }
 
-  /** No call begins any more, and `run` ends when those that run have ended. */
+  /** Starts no new calls. `run` resolves when the running ones have finished. */
   finish(): void {
     this.#isFinishing = true
     this.#turnSoon()
@@ -139,7 +140,7 @@ export class EachRun implements Contender {
   setPaused(isPaused: boolean): void {
     this.#isPaused = isPaused
     this.onExclusion()
-    // A pause takes back a suspect that has not started, which then has to be admitted again.
+    // A pause withdraws a suspect that has not started yet, so it has to be admitted again.
     this.#excludeOthers()
   }
 
@@ -156,7 +157,7 @@ export class EachRun implements Contender {
     const { client, session, options } = this.#parts
     this.#isDrained = false
     this.#awaitsAssignment = false
-    // Without `follow`, the end is where the partitions end for everybody.
+    // Without `follow`, stop at the partitions' true ends, which other processes may have advanced.
     if ((!options.follow || client.isReadOnly) && !session.held.hasMore) await session.refresh()
     await session.maybeRebalance()
     if (!this.#wantsRecords) return
@@ -172,21 +173,21 @@ export class EachRun implements Contender {
     return this.#failure !== undefined || this.#parts.options.signal?.aborted === true
   }
 
-  /** Whether it waits through an outage. */
-  get #isPatient(): boolean {
+  /** Whether to keep retrying during an outage. */
+  get #outlastsOutage(): boolean {
     return this.#parts.options.follow && !this.#isEnding()
   }
 
-  /** Of a read, a commit or a dead letter. A consumer that is closed gives these no answer. */
+  /** Whether an error of a read, a commit or a dead letter ends the run. Errors after `stop` are ignored. */
   #isFatal(error: unknown): boolean {
-    return !this.#isStopped && !(this.#isPatient && isOutage(this.#parts.client, error))
+    return !this.#isStopped && !(this.#outlastsOutage && isOutage(this.#parts.client, error))
   }
 
   get #wantsRecords(): boolean {
     return this.deliveries.isLow && this.#unreadable === undefined && !this.#isEnding()
   }
 
-  /** Whether the loop that reads has something to do of which no watermark tells. */
+  /** Whether the read loop has work that no watermark signals. */
   get #hasWork(): boolean {
     return this.#isDrained || (this.#wantsRecords && this.#parts.session.held.canOffer)
   }
@@ -198,26 +199,26 @@ export class EachRun implements Contender {
     return this.#unreadable !== undefined && deliveries.isIdle
   }
 
-  /** Without `follow`: whether all records of the partitions that it has now are handled. */
+  /** Without `follow`: whether all records of the currently assigned partitions are handled. */
   get #isExhausted(): boolean {
     return !this.#parts.options.follow && this.deliveries.isEmpty && !this.#parts.session.held.hasMore
   }
 
-  /** Begins as many calls as may run. */
+  /** Starts as many calls as allowed. */
   #proceed(): void {
     for (let delivery = this.#next(); delivery !== undefined; delivery = this.#next()) void this.#callInTurn(delivery)
   }
 
   #next(): Delivery<LogRecord> | undefined {
     if (this.#isYielding || this.#isEnding()) return undefined
-    // Calls that wait for nothing would never let the event loop go round.
-    this.#isYielding = ++this.#calls % CALLS_BETWEEN_LOOKS === 0 && isReadTurnOver()
+    // Handlers that never wait for I/O would starve the event loop.
+    this.#isYielding = ++this.#calls % CALLS_PER_CLOCK_CHECK === 0 && isReadTurnOver()
     if (this.#isYielding) this.#turnSoon()
     if (this.#options.ratePerSecond !== undefined) this.deliveries.wake(this.#nowMs)
     return this.deliveries.start()
   }
 
-  /** Calls the function with one record after the other, as long as there is one. Never rejects. */
+  /** Calls the handler with one record at a time until none is ready. Never rejects. */
   async #callInTurn(first: Delivery<LogRecord>): Promise<void> {
     const deliver = this.#deliver
     for (let delivery: typeof first | undefined = first; delivery !== undefined; delivery = this.#next()) {
@@ -269,7 +270,7 @@ export class EachRun implements Contender {
       deliveries.buried(delivery)
     } catch (fatal) {
       if (this.#isFatal(fatal)) this.#failure ??= { error: fatal }
-      // It is tried at once: by the group's next consumer, or behind an outage.
+      // The record is retried without delay, by the group's next consumer or after the outage.
       deliveries.failed(delivery, 0)
     }
   }
@@ -293,14 +294,14 @@ export class EachRun implements Contender {
     deliveries.wake(this.#nowMs)
     this.#maybeCommit()
     this.#proceed()
-    // The next record may be waiting for its mark.
+    // The next record may be waiting for its crash mark to be committed.
     this.#maybeCommit()
     this.#excludeOthers()
     this.#setTimer()
     if (this.#hasWork || this.#isOver || (this.#isExhausted && !this.#awaitsAssignment)) this.#parts.watch.wake()
   }
 
-  /** Keeps the thread's other consumers from running beside a suspect. */
+  /** Prevents the thread's other consumers from running at the same time as a suspect record. */
   #excludeOthers(): void {
     const { suspect } = this.deliveries
     this.#exclusion.maybeAdmit()

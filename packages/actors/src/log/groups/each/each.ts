@@ -12,7 +12,7 @@ export interface DeliveryStats extends DeliveryCounts {
   isPaused: boolean
 }
 
-/** A consumer's `each`: before it is called, while it runs, and after it has ended. */
+/** Holds the state of a consumer's `each` before, during and after the run. */
 export class Each {
   readonly #parts: EachParts
   #run: EachRun | undefined
@@ -23,7 +23,7 @@ export class Each {
     this.#parts = parts
   }
 
-  /** However it ends, it calls `close`, because the caller may have no other hold of the consumer. */
+  /** Always calls `close` at the end, because the caller may have no other reference to the consumer. */
   async run(deliver: Deliver<unknown>, options: EachOptions, close: () => Promise<void>): Promise<void> {
     if (this.#run !== undefined) throw usedByEach()
     try {
@@ -38,7 +38,7 @@ export class Each {
     await close()
   }
 
-  /** The consumer is over: by its user's `close`, or for a `reason` with which `each` rejects. */
+  /** Called when the consumer is closed or fails. If `reason` is given, `each` rejects with it. */
   stop(reason?: { error: unknown }): void {
     this.#run?.stop(reason)
   }

@@ -5,7 +5,7 @@ import { OPEN_BYTES_MAX, type OpenRecords, type RetryScheduler } from '@walrus-l
 import type { LogRecord } from '../../read/batch.js'
 import type { AssignedPartition } from '../assigned-partition.js'
 
-/** Records read from one partition before the next has its turn. */
+/** The number of records read from one partition before moving to the next. */
 const TURN_RECORDS = 64
 /** To skip more handled records than this, an index lookup is faster than reading them. */
 const SEEK_RECORDS_MIN = 4096
@@ -13,11 +13,11 @@ const SEEK_RECORDS_MIN = 4096
 export class Prefetcher {
   readonly deliveries: RetryScheduler<LogRecord>
   readonly #hasKeys: boolean
-  /** For each partition, the bytes that were offered since its open records were last copied out of their batches. */
+  /** For each partition, the bytes offered since its open records were last copied out of their batches. */
   readonly #offered = new WeakMap<OpenRecords<LogRecord>, number>()
   #turn = 0
 
-  /** `hasKeys`: the order depends on them. */
+  /** `hasKeys` is set if delivery is ordered by key. */
   constructor(deliveries: RetryScheduler<LogRecord>, hasKeys: boolean) {
     this.deliveries = deliveries
     this.#hasKeys = hasKeys
@@ -27,12 +27,12 @@ export class Prefetcher {
     return partition.hasMore && this.deliveries.hasRoom(this.deliveries.of(partition.place.partition))
   }
 
-  /** Offers records of the partitions in turn, as many as are wanted now. `fill` brings more of one into memory. */
+  /** Offers records from the partitions round-robin until the scheduler has enough. `fill` reads more of a partition into memory. */
   async offer(
     partitions: readonly AssignedPartition<unknown>[],
     fill: (partition: AssignedPartition<unknown>) => Promise<unknown>,
   ): Promise<void> {
-    // Calls continue during a `fill` and ask for more. Limiting the fills lets the consumer rebalance in between.
+    // Handlers keep running during a `fill` and ask for more. Limiting the fills lets the consumer rebalance in between.
     let fills = partitions.length
     for (let idle = 0; idle < partitions.length && this.deliveries.wantsMore; ) {
       this.#turn = (this.#turn + 1) % partitions.length
@@ -45,7 +45,7 @@ export class Prefetcher {
     }
   }
 
-  /** Returns how many records it has offered. */
+  /** Returns the number of records offered. */
   #offerFromMemory(partition: AssignedPartition<unknown>): number {
     const { deliveries } = this
     const open = deliveries.of(partition.place.partition)
@@ -60,7 +60,7 @@ export class Prefetcher {
       deliveries.offer(open, record.offset, this.#hasKeys ? record.keyId : undefined, record, storedBytes)
       offered += storedBytes
     }
-    // A record keeps its whole batch in memory, so a few that wait for long would keep a thousand times their size.
+    // A record pins its whole batch, so a few long-waiting records could pin a thousand times their size.
     if (offered >= OPEN_BYTES_MAX) open.replaceItems((record) => record.alone())
     this.#offered.set(open, offered >= OPEN_BYTES_MAX ? 0 : offered)
     return count
