@@ -2,22 +2,22 @@ import { crc32 } from 'node:zlib'
 import { toJson } from '@walrus-log/core'
 import type { HeaderEntry } from './export-parts.js'
 
-// Two checks of the same records. The content check does not depend on the order, so it can be taken of the source before
-// anybody knows where a record will go; the chain does, and is kept for each producer in each partition.
+// Two checksums over the same records. The content check is independent of order, so it can be computed from the source before partitions
+// are assigned. The chain depends on order, and is kept per producer and partition.
 
-/** A record with an empty key is another one than a record without a key. */
+/** Distinguishes an empty key from no key. */
 const KEYED = 1
 
-/** Any odd number does; this one's bits are well mixed. */
+/** Any odd number works; this one has well-mixed bits. */
 const CHAIN_FACTOR = 0x9e3779b1
 
-/** What a record holds, in 32 bits. A byte that has gone from the key to the value makes another record of it. */
+/** A 32-bit hash of a record. Moving a byte from the key to the value changes it. */
 export function recordHash(value: Uint8Array, key: string | Uint8Array | null | undefined): number {
   if (key === null || key === undefined) return crc32(value)
   return crc32(value, Math.imul(crc32(key, KEYED), CHAIN_FACTOR) >>> 0)
 }
 
-/** Extends the hash of an exported record by its other parts. Headers count by their content, since a producer encodes them again. */
+/** Adds an exported record's other fields to its hash. Headers are hashed by content, since the producer encodes them again. */
 export function exportedHash(
   hash: number,
   timestamp: number,
@@ -27,14 +27,14 @@ export function exportedHash(
   return crc32(`${timestamp} ${isTombstone} ${headers && toJson(headers)}`, hash)
 }
 
-/** The chain after one more record. For a given chain before, different hashes give different chains. */
+/** Extends a chain by one record. From the same chain, different hashes give different results. */
 export function chainNext(chain: number, hash: number): number {
   return Math.imul(((chain << 5) | (chain >>> 27)) ^ hash, CHAIN_FACTOR) >>> 0
 }
 
 export interface ContentCheck {
   records: number
-  /** Of values and keys. */
+  /** The size of the values and keys. */
   bytes: number
   /** Sum of the hashes, modulo 2^32. */
   sum: number
@@ -54,7 +54,6 @@ export function addContent(content: ContentCheck, other: ContentCheck): void {
   content.sum = (content.sum + other.sum) >>> 0
 }
 
-/** What is left without a part of it. */
 export function contentWithout(content: ContentCheck, part: ContentCheck): ContentCheck {
   return {
     records: content.records - part.records,

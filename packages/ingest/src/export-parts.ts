@@ -6,7 +6,7 @@ import * as bundled from '@walrus-log/actors/internal/bundle/record-parts.js'
 import type * as RecordParts from '@walrus-log/actors/internal/log/record-parts.js'
 import type { Codec } from '@walrus-log/core'
 
-// In a clone, the module's own path would load a second instance of the codecs and producers into every thread.
+// Use the bundle: in a clone, importing the module directly would load a second copy of the codecs and producers into every thread.
 const { unpackValue } = bundled as typeof RecordParts
 export const REDRIVEN_HEADER: string = (bundled as typeof RecordParts).REDRIVEN_HEADER
 
@@ -23,7 +23,7 @@ export const isCodec = (name: unknown): name is Codec =>
 const UNSAFE = /(?<=^|[;\t\r\n])(?='|[\p{Zs}\ufeff"]*[=+\-@＝＋－＠])|^(?=\p{Zs}*[\t\r\n]|$)/gu
 const GUARD = /(?<=^|[;\t\r\n])'/g
 
-/** Puts an apostrophe wherever a formula could begin. An empty cell is null, so empty text is an apostrophe alone. */
+/** Inserts an apostrophe wherever a formula could begin. An empty cell means null, so an empty string is written as a lone apostrophe. */
 export const guardCell = (text: string | null): string => text?.replace(UNSAFE, "'") ?? ''
 
 export const unguardCell = (cell: string): string | null => (cell === '' ? null : cell.replace(GUARD, ''))
@@ -42,7 +42,7 @@ export function packJson(value: unknown): Buffer {
     else if (bytes > 0) part.writeUIntBE(number, 1, bytes)
     parts.push(part)
   }
-  /** `type` is the first of three, for 8, 16 and 32 bits. */
+  /** `type` is the first of three consecutive type bytes, for 8, 16 and 32 bits. */
   const addSized = (type: number, number: number, magnitude = number): void => {
     const size = magnitude < 0x100 ? 0 : magnitude < 0x1_0000 ? 1 : 2
     add(type + size, 1 << size, number)
@@ -85,7 +85,7 @@ export function headerEntries(packed: Uint8Array): HeaderEntry[] {
   if (countBytes === 0 && (bytes[0] & 0xf0) !== 0x80) throw new Error('the headers are not a msgpack map')
   const count = countBytes === 0 ? bytes[0] & 0x0f : bytes.readUIntBE(1, countBytes)
   if (count > bytes.length) throw new Error('the headers are truncated')
-  // The same bytes as an array of names and values in turn.
+  // Decode the map's bytes as an array of alternating names and values.
   const arrayHead = Buffer.from([0xdd, 0, 0, 0, 0])
   arrayHead.writeUInt32BE(count * 2, 1)
   const flat = unpackValue(Buffer.concat([arrayHead, bytes.subarray(1 + countBytes)])) as unknown[]
@@ -103,7 +103,7 @@ export function ingestedHeaders(packed: Uint8Array, topic: string): HeaderEntry[
   })
 }
 
-/** Stored as its name. Unlike a string, it can be repeated among the keys of a `Map`. */
+/** Encodes as its name. Unlike string keys, several instances with the same name can be in one `Map`. */
 class HeaderName {
   readonly #name: unknown
 
@@ -116,7 +116,7 @@ class HeaderName {
   }
 }
 
-/** Entries as a producer's `headers`. */
+/** Converts entries to a producer's `headers` option. */
 export function headersOption(entries: readonly HeaderEntry[]): Record<string, unknown> {
   return new Map(entries.map(([name, value]) => [new HeaderName(name), value])) as object as Record<string, unknown>
 }

@@ -21,10 +21,10 @@ const formatByExtension: Record<string, Format> = {
 
 const COMPRESSED = /\.(?:gz|bz2|xz|zst|lz4|zip)$/i
 
-/** The name that a compressed file has when it is unpacked. */
+/** Strips the extension of a compressed file. */
 export const nameUnpacked = (name: string): string => name.replace(COMPRESSED, '')
 
-/** What the name says; undefined where it says nothing. */
+/** The format that the extension implies, if any. */
 export function formatOfName(name: string): Format | undefined {
   return formatByExtension[extname(nameUnpacked(name)).toLowerCase()]
 }

@@ -7,17 +7,17 @@ import { systemErrorCode } from '@walrus-log/core'
 const MAGIC = Buffer.from([0x1f, 0x8b, 0x08])
 /** The CRC and the length of a member's content. */
 const TRAILER_BYTES = 8
-/** Read, and decompressed, at a time. */
+/** The size of each read and of each decompressed piece. */
 const PIECE_BYTES = 256 * 1024
 
-/** What the end of a gzip file says about the content of its last member. Most files have only one. */
+/** The trailer of a gzip file, which describes the content of its last member. Most files have only one member. */
 export interface GzipTrailer {
   crc: number
   /** Modulo 2^32. */
   bytes: number
 }
 
-/** Undefined unless the file, which has `fileBytes`, is a gzip file. The name does not matter. */
+/** Returns undefined if the file is not gzip. Goes by the content, not the name. */
 export async function gzipTrailerOf(path: string, fileBytes: number): Promise<GzipTrailer | undefined> {
   const handle = await open(path, 'r')
   try {
@@ -34,7 +34,6 @@ export async function gzipTrailerOf(path: string, fileBytes: number): Promise<Gz
 /** Whether decompression failed because of the file's bytes, rather than the disk. */
 export const isGzipDamage = (error: unknown): boolean => systemErrorCode(error).startsWith('Z_')
 
-/** Whether the damage is that the file ends too early. */
 export const isGzipTruncated = (error: unknown): boolean => systemErrorCode(error) === 'Z_BUF_ERROR'
 
 /** The content of the first `fileBytes` of a gzip file, all members in order. The caller closes the handle. */
@@ -50,7 +49,7 @@ export async function* gunzip(handle: FileHandle, fileBytes: number): AsyncGener
           resolve()
         })
       })
-      // At the first zero after a member, zlib takes the rest for padding and consumes no more.
+      // zlib treats a zero byte after a member as the start of padding, and stops consuming input.
       if (inflater.bytesWritten < piece.end) break
     }
     inflater.end()

@@ -32,10 +32,10 @@ import { inOrderOfTime, logOf } from './rotation.js'
 import { openSource } from './source.js'
 import { verify } from './verify/verify.js'
 
-/** 0 producers: this thread does all that there is to do. */
+/** With 0 producers, all work is done on this thread. */
 type RunOptions = FilledIngestOptions & { producers: number; isCluster: boolean }
 
-/** The directories of the topics that runs over files are writing. The log's lock does not exclude a run on the same open log. */
+/** The directories of topics that a run is ingesting files into. The log's lock does not exclude a second run on the same open log. */
 const topicsInUse = new Set<string>()
 
 const isExport = ({ layout }: OpenInput): boolean => layout.format === 'export'
@@ -46,7 +46,7 @@ function bytesOf(inputs: readonly OpenInput[]): number | null {
   return sizes.includes(null) ? null : sizes.reduce((sum: number, size) => sum + (size ?? 0), 0)
 }
 
-/** An open topic and how full it was before. */
+/** An open topic and its size before the run. */
 interface Target {
   topic: Topic
   nextBefore: number[]
@@ -69,7 +69,7 @@ export async function ingest(options: IngestOptions, hooks: IngestHooks, connect
   const files: (OpenInput | PackedLog)[] = []
   try {
     for (const input of found) {
-      // A run reads at least one file, which tells the codec.
+      // A run opens at least one file, to determine the codec.
       const maySkip = filled.resume && (input !== found.at(-1) || !files.every(isPacked))
       const packed = maySkip ? await packedLogOf(input) : undefined
       files.push(packed ?? (await openInput(input, topicName, filled, hooks.signal)))
@@ -94,11 +94,11 @@ async function ingestInputs(
   if (options.resume && !isOfFiles) {
     throw invalid('resume', 'option resume: only regular files can be resumed; name files')
   }
-  // What is gone on with is read as before, whatever it looks like now.
+  // A resumed file keeps its earlier format, whatever is detected now.
   if (!options.resume) codecOfAll(inputs, options)
   checkRecords(inputs, options)
   const { dir, store, durability, namespace, cluster, timeoutMs, token, tokenFile, secret, secretFile, tls } = options
-  // How much of the gzip files is new is not known yet.
+  // It is not known yet how much new data the gzip files contain.
   const isSmall = producersFor(inputs) === 0 && inputs.length === files.length
   const walrus =
     options.walrus ??
@@ -115,7 +115,7 @@ async function ingestInputs(
   let inUse: string | undefined
   try {
     const name = await nameOfTopic(walrus, topicName, options)
-    // In place of a directory, a cluster has its addresses.
+    // For a cluster, `directory` holds its addresses.
     const isCluster = !isAbsolute(walrus.directory)
     if (isOfFiles && isCluster) notes = await notesInCluster(walrus, name)
     else if (isOfFiles) {
@@ -142,7 +142,7 @@ async function ingestInputs(
   }
 }
 
-/** The codec of all inputs. Throws where there is none, or the key is in no field. */
+/** The codec that all inputs share. Throws if they differ, or if `key` is set for plain lines. */
 function codecOfAll(inputs: readonly OpenInput[], { key }: FilledIngestOptions): Codec {
   const codec = commonCodec(inputs)
   if (inputs.some(isExport)) {
@@ -154,12 +154,12 @@ function codecOfAll(inputs: readonly OpenInput[], { key }: FilledIngestOptions):
   }
   if (!codec) throw invalid('files', 'plain lines and JSON cannot go to one topic; ingest them one after the other')
   if (key !== undefined && codec === 'utf8') {
-    throw invalid('key', 'option key: plain lines have no fields; take another format, or leave the key out')
+    throw invalid('key', 'option key: plain lines have no fields; choose another format, or leave the key out')
   }
   return codec
 }
 
-/** Throws where there is nothing but names of columns, which may as well be a server's message. A table that grows may begin so. */
+/** Throws if the inputs have only a header, which may really be a server's error message. With `resume` that is allowed, since the table may grow. */
 function checkRecords(inputs: readonly OpenInput[], { resume, columns, skipLines }: FilledIngestOptions): void {
   if (resume || columns !== undefined || skipLines !== undefined || !inputs.every(({ layout }) => layout.isEmpty))
     return
@@ -170,7 +170,7 @@ function checkRecords(inputs: readonly OpenInput[], { resume, columns, skipLines
   )
 }
 
-/** While a log is being renamed, `app.log.1` may be the first file that a shell finds: it continues in the topic of `app.log`. */
+/** During log rotation, a shell glob may list `app.log.1` first. Such a run continues in the topic of `app.log`. */
 async function nameOfTopic(
   walrus: Walrus,
   name: string,
@@ -182,11 +182,11 @@ async function nameOfTopic(
   return !names.has(name) && names.has(topicOf(log)) ? topicOf(log) : name
 }
 
-/** So much of an input's beginning is looked at, or as much more as its header has. */
+/** How much of an input detection reads. It reads more if the header is longer. */
 const HEAD_BYTES = 256 * 1024
 const HEAD_BYTES_MAX = 64 * 1024 * 1024
 
-/** Decides what an input is, by a look into it. */
+/** Opens an input and detects its layout. */
 async function openInput(
   named: Input,
   topic: string,
@@ -197,7 +197,7 @@ async function openInput(
   const { name, path, sizeBytes, gzipBytes } = input
   const hints: Hints = { ...options, name, path: path ?? undefined, topic }
   const isFile = path !== null && sizeBytes !== null
-  // First, because messages about the rest show text.
+  // Check the encoding first, because later error messages quote the text.
   if (isFile && input.encoding === undefined) await checkLetters(input)
   const source = await openSource(input, signal)
   let layout: Layout | undefined
@@ -205,7 +205,7 @@ async function openInput(
     for (let bytesMax = HEAD_BYTES; !layout; ) {
       const { bytes, isEnd } = await source.peek(bytesMax)
       const isLast = isEnd || bytes.length >= HEAD_BYTES
-      // A pipe may give no more for a long time; of a file there is all that could be told by.
+      // A pipe may stall for a long time, so try with the bytes so far. For a file, wait for the full head.
       if (isLast || !isFile) layout = await detectLayout({ bytes, isEnd, isLast }, hints)
       if (bytes.length === bytesMax) bytesMax *= 2
       if (bytesMax > HEAD_BYTES_MAX)
@@ -221,7 +221,7 @@ async function openInput(
   if (gzipBytes !== undefined) {
     return { ...input, layout: { ...layout, text: `gzip, ${layout.text}` }, fileBytes: sizeBytes, source: undefined }
   }
-  // Only a newline's byte is looked for.
+  // `wholeLinesBytes` searches for the newline byte, so it needs UTF-8 with line feeds.
   const hasNewlines = input.encoding === undefined && !layout.isOldMac
   const format = layout.format === 'export' && !layout.table ? 'ndjson' : layout.format
   const wholeBytes = hasNewlines ? await wholeLinesBytes(path, sizeBytes, format) : sizeBytes
@@ -249,13 +249,13 @@ async function openTarget(
     )
   }
   const partitionsOfNew = partitions ?? Math.max(2, usableCores())
-  // A topic that exists keeps what was not asked for, whatever the host's cores.
+  // An existing topic keeps its partition count unless one is specified.
   const topic = await walrus.topic(name, {
     partitions: existing ? partitions : partitionsOfNew,
     codec: existing?.codec ?? codec,
     durability,
     compression,
-    // Compaction would take records that are still to be checked: see `IngestRun.run`.
+    // Compaction could remove records before they are verified, so `IngestRun.run` enables it afterwards.
     cleanup: cleanup === 'compact' ? undefined : cleanup,
   })
   const stats = await topic.stats()
@@ -269,7 +269,7 @@ class IngestRun {
   readonly #inputs: readonly OpenInput[]
   readonly #options: RunOptions
   readonly #hooks: IngestHooks
-  /** Undefined where the source cannot be read once more. */
+  /** Undefined if the source cannot be reread. */
   readonly #resumption: Resumption | undefined
   readonly #tally: Tally
   readonly #bytesTotal: number | null
@@ -299,7 +299,7 @@ class IngestRun {
     const stats = before ? statsSince(before, this.#stats()) : this.#stats()
     const verifyResult = this.#options.verify && !signal?.aborted ? await this.#verify(flushed) : null
     const { cleanup } = this.#options
-    // A run that resumes this one checks its records too.
+    // Not after an interruption, because the resuming run verifies these records too.
     if (cleanup === 'compact' && !signal?.aborted) await this.#walrus.topic(this.#target.topic.name, { cleanup })
     return buildSummary({
       options: this.#options,
@@ -326,7 +326,7 @@ class IngestRun {
     }
   }
 
-  #tellPlan(there: readonly (readonly Ranges[])[]): void {
+  #reportPlan(there: readonly (readonly Ranges[])[]): void {
     const { topic, appendedTo } = this.#target
     const { name, partitions, durability } = topic.config
     const { dir, producers, resume } = this.#options
@@ -363,13 +363,13 @@ class IngestRun {
       isStrict: strict,
       isExport: this.#inputs.some(isExport),
       tally: this.#tally,
-      onTallied: () => this.#tellProgress(startMs),
+      onTallied: () => this.#reportProgress(startMs),
     })
-    // The threads are up: what they take from here on is the time that progress is measured by.
+    // Progress is timed from here, which excludes starting the threads.
     const startMs = nowMs()
     try {
       const there = (await this.#resumption?.begin(pool.nexts, nextBefore)) ?? []
-      this.#tellPlan(there)
+      this.#reportPlan(there)
       const places = this.#inputs.map((_, index) => ({ streams: partitions, streamFirst: index % partitions }))
       await pool.begin(this.#resumption?.places ?? places, there)
       const crcs = await feed(this.#inputs, pool, signal)
@@ -385,7 +385,7 @@ class IngestRun {
     }
   }
 
-  #tellProgress(startMs: number): void {
+  #reportProgress(startMs: number): void {
     this.#hooks.onProgress?.({
       phase: 'ingest',
       records: this.#tally.content.records,
@@ -401,11 +401,11 @@ class IngestRun {
     const { topic, nextBefore } = this.#target
     const { signal, onProgress } = this.#hooks
     const { partitions } = await topic.stats()
-    // Where the topic has forgotten some of what earlier runs have sent, this run's own records are left to compare.
+    // If some records of earlier runs have been deleted, compare only this run's records.
     const whole = this.#resumption?.isWhole(partitions.map(({ first }) => first)) ? this.#resumption : undefined
     const offsets = whole?.offsets ?? nextBefore
     const gone = partitions.find(({ partition, first }) => first > offsets[partition])
-    if (gone) return { problems: [forgottenText(gone)], seconds: 0, records: 0 }
+    if (gone) return { problems: [trimmedText(gone)], seconds: 0, records: 0 }
     const startMs = nowMs()
     const { content, there } = this.#tally
     const contentSource = whole ? content : contentWithout(content, there)
@@ -440,12 +440,12 @@ class IngestRun {
 export interface VerifyResult {
   problems: string[]
   seconds: number
-  /** That were compared. */
+  /** The number of records compared. */
   records: number
 }
 
-function forgottenText({ partition, first }: { partition: number; first: number }): string {
-  return `partition ${partition} has forgotten the records before offset ${first} meanwhile, by retention or a trim: they cannot be read back`
+function trimmedText({ partition, first }: { partition: number; first: number }): string {
+  return `partition ${partition} now starts at offset ${first}: retention or a trim has deleted the earlier records, so they cannot be read back`
 }
 
 /** From the first record sent to the last one acknowledged. */

@@ -5,25 +5,25 @@ import { dirname, join } from 'node:path'
 import { WalrusError } from '@walrus-log/core'
 import { gzipContentBytes, gzipTrailerOf, isGzipDamage, isGzipTruncated } from './gzip.js'
 
-/** Something to read records from. */
+/** A file or stream to read records from. */
 export interface Input {
-  /** As it is shown. */
+  /** The name to show in messages. */
   name: string
-  /** Null: standard input. */
+  /** Null for standard input. */
   path: string | null
   /** Null if unknown until the end. */
   sizeBytes: number | null
   /** The size of a gzip file, set by `unpacked`. All other sizes and positions are then those of its content. */
   gzipBytes?: number
-  /** The file system's number of a file, which it keeps under another name. */
+  /** Identifies the file across renames. */
   inode: number | undefined
-  /** Undefined: UTF-8, unless it looks like another one. */
+  /** If undefined, the input must look like UTF-8. */
   encoding: string | undefined
 }
 
 export const STANDARD_INPUT = '-'
 
-/** Looks at what was named, and refuses what cannot be read, before anything is written. */
+/** Inspects the named files, and refuses unreadable ones before anything is written. */
 export async function findInputs(files: readonly string[], encoding: string | undefined): Promise<Input[]> {
   if (files.filter((file) => file === STANDARD_INPUT).length > 1) throw refused('standard input can be read only once')
   const inputs: Input[] = []
@@ -37,7 +37,7 @@ export async function findInputs(files: readonly string[], encoding: string | un
   return inputs
 }
 
-/** A pipe or the like has no size that could be told. */
+/** The size is null for pipes and other special files. */
 async function checkFile(file: string): Promise<Pick<Input, 'sizeBytes' | 'inode'>> {
   try {
     const stats = await stat(file)
@@ -46,9 +46,9 @@ async function checkFile(file: string): Promise<Pick<Input, 'sizeBytes' | 'inode
     if (!stats.isFile()) return unknown
     const handle = await open(file, 'r')
     try {
-      // Files that the system makes up, as in /proc, have a size of 0 and bytes all the same.
-      const isMadeUp = stats.size === 0 && (await handle.read(Buffer.alloc(1), 0, 1, 0)).bytesRead > 0
-      return isMadeUp ? unknown : { sizeBytes: stats.size, inode: stats.ino }
+      // Virtual files, as in /proc, report a size of 0 although they have content.
+      const isVirtual = stats.size === 0 && (await handle.read(Buffer.alloc(1), 0, 1, 0)).bytesRead > 0
+      return isVirtual ? unknown : { sizeBytes: stats.size, inode: stats.ino }
     } finally {
       await handle.close()
     }
@@ -62,8 +62,8 @@ async function checkFile(file: string): Promise<Pick<Input, 'sizeBytes' | 'inode
 }
 
 /**
- * A gzip file as its content; any other input unchanged. The checksum is at the end, so the file is decompressed once before anything
- * is written: damage could otherwise store wrong records before it is noticed.
+ * For a gzip file, returns an input that describes its content. The checksum is at the end, so the file is decompressed once in advance;
+ * otherwise corrupt records could be stored before the corruption is noticed.
  */
 export async function unpacked(input: Input, signal: AbortSignal | undefined): Promise<Input> {
   const { name, path, sizeBytes, gzipBytes } = input
@@ -88,7 +88,7 @@ function refused(message: string): WalrusError {
 export function flightsInput(): Input {
   const file = 'data/flights-200k.json'
   try {
-    // The package exports its entry only; the data is stored beside the folder that the entry is in.
+    // The package exports only its entry point. The data folder is a sibling of the entry point's folder.
     const entry = createRequire(import.meta.url).resolve('vega-datasets')
     const path = join(dirname(dirname(entry)), file)
     const { size: sizeBytes, ino: inode } = statSync(path)

@@ -4,56 +4,54 @@ import type { Codec } from '@walrus-log/core'
 import type { Format } from './format.js'
 
 /**
- * What a quote does in a table. `around`: it encloses a field, which may go on over several lines. `line`: it encloses a field, if
- * it does so within one line; else it is a letter. `none`: it is a letter.
+ * The meaning of a quote in CSV. `around`: it encloses a field, which may span lines. `line`: it encloses a field if it is closed in the
+ * same line, and is otherwise an ordinary character. `none`: it is always an ordinary character.
  */
 export type Quote = 'around' | 'line' | 'none'
 
-/** How the fields of CSV stand in its lines. */
+/** A CSV dialect and its columns. */
 export interface Table {
   /** One ASCII character. */
   separator: string
   quote: Quote
   columns: readonly string[]
-  /** This many of the columns are in each record. Those after them have no name, and are there where they have a value. */
+  /** The number of columns that appear in every record. Later columns are unnamed, and appear only if they have a value. */
   columnsNamed: number
-  /** A space follows each separator, and belongs to no field. */
+  /** Each separator is followed by a space that is not part of the field. */
   isSpaced: boolean
   rules: number
 }
 
-/** How rows are told apart, and cells within them. */
+/** The settings needed to split rows and cells. */
 export type Quoting = Omit<Table, 'columns' | 'columnsNamed'>
 
 /**
- * The rules by which rows are read, by the version of `ingest.json` that they came with. A run goes on by those that it began with,
- * so that its records can be counted.
+ * Versions of the CSV parsing rules, numbered like the version of `ingest.json` that introduced them. A resumed file keeps its original
+ * rules, so that its records are counted the same way.
  */
 export const RULES = {
-  /** Rows without all their fields, and with stray quotes, are refused. */
+  /** Rows with missing fields or stray quotes are rejected. */
   exact: 3,
-  /** Blanks after a closing quote make a letter of it, and columns without a name have no values. */
+  /** A closing quote followed by blanks is an ordinary character, and unnamed columns have no values. */
   blanksCount: 4,
   latest: 5,
 } as const
 
-/** How the records of an input stand in its bytes: decided from its head, followed by whatever reads it. */
 export interface Layout {
   format: Format
-  /** This many bytes at the beginning, after a byte order mark, hold no record: a header and what stands above it, or what stands
-   *  before a list. */
+  /** The number of bytes before the first record, not counting a byte order mark: a header and any lines above it, or the JSON before the array. */
   headBytes: number
-  /** Of CSV. */
+  /** Set for CSV. */
   table: Table | undefined
-  /** Of an export: the codec of its topic. */
+  /** For an export: the codec of its topic. */
   codec?: Codec
-  /** Of JSON: where in an object the list is that has the records, as in `data.items`. */
+  /** For JSON: the path of the array of records, as in `data.items`. */
   list: string | undefined
-  /** A carriage return alone ends a line. */
+  /** Lines end with a bare carriage return. */
   isOldMac: boolean
-  /** It is a table that has names of columns, and no record. */
+  /** The input is a table with a header but no records. */
   isEmpty: boolean
-  /** For people: what was recognised, and what they may not expect. */
+  /** For the user: a description of the layout, and notices about anything surprising. */
   text: string
   notes: readonly string[]
 }

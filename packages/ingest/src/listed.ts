@@ -1,7 +1,7 @@
 const NAMES_SHOWN_MAX = 20
 const NAME_LENGTH_MAX = 60
 
-/** Names for a message, which shows no more of them than people read. */
+/** Joins names for a message, and shortens long names and long lists. */
 export function listed(names: readonly string[]): string {
   const shown = names
     .slice(0, NAMES_SHOWN_MAX)

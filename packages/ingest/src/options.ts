@@ -147,7 +147,7 @@ const OPENING = ['dir', 'namespace', 'store', 'cluster', 'timeoutMs', ...CREDENT
 export function fillOptions(options: IngestOptions): FilledIngestOptions {
   const filled = checkOptions(ingestOptions, options, { confidential: CREDENTIALS })
   if (filled.key !== undefined && filled.format === 'lines') {
-    throw invalid('key', 'option key: plain lines have no fields; take another format, or leave the key out')
+    throw invalid('key', 'option key: plain lines have no fields; choose another format, or leave the key out')
   }
   const other = filled.walrus && OPENING.find((name) => options[name] !== undefined)
   if (other !== undefined)
@@ -159,7 +159,7 @@ export function fillOptions(options: IngestOptions): FilledIngestOptions {
     return Object.freeze(filled)
   }
   if (options.dir !== undefined || options.namespace !== undefined) {
-    throw invalid('cluster', 'option cluster: dir and namespace name another log; leave these out')
+    throw invalid('cluster', 'option cluster: dir and namespace are for a local log; leave them out')
   }
   if (options.store !== undefined)
     throw invalid('store', "option store: a cluster's nodes have their own store; leave it out")
@@ -175,15 +175,15 @@ function isEncoding(label: string): boolean {
   }
 }
 
-const LETTER_OF_NO_TOPIC = /[^\P{L}A-Za-z]/u
+const NON_ASCII_LETTER = /[^\P{L}A-Za-z]/u
 
 /**
- * A topic's name for a file; signs that a name cannot hold become `_`. Throws `INVALID_ARGUMENT` where these are letters: several
- * files would have one topic.
+ * Derives a topic name from a file name, replacing invalid characters with `_`. Throws `INVALID_ARGUMENT` if any of them is a letter,
+ * because different files could then map to the same topic.
  */
 export function topicOf(file: string): string {
   if (file === STANDARD_INPUT) return 'stdin'
-  if (LETTER_OF_NO_TOPIC.test(basename(file))) {
+  if (NON_ASCII_LETTER.test(basename(file))) {
     throw invalid(
       'topic',
       `option topic: no topic can be named after ${basename(file)}; name one with --topic. Nothing was written`,

@@ -3,13 +3,13 @@ import { basename, dirname, join } from 'node:path'
 /** `app.log`, `syslog`, `access_log`; and as logrotate and others rename them: `app.log.1`, `app.log-20240131`, `app.log.2.gz`. */
 const LOG = /^(.*log)(?:[.-](\d[\d.-]*))?(\.gz)?$/i
 
-/** The path that a log has while it is written, also of one that was renamed since; undefined for any other file. */
+/** The path of a log file before rotation. Undefined if the file is not a log. */
 export function logOf(path: string): string | undefined {
   const name = LOG.exec(basename(path))?.[1]
   return name === undefined ? undefined : join(dirname(path), name)
 }
 
-/** How late a log was written: a date says so, a number how many came after it, and the one without either is the latest. */
+/** A sort key for a log's files: dated files by date, numbered files by descending number, and the file without a suffix last. */
 function timeOf(path: string): number {
   const [, , suffix, gz] = LOG.exec(basename(path)) ?? []
   if (suffix === undefined) return gz === undefined ? Number.POSITIVE_INFINITY : Number.MAX_VALUE
@@ -17,10 +17,10 @@ function timeOf(path: string): number {
   return digits.length >= DIGITS_OF_DATE ? Number(digits) : -Number(digits)
 }
 
-/** `240131`. */
+/** As in `240131`. */
 const DIGITS_OF_DATE = 6
 
-/** Files as they were named, but those of one log from the oldest to the latest: a shell puts `app.log` before `app.log.1`. */
+/** Sorts the files of each log from oldest to newest, and leaves all others in place. A shell lists `app.log` before `app.log.1`. */
 export function inOrderOfTime<File extends { path: string | null }>(files: readonly File[]): File[] {
   const logs = new Map<string, File[]>()
   const partsOf = ({ path }: File): File[] => {

@@ -28,16 +28,16 @@ import { isIncomplete, markComplete, markIncomplete, missingPartitions, stoppedN
 
 export interface BackupOptions {
   fs: FileSystem
-  /** The namespace's directory, whether or not a process writes there. */
+  /** The namespace's directory. Another process may be writing to it. */
   directory: string
-  /** The namespace's directory in the backup; its lock is held by the caller. */
+  /** The namespace's directory in the backup. The caller holds its lock. */
   target: string
-  /** Read what was copied once more, and check every batch. */
+  /** Reads the copy back and checks every batch. */
   verify: boolean
   nowMs: number
-  /** The log's own watermarks are no cut, as those of a node in a cluster: the copy stays marked as incomplete. */
+  /** The source's watermarks do not form a consistent cut, as on a cluster node. The backup stays marked as incomplete. */
   isPartial?: boolean
-  /** The same for a stopped node that has all partitions: the copy may be used, with a warning. */
+  /** The source is a stopped node that has all partitions. The backup is usable, with a warning. */
   isOfStoppedNode?: boolean
   /** See `CutOptions`. */
   filesMax?: number
@@ -63,7 +63,7 @@ export interface BackupReport extends BackupTally {
   warning?: string
 }
 
-/** What a backup in another package is given by the thread that runs it. */
+/** The context that the backup thread passes to a backup implemented in another package. */
 export interface BackupRun extends Pick<BackupOptions, 'fs' | 'target' | 'verify'> {
   isStopped(): boolean
   onProgress(progress: BackupProgress): void
@@ -72,17 +72,17 @@ export interface BackupRun extends Pick<BackupOptions, 'fs' | 'target' | 'verify
 interface Planned {
   view: CutTopic
   settings: Uint8Array
-  /** Other files of the topic's directory, as they were after the cut. */
+  /** The other files in the topic's directory, read after the cut. */
   others: Map<string, Uint8Array>
 }
 
-/** Each round copies only what the one before has left, so the second one nearly always has all of its files pinned. */
+/** Each round copies only what the previous one missed, so the second round can nearly always pin all of its files. */
 const ROUNDS_MAX = 32
 
 /**
- * Copies one cut of a log (see `cutLog`). If a trim or a compaction takes away a part of it first, the copy continues to a later cut.
- * A complete backup in the target stays unchanged until the new one is complete. Any other target is written in place, and is marked
- * as incomplete until it holds a whole cut.
+ * Copies a consistent cut of a log (see `cutLog`). If a trim or compaction removes part of the cut first, it moves on to a later cut. A
+ * complete backup in the target stays unchanged until the new one is complete. Any other target is written in place, and is marked as
+ * incomplete until it contains a complete cut.
  */
 export function* backupLog(options: BackupOptions): Generator<BackupProgress, BackupReport, undefined> {
   const { fs, directory, target, isPartial } = options
@@ -101,7 +101,7 @@ export function* backupLog(options: BackupOptions): Generator<BackupProgress, Ba
 
 function* copyLog(options: BackupOptions): Generator<BackupProgress, BackupReport, undefined> {
   const { fs, directory, target, filesMax, isPartial = false, isOfStoppedNode = false } = options
-  // What an earlier run was about to remove.
+  // Finish the deletions of an interrupted run.
   new TopicStore(fs, target).finishDeletions()
   const progress: BackupProgress = { bytes: 0, bytesTotal: 0 }
   const tally: BackupTally = { copied: 0, kept: 0, bytes: 0 }
@@ -109,12 +109,12 @@ function* copyLog(options: BackupOptions): Generator<BackupProgress, BackupRepor
   for (let round = 0; round < ROUNDS_MAX; round++) {
     const cut = cutLog({ fs, directory, filesMax, copyOf: (...segment) => copyOfSegment(options, ...segment) })
     try {
-      const isWhole = yield* copyCut(options, cut, progress, tally)
-      // A further round finds there what this one has copied.
+      const isComplete = yield* copyCut(options, cut, progress, tally)
+      // Later rounds would count the segments that this round copied as kept.
       kept ??= tally.kept
-      if (!isWhole) continue
+      if (!isComplete) continue
       if (isNodeFolder(fs, directory)) finishNodeCopy(options, cut)
-      // A backup that was never opened as a log passes its mark on.
+      // The copy of an incomplete backup is incomplete too, unless the source has since been opened as a log.
       const isOfIncomplete = isIncomplete(fs, directory) && !fs.exists(path.join(directory, WATERMARKS_FILE))
       if (!isPartial && !isOfIncomplete) markComplete(fs, target, isOfStoppedNode)
       const partitions = cut.topics.flatMap((topic) => topic.partitions)
@@ -136,11 +136,11 @@ function copyOfSegment(
   partition: number,
   base: number,
 ): string | undefined {
-  const [own, copy] = [directory, target].map((place) => path.join(place, topic, String(partition)))
+  const [own, copy] = [directory, target].map((folderPath) => path.join(folderPath, topic, String(partition)))
   return hasSealed(fs, own, copy, base) ? copy : undefined
 }
 
-/** Returns whether the target has the whole cut. */
+/** Returns whether the entire cut was copied. */
 function* copyCut(
   options: BackupOptions,
   { topics }: Cut,
@@ -150,19 +150,19 @@ function* copyCut(
   const { fs, target } = options
   const plans = planTopics(options, topics)
   if (plans === undefined) return false
-  for (const view of topics) if (isSameTopic(options, view)) requirePasts(options, view)
+  for (const view of topics) if (isSameTopic(options, view)) requireEarlierBackups(options, view)
   progress.bytesTotal = progress.bytes
   for (const { config, partitions } of topics) {
     for (const view of partitions) {
-      const place = path.join(target, config.name, String(view.partition))
-      progress.bytesTotal += backupBytes({ fs: view.pinned.fs, view, target: place })
+      const folderPath = path.join(target, config.name, String(view.partition))
+      progress.bytesTotal += backupBytes({ fs: view.pinned.fs, view, target: folderPath })
     }
   }
   markIncomplete(fs, target)
-  // Left by opening the backup as a log. They would hide what is copied now.
+  // Opening the backup as a log leaves watermarks, which would hide the records copied now.
   removeIfThere(fs, path.join(target, WATERMARKS_FILE))
-  let isWhole = true
-  // Whatever ends this in the middle must leave no place beyond the records either.
+  let isComplete = true
+  // Cursors are copied last, so that an interruption cannot leave a cursor past the end of its partition.
   for (const plan of plans.sort((left, right) => rankOf(left) - rankOf(right))) {
     const replaced = prepareTopic(options, plan)
     publishTopic(options, plan, true)
@@ -177,15 +177,15 @@ function* copyCut(
       } finally {
         copying.return(false)
       }
-      isWhole &&= step.value
+      isComplete &&= step.value
     }
     publishTopic(options, plan, false)
     if (replaced !== undefined) removeTopic(fs, replaced)
   }
-  return isWhole
+  return isComplete
 }
 
-/** Yields the number of bytes of each piece. Returns whether the copy is the partition as of the cut. */
+/** Yields the size of each piece. Returns whether the copy matches the partition as of the cut. */
 function* copyPartition(
   { fs, target, verify, nowMs }: BackupOptions,
   topic: string,
@@ -197,37 +197,40 @@ function* copyPartition(
     yield* backupPartition({ ...backup, fs: view.pinned.fs }, tally)
     return !view.pinned.isRewritten()
   } catch (error) {
-    // Files of two generations of a segment look like damage.
+    // A mix of files from two generations of a segment looks like corruption.
     if (!isGone(error) && !(isWalrusError(error) && error.code === 'SEGMENT_CORRUPT')) throw error
   }
-  // What is left spares the next round its work. Real damage is thrown here.
+  // Copy the remaining files now, to shorten the next round. Real corruption throws here.
   yield* backupPartition({ ...backup, fs }, tally)
   return false
 }
 
-/** A partition that the node lacks must not pass for an empty one. */
+/**
+ * Adds the producer registry and history that a node does not store. Removes the folders of partitions that the node lacks, which would
+ * look empty.
+ */
 function finishNodeCopy({ fs, directory, target, nowMs }: BackupOptions, { topics }: Cut): void {
   for (const { config, partitions, registry } of topics) {
     const ends = partitions.map(({ readable }) => readable.offset)
     const folder = path.join(target, config.name)
     if (registry === undefined) registerClusterProducers(fs, folder, ends)
-    // The epochs are in the cluster's metadata, so one stands for all that have begun by now.
+    // The epochs are in the cluster's metadata, so a single entry covers all epochs up to now.
     const history = [{ id: config.createdMs, offset: 0, idLast: Math.max(config.createdMs, Math.floor(nowMs)) }]
     if (config.name !== CURSOR_TOPIC) saveHistory(fs, folder, topicHistoryOf(ends.map(() => history)))
   }
   for (const name of missingPartitions(fs, directory)) {
-    const place = path.join(target, name)
-    if (fs.exists(place) && fs.list(place).length === 0) fs.removeTree(place)
+    const folderPath = path.join(target, name)
+    if (fs.exists(folderPath) && fs.list(folderPath).length === 0) fs.removeTree(folderPath)
   }
 }
 
 /**
- * If a topic was deleted and made again, the new one replaces the old one in the copy of the same log, and in no
- * other: if the log itself was lost and begun again, the copy may be all that is left.
+ * Throws if the target is a backup of another log. A recreated topic replaces the old one only in a backup of the same log: if the log
+ * itself was lost and recreated, the backup may be the only copy left.
  */
 function requireOwnCopy({ fs, directory, target }: BackupOptions): void {
   if (fs.exists(path.join(target, STORE_NOTE))) throw anotherLog(target, 'it is mirrored to an object store')
-  const [own, there] = [directory, target].map((place) => loadLogId(fs, place))
+  const [own, there] = [directory, target].map((folderPath) => loadLogId(fs, folderPath))
   if (own !== undefined && own === there) return
   if (own !== undefined && there !== undefined) throw anotherLog(target, 'it is a backup of another log')
   const topics = new TopicStore(fs, directory)
@@ -243,13 +246,13 @@ function isSameTopic({ fs, target }: BackupOptions, { config }: TopicView): bool
   return new TopicStore(fs, target).get(config.name).createdMs === config.createdMs
 }
 
-/** Before anything is written: a partition that is refused later leaves the copy as it was. */
-function requirePasts({ target }: BackupOptions, { config, partitions }: CutTopic): void {
+/** Checks all partitions before anything is written, so that a refusal leaves the backup unchanged. */
+function requireEarlierBackups({ target }: BackupOptions, { config, partitions }: CutTopic): void {
   for (const view of partitions) {
     try {
       requirePast({ fs: view.pinned.fs, view, target: path.join(target, config.name, String(view.partition)) })
     } catch (error) {
-      // Forgotten while it was looked at. It is looked at again before it is written.
+      // A segment was deleted during the check. The partition is checked again before it is written.
       if (systemErrorCode(error) !== 'ENOENT') throw error
     }
   }
@@ -257,14 +260,15 @@ function requirePasts({ target }: BackupOptions, { config, partitions }: CutTopi
 
 const rankOf = ({ view }: Planned): number => (view.config.name === CURSOR_TOPIC ? 1 : 0)
 
-/** Undefined: a topic was deleted or got more partitions since the cut. */
+/** Returns undefined if a topic was deleted or gained partitions since the cut. */
 function planTopics({ fs, directory }: BackupOptions, topics: readonly CutTopic[]): Planned[] | undefined {
   try {
     const plans = topics.map((view) => {
-      const place = path.join(directory, view.config.name)
+      const folderPath = path.join(directory, view.config.name)
       const others = new Map<string, Uint8Array>()
-      for (const file of fs.list(place).filter(isOtherFile)) others.set(file, readWholeFile(fs, path.join(place, file)))
-      return { view, settings: withoutStore(readWholeFile(fs, path.join(place, CONFIG_FILE))), others }
+      for (const file of fs.list(folderPath).filter(isOtherFile))
+        others.set(file, readWholeFile(fs, path.join(folderPath, file)))
+      return { view, settings: withoutStore(readWholeFile(fs, path.join(folderPath, CONFIG_FILE))), others }
     })
     const store = new TopicStore(fs, directory)
     return topics.every(({ config }) => store.get(config.name).partitions === config.partitions) ? plans : undefined
@@ -274,7 +278,7 @@ function planTopics({ fs, directory }: BackupOptions, topics: readonly CutTopic[
   }
 }
 
-/** A backup is a whole local log, which opens without a store, also in a release that knows none. */
+/** A backup is a complete local log. It must open without an object store, even in a release that does not support stores. */
 function withoutStore(bytes: Uint8Array): Uint8Array {
   if (checkSettings(bytes) !== 'sound') return bytes
   const { version: _version, check: _check, localRetention, ...config } = JSON.parse(new TextDecoder().decode(bytes))
@@ -282,50 +286,48 @@ function withoutStore(bytes: Uint8Array): Uint8Array {
   return localRetention === undefined ? bytes : encodeSettings(config)
 }
 
-/** What others keep beside a topic's partitions, such as the command's account of what was ingested. */
+/** Files that other components keep in a topic's directory, such as `ingest.json`. */
 const isOtherFile = (file: string): boolean =>
   /^[a-z]+\.json$/.test(file) && file !== CONFIG_FILE && file !== REGISTRY_FILE
 
-/**
- * Makes room for a topic that was deleted and made again. Returns the place of the old copy, which is to be removed.
- */
+/** If the topic was deleted and recreated, moves its old backup aside. Returns that path, for the caller to remove. */
 function prepareTopic({ fs, target, nowMs }: BackupOptions, { view }: Planned): string | undefined {
   const { name, createdMs } = view.config
-  const place = path.join(target, name)
+  const folderPath = path.join(target, name)
   let replaced: string | undefined
-  if (fs.exists(path.join(place, CONFIG_FILE))) {
+  if (fs.exists(path.join(folderPath, CONFIG_FILE))) {
     const known = new TopicStore(fs, target).get(name)
     if (known.createdMs !== createdMs) {
       replaced = path.join(target, `.deleted-${name}.${nowMs}`)
-      fs.rename(place, replaced)
+      fs.rename(folderPath, replaced)
       fs.syncDirectory(target)
     }
   }
-  fs.makeDirectory(place)
+  fs.makeDirectory(folderPath)
   return replaced
 }
 
 /**
- * The topic's settings, its producers, and its other files. They are copied before the records, because a missing
- * producer's name does harm, and a name that has not written yet does none.
+ * Copies the topic's settings, producer registry and other files. They go before the records, because a producer that is missing from the
+ * registry does harm, while a registered producer without records does not.
  */
 function publishTopic(options: BackupOptions, { view, settings, others }: Planned, isBefore: boolean): void {
   const { fs, target } = options
   const { config, registry } = view
-  const place = path.join(target, config.name)
+  const folderPath = path.join(target, config.name)
   if (registry !== undefined) {
     const ends = view.partitions.map(({ readable }) => (isBefore ? 0 : readable.offset))
-    const known = isBefore ? loadRegistry(fs, place) : undefined
+    const known = isBefore ? loadRegistry(fs, folderPath) : undefined
     const since = ends.map((end, partition) => known?.since[partition] ?? end)
-    publishUnlessSame(fs, place, REGISTRY_FILE, clampRegistry(registry, since))
+    publishUnlessSame(fs, folderPath, REGISTRY_FILE, clampRegistry(registry, since))
   }
   if (!isBefore) return
-  publishUnlessSame(fs, place, CONFIG_FILE, settings)
-  for (const [file, bytes] of others) publishUnlessSame(fs, place, file, bytes)
-  // Such as what a trial opening of the backup has written.
-  const stale = fs.list(place).filter((file) => isOtherFile(file) && !others.has(file))
-  for (const file of stale) fs.remove(path.join(place, file))
-  if (stale.length > 0) fs.syncDirectory(place)
+  publishUnlessSame(fs, folderPath, CONFIG_FILE, settings)
+  for (const [file, bytes] of others) publishUnlessSame(fs, folderPath, file, bytes)
+  // Remove files that the source lacks, such as those written when the backup was opened for a test.
+  const stale = fs.list(folderPath).filter((file) => isOtherFile(file) && !others.has(file))
+  for (const file of stale) fs.remove(path.join(folderPath, file))
+  if (stale.length > 0) fs.syncDirectory(folderPath)
 }
 
 function publishUnlessSame(fs: FileSystem, directory: string, file: string, bytes: Uint8Array): void {

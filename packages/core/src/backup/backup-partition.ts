@@ -26,7 +26,7 @@ export interface PartitionBackup {
   view: PartitionView
   /** The partition's directory in the backup. */
   target: string
-  /** Read what was copied once more, and check every batch. */
+  /** Reads the copy back and checks every batch. */
   verify: boolean
   nowMs: number
 }
@@ -34,42 +34,41 @@ export interface PartitionBackup {
 export interface BackupTally {
   /** Segments that were copied. */
   copied: number
-  /** Segments that were there already. */
+  /** Segments that were already in the backup. */
   kept: number
   /** Bytes that were copied. */
   bytes: number
 }
 
-/** Where a segment's files are copied to, below the partition's copy; nothing else looks there. */
+/** The staging directory for a segment's files, inside the partition's backup. Nothing else reads it. */
 const STAGE = '.copying'
 
-/** Retention may remove what is about to be copied: then what is left is looked at again. */
-const LOOKS_MAX = 16
+/** Retention may delete a segment that is about to be copied. The next attempt copies the remaining segments. */
+const ATTEMPTS_MAX = 16
 
 /**
- * Copies everything that the partition had acknowledged at the view, and no more. At every moment the copy is a whole
- * partition: it grows by segments, the oldest first. A segment becomes part of it when it is durable and checked, the
- * index last. The copy's first offset is durable before anything is removed. Yields the number of bytes of each
- * piece.
+ * Copies exactly the records that were acknowledged as of the view, and yields the size of each piece. The backup is a valid partition at
+ * every moment: segments are added oldest first, each once it is durable and checked, with its index last. The new first offset is durable
+ * before any segment is removed.
  */
 export function* backupPartition(backup: PartitionBackup, tally: BackupTally): Copying {
   const { fs, target } = backup
   fs.makeDirectory(target)
-  // What is there already may come from a run that died before it could sync the directory, and is not written again.
+  // An earlier run may have died before syncing the directory, and its files are not written again.
   fs.syncDirectory(target)
-  for (let look = 1; ; look++) {
+  for (let attempt = 1; ; attempt++) {
     try {
-      yield* bringUp(backup, tally)
+      yield* copyNewSegments(backup, tally)
       return
     } catch (error) {
-      if (systemErrorCode(error) !== 'ENOENT' || look === LOOKS_MAX) throw error
+      if (systemErrorCode(error) !== 'ENOENT' || attempt === ATTEMPTS_MAX) throw error
     } finally {
       fs.removeTree(path.join(target, STAGE))
     }
   }
 }
 
-/** Bytes that a run would have to copy, about. */
+/** Estimates how many bytes a run would copy. */
 export function backupBytes({ fs, view, target }: Pick<PartitionBackup, 'fs' | 'view' | 'target'>): number {
   let bytes = 0
   if (!fs.exists(view.directory)) return 0
@@ -86,51 +85,57 @@ export function backupBytes({ fs, view, target }: Pick<PartitionBackup, 'fs' | '
   return bytes
 }
 
-/** Refuses, with nothing written, what is no past of the log's partition. */
+/** Throws unless the backup is an earlier state of this partition. Writes nothing. */
 export function requirePast({ fs, view, target }: Pick<PartitionBackup, 'fs' | 'view' | 'target'>): void {
   if (!fs.exists(target) || !fs.exists(view.directory)) return
-  const { bases, first } = standing(fs, view)
+  const { bases, first } = liveSegments(fs, view)
   requireSameLog({ fs, view, target }, segmentBases(fs.list(target)), bases, first.offsetFirst)
 }
 
-/** The log's segments that have anything of the view, and where it begins. */
-function standing(fs: FileSystem, { directory, readable }: PartitionView): { bases: number[]; first: PartitionBegin } {
+/** The source's segments that contain records of the view, and its first offset. */
+function liveSegments(
+  fs: FileSystem,
+  { directory, readable }: PartitionView,
+): { bases: number[]; first: PartitionBegin } {
   const bases = segmentBases(fs.list(directory)).filter((base) => base < readable.offset)
   const { offsetFirst, producersSince } = loadState(fs, directory)
   return { bases, first: { offsetFirst: Math.max(readable.offsetFirst, offsetFirst, bases[0] ?? 0), producersSince } }
 }
 
-function* bringUp(backup: PartitionBackup, tally: BackupTally): Copying {
+function* copyNewSegments(backup: PartitionBackup, tally: BackupTally): Copying {
   const { fs, view, target } = backup
   const { readable, directory } = view
   if (!fs.exists(directory)) return
-  const { bases, first } = standing(fs, view)
+  const { bases, first } = liveSegments(fs, view)
   const { offsetFirst } = first
   // A backup that was opened for writing may have a write-ahead log of its own, which must not be replayed over what is copied now.
   settleTicket(fs, target, 'strict')
   const before = segmentBases(fs.list(target))
   requireSameLog(backup, before, bases, offsetFirst)
-  // Where all that the copy has is gone in the log, it would have a hole before what comes.
+  // If the source has deleted all records that the backup has, keeping them would leave a hole before the new segments.
   const isLeftBehind = before.length > 0 && endOf(fs, target, before[before.length - 1]) < offsetFirst
-  if (isLeftBehind) forgetBefore(fs, target, first, bases)
+  if (isLeftBehind) trimBackup(fs, target, first, bases)
   copyProducers(fs, directory, target, bases[0] ?? first.offsetFirst)
   for (const [place, base] of bases.entries()) {
     try {
       yield* copySegment(backup, base, bases[place + 1], tally)
     } catch (error) {
-      // Damage in what is forgotten prevents neither opening the log nor backing it up.
-      const isForgotten = (bases[place + 1] ?? readable.offset) <= offsetFirst
-      if (!isForgotten || !isWalrusError(error) || error.code !== 'SEGMENT_CORRUPT') throw error
+      // Corruption below the first offset prevents neither opening the log nor backing it up.
+      const isTrimmed = (bases[place + 1] ?? readable.offset) <= offsetFirst
+      if (!isTrimmed || !isWalrusError(error) || error.code !== 'SEGMENT_CORRUPT') throw error
     }
   }
-  if (!isLeftBehind) forgetBefore(fs, target, first, bases)
+  if (!isLeftBehind) trimBackup(fs, target, first, bases)
 }
 
-/** The copy begins where the log does, and has no forgotten segment that is not there: others may have had its offsets since. */
-function forgetBefore(fs: FileSystem, target: string, first: PartitionBegin, bases: readonly number[]): void {
+/**
+ * Sets the backup's first offset to the source's. Removes earlier segments that the source no longer has, because their offsets may have
+ * been reused.
+ */
+function trimBackup(fs: FileSystem, target: string, first: PartitionBegin, bases: readonly number[]): void {
   const { offsetFirst, producersSince } = first
   const known = loadState(fs, target)
-  // Of a log that was not synced, a loss of power may have taken the end, and what was forgotten with it: then it begins before.
+  // The first offset can also fall: a power failure may undo the unsynced end of a log, along with a trim.
   if (offsetFirst !== known.offsetFirst || producersSince > known.producersSince) {
     writeState(fs, target, {
       offsetFirst,
@@ -144,7 +149,7 @@ function forgetBefore(fs: FileSystem, target: string, first: PartitionBegin, bas
   )
 }
 
-/** Where the copy's segment ends, as far as it is whole. */
+/** The offset at which the intact part of a segment ends. */
 function endOf(fs: FileSystem, target: string, base: number): number {
   const index = loadIndex(fs, target, base)
   if (index !== undefined) return base + index.recordCount
@@ -170,7 +175,7 @@ function* copySegment(backup: PartitionBackup, base: number, next: number | unde
   fs.makeDirectory(stage)
   const index = loadIndex(fs, directory, base)
   let end = Math.min(next ?? readable.offset, readable.offset)
-  // Where it ends behind the view and was compacted since, that does not know where its batches are by now: all of it is taken.
+  // A segment that extends past the view and has been compacted is copied in full, because the view's byte position no longer applies.
   const isCompacted = (): boolean => loadSegmentHeader(fs, directory, base)?.generation !== undefined
   if (index !== undefined && (base + index.recordCount <= readable.offset || isCompacted())) {
     end = Math.max(end, base + index.recordCount)
@@ -178,55 +183,55 @@ function* copySegment(backup: PartitionBackup, base: number, next: number | unde
   } else {
     const bytes = base === readable.baseOffset ? readable.position : dataBytes(fs, directory, base, end)
     const name = segmentFileName(base)
-    const [there, here] = [path.join(target, name), path.join(directory, name)]
-    if (fs.exists(there) && fileBytes(fs, there) === bytes && endsAlike(fs, there, here, bytes)) {
+    const [inBackup, inSource] = [path.join(target, name), path.join(directory, name)]
+    if (fs.exists(inBackup) && fileBytes(fs, inBackup) === bytes && endsAlike(fs, inBackup, inSource, bytes)) {
       tally.kept++
       return
     }
     yield* copyCounted(backup, name, bytes, tally)
   }
   if (verify) yield* checkCopy(fs, stage, directory, base, end)
-  const there = path.join(target, segmentFileName(base))
-  if (fs.exists(there) && hasMoreThan(fs, target, stage, base)) {
-    // The log has lost some of it since, or given it up: this may be all that is left.
-    for (const piece of copyBytes(fs, there, `${there}.damaged-${nowMs}`)) yield piece
+  const inBackup = path.join(target, segmentFileName(base))
+  if (fs.exists(inBackup) && hasMoreThan(fs, target, stage, base)) {
+    // The source has lost or skipped some of these records. Keep the old file, which may be their only copy.
+    for (const piece of copyBytes(fs, inBackup, `${inBackup}.damaged-${nowMs}`)) yield piece
     fs.syncDirectory(target)
   }
   moveIn(fs, stage, target, base)
   tally.copied++
 }
 
-/** Copies a sealed segment's files, which compaction may replace meanwhile by those of another generation. */
+/** Copies a sealed segment's files. Retries if compaction replaces them in the meantime. */
 function* copySealed(backup: PartitionBackup, base: number, tally: BackupTally): Copying {
   const { fs, view, target } = backup
   const stage = path.join(target, STAGE)
-  for (let look = 1; look <= LOOKS_MAX; look++) {
+  for (let attempt = 1; attempt <= ATTEMPTS_MAX; attempt++) {
     fs.removeTree(stage)
     fs.makeDirectory(stage)
-    // Listed again: it may have another form than before.
+    // List the files again, since they may have changed.
     for (const name of filesOfSegment(fs.list(view.directory), base)) yield* copyCounted(backup, name, undefined, tally)
     const index = loadIndex(fs, stage, base)
     if (index !== undefined && isSegmentOf(fs, stage, index)) return
-    // What a crash has interrupted is finished by the next open, which may be long in coming.
-    const toCome = loadIndexToCome(fs, view.directory, base)
-    if (toCome === undefined || !isSegmentOf(fs, stage, toCome)) continue
-    publishFile(fs, stage, indexFileName(base), encodeIndex(toCome))
+    // A crash interrupted a replacement. Only the next open finishes it, which may not happen soon.
+    const pendingIndex = loadIndexToCome(fs, view.directory, base)
+    if (pendingIndex === undefined || !isSegmentOf(fs, stage, pendingIndex)) continue
+    publishFile(fs, stage, indexFileName(base), encodeIndex(pendingIndex))
     return
   }
   throw damaged(path.join(view.directory, segmentFileName(base)), 0, base)
 }
 
-/** Gives a segment's files their places, each of them durably before the next. */
+/** Moves a segment's files into place, and syncs after each one. */
 function moveIn(fs: FileSystem, stage: string, target: string, base: number): void {
   const isReplaced = fs.exists(path.join(target, indexFileName(base)))
   let own = filesOfSegment(fs.list(stage), base)
   if (isReplaced && own.includes(indexFileName(base))) {
-    // Segment and index change together, or a copy that dies in between would have one of each generation.
+    // Replace the segment and its index together, or a crash in between would leave files of different generations.
     fs.rename(path.join(stage, indexFileName(base)), path.join(target, indexToComeFileName(base)))
     fs.syncDirectory(target)
     own = own.filter((name) => name !== indexFileName(base))
   } else if (isReplaced) {
-    // In the log it takes writes again, as it does behind a repair: by its former index, what has come since would be damage.
+    // The source's segment is writable again, as after a repair. With the old index, the new records would look like corruption.
     fs.remove(path.join(target, indexFileName(base)))
     fs.syncDirectory(target)
   }
@@ -251,13 +256,18 @@ function* copyCounted(
   }
 }
 
-/** Sealed in both, with the same content: it never changes again. */
+/** Whether the segment is sealed and identical in the source and the backup. */
 export function hasSealed(fs: FileSystem, directory: string, target: string, base: number): boolean {
-  const [there, here] = [target, directory].map((place) => loadIndex(fs, place, base))
-  return there !== undefined && here !== undefined && there.segmentId === here.segmentId && there.digest === here.digest
+  const [inBackup, inSource] = [target, directory].map((place) => loadIndex(fs, place, base))
+  return (
+    inBackup !== undefined &&
+    inSource !== undefined &&
+    inBackup.segmentId === inSource.segmentId &&
+    inBackup.digest === inSource.digest
+  )
 }
 
-/** Whether the copy's segment has records that the one in its place will not have. */
+/** Whether the backup's segment has records that its replacement lacks. */
 function hasMoreThan(fs: FileSystem, target: string, stage: string, base: number): boolean {
   const [known, now] = [target, stage].map((place) => loadGaps(fs, place, base)?.gaps ?? [])
   if (
@@ -270,22 +280,22 @@ function hasMoreThan(fs: FileSystem, target: string, stage: string, base: number
   return ofCopy > ofLog && endOf(fs, target, base) > endOf(fs, stage, base)
 }
 
-/** Whether the copy has the same segment without what the log has given up of it since: it may be all that is left. */
+/** Whether the source's segment has gaps and the backup has the same segment without them. The backup may then be the only copy of those records. */
 function hasMore(fs: FileSystem, directory: string, target: string, base: number): boolean {
   if (loadGaps(fs, directory, base) === undefined || loadGaps(fs, target, base) !== undefined) return false
-  const [there, here] = [target, directory].map((place) => loadIndex(fs, place, base))
+  const [inBackup, inSource] = [target, directory].map((place) => loadIndex(fs, place, base))
   return (
-    there !== undefined &&
-    here !== undefined &&
-    there.segmentId === here.segmentId &&
-    there.generation === here.generation &&
-    there.recordCount === here.recordCount
+    inBackup !== undefined &&
+    inSource !== undefined &&
+    inBackup.segmentId === inSource.segmentId &&
+    inBackup.generation === inSource.generation &&
+    inBackup.recordCount === inSource.recordCount
   )
 }
 
 /**
- * Whether the first `bytes` of two files, of the same segment, end with the same. A log that lost its tail with the power may
- * have come to the same length again with other records.
+ * Whether the first `bytes` of two copies of a segment have the same ending. A log that lost its tail in a power failure may have grown
+ * back to the same length with different records.
  */
 function endsAlike(fs: FileSystem, left: string, right: string, bytes: number): boolean {
   const from = Math.max(bytes - READ_CHUNK_BYTES, 0)
@@ -302,7 +312,7 @@ function endsAlike(fs: FileSystem, left: string, right: string, bytes: number): 
   return Buffer.compare(ofLeft, ofRight) === 0
 }
 
-/** Where a full segment ends that is not sealed yet. */
+/** The length of a segment that is full but not sealed yet. */
 function dataBytes(fs: FileSystem, directory: string, base: number, end: number): number {
   const name = path.join(directory, segmentFileName(base))
   const file = openSegmentFile(fs, name, 'read')
@@ -320,17 +330,17 @@ function dataBytes(fs: FileSystem, directory: string, base: number, end: number)
 /** If the copy of a stub is damaged, reads the stub too, whose error names the object in the store. */
 function* checkCopy(fs: FileSystem, stage: string, directory: string, base: number, end: number): Copying {
   try {
-    yield* requireWhole(fs, stage, directory, base, end)
+    yield* requireIntact(fs, stage, directory, base, end)
   } catch (error) {
     const isDamaged = isWalrusError(error) && error.code === 'SEGMENT_CORRUPT'
     if (isDamaged && isStubFile(fs, path.join(directory, segmentFileName(base))))
-      yield* requireWhole(fs, directory, directory, base, end)
+      yield* requireIntact(fs, directory, directory, base, end)
     throw error
   }
 }
 
-/** Reads what was copied, as readers do. */
-function* requireWhole(fs: FileSystem, stage: string, directory: string, base: number, end: number): Copying {
+/** Reads the copy back as a reader would, and throws if it is corrupt. */
+function* requireIntact(fs: FileSystem, stage: string, directory: string, base: number, end: number): Copying {
   const reader = new SegmentReader(fs, stage)
   try {
     let region = Region.allocateHashed(READ_CHUNK_BYTES)
@@ -349,22 +359,22 @@ function* requireWhole(fs: FileSystem, stage: string, directory: string, base: n
   }
 }
 
-/** Refuses to put records over those of another log, or over more than this one has. */
+/** Throws if the backup belongs to another log, or has more records than the source. */
 function requireSameLog(
   { fs, view, target }: Pick<PartitionBackup, 'fs' | 'view' | 'target'>,
-  there: readonly number[],
-  here: readonly number[],
+  inBackup: readonly number[],
+  inSource: readonly number[],
   offsetFirst: number,
 ): void {
-  for (const base of there) {
+  for (const base of inBackup) {
     if (base >= view.readable.offset)
       throw anotherLog(target, `it has records from offset ${base} on, which are not in the log`)
-    if (!here.includes(base)) {
-      // If the log has forgotten this segment, it may be missing there. Otherwise the log has lost its end and gone
-      // on with other segments, of which one would have the same offsets as this one.
-      const place = here.findLastIndex((own) => own < base)
-      const isForgotten = place === -1 || here[place + 1] <= offsetFirst
-      if (!isForgotten) throw anotherLog(target, `its segment of offset ${base} is not in the log`)
+    if (!inSource.includes(base)) {
+      // The source may have deleted this segment in a trim. Otherwise it lost its tail and continued with different segments, one of which
+      // would overlap this one.
+      const place = inSource.findLastIndex((own) => own < base)
+      const isTrimmed = place === -1 || inSource[place + 1] <= offsetFirst
+      if (!isTrimmed) throw anotherLog(target, `its segment of offset ${base} is not in the log`)
       continue
     }
     const [copied, original] = [target, view.directory].map((directory) => idOf(fs, directory, base))

@@ -18,21 +18,21 @@ import type { FileSystem } from '../storage/file-system.js'
 import { lockHolder } from '../storage/lock-holder.js'
 import { type FileBudget, PinnedPartition } from './pinned-partition.js'
 
-// A cut is the whole log at one moment: whatever was acknowledged before one of its records was written is in it too.
+// A cut is a consistent snapshot of the whole log: if it contains a record, it contains all that were acknowledged before that was written.
 //
-// 1. Pin the files and first offsets. Every trim and compaction that they show rests on records that are acknowledged already.
+// 1. Pin the files and first offsets. Any trim or compaction that they reflect depends only on records that are already acknowledged.
 // 2. Read the watermarks until two reads agree. A writer publishes its watermark before it acknowledges, and watermarks only rise,
-//    so all of them held at once, between the two reads.
-// 3. Read the names of producers, so that none is missing that has written in the cut.
-// 4. Begin again if a topic or a writer came or went meanwhile.
+//    so all values were current at the same moment between the two reads.
+// 3. Read the producer registries, which then include every producer that has records in the cut.
+// 4. Start over if a topic or a writer appeared or disappeared in the meantime.
 
 export interface CutOptions {
   fs: FileSystem
-  /** The namespace's directory, whether or not a process writes there. */
+  /** The namespace's directory. Another process may be writing to it. */
   directory: string
-  /** The folder in which the caller already has this sealed segment, which then needs no open file. */
+  /** Returns the folder of an existing copy of this sealed segment, which then need not be held open. */
   copyOf?: (topic: string, partition: number, base: number) => string | undefined
-  /** Files that are held open. */
+  /** Limit on the files that are held open. */
   filesMax?: number
 }
 
@@ -53,13 +53,13 @@ export interface Cut {
   close(): void
 }
 
-/** A quarter of what many systems allow a process. */
+/** A quarter of the usual limit on a process's open files. */
 const FILES_MAX = 256
-/** A read takes some microseconds, so even a writer that commits all the time leaves two alike long before this. */
+/** A read takes microseconds, so two reads agree long before this limit, even if a writer commits continuously. */
 const READS_MAX = 100_000
 const ATTEMPTS_MAX = 1000
 
-/** Changes nothing, and holds up no writer. Throws `SEGMENT_CORRUPT`. */
+/** Changes nothing and never blocks a writer. Throws `SEGMENT_CORRUPT`. */
 export function cutLog(options: CutOptions): Cut {
   for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
     const pins: PinnedPartition[] = []
@@ -115,7 +115,7 @@ function maybeCut(options: CutOptions, pins: PinnedPartition[]): CutTopic[] | un
   return isDeepEqual(names, topicNames(fs, directory)) ? topics : undefined
 }
 
-/** The cursors come first, to be sure of a share in the budget: their log is shortened all the time. */
+/** The cursor topic comes first, so that it gets part of the file budget: it is trimmed constantly. */
 function topicNames(fs: FileSystem, directory: string): string[] {
   const names = fs.list(directory).filter((name) => isName(name) && fs.exists(path.join(directory, name, CONFIG_FILE)))
   return names.sort().sort((left, right) => Number(right === CURSOR_TOPIC) - Number(left === CURSOR_TOPIC))
@@ -131,15 +131,15 @@ function steadyWatermarks(fs: FileSystem, directory: string): Region | undefined
   throw changesTooFast(directory)
 }
 
-/** Gives the partition its end in the cut. Returns false if the cut has to begin again. */
+/** Sets the partition's end in the cut. Returns false if the cut has to start over. */
 function maybeEnd(watermarks: PublishedWatermarks, config: TopicConfig, partition: CutPartition): boolean {
   const { watermark, isLive } = watermarks.of(config, partition.partition)
-  // Without a writer, the end was found in the files before the cut. Not every system shows who holds a lock, but a watermark
-  // that has moved since then is a writer's too.
+  // Without a writer, the end that was read from the files is still valid. Not every system reports who holds a lock, so a watermark that
+  // has moved also counts as a sign of a writer.
   if (!isLive && isDeepEqual(watermark, partition.watermark)) return true
   if (watermark === undefined) return false
   const { pinned, directory } = partition
-  // Not the watermark's first offset: it may be that of a trim which came after the files were pinned.
+  // Ignore the watermark's first offset, which may reflect a trim after the files were pinned.
   const offsetFirst = Math.max(partition.readable.offsetFirst, loadState(pinned.fs, directory).offsetFirst)
   partition.watermark = watermark
   partition.readable = { ...watermark, offsetFirst }

@@ -8,8 +8,9 @@ const SAFE_WAY =
   "run 'walrus backup TARGET --cluster HOST:PORT' on the running cluster. If these files are all that is left, --partial copies them as they are"
 
 /**
- * Whether the folder is a node's whose files are no cut, so that only its cluster can make a backup. A follower learns late what is
- * committed, and in each partition at another time. Throws `INVALID_ARGUMENT` if the node is known to lack partitions.
+ * Whether the folder belongs to a node that can only be backed up through its cluster. Its files are not a consistent cut, because a
+ * follower learns of commits late, and at a different time for each partition. Throws `INVALID_ARGUMENT` if the node is known to lack
+ * partitions.
  */
 export function needsItsCluster(fs: FileSystem, directory: string): boolean {
   const node = nodeFolderOf(fs, directory)
@@ -23,6 +24,6 @@ export function needsItsCluster(fs: FileSystem, directory: string): boolean {
 }
 
 export function nodeIsNoCut(directory: string, reason: string, cause?: unknown): WalrusError {
-  const message = `the files of the node in ${directory} form no consistent cut, and ${reason}; ${SAFE_WAY}`
+  const message = `the files of the node in ${directory} do not form a consistent cut, and ${reason}; ${SAFE_WAY}`
   return new WalrusError('INVALID_ARGUMENT', message, { field: 'dir', cause })
 }

@@ -14,11 +14,11 @@ const IDENTITY_BYTES_MAX = 64 * 1024
 export interface NodeFolder {
   /** Its cluster has no other node, so it leads all partitions. */
   isAlone: boolean
-  /** Of the object store that may have its older records. */
+  /** The object store that may hold the node's older records. */
   storeUrl?: string | undefined
 }
 
-/** Undefined: the folder is not a cluster node's. */
+/** Returns undefined if the folder does not belong to a cluster node. */
 export function nodeFolderOf(fs: FileSystem, directory: string): NodeFolder | undefined {
   const file = path.join(directory, IDENTITY_FILE)
   if (!isNodeFolder(fs, directory)) return undefined
@@ -35,17 +35,16 @@ export function nodeFolderOf(fs: FileSystem, directory: string): NodeFolder | un
   }
 }
 
-/** Gives the backup in `directory` a topic with exactly the settings that the cluster has accepted. */
+/** Creates a topic in the backup in `directory`, with exactly the settings that the cluster has accepted. */
 export function writeTopicConfig(fs: FileSystem, directory: string, config: TopicConfig): void {
-  const place = path.join(directory, config.name)
-  fs.makeDirectory(place)
-  publishFile(fs, place, CONFIG_FILE, encodeSettings(config))
+  const folder = path.join(directory, config.name)
+  fs.makeDirectory(folder)
+  publishFile(fs, folder, CONFIG_FILE, encodeSettings(config))
 }
 
 /**
- * Lets idempotent producers continue with their sequences when a topic that was copied from a cluster is opened on one
- * host, where the topic's
- * registry gives out the epochs. `ends`: by partition.
+ * Writes a producer registry for a topic that was copied from a cluster, so that idempotent producers keep their sequences on a single
+ * host, where the registry assigns the epochs. `ends` is indexed by partition.
  */
 export function registerClusterProducers(fs: FileSystem, topicDirectory: string, ends: readonly number[]): void {
   let epochMax = 0

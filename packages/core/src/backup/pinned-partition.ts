@@ -5,32 +5,31 @@ import { loadSegmentHeader } from '../segment/seal.js'
 import { parseBaseOffset, segmentBases, segmentFileName } from '../segment/segment-name.js'
 import type { FileSystem, OpenFile } from '../storage/file-system.js'
 import { readWholeFile } from '../storage/publish-file.js'
-import { type Generations, generationsOf, hasRewritten } from './generations.js'
 
 /** How many more files the partitions of one cut may hold open. */
 export interface FileBudget {
   left: number
 }
 
-/** Where the caller already has a copy of a sealed segment, as the folder with its files; undefined if it has none. */
+/** Returns the folder of the caller's existing copy of a sealed segment, or undefined if there is none. */
 export type CopyOf = (base: number) => string | undefined
 
-/** The files that belong to a segment for good, unlike those that are still being written. */
+/** Matches a segment's permanent files, but not temporary ones. */
 const SEGMENT_FILE = /^\d+\.(log|index|next-index|producers|gaps)$/
 
 /**
- * A partition's folder as it was just before a cut. Its files are held open, so that a later trim or compaction takes nothing from
- * the code that reads them through `fs`. Files beyond the budget are opened when they are read, and may be gone or rewritten by then.
+ * A partition's folder as it was just before a cut. Its files are held open, so a later trim or compaction does not affect reads through
+ * `fs`. Files that exceed the budget are opened on demand, and may have been deleted or rewritten by then.
  */
 export class PinnedPartition {
-  /** Shows the pinned folder, and all other paths as they are. */
+  /** Serves the pinned folder, and passes all other paths through. */
   readonly fs: FileSystem
   readonly #fs: FileSystem
   readonly #directory: string
   readonly #budget: FileBudget
-  /** By name: the open file, or the path to open in its place. */
+  /** By file name: the open file, or the path to open instead. */
   readonly #files = new Map<string, OpenFile | string>()
-  /** Of the segments that are not held open. */
+  /** By base offset: the generations of the segments that are not held open. */
   readonly #unpinned = new Map<number, number>()
 
   constructor(fs: FileSystem, directory: string, budget: FileBudget) {
@@ -53,7 +52,7 @@ export class PinnedPartition {
     }
   }
 
-  /** Before the cut. Throws `ENOENT` if a file goes meanwhile. */
+  /** Call before the cut. Throws `ENOENT` if a file is deleted in the meantime. */
   pin(copyOf: CopyOf): void {
     const [fs, directory] = [this.#fs, this.#directory]
     if (!fs.exists(directory)) return
@@ -64,18 +63,18 @@ export class PinnedPartition {
       if (copy !== undefined && fs.exists(path.join(copy, name))) this.#files.set(name, path.join(copy, name))
       else this.#hold(name)
     }
-    // After the list, because a trim is recorded here before it removes a file. It is overwritten in place, so its bytes are kept.
+    // Read the state after listing, because a trim updates it before deleting files. It is overwritten in place, so keep its bytes.
     if (names.includes(STATE_FILE))
       this.#files.set(STATE_FILE, fileOf(readWholeFile(fs, path.join(directory, STATE_FILE))))
   }
 
-  /** Just after the cut: adds the segments that have begun since `pin`, below `end`. Returns false if it is too late for that. */
+  /** Call just after the cut. Pins the segments below `end` that were created since `pin`. Returns false if any was already deleted or compacted. */
   pinNewSegments(end: number): boolean {
     if (!this.#fs.exists(this.#directory)) return end === 0
     const last = segmentBases([...this.#files.keys()]).at(-1)
     const bases = segmentBases(this.#fs.list(this.#directory))
     const added = bases.filter((base) => base > (last ?? -1) && base < end)
-    // Segments are removed oldest first, so none is missing while the last known one is there.
+    // Segments are deleted oldest first, so none is missing as long as the last pinned one exists.
     if (last !== undefined ? !bases.includes(last) : added.length > 0) return false
     for (const base of added) this.#hold(segmentFileName(base))
     return added.every((base) => loadSegmentHeader(this.fs, this.#directory, base)?.generation === undefined)
@@ -104,8 +103,8 @@ export class PinnedPartition {
   isRewritten(): boolean {
     if (this.#unpinned.size === 0) return false
     try {
-      const now: Generations = generationsOf(this.#fs, this.#directory)
-      return hasRewritten(this.#unpinned, new Map([...now].filter(([base]) => this.#unpinned.has(base))))
+      const now = generationsOf(this.#fs, this.#directory)
+      return [...this.#unpinned].some(([base, generation]) => (now.get(base) ?? generation) !== generation)
     } catch (error) {
       if (systemErrorCode(error) !== 'ENOENT') throw error
       return true
@@ -118,6 +117,21 @@ export class PinnedPartition {
   }
 }
 
+/** By base offset: how often compaction has rewritten each segment of a partition. */
+function generationsOf(fs: FileSystem, directory: string): Map<number, number> {
+  const generations = new Map<number, number>()
+  if (!fs.exists(directory)) return generations
+  for (const base of segmentBases(fs.list(directory))) {
+    try {
+      generations.set(base, loadSegmentHeader(fs, directory, base)?.generation ?? 0)
+    } catch (error) {
+      // The segment was deleted after the directory was listed.
+      if (systemErrorCode(error) !== 'ENOENT') throw error
+    }
+  }
+  return generations
+}
+
 const fileOf = (bytes: Uint8Array): OpenFile =>
   readOnly({
     read(target, offset, length, position) {
@@ -128,10 +142,10 @@ const fileOf = (bytes: Uint8Array): OpenFile =>
     size: () => bytes.length,
   })
 
-/** Closing it leaves `file` open. */
+/** A read-only view. Closing it leaves `file` open. */
 function readOnly(file: Pick<OpenFile, 'read' | 'size'>): OpenFile {
   const refuse = (): never => {
-    throw new Error('a file of a cut is only read')
+    throw new Error('the files of a cut are read-only')
   }
   return {
     read: (target, offset, length, position) => file.read(target, offset, length, position),

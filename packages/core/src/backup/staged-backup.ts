@@ -1,11 +1,11 @@
 // Keeps a complete backup unchanged until its successor is complete.
 //
-// 1. A run sees the backup through a `StagedBackup`, which keeps every change in `.next`: a new file under its own path there, and a
-//    removal as an empty file `.gone-<name>`. The next run continues there, unless the backup has changed meanwhile.
-// 2. Each new file moves beside the one that it replaces, as `.next-<name>`. A power failure may lose a file that moves between two
+// 1. A run accesses the backup through a `StagedBackup`, which stages every change in `.next`: a new file under the same path, and a
+//    removal as an empty file `.gone-<name>`. A later run resumes from there, unless the backup has changed in the meantime.
+// 2. Each new file is moved next to the one that it replaces, as `.next-<name>`. A power failure may lose a file that is moving between
 //    directories, so an interruption here makes the next run start over.
-// 3. `.next/.ready` is written. From then on the new backup is complete, and `finishStagedBackup` needs no source.
-// 4. The changes take effect, while the backup is marked as incomplete. That takes only renames and removals, and can be repeated.
+// 3. `.next/.ready` is written. From then on the new backup is complete, and `finishStagedBackup` does not need the source.
+// 4. The changes are applied while the backup is marked as incomplete. This step only renames and removes, and is safe to repeat.
 
 import { createHash } from 'node:crypto'
 import path from 'node:path'
@@ -30,13 +30,13 @@ const NEXT_PREFIX = '.next-'
 /** A digest of the backup that the changes apply to. */
 const BASE_FILE = '.base'
 
-/** The file system with the backup in `target` as it will be. Paths outside `target` are passed through. */
+/** A file system that shows the backup in `target` with the staged changes applied. Paths outside `target` are passed through. */
 export class StagedBackup implements FileSystem {
   readonly #fs: FileSystem
   readonly #target: string
   readonly #stage: string
   readonly #base: Uint8Array
-  /** Paths in the backup that count as removed, with all that is below them. A staged file of that path shows all the same. */
+  /** Paths in the backup that count as removed, including their contents. A staged file with the same path is still visible. */
   readonly #gone = new Set<string>()
 
   constructor(fs: FileSystem, target: string) {
@@ -85,7 +85,7 @@ export class StagedBackup implements FileSystem {
     replaceByCopy(fs, file, staged)
   }
 
-  /** Durable, or a power failure could show the previous file in the place of a staged one that was removed. */
+  /** Syncs the removal marker, or a power failure could expose the previous file in place of a staged one that was removed. */
   #hide(file: string, staged: string): void {
     if (!this.#isKept(file)) return
     const directory = path.dirname(staged)
@@ -127,7 +127,7 @@ export class StagedBackup implements FileSystem {
     if (this.#fs.exists(staged)) this.#fs.syncDirectory(staged)
   }
 
-  /** A directory is renamed only to be removed, so it does not take the previous backup's files along. */
+  /** Directories are renamed only before removal, so the previous backup's files are not moved with them. */
   rename(from: string, to: string): void {
     const fs = this.#fs
     const [stagedFrom, stagedTo] = [this.#staged(from)!, this.#staged(to)!]
@@ -152,21 +152,21 @@ export class StagedBackup implements FileSystem {
     this.#fs.removeTree(staged)
   }
 
-  /** Steps 2 to 4. */
+  /** Runs steps 2 to 4. */
   commit(): void {
     const fs = this.#fs
     if (!fs.exists(this.#stage)) return
     removeIfThere(fs, path.join(this.#stage, BASE_FILE))
     fs.syncDirectory(this.#stage)
     this.#moveBeside(this.#stage, this.#target, NEXT_PREFIX)
-    // Left by opening the backup as a log. From here on, that file means that it was opened again.
+    // Opening the backup as a log leaves this file. If it exists after this point, the backup has been opened again.
     removeIfThere(fs, path.join(this.#target, WATERMARKS_FILE))
     fs.syncDirectory(this.#target)
     publishFile(fs, this.#stage, READY_FILE, new Uint8Array())
     finishStagedBackup(fs, this.#target)
   }
 
-  /** Leaves the stage's directories and marks. `prefix` is empty within a directory that is new as a whole. */
+  /** Step 2. Leaves the stage's directories and markers in place. `prefix` is empty inside a new directory. */
   #moveBeside(from: string, to: string, prefix: string): void {
     const fs = this.#fs
     for (const name of fs.list(from)) {
@@ -183,11 +183,11 @@ export class StagedBackup implements FileSystem {
   }
 }
 
-/** Step 4, if a run was interrupted there. The caller holds the lock of `target`, a namespace's directory. */
+/** Runs or resumes step 4, if the stage is ready. The caller holds the lock of `target`, a namespace's directory. */
 export function finishStagedBackup(fs: FileSystem, target: string): void {
   const stage = path.join(target, STAGE_FOLDER)
   if (!fs.exists(path.join(stage, READY_FILE))) return
-  // If an earlier release has used it as a log meanwhile, what was written to it must stay.
+  // If an earlier release has opened the backup as a log in the meantime, its writes must be kept.
   if (!fs.exists(path.join(target, WATERMARKS_FILE))) {
     if (!isIncomplete(fs, target)) markIncomplete(fs, target)
     for (const [staged, directory] of stagedDirectories(fs, stage, target)) applyChanges(fs, staged, directory)
@@ -231,7 +231,7 @@ function applyChanges(fs: FileSystem, staged: string, directory: string): void {
   for (const name of gone) fs.removeTree(path.join(directory, name))
   if (gone.length > 0) fs.syncDirectory(directory)
   for (const name of gone) fs.remove(path.join(staged, GONE_PREFIX + name))
-  // A mark that came back would remove the file that takes its place.
+  // If a marker reappeared after a power failure, it would remove the new file of the same name.
   fs.syncDirectory(staged)
   for (const name of suffixesOf(fs, directory, NEXT_PREFIX))
     fs.rename(path.join(directory, NEXT_PREFIX + name), path.join(directory, name))
@@ -254,7 +254,7 @@ function replaceByCopy(fs: FileSystem, from: string, to: string): void {
   fs.rename(to + TEMPORARY_SUFFIX, to)
 }
 
-/** Changes when the backup is opened for writing, or another release backs up into it. */
+/** The digest changes when the backup is opened for writing, or another release backs up into it. */
 function digestOf(fs: FileSystem, target: string): Uint8Array {
   const hash = createHash('sha256')
   const watermarks = path.join(target, WATERMARKS_FILE)

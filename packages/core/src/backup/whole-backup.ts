@@ -11,11 +11,11 @@ import { publishFile, removeIfThere } from '../storage/publish-file.js'
 export const INCOMPLETE_FILE = '.incomplete'
 const INCOMPLETE_TEXT = 'This backup is not one consistent cut. Run the backup again.\n'
 
-/** The next backup, until it moves in, and the file in it that says that it is complete: see `staged-backup.ts`. */
+/** The staging folder of the next backup, and the file that marks it as complete. See `staged-backup.ts`. */
 export const STAGE_FOLDER = '.next'
 export const READY_FILE = '.ready'
 
-/** Exists in the copy of a stopped node's files, which is complete, but may be no cut. */
+/** Marks the copy of a stopped node's files, which is complete but may not be a consistent cut. */
 const STOPPED_NODE_FILE = '.stopped-node'
 
 export const stoppedNodeWarning = (directory: string): string =>
@@ -24,7 +24,7 @@ export const stoppedNodeWarning = (directory: string): string =>
 export const isIncomplete = (fs: FileSystem, directory: string): boolean =>
   fs.exists(path.join(directory, INCOMPLETE_FILE))
 
-/** Durable when it returns, so call it before the first change to the backup. */
+/** Call before the first change to the backup. The marker is durable on return. */
 export function markIncomplete(fs: FileSystem, directory: string): void {
   publishFile(fs, directory, INCOMPLETE_FILE, Buffer.from(INCOMPLETE_TEXT))
 }
@@ -36,10 +36,10 @@ export function markComplete(fs: FileSystem, directory: string, isOfStoppedNode 
   fs.syncDirectory(directory)
 }
 
-/** Exists in the folder of a replica that has moved to another node. It means nothing once the folder has segments again. */
+/** Marks the folder of a replica that has moved to another node. Ignored once the folder has segments again. */
 const MOVED_FILE = '.moved'
 
-/** Durable when it returns, so call it before the replica's records are removed. */
+/** Call before the replica's records are removed. The marker is durable on return. */
 export function markMoved(fs: FileSystem, partitionDirectory: string): void {
   publishFile(fs, partitionDirectory, MOVED_FILE, Buffer.from('This replica was moved to another node.\n'))
 }
@@ -50,7 +50,7 @@ function isMissing(fs: FileSystem, partitionDirectory: string): boolean {
   return names.includes(MOVED_FILE) && segmentBases(names).length === 0
 }
 
-/** The partitions that have no folder or have moved away, as `topic/partition`; of one topic, or of all. */
+/** The partitions that have no folder or have moved away, as `topic/partition`. Covers all topics unless `topic` is set. */
 export function missingPartitions(fs: FileSystem, directory: string, topic?: string): string[] {
   const store = new TopicStore(fs, directory)
   return (topic === undefined ? store.list() : [store.get(topic)]).flatMap(({ name, partitions }) =>
@@ -67,7 +67,10 @@ export function listedPartitions(names: readonly string[]): string {
   return `${names.length === 1 ? 'partition' : 'partitions'} ${names.slice(0, LISTED_MAX).join(', ')}${more}`
 }
 
-/** Throws `INVALID_ARGUMENT` if the backup is not one cut, or lacks a partition of that topic, or of any. Returns a warning for its user, if there is one. */
+/**
+ * Throws `INVALID_ARGUMENT` if the backup is not a consistent cut, or lacks a partition of `topic` (by default, of any topic). May return a
+ * warning for the user.
+ */
 export function requireWholeBackup(fs: FileSystem, directory: string, topic?: string): string | undefined {
   const refused = (reason: string): WalrusError =>
     new WalrusError(
@@ -81,7 +84,7 @@ export function requireWholeBackup(fs: FileSystem, directory: string, topic?: st
   }
   if (isIncomplete(fs, directory))
     throw refused('is not one consistent cut: its backup was interrupted, or created with --partial')
-  // A backup makes every partition's folder. A log that is written has this file, and makes a folder when it first opens the partition.
+  // A backup has a folder for every partition. A live log, recognised by this file, creates each folder on first use.
   const isLog = fs.exists(path.join(directory, WATERMARKS_FILE)) && !isNodeFolder(fs, directory)
   const missing = isLog ? [] : missingPartitions(fs, directory, topic)
   if (missing.length > 0) throw refused(`lacks ${listedPartitions(missing)}`)

@@ -23,44 +23,42 @@ import { compactSegment, unsound } from './compact-segment.js'
 import { LatestKeys } from './latest-keys.js'
 import { chooseRecords } from './thin-batch.js'
 
-/** Compaction reads all that is clean to find little to do: it waits until what is new is so much of it. */
+/** A pass rereads all clean data, so it waits until the new data is at least this fraction of the clean data. */
 const DIRTY_SHARE_MIN = 1 / 2
 
 export interface CompactionOptions extends KnownTimes {
   fs: FileSystem
   directory: string
-  /** Base offset of the segment that the acknowledged point lies in. */
+  /** Base offset of the segment that contains the high watermark. */
   openBase: number
   /** A tombstone stays at least this long after its segment was sealed. */
   deleteGraceMs: number
-  /** Only tombstones below this offset may go; by default all. */
+  /** Only tombstones below this offset may be removed. Default: no limit. */
   tombstonesBelow?: number
-  /** Different keys that are held in memory; a pass goes as far as they reach. */
+  /** Limit on the distinct keys in memory. A pass stops early when it reaches the limit. */
   keysMax?: number
   isStopped: () => boolean
 }
 
 export interface CompactionPass {
-  /** Segments that were rewritten. */
   rewritten: number
-  /** Whether there may be more to do at once. */
+  /** Whether another pass should follow immediately. */
   isMore: boolean
-  /** When the next tombstone may go; infinite where none is kept. */
+  /** When the next tombstone may be removed; infinite if there is none. */
   dueMs: number
-  /** Tombstones below this offset have stayed only because of `tombstonesBelow`. No older record of their keys is left. */
+  /** Tombstones below this offset were kept only because of `tombstonesBelow`. No older record of their keys remains. */
   heldBelow?: number
 }
 
 /**
- * One pass over a partition's sealed segments, if it is worth it. It finds the newest record of each key in the data
- * that is new since the last pass, and removes older ones from all segments, the oldest segment first. Only sealed
- * segments count, so that no record is removed because of one that a loss of power could take. `countRemovable` says
- * which segments may be rewritten. Nothing else may remove or rewrite segments meanwhile.
+ * Runs one pass over a partition's sealed segments, if one is due. It finds the newest record of each key in the data added since the last
+ * pass, and removes the older records from all segments, oldest first. Only sealed segments are read, so no record is superseded by one
+ * that a power failure could lose. `countRemovable` decides which segments may be rewritten. Nothing else may remove or rewrite segments
+ * during the pass.
  *
- * A tombstone is removed when its grace is over and no earlier segment can have an older record of its key.
+ * A tombstone is removed once its grace period is over and no earlier segment can contain an older record of its key.
  *
- * If the pass is interrupted, the next one starts from the beginning. Throws `SEGMENT_CORRUPT` for a damaged segment;
- * the segments before it are compacted.
+ * If the pass is interrupted, the next one starts over. Throws `SEGMENT_CORRUPT` for a corrupt segment, after compacting those before it.
  */
 export function compactPartition(options: CompactionOptions): CompactionPass {
   const { fs, directory, openBase } = options
@@ -70,9 +68,9 @@ export function compactPartition(options: CompactionOptions): CompactionPass {
   if (baseLast === undefined) return idle
   const indexes = bases.map((base) => loadIndex(fs, directory, base))
   if (indexes.some((index) => index === undefined)) return idle
-  const state = soundState(options, indexes as SegmentIndex[])
+  const state = validState(options, indexes as SegmentIndex[])
   if (!isDue(state, indexes as SegmentIndex[], options)) return { ...idle, dueMs: state.tombstonesDueMs }
-  // The newest sealed segment is left as it is, and says what is newest.
+  // The newest sealed segment is not rewritten, but its records supersede older ones.
   const baseNewest = endOf(indexes.at(-1)!)
   const latest = new LatestKeys(options.keysMax)
   const dirty = [...bases, baseNewest].filter((base) => base >= state.cleanedTo)
@@ -89,8 +87,8 @@ export function compactPartition(options: CompactionOptions): CompactionPass {
 
 const endOf = ({ baseOffset, recordCount }: SegmentIndex): number => baseOffset + recordCount
 
-/** What the state file says, as far as it is of the segments that are there. */
-function soundState({ fs, directory }: CompactionOptions, indexes: readonly SegmentIndex[]): CompactionState {
+/** The stored state if it matches the existing segments, or else the initial state. */
+function validState({ fs, directory }: CompactionOptions, indexes: readonly SegmentIndex[]): CompactionState {
   const none = { cleanedTo: 0, digest: 0, tombstonesDueMs: Number.POSITIVE_INFINITY }
   const name = path.join(directory, COMPACTION_STATE_FILE)
   if (!fs.exists(name)) return none
@@ -112,7 +110,7 @@ export function loadCompactionState(fs: FileSystem, directory: string): Compacti
   return decodeCompactionState(readWholeFile(fs, name, COMPACTION_STATE_BYTES), name)
 }
 
-/** Tombstones stay for the grace that they have and at most so much of it more. */
+/** Tombstones may outlive their grace period by this fraction of it. */
 const GRACE_SHARE_MIN = 1 / 8
 
 function isDue(
@@ -121,7 +119,7 @@ function isDue(
   { nowMs, deleteGraceMs }: CompactionOptions,
 ): boolean {
   if (tombstonesDueMs <= nowMs) return true
-  // No tombstone that is kept has longer than its grace: the clock was ahead then.
+  // A due time more than one grace period away was stored while the clock was ahead.
   if (Number.isFinite(tombstonesDueMs) && tombstonesDueMs > nowMs + deleteGraceMs) return true
   let [clean, dirty] = [0, 0]
   for (const { baseOffset, dataBytes } of indexes) {
@@ -131,7 +129,7 @@ function isDue(
   return dirty > 0 && dirty >= clean * DIRTY_SHARE_MIN
 }
 
-/** Notes all records of a sealed segment. Returns where it ends; undefined where there was no more room for keys. */
+/** Adds a sealed segment's keys to `latest`. Returns its end offset, or undefined if `latest` filled up or the pass was stopped. */
 function noteSegment(
   { fs, directory, isStopped }: CompactionOptions,
   base: number,
@@ -166,7 +164,7 @@ function noteSegment(
 }
 
 function noteBatch(region: Region, at: number, latest: LatestKeys): void {
-  // Records of a batch that a faulty producer wrote count for nothing.
+  // Ignore all records of a malformed batch.
   if (chooseRecords(region, at, () => false) === undefined) return
   chooseRecords(region, at, ({ keyAt, keyLength }, offset) => {
     if (keyLength >= 0) latest.note(region, keyAt, keyLength, offset)
@@ -174,7 +172,7 @@ function noteBatch(region: Region, at: number, latest: LatestKeys): void {
   })
 }
 
-/** Rewrites the segments that end at or below `end`, and writes down how far everything is clean. */
+/** Rewrites the segments that end at or below `end`, and stores the offset up to which the partition is clean. */
 function rewriteBelow(
   options: CompactionOptions,
   indexes: readonly SegmentIndex[],
@@ -202,10 +200,10 @@ function rewriteBelow(
     state = { cleanedTo: endOf(index), digest: done.digest, tombstonesDueMs: pass.dueMs }
   }
   if (state === undefined) return pass
-  // A pass reads all that there is: those of many segments go together.
+  // A pass reads the whole partition, so delay it to remove the tombstones of several segments at once.
   pass.dueMs = Math.max(pass.dueMs, nowMs + deleteGraceMs * GRACE_SHARE_MIN)
   state.tombstonesDueMs = pass.dueMs
   publishFile(fs, directory, COMPACTION_STATE_FILE, encodeCompactionState(state))
-  // What stops it now would stop it again.
+  // If the pass got stuck before `end`, another one would get stuck too.
   return { ...pass, isMore: state.cleanedTo === end && end < endOf(indexes.at(-1)!) }
 }

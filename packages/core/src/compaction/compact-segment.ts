@@ -24,32 +24,29 @@ export interface CompactSegmentOptions {
   directory: string
   baseOffset: number
   latest: LatestKeys
-  /** Whether tombstones without an older record of their key may go: none is left in any segment before. */
+  /** Whether tombstones may be removed, because no earlier segment contains an older record of their keys. */
   dropsTombstones: boolean
   isStopped: () => boolean
 }
 
 export interface CompactedSegment {
   /**
-   * - `rewritten`: superseded records are removed;
-   * - `clean`: there were none;
-   * - `unfit`: parts of the segment were given up, so it is left as it is;
-   * - `stuck`: without these records the segment would be larger than a segment can be, because it needs their
-   *   offsets; it is left as it is;
-   * - `stopped`: the caller said so; nothing has changed.
+   * - `rewritten`: superseded records were removed.
+   * - `clean`: there were none.
+   * - `unfit`: the segment has gaps or no index, and is left unchanged.
+   * - `stuck`: the table of remaining offsets would make a batch or the segment too large, so it is left unchanged.
+   * - `stopped`: the caller cancelled, and nothing has changed.
    */
   outcome: 'rewritten' | 'clean' | 'unfit' | 'stuck' | 'stopped'
-  /** Whether tombstones are left in it. */
   hasTombstones: boolean
-  /** Of the index as it is now. */
+  /** The digest of the current index. */
   digest: number
 }
 
 /**
- * Removes records from a sealed segment that have a newer one of the same key. Offsets, the segment's id, and the
- * offsets that its batches span stay. Positions change, so the generation rises. The new file is read back before it
- * replaces the old one (`replaceSegment`). Throws `SEGMENT_CORRUPT` if the segment does not fit its index; then
- * nothing has changed.
+ * Removes the superseded records from a sealed segment. Offsets, the segment's id and the offset range of each batch are preserved. Byte
+ * positions change, so the generation is incremented. The new file is read back before it replaces the old one (`replaceSegment`). Throws
+ * `SEGMENT_CORRUPT`, without changing anything, if the segment does not match its index.
  */
 export function compactSegment(options: CompactSegmentOptions): CompactedSegment {
   const { fs, directory, baseOffset } = options
@@ -94,16 +91,16 @@ interface Source {
 interface Survey {
   dropped: number
   tombstones: number
-  /** Length of the segment to come, at most. */
+  /** Upper bound on the length of the new segment. */
   bytes: number
   batchBytesMax: number
-  /** Base offset of each idempotent producer's last batch: it stays as a header, for it tells how far that one came. */
+  /** Base offset of each idempotent producer's last batch. Its header is kept, because it records the producer's last sequence. */
   lastOfNamed: Map<number, number>
 }
 
 const STOPPED: Survey = { dropped: 0, tombstones: 0, bytes: 0, batchBytesMax: 0, lastOfNamed: new Map() }
 
-/** Counts what would go, and checks every batch. */
+/** Counts the records that would be removed, and checks every batch. */
 function surveySegment({ file, name, index }: Source, options: CompactSegmentOptions): Survey {
   const survey: Survey = { ...STOPPED, bytes: SEGMENT_HEADER_BYTES, lastOfNamed: new Map() }
   let isStopped = false
@@ -138,7 +135,7 @@ function surveySegment({ file, name, index }: Source, options: CompactSegmentOpt
   return survey
 }
 
-/** Records that stay; undefined for a batch that a faulty producer wrote, which stays as it is. */
+/** The records to keep. Returns undefined for a malformed batch, which is kept unchanged. */
 function keptOf(
   region: Region,
   at: number,
@@ -146,7 +143,7 @@ function keptOf(
 ): { records: KeptRecord[]; tombstones: number } | undefined {
   let tombstones = 0
   const records = chooseRecords(region, at, ({ keyAt, keyLength, valueLength }, offset) => {
-    // Without a key, nothing can be newer than it.
+    // A record without a key is never superseded.
     if (keyLength < 0) return true
     if (latest.isSuperseded(region, keyAt, keyLength, offset)) return false
     if (valueLength >= 0) return true
@@ -157,7 +154,7 @@ function keptOf(
   return records && { records, tombstones }
 }
 
-/** Writes the new segment and reads it back. Returns its index; undefined where it was stopped. */
+/** Writes the new segment and reads it back. Returns its index, or undefined if it was stopped. */
 function writeThinned(
   { file, name, header, index }: Source,
   survey: Survey,
@@ -194,7 +191,7 @@ function writeThinned(
 const isLastOfNamed = (region: Region, at: number, { lastOfNamed }: Survey): boolean =>
   lastOfNamed.get(batchProducerId(region, at)) === batchBaseOffset(region, at)
 
-/** Checks that the new file is a whole segment with the intended batches, and spans the same offsets as the old one. */
+/** Checks that the new file is an intact segment with the intended batches, and spans the same offsets as the old one. */
 function verifyThinned(file: OpenFile, rebuilt: SegmentIndex, index: SegmentIndex, name: string): void {
   const { segmentId, baseOffset, sealedMs, generation } = rebuilt
   const { index: found, scan } = rebuildIndex(file, { segmentId, baseOffset, sealedMs, generation })

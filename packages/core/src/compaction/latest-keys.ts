@@ -1,13 +1,10 @@
 import type { Region } from '../format/region.js'
 
-/** More different keys than this are looked for in several passes: some 100 bytes of memory each, and the key's own. */
+/** More distinct keys than this need several passes. Each key takes about 100 bytes of memory plus its own length. */
 export const COMPACTION_KEYS_MAX = 1_000_000
 const KEY_BYTES_MAX = 128 * 1024 * 1024
 
-/**
- * The newest record of each key in a stretch of a partition. Pure. It may be asked about older records at any time,
- * also before the whole stretch was noted.
- */
+/** The offset of the newest record of each key in a range of a partition. Pure. It may be queried before the whole range has been added. */
 export class LatestKeys {
   readonly #offsets = new Map<string, number>()
   readonly #keysMax: number
@@ -17,12 +14,11 @@ export class LatestKeys {
     this.#keysMax = keysMax
   }
 
-  /** Whether there are as many keys as are to be held at once. */
   get isFull(): boolean {
     return this.#offsets.size >= this.#keysMax || this.#bytes >= KEY_BYTES_MAX
   }
 
-  /** Notes a record; later ones come later. */
+  /** Records must be added in offset order. */
   note(region: Region, keyAt: number, keyLength: number, offset: number): void {
     const key = textOf(region, keyAt, keyLength)
     const { size } = this.#offsets
@@ -30,12 +26,12 @@ export class LatestKeys {
     if (this.#offsets.size > size) this.#bytes += keyLength
   }
 
-  /** Whether a newer record of that key is known. */
+  /** Whether a newer record with this key is known. */
   isSuperseded(region: Region, keyAt: number, keyLength: number, offset: number): boolean {
     const latest = this.#offsets.get(textOf(region, keyAt, keyLength))
     return latest !== undefined && latest > offset
   }
 }
 
-/** One character a byte, so that different keys are different texts. */
+/** Latin-1 maps each byte to one character, so distinct keys give distinct strings. */
 const textOf = (region: Region, at: number, length: number): string => region.bytes.toString('latin1', at, at + length)

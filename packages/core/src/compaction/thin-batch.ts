@@ -23,9 +23,9 @@ import { ATTRIBUTE_THINNED, BATCH_HEADER_BYTES, OFFSET_DELTA_BYTES } from '../fo
 import { emptyRecordParts, type RecordParts, readRecord } from '../format/record.js'
 import { Region } from '../format/region.js'
 
-// A batch without some of its records. Pure. Offsets, sequences and epochs are those that it had: it spans what it spanned.
+// Removes records from a batch, and preserves its offset range, sequences and epochs. Pure.
 
-/** Where a record that is kept lies, and its place among those that are there. */
+/** A kept record's index in the original batch, and its byte range. */
 export interface KeptRecord {
   index: number
   from: number
@@ -34,8 +34,8 @@ export interface KeptRecord {
 }
 
 /**
- * Asks for each record of the sound batch at `at` whether it is kept. Undefined if the records do not fill the batch
- * exactly. Only a faulty producer writes such a batch, and it is left as it is.
+ * Returns the records of the intact batch at `at` for which `isKept` holds. Returns undefined if the records do not fill the batch exactly.
+ * Only a faulty producer writes such a batch, and compaction leaves it unchanged.
  */
 export function chooseRecords(
   region: Region,
@@ -58,14 +58,14 @@ export function chooseRecords(
   return from === end ? kept : undefined
 }
 
-/** Bytes that the batch takes with those records. */
+/** The length of a batch with these records. */
 export function thinnedBytes(kept: readonly KeptRecord[]): number {
   let bytes = BATCH_HEADER_BYTES + deltaTableBytes(kept.length)
   for (const { from, to } of kept) bytes += to - from
   return bytes
 }
 
-/** Writes the batch at `at` of `region` with the records `kept` to the beginning of `target`. Returns its length. */
+/** Copies the batch at `at` to the start of `target`, with only the `kept` records. Returns its length. */
 export function thinBatch(region: Region, at: number, kept: readonly KeptRecord[], target: Region): number {
   const baseOffset = batchBaseOffset(region, at)
   const timestampFirst = batchTimestampFirst(region, at)
@@ -95,22 +95,22 @@ export function thinBatch(region: Region, at: number, kept: readonly KeptRecord[
   return end
 }
 
-/** Makes a batch without records and without a producer in `target`, which spans what the batch at `at` does. */
+/** Writes a filler to `target`: a batch without records or a producer that spans the same offsets as the batch at `at`. */
 export function beginFiller(region: Region, at: number, target: Region): void {
   fill(target, batchRecordCount(region, at), batchTimestampFirst(region, at))
   stampAs(region, at, target)
 }
 
-/** Makes the filler in `target` span the batch at `at` too, which follows it. */
+/** Extends the filler in `target` over the batch at `at`, which directly follows it. */
 export function extendFiller(region: Region, at: number, target: Region): void {
   const [baseOffset, acknowledgedOffset] = [batchBaseOffset(target, 0), batchAcknowledgedOffset(target, 0)]
   fill(target, batchRecordCount(target, 0) + batchRecordCount(region, at), batchTimestampFirst(target, 0))
-  // A lease's epoch never falls from batch to batch.
+  // Lease epochs never decrease, so use the later batch's.
   const [leaseEpoch, segmentId] = [batchEpoch(region, at), batchSegmentId(region, at)]
   stampBatch(target, 0, { baseOffset, acknowledgedOffset, leaseEpoch, segmentId })
 }
 
-/** A batch that spans what the filler at `at` does from `offset` on. */
+/** The part of the filler at `at` that starts at `offset`. */
 export function fillerFrom(region: Region, at: number, offset: number): Uint8Array {
   assert(batchKeptCount(region, at) === 0, 'only a batch without records is split')
   const target = Region.allocate(BATCH_HEADER_BYTES)
@@ -121,8 +121,8 @@ export function fillerFrom(region: Region, at: number, offset: number): Uint8Arr
 
 function fill(target: Region, recordCount: number, timestamp: number): void {
   const times = { timestampFirst: timestamp, timestampMax: timestamp }
-  const nobody = { producerId: 0, producerEpoch: 0, sequenceFirst: 0 }
-  closeThinned(target, BATCH_HEADER_BYTES, 0, { recordCount, attributes: 0, ...times, ...nobody })
+  const noProducer = { producerId: 0, producerEpoch: 0, sequenceFirst: 0 }
+  closeThinned(target, BATCH_HEADER_BYTES, 0, { recordCount, attributes: 0, ...times, ...noProducer })
 }
 
 function closeThinned(target: Region, end: number, keptCount: number, properties: BatchProperties): void {

@@ -8,7 +8,7 @@ import { IndexBuilder } from '../segment/index-builder.js'
 import type { OpenFile } from '../storage/file-system.js'
 import { beginFiller, extendFiller, type KeptRecord, thinBatch, thinnedBytes } from './thin-batch.js'
 
-/** Puts a thinned segment together in a new file, batch by batch. */
+/** Writes a compacted segment to a new file, batch by batch. */
 export class ThinnedSegment {
   readonly builder = new IndexBuilder()
   readonly #file: OpenFile
@@ -16,7 +16,7 @@ export class ThinnedSegment {
   #chunkBytes = 0
   #position = 0
   #thinned = Region.allocate(BATCH_HEADER_BYTES)
-  /** A batch that spans what was passed over since the last one that is there. */
+  /** Spans the batches that were dropped since the last written one. */
   readonly #filler = Region.allocate(BATCH_HEADER_BYTES)
   #hasFiller = false
 
@@ -27,7 +27,7 @@ export class ThinnedSegment {
     this.#write(region.u8)
   }
 
-  /** Takes the batch as it is. */
+  /** Writes the batch unchanged. */
   copy(region: Region, at: number): void {
     this.#endFiller()
     this.#add(region, at)
@@ -41,7 +41,7 @@ export class ThinnedSegment {
     this.#add(this.#thinned, 0)
   }
 
-  /** Leaves nothing of the batch but that it was there. */
+  /** Drops the batch, and covers its offsets with a filler. */
   pass(region: Region, at: number): void {
     if (this.#hasFiller) extendFiller(region, at, this.#filler)
     else beginFiller(region, at, this.#filler)
@@ -74,7 +74,7 @@ export class ThinnedSegment {
     }
     this.#chunk.u8.set(bytes, this.#chunkBytes)
     this.#chunkBytes += bytes.length
-    assert(this.#chunkBytes <= this.#chunk.byteLength, 'what is put together fits')
+    assert(this.#chunkBytes <= this.#chunk.byteLength, 'the buffered bytes fit into the chunk')
   }
 
   #flush(): void {

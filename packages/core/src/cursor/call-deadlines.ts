@@ -12,12 +12,11 @@ export class CallDeadlines<Call> {
     this.#deadlines.set(call, nowMs + this.#timeoutMs)
   }
 
-  /** Returns whether the call's outcome counts. It does not if the call has expired. */
+  /** Returns false if the call has expired, in which case its outcome is ignored. */
   end(call: Call): boolean {
     return this.#deadlines.delete(call)
   }
 
-  /** Removes and returns the calls whose time is up. */
   takeExpired(nowMs: number): Call[] {
     const expired: Call[] = []
     for (const [call, deadlineMs] of this.#deadlines) {
@@ -28,7 +27,7 @@ export class CallDeadlines<Call> {
     return expired
   }
 
-  /** When the next call expires; infinite if none runs. */
+  /** When the next call expires; infinite if none is running. */
   get expiresMs(): number {
     return this.#deadlines.values().next().value ?? Number.POSITIVE_INFINITY
   }

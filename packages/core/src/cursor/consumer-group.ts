@@ -8,35 +8,35 @@ import type { Assignment, MemberIdentity } from './group-cursors.js'
 import { type CursorMarks, cursorEnd, cursorWithin } from './marks.js'
 import { type Grant, GroupAssignment } from './rebalance.js'
 
-/** Where a member wants its group to begin, in partitions in which that has no cursor. */
+/** A member's starting position, for partitions in which its group has no cursor. */
 export interface GroupStart {
   from: 'start' | 'end' | number | Date
-  /** With 'end': where that was in each partition as the consumer was made. */
+  /** With 'end': the end of each partition when the consumer was created. */
   ends?: readonly number[] | undefined
   identity?: MemberIdentity | undefined
 }
 
-/** One partition that a member has. */
+/** A partition that is assigned to a member. */
 export interface Share extends Holding {
-  /** Where the group's cursor stood when it was granted. */
+  /** The group's cursor at the time of the grant. */
   offset: number
-  /** What else the cursor said, of records that were handled out of order or have failed. */
+  /** The cursor's marks for records that were handled out of order or have failed. */
   marks?: CursorMarks | undefined
-  /** It is to be given up, as soon as nothing of it is in flight. */
+  /** The member must release the partition as soon as none of its records is in flight. */
   isRevoked: boolean
-  /** It is revoked because the group is paused, so nothing more of it may be started. Older clients ignore this. */
+  /** The partition is revoked because the group is paused, so no more records may be started. Older clients ignore this. */
   isPaused?: true
 }
 
-/** A partition in the hands to which it was granted with that generation. */
+/** One grant of a partition to a member. */
 export interface Holding {
-  /** Its number, from 0 on. */
+  /** The partition's number, from 0. */
   partition: number
-  /** Counts the partition's grants. */
+  /** Incremented with each grant of the partition. */
   generation: number
 }
 
-/** The first offset that a partition has, and the one behind its last acknowledged record. */
+/** A partition's first offset, and the offset after its last acknowledged record. */
 export interface Ends {
   first: number
   next: number
@@ -45,9 +45,9 @@ export interface Ends {
 /** The log of all groups' cursors. */
 export interface Cursors {
   readonly table: CursorTable
-  /** Brings the table up to all that is durable at the call. */
+  /** Updates the table with everything that is durable at the time of the call. */
   catchUp(): Promise<void>
-  /** Resolves when the cursors are durable. `isAtomic`: a crash leaves all of them or none, however many they are. */
+  /** Resolves once the cursors are durable. With `isAtomic`, a crash leaves either all of them or none. */
   write(cursors: readonly Omit<CursorEntry, 'version'>[], isAtomic?: boolean): Promise<void>
 }
 
@@ -55,41 +55,40 @@ export interface ConsumerGroupOptions<Member> {
   log: Cursors
   key: Omit<CursorKey, 'partition'>
   partitions: number
-  /** As of the call, or later. */
+  /** The result is no older than the call. */
   endsOf: (partition: number) => Ends | Promise<Ends>
-  /** Offset of the first record of that time or later; the end where there is none yet. Left out: no member names a time. */
+  /** Offset of the first record at or after that time, or the end if there is none. Required only if a member starts at a time. */
   offsetOfTime?: (partition: number, timestampMs: number) => Promise<number>
   /**
-   * Where the group had members before this object was made, who may still be at work: resolves when these have had their time to come
-   * and `claim`. Until then no partition that had an owner is granted.
+   * Set if members from before this object was created may still be running. Resolves once they have had time to reconnect and `claim`.
+   * Until then, no partition that had an owner is granted.
    */
   claimed?: Promise<void> | undefined
-  /** Tells a member to ask for its share. */
+  /** Notifies a member that it should fetch its assignment. */
   notify: (member: Member, number: number) => void
   onMoved: (partition: number, from: number, to: number, reason: CursorMove) => void
-  /** No member is in the group or about to join, and nothing is being written for it: all of it is in the cursor log. */
+  /** Called when the group has no members, pending joins or pending writes, so its whole state is in the cursor log. */
   onIdle: () => void
 }
 
 /**
- * One group, wherever its members are; carries out the decisions of `GroupAssignment`. A member gets a partition only
- * after the grant is in the cursor log, together with the cursor at which it begins. So a group that has begun never
- * begins again, and late commits of a former member do not count.
+ * Coordinates one group by carrying out the decisions of `GroupAssignment`. A member gets a partition only after the grant and its starting
+ * cursor are in the cursor log. So a group's starting position is chosen only once, and late commits of former members are ignored.
  */
 export class ConsumerGroup<Member extends GroupStart> {
   readonly members = new Map<number, Member>()
   readonly #options: ConsumerGroupOptions<Member>
-  /** By partition: the cursor with which it was granted. */
+  /** By partition: the cursor of its latest grant. */
   readonly #granted: Omit<CursorEntry, 'version'>[] = []
   #assignment: GroupAssignment | undefined
   #partitionCount: number
-  /** Joins, advances and changes run one after the other. */
+  /** Serialises joins, advances and changes. */
   readonly #inOrder = inOrder()
-  /** Those of them that have not ended. */
+  /** The number of unfinished actions in `#inOrder`. */
   #pending = 0
-  /** A change has found the partitions without owners, and the table does not show it yet. */
+  /** A change has passed its check that no partition is owned, but is not in the table yet. */
   #isChanging = false
-  /** The last advance failed with it: members that ask are told, and it is tried again. */
+  /** The error of the last advance. It is retried when a member asks for its assignment. */
   #failure: unknown
   #end: WalrusError | undefined
 
@@ -98,7 +97,7 @@ export class ConsumerGroup<Member extends GroupStart> {
     this.#partitionCount = options.partitions
   }
 
-  /** The topic has this many partitions by now. Members get the added ones from their first record. */
+  /** Adds partitions up to this count. Members read the new ones from their first record. */
   grow(partitions: number): void {
     if (partitions <= this.#partitionCount) return
     for (; this.#partitionCount < partitions; this.#partitionCount++)
@@ -106,7 +105,7 @@ export class ConsumerGroup<Member extends GroupStart> {
     if (this.#assignment !== undefined) this.#advanceLater()
   }
 
-  /** Resolves when the member has what was free for it. */
+  /** Resolves once the member has been granted its part of the free partitions. */
   join(number: number, member: Member): Promise<void> {
     return this.#run(async () => {
       await this.#options.log.catchUp()
@@ -122,11 +121,11 @@ export class ConsumerGroup<Member extends GroupStart> {
   }
 
   /**
-   * A member that has joined before this object was made continues, with those of its partitions that were not granted to
-   * another member since.
+   * Readmits a member that joined before this object was created. It keeps those of its partitions that have not been granted to another
+   * member since.
    */
   async claim(number: number, member: Member, holdings: readonly Holding[]): Promise<void> {
-    // Otherwise at once, because a join may be waiting for this claim.
+    // Bypass the queue if possible, because a queued join may be waiting for this claim.
     if (this.#isChanging) await this.#run(async () => this.#claim(number, member, holdings))
     else this.#claim(number, member, holdings)
   }
@@ -148,9 +147,9 @@ export class ConsumerGroup<Member extends GroupStart> {
   }
 
   /**
-   * Resets or deletes cursors, and resolves when that is durable. Rejects with `GROUP_ACTIVE` if the group has members, unless it is paused
-   * and they have released their partitions; one that joins meanwhile begins at the new cursors. Not to be called before `claimed` has
-   * resolved. A pause and its end are possible at any time.
+   * Resets or deletes cursors, and resolves once that is durable. Rejects with `GROUP_ACTIVE` if the group has members, unless it is paused
+   * and they have released their partitions. A member that joins during the change starts at the new cursors. Do not call before `claimed`
+   * has resolved. Pausing and resuming are allowed at any time.
    */
   async change(change: GroupChange): Promise<void> {
     const { log } = this.#options
@@ -162,7 +161,7 @@ export class ConsumerGroup<Member extends GroupStart> {
       this.#requireChangeable(change)
       const cursors = changedCursors(log.table, change)
       this.#isChanging = true
-      // The next member finds the new generations in the table.
+      // Without members, the next join rebuilds the assignment from the new generations in the table.
       if (this.members.size === 0) this.#assignment = undefined
       else for (const { partition, generation } of cursors) this.#assignment!.skipGeneration(partition, generation)
       try {
@@ -209,7 +208,6 @@ export class ConsumerGroup<Member extends GroupStart> {
     await Promise.all(checks)
   }
 
-  /** Which partitions each member has now. */
   get assignments(): Assignment[] {
     const partitionsOf = (id: number): number[] => this.#assignment!.held(id).map(({ partition }) => partition)
     return [...this.members].map(([id, { identity }]) => ({ id, partitions: partitionsOf(id), ...identity }))
@@ -221,7 +219,7 @@ export class ConsumerGroup<Member extends GroupStart> {
     return this.#shareOf(number)
   }
 
-  /** The same without waiting: failed grants are tried again in the background, and a member that gets one is notified. */
+  /** Like `share`, but does not wait. Failed grants are retried in the background, and their members are notified on success. */
   shareNow(number: number): Share[] {
     const shares = this.#shareOf(number)
     if (this.#failure !== undefined && this.#pending === 0) this.#run(() => this.#advance()).catch(() => {})
@@ -248,14 +246,14 @@ export class ConsumerGroup<Member extends GroupStart> {
     if (released.length > 0) this.#advanceLater()
   }
 
-  /** The member left, or died. All that it committed is in the cursor log. */
+  /** The member has left or died. All of its commits are in the cursor log. */
   leave(number: number): void {
     if (!this.members.delete(number)) return
     this.#assignment?.leave(number)
     this.#advanceLater()
   }
 
-  /** The topic is gone, or another coordinator has the group from now on. */
+  /** The topic was deleted, or another coordinator has taken over the group. */
   end(error: WalrusError): void {
     this.#end = error
     for (const [number, member] of this.members) this.#options.notify(member, number)
@@ -283,7 +281,7 @@ export class ConsumerGroup<Member extends GroupStart> {
       for (const { member } of revocations) this.#notify(member)
       if (grants.length === 0) break
       try {
-        await this.#writeDown(grants)
+        await this.#persistGrants(grants)
       } catch (error) {
         for (const grant of grants) assignment.refused(grant)
         this.#failure = error
@@ -299,9 +297,9 @@ export class ConsumerGroup<Member extends GroupStart> {
     if (member !== undefined) this.#options.notify(member, number)
   }
 
-  async #writeDown(grants: readonly Grant[]): Promise<void> {
+  async #persistGrants(grants: readonly Grant[]): Promise<void> {
     const { log, key, endsOf, onMoved } = this.#options
-    // A member may leave from here on. Its group has begun all the same, and where that member wanted it to.
+    // A member may leave during the write. Its starting position still applies to the group.
     const members = new Map(grants.map(({ member }) => [member, this.members.get(member)!]))
     await log.catchUp()
     const hasBegun = this.#hasBegun
@@ -320,7 +318,7 @@ export class ConsumerGroup<Member extends GroupStart> {
     await log.write(placed)
   }
 
-  /** Where a group begins in a partition that it has no cursor in. */
+  /** The group's starting offset in a partition in which it has no cursor. */
   async #startOf(partition: number, { from, ends }: Member, hasBegun: boolean): Promise<number> {
     // `from` was meant for the partitions that the topic had when the group began, or when the consumer was created.
     const isAdded = hasBegun || (from === 'end' && ends !== undefined && partition >= ends.length)
@@ -328,11 +326,11 @@ export class ConsumerGroup<Member extends GroupStart> {
     if (isDate(from)) return this.#options.offsetOfTime!(partition, from.getTime())
     const { first, next } = await this.#options.endsOf(partition)
     if (from === 'start') return first
-    // Another partition has the offset, where this one ends before it.
+    // The offset may exist only in another partition, so clamp it to the end of this one.
     return from === 'end' ? (ends?.[partition] ?? next) : Math.min(from, next)
   }
 
-  /** Throws `OFFSET_OUT_OF_RANGE` where the group would begin at an offset that a partition does not have. */
+  /** Throws `OFFSET_OUT_OF_RANGE` if the starting offset is out of range. */
   async #requireStart(from: GroupStart['from']): Promise<void> {
     if (typeof from !== 'number' || this.#hasBegun) return
     const ends = await Promise.all(this.#partitions.map(this.#options.endsOf))
@@ -344,8 +342,8 @@ export class ConsumerGroup<Member extends GroupStart> {
   }
 
   /**
-   * A group's first member is granted all partitions at once, so one that has no cursor afterwards was added later. Or Kafka's clients
-   * began the group, and committed nothing there.
+   * A group's first member is granted all partitions at once. A partition without a cursor after that was either added later, or never
+   * committed by the Kafka clients that created the group.
    */
   get #hasBegun(): boolean {
     for (let partition = 0; partition < this.#partitionCount; partition++)

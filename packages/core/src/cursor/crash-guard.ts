@@ -4,38 +4,38 @@ import { type CursorMarks, HAS_CRASHED, RUNS_ALONE } from './marks.js'
 import { type Delivery, INTERRUPTED, type OpenRecords } from './open-records.js'
 import type { ReadyQueues } from './ready-queues.js'
 
-/** The first calls of a partition after its assignment. A record that crashed the last owner is among them, or soon will be. */
+/** Tracks the first calls in a newly assigned partition. A record that crashed the previous owner is among them, or soon will be. */
 interface Watch {
-  /** They run alone. */
+  /** The calls run one at a time. */
   isIsolating: boolean
   startsLeft: number
-  /** How many of them run, and a bound on their numbers. */
+  /** How many watched calls are running, and the highest call number among them. */
   running: number
   numberMax: number
 }
 
 /**
- * A crash leaves no trace, so each owner of a partition notes in the cursor what it is about to risk. Pure.
+ * A crash leaves no trace, so a partition's owner marks the cursor before it makes a risky call. Pure.
  *
- *   the cursor at the assignment                 its new owner
- *   says nothing                                 commits `isWatched`, runs at full speed, and clears it after the first calls
- *   `isWatched`                                  runs the first calls alone, each after a commit of its `RUNS_ALONE`
- *   `RUNS_ALONE` for a record                    runs that record alone again, and counts nothing yet
- *   `RUNS_ALONE` and `HAS_CRASHED` for a record  reports a failed attempt to the caller, which retries or buries it
+ *   cursor at assignment                         the new owner
+ *   no marks                                     commits `isWatched`, runs at full speed, and clears it after the first calls
+ *   `isWatched`                                  runs the first calls alone, each after committing its `RUNS_ALONE`
+ *   `RUNS_ALONE` for a record                    runs that record alone again, without counting a failure
+ *   `RUNS_ALONE` and `HAS_CRASHED` for a record  reports a failed attempt to the caller, which retries or dead-letters it
  *
- * So one kill costs nothing, and a record is blamed only for two crashes in a row during which nothing else ran.
+ * So a single kill costs nothing, and a record is blamed only for two consecutive crashes during which nothing else ran.
  *
  * Invariants:
  *
- *   a call with `RUNS_ALONE` starts after that mark is durable, and while no other call runs
- *   no call starts from then until its outcome is durable
+ *   a call with `RUNS_ALONE` starts only after that mark is durable, and while no other call is running
+ *   no other call starts until its outcome is durable
  */
 export class CrashGuard<Item> {
   readonly #watchedCalls: number
   readonly #watches = new Map<OpenRecords<Item>, Watch>()
-  /** Partitions that this consumer lost while it was alive. The marks that it left there tell of no crash. */
+  /** Partitions that this consumer lost while it was alive. The marks that it left there do not indicate a crash. */
   readonly #lost = new Set<number>()
-  /** Taken from the queues. It starts before any other record. */
+  /** A record that was taken from the queues, and starts before any other. */
   #next: Delivery<Item> | undefined
   #alone: Delivery<Item> | undefined
   /** The partition whose durable cursor may still have a mark that was removed. */
@@ -44,7 +44,7 @@ export class CrashGuard<Item> {
   #suspect: Delivery<Item> | undefined
   #isAdmitted = false
 
-  /** `repeatsMax`: how many attempts a crash repeats. One more is watched, because a retry may go before the bad record. */
+  /** `repeatsMax` is how many attempts a crash can repeat. One more call is watched, because a retry may run before the bad record. */
   constructor(repeatsMax: number) {
     this.#watchedCalls = repeatsMax + 1
   }
@@ -63,24 +63,23 @@ export class CrashGuard<Item> {
         isInterrupted = true
       } else open.suspect(delivery, HAS_CRASHED)
     }
-    // Or a second bad record could crash each owner before it has reported the first.
+    // Otherwise a second bad record could crash every owner before it has reported the first.
     isIsolating ||= isInterrupted
     this.#watches.set(open, { isIsolating, startsLeft: this.#watchedCalls, running: 0, numberMax: 0 })
   }
 
-  /** Whether a record that is ready is held here. */
   get hasNext(): boolean {
     return this.#next !== undefined
   }
 
-  /** Whether nothing starts before the next commit. */
+  /** Whether calls are blocked until the next commit. */
   get awaitsCommit(): boolean {
     return this.#unmarked !== undefined || this.#next?.of.isSettled === false
   }
 
   /**
-   * The record whose next crash would count against it. It starts after `admit`, and stays here until its outcome is durable, so
-   * that the caller can keep other consumers in its process from running beside it.
+   * The record that would be blamed for the next crash. It starts after `admit`, and is returned here until its outcome is durable, so that
+   * the caller can hold back the other consumers in its process.
    */
   get suspect(): Delivery<Item> | undefined {
     return this.#suspect
@@ -90,7 +89,7 @@ export class CrashGuard<Item> {
     if (suspect === this.#suspect) this.#isAdmitted = true
   }
 
-  /** The record that may start now, as call `number`, while `running` others run. */
+  /** Returns the record to start as call `number`, if any. `running` is the number of calls in progress. */
   take(ready: ReadyQueues<Item>, running: number, number: number): Delivery<Item> | undefined {
     if (this.#alone !== undefined || this.#unmarked !== undefined) return undefined
     const delivery = this.#next ?? ready.take()
@@ -117,7 +116,7 @@ export class CrashGuard<Item> {
     for (const open of this.#watches.keys()) if (open.loaded > 0) open.watch(true)
   }
 
-  /** Returns whether the record has its mark. */
+  /** Sets `RUNS_ALONE` unless the record still awaits `admit`. Returns whether it is set. */
   #maybeMark(delivery: Delivery<Item>): boolean {
     if ((delivery.suspicion & RUNS_ALONE) !== 0) return true
     if (delivery.hasCrashed) this.#suspect = delivery
@@ -126,7 +125,7 @@ export class CrashGuard<Item> {
     return true
   }
 
-  /** The attempt has ended, and its partition has noted the outcome. */
+  /** Call after the attempt's outcome has been recorded in its partition. */
   ended(delivery: Delivery<Item>): void {
     const { of: open, isInterrupted } = delivery
     if (delivery === this.#alone) {
@@ -143,12 +142,12 @@ export class CrashGuard<Item> {
     open.watch(false)
   }
 
-  /** A commit is durable. */
+  /** Call when a commit is durable. */
   committed(): void {
     if (this.#unmarked?.isSettled) this.#endAlone()
   }
 
-  /** Gives back the record that was to start next, without its mark. With `open`, only one of that partition. */
+  /** Unmarks and returns the record that was to start next. With `open`, does so only if the record is in that partition. */
   takeBack(open?: OpenRecords<Item>): Delivery<Item> | undefined {
     const next = this.#next
     if (next === undefined || (open !== undefined && next.of !== open)) return undefined
@@ -159,14 +158,14 @@ export class CrashGuard<Item> {
     return next
   }
 
-  /** The consumer gives the partition up in good order, which its last commit says. An isolation continues at the next owner. */
+  /** Clears the marks for the final commit before an orderly release. If calls were running alone, the next owner continues that. */
   release(open: OpenRecords<Item>): void {
     for (const delivery of open.suspects()) unmark(delivery)
     if (this.#watches.get(open)?.isIsolating === false) open.watch(false)
     this.#watches.delete(open)
   }
 
-  /** The partition is another member's. */
+  /** The partition now belongs to another member. */
   revoke(open: OpenRecords<Item>): void {
     if (this.#alone?.of === open || this.#unmarked === open) {
       this.#lost.add(open.partition)
@@ -183,7 +182,7 @@ export class CrashGuard<Item> {
   }
 }
 
-/** The mark of an owner that has crashed stays until the crash is reported. */
+/** Keeps a mark left by a crashed owner until the crash has been reported. */
 function unmark<Item>(delivery: Delivery<Item>): void {
   if (!delivery.isInterrupted) delivery.of.suspect(delivery, delivery.suspicion & ~RUNS_ALONE)
 }

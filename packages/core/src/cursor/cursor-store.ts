@@ -12,21 +12,20 @@ import type { FileSystem } from '../storage/file-system.js'
 import { type CursorEntry, type CursorTable, decodeCursor } from './cursor.js'
 
 /*
- * The cursor log is a partition like any other, whose records are cursors. It is kept short in three steps, any of which
- * may be the last one before a crash:
+ * The cursor log is an ordinary partition whose records are cursors. It is shortened in three steps, and a crash may follow any of them:
  *
- *   1. S = the acknowledged end; the table is brought up to S
- *   2. every live cursor is appended again as a copy, and these are synced
- *   3. segments that end at or below S are removed, the oldest first
+ *   1. S = the high watermark; the table is updated up to S
+ *   2. a copy of every live cursor is appended and synced
+ *   3. segments that end at or below S are removed, oldest first
  *
- * After 2, all that the log says below S is said again above it; commits at or above S stay. Copies of an interrupted 2
- * say nothing new.
+ * After step 2, all live state below S is repeated above it, and commits at or above S are kept. Copies left by an interrupted step 2 are
+ * harmless duplicates.
  */
 
-/** The topic that cursors are kept in. It is like any other, except that applications may not use it. */
+/** The topic that stores the cursors. It is an ordinary topic, except that applications may not use it. */
 export const CURSOR_TOPIC = '__cursors'
 
-/** Small segments, because the log is made shorter by whole ones. */
+/** Segments are small, because only whole segments are trimmed. */
 export const CURSOR_TOPIC_REQUEST: TopicRequest = {
   partitions: 1,
   codec: 'bytes',
@@ -34,17 +33,17 @@ export const CURSOR_TOPIC_REQUEST: TopicRequest = {
   segmentBytes: 1024 * 1024,
 }
 
-/** The log is made shorter after this many commits: some 3 MB, which are read in a few milliseconds at the next open. */
+/** The log is shortened after this many commits. That is about 3 MB, which the next open reads in a few milliseconds. */
 const COMMITS_MAX = 16_384
-/** And not before it holds this many times what is alive, so that copying costs a fraction of what was written. */
+/** The minimum number of commits per live cursor between trims, so that the copies are a fraction of all writes. */
 const COMMITS_PER_CURSOR = 4
 
-/** After how many further records the log is to be made shorter. */
+/** The number of records to append before the log is shortened again. */
 export const commitsMax = (table: CursorTable): number => Math.max(COMMITS_MAX, table.size * COMMITS_PER_CURSOR)
 
 /**
- * Brings `table` up to what the cursor log in `directory` says below `end`, from `from` on (undefined: from its start).
- * `end` is acknowledged. Throws `SEGMENT_CORRUPT`.
+ * Reads the offsets [from, end) of the cursor log in `directory` into `table`. `from` defaults to the start of the log, and `end` must not
+ * exceed the high watermark. Throws `SEGMENT_CORRUPT`.
  */
 export function readCursorLog(
   fs: FileSystem,
@@ -77,8 +76,8 @@ function takeBatch(region: Region, batch: number, from: number, table: CursorTab
   let at = batch + BATCH_HEADER_BYTES
   for (let index = 0; index < batchRecordCount(region, batch); index++) {
     const offset = baseOffset + index
-    const isWhole = readRecord(region, at, end, parts)
-    const value = isWhole && parts.valueLength >= 0 ? bytesOf(region, parts.valueAt, parts.valueLength) : null
+    const isIntact = readRecord(region, at, end, parts)
+    const value = isIntact && parts.valueLength >= 0 ? bytesOf(region, parts.valueAt, parts.valueLength) : null
     if (offset >= from) table.maybeTake(decodeCursor(value, offset))
     at = parts.next
   }
@@ -88,14 +87,14 @@ function bytesOf(region: Region, at: number, length: number): Uint8Array {
   return region.u8.subarray(at, at + length)
 }
 
-/** Cursors with marks may have a thousand times the usual size. So the log is also made shorter after commits of this many bytes. */
+/** Cursors with marks can be a thousand times the usual size, so the log is also shortened after this many committed bytes. */
 export const COMMIT_BYTES_MAX = 8 * 1024 * 1024
 
-/** A batch of cursors ends at this many, or with the one that brings it to this many bytes. */
+/** A batch is closed when it reaches either limit. */
 const BATCH_CURSORS = 256
 const BATCH_BYTES = 256 * 1024
 
-/** Encoded cursors in the batches in which they are appended. */
+/** Splits encoded cursors into batches for appending. */
 export function cursorBatches(values: readonly Uint8Array[]): Uint8Array[][] {
   const batches: Uint8Array[][] = []
   let bytes = BATCH_BYTES
@@ -116,21 +115,21 @@ export function cursorCopies(table: CursorTable): CursorEntry[] {
 }
 
 /**
- * Step 3. Removes sealed segments only. Each removal is durable before the next one, because a loss of power could
- * otherwise leave a hole between segments, which recovery takes for damage. Returns the number of removed segments.
+ * Step 3. Removes only sealed segments, and returns their number. Each removal is synced before the next, because a power failure could
+ * otherwise leave a hole between segments, which recovery treats as corruption.
  */
 export function trimCursorLog(fs: FileSystem, directory: string, before: number): number {
   const names = new Set(fs.list(directory))
   const bases = segmentBases([...names])
   let count = 0
-  // Not sealed yet: the sync thread is working on it, and the next trim takes it.
+  // Stop at a segment that the sync thread is still sealing. The next trim removes it.
   while (count + 1 < bases.length && bases[count + 1] <= before && names.has(indexFileName(bases[count]))) count++
   if (count === 0) return 0
-  // Said first, as with all that is forgotten: a log that begins later than it says has lost something.
+  // Store the new first offset first, as every trim does. Missing segments above the stored offset count as data loss.
   writeState(fs, directory, { offsetFirst: Math.max(loadState(fs, directory).offsetFirst, bases[count]) })
   for (const base of bases.slice(0, count)) {
-    // Either file may remain alone. Recovery knows an index before the first segment as the rest of a trim, and it
-    // reads and seals a segment without its index.
+    // A crash may leave either file alone. Recovery treats an index before the first segment as left over from a trim, and seals a segment
+    // that has no index.
     fs.remove(path.join(directory, segmentFileName(base)))
     fs.remove(path.join(directory, indexFileName(base)))
     fs.syncDirectory(directory)

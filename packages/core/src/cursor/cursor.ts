@@ -2,7 +2,7 @@ import { WalrusError } from '../errors.js'
 import { Region, readU64, writeU64 } from '../format/region.js'
 import { type Cursor, decodeMarks, encodeMarks } from './marks.js'
 
-/** Whose cursor it is: a group's in one partition of a topic. A topic made again under the same name is another one. */
+/** Identifies a group's cursor in one partition. A topic that is recreated under the same name has different keys. */
 export interface CursorKey {
   /** The group's name. */
   group: string
@@ -10,32 +10,32 @@ export interface CursorKey {
   topic: string
   /** The topic's `createdMs`. */
   createdMs: number
-  /** Its number, from 0 on. */
+  /** The partition's number, from 0. */
   partition: number
 }
 
-/** What one record of the cursor log says. */
+/** One record of the cursor log. */
 export interface CursorEntry extends CursorKey, Cursor {
-  /** Raised with each grant of the partition to a member: what a former owner still writes counts no more. */
+  /** Incremented with each grant of the partition, which fences the commits of former owners. */
   generation: number
-  /** Offset, in the cursor log, of the record that said so first; a copy keeps the original's. */
+  /** The offset of the original record in the cursor log. A copy keeps the original's version. */
   version: number
-  /** A tombstone: the group has no cursor here. It stays for its generation, which fences the group's former members. */
+  /** Marks a tombstone. It is kept for its generation, which fences the group's former members. */
   isDeleted?: boolean
   /** The text that a Kafka client committed with the offset. */
   metadata?: string
-  /** What a Kafka client committed in place of `offset`, which is 0 then. -2 stands for the partition's start. */
+  /** A negative offset that a Kafka client committed, in which case `offset` is 0. -2 means the start of the partition. */
   negativeOffset?: number
-  /** The content of an entry that is no cursor: see `groupDataKey`. */
+  /** The content of a group data entry. See `groupDataKey`. */
   data?: Uint8Array
 }
 
-/** Its cursors in a topic of dead letters say which of them were redriven or discarded. */
+/** This group's cursors in a dead-letter topic record which letters were redriven or discarded. */
 export const REDRIVE_GROUP = 'walrus-redrive'
 
 const DATA_KINDS = { record: 0, claim: 1, usage: 2, pause: 3 }
 
-/** What is stored of a Kafka group as a whole has a cursor's key without a topic. So it is replaced, copied and deleted as a cursor is. */
+/** Data about a whole group is stored under a cursor key with an empty topic, so it is replaced, copied and deleted like a cursor. */
 export const groupDataKey = (group: string, kind: keyof typeof DATA_KINDS): CursorKey => ({
   group,
   topic: '',
@@ -43,7 +43,7 @@ export const groupDataKey = (group: string, kind: keyof typeof DATA_KINDS): Curs
   partition: DATA_KINDS[kind],
 })
 
-/** Only the coordinator writes these, so the latest one counts, and they need no generation. null deletes the data. */
+/** Only the coordinator writes these entries, so the latest one wins and no generation is needed. null deletes the data. */
 export function groupDataEntry(
   group: string,
   kind: keyof typeof DATA_KINDS,
@@ -52,7 +52,7 @@ export function groupDataEntry(
   return { ...groupDataKey(group, kind), offset: 0, generation: 0, ...(data === null ? { isDeleted: true } : { data }) }
 }
 
-/** A pause belongs to a group in one topic, so both are in place of the group's id. Its entry has data while the group is paused. */
+/** A pause applies to a group in one topic, so both together serve as the group id. The entry has data while the group is paused. */
 export const pauseKey = (key: Omit<CursorKey, 'partition'>): CursorKey => groupDataKey(groupKeyText(key), 'pause')
 
 export const isPaused = (table: CursorTable, key: Omit<CursorKey, 'partition'>): boolean =>
@@ -73,15 +73,16 @@ export const isGroupData = ({ topic, partition }: CursorKey, kind?: keyof typeof
   topic === '' && (kind === undefined || partition === DATA_KINDS[kind])
 
 /*
- * value = at 0: u32 form   4: u32 bytes of the body   8: u64 offset   16: u64 generation
- *           24: u64 version, and 2^53 - 1 for "this record's own offset"
- *           32: the body, and after it group/topic/createdMs/partition as UTF-8
+ * value = at 0: u32 form   4: u32 body length   8: u64 offset   16: u64 generation
+ *           24: u64 version, or 2^53 - 1 for "this record's own offset"
+ *           32: the body, followed by group/topic/createdMs/partition as UTF-8
  *
- * body  = form 1, a plain cursor, and 3, a tombstone: nothing   2: the marks
- *         4, a Kafka client's cursor that form 1 cannot hold: u8 1 if the offset is negative, else 0; then the metadata as UTF-8
+ * body  = form 1 (plain cursor) and form 3 (tombstone): empty
+ *         form 2: the marks
+ *         form 4 (Kafka cursor that does not fit form 1): u8 1 if the offset is negative, else 0; then the metadata as UTF-8
  *
- * A group's data has form 1, with the group's id and the data in place of the group's name. Earlier releases take that for the cursor of a
- * deleted topic, and drop it, so they can still open a log that Kafka's members have used.
+ * Group data uses form 1, with the group's id and the data in place of the group's name. Earlier releases drop such an entry as the cursor
+ * of a deleted topic, so they can still open a log that Kafka clients have used.
  */
 const FORM = 1
 const FORM_WITH_MARKS = 2
@@ -93,13 +94,13 @@ const VERSION_AT = 24
 const FIXED_BYTES = 32
 const OWN_VERSION = Number.MAX_SAFE_INTEGER
 
-/** Only the id of a Kafka group may hold a slash, so the parts are told apart from the end. */
+/** Only a Kafka group id can contain a slash, so the key is parsed from the end. */
 export const groupKeyText = ({ group, topic, createdMs }: Omit<CursorKey, 'partition'>): string =>
   `${group}/${topic}/${createdMs}`
 
 export const cursorKeyText = (key: CursorKey): string => `${groupKeyText(key)}/${key.partition}`
 
-/** The value of a cursor log's record. `copiedFrom`: the version of what is copied; a new cursor has none. */
+/** Encodes the value of a cursor log record. For a copy, `copiedFrom` is the original's version. */
 export function encodeCursor(cursor: Omit<CursorEntry, 'version'>, copiedFrom = OWN_VERSION): Uint8Array {
   const key = Buffer.from(cursorKeyText(isGroupData(cursor) ? { ...cursor, group: dataText(cursor) } : cursor), 'utf8')
   const form = isGroupData(cursor) ? FORM : formOf(cursor)
@@ -128,7 +129,7 @@ function bodyOf(cursor: Omit<CursorEntry, 'version'>, form: number): Uint8Array 
   return Buffer.concat([Uint8Array.of(cursor.negativeOffset === undefined ? 0 : 1), Buffer.from(cursor.metadata ?? '')])
 }
 
-/** Without the data, it is a tombstone. */
+/** A tombstone has only the group's id. */
 function dataText({ group, data }: Pick<CursorEntry, 'group' | 'data'>): string {
   const parts = data === undefined ? [Buffer.from(group)] : [Buffer.from(group), Buffer.from(data)]
   return parts.map((part) => part.toString('base64url')).join(':')
@@ -193,46 +194,46 @@ function notACursor(offset: number): WalrusError {
 }
 
 /**
- * A tombstone is dropped when the cursor log has grown by this many records. That is more than two segments hold, so a trim removes
- * it together with any late commit or copy that it has overruled.
+ * A tombstone is dropped once the cursor log has grown by this many records. That is more than two segments hold, so a trim removes it
+ * together with any late commit or copy that it overrides.
  */
 export const TOMBSTONE_RECORDS = 65_536
 /** No topic has this name, so earlier releases drop the entry. */
 const DROPPED: CursorKey = { group: 'tombstones', topic: '.dropped', createdMs: 0, partition: 0 }
 
 /**
- * The cursors that a cursor log speaks of: for each key the entry that is highest by generation, then by version.
+ * The current state of a cursor log: for each key, the entry with the highest generation, and then the highest version.
  *
- * Taking the highest makes the order of taking irrelevant, and taking one twice harmless: a copy that was written while
- * its original was overtaken changes nothing, nor does a commit that a former owner of the partition wrote too late.
+ * Applying entries is therefore idempotent and independent of order. A copy whose original was superseded in the meantime changes nothing,
+ * and neither does a late commit by a former owner of the partition.
  */
 export class CursorTable {
   readonly #entries = new Map<string, CursorEntry>()
-  /** The keys of `#entries`. */
+  /** The keys of `#entries`, by group. */
   readonly #keysByGroup = new Map<string, Set<string>>()
 
   get size(): number {
     return this.#entries.size
   }
 
-  /** Takes an entry if it overtakes what is known. Returns whether it did. */
+  /** Stores the entry if it supersedes the known one. Returns whether it did. */
   maybeTake(entry: CursorEntry): boolean {
     const key = cursorKeyText(entry)
     const known = this.#entries.get(key)
-    if (known !== undefined && !overtakes(entry, known)) return false
+    if (known !== undefined && !supersedes(entry, known)) return false
     this.#entries.set(key, entry)
     if (known === undefined)
       this.#keysByGroup.set(entry.group, (this.#keysByGroup.get(entry.group) ?? new Set<string>()).add(key))
     return true
   }
 
-  /** Undefined also if the cursor was deleted. */
+  /** Returns undefined for a deleted cursor. */
   get(key: CursorKey): CursorEntry | undefined {
     const entry = this.#entries.get(cursorKeyText(key))
     return entry?.isDeleted ? undefined : entry
   }
 
-  /** The last one that was used, even if the cursor was deleted since. For an unknown key: the highest of any tombstone that was dropped, or 0. */
+  /** The key's latest generation, even if its cursor was deleted. For an unknown key, the highest generation of any dropped tombstone, or 0. */
   generationOf(key: CursorKey): number {
     return (this.#entries.get(cursorKeyText(key)) ?? this.#entries.get(cursorKeyText(DROPPED)))?.generation ?? 0
   }
@@ -242,24 +243,24 @@ export class CursorTable {
     return this.#entries.has(cursorKeyText(key))
   }
 
-  /** Tombstones too. */
+  /** Includes tombstones. */
   entries(): IterableIterator<CursorEntry> {
     return this.#entries.values()
   }
 
-  /** Those that have an entry, if only a tombstone. */
+  /** Includes groups that have only tombstones. */
   groups(): string[] {
     return [...this.#keysByGroup.keys()]
   }
 
-  /** With tombstones and the group's data. */
+  /** Includes tombstones and group data. */
   entriesOf(group: string): CursorEntry[] {
     return Array.from(this.#keysByGroup.get(group) ?? [], (key) => this.#entries.get(key)!)
   }
 
   /**
-   * Forgets the cursors for which `isDead` holds, so that a copy of the table omits them. A group's data stays, except its pauses.
-   * Also drops the tombstones that are at least `TOMBSTONE_RECORDS` versions older than the newest entry.
+   * Removes the cursors and pauses for which `isDead` holds, so that the next copy of the table omits them. Other group data is kept. Also
+   * drops the tombstones that are at least `TOMBSTONE_RECORDS` versions older than the newest entry.
    */
   forget(isDead: (key: CursorKey) => boolean): void {
     for (const [text, entry] of this.#entries) {
@@ -269,7 +270,7 @@ export class CursorTable {
     this.#dropOldTombstones()
   }
 
-  /** One tombstone stands for all of them, so that a group that comes back still has a higher generation than its former members. */
+  /** One entry replaces all dropped tombstones, so that a recreated group still gets a higher generation than its former members. */
   #dropOldTombstones(): void {
     let newest = 0
     for (const { version } of this.#entries.values()) newest = Math.max(newest, version)
@@ -288,17 +289,17 @@ export class CursorTable {
   }
 }
 
-function overtakes(entry: CursorEntry, known: CursorEntry): boolean {
+function supersedes(entry: CursorEntry, known: CursorEntry): boolean {
   if (entry.generation !== known.generation) return entry.generation > known.generation
   return entry.version > known.version
 }
 
-/** Why a cursor stands elsewhere than where it was left. */
+/** Why a cursor was moved from its committed offset. */
 export type CursorMove = 'trimmed' | 'data-loss'
 
 /**
- * The cursor's place in a partition that has the offsets [first, next). Its record may have been trimmed, or lost
- * with the machine, if the topic's durability allowed that. A cursor is never past the data.
+ * Clamps a cursor to a partition with the offsets [first, next). Its record may have been trimmed, or lost in a crash if the topic's
+ * durability allows that.
  */
 export function placeCursor(offset: number, first: number, next: number): { offset: number; move?: CursorMove } {
   if (offset > next) return { offset: next, move: 'data-loss' }

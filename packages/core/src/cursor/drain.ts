@@ -1,18 +1,18 @@
 /** A drain halts its partition for at least this long, so that ordinary calls end within it. */
 export const DRAIN_HALT_MS = 1000
-/** A later halt lasts this many mean call durations. Of calls with exponential durations, 98 % end within it. */
+/** Later halts last this many mean call durations. If durations are exponentially distributed, 98 % of calls end in time. */
 const HALT_CALLS = 4
 
 /**
- * Brings a partition that is to move to a moment at which no call runs, without letting a long call block the other keys. Pure.
+ * Before a partition moves, brings it to a point at which no call is running, without letting a long call block the other keys. Pure.
  *
  *   halted: no call starts ──the halt expires──▶ resumed: calls start
  *        ▲                                            │
  *        └──── the calls that outlasted it have ended ┘
  *
- * Halts adapt to the mean duration of a call, so a partition whose calls are all long moves too.
+ * Halts adapt to the mean call duration, so a partition can move even if all of its calls are long.
  *
- * Invariant: a partition in which no call runs is halted.
+ * Invariant: a partition with no running call is halted.
  */
 export class Drain<Call> {
   /** Calls that could start if the partition were not halted. */
@@ -20,9 +20,9 @@ export class Drain<Call> {
   /** The group is paused, so no halt expires. */
   #isFinal = false
   #haltMs = DRAIN_HALT_MS
-  /** When this halt began, from the first `maybeResume` on. */
+  /** When the current halt began. Unset until the first `maybeResume`. */
   #sinceMs: number | undefined
-  /** The calls that outlasted the last halt: how many there were, how many still run, and a bound on their numbers. */
+  /** The calls that outlasted the last halt: their count, how many are still running, and the highest call number. */
   #overdue = 0
   #overdueRunning = 0
   #overdueNumberMax = 0
@@ -42,7 +42,7 @@ export class Drain<Call> {
       : Number.POSITIVE_INFINITY
   }
 
-  /** Returns whether a halt begins with that. */
+  /** Returns whether this starts a halt. */
   setFinal(isFinal: boolean): boolean {
     const wasHalted = this.isHalted
     this.#isFinal = isFinal
@@ -50,7 +50,7 @@ export class Drain<Call> {
     return isFinal && !wasHalted
   }
 
-  /** Ends a halt that has expired, and returns whether it did. `running` calls run, with numbers up to `numberMax`. */
+  /** Ends the halt if it has expired, and returns whether it did. `running` calls are in progress, with numbers up to `numberMax`. */
   maybeResume(nowMs: number, running: number, numberMax: number): boolean {
     this.#sinceMs ??= nowMs
     if (this.#isRoundOver) {
@@ -67,7 +67,7 @@ export class Drain<Call> {
     return true
   }
 
-  /** The call with that number has ended. Returns whether the next halt begins with that. */
+  /** Records the end of a call. Returns whether this starts the next halt. */
   ended(number: number): boolean {
     this.#ended++
     if (this.isHalted || number > this.#overdueNumberMax || --this.#overdueRunning > 0) return false

@@ -1,7 +1,7 @@
-// Resetting, deleting, pausing and resuming a group: what is asked of its coordinator, when that refuses, and what it writes. Pure.
+// Resetting, deleting, pausing and resuming a group: the request to its coordinator, the checks, and the records to write. Pure.
 //
-// The caller reads the group's cursors, decides on new ones, and sends both. The change applies only if no partition was granted in
-// between, so an attempt that is repeated, or arrives late, cannot undo what the group has done since.
+// The caller reads the group's cursors, chooses new ones, and sends both. The change applies only if no partition was granted in between,
+// so a repeated or delayed request cannot undo the group's later progress.
 
 import { WalrusError } from '../errors.js'
 import type { TopicOwner } from '../log/topics/topic-store.js'
@@ -10,35 +10,35 @@ import { type CursorEntry, type CursorKey, type CursorTable, isPaused, pauseKey,
 /** The group that assigns the partitions of an entity type, in that type's inbox. */
 const ENTITIES_GROUP = 'entities'
 
-/** New cursors for a group whose members have no partitions; or a pause, or its end. */
+/** A request to pause or resume a group, or to change its cursors while its members own no partitions. */
 export interface GroupChange extends Omit<CursorKey, 'partition'> {
   /** At most one for each partition. */
   cursors: readonly CursorChange[]
-  /** It is meant for all of the group's cursors, and is refused if it leaves one out. */
+  /** The change must cover all of the group's cursors, and is refused if it omits one. */
   isWhole: boolean
-  /** In place of cursors. */
+  /** Set instead of `cursors`. */
   pause?: PauseChange | undefined
 }
 
 interface PauseChange {
-  /** False ends the pause. */
+  /** False resumes the group. */
   isPaused: boolean
-  /** `GroupCursors.pauseGeneration`, as the caller has read it. */
+  /** The `GroupCursors.pauseGeneration` that the caller read. */
   generation: number
 }
 
 export interface CursorChange {
   /** The partition of the cursor. */
   partition: number
-  /** Of the cursor as the caller has read it; null: there was none. */
+  /** The generation that the caller read; null if there was no cursor. */
   generation: number | null
   /** null deletes the cursor. */
   offset: number | null
 }
 
 /**
- * The records that carry out the change. Each has a new generation, so the late commits of former members do not count, and none has marks.
- * Throws `GROUP_ACTIVE` if the group was used or changed since the caller read it, and `UNKNOWN_GROUP` for a reset of a group without cursors.
+ * The records that apply the change. Each has no marks and a new generation, which fences the late commits of former members. Throws
+ * `GROUP_ACTIVE` if the group was used or changed since the caller read it, and `UNKNOWN_GROUP` for a reset of a group without cursors.
  */
 export function changedCursors(table: CursorTable, change: GroupChange): Omit<CursorEntry, 'version'>[] {
   const { group, topic, createdMs, cursors, isWhole } = change
@@ -46,15 +46,15 @@ export function changedCursors(table: CursorTable, change: GroupChange): Omit<Cu
   const existing = [...table.entries()].filter(
     (entry) => !entry.isDeleted && entry.group === group && entry.topic === topic && entry.createdMs === createdMs,
   )
-  // A reset begins no group: the partitions that it leaves out would pass for added ones, and ignore the first consumer's `from`.
+  // A reset must not create a group: the partitions that it omits would look newly added, and ignore the first consumer's `from`.
   if (existing.length === 0 && cursors.some(({ offset }) => offset !== null)) throw unknownGroup(change)
-  if (isWhole && existing.some(({ partition }) => !named.has(partition))) throw overtaken(change)
+  if (isWhole && existing.some(({ partition }) => !named.has(partition))) throw changedConcurrently(change)
   const entries = cursors.map(({ partition, generation, offset }) => {
     const key = { group, topic, createdMs, partition }
     const known = table.get(key)
-    // Such as by an earlier attempt whose answer was lost. Writing it again moves nothing.
-    const isThere = (known?.offset ?? null) === offset && known?.marks === undefined
-    if ((known?.generation ?? null) !== generation && !isThere) throw overtaken(change)
+    // An earlier attempt may have succeeded although its reply was lost. Repeating it is harmless.
+    const isApplied = (known?.offset ?? null) === offset && known?.marks === undefined
+    if ((known?.generation ?? null) !== generation && !isApplied) throw changedConcurrently(change)
     const cursor = offset === null ? { offset: 0, isDeleted: true } : { offset }
     return { ...key, ...cursor, generation: table.generationOf(key) + 1 }
   })
@@ -62,7 +62,7 @@ export function changedCursors(table: CursorTable, change: GroupChange): Omit<Cu
   return isDeletion && isPaused(table, change) ? [...entries, pauseEntry(table, change, false)] : entries
 }
 
-/** The record that pauses or resumes the group, unless it is so already. Throws as `changedCursors` does. */
+/** The record that pauses or resumes the group, or none if it is already in that state. Throws like `changedCursors`. */
 export function changedPause(table: CursorTable, change: GroupChange): Omit<CursorEntry, 'version'>[] {
   const { isPaused: isWanted, generation } = change.pause!
   if (isPaused(table, change) === isWanted) return []
@@ -79,7 +79,7 @@ function pauseEntry(table: CursorTable, change: GroupChange, isWanted: boolean):
   return { ...key, offset: 0, generation: table.generationOf(key) + 1, ...state }
 }
 
-/** Whether `requireNotOfEntities` can refuse a group of that name, so that the topic's owner is worth finding out. */
+/** Whether `requireNotOfEntities` could refuse this group. If not, the caller need not look up the topic's owner. */
 export const mayBeOfEntities = (group: string): boolean => group === ENTITIES_GROUP
 
 export const isOfEntities = (group: string, owner: TopicOwner | undefined): boolean =>
@@ -95,10 +95,10 @@ export function requireNotOfEntities({ group, topic }: GroupName, owner: TopicOw
   )
 }
 
-/** Throws `INVALID_ARGUMENT` for the group of redrives, whose pause would only make them wait. */
+/** Throws `INVALID_ARGUMENT` for the redrive group, because pausing it would only block redrives. */
 export function requirePausable({ group }: GroupName): void {
   if (group !== REDRIVE_GROUP) return
-  const message = `the group ${group} only notes which dead letters are done with; pause a group that has consumers`
+  const message = `the group ${group} only records which dead letters were redriven or discarded; pause a group that has consumers`
   throw new WalrusError('INVALID_ARGUMENT', message, { field: 'group' })
 }
 
@@ -121,7 +121,7 @@ export function groupIsFinishing(name: GroupName): WalrusError {
   )
 }
 
-function overtaken(name: GroupName): WalrusError {
+function changedConcurrently(name: GroupName): WalrusError {
   return new WalrusError(
     'GROUP_ACTIVE',
     `${described(name)} was used or changed during this call; stop its consumers, then try again`,
@@ -131,7 +131,7 @@ function overtaken(name: GroupName): WalrusError {
 export function unknownGroup({ group, topic }: GroupName): WalrusError {
   return new WalrusError(
     'UNKNOWN_GROUP',
-    `topic ${topic} has no group ${JSON.stringify(group)}; check the list of its groups. A new group begins where its first consumer's option from says`,
+    `topic ${topic} has no group ${JSON.stringify(group)}; check the list of its groups. A new group starts at the position in its first consumer's from option`,
     { field: 'group' },
   )
 }

@@ -9,33 +9,33 @@ import {
 } from './cursor.js'
 import { type Cursor, cursorWithin, openCount } from './marks.js'
 
-/** Where a group stands in a topic. */
+/** A group's state in one topic. */
 export interface GroupCursors extends Omit<CursorKey, 'partition'> {
   /** How many consumers the group has now. */
   members: number
-  /** Which partitions each of them has. Older nodes leave it out. */
+  /** The partitions of each member. Omitted by older nodes. */
   assignments?: Assignment[] | undefined
-  /** Kafka's clients read the topic in this group, or were the last to. Older nodes leave it out. */
+  /** Kafka clients are the group's current or most recent readers of the topic. Omitted by older nodes. */
   isKafka?: boolean
-  /** Its members get no partitions. */
+  /** While the group is paused, its members get no partitions. */
   isPaused?: boolean
-  /** Rises with each pause and with its end. Left out while it is 0, and by older nodes. */
+  /** Incremented with each pause and resume. Omitted while it is 0, and by older nodes. */
   pauseGeneration?: number
-  /** In the order of their partitions. */
+  /** Sorted by partition. */
   cursors: CursorEntry[]
 }
 
-/** Which consumer a member is. Older clients and Kafka's say nothing of it. */
+/** Identifies the consumer that a member represents. Older clients and Kafka clients do not send it. */
 export interface MemberIdentity {
   /** The name of the host that it runs on. */
   host?: string | undefined
-  /** The id of its process there. */
+  /** Its process id. */
   pid?: number | undefined
-  /** The consumer's option `name`. */
+  /** The consumer's `name` option. */
   name?: string | undefined
 }
 
-/** The longest `host` or `name`. */
+/** The maximum length of `host` and `name`. */
 export const MEMBER_NAME_MAX = 255
 
 /** The partitions of one member. */
@@ -46,13 +46,13 @@ export interface Assignment extends MemberIdentity {
   partitions: number[]
 }
 
-/** How many records a committed cursor has not handled, of a partition that has the offsets [first, next). */
+/** The number of unhandled records in a partition with the offsets [first, next). */
 export function cursorLag(cursor: Cursor, first: number, next: number): number {
   const { offset, marks } = cursorWithin(cursor, first, next)
   return marks === undefined ? next - offset : openCount(marks) + next - marks.end
 }
 
-/** What `consumer.each` has noted in cursors. */
+/** Totals of the marks that `consumer.each` stores in cursors. */
 export interface MarkCounts {
   waiting: number
   retrying: number
@@ -60,7 +60,7 @@ export interface MarkCounts {
   deadLetters: number
 }
 
-/** Of the same; undefined where the cursor has no marks. */
+/** Counts a cursor's marks within the offsets [first, next). Returns undefined if it has no marks. */
 export function cursorDeliveries(cursor: Cursor, first: number, next: number): MarkCounts | undefined {
   const { marks } = cursorWithin(cursor, first, next)
   if (marks === undefined) return undefined
@@ -76,7 +76,7 @@ export function addDeliveries(sum: MarkCounts, more: MarkCounts): void {
   for (const name of ['waiting', 'retrying', 'failed', 'deadLetters'] as const) sum[name] += more[name]
 }
 
-/** All groups that have a cursor in that topic, or in any, in the order of their names. */
+/** All groups that have a cursor in `topic` (by default, in any topic), sorted by name. */
 export function groupsOf(
   table: CursorTable,
   topic: string | undefined,

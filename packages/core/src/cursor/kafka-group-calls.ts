@@ -1,5 +1,5 @@
-// What the coordinator of Kafka's groups asks of the owner of the cursor log. Arguments and results are plain data, because they may
-// cross threads.
+// The calls from the Kafka group coordinator to the owner of the cursor log. Arguments and results are plain data, because they may cross
+// threads.
 
 import type { CursorKey } from './cursor.js'
 
@@ -13,16 +13,16 @@ export const GROUP_RECORD_BYTES_MAX = 1024 * 1024
 /** The offset of a cursor that does not exist. */
 export const NO_CURSOR = -1
 
-/** Kafka's clients may name a group with any text. */
+/** A Kafka group id may contain any characters. */
 export const isGroupId = (group: unknown): group is string =>
   typeof group === 'string' && Buffer.byteLength(group) <= GROUP_ID_BYTES_MAX
 
 /** A partition of one incarnation of a topic. */
 export type PartitionKey = Omit<CursorKey, 'group'>
 
-/** A cursor as Kafka's clients see it. */
+/** A cursor as Kafka clients see it. */
 export interface KafkaCursor extends PartitionKey {
-  /** May be negative, or beyond the partition's end. -1: there is no cursor. */
+  /** May be negative, or past the partition's end. -1 means that there is no cursor. */
   offset: number
   /** Empty if there is none. */
   metadata: string
@@ -32,21 +32,21 @@ export interface KafkaCursor extends PartitionKey {
 export type KafkaMember = readonly { topic: string; partitions: readonly number[] }[]
 
 /**
- * Why nothing was done.
+ * Why a call was refused.
  *
- *   active     members of the other kind are in the group, or it is paused
- *   busy       not known yet: native members are joining or leaving, or may still come after a failover. Ask again
- *   reserved   entities or `GET` run on the group
- *   invalid    the group's id, or what was to be stored, is beyond its limit
+ *   active     the group has members of the other kind, or is paused
+ *   busy       native members are joining or leaving, or may still reconnect after a failover; retry
+ *   reserved   entities or `GET` use the group
+ *   invalid    the group id or the data exceeds its limit
  */
 export type GroupRefusal = 'active' | 'busy' | 'reserved' | 'invalid'
 
-/** `unchecked`: the commit would take a topic over from native consumers, for whom redriven dead letters may wait. */
+/** `unchecked`: the commit would take a topic over from native consumers, which may have redriven dead letters waiting. */
 export type CommitRefusal = GroupRefusal | 'unchecked'
 
 export interface GroupListing {
   group: string
-  /** Those in which it has cursors. */
+  /** The topics in which the group has cursors. */
   topics: string[]
   /** A native consumer reads one topic, and `id` is its number there. */
   nativeMembers: { id: number; topic: string; partitions: number[] }[]
@@ -55,36 +55,39 @@ export interface GroupListing {
 export interface KafkaGroupCalls {
   /** The ids of the groups that have a record. */
   recorded(): Promise<string[]>
-  /** What was last saved for the group; null if nothing. */
+  /** The group's last saved record, or null. */
   load(group: string): Promise<Uint8Array | null>
   /** Whether the group's record is from before the log was opened, or the whole cluster started. The log may have been rolled back since. */
   isFromEarlierRun(group: string): Promise<boolean>
-  /** Resolves when the record is durable. null deletes it, and leaves the cursors. Rejects beyond the limits above. */
+  /** Resolves once the record is durable. null deletes it, but keeps the cursors. Rejects if a limit above is exceeded. */
   save(group: string, record: Uint8Array | null): Promise<void>
   /**
-   * Names all of Kafka's members of the group. Their topics are closed to native consumers, resets and deletions until a later call leaves
-   * them out; no members release all. Call it before a member is admitted, when assignments change, and after loading a group. A refusal
-   * leaves the earlier claim in place. After a failover the claim holds for `sessionMs`, unless it is made again.
+   * Declares all Kafka members of the group. Their topics are closed to native consumers, resets and deletions until a later call omits
+   * them; an empty list releases all topics. Call it before admitting a member, when assignments change, and after loading a group. A
+   * refusal leaves the earlier claim in place. After a failover the claim expires after `sessionMs` unless it is renewed.
    */
   claim(group: string, members: readonly KafkaMember[], sessionMs: number): Promise<GroupRefusal | null>
-  /** Every group that has a cursor, or only the named one. Groups that have only a record are not among them. */
+  /** Lists the named group, or all groups if null. Groups without cursors are omitted. */
   list(group: string | null): Promise<GroupListing[]>
-  /** Deletes the group's record and all of its cursors. `active`: it has members of either kind. */
+  /** Deletes the group's record and all of its cursors. Returns `active` if it has members of either kind. */
   remove(group: string): Promise<GroupRefusal | 'unknown' | null>
   /**
-   * The groups of Kafka's clients whose record and cursors have not changed for that long. Their idle time begins with the first call
-   * that finds them unchanged, and is stored.
+   * The Kafka groups whose record and cursors have not changed for `retentionMs`. The idle time is stored, and counts from the first call
+   * that finds a group unchanged.
    */
   idle(dateMs: number, retentionMs: number): Promise<string[]>
-  /** Deletes a group that `idle` has named, unless it was used since. Native consumers' cursors stay. Resolves to whether it did. */
+  /** Deletes a group that `idle` returned, unless it has been used since. Keeps native consumers' cursors. Resolves to whether it did. */
   expire(group: string): Promise<boolean>
   /**
-   * Resolves when the cursors are durable, with null or a refusal for each. An offset of -1 deletes the cursor. `isChecked`: the caller
-   * has claimed their topics, and has then found no letters after the cursors of `beforeRedriven`.
+   * Resolves once the cursors are durable, with null or a refusal for each. An offset of -1 deletes the cursor. `isChecked` means that the
+   * caller has claimed the topics, and then found no redriven letters after the cursors from `beforeRedriven`.
    */
   commit(group: string, cursors: readonly KafkaCursor[], isChecked?: boolean): Promise<(CommitRefusal | null)[]>
-  /** The group's cursors in these topics that native consumers left, if any dead letters were ever redriven. Letters may wait after them. */
+  /**
+   * The cursors that native consumers left in these topics, after which redriven letters may be waiting. Empty if no dead letters were ever
+   * redriven.
+   */
   beforeRedriven(group: string, topics: readonly string[]): Promise<KafkaCursor[]>
-  /** The cursors that exist in these partitions, or in all. They include every commit that was acknowledged before the call. */
+  /** The cursors in these partitions, or in all if null. Reflects every commit that was acknowledged before the call. */
   fetch(group: string, partitions: readonly PartitionKey[] | null): Promise<KafkaCursor[]>
 }

@@ -1,7 +1,7 @@
-// The cursors and records of groups that Kafka's clients use, and the rule that keeps those clients apart from native consumers. Pure.
-// It runs beside the native groups: on a log's host, or in a cluster's group coordinator.
+// Stores the cursors and records of Kafka groups, and keeps Kafka clients and native consumers from sharing a group. Pure.
+// Runs alongside the native groups: on a log's host, or in a cluster's group coordinator.
 //
-// Invariant, for each group and topic: Kafka's members have a claim, or native members are in the group, but never both.
+// Invariant: a group never has both a Kafka claim and native members in the same topic.
 
 import { WalrusError } from '../errors.js'
 import type { TopicOwner } from '../log/topics/topic-store.js'
@@ -41,14 +41,14 @@ type GroupName = Pick<CursorKey, 'group' | 'topic'>
 
 export interface KafkaGroupsOptions {
   log: Cursors
-  /** The group's native members. `unknown`: it has none now, but cursors are being written for it, or earlier members may still come. */
+  /** The group's native members. `unknown` if it has none now, but cursors are being written or earlier members may still reconnect. */
   nativeMembers(name: GroupName): Assignment[] | 'unknown'
-  /** Which cursors are those of deleted topics, as of the call. Rejects if another coordinator may have taken over before the call. */
+  /** Resolves to a predicate for the cursors of deleted topics. Rejects if another coordinator may have taken over before the call. */
   deadKeys(): Promise<(key: CursorKey) => boolean>
   ownerOf(topic: string): Promise<TopicOwner | undefined>
-  /** In a cluster: how long ago this coordinator took over. Claims are then stored, because Kafka's members outlive a coordinator. */
+  /** In a cluster: the time since this coordinator took over. If set, claims are stored, because Kafka members outlive a coordinator. */
   sinceFailoverMs?: () => number
-  /** In a cluster: where the cursor log ended when the whole cluster started. By default, where it ends now. */
+  /** In a cluster: the end of the cursor log when the whole cluster started. Default: its current end. */
   earlierRunsEnd?: number
 }
 
@@ -56,7 +56,7 @@ interface Claim {
   /** Sorted. */
   topics: ReadonlySet<string>
   sessionMs: number
-  /** Undefined: the claim was made to an earlier coordinator. */
+  /** Undefined if the claim was made to an earlier coordinator. */
   members?: readonly KafkaMember[]
 }
 
@@ -66,10 +66,10 @@ export class KafkaGroups implements KafkaGroupCalls {
   readonly #usage: KafkaUsage
   readonly #earlierRunsEnd: number
   readonly #claims = new Map<string, Claim>()
-  /** The native joins and changes that are under way. */
+  /** The native joins and changes in progress. */
   readonly #entering = new Set<GroupName>()
 
-  /** The table of `options.log` has all that earlier coordinators wrote. */
+  /** The table of `options.log` must contain all writes of earlier coordinators. */
   constructor(options: KafkaGroupsOptions) {
     this.#options = options
     this.#writes = new SharedWrites(options.log)
@@ -85,8 +85,8 @@ export class KafkaGroups implements KafkaGroupCalls {
   }
 
   /**
-   * Runs a native consumer's join, or a reset or deletion, after what Kafka's clients have begun to write. They can begin nothing more
-   * in that group and topic until it ends. Rejects with `GROUP_ACTIVE` if Kafka's members are there.
+   * Runs a native consumer's join, a reset or a deletion, after the pending writes of Kafka clients. Their new calls for this group and
+   * topic are refused until it ends. Rejects with `GROUP_ACTIVE` if the group has Kafka members in the topic.
    */
   async enter<Result>({ group, topic }: GroupName, action: () => Promise<Result>): Promise<Result> {
     const name = { group, topic }
@@ -97,7 +97,7 @@ export class KafkaGroups implements KafkaGroupCalls {
       if (this.#hasFormerMembers(group)) await this.#writes.add(() => [this.#forgetFormerMembers(group), null])
       const result = await action()
       if (this.#usage.topicsOf(group)?.has(topic) && this.#hasNativeMembers(name)) {
-        // The member has joined in any case. A cursor log that cannot be written fails its commits too.
+        // The join has succeeded, so ignore a failure here. If the cursor log is not writable, the member's commits will report it.
         this.#writes.add(() => [this.#usage.drop(group, topic), null]).catch(() => {})
       }
       return result
@@ -111,11 +111,11 @@ export class KafkaGroups implements KafkaGroupCalls {
     return members !== 'unknown' && members.length > 0
   }
 
-  /** Whether Kafka's clients read the topic in that group, or were the last to. */
+  /** Whether Kafka clients are the group's current or most recent readers of the topic. */
   isKafka(name: GroupName): boolean {
     if (this.#isClaimed(name)) return true
     if (this.#hasNativeMembers(name)) return false
-    // Without a commit, or after commits to an earlier release, only the group's record shows it.
+    // If the clients never committed, or only under an earlier release, the group's record is the only evidence.
     return this.#usage.topicsOf(name.group)?.has(name.topic) ?? this.#hasFormerMembers(name.group)
   }
 
@@ -128,14 +128,14 @@ export class KafkaGroups implements KafkaGroupCalls {
   }
 
   /**
-   * Native members take over. Otherwise the next coordinator would honour the lapsed claim and refuse them, and a member that is in the
-   * record could come back and commit over their progress.
+   * Called when native members take over. Otherwise the next coordinator would honour the lapsed claim and refuse them, and a Kafka member
+   * listed in the record could return and overwrite their commits.
    */
   #forgetFormerMembers(group: string): NewEntry[] {
     return this.#hasFormerMembers(group) ? [...this.#setClaim(group), groupDataEntry(group, 'record', null)] : []
   }
 
-  /** Kafka's members in that topic, numbered from 1. Undefined if there are none, or if they have not come to this coordinator yet. */
+  /** The Kafka members in the topic, numbered from 1. Undefined if there are none, or they have not reached this coordinator yet. */
   assignments({ group, topic }: GroupName): Assignment[] | undefined {
     const assignments = (this.#claims.get(group)?.members ?? []).flatMap((member, index) =>
       member
@@ -145,7 +145,7 @@ export class KafkaGroups implements KafkaGroupCalls {
     return assignments.length === 0 ? undefined : assignments
   }
 
-  /** The listener has ended, so no member is left. Only where claims are not stored. */
+  /** Drops all claims after the listener has closed. Use only if claims are not stored. */
   releaseAll(): Promise<void> {
     return this.#writes.alone(async () => {
       this.#claims.clear()
@@ -164,7 +164,7 @@ export class KafkaGroups implements KafkaGroupCalls {
     })
   }
 
-  /** Returns what has to be written for it. */
+  /** Returns the entries to write. */
   #setClaim(group: string, claim?: Claim): NewEntry[] {
     const earlier = this.#claims.get(group)
     if (claim === undefined) this.#claims.delete(group)
@@ -182,7 +182,7 @@ export class KafkaGroups implements KafkaGroupCalls {
     return (this.#claims.get(group)?.topics.has(topic) ?? false) && !this.#hasLapsed(group)
   }
 
-  /** Why Kafka's clients may not use the group in that topic now. */
+  /** Why Kafka clients may not use the group in this topic now, or null if they may. */
   #refusal(name: GroupName, reserved: ReadonlySet<string>): GroupRefusal | null {
     if (reserved.has(name.topic)) return 'reserved'
     if (this.#isClaimed(name)) return null
@@ -192,13 +192,13 @@ export class KafkaGroups implements KafkaGroupCalls {
     return [...this.#entering].some(({ group, topic }) => group === name.group && topic === name.topic) ? 'busy' : null
   }
 
-  /** Kafka's fetches name no group, so they cannot be held back. */
+  /** Kafka fetches do not name a group, so a pause cannot hold them back. */
   #isPaused({ group, topic }: GroupName): boolean {
     const { table } = this.#options.log
     return table.entriesOf(group).some((entry) => entry.topic === topic && isPaused(table, entry))
   }
 
-  /** Those of the topics in which entities or `GET` run on the group. */
+  /** The subset of `topics` in which entities or `GET` use the group. */
   async #reserved(group: string, topics: readonly string[]): Promise<Set<string>> {
     if (!mayBeOfEntities(group)) return new Set(group === GET_GROUP ? topics : [])
     const owners = await Promise.all(topics.map((topic) => this.#options.ownerOf(topic)))
@@ -223,7 +223,7 @@ export class KafkaGroups implements KafkaGroupCalls {
     })
   }
 
-  /** It has no marks. Its generation is new, so the late commits of a native member that has timed out do not count. */
+  /** The entry has no marks, and a new generation that fences the late commits of a native member that has timed out. */
   #entryOf(group: string, { topic, createdMs, partition, offset, metadata }: KafkaCursor): NewEntry {
     const key = { group, topic, createdMs, partition }
     const entry: NewEntry = {
@@ -259,7 +259,7 @@ export class KafkaGroups implements KafkaGroupCalls {
     return native.size === 0 ? [] : (await this.fetch(group, null)).filter(({ topic }) => native.has(topic))
   }
 
-  /** Those of the topics in which native consumers left the group's cursors, if any dead letters were ever redriven. */
+  /** The subset of `topics` in which native consumers left cursors. Empty if no dead letters were ever redriven. */
   #mayHaveLetters(group: string, topics: readonly string[]): string[] {
     const used = this.#usage.topicsOf(group)
     const native = topics.filter((topic) => !used?.has(topic))
@@ -348,7 +348,7 @@ export class KafkaGroups implements KafkaGroupCalls {
 
   load(group: string): Promise<Uint8Array | null> {
     const read = (): Uint8Array | null => this.#options.log.table.get(groupDataKey(group, 'record'))?.data ?? null
-    // One host has no other coordinator to rule out, and would list its topics for every group.
+    // A single host cannot lose the coordinator role, so skip `deadKeys`, which would list its topics for every group.
     return this.#options.sinceFailoverMs === undefined ? this.#caughtUp().then(read) : this.#read(read)
   }
 
@@ -366,7 +366,7 @@ export class KafkaGroups implements KafkaGroupCalls {
     await this.#writes.add(() => [[groupDataEntry(group, 'record', record)], null])
   }
 
-  /** Of one group, or of all. */
+  /** The cursors of one group, or of all groups if null. */
   #cursors(group: string | null): CursorEntry[] {
     const { table } = this.#options.log
     const entries = group === null ? [...table.entries()] : table.entriesOf(group)
@@ -393,7 +393,7 @@ const claimText = (claim: Claim | undefined): string | undefined =>
 
 const encodeClaim = (claim: Claim): Uint8Array => Buffer.from(claimText(claim)!)
 
-/** In a cluster without tokens any client can append to the cursor log, and what is no claim must not stop all groups. */
+/** In a cluster without tokens any client can append to the cursor log, so an invalid claim must not stop all groups. */
 function decodeClaim(data: Uint8Array): Claim | undefined {
   try {
     const { topics, sessionMs } = JSON.parse(Buffer.from(data).toString()) as { topics: string[]; sessionMs: number }
@@ -406,6 +406,6 @@ function decodeClaim(data: Uint8Array): Claim | undefined {
 function kafkaIsActive({ group, topic }: GroupName): WalrusError {
   return new WalrusError(
     'GROUP_ACTIVE',
-    `Kafka's clients are members of group ${shown(group)} of topic ${topic}; stop them and try again, or use another group. A client that was killed counts until its session times out`,
+    `Kafka clients are members of group ${shown(group)} of topic ${topic}; stop them and try again, or use another group. A client that was killed counts until its session times out`,
   )
 }

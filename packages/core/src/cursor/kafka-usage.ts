@@ -1,7 +1,7 @@
-// For each group that Kafka's clients use: the topics in which they made the last commit, and since when the group has been idle. Pure.
-// A cursor does not say which kind of client wrote it, but only Kafka's cursors may expire, and only native consumers get redriven letters.
+// Tracks, for each Kafka group, the topics in which Kafka clients made the last commit, and since when the group has been idle. Pure.
+// A cursor does not record which kind of client wrote it, but only Kafka cursors expire, and only native consumers get redriven letters.
 //
-// Invariant: `#groups` is what the cursor log will say once the entries that the methods returned are written.
+// Invariant: `#groups` matches the cursor log once the entries that the methods return have been written.
 
 import { type CursorEntry, type CursorTable, groupDataEntry, groupDataKey, isGroupData } from './cursor.js'
 import type { NewEntry } from './shared-writes.js'
@@ -9,7 +9,7 @@ import type { NewEntry } from './shared-writes.js'
 /** Stored as JSON. */
 interface Usage {
   topics: string[]
-  /** At that date, `version` was the latest of the group's record and of its cursors in `topics`. */
+  /** `version` is the highest version, at `sinceMs`, of the group's record and its cursors in `topics`. */
   idle?: { sinceMs: number; version: number }
 }
 
@@ -25,22 +25,22 @@ export class KafkaUsage {
     }
   }
 
-  /** Undefined if the group is not known as one of Kafka's. */
+  /** Undefined unless the group is known to be a Kafka group. */
   topicsOf(group: string): ReadonlySet<string> | undefined {
     return this.#groups.get(group)?.topics
   }
 
-  /** The group's cursors that Kafka's clients wrote, with their tombstones. */
+  /** The group's cursors that Kafka clients wrote, including tombstones. */
   cursorsOf(group: string): CursorEntry[] {
     const topics = this.topicsOf(group)
     return this.#table.entriesOf(group).filter(({ topic }) => topics?.has(topic))
   }
 
-  /** Kafka's clients commit in these topics. */
+  /** Records that Kafka clients commit in these topics. */
   add(group: string, topics: readonly string[]): NewEntry[] {
     const known = this.topicsOf(group)
     if (topics.every((topic) => known?.has(topic))) return []
-    // Deleted topics are dropped here. One that is not stored yet has its first cursor in the same write.
+    // Drop deleted topics. Keep those that are not stored yet, whose first cursor is part of the same write.
     const gone = new Set(this.#stored(group)?.topics)
     for (const { topic } of this.#table.entriesOf(group)) gone.delete(topic)
     const kept = [...(known ?? [])].filter((topic) => !gone.has(topic))
@@ -60,7 +60,7 @@ export class KafkaUsage {
     return this.#groups.delete(group) ? [groupDataEntry(group, 'usage', null)] : []
   }
 
-  /** Undefined if the group has changed since `noteIdle`. The table must have all earlier writes. */
+  /** Undefined if the group has changed since `noteIdle`. The table must contain all earlier writes. */
   idleSinceMs(group: string): number | undefined {
     const idle = this.#groups.get(group)?.idle
     return idle?.version === this.#versionOf(group) ? idle.sinceMs : undefined

@@ -1,41 +1,41 @@
 /**
- * What a cursor notes beyond its offset where records are handled in any order. Plain numbers, because it travels in
- * grants and between nodes.
+ * The state that a cursor needs besides its offset when records are handled out of order. It is plain data, because it is sent in grants
+ * and between nodes.
  *
- * Invariants, with the cursor's `offset`: offset <= end; `open` ascends within [offset, end), and begins at `offset`
- * unless it is empty; each offset of `retries` and of `suspects` lies in `open`.
+ * Invariants, with the cursor's `offset`: offset <= end; `open` ascends within [offset, end), and starts at `offset` unless it is empty;
+ * every offset in `retries` and `suspects` is within `open`.
  */
 export interface CursorMarks {
-  /** No record from here on was handled, or has failed. */
+  /** No record at or after this offset has been handled or has failed. */
   end: number
-  /** Pairs `from, to`: the offsets before `end` that are not handled. */
+  /** Pairs `from, to`: the ranges of unhandled offsets before `end`. */
   open: number[]
-  /** Triples `offset, tries, dueMs`: how often a record has failed, and when it is tried again, since 1970. */
+  /** Triples `offset, tries, dueMs`: how often a record has failed, and the Unix time of its next attempt. */
   retries: number[]
-  /** Tries that have failed in this partition, ever. */
+  /** The total number of failed attempts in this partition. */
   failed: number
-  /** Records that went to the dead letters, ever. */
+  /** The total number of records sent to the dead-letter topic. */
   dead: number
-  /** Pairs `offset, suspicion`, of `RUNS_ALONE` and `HAS_CRASHED`. See `CrashGuard`. */
+  /** Pairs `offset, suspicion`, where the suspicion combines the flags `RUNS_ALONE` and `HAS_CRASHED`. See `CrashGuard`. */
   suspects?: number[] | undefined
   /** The partition's owner has not finished its first calls. See `CrashGuard`. */
   isWatched?: boolean | undefined
 }
 
-/** An attempt of the record has begun, with no other call beside it, and has not ended. */
+/** An attempt for this record is running with no other call in parallel. */
 export const RUNS_ALONE = 1
 /** The record's last attempt ran alone, and ended with a crash. */
 export const HAS_CRASHED = 2
 
-/** How far a group is in a partition. */
+/** A group's position in a partition. */
 export interface Cursor {
-  /** The first record that is not handled. */
+  /** The first unhandled record. */
   offset: number
-  /** Of the records behind it, where some are handled or have failed. */
+  /** Set if later records have been handled or have failed. */
   marks?: CursorMarks | undefined
 }
 
-/** The cursor in a partition of which only the offsets [first, next) are left. */
+/** Clamps a cursor and its marks to the offsets [first, next). */
 export function cursorWithin({ offset, marks }: Cursor, first: number, next: number): Cursor {
   const within = (at: number): number => Math.min(Math.max(at, first), next)
   if (marks === undefined) return { offset: within(offset) }
@@ -55,19 +55,19 @@ export function cursorWithin({ offset, marks }: Cursor, first: number, next: num
   return { offset: open[0] ?? end, marks: { ...marks, end, open, retries, ...suspects } }
 }
 
-/** One past the last offset of which the cursor says anything. */
+/** One past the last offset that the cursor or its marks cover. */
 export function cursorEnd({ offset, marks }: Cursor): number {
   return marks?.end ?? offset
 }
 
-/** How many records are not handled although a later one is, or has failed. */
+/** The number of unhandled records before `end`. */
 export function openCount({ open }: CursorMarks): number {
   let count = 0
   for (let index = 0; index < open.length; index += 2) count += open[index + 1] - open[index]
   return count
 }
 
-/** Pairs `from, to`: all offsets that the cursor has not handled, in a partition that has the offsets [first, next). */
+/** Pairs `from, to`: the ranges of unhandled offsets in a partition with the offsets [first, next). */
 export function unhandledSpans(cursor: Cursor, first: number, next: number): number[] {
   const within = cursorWithin(cursor, first, next)
   const [open, end] = [within.marks?.open ?? [], cursorEnd(within)]
@@ -87,10 +87,10 @@ export function cursorOfSpans(spans: readonly number[], next: number): Cursor {
     : { offset: open[0], marks: { end, open, retries: [], failed: 0, dead: 0 } }
 }
 
-/** A number below 2^53 takes at most this many bytes, at seven bits each. */
+/** The longest varint for a number below 2^53. */
 const NUMBER_BYTES_MAX = 8
 
-/** As docs/internals/format.md has it. Offsets are distances from the one before, so that most take one byte. */
+/** See docs/internals/format.md. Offsets are stored as deltas, so that most fit into one byte. */
 export function encodeMarks(offset: number, marks: CursorMarks): Uint8Array {
   const { end, retries, failed, dead } = marks
   const open = spansOf(marks)
@@ -127,7 +127,7 @@ function spansOf({ open, end, suspects = [], isWatched }: CursorMarks): number[]
   return spans
 }
 
-/** The inverse of `spansOf`. Undefined where an empty span has no meaning. */
+/** The inverse of `spansOf`. Returns undefined if an empty span is invalid. */
 function fromSpans(spans: number[], end: number): Pick<CursorMarks, 'open' | 'suspects' | 'isWatched'> | undefined {
   const open: number[] = []
   const suspects: number[] = []
@@ -148,15 +148,15 @@ function fromSpans(spans: number[], end: number): Pick<CursorMarks, 'open' | 'su
   return { open, ...(suspects.length > 0 && { suspects }), ...(empties === 1 && { isWatched: true }) }
 }
 
-/** Records of a partition that are read and not handled, at most. With all of them failing, a cursor has some 100 KB. */
+/** Limit on a partition's records that are read but not handled. If all of them fail, the cursor is about 100 KB. */
 export const OPEN_RECORDS_MAX = 10_000
 
 const MARKS_BYTES_MAX = 5 * (1 + OPEN_RECORDS_MAX) * NUMBER_BYTES_MAX
 
-/** The spans of marks whose open records are not held in memory. This many fit into `MARKS_BYTES_MAX`. */
+/** Limit on the spans of marks whose open records are not held in memory. This many fit into `MARKS_BYTES_MAX`. */
 export const OPEN_SPANS_MAX = 49_000
 
-/** Undefined where the bytes are no marks of a cursor at `offset`. `isUnbounded`: any number of records may be open. */
+/** Returns undefined if the bytes are not valid marks for a cursor at `offset`. `isUnbounded` lifts the limit on open records. */
 export function decodeMarks(offset: number, bytes: Uint8Array, isUnbounded = false): CursorMarks | undefined {
   const numbers = bytes.length <= MARKS_BYTES_MAX ? decodeNumbers(bytes) : undefined
   if (numbers === undefined || numbers.length !== 5 + 2 * numbers[3] + 3 * numbers[4]) return undefined
@@ -168,9 +168,9 @@ export function decodeMarks(offset: number, bytes: Uint8Array, isUnbounded = fal
   const listed = fromSpans(open, offset + length)
   if (listed === undefined) return undefined
   const marks = { end: offset + length, ...listed, retries, failed, dead }
-  const isSound =
+  const isValid =
     Number.isSafeInteger(marks.end) && (open[0] ?? marks.end) === offset && (open.at(-1) ?? 0) <= marks.end
-  return isSound && (isUnbounded || openCount(marks) <= OPEN_RECORDS_MAX) && areRetriesOpen(marks) ? marks : undefined
+  return isValid && (isUnbounded || openCount(marks) <= OPEN_RECORDS_MAX) && areRetriesOpen(marks) ? marks : undefined
 }
 
 function areRetriesOpen({ open, retries }: CursorMarks): boolean {

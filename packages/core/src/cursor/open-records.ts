@@ -2,30 +2,30 @@ import { assert } from '../errors.js'
 import type { Drain } from './drain.js'
 import { type Cursor, type CursorMarks, HAS_CRASHED, RUNS_ALONE } from './marks.js'
 
-/** A suspicion that is not stored: the record's `RUNS_ALONE` is that of an owner that has crashed. */
+/** A suspicion flag that is not stored: the record's `RUNS_ALONE` was left by an owner that crashed. */
 export const INTERRUPTED = 4
 
 /** A record that is not handled yet. */
 export class Delivery<Item> {
   readonly of: OpenRecords<Item>
   readonly offset: number
-  /** Undefined as long as only a cursor has told of the record. */
+  /** Undefined while the record is known only from the cursor's marks. */
   item: Item | undefined = undefined
   bytes = 0
-  /** Records with the same one go one after the other; undefined: this record waits for none. */
+  /** Records with the same key run in order. Undefined if the record has no ordering constraint. */
   key: string | undefined = undefined
-  /** The next record of its key, which waits for this one. */
+  /** The next record with the same key, which waits for this one. */
   follower: Delivery<Item> | undefined = undefined
-  /** Counts the records in the order in which they were read, over all partitions. */
+  /** The record's position in read order, across all partitions. */
   arrival = 0
-  /** Counts the consumer's tries in the order in which they started; that of its last one. */
+  /** The number of its latest attempt, among all attempts of the consumer in starting order. */
   number = 0
-  /** How often it has failed, and when it is to be tried again. */
+  /** How often it has failed, and when its next attempt is due. */
   tries = 0
   dueMs = 0
   /** `RUNS_ALONE`, `HAS_CRASHED` and `INTERRUPTED`. */
   suspicion = 0
-  /** Its neighbours by offset. */
+  /** Its neighbours in offset order. */
   before: Delivery<Item> | undefined = undefined
   after: Delivery<Item> | undefined = undefined
 
@@ -38,40 +38,40 @@ export class Delivery<Item> {
     return (this.suspicion & HAS_CRASHED) !== 0
   }
 
-  /** This attempt has already run, and crashed its process. The caller treats it as failed, without a call. */
+  /** This attempt has already run and crashed its process. The caller treats it as failed without calling the handler. */
   get isInterrupted(): boolean {
     return (this.suspicion & INTERRUPTED) !== 0
   }
 }
 
 /**
- * The records of one partition that are not handled, by offset: those that were read, and behind them those of which
- * the cursor told and which are still to be read again. It makes the partition's cursor of them. Pure.
+ * The unhandled records of one partition, from which its cursor is computed. A linked list in offset order: first the records that have
+ * been read, then those that are known from the cursor's marks and still have to be reread. Pure.
  *
- * Invariants: an offset before `#end` is handled, or gone, unless it is in the list; none from `#end` on is handled or
- * has failed; `#unread` and all behind it have no item, and all before it have one.
+ * Invariants: an offset before `#end` that is not in the list is handled or deleted; no offset from `#end` on is handled or has failed; the
+ * entries before `#unread` have an item, and the others do not.
  */
 export class OpenRecords<Item> {
   readonly partition: number
   readonly generation: number
-  /** The last record of each key that is in the list. */
+  /** The last record in the list for each key. */
   readonly lastOfKey = new Map<string, Delivery<Item>>()
-  /** Records in the list; those of them that have an item, their bytes; and those that have failed. */
+  /** `count` is the length of the list. `loaded` and `bytes` cover the records that have an item, and `retrying` those that have failed. */
   count = 0
   loaded = 0
   bytes = 0
   retrying = 0
   running = 0
-  /** Set once another member is to have the partition, or has it. */
+  /** Set once the partition is being revoked. */
   drain: Drain<Delivery<Item>> | undefined = undefined
   isGone = false
-  /** Counts what changes the cursor; and what that was at the begin of the last commit, and of the last durable one. */
+  /** Counts changes to the cursor. The next two fields are its values as of the last started commit and the last durable one. */
   changes = 0
   changesBegun = 0
   changesDurable = 0
   /** See `CursorMarks`. */
   isWatched = false
-  /** What `changes` was at the last change that has to be durable before a call starts. */
+  /** The value of `changes` that has to be durable before a call starts. */
   #changesAwaited = 0
   #first: Delivery<Item> | undefined
   #last: Delivery<Item> | undefined
@@ -103,27 +103,27 @@ export class OpenRecords<Item> {
     this.#unread = this.#first
   }
 
-  /** Whether no more of it is read or started for now. */
+  /** Whether reading and starting records is suspended. */
   get isHalted(): boolean {
     return this.drain !== undefined && (this.isGone || this.drain.isHalted)
   }
 
-  /** The next offset that has to be read: all between the last one that was read and this one are handled. */
+  /** The next offset to read. Any unread records before it are already handled. */
   get wanted(): number {
     return this.#unread?.offset ?? Math.max(this.#next, this.#end)
   }
 
-  /** Whether records of which the cursor told are still to be read. */
+  /** Whether records listed in the cursor's marks still have to be reread. */
   get hasUnread(): boolean {
     return this.#unread !== undefined
   }
 
-  /** Records that are not handled, where the partition ends at `next`. */
+  /** The number of unhandled records if the partition ends at `next`. */
   lag(next: number): number {
     return this.count + Math.max(next - Math.max(this.#next, this.#end), 0)
   }
 
-  /** The next record that was read. Undefined where it is handled already. */
+  /** Adds the next record that was read. Returns undefined if it is already handled. */
   read(offset: number, item: Item, bytes: number): Delivery<Item> | undefined {
     assert(offset >= this.#next, 'records are read in the order of their offsets')
     if (this.#unread !== undefined && this.#unread.offset < offset) this.passTo(offset)
@@ -139,7 +139,7 @@ export class OpenRecords<Item> {
     return delivery
   }
 
-  /** Records before `offset` that were not read are gone, or meant for others. */
+  /** Skips the unread records before `offset`, which were deleted or are addressed to another group. */
   passTo(offset: number): void {
     for (let gone = this.#unread; gone !== undefined && gone.offset < offset; gone = this.#unread) {
       this.#unread = gone.after
@@ -164,7 +164,7 @@ export class OpenRecords<Item> {
     this.#touch(delivery)
   }
 
-  /** Its last try has failed, and it is in the dead letters. */
+  /** The record's last attempt has failed, and it is in the dead-letter topic. */
   buried(delivery: Delivery<Item>): void {
     this.#failed++
     this.#dead++
@@ -176,7 +176,7 @@ export class OpenRecords<Item> {
     return this.changesDurable >= this.#changesAwaited
   }
 
-  /** Takes over the suspicions of the cursor that it was made from. Without this call, the next commit drops them. */
+  /** Loads the suspicions from the initial cursor. Without this call, the next commit drops them. */
   restoreSuspicions(marks: CursorMarks | undefined): void {
     const { suspects = [], isWatched = false } = marks ?? {}
     this.isWatched = isWatched
@@ -205,12 +205,11 @@ export class OpenRecords<Item> {
     if (isWatched) this.#changesAwaited = this.changes
   }
 
-  /** Puts another item in the place of each one. */
   replaceItems(replace: (item: Item) => Item): void {
     for (let each = this.#first; each?.item !== undefined; each = each.after) each.item = replace(each.item)
   }
 
-  /** Without marks where these would say nothing, so that earlier versions read it. */
+  /** Omits empty marks, so that earlier versions can read the cursor. */
   cursor(): Cursor {
     const open: number[] = []
     const retries: number[] = []
@@ -246,7 +245,7 @@ export class OpenRecords<Item> {
 
   #remove(delivery: Delivery<Item>): void {
     const { before, after, tries } = delivery
-    // One that the collector has promoted would keep all later ones alive, and have them promoted too.
+    // Unlink it, or an entry in V8's old generation would keep all later ones alive and get them promoted too.
     delivery.after = undefined
     delivery.before = undefined
     if (before === undefined) this.#first = after

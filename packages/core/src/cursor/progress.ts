@@ -4,55 +4,55 @@ import { type Cursor, type CursorMarks, cursorWithin } from './marks.js'
 /** When a consumer's cursors are made durable. */
 export type Checkpoint = 'each' | { every: number } | 'manual'
 
-/** One partition as its consumer goes through it. */
-interface Place {
+/** The consumer's progress in one partition. */
+interface Position {
   partition: number
   generation: number
-  /** The next record to hand out. */
+  /** The next record to deliver. */
   next: number
-  /** All before it are handled. */
+  /** All records before this offset are handled. */
   handled: number
-  /** The cursor that the last commit was begun with, and the one that the last durable commit had. */
+  /** The offsets of the last started commit and of the last durable one. */
   begun: number
   durable: number
-  /** What the grant said of later records. Only `each` heeds it, and the next commit forgets it. */
+  /** The marks that came with the grant. Only `each` uses them, and the next commit drops them. */
   marks: CursorMarks | undefined
 }
 
-/** In place of a cursor that is to be written whatever its offset. */
+/** Differs from every offset, which forces the next commit to write the cursor. */
 const NO_OFFSET = -1
 
-/** A commit on its way: the cursors to be written, all at once. */
+/** A commit in flight, whose cursors are written together. */
 export interface Commit {
   cursors: (Cursor & { partition: number; generation: number })[]
-  /** How many records handed out it covers. */
+  /** The number of delivered records that it covers. */
   readonly covers: number
 }
 
 /**
- * What a consumer has handed out, what of that is handled, and what of that is durable: it says when a commit is due and
- * how many records may be handed out before one is. Pure: no clock, no disk.
+ * Tracks which records a consumer has handed out, handled and durably committed. Decides when a commit is due, and how many records may be
+ * handed out before then. Pure.
  *
- * Counts are of records handed out by this consumer. Invariants:
+ * The counters count the records that this consumer has handed out. Invariants:
  *
  *   durable <= begun <= handled <= handedOut
- *   'each':      handed out while durable = handled only, so that a record whose successor was asked for is never redelivered
- *   { every }:   handedOut - durable <= every, so that no more than that is repeated
+ *   'each':      records are handed out only while durable = handled, so a record is never redelivered once its successor has been
+ *   { every }:   handedOut - durable <= every, which bounds the number of redelivered records
  */
 export class ConsumerProgress {
   readonly #checkpoint: Checkpoint
-  readonly #places = new Map<number, Place>()
+  readonly #positions = new Map<number, Position>()
   #handedOut = 0
   #handled = 0
   #begun = 0
   #durable = 0
-  /** A partition went to another member with records that were handled here and not committed. */
+  /** A partition moved to another member with handled but uncommitted records. */
   #hasLost = false
-  /** The same for records that were in flight: whether they count is known when these are handled, or put back. */
-  #hasLostInHand = false
+  /** A partition moved with records in flight. They count as lost if they are then handled, but not if they are put back. */
+  #hasLostInFlight = false
   /**
-   * Records go through streams with buffers of any size: that more is asked for says nothing of those before. They are handled when
-   * the caller says so, by `handleAll`, and any number of them may be repeated.
+   * Set if records pass through streams, whose buffering means that a request for more does not imply that earlier records are handled.
+   * They count as handled only after `handleAll`, and any number of them may be redelivered.
    */
   isStreamed = false
 
@@ -60,158 +60,159 @@ export class ConsumerProgress {
     this.#checkpoint = checkpoint
   }
 
-  /** A partition is this consumer's from `offset` on, which is durable. */
+  /** Adds a partition whose durable cursor is at `offset`. */
   assign(partition: number, generation: number, offset: number, marks?: CursorMarks): void {
-    const place = { partition, generation, next: offset, handled: offset, begun: offset, durable: offset, marks }
-    this.#places.set(partition, place)
+    const position = { partition, generation, next: offset, handled: offset, begun: offset, durable: offset, marks }
+    this.#positions.set(partition, position)
   }
 
-  /** A partition is this consumer's no more. What was not committed of it is redelivered, elsewhere. */
+  /** Removes a partition. Its uncommitted records are redelivered to the next owner. */
   revoke(partition: number): void {
-    const place = this.#place(partition)
-    if (place.handled !== place.durable) this.#hasLost = true
-    if (place.next !== place.handled) this.#hasLostInHand = true
-    this.#places.delete(partition)
+    const position = this.#position(partition)
+    if (position.handled !== position.durable) this.#hasLost = true
+    if (position.next !== position.handled) this.#hasLostInFlight = true
+    this.#positions.delete(partition)
   }
 
   next(partition: number): number {
-    return this.#place(partition).next
+    return this.#position(partition).next
   }
 
-  /** `count` records of a partition are handed out, the last of which is the one before `next`. */
+  /** Records that `count` records were handed out, ending before `next`. */
   handOut(partition: number, next: number, count: number): void {
-    this.#place(partition).next = next
+    this.#position(partition).next = next
     this.#handedOut += count
   }
 
-  /** The records before `next` that were not handed out are meant for others. */
+  /** Skips the records before `next` that were not handed out, because they are addressed to another group. */
   passTo(partition: number, next: number): void {
-    const place = this.#place(partition)
-    if (place.handled === place.next) place.handled = next
-    place.next = next
+    const position = this.#position(partition)
+    if (position.handled === position.next) position.handled = next
+    position.next = next
   }
 
-  /** What is handled of a partition, for its next owner, and whether the cursor log says the same. */
+  /** The cursor to pass to the partition's next owner, and whether it is durable. */
   handOver(partition: number): { cursor: Cursor; isDurable: boolean } {
-    const { handled, durable, marks } = this.#place(partition)
+    const { handled, durable, marks } = this.#position(partition)
     const cursor = cursorWithin({ offset: handled, marks }, handled, Number.POSITIVE_INFINITY)
     return { cursor, isDurable: handled === durable }
   }
 
-  /** Whether records of the partition, or of any, are handed out and not handled. */
+  /** Whether the partition (by default, any partition) has records that are handed out but not handled. */
   isInHand(partition?: number): boolean {
-    if (partition === undefined) return [...this.#places.keys()].some((each) => this.isInHand(each))
-    const place = this.#place(partition)
-    return place.next !== place.handled
+    if (partition === undefined) return [...this.#positions.keys()].some((each) => this.isInHand(each))
+    const position = this.#position(partition)
+    return position.next !== position.handled
   }
 
-  /** More is asked for. */
+  /** Call when the application asks for more records. */
   handle(): void {
     if (!this.isStreamed) this.handleAll()
   }
 
-  /** All that was handed out is handled. */
+  /** Marks all records that were handed out as handled. */
   handleAll(): void {
     this.#handled = this.#handedOut
-    this.#hasLost ||= this.#hasLostInHand
-    this.#hasLostInHand = false
-    for (const place of this.#places.values()) place.handled = place.next
+    this.#hasLost ||= this.#hasLostInFlight
+    this.#hasLostInFlight = false
+    for (const position of this.#positions.values()) position.handled = position.next
   }
 
-  /** What was handed out and is not handled will be handed out again. Returns the partitions to be read again. */
+  /** Rewinds to hand out the unhandled records again. Returns the partitions that have to be reread. */
   putBack(): number[] {
     this.#handedOut = this.#handled
-    this.#hasLostInHand = false
+    this.#hasLostInFlight = false
     const again: number[] = []
-    for (const place of this.#places.values()) {
-      if (place.next === place.handled) continue
-      place.next = place.handled
-      again.push(place.partition)
+    for (const position of this.#positions.values()) {
+      if (position.next === position.handled) continue
+      position.next = position.handled
+      again.push(position.partition)
     }
     return again
   }
 
-  /** The same for the record that was handed out last of a partition, which is at `offset`. Does nothing where it is handled. */
+  /** Like `putBack`, for only the partition's last record, at `offset`. Does nothing if that record is handled. */
   putBackLast(partition: number, offset: number): void {
-    const place = this.#place(partition)
-    if (offset < place.handled || place.next === place.handled) return
-    place.next = offset
+    const position = this.#position(partition)
+    if (offset < position.handled || position.next === position.handled) return
+    position.next = offset
     this.#handedOut--
   }
 
-  /** Goes elsewhere in a partition; what was handed out of it is no longer in flight. */
+  /** Moves to another offset. The partition's earlier records no longer count as in flight. */
   seek(partition: number, offset: number): void {
-    const place = this.#place(partition)
-    place.next = offset
-    place.handled = offset
-    if (place.marks !== undefined) Object.assign(place, { marks: undefined, begun: NO_OFFSET, durable: NO_OFFSET })
+    const position = this.#position(partition)
+    position.next = offset
+    position.handled = offset
+    if (position.marks !== undefined)
+      Object.assign(position, { marks: undefined, begun: NO_OFFSET, durable: NO_OFFSET })
   }
 
-  /** How many records may be handed out now; 0: only when the commit under way is durable. */
+  /** How many records may be handed out now. If 0, wait for the pending commit. */
   get mayHandOut(): number {
     if (this.#checkpoint === 'manual' || this.isStreamed) return Number.POSITIVE_INFINITY
     if (this.#checkpoint === 'each') return this.#handled > this.#durable ? 0 : Number.POSITIVE_INFINITY
     return Math.max(this.#checkpoint.every - (this.#handedOut - this.#durable), 0)
   }
 
-  /** The same after all that was handed out is handled, and after as many commits as it takes for it not to be 0. */
+  /** The next nonzero value of `mayHandOut`, once all records in flight are handled and any required commits are durable. */
   get mayHandOutNext(): number {
     if (typeof this.#checkpoint === 'string') return Number.POSITIVE_INFINITY
     const open = this.#handedOut - this.#durable
     if (open < this.#checkpoint.every) return this.#checkpoint.every - open
-    // Of a commit that is on its way, what it covers; the next one covers all.
+    // A commit in flight frees only the records that it covers. A new commit covers all.
     return this.#checkpoint.every - (this.#begun > this.#durable ? this.#handedOut - this.#begun : 0)
   }
 
-  /** Whether a commit should be begun: in good time, so that handing out hardly ever waits for it. */
+  /** Whether to start a commit. It is due early enough that delivery rarely waits for it. */
   get isCommitDue(): boolean {
     if (this.#checkpoint === 'manual') return false
     const open = this.#handled - this.#begun
     return open > 0 && (this.#checkpoint === 'each' || open >= Math.ceil(this.#checkpoint.every / 2))
   }
 
-  /** Whether records were handed out, not committed or put back, and given to another member since the last commit. */
+  /** Returns and clears whether a partition moved to another member with records that were handed out and neither committed nor put back. */
   takeLost(): boolean {
-    const hasLost = this.#hasLost || this.#hasLostInHand
+    const hasLost = this.#hasLost || this.#hasLostInFlight
     this.#hasLost = false
-    this.#hasLostInHand = false
+    this.#hasLostInFlight = false
     return hasLost
   }
 
-  /** Begins to commit all that is handled; undefined where nothing of it is new. One commit at a time. */
+  /** Starts a commit of all handled records. Returns undefined if no cursor has moved. Only one commit may be in flight. */
   maybeBegin(): Commit | undefined {
     const cursors: Commit['cursors'] = []
-    for (const place of this.#places.values()) {
-      if (place.handled === place.begun) continue
-      place.begun = place.handled
-      cursors.push({ partition: place.partition, generation: place.generation, offset: place.handled })
+    for (const position of this.#positions.values()) {
+      if (position.handled === position.begun) continue
+      position.begun = position.handled
+      cursors.push({ partition: position.partition, generation: position.generation, offset: position.handled })
     }
     this.#begun = this.#handled
     if (cursors.length > 0) return { cursors, covers: this.#begun }
-    // Only partitions that are gone have moved, or one came back to where it was.
+    // Progress was made only in revoked partitions, or was undone by a seek.
     this.#durable = this.#begun
     return undefined
   }
 
-  /** The commit is durable. */
+  /** Call when the commit is durable. */
   end(commit: Commit): void {
     assert(commit.covers <= this.#begun, 'durable <= begun')
     this.#durable = Math.max(this.#durable, commit.covers)
     for (const { partition, generation, offset } of commit.cursors) {
-      const place = this.#places.get(partition)
-      if (place?.generation === generation) place.durable = offset
+      const position = this.#positions.get(partition)
+      if (position?.generation === generation) position.durable = offset
     }
   }
 
-  /** The commit failed: what it covered is to be committed again. */
+  /** Call when the commit has failed. The next commit covers its records again. */
   fail(): void {
     this.#begun = this.#durable
-    for (const place of this.#places.values()) place.begun = place.durable
+    for (const position of this.#positions.values()) position.begun = position.durable
   }
 
-  #place(partition: number): Place {
-    const place = this.#places.get(partition)
-    assert(place !== undefined, `partition ${partition} is this consumer's`)
-    return place
+  #position(partition: number): Position {
+    const position = this.#positions.get(partition)
+    assert(position !== undefined, `partition ${partition} is assigned to this consumer`)
+    return position
   }
 }

@@ -32,10 +32,10 @@ export class Queue<Item> {
   }
 }
 
-/** The places of this many taken items stay, so that the others are seldom moved. */
+/** The array is compacted only after this many items have been taken, so that the rest are seldom moved. */
 const TAKEN_MAX = 1024
 
-/** The item of the lowest rank first: a binary heap. */
+/** A binary min-heap, ordered by `rank`. */
 export class Heap<Item> {
   readonly #rank: (item: Item) => number
   #items: Item[] = []

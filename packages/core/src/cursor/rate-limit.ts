@@ -1,14 +1,14 @@
-/** A start that is at most this late keeps the schedule. Timers are late by a millisecond or two, which would cap the rate. */
+/** A start that is at most this late keeps the schedule. Timers fire a millisecond or two late, which would otherwise cap the rate. */
 export const RATE_SLACK_MS = 10
 
 /**
- * Spaces starts evenly. It saves up nothing, so idle time allows no burst. Pure.
+ * Spaces starts evenly. Idle time earns no credit, so there are no bursts. Pure.
  *
  * Invariant: any period of t ms has at most 1 + (t + RATE_SLACK_MS) / #intervalMs starts.
  */
 export class RateLimit {
   readonly #intervalMs: number
-  /** The schedule counts from a start, because a sum of tiny intervals would be rounded away beside a date. */
+  /** The schedule is a base time plus a count, because adding tiny intervals to a timestamp would lose them to rounding. */
   #sinceMs = Number.NEGATIVE_INFINITY
   #starts = 0
 

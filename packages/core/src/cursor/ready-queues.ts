@@ -1,16 +1,16 @@
 import type { Delivery, OpenRecords } from './open-records.js'
 import { Heap, Queue } from './queues.js'
 
-/** The records that wait for no other record, and which of them runs next. Pure. */
+/** Holds the records that are not blocked by another record, and chooses which runs next. Pure. */
 export class ReadyQueues<Item> {
-  /** Ready since they were read; ready since the record before them was handled; ready since their time came. */
+  /** Records are ready as soon as they are read (fresh), after their predecessor is handled (freed), or when their retry is due. */
   readonly #fresh = new Queue<Delivery<Item>>()
   readonly #freed = new Heap<Delivery<Item>>(({ arrival }) => arrival)
   readonly #due = new Queue<Delivery<Item>>()
   readonly #later = new Heap<Delivery<Item>>(({ dueMs }) => dueMs)
   #wasRetry = false
 
-  /** Records that could run now. */
+  /** The number of records that could run now. */
   get size(): number {
     return this.#fresh.size + this.#freed.size + this.#due.size
   }
@@ -20,7 +20,7 @@ export class ReadyQueues<Item> {
     return this.#later.first?.dueMs ?? Number.POSITIVE_INFINITY
   }
 
-  /** Adds the record that was read last. It has never failed. */
+  /** Adds the most recently read record, which must not have failed before. */
   pushFresh(delivery: Delivery<Item>): void {
     this.#fresh.push(delivery)
   }

@@ -34,12 +34,12 @@ export class GroupAssignment {
     return this.#members.size
   }
 
-  /** The topic has a further partition, with this last generation. */
+  /** `generation` is the new partition's last generation. */
   addPartition(generation: number): void {
     this.#partitions.push({ state: 'free', member: -1, generation })
   }
 
-  /** Whether no member has a partition, or is about to get one. */
+  /** Whether no partition is owned or being granted. */
   get isVacant(): boolean {
     return this.#partitions.every(({ state }) => state === 'free')
   }
@@ -59,7 +59,7 @@ export class GroupAssignment {
   leave(member: number): boolean {
     if (!this.#members.delete(member)) return false
     for (const partition of this.#partitions) {
-      // A grant that is being written completes first, and is then taken back.
+      // A grant that is being written completes first, and is freed afterwards.
       if (partition.member === member && partition.state !== 'granting') free(partition)
     }
     return true
@@ -95,8 +95,8 @@ export class GroupAssignment {
     if (this.isPaused) return true
     const owned = this.#partitions.filter(({ state }) => state === 'owned')
     const own = owned.filter((partition) => partition.member === member).length
-    const share = this.#partitions.length / this.#members.size
-    return own >= (owned.length === this.#partitions.length ? Math.floor(share) : Math.ceil(share))
+    const quota = this.#partitions.length / this.#members.size
+    return own >= (owned.length === this.#partitions.length ? Math.floor(quota) : Math.ceil(quota))
   }
 
   isHeld(member: number, partition: number, generation: number): boolean {
@@ -108,26 +108,26 @@ export class GroupAssignment {
   /** The next actions. Answer each grant with `granted` or `refused`, and each revocation with `release`. */
   next(): Steps {
     const steps: Steps = { grants: [], revocations: [] }
-    const shares = this.#shares()
+    const quotas = this.#quotas()
     this.#partitions.forEach((partition, number) => {
       if (partition.state === 'revoked') return
       const { member } = partition
       if (member === -1 || !this.#members.has(member)) return
-      const share = shares.get(member)!
-      if (share > 0) shares.set(member, share - 1)
+      const quota = quotas.get(member)!
+      if (quota > 0) quotas.set(member, quota - 1)
       else if (partition.state === 'owned') {
         partition.state = 'revoked'
         steps.revocations.push({ member, partition: number })
       }
     })
     // Pending grants count towards a member's quota. Free partitions fill the rest.
-    const hungry = [...this.#members].filter((member) => shares.get(member)! > 0)
+    const belowQuota = [...this.#members].filter((member) => quotas.get(member)! > 0)
     this.#partitions.forEach((partition, number) => {
-      if (partition.state !== 'free' || hungry.length === 0) return
-      const member = hungry[0]
-      const share = shares.get(member)! - 1
-      shares.set(member, share)
-      if (share === 0) hungry.shift()
+      if (partition.state !== 'free' || belowQuota.length === 0) return
+      const member = belowQuota[0]
+      const quota = quotas.get(member)! - 1
+      quotas.set(member, quota)
+      if (quota === 0) belowQuota.shift()
       partition.state = 'granting'
       partition.member = member
       partition.generation++
@@ -163,7 +163,7 @@ export class GroupAssignment {
   }
 
   /** The quota of each member. Members that own more now get the larger quotas, so that fewer partitions move. */
-  #shares(): Map<number, number> {
+  #quotas(): Map<number, number> {
     const counts = new Map<number, number>()
     for (const member of this.#members) counts.set(member, 0)
     if (this.isPaused) return counts
@@ -174,7 +174,7 @@ export class GroupAssignment {
     const most = [...counts].sort((left, right) => right[1] - left[1])
     const least = Math.floor(this.#partitions.length / Math.max(most.length, 1))
     const extra = this.#partitions.length - least * most.length
-    return new Map(most.map(([member], place) => [member, least + (place < extra ? 1 : 0)]))
+    return new Map(most.map(([member], rank) => [member, least + (rank < extra ? 1 : 0)]))
   }
 
   #granting(partition: number, generation: number): Partition {
@@ -188,7 +188,7 @@ interface Partition {
   state: 'free' | 'granting' | 'owned' | 'revoked'
   /** -1 while it is free. */
   member: number
-  /** The last grant's. */
+  /** The generation of the last grant. */
   generation: number
 }
 

@@ -19,9 +19,9 @@ export interface DeliveryRules {
   checkpoint: Checkpoint
   /** Limit on starts. With it, the caller calls `wake` before each `start`. */
   ratePerSecond?: number | undefined
-  /** Whether records that crash the process are found. That takes commits, so it has no effect with `'manual'`. */
+  /** Whether to detect records that crash the process. This needs commits, so it has no effect with `'manual'`. */
   countsCrashes?: boolean | undefined
-  /** The latest time at which a retry can be due. A stored one that is later was set while the clock was ahead. */
+  /** The latest possible due time of a retry. A later stored time was set while the clock was ahead. */
   dueMsMax?: (() => number) | undefined
   /** Limits on the number and the bytes of a partition's records that are read and not yet handled. */
   openMax?: number
@@ -54,21 +54,20 @@ const READ_AHEAD = 1024
 const COMMIT_PAUSE_MS_PER_RECORD = 0.01
 
 /**
- * Pure: the caller reads, calls
- * the function, writes the commits, and passes the time in milliseconds since 1970.
+ * Pure: the caller reads the records, calls the handler, writes the commits, and passes in the Unix time in milliseconds.
  *
- *   offer ──▶ behind its key ──▶ ready ──start──▶ running ──handled, buried──▶ gone
+ *   offer ──▶ waits for key ───▶ ready ──start──▶ running ──handled, buried──▶ gone
  *                                  ▲                 │
  *                                  └──wake── later ◀─┘ failed
  *
- * Counts are of attempts. Invariants:
+ * The counters count attempts. Invariants:
  *
  *   durable <= begun <= ended <= started
  *   started - ended <= parallel
- *   started - durable <= repeatsMax, so that a crash repeats no more attempts than that
- *   of the records of a key, only the first that is not handled is ready, running, later or parked by a `Drain`
+ *   started - durable <= repeatsMax, which bounds the attempts that a crash repeats
+ *   only a key's first unhandled record is ready, running, later or parked by a `Drain`
  *
- * A record that is ready may still wait for the `RateLimit`, and for the `CrashGuard`.
+ * A ready record may still wait for the `RateLimit` and the `CrashGuard`.
  */
 export class RetryScheduler<Item> {
   readonly #parallel: number
@@ -109,7 +108,7 @@ export class RetryScheduler<Item> {
     this.#guard = countsCrashes && !this.#isManual ? new CrashGuard(this.#repeatsMax) : undefined
   }
 
-  /** Nothing is started. */
+  /** No call starts while this is set. */
   get isPaused(): boolean {
     return this.#isPaused
   }
@@ -121,7 +120,7 @@ export class RetryScheduler<Item> {
     if (next !== undefined) this.#queue(next)
   }
 
-  /** A partition is this consumer's from `cursor` on. `isDurable`: the cursor log says the same. */
+  /** Adds a partition, starting at `cursor`. `isDurable` means that this cursor is already in the cursor log. */
   assign(partition: number, generation: number, cursor: Cursor, isDurable = true): void {
     assert(!this.#partitions.has(partition), 'a partition is assigned once')
     const open = new OpenRecords<Item>(partition, generation, cursor, this.#dueMsMax?.())
@@ -131,8 +130,8 @@ export class RetryScheduler<Item> {
   }
 
   /**
-   * Another member is to have the partition. Returns whether nothing of it runs; then nothing of it starts any more. Otherwise the
-   * caller calls `wake` soon, which times the `Drain`. With `isPaused`, no call starts however long the others take.
+   * Prepares to release the partition. Returns true if none of its calls is running, in which case no more will start. Otherwise call
+   * `wake` soon, which times the `Drain`. With `isPaused`, no call starts however long the running ones take.
    */
   drain(partition: number, isPaused = false): boolean {
     const open = this.of(partition)
@@ -146,7 +145,7 @@ export class RetryScheduler<Item> {
     return open.running === 0
   }
 
-  /** The consumer stops in good order. Its last commit says so, and the calls that still run count as nothing. */
+  /** Prepares the final commit of an orderly stop, so that calls that are still running are not counted as crashes. */
   stop(): void {
     for (const open of this.#partitions.values()) this.#guard?.release(open)
   }
@@ -159,7 +158,7 @@ export class RetryScheduler<Item> {
     this.#queues.park(open, parked)
   }
 
-  /** Queues a record that waits for no other one. */
+  /** Queues a record that is not blocked by another record. */
   #queue(delivery: Delivery<Item>): void {
     if (delivery.of.isHalted) delivery.of.drain!.parked.push(delivery)
     else this.#queues.push(delivery)
@@ -178,11 +177,11 @@ export class RetryScheduler<Item> {
 
   of(partition: number): OpenRecords<Item> {
     const open = this.#partitions.get(partition)
-    assert(open !== undefined, `partition ${partition} is this consumer's`)
+    assert(open !== undefined, `partition ${partition} is assigned to this consumer`)
     return open
   }
 
-  /** Whether to start and whether to continue prefetching. Two thresholds make it happen in runs. */
+  /** Prefetching starts at `isLow` and continues while `wantsMore`. The gap between the thresholds batches the reads. */
   get isLow(): boolean {
     return this.#ready < this.#parallel + READ_AHEAD / 4
   }
@@ -191,12 +190,12 @@ export class RetryScheduler<Item> {
     return this.#ready < this.#parallel + READ_AHEAD
   }
 
-  /** Whether the partition's next record may be offered. One of which the cursor told is counted already. */
+  /** Whether the partition's next record may be offered. Records listed in the cursor's marks are already counted. */
   hasRoom(open: OpenRecords<Item>): boolean {
     return !open.isHalted && open.bytes < this.#openBytesMax && (open.count < this.#openMax || open.hasUnread)
   }
 
-  /** The partition's next record was read. Its `key` counts with order 'key'. */
+  /** Adds the partition's next record. `key` is used only with order 'key'. */
   offer(open: OpenRecords<Item>, offset: number, key: string | undefined, item: Item, bytes: number): void {
     const delivery = open.read(offset, item, bytes)
     if (delivery === undefined) return
@@ -214,7 +213,7 @@ export class RetryScheduler<Item> {
     else this.#queues.pushFresh(delivery)
   }
 
-  /** The record to call the function with now, if there is one. The caller says `handled`, `failed` or `buried` of it. */
+  /** Returns the next record for the handler, if any. Report its outcome with `handled`, `failed` or `buried`. */
   start(): Delivery<Item> | undefined {
     if (this.#isPaused || this.running >= this.#parallel || this.#isHeldByCommit() || this.#isHeldByRate())
       return undefined
@@ -227,7 +226,7 @@ export class RetryScheduler<Item> {
     return delivery
   }
 
-  /** A record that may crash the process waits for `admitSuspect`, or runs. See `CrashGuard.suspect`. */
+  /** The record that may crash the process, while it waits for `admitSuspect` or runs. See `CrashGuard.suspect`. */
   get suspect(): Delivery<Item> | undefined {
     return this.#guard?.suspect
   }
@@ -253,7 +252,7 @@ export class RetryScheduler<Item> {
     this.#queue(delivery)
   }
 
-  /** The last attempt has failed, and the record is durable in the dead letters. */
+  /** The last attempt has failed, and the record is durable in the dead-letter topic. */
   buried(delivery: Delivery<Item>): void {
     if (!this.#end(delivery)) return
     this.#failed++
@@ -263,7 +262,7 @@ export class RetryScheduler<Item> {
     this.#free(delivery)
   }
 
-  /** Returns whether the attempt counts. */
+  /** Returns false if the partition was lost, in which case the outcome is ignored. */
   #end({ of, number }: Delivery<Item>): boolean {
     assert(of.running > 0, 'ended <= started')
     of.running--
@@ -281,7 +280,7 @@ export class RetryScheduler<Item> {
     else this.#queue(follower)
   }
 
-  /** Time has passed. */
+  /** Advances the time, which may make retries due and end halts. */
   wake(nowMs: number): void {
     this.#nowMs = nowMs
     for (const { drain, running } of this.#draining) {
@@ -291,7 +290,7 @@ export class RetryScheduler<Item> {
     this.#queues.wake(nowMs)
   }
 
-  /** When `wake` is wanted next; never, if it is infinite. */
+  /** When to call `wake` next; infinite if there is no need. */
   get wakeMs(): number {
     let wakeMs = this.#queues.dueMs
     if (this.#isHeldByRate() && this.#ready > 0) wakeMs = Math.min(wakeMs, this.#rate!.nextMs)
@@ -303,12 +302,12 @@ export class RetryScheduler<Item> {
     return this.#started - this.#ended
   }
 
-  /** Whether no record runs or could run; some may wait for their time. */
+  /** Whether no record is running or ready. Retries may still be scheduled. */
   get isIdle(): boolean {
     return this.running === 0 && this.#ready === 0
   }
 
-  /** Whether all that was read is handled. */
+  /** Whether all records that were read are handled. */
   get isEmpty(): boolean {
     return this.running === 0 && [...this.#partitions.values()].every(({ loaded }) => loaded === 0)
   }
@@ -330,7 +329,7 @@ export class RetryScheduler<Item> {
     return this.#queues.size + (this.#guard?.hasNext ? 1 : 0)
   }
 
-  /** This and `#isHeldByCommit` run for each record, and V8 calls a private getter through its runtime. */
+  /** This and `#isHeldByCommit` are methods because they run for each record, and V8 calls private getters through its slower runtime. */
   #isHeldByRate(): boolean {
     return this.#rate !== undefined && this.#nowMs < this.#rate.nextMs
   }
@@ -346,13 +345,13 @@ export class RetryScheduler<Item> {
     return false
   }
 
-  /** Whether the caller should commit, or wait for the commit that is on its way. */
+  /** Whether the caller should commit, or wait for the commit in flight. */
   get isCommitDue(): boolean {
     if (this.#guard?.awaitsCommit) return true
     return this.#hasUncommitted && (this.#isHeldByCommit() || this.#nowMs >= this.#commitMs)
   }
 
-  /** Begins to commit all attempts that have ended; undefined where no cursor has changed. One commit at a time. */
+  /** Starts a commit of all ended attempts. Returns undefined if no cursor has changed. Only one commit may be in flight. */
   maybeBegin(): Commit | undefined {
     const cursors: Commit['cursors'] = []
     let listed = 0
@@ -370,7 +369,7 @@ export class RetryScheduler<Item> {
     return undefined
   }
 
-  /** The commit is durable. */
+  /** Call when the commit is durable. */
   end({ covers }: Commit): void {
     assert(covers === this.#begun, 'one commit at a time')
     this.#durable = covers
@@ -378,7 +377,7 @@ export class RetryScheduler<Item> {
     this.#guard?.committed()
   }
 
-  /** The commit has failed: what it covered is to be committed again. */
+  /** Call when the commit has failed. The next commit covers its attempts again. */
   fail(): void {
     this.#begun = this.#durable
     for (const open of this.#partitions.values()) open.changesBegun = open.changesDurable

@@ -1,15 +1,15 @@
-// What a shortened log writes to its cursor log, so that no group skips the records that get the lost offsets. Pure.
+// Rewinds cursors after a log has lost its tail, so that no group skips the records that reuse the lost offsets. Pure.
 
 import { type CursorEntry, type CursorKey, type CursorTable, isGroupData } from './cursor.js'
 import { cursorEnd, cursorWithin } from './marks.js'
 import type { NewEntry } from './shared-writes.js'
 
-/** `endOf` returns undefined for the partitions that are not meant. */
+/** `endOf` returns undefined for partitions that should be ignored. */
 export function cursorsPastEnd(table: CursorTable, endOf: (key: CursorKey) => number | undefined): CursorEntry[] {
   return [...table.entries()].filter((entry) => cursorEnd(entry) > (endOf(entry) ?? Number.POSITIVE_INFINITY))
 }
 
-/** The cursor at `end` or before. Its generation is new, so the late commits of its partition's owner do not count. */
+/** Clamps the cursor to `end`. Its new generation fences the late commits of the partition's owner. */
 export const rewound = (entry: CursorEntry, end: number): NewEntry => ({
   ...entry,
   ...cursorWithin(entry, 0, end),
@@ -17,8 +17,8 @@ export const rewound = (entry: CursorEntry, end: number): NewEntry => ({
 })
 
 /**
- * Deletes the records of Kafka's groups, and leaves their cursors. A member keeps its position in memory, where it may be past the end
- * although its last commit is not. As an unknown member it cannot commit that position: it rejoins, and resumes at the cursor.
+ * Deletes the records of Kafka groups, but keeps their cursors. A member's position in memory may be past the end even if its last commit
+ * is not. Once the member is unknown it cannot commit that position, so it rejoins and resumes at the cursor.
  */
 export function forgetKafkaMembers(table: CursorTable): NewEntry[] {
   return [...table.entries()]

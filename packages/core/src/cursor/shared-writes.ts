@@ -6,7 +6,7 @@ import type { CursorEntry } from './cursor.js'
 
 export type NewEntry = Omit<CursorEntry, 'version'>
 
-/** Says what to write, and what the caller is told once that is durable. The table has all that was written by earlier rounds. */
+/** Returns the entries to write, and the result to resolve with once they are durable. The table contains the writes of all earlier rounds. */
 type Decide<Result> = () => [NewEntry[], Result] | Promise<[NewEntry[], Result]>
 
 interface Waiting {
@@ -15,12 +15,12 @@ interface Waiting {
   reject(error: unknown): void
 }
 
-/** An append ends with the entry that brings it to about this size. */
+/** An append is closed once it reaches about this size. */
 const APPEND_BYTES = 1024 * 1024
 /** The fixed part of a record, and the numbers in its key. */
 const ENTRY_BYTES = 80
 
-/** One round is written at a time. The next one has every write that was added meanwhile, in the order of the calls. */
+/** Writes one round at a time. The next round contains all writes added in the meantime, in call order. */
 export class SharedWrites {
   readonly #log: Cursors
   readonly #inOrder = inOrder()
@@ -42,19 +42,19 @@ export class SharedWrites {
     })
   }
 
-  /** The same for a decision that has to find all earlier writes in the table. */
+  /** Like `add`, for a decision that needs all earlier writes to be in the table. */
   addAfterOthers<Result>(decide: Decide<Result>): Promise<Result> {
     this.#next = undefined
     return this.add(decide)
   }
 
-  /** Runs the action after the writes that were added before, and before those that are added later. */
+  /** Runs the action after all earlier writes, and before all later ones. */
   alone(action: () => Promise<void>): Promise<void> {
     this.#next = undefined
     return this.#inOrder(action)
   }
 
-  /** Resolves when the writes that were added before are durable, or have failed. */
+  /** Resolves once all earlier writes are durable or have failed. */
   settled(): Promise<void> {
     return this.#inOrder(async () => {})
   }

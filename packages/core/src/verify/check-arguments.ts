@@ -1,19 +1,19 @@
 import { invalidOption, unreadableOptions } from '../check-options.js'
 import type { FileSystem } from '../storage/file-system.js'
 
-/** Throws `INVALID_ARGUMENT` unless it is a file system's object. */
+/** Throws `INVALID_ARGUMENT` unless `fs` looks like a `FileSystem`. */
 export function checkFileSystem(fs: FileSystem): void {
   if (typeof readField(fs, 'open') === 'function' && typeof readField(fs, 'list') === 'function') return
   throw invalidOption('fs', 'a FileSystem, such as a NodeFileSystem', fs)
 }
 
-/** Throws `INVALID_ARGUMENT` unless it can be a path. */
+/** Throws `INVALID_ARGUMENT` unless `name` is a valid path. */
 export function checkPath(field: string, name: unknown): asserts name is string {
   if (typeof name === 'string' && name !== '' && !name.includes('\0')) return
   throw invalidOption(field, 'a path', name)
 }
 
-/** Copies the fields of `options` by name, each read once. Throws `INVALID_ARGUMENT` where there are none to be read. */
+/** Copies the named fields of `options`, reading each once. Throws `INVALID_ARGUMENT` if it is not a readable object. */
 export function takeFields<Options extends object>(
   options: Options,
   names: readonly (keyof Options & string)[],

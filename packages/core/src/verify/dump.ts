@@ -29,7 +29,7 @@ import type { FileSystem, OpenFile } from '../storage/file-system.js'
 import { readWholeFile } from '../storage/publish-file.js'
 import { checkFileSystem, checkPath } from './check-arguments.js'
 
-/** What stands in a file, in order. Ends are exclusive. */
+/** One item of a file's contents. Ends are exclusive. */
 export type DumpItem =
   | ({ type: 'segment'; compression?: Compression; blocks?: number; storedBytes?: number } & SegmentHeader)
   | {
@@ -70,10 +70,9 @@ export type DumpItem =
     }
   | { type: 'entry'; offset: number; position: number; timestampMax: number }
 
-/** Batches that are read at a time. */
 const BATCHES_AT_ONCE = 64
 
-/** Shows a segment's file, also one that is damaged or whose name says nothing. */
+/** Lists the contents of a segment file, even if it is corrupt or has been renamed. */
 export function* dumpSegment(fs: FileSystem, name: string): Generator<DumpItem, void, undefined> {
   checkFile(fs, name)
   const file = openSegmentFile(fs, name, 'read')
@@ -81,8 +80,8 @@ export function* dumpSegment(fs: FileSystem, name: string): Generator<DumpItem, 
     const header = readSegmentHeader(file, name)
     if (header !== undefined) yield { type: 'segment', ...header, ...compressionOf(file) }
     else yield damage({ positionFrom: 0, positionTo: SEGMENT_HEADER_BYTES, offsetFrom: 0, offsetTo: 0 }, 'bad-header')
-    const place = whoseBatches(fs, name, file, header)
-    yield* dumpBatches(file, place)
+    const start = scanStartOf(fs, name, file, header)
+    yield* dumpBatches(file, start)
   } finally {
     file.close()
   }
@@ -93,9 +92,9 @@ function compressionOf(file: OpenFile): { compression?: Compression; blocks?: nu
   return { compression: file.compression, blocks: file.blockCount, storedBytes: file.storedBytes() }
 }
 
-type Place = Pick<ScanOptions, 'segmentId' | 'offset' | 'gaps'>
+type ScanStart = Pick<ScanOptions, 'segmentId' | 'offset' | 'gaps'>
 
-function whoseBatches(fs: FileSystem, name: string, file: OpenFile, header: SegmentHeader | undefined): Place {
+function scanStartOf(fs: FileSystem, name: string, file: OpenFile, header: SegmentHeader | undefined): ScanStart {
   const directory = path.dirname(name)
   const offset = header?.baseOffset ?? parseBaseOffset(path.basename(name), SEGMENT_SUFFIX)
   if (offset !== undefined) {
@@ -105,7 +104,7 @@ function whoseBatches(fs: FileSystem, name: string, file: OpenFile, header: Segm
   return { segmentId: header?.segmentId ?? findSegmentId(file, 0) ?? 0, offset: offset ?? 0 }
 }
 
-function* dumpBatches(file: OpenFile, { segmentId, offset, gaps }: Place): Generator<DumpItem, void, undefined> {
+function* dumpBatches(file: OpenFile, { segmentId, offset, gaps }: ScanStart): Generator<DumpItem, void, undefined> {
   const fileBytes = file.size()
   let [batches, records] = [0, 0]
   let at = { position: SEGMENT_HEADER_BYTES, offset }
@@ -165,7 +164,7 @@ function batchItems(region: Region, at: number, position: number): DumpItem[] {
     if (!isErrorOf('RangeError', error)) throw error
     const positionTo = position + batch.bytes
     const gap = { positionFrom: position, positionTo, offsetFrom: offset, offsetTo: batch.offsetTo }
-    return [batch, damage(gap, `its producer wrote it so: ${error.message}`)]
+    return [batch, damage(gap, `its producer wrote malformed records: ${error.message}`)]
   }
 }
 
@@ -174,7 +173,7 @@ function damage(gap: SegmentGap, reason: string, isGivenUp = false): DumpItem {
   return { type: 'damage', position, positionTo, offset, offsetTo, reason, isGivenUp }
 }
 
-/** Shows an index; a damaged one is one damage. */
+/** Lists the contents of an index. A corrupt index yields a single `damage` item. */
 export function* dumpIndex(fs: FileSystem, name: string): Generator<DumpItem, void, undefined> {
   checkFile(fs, name)
   const bytes = readWholeFile(fs, name)
@@ -191,7 +190,7 @@ export function* dumpIndex(fs: FileSystem, name: string): Generator<DumpItem, vo
   }
 }
 
-/** Shows what of a segment was given up. */
+/** Lists the gaps that a repair has left in a segment. */
 export function* dumpGaps(fs: FileSystem, name: string): Generator<DumpItem, void, undefined> {
   checkFile(fs, name)
   const bytes = readWholeFile(fs, name)
@@ -203,7 +202,7 @@ export function* dumpGaps(fs: FileSystem, name: string): Generator<DumpItem, voi
   for (const gap of gaps.gaps) yield damage(gap, 'given up', true)
 }
 
-/** What `decode` gives, or what is wrong. */
+/** Returns the result of `decode`, or its error message. */
 function unlessCorrupt<Decoded>(decode: () => Decoded): Decoded | string {
   try {
     return decode()

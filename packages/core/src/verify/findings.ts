@@ -1,38 +1,38 @@
-/** What is wrong with a file, in the words that an application may branch on. */
+/** The kind of problem found in a file. Applications may branch on these values. */
 export type FindingKind =
-  /** Batches that are not whole, or are not there, before others that are. */
+  /** Corrupt or missing batches, followed by intact ones. */
   | 'batches'
-  /** A batch with a valid checksum, whose producer wrote wrong record lengths. No repair touches it. */
+  /** A batch with a valid checksum, whose producer wrote wrong record lengths. Repair leaves it unchanged. */
   | 'records'
-  /** The end of a partition: a torn write, or damage; nothing tells them apart. */
+  /** A torn write or corruption at the end of a partition. The two cannot be distinguished. */
   | 'tail'
-  /** A segment's header. */
+  /** A corrupt segment header. */
   | 'header'
-  /** A segment that others show to have been there. */
+  /** A missing segment that other files show to have existed. */
   | 'missing'
-  /** An index, or an index of what is not there. */
+  /** An index that is corrupt or does not match its segment. */
   | 'index'
   | 'gaps'
-  /** A part of a compressed segment that is there twice, and of which one is not sound. */
+  /** One of the two copies of a redundant part of a compressed segment is corrupt. */
   | 'compression'
-  /** How far idempotent producers came, or which names there are. */
+  /** A corrupt producer snapshot or producer registry. */
   | 'producers'
-  /** What a trim or retention left as the first offset. */
+  /** The state file, which stores the first offset, is corrupt or does not match the segments. */
   | 'state'
-  /** How far compaction has come. */
+  /** The file that stores compaction's progress is corrupt. */
   | 'compaction'
   /** The write-ahead log has records that a segment lacks, or is itself missing or damaged. */
   | 'wal'
-  /** An object in the store is damaged or missing, or its stub is damaged. No repair touches it. */
+  /** An object in the store is corrupt or missing, or its stub is corrupt. Repair leaves it unchanged. */
   | 'object'
-  /** A topic's settings. */
+  /** A topic's settings are missing or corrupt. */
   | 'settings'
-  /** A file that belongs elsewhere, or overlaps another. No repair touches it. */
+  /** A file that belongs elsewhere, or overlaps another. Repair leaves it unchanged. */
   | 'misplaced'
-  /** A format that this version does not know. No repair touches it. */
+  /** A format that this version does not support. Repair leaves it unchanged. */
   | 'version'
 
-/** Damage, by file, byte and offsets. Ends are exclusive; undefined if unknown. */
+/** A problem with its file, byte range and offset range. Ends are exclusive, and undefined if unknown. */
 export interface Finding {
   kind: FindingKind
   topic: string

@@ -20,14 +20,14 @@ import type { FileSystem } from '../storage/file-system.js'
 import type { Finding } from './findings.js'
 import type { PartitionPlace, PartitionReport } from './verify-partition.js'
 
-/** `cut`: the log ends at the first damage. `skip`: all that is whole is kept, readers are shown gaps. */
+/** `cut` truncates the log at the first corruption. `skip` keeps all intact batches, and readers see gaps. */
 export type RepairMode = (typeof REPAIR_MODES)[number]
 
 export const REPAIR_MODES = ['cut', 'skip'] as const
 
 /**
- * Mends the damage in `report`, of a partition that is not open. Changed and removed files are kept beside, under
- * names that end in `.damaged-<time>`, whose paths are returned. If it is interrupted, it can be run again.
+ * Repairs the findings in `report`. The partition must not be open. The originals of changed and removed files are kept with the suffix
+ * `.damaged-<time>`, and their paths are returned. An interrupted repair can be run again.
  */
 export function repairPartition(
   fs: FileSystem,
@@ -37,17 +37,17 @@ export function repairPartition(
   nowMs: number,
 ): string[] {
   if (report.findings.some(({ kind }) => kind === 'misplaced' || kind === 'version' || kind === 'object')) return []
-  // Before any file changes, or a later replay could undo the repair.
+  // Settle the write-ahead log before any file changes, or a later replay could undo the repair.
   settleTicket(fs, directory, 'skip')
   const findings = report.findings.filter(({ kind }) => kind !== 'records' && kind !== 'wal')
   if (findings.length === 0) return []
   const aside = new Aside(fs, directory, nowMs)
   const suspects = new Set<number>()
   for (const finding of findings) {
-    // What the next open can rebuild, or do without, only has to be out of its way.
+    // Files that the next open can rebuild or do without are simply moved aside.
     if (finding.kind === 'state') replaceState(fs, directory, aside)
     else if (isReplaceable(finding)) {
-      // Before it: a repair that dies in between finds nothing the next time.
+      // Do this first: after a crash in between, the next repair would find nothing to do.
       giveUpProducers(fs, directory)
       aside.move(path.basename(finding.file))
     } else if (finding.kind === 'compression') {
@@ -57,7 +57,7 @@ export function repairPartition(
   }
   fs.syncDirectory(directory)
   if (suspects.size === 0) return aside.files
-  // Copies come first: what cannot be kept is not touched.
+  // Save the originals first, so that no file is changed if it cannot be saved.
   for (const base of suspects) {
     for (const name of [indexFileName(base), gapsFileName(base)]) aside.copy(name)
     if (mode === 'skip' && findings.some((finding) => finding.kind === 'tail' && baseOf(finding) === base)) {
@@ -65,10 +65,10 @@ export function repairPartition(
     }
   }
   const losses = findings.filter((finding) => ['batches', 'tail', 'header', 'missing', 'gaps'].includes(finding.kind))
-  // What names wrote ends elsewhere then. Said first: a repair that dies behind the cut finds nothing the next time.
+  // Truncation invalidates the producers' sequences. Record that first: after a crash, the next repair would find nothing to do.
   const ends = mode === 'cut' ? losses : losses.filter(({ kind }) => kind === 'tail')
   if (ends.length > 0) giveUpProducers(fs, directory, Math.min(...ends.map(baseOf)))
-  if (mode === 'cut') cutBehind(fs, directory, losses, aside)
+  if (mode === 'cut') cutAfterLoss(fs, directory, losses, aside)
   const recovered = recoverPartition({
     fs,
     directory,
@@ -85,7 +85,7 @@ export function repairPartition(
   return aside.files
 }
 
-/** What one of its two slots still says is kept. Segments below the first one that is there are given up. */
+/** Rewrites the state from its intact slot, and raises the first offset to the first existing segment. */
 function replaceState(fs: FileSystem, directory: string, aside: Aside): void {
   aside.copy(STATE_FILE)
   try {
@@ -100,19 +100,19 @@ function replaceState(fs: FileSystem, directory: string, aside: Aside): void {
 
 const isReplaceable = ({ kind }: Finding): boolean => kind === 'producers' || kind === 'compaction'
 
-/** Takes all segments behind the first loss out of the way, the last one first, so that the log stays a prefix. */
-function cutBehind(fs: FileSystem, directory: string, losses: readonly Finding[], aside: Aside): void {
+/** Moves aside all segments after the first loss, newest first, so that the log is always a prefix of the original. */
+function cutAfterLoss(fs: FileSystem, directory: string, losses: readonly Finding[], aside: Aside): void {
   if (losses.length === 0) return
   const first = Math.min(...losses.map(baseOf))
   aside.copy(segmentFileName(first))
-  const behind = segmentBases(fs.list(directory)).filter((base) => base > first)
-  for (const base of behind.reverse()) {
+  const later = segmentBases(fs.list(directory)).filter((base) => base > first)
+  for (const base of later.reverse()) {
     for (const name of [indexFileName(base), segmentFileName(base), gapsFileName(base)]) aside.move(name)
     fs.syncDirectory(directory)
   }
 }
 
-/** The segment that the finding is about, or the one before the segment that is missing. */
+/** The segment that the finding refers to, or the predecessor of a missing segment. */
 function baseOf({ file }: Finding): number {
   const name = path.basename(file)
   const bases = [SEGMENT_SUFFIX, INDEX_SUFFIX, GAPS_SUFFIX].map((suffix) => parseBaseOffset(name, suffix))

@@ -1,7 +1,7 @@
 import path from 'node:path'
 import { types } from 'node:util'
 import { invalidOption } from '../check-options.js'
-import { isWalrusError, WalrusError, withCode } from '../errors.js'
+import { isWalrusError, systemErrorCode, WalrusError, withCode } from '../errors.js'
 import { watermarkKey } from '../format/watermarks-file.js'
 import { noteLoss } from '../log/history-file.js'
 import { loadRegistry, REGISTRY_FILE } from '../log/producers/producer-registry.js'
@@ -9,6 +9,7 @@ import { requireKnownPartitions } from '../log/topics/known-partitions.js'
 import { isName } from '../log/topics/names.js'
 import { checkSettings, SETTINGS_BYTES_MAX } from '../log/topics/topic-file.js'
 import { CONFIG_FILE, TopicStore } from '../log/topics/topic-store.js'
+import { viewTopic } from '../log/topics/view-topic.js'
 import { WalCheck } from '../log/wal/wal-check.js'
 import { replayWal } from '../log/wal/wal-replay.js'
 import { forgetWatermark, loadWatermarks, type WatermarkEntry, watermarkEntries } from '../log/watermarks/watermarks.js'
@@ -18,16 +19,15 @@ import { readWholeFile } from '../storage/publish-file.js'
 import { checkFileSystem, checkPath, takeFields } from './check-arguments.js'
 import { ADVICE, type Finding, type FindingKind } from './findings.js'
 import { REPAIR_MODES, type RepairMode, repairPartition } from './repair-partition.js'
-import { verifyBeside } from './verify-beside.js'
 import { type PartitionPlace, type PartitionReport, verifyPartition } from './verify-partition.js'
 
 export interface VerifyOptions {
   fs: FileSystem
-  /** The namespace's; its lock is held by the caller, unless it verifies beside a writer. */
+  /** The namespace's directory. The caller holds its lock, unless `beside` is set. */
   directory: string
-  /** Another process has the log open: only what is acknowledged is judged. Not with `repair`. */
+  /** Another process has the log open, so only acknowledged records are checked. Cannot be combined with `repair`. */
   beside?: boolean
-  /** All of them if left out. */
+  /** Default: all topics. */
   topics?: readonly string[]
   repair?: RepairMode
   nowMs: number
@@ -35,16 +35,16 @@ export interface VerifyOptions {
 
 export interface TopicReport {
   topic: string
-  /** Of the settings; those of the partitions are theirs. */
+  /** Findings about the topic's own files. Each partition has its own. */
   findings: Finding[]
   partitions: PartitionReport[]
-  /** Files that were kept beside by a repair. */
+  /** The originals that a repair has saved. */
   kept: string[]
-  /** After a repair: what is still wrong. */
+  /** The findings that remain after a repair. */
   remaining: Finding[]
 }
 
-/** Reads every byte of a log, topic by topic, and mends what it is told to. */
+/** Reads every byte of a log, topic by topic, and repairs it if `repair` is set. */
 export function* verifyLog(given: VerifyOptions): Generator<TopicReport, void, undefined> {
   const options = takeOptions(given)
   const { fs, directory } = options
@@ -55,9 +55,9 @@ export function* verifyLog(given: VerifyOptions): Generator<TopicReport, void, u
     throw new WalrusError('UNKNOWN_TOPIC', `there is no topic ${JSON.stringify(topic)} in ${directory}; ${known}`)
   }
   try {
-    // A repair must not write to an empty mount point, and a check must not pass over it.
+    // A repair must not write to an empty mount point, and a check must not overlook it.
     requireKnownPartitions(fs, directory)
-    // Of all topics, as an open would. A partition for which that fails keeps its ticket, and is reported below.
+    // Replay for all topics, as an open would. A partition whose replay fails keeps its ticket, and is reported below.
     if (options.repair !== undefined) replayWal(fs, directory, options.nowMs)
     const walCheck = new WalCheck(fs)
     const region = options.beside ? undefined : loadWatermarks(fs, directory)
@@ -75,7 +75,7 @@ function isNames(topics: unknown): boolean {
 
 const OPTIONS = ['fs', 'directory', 'beside', 'topics', 'repair', 'nowMs'] as const
 
-/** Whatever is to be mended: nothing has been touched when one of them is refused. */
+/** Checks all options before any file is touched. */
 function takeOptions(given: VerifyOptions): VerifyOptions {
   const options = takeFields(given, OPTIONS)
   const { fs, directory, topics, repair, nowMs } = options
@@ -84,11 +84,12 @@ function takeOptions(given: VerifyOptions): VerifyOptions {
   if (topics !== undefined && !isNames(topics)) throw invalidOption('topics', 'an array of names', topics)
   if (repair !== undefined && !REPAIR_MODES.includes(repair))
     throw invalidOption('repair', `one of ${REPAIR_MODES.join(', ')}`, repair)
-  if (!(Number.isSafeInteger(nowMs) && nowMs >= 0)) throw invalidOption('nowMs', 'a time as by Date.now()', nowMs)
+  if (!(Number.isSafeInteger(nowMs) && nowMs >= 0))
+    throw invalidOption('nowMs', 'a timestamp such as Date.now()', nowMs)
   return options
 }
 
-/** Settings, or partitions without them. */
+/** A topic's directory has settings, or at least a partition. */
 function isTopic(fs: FileSystem, directory: string): boolean {
   if (!isName(path.basename(directory))) return false
   return fs.exists(path.join(directory, CONFIG_FILE)) || fs.exists(path.join(directory, '0'))
@@ -105,7 +106,7 @@ function verifyTopic(
   const settings = checkTopic(fs, directory, topic)
   report.findings.push(...settings)
   const places = partitionsOf(fs, directory, topic)
-  // Without sound settings it is unknown which entries are the topic's.
+  // Without intact settings, the topic's watermarks cannot be identified.
   const isKnown = !settings.some(({ kind }) => kind === 'settings' || kind === 'version')
   const createdMs = isKnown ? new TopicStore(fs, directory).get(topic).createdMs : undefined
   const known = places.map(({ partition }) =>
@@ -123,16 +124,36 @@ function verifyTopic(
     if (partition.findings.length === 0) continue
     if (repair === 'cut' && partition.findings.some(isDamage)) noteLoss(fs, path.join(directory, topic), 'damage')
     report.kept.push(...repairPartition(fs, place, partition, repair, nowMs))
-    // What it says of the end holds no more, unless nothing could be mended.
+    // The stored watermark no longer applies, unless the repair failed.
     const found = verifyAtRest(fs, { ...place, acknowledged: undefined }, walCheck).findings
-    const isMended = partition.findings.some(isDamage) && !found.some(isDamage)
-    if (isMended && known[at] !== undefined) forgetWatermark(fs, directory, known[at])
+    const isRepaired = partition.findings.some(isDamage) && !found.some(isDamage)
+    if (isRepaired && known[at] !== undefined) forgetWatermark(fs, directory, known[at])
     report.remaining.push(...found)
   }
   return report
 }
 
-/** Without a writer, the segments may lack what only the write-ahead log has. */
+/** A finding may be caused by a file that is being changed. It counts as corruption if it persists for this many attempts. */
+const ATTEMPTS_MAX = 4
+
+/**
+ * Verifies a partition while its writer is running, so files may be sealed, created or removed at any time. Checks only the records that
+ * were acknowledged before the call, because later ones may be half written. `directory` is the namespace's directory.
+ */
+function verifyBeside(fs: FileSystem, directory: string, place: PartitionPlace): PartitionReport {
+  for (let attempt = 1; ; attempt++) {
+    try {
+      const end = viewTopic(fs, directory, place.topic, true).partitions[place.partition]?.readable.offset ?? 0
+      const report = verifyPartition(fs, place)
+      report.findings = report.findings.filter(({ offset }) => offset === undefined || offset < end)
+      if (report.findings.length === 0 || attempt === ATTEMPTS_MAX) return report
+    } catch (error) {
+      if (systemErrorCode(error) !== 'ENOENT' || attempt === ATTEMPTS_MAX) throw error
+    }
+  }
+}
+
+/** Without a writer, the segments may lack records that are only in the write-ahead log. */
 function verifyAtRest(fs: FileSystem, place: PartitionPlace, walCheck: WalCheck): PartitionReport {
   const report = verifyPartition(fs, place)
   if (report.findings.some(({ kind }) => kind === 'version')) return report
@@ -140,12 +161,12 @@ function verifyAtRest(fs: FileSystem, place: PartitionPlace, walCheck: WalCheck)
   if (problem === undefined) return report
   const { isLost, ...where } = problem
   const finding: Finding = { kind: 'wal', topic: place.topic, partition: place.partition, ...where, advice: ADVICE.wal }
-  // Until the replay, its holes look like damage, and the advice for that would give up records that are not lost.
+  // Until the replay, holes in the segments look like corruption, and the advice for that would discard recoverable records.
   report.findings = isLost ? [finding, ...report.findings] : [finding]
   return report
 }
 
-/** A malformed batch is stored as it was written. */
+/** A malformed batch does not count as corruption, because it is stored exactly as it was written. */
 export const isDamage = ({ kind }: Finding): boolean => kind !== 'records'
 
 function checkTopic(fs: FileSystem, directory: string, topic: string): Finding[] {
@@ -158,15 +179,15 @@ function checkTopic(fs: FileSystem, directory: string, topic: string): Finding[]
   if (checkSettings(bytes) === 'damaged') return find('settings', 'is damaged or was edited')
   try {
     new TopicStore(fs, directory).get(topic)
-    return checkNames(fs, directory, topic)
+    return checkRegistry(fs, directory, topic)
   } catch (error) {
     if (!isWalrusError(error)) throw error
     return error.code === 'FORMAT_VERSION' ? find('version', error.message) : find('settings', error.message)
   }
 }
 
-/** The topic's idempotent producers. Without them it is not known who had been fenced: no repair takes that away. */
-function checkNames(fs: FileSystem, directory: string, topic: string): Finding[] {
+/** Checks the producer registry. Repair never removes it, because it is the only record of which producers are fenced. */
+function checkRegistry(fs: FileSystem, directory: string, topic: string): Finding[] {
   try {
     loadRegistry(fs, path.join(directory, topic))
     return []
@@ -179,7 +200,7 @@ function checkNames(fs: FileSystem, directory: string, topic: string): Finding[]
   }
 }
 
-/** By the directories that are there: settings that are damaged say nothing. */
+/** Lists the existing directories, because the settings may be corrupt. */
 function partitionsOf(fs: FileSystem, directory: string, topic: string): PartitionPlace[] {
   const names = fs.list(path.join(directory, topic)).filter((name) => /^(0|[1-9]\d{0,3})$/.test(name))
   const partitions = names.map(Number).sort((left, right) => left - right)
@@ -196,7 +217,7 @@ function acceptSettings(fs: FileSystem, directory: string, topic: string, nowMs:
   try {
     new TopicStore(fs, directory).accept(topic)
   } catch (error) {
-    // They cannot be a topic's: what is left is a copy from elsewhere.
+    // The settings are invalid, and can only be restored from a backup.
     if (!isWalrusError(error)) throw error
     fs.remove(kept)
     return []

@@ -40,7 +40,7 @@ export interface PartitionPlace {
   topic: string
   partition: number
   directory: string
-  /** Records below it are known to have been synced: what is missing of them is damage. */
+  /** Records below this offset are known to have been synced, so their absence counts as corruption. */
   acknowledged?: number
 }
 
@@ -50,14 +50,14 @@ export interface PartitionReport {
   segments: number
   batches: number
   records: number
-  /** Of header and whole batches. */
+  /** The size of the segment headers and intact batches. */
   bytes: number
-  /** Offsets that were given up before; no damage any more. */
+  /** Offsets that an earlier repair skipped. They no longer count as corruption. */
   gaps: { from: number; to: number }[]
   findings: Finding[]
 }
 
-/** Reads every byte of a partition's files, and says what is wrong with them. Changes nothing. */
+/** Reads every byte of a partition's files, and reports the problems. Changes nothing. */
 export function verifyPartition(fs: FileSystem, place: PartitionPlace): PartitionReport {
   checkFileSystem(fs)
   const { topic, partition, directory, acknowledged } = takeFields(place, [
@@ -113,7 +113,7 @@ class PartitionCheck {
     const isSegment = new Set(this.#bases)
     for (const suffix of [INDEX_SUFFIX, GAPS_SUFFIX]) {
       for (const base of basesWithSuffix(names, suffix)) {
-        // Below the first segment, it is what an interrupted trim left.
+        // A file below the first segment is left over from an interrupted trim.
         if (isSegment.has(base) || base < (this.#bases[0] ?? 0) || suffix === GAPS_SUFFIX) continue
         this.#find('missing', segmentFileName(base), { offset: base }, 'is missing, but its index exists')
       }
@@ -121,7 +121,7 @@ class PartitionCheck {
     return this.#report
   }
 
-  /** The state file says durably what is forgotten before any of it goes. */
+  /** A trim stores the new first offset before it deletes anything, so records that are missing above that offset were lost. */
   #checkBeginning(): void {
     const { directory, acknowledged = 0 } = this.#place
     const hasState = this.#fs.exists(path.join(directory, STATE_FILE))
@@ -164,10 +164,10 @@ class PartitionCheck {
         this.#find('header', segmentFileName(base), where, 'has no valid segment header')
       }
       const identity = identifySegment(this.#fs, this.#place.directory, base, file, { name, skip: true })
-      // A replacement that a crash has interrupted is finished by the next open.
-      const toCome = loadIndexToCome(this.#fs, this.#place.directory, base)
-      const isReplaced = toCome !== undefined && toCome.generation === header?.generation
-      this.#checkBatches(file, base, baseNext, identity, isReplaced ? toCome : index)
+      // The next open finishes a replacement that was interrupted by a crash.
+      const pendingIndex = loadIndexToCome(this.#fs, this.#place.directory, base)
+      const isReplaced = pendingIndex !== undefined && pendingIndex.generation === header?.generation
+      this.#checkBatches(file, base, baseNext, identity, isReplaced ? pendingIndex : index)
       this.#blameObjects(file, name, findingsBefore)
     } catch (error) {
       this.#findUnreadable(base, error)
@@ -176,7 +176,7 @@ class PartitionCheck {
     }
   }
 
-  /** Only stubs throw `SEGMENT_CORRUPT` as they are opened or read. An outage of the store is no finding. */
+  /** Only stubs throw `SEGMENT_CORRUPT` when opened or read. An outage of the store is thrown, not reported as a finding. */
   #findUnreadable(base: number, error: unknown): void {
     const code = systemErrorCode(error)
     if (code !== 'FORMAT_VERSION' && code !== 'SEGMENT_CORRUPT') throw error
@@ -186,7 +186,7 @@ class PartitionCheck {
     this.#find(kind, segmentFileName(base), { offset: base, advice }, what)
   }
 
-  /** Names the objects behind the findings about a stub's bytes, from `first` on. */
+  /** Attributes the findings about a stub, from index `first` on, to the objects in the store that hold those bytes. */
   #blameObjects(file: OpenFile, name: string, first: number): void {
     for (const finding of this.#report.findings.slice(first)) {
       if (file.stub === undefined || finding.file !== name || finding.kind === 'records') continue
@@ -270,7 +270,7 @@ class PartitionCheck {
       const what = `begins inside the segment before it, which ends at ${offsetNext}`
       this.#find('misplaced', segmentFileName(baseNext), { offset: baseNext }, what)
     }
-    // An index that speaks of what is damaged is right; one that does not fit what is whole is not.
+    // Compare the index only with an intact segment. If the segment is corrupt, the index is presumed to be right.
     if (index === undefined || losses.length > 0 || damage !== undefined || indexEnd! > offsetNext) return
     const { sealedMs } = index
     const fit = {
@@ -288,7 +288,7 @@ class PartitionCheck {
     }
   }
 
-  /** A batch that is trimmed away harms no reader, although its segment may still be there. */
+  /** A batch below the first offset is not reported, because no reader sees it. */
   #findMalformed(base: number, region: Region, at: number, position: number): void {
     const offset = batchBaseOffset(region, at)
     const offsetTo = offset + batchRecordCount(region, at)
@@ -320,7 +320,7 @@ class PartitionCheck {
   }
 }
 
-/** Of two offsets, of which either may not be known. */
+/** The greater of two offsets, either of which may be unknown. */
 function laterOf(left: number | undefined, right: number | undefined): number | undefined {
   return left === undefined || right === undefined ? (left ?? right) : Math.max(left, right)
 }

@@ -1,12 +1,10 @@
 // Chooses the boundary finder for an input's format.
 
 import type { Layout, Quoting } from '../layout.js'
-import type { Boundaries } from './boundaries.js'
+import { type Boundaries, NEWLINE } from './boundaries.js'
 import { CsvBoundaries } from './csv-boundaries.js'
 import { JsonBoundaries } from './json-boundaries.js'
-import { NewlineBoundaries } from './newline-boundaries.js'
 
-/** What finds an input's records. */
 export function boundariesOf({ format, table, list }: Pick<Layout, 'format' | 'table' | 'list'>): Boundaries {
   if (format === 'json') return new JsonBoundaries(list !== undefined)
   return table ? boundariesOfTable(table) : new NewlineBoundaries()
@@ -14,4 +12,34 @@ export function boundariesOf({ format, table, list }: Pick<Layout, 'format' | 't
 
 export function boundariesOfTable({ separator, quote, isSpaced, rules }: Quoting): Boundaries {
   return quote === 'around' ? new CsvBoundaries(separator, { isSpaced, rules }) : new NewlineBoundaries()
+}
+
+/** One record per line, for NDJSON and plain text. */
+class NewlineBoundaries implements Boundaries {
+  readonly problem = undefined
+
+  next(bytes: Uint8Array, from: number, to: number): number {
+    const position = bytes.indexOf(NEWLINE, from)
+    return position === -1 || position >= to ? -1 : position + 1
+  }
+
+  last(bytes: Uint8Array, from: number, to: number): number {
+    if (to === from) return -1
+    const position = bytes.lastIndexOf(NEWLINE, to - 1)
+    return position < from ? -1 : position + 1
+  }
+
+  giveUp(): undefined {
+    return undefined
+  }
+
+  rebase(): void {}
+
+  finish(_bytes: Uint8Array, to: number): boolean {
+    return to > 0
+  }
+
+  takeSpans(): undefined {
+    return undefined
+  }
 }

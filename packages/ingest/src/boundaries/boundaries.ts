@@ -1,32 +1,32 @@
 // The interface for finding where records end in a stream of bytes, and the helpers that its implementations share.
 
-/** Something wrong with the input as a whole: nothing after `position` can be taken. */
+/** A fatal problem in the input: nothing after `position` can be ingested. */
 export interface InputProblem {
   position: number
   reason: string
 }
 
 /**
- * Finds where records end in bytes that arrive piece by piece. The state is kept between calls, so that every byte is
- * looked at once: a call's `from` is where the call before ended, in the same bytes or in bytes moved by `rebase`.
+ * Finds where records end in bytes that arrive in pieces. It keeps state between calls so that each byte is scanned once: `from` must be
+ * where the previous call ended, adjusted for any `rebase`.
  */
 export interface Boundaries {
   /** Position after the first record that ends in `bytes[from, to)`, or -1. */
   next(bytes: Uint8Array, from: number, to: number): number
-  /** Position after the last record that ends in `bytes[from, to)`, or -1. What it finds is kept for `takeSpans`. */
+  /** Position after the last record that ends in `bytes[from, to)`, or -1. Collects the records' spans for `takeSpans`. */
   last(bytes: Uint8Array, from: number, to: number): number
   /**
-   * The record after the last boundary does not end in what was looked at, and nobody waits any longer: a boundary within it, if
-   * its beginning may have been misunderstood. The next call goes on there.
+   * Call when the current record has not ended and the caller cannot wait for more bytes. If its beginning may have been misread, returns a
+   * boundary within it, at which the next call continues.
    */
   giveUp(): number | undefined
-  /** The bytes before `positionBytes` have been taken away; what was there is now at 0. */
+  /** The bytes before `positionBytes` were removed from the buffer, so that position is now 0. */
   rebase(positionBytes: number): void
-  /** The input ends at `to`, after the last boundary: whether what is left there is a record still. */
+  /** The input ends at `to`. Returns whether the bytes after the last boundary form a record. */
   finish(bytes: Uint8Array, to: number): boolean
-  /** Starts and ends of the records found since the last call, in pairs, where separators do not tell them alone. */
+  /** Start and end pairs of the records found since the last call. Undefined if separators alone delimit the records. */
   takeSpans(): Uint32Array<ArrayBuffer> | undefined
-  /** Set when the input as a whole turned out to be broken. */
+  /** Set once a fatal problem is found. */
   readonly problem: InputProblem | undefined
 }
 
@@ -35,14 +35,14 @@ export const CARRIAGE_RETURN = 0x0d
 export const SPACE = 0x20
 export const TAB = 0x09
 
-/** What DOS programs put after the end of a text. */
+/** The end-of-file character of DOS text files. */
 export const END_MARK = 0x1a
 
 export function isSpace(byte: number): boolean {
   return byte === SPACE || byte === NEWLINE || byte === CARRIAGE_RETURN || byte === TAB || byte === END_MARK
 }
 
-/** Position of the first byte in `[from, to)` that is no white space, or `to`. */
+/** Position of the first byte in `[from, to)` that is not white space, or `to`. */
 export function skipSpace(bytes: Uint8Array, from: number, to: number): number {
   let position = from
   while (position < to && isSpace(bytes[position])) position++

@@ -8,18 +8,18 @@ const QUOTE = 0x22
 const AT_FIELD_START = 0
 const IN_FIELD = 1
 const IN_QUOTES = 2
-/** A quote inside quotes: the end of them, or the first half of a doubled quote. */
+/** After a quote in a quoted field: either the closing quote, or the first half of a doubled quote. */
 const AFTER_QUOTE = 3
-/** Blanks after the end of quotes. */
+/** In the blanks after a closing quote. */
 const AFTER_BLANK = 4
 
 const NONE = -1
 
 /**
- * Rows of a CSV file: a newline ends one unless it stands in a quoted field. A quote opens only at the beginning of a field.
+ * A newline ends a row unless it is in a quoted field. A quote opens a quoted field only at the start of the field.
  *
- * A quote that was never closed takes the next one, lines below, for its own, and there text follows where a field should end. Then
- * the first of these lines is a row, which is bad, and those after it are looked at again: they lose nothing.
+ * An unclosed quote pairs up with a quote on a later line, which is then followed by text instead of a separator. In that case the first
+ * line becomes a bad row and the following lines are scanned again, so they are not lost.
  */
 export class CsvBoundaries implements Boundaries {
   readonly problem = undefined
@@ -28,15 +28,15 @@ export class CsvBoundaries implements Boundaries {
   /** Whether blanks may follow a closing quote. */
   readonly #hasBlanks: boolean
   #state = AT_FIELD_START
-  /** After the first newline that stands in quotes in this row. */
+  /** The position after this row's first quoted newline. */
   #lineEnd = NONE
 
-  /** What may stand before a quote that opens; a carriage return where nothing more may. */
+  /** The byte that may precede an opening quote. A carriage return, which is always allowed, if there is no other. */
   readonly #space: number
 
   /**
-   * `delimiter` is one ASCII character. `isSpaced`: a quote also opens after spaces. By the oldest rules, what stands in quotes stays
-   * together, whatever follows.
+   * `delimiter` is one ASCII character. With `isSpaced`, spaces may precede an opening quote. Under `RULES.exact`, quoted text is never
+   * split, whatever follows it.
    */
   constructor(delimiter: string, { isSpaced = false, rules = RULES.latest as number } = {}) {
     this.#delimiter = delimiter.charCodeAt(0)

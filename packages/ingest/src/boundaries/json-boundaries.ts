@@ -10,27 +10,27 @@ const BRACKET_CLOSE = 0x5d
 const BRACE_OPEN = 0x7b
 const BRACE_CLOSE = 0x7d
 
-/** Before the first byte that is no white space. */
+/** Before the first byte that is not white space. */
 const START = 0
 /** Within the outermost array, whose elements are the records. */
 const IN_ARRAY = 1
-/** After an outermost array: another one may follow, and white space. */
+/** After an outermost array. Only white space and further arrays may follow. */
 const AFTER_ARRAY = 2
-/** No array at the top: between values, within an object, within anything else (which ends with its line). */
+/** Without a top-level array: between values, within an object, or within any other value (which ends with its line). */
 const BETWEEN = 3
 const IN_OBJECT = 4
 const IN_LINE = 5
-/** After a list that stood in an object: the rest of that. */
-const BEHIND_LIST = 6
+/** In the rest of the object, after the array that holds the records. */
+const AFTER_LIST = 6
 
 const SPANS_LENGTH_MIN = 1024
 
 /**
- * Records of a JSON file: the elements of the array that it is, or of several, or the values that stand in it one after another. Or,
- * with `isList`, the elements of an array within an object: the first byte is the one after its bracket.
+ * The records of a JSON file are the elements of its top-level arrays, or else its consecutive top-level values. With `isList`, they are
+ * the elements of an array inside an object, and scanning starts after that array's opening bracket.
  *
- * This only counts brackets and quotes, to find where values end; whether a value is JSON is for JSON.parse to say, on
- * as many threads as there are producers. A bad value therefore costs itself only, unless its brackets do not match.
+ * This class only counts brackets and quotes. Validation is left to `JSON.parse` on the producer threads. A bad value therefore does not
+ * affect the others, unless its brackets do not match.
  */
 export class JsonBoundaries implements Boundaries {
   problem: InputProblem | undefined
@@ -38,9 +38,9 @@ export class JsonBoundaries implements Boundaries {
   #depth = 0
   #isInString = false
   #isEscaped = false
-  /** Where the value begins that is being looked at; below 0 once its beginning has been taken away. */
+  /** The start of the current value. Negative once its beginning has been removed from the buffer. */
   #valueStart = 0
-  /** The value before the last boundary; none (an empty array has a boundary, too) if `start` is -1. */
+  /** The value before the last boundary. `start` is -1 for an empty array, which has a boundary but no value. */
   #found = { start: 0, end: 0 }
   #elementsCount = 0
   #spans = new Uint32Array(SPANS_LENGTH_MIN)
@@ -82,9 +82,9 @@ export class JsonBoundaries implements Boundaries {
       found = position
       position = this.next(bytes, position, to)
     }
-    if (this.#phase === BEHIND_LIST) return to
+    if (this.#phase === AFTER_LIST) return to
     if (this.#phase === AFTER_ARRAY) return this.#checkTail(bytes, found === -1 ? from : found, to)
-    // White space between values belongs to nobody: it goes with the chunk, so that it can be of any length.
+    // White space between values goes with the current chunk, so that it can be of any length.
     return this.#phase === START || this.#phase === BETWEEN ? to : found
   }
 
@@ -99,7 +99,10 @@ export class JsonBoundaries implements Boundaries {
   finish(bytes: Uint8Array, to: number): boolean {
     if (this.#phase === IN_ARRAY) {
       const position = skipSpace(bytes, this.#valueStart, to)
-      this.problem = { position, reason: 'the input ends within the JSON array, here or before' }
+      this.problem = {
+        position,
+        reason: 'the input ends within the JSON array; the error is in this value or an earlier one',
+      }
       return false
     }
     if (this.#phase !== IN_OBJECT && this.#phase !== IN_LINE) return false
@@ -129,7 +132,7 @@ export class JsonBoundaries implements Boundaries {
       if (isInString) {
         if (isEscaped) isEscaped = false
         else if (byte === BACKSLASH) isEscaped = true
-        // A string cannot hold a raw newline: one that was not closed ends here, and spoils its own value only.
+        // A string cannot contain a raw newline, so an unclosed string ends here and spoils only its own value.
         else if (byte === QUOTE || byte === NEWLINE) isInString = false
       } else if (byte === QUOTE) {
         isInString = true
@@ -158,7 +161,7 @@ export class JsonBoundaries implements Boundaries {
   }
 
   #endArray(bytes: Uint8Array): void {
-    this.#phase = this.#isList ? BEHIND_LIST : AFTER_ARRAY
+    this.#phase = this.#isList ? AFTER_LIST : AFTER_ARRAY
     const { start, end } = this.#found
     if (this.#elementsCount === 0 && start >= 0 && skipSpace(bytes, start, end) === end) this.#found.start = -1
   }
@@ -199,7 +202,7 @@ export class JsonBoundaries implements Boundaries {
     if (position < to) {
       this.problem ??= {
         position,
-        reason: 'text behind the end of the JSON array; one value a line is --format ndjson',
+        reason: 'text after the end of the JSON array; for one value per line, use --format ndjson',
       }
     }
     return position

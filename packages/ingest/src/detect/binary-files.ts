@@ -3,7 +3,7 @@
 import type { Hints } from './hints.js'
 import { pipeCommand } from './pipe-command.js'
 
-/** What unpacks files of these kinds to standard output. */
+/** Commands that decompress each file type to standard output. */
 const UNPACKERS: Record<string, { name: string; command: string }> = {
   gz: { name: 'gzip', command: 'zcat' },
   bz2: { name: 'bzip2', command: 'bzcat' },
@@ -13,11 +13,11 @@ const UNPACKERS: Record<string, { name: string; command: string }> = {
   zip: { name: 'zip', command: 'unzip -p' },
 }
 
-/** What to do with a file that is no text. `kind`: as file-type names it. */
+/** Advice for a binary file. `kind` is the extension reported by the file-type package. */
 export function kindProblem(kind: string, hints: Hints): string {
   const unpacker = UNPACKERS[kind]
   if (unpacker && hints.resume) {
-    return `is compressed with ${unpacker.name}: unpack it into a file and name that, or leave it out`
+    return `is compressed with ${unpacker.name}: unpack it into a file and ingest that file, or leave it out`
   }
   if (unpacker) {
     return `is compressed with ${unpacker.name}: unpack it first, as in ${pipeCommand(unpacker.command, hints)}`

@@ -19,8 +19,8 @@ const MARKUP = /^<(?:!doctype|html|\?xml)\b/i
 const TEXT_SHOWN_MAX = 60
 
 /**
- * Decides from an input's first bytes what it is; undefined if more of them have to be seen. Everything that reads the input
- * follows this decision. Throws `INVALID_ARGUMENT` where the input cannot be read, or in more than one way.
+ * Detects an input's layout from its first bytes, or returns undefined if it needs more. All readers of the input use this result. Throws
+ * `INVALID_ARGUMENT` if the input is unreadable or ambiguous.
  */
 export async function detectLayout(head: Head, hints: Hints): Promise<Layout | undefined> {
   const problem = await problemOf(head, hints)
@@ -45,7 +45,7 @@ function withoutEndMark(bytes: Buffer, isEnd: boolean): Buffer {
   return isEnd && bytes.at(-1) === 0x1a ? bytes.subarray(0, -1) : bytes
 }
 
-/** Whether lines end with a carriage return, but perhaps for the last one, to which another program has put an end. */
+/** Whether lines end with only a carriage return. Ignores the last line ending, which another program may have added. */
 function hasReturnsOnly(bytes: Buffer): boolean {
   let end = bytes.length
   while (end > 0 && (bytes[end - 1] === 0x0a || bytes[end - 1] === 0x0d)) end--
@@ -53,7 +53,7 @@ function hasReturnsOnly(bytes: Buffer): boolean {
   return lines.includes('\r') && !lines.includes('\n')
 }
 
-/** Throws where a server has answered something else than was asked for, as to who has to log in. False: more has to be seen. */
+/** Throws if the content does not match the format, such as a login page downloaded in place of the data. Returns false if it needs more bytes. */
 function isOfKind(format: Format, { bytes, isLast }: Head, hints: Hints): boolean {
   if (format === 'lines') return true
   const text = bytes.toString('utf8').trimStart()
@@ -90,7 +90,7 @@ function likelyFormat(head: Head, { path = '', columns, resume }: Hints): Format
   const isByName = named === 'ndjson' ? beginsWithValue(head.bytes, head.isLast) : false
   if (isByName !== false) return isByName && named
   const found = formatOfContent(head.bytes, head.isLast)
-  // A bad line makes no other file of it; a value that spans several lines does.
+  // A bad line does not override the file name's format, but a value that spans several lines does.
   return named === 'ndjson' && found === 'lines' ? named : found
 }
 

@@ -5,37 +5,38 @@ import { fileTypeFromBuffer } from 'file-type'
 import { countNewlines } from '../boundaries/boundaries.js'
 import type { Input } from '../input.js'
 import { invalid } from '../options.js'
-import { openSource, type Source } from '../source.js'
+import type { Source } from '../peeking-source.js'
+import { openSource } from '../source.js'
 import { kindProblem } from './binary-files.js'
 import type { Head, Hints } from './hints.js'
 
-/** Control characters that no text has, but for what ends, indents and colours it. */
+/** Control characters that do not occur in text. Line ends, tabs and terminal escapes are allowed. */
 const isBinary = (byte: number): boolean =>
   byte < 0x20 && (byte < 0x07 || byte > 0x0d) && byte !== 0x1a && byte !== 0x1b
 
-/** Why the bytes are no text that can be read; undefined where they are. */
+/** Why the bytes are not readable text, or undefined if they are. */
 export async function problemOf({ bytes, isEnd }: Head, hints: Hints): Promise<string | undefined> {
   const utf16 = utf16Of(bytes)
   if (utf16) return `is ${utf16.toUpperCase()}: specify --encoding ${utf16}`
   if (bytes.some(isBinary)) {
-    // Asked only of what is no text: some kinds begin with letters.
+    // Check only binary content, because some file signatures are plain letters.
     const type = await fileTypeFromBuffer(bytes)
     if (type) return kindProblem(type.ext, hints)
   }
-  // Who names the encoding has one bad record, not another encoding.
+  // If the user has named the encoding, invalid bytes mean a bad record rather than a different encoding.
   if (hints.encoding !== undefined) return undefined
   const letters = new Letters()
   letters.add(isEnd ? bytes : wholeCharacters(bytes))
   return letters.problem
 }
 
-/** A character of several bytes. Some pairs of bytes in other encodings look like one. */
+/** A multi-byte UTF-8 character. Some byte pairs in other encodings match too. */
 const CHARACTER = /[\xc2-\xdf][\x80-\xbf]|[\xe0-\xef][\x80-\xbf]{2}|[\xf0-\xf4][\x80-\xbf]{3}/g
 
 /** This many characters are enough to determine the encoding. */
 const LETTERS_ENOUGH = 200
 
-/** What a text has beyond ASCII: characters of UTF-8, and bytes that are none. */
+/** Counts a text's non-ASCII content: valid UTF-8 characters, and stray bytes. */
 class Letters {
   #characters = 0
   #strayBytes = 0
@@ -46,7 +47,7 @@ class Letters {
     return this.#characters + this.#strayBytes >= LETTERS_ENOUGH
   }
 
-  /** A few stray bytes are damage, which costs their own records only. */
+  /** A few stray bytes count as corruption, which affects only their own records. */
   get problem(): string | undefined {
     if (this.#strayBytes * 2 <= this.#characters) return undefined
     return `is not UTF-8 (line ${this.#strayLine}): name its encoding, as in --encoding windows-1252 (or gbk, shift_jis …)`
@@ -67,11 +68,11 @@ class Letters {
   }
 }
 
-/** So much of a file is searched for letters that are not ASCII, at some gigabytes a second. */
+/** How much of a file is searched for non-ASCII characters, at several gigabytes per second. */
 const SEARCHED_BYTES_MAX = 16 * 1024 * 1024
 const SEARCHED_BYTES = 512 * 1024
 
-/** Throws `INVALID_ARGUMENT` if the letters of a file that are not ASCII, perhaps far after the head, are not UTF-8 either. */
+/** Throws `INVALID_ARGUMENT` if a file's non-ASCII characters, which may come long after its head, are not UTF-8. */
 export async function checkLetters(input: Input): Promise<void> {
   const source = await openSource(input, undefined)
   try {
@@ -82,7 +83,7 @@ export async function checkLetters(input: Input): Promise<void> {
   }
 }
 
-/** Undefined for what is no text at all, which is told of by its kind. */
+/** Returns undefined for binary content, which `problemOf` reports by file type. */
 async function lettersOf(source: Source): Promise<Letters | undefined> {
   const space = Buffer.allocUnsafe(SEARCHED_BYTES)
   const letters = new Letters()
@@ -100,7 +101,7 @@ async function lettersOf(source: Source): Promise<Letters | undefined> {
   return letters
 }
 
-/** By its byte order mark, or by the zeros beside Latin letters. */
+/** Detects UTF-16 by its byte order mark, or by the zero bytes in Latin letters. */
 function utf16Of(bytes: Buffer): 'utf-16le' | 'utf-16be' | undefined {
   if (bytes[0] === 0xff && bytes[1] === 0xfe) return 'utf-16le'
   if (bytes[0] === 0xfe && bytes[1] === 0xff) return 'utf-16be'
@@ -113,7 +114,7 @@ function utf16Of(bytes: Buffer): 'utf-16le' | 'utf-16be' | undefined {
   return undefined
 }
 
-/** Without the beginning of a character whose rest has not been shown. */
+/** Drops a multi-byte character at the end, which may be incomplete. */
 function wholeCharacters(bytes: Buffer): Buffer {
   let end = bytes.length
   while (end > 0 && end > bytes.length - 4 && (bytes[end - 1] & 0xc0) === 0x80) end--

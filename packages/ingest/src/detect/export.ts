@@ -14,12 +14,12 @@ const LINE_START = new RegExp(`^\\s*\\{\\s*"${EXPORT_FIELD}"\\s*:\\s*"(\\w+)"`)
 /** Without one of these, records would silently lose a part. */
 const COLUMNS_NEEDED = ['timestamp', 'key', 'value', 'keyBase64', 'valueBase64']
 
-/** By their letters and digits, since a spreadsheet's user may have respelled them, as in `Key Base64`. */
+/** Keyed by lower-case name without punctuation, since a spreadsheet user may have respelled a column, as in `Key Base64`. */
 const COLUMNS = new Map(
   [EXPORT_FIELD, 'partition', 'headers', 'headersBase64', ...COLUMNS_NEEDED].map((name) => [name.toLowerCase(), name]),
 )
 
-/** Null if the input is not an export; undefined if more of it has to be seen. */
+/** Returns null if the input is not an export, and undefined if it needs more bytes. */
 export function exportLayout(head: Head, hints: Hints): Layout | null | undefined {
   const { format, columns, records, key, name } = hints
   const isAsked = format === 'export'

@@ -10,8 +10,8 @@ const BRACE_OPEN = 0x7b
 const LINES_MAX = 100
 
 /**
- * What the beginning of an input without a telling name looks like; undefined if more of it has to be seen. `isLast`: no
- * more than `bytes` will be shown. CSV cannot be told from plain lines, so it is never the answer.
+ * Guesses the format from the first bytes, or returns undefined if it needs more. `isLast` means that no more will be supplied. Never
+ * returns CSV, which cannot be distinguished from plain lines.
  */
 export function formatOfContent(bytes: Buffer, isLast: boolean): Format | undefined {
   const from = skipSpace(bytes, 0, bytes.length)
@@ -20,16 +20,16 @@ export function formatOfContent(bytes: Buffer, isLast: boolean): Format | undefi
   if (!isArray && bytes[from] !== BRACE_OPEN) return 'lines'
   const lineEnd = bytes.indexOf(NEWLINE, from)
   if (lineEnd === -1 && !isLast) return undefined
-  // `[error] no room`: what a program logs often begins with a bracket.
+  // Log lines often begin with a bracket, as in `[error] disk full`.
   if (isArray && !isList(bytes, from, lineEnd === -1 ? bytes.length : lineEnd)) return 'lines'
-  // One line, or the long beginning of one: an array of that kind holds the records, an object is one of them.
+  // There is only one line so far. An array contains the records, while an object is itself a record.
   if (lineEnd === -1) return isArray ? 'json' : 'ndjson'
   if (!isJson(bytes.toString('utf8', from, lineEnd))) return hasJsonLines(bytes, lineEnd + 1) ? 'ndjson' : 'json'
   if (!isArray || !bytes.subarray(lineEnd).every(isSpace)) return 'ndjson'
   return isLast ? 'json' : undefined
 }
 
-/** Whether the first line is a value by itself, as each is in NDJSON; undefined if it has not been shown whole. */
+/** Whether the first line is a complete JSON value, as in NDJSON. Undefined if the line is incomplete. */
 export function beginsWithValue(bytes: Buffer, isLast: boolean): boolean | undefined {
   const from = skipSpace(bytes, 0, bytes.length)
   const lineEnd = bytes.indexOf(NEWLINE, from)
@@ -37,7 +37,7 @@ export function beginsWithValue(bytes: Buffer, isLast: boolean): boolean | undef
   return isJson(bytes.toString('utf8', from, lineEnd === -1 ? bytes.length : lineEnd))
 }
 
-/** Whether a line that begins with a bracket may begin a list: by its first element, and by what follows its end. */
+/** Whether a line that begins with a bracket could start a JSON array, judging by its first element and by any text after its end. */
 function isList(bytes: Buffer, from: number, to: number): boolean {
   const boundaries = new JsonBoundaries()
   const end = boundaries.next(bytes, from, to)
@@ -47,7 +47,7 @@ function isList(bytes: Buffer, from: number, to: number): boolean {
   return isValue && boundaries.problem === undefined
 }
 
-/** Whether most of the lines are values by themselves: then one that is none is a bad one. */
+/** Whether most lines are complete JSON values, in which case the others count as bad records. */
 function hasJsonLines(bytes: Buffer, from: number): boolean {
   const lines = bytes
     .toString('utf8', from)
@@ -58,15 +58,15 @@ function hasJsonLines(bytes: Buffer, from: number): boolean {
 }
 
 /**
- * Whether an input that would be read as `json` is a log with one object a line. Read by its brackets, a line that a crash has cut short
- * would swallow all the lines after it.
+ * Whether an input that would be read as `json` is really a log with one object per line. If it were split by brackets, a line truncated by
+ * a crash would swallow all later lines.
  */
 export function hasObjectPerLine(bytes: Buffer, isEnd: boolean): boolean {
   const lines = bytes
     .toString('utf8')
     .split('\n')
     .filter((line) => line.trim() !== '')
-  // The first line may be the end of an object, as after `tail -c`. One that looks like no JSON at all is refused later.
+  // The first line may be the end of an object, as after `tail -c`. If it does not look like JSON at all, it is refused later.
   if (lines.length < 2 || !(lines[0].trimStart().startsWith('{') || hasJson(lines[0]))) return false
   if (!isEnd && bytes.at(-1) !== NEWLINE) lines.pop()
   const begun = lines.slice(0, LINES_MAX).map((line) => line.trimStart().startsWith('{'))
@@ -76,7 +76,7 @@ export function hasObjectPerLine(bytes: Buffer, isEnd: boolean): boolean {
   return isMostly && !hasValueAcrossLines(bytes.subarray(from))
 }
 
-/** Whether a sound value is no line of its own: it has several lines, or shares one with another value. */
+/** Whether a valid value spans several lines, or shares a line with another value. */
 function hasValueAcrossLines(bytes: Buffer): boolean {
   const boundaries = new JsonBoundaries()
   boundaries.last(bytes, 0, bytes.length)
@@ -90,7 +90,7 @@ function hasValueAcrossLines(bytes: Buffer): boolean {
   return false
 }
 
-/** Whether a text is an object or a list, by its first line. */
+/** Whether the first line is, or opens, a JSON object or array. */
 export function isObjectOrList(text: string): boolean {
   const line = text.trimStart().split('\n', 1)[0].trimEnd()
   return /^[[{]/.test(line) && (line.length === 1 || isJson(line))

@@ -4,7 +4,7 @@ import { invalid } from '../options.js'
 import type { Head, Hints } from './hints.js'
 import type { Row } from './rows.js'
 
-/** A number, an amount, a date, a time, or what databases write for nothing: no name of a column. */
+/** Text that is unlikely to be a column name: a number, an amount, a date, a time, or the `\N` that databases write for null. */
 const VALUE = /^\s*(?:[-+]?[$€£]?\s?[\d.][\d\s.,:/%TZ+-]*|\\N)\s*$/
 
 const YEAR = /^(?:19|20)\d\d$/
@@ -14,9 +14,7 @@ const NAMES_SHOWN_MAX = 5
 
 const isValue = (cell: string): boolean => VALUE.test(cell)
 
-/**
- * Index of the row that names the columns: the first one. Throws where that looks like something else: a title, or a row of values.
- */
+/** Returns the index of the header row, which is always 0. Throws if that row looks like a title or a row of values. */
 export function findHeader(rows: readonly Row[], { bytes }: Head, { name }: Hints): number {
   // An unreadable header is reported by the caller that needs its names.
   if (rows.length === 0 || rows[0].cells.length === 0) return 0
@@ -54,10 +52,10 @@ function exampleNames(count: number): string {
   return [...names, ...(count > names.length ? ['…', `name${count}`] : [])].join(',')
 }
 
-/** How many cells the rows below a header may have: one column may be without a name. Titles are often as wide as the table. */
+/** The most cells that rows below this header may have. Allows only one unnamed column, because titles are often padded to the table's width. */
 const roomOf = ({ cells, width }: Row): number => cells.length + (cells.length > 1 && width > cells.length ? 1 : 0)
 
-/** The first row below which a table begins that the rows above do not belong to. */
+/** The index of a later row that looks like the real header, if any. */
 function headerBelow(rows: readonly Row[]): number | undefined {
   if (isHeader(rows, 0)) return undefined
   const [{ cells: firstCells }] = rows
@@ -77,13 +75,13 @@ function headerBelow(rows: readonly Row[]): number | undefined {
   return undefined
 }
 
-/** Whether a row that looks like a comment has the names below it. */
+/** Whether the row looks like a comment and is followed by a row of names. */
 function isComment(rows: readonly Row[], index: number): boolean {
   const [{ cells }, next] = rows.slice(index)
   return cells[0].startsWith('#') && next?.cells.length >= cells.length && hasNames(rows, index + 1)
 }
 
-/** Whether a row has names only, and the rows below have values where it has a name. */
+/** Whether the row contains only names, and at least one column below it contains only values. */
 function isHeader(rows: readonly Row[], index: number): boolean {
   const { cells } = rows[index]
   const below = rows.slice(index + 1)
@@ -95,7 +93,7 @@ function isHeader(rows: readonly Row[], index: number): boolean {
   })
 }
 
-/** Whether the cells of a row are names. The first column may have none: it often numbers the rows. */
+/** Whether the row's cells look like names. The first may be empty, since that column often holds row numbers. */
 function hasNames(rows: readonly Row[], index: number): boolean {
   const { cells } = rows[index]
   if (cells.length === 0 || cells.some((cell, column) => cell === '' && (column > 0 || cells.length === 1)))
@@ -103,19 +101,19 @@ function hasNames(rows: readonly Row[], index: number): boolean {
   return !cells.some(isValue) || hasSeries(rows.slice(index))
 }
 
-/** Whether those of the first row's cells that look like values go on from left to right, and those of the rows below do not. */
+/** Whether the first row's value-like cells form a series from left to right, while those of most later rows do not. */
 function hasSeries([first, ...below]: readonly Row[]): boolean {
   const columns = first.cells.flatMap((cell, column) => (isValue(cell) ? [column] : []))
   const isOne = ({ cells }: Row) => isSeries(columns.map((column) => cells[column] ?? ''))
   return isOne(first) && below.filter(isOne).length <= below.length / 2
 }
 
-/** Whether the first row has numbers alone, or values where the rows below have them, too. */
+/** Whether the first row contains only values, or has values in the same columns as the rows below. */
 function isRowOfValues(rows: readonly Row[]): boolean {
   const [first, ...below] = rows
   const values = first.cells.flatMap((cell, column) => (isValue(cell) ? [column] : []))
   if (values.length === 0 || hasSeries(rows)) return false
-  // A single year is a name as well, of a column with other numbers.
+  // A year counts as a name if the column below it contains no years.
   const areYears = values.every((column) => {
     return YEAR.test(first.cells[column]) && !below.some((row) => YEAR.test(row.cells[column] ?? ''))
   })
@@ -131,14 +129,14 @@ const STEP = /^\s*(?:(?:19|20)\d\d|\d+\s*[-/:]\s*\d.*|\d+\.\d+\.\d+|\d+\+)\s*$/
 
 type Numbers = readonly number[]
 
-/** In which order the numbers of dates count: as they stand, day or month before the year, and the day between the two. */
+/** Orders in which to compare the parts of a date: as written, day/month/year, and month/day/year. */
 const ORDERS: readonly ((numbers: Numbers) => Numbers)[] = [
   (numbers) => numbers,
   (numbers) => [...numbers].reverse(),
   ([month, day, year]) => [year ?? 0, month, day ?? 0],
 ]
 
-/** Whether years, dates or ranges go on from the left to the right, as in the names of columns. */
+/** Whether the cells are years, dates or ranges that steadily rise or fall, as column names often do. */
 function isSeries(cells: readonly string[]): boolean {
   if (cells.length < 2 || !cells.every((cell) => STEP.test(cell))) return false
   const steps = cells.map((cell) => (cell.match(/\d+/g) ?? []).map(Number))

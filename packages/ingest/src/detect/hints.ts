@@ -2,11 +2,11 @@
 
 import type { Format } from '../format.js'
 
-/** What is known of an input beside its bytes. */
+/** What is known about an input apart from its bytes. */
 export interface Hints {
-  /** As it is shown. */
+  /** The name to show in messages. */
   name: string
-  /** The file's, for a command that reads it in another way; undefined for standard input. */
+  /** Used in suggested commands. Undefined for standard input. */
   path: string | undefined
   topic: string
   encoding?: string | undefined
@@ -25,6 +25,6 @@ export interface Head {
   bytes: Buffer
   /** The input ends here. */
   isEnd: boolean
-  /** No more bytes will be shown, so detection must decide now. */
+  /** No more bytes will be supplied, so detection must decide now. */
   isLast: boolean
 }

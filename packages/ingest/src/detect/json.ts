@@ -6,29 +6,29 @@ import { listed } from '../listed.js'
 import { invalid } from '../options.js'
 import type { Head, Hints } from './hints.js'
 
-/** A list within the object that a file is. */
+/** An array inside a file's top-level object. */
 interface List {
-  /** The names that lead to it, as in `data.items`. */
+  /** Its property path, as in `data.items`. */
   path: string
-  /** After its bracket. */
+  /** The position after its opening bracket. */
   start: number
 }
 
 const STRING = /"(?:[^"\\]|\\.)*"/sy
 const COLON = /\s*:\s*/y
 
-/** What an object has, as far as its text goes. */
+/** The result of scanning an object, which may be incomplete. */
 interface Found {
-  /** Those that are no part of another list. */
+  /** Excludes arrays nested in other arrays. */
   lists: List[]
-  /** By GeoJSON's word for it. */
+  /** Whether it is a GeoJSON `FeatureCollection`. */
   isCollection: boolean
-  /** After its last bracket; undefined where the text ends before. */
+  /** The position after its closing brace; undefined if the text ends before that. */
   end: number | undefined
 }
 
-/** `text` has a character for each byte. */
-function lookInto(text: string, from: number): Found {
+/** `text` has one character per byte. */
+function scanObject(text: string, from: number): Found {
   const lists: List[] = []
   const names: string[] = []
   let isCollection = false
@@ -59,7 +59,7 @@ function lookInto(text: string, from: number): Found {
   return { lists, isCollection, end: undefined }
 }
 
-/** What a JSON file's head says of where its records are; undefined if more of it has to be seen. */
+/** Detects the layout from the file's head, or returns undefined if it needs more bytes. */
 export function jsonLayout({ bytes, isEnd, isLast }: Head, { name, records, path }: Hints): Layout | undefined {
   const layout: Layout = {
     format: 'json',
@@ -79,7 +79,7 @@ export function jsonLayout({ bytes, isEnd, isLast }: Head, { name, records, path
       throw invalid('records', `option records: ${name} is not an object with lists; nothing was written`)
     return layout
   }
-  const { lists, isCollection, end } = lookInto(text, from)
+  const { lists, isCollection, end } = scanObject(text, from)
   const isGeo = isCollection || (path?.toLowerCase().endsWith('.geojson') ?? false)
   const wanted = records ?? (isGeo ? 'features' : undefined)
   const list = lists.find((other) => other.path === wanted)
@@ -97,6 +97,6 @@ export function jsonLayout({ bytes, isEnd, isLast }: Head, { name, records, path
   const isOne =
     lists.length > 0 && (end === undefined || (isEnd && skipSpace(bytes, end, bytes.length) === bytes.length))
   return isOne
-    ? { ...layout, text: `json, one object; --records ${listOfObjects.path} takes the elements of its list` }
+    ? { ...layout, text: `json, one object; --records ${listOfObjects.path} ingests the elements of its list` }
     : layout
 }

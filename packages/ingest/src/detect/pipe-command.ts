@@ -3,14 +3,13 @@
 import { formatOfName } from '../format.js'
 import type { Hints } from './hints.js'
 
-/** The command line that ingests what another command makes of the input. */
 export function pipeCommand(command: string, { path, topic, format = formatOfName(path ?? '') }: Hints): string {
-  // Standard input has no name to tell these by.
+  // Standard input has no file name from which to derive these options.
   const options = `${format ? ` --format ${format}` : ''} --topic ${topic}`
   return `${command} ${path === undefined ? 'FILE' : shellWord(path)} | walrus ingest -${options}`
 }
 
-/** As a shell takes it for one word. */
+/** Quotes the text as one shell word. */
 function shellWord(text: string): string {
   return /^[\w./:@%+=,-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`
 }

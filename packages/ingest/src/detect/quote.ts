@@ -4,8 +4,8 @@ import { type Quote, RULES } from '../layout.js'
 import { hasOpenQuote, ROWS_MAX, rowSpans } from './rows.js'
 
 /**
- * Databases write tab-separated files in which a quote is a letter, spreadsheets others in which it encloses a field. A field that
- * begins with a quote and does not end with one in its line tells which it is: by whether the lines are rows as they stand.
+ * In tab-separated files from databases a quote is an ordinary character, while in those from spreadsheets it encloses a field. If a line
+ * has an unclosed quote, quotes count as ordinary characters provided that all lines have the same number of fields.
  */
 export function quoteOf(bytes: Buffer, from: number, to: number, separator: string): Quote {
   if (separator !== '\t') return 'around'

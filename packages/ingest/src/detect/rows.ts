@@ -12,7 +12,7 @@ const QUOTE = 0x22
 
 /** A row of the head. */
 export interface Row {
-  /** Without the empty ones at the end, which `width` counts too. */
+  /** Excludes trailing empty cells, which `width` includes. */
   cells: string[]
   width: number
   /** Counted from 0. */
@@ -22,10 +22,10 @@ export interface Row {
   isBehindBlank: boolean
 }
 
-/** Rows that are looked at: enough to see a table below some lines of other text. */
+/** How many rows detection examines: enough to find a table below a few lines of other text. */
 export const ROWS_MAX = 60
 
-/** Starts and ends of the rows in `[from, to)`, in pairs; empty lines are no rows. */
+/** Start and end pairs of the rows in `[from, to)`. Skips empty lines. */
 export function rowSpans(
   bytes: Uint8Array,
   from: number,
@@ -50,7 +50,7 @@ function isEmpty(bytes: Uint8Array, start: number, end: number): boolean {
   return position === end || bytes[position] === NEWLINE
 }
 
-/** The first rows of a head, as far as they say anything. */
+/** The first non-blank rows of a head. */
 export function rowsOf(bytes: Buffer, from: number, to: number, table: Quoting): Row[] {
   const spans = rowSpans(bytes, from, to, table, ROWS_MAX)
   const rows: Row[] = []
@@ -66,7 +66,7 @@ export function rowsOf(bytes: Buffer, from: number, to: number, table: Quoting):
       while (cells.length > 1 && isBlank(cells.at(-1)!)) cells.pop()
       rows.push({ cells, width, line, end, isBehindBlank })
     } catch {
-      // It is a reject later, and says nothing of the others; but a header has to be read.
+      // A malformed row is rejected later and can be skipped here, unless it is the header.
       if (rows.length === 0) rows.push({ cells: [], width: 0, line, end, isBehindBlank })
     }
     rowEnd = end
@@ -74,28 +74,28 @@ export function rowsOf(bytes: Buffer, from: number, to: number, table: Quoting):
   return rows
 }
 
-/** The larger one of two that are equally frequent. */
+/** A tie goes to the larger width. */
 export function mostFrequent(widths: readonly number[]): number {
   const counts = new Map<number, number>()
   for (const width of widths) counts.set(width, (counts.get(width) ?? 0) + 1)
   return [...counts].sort(([left, a], [right, b]) => b - a || right - left)[0]?.[0] ?? 0
 }
 
-/** Whether a row is a line of spaces, or of separators, as spreadsheets leave below a table. `first` is its first byte. */
+/** Whether a row has only spaces and separators, like those that spreadsheets leave below a table. `first` is its first byte. */
 export function isNothing(cells: readonly string[], first: number): boolean {
   return first !== QUOTE && cells.every(isBlank)
 }
 
 export const isBlank = (cell: string): boolean => cell === '' || cell.trim() === ''
 
-/** The cells of rows that follow one another. Throws where they are not that many. */
+/** Parses consecutive rows into cells. Throws unless it finds exactly `rows` rows. */
 export function cellsOf(bytes: Buffer, rows: number, quoting: Quoting): string[][] {
   const { separator, quote, isSpaced, rules } = quoting
-  // A quote that its line does not close is a letter.
-  const isLetter = quote === 'none' || (quote === 'line' && rows === 1 && hasOpenQuote(bytes, quoting))
-  const cells = parse(isLetter || rules <= RULES.blanksCount ? bytes : withoutBlanks(bytes, quoting), {
+  // A quote that is not closed in its line is an ordinary character.
+  const isQuoteLiteral = quote === 'none' || (quote === 'line' && rows === 1 && hasOpenQuote(bytes, quoting))
+  const cells = parse(isQuoteLiteral || rules <= RULES.blanksCount ? bytes : withoutBlanks(bytes, quoting), {
     delimiter: separator,
-    quote: isLetter ? false : '"',
+    quote: isQuoteLiteral ? false : '"',
     relax_quotes: rules > RULES.exact,
     ltrim: isSpaced,
     relax_column_count: true,
@@ -106,17 +106,17 @@ export function cellsOf(bytes: Buffer, rows: number, quoting: Quoting): string[]
   return cells
 }
 
-/** Without the blanks that stand between a closing quote and the end of its field, as banks and columns of one width have them. */
+/** Removes blanks between a closing quote and the end of its field, as found in bank statements and fixed-width columns. */
 function withoutBlanks(bytes: Buffer, { separator, isSpaced }: Quoting): Buffer {
   if (!bytes.includes('" ') && !bytes.includes('"\t')) return bytes
   const between = `\\u${separator.charCodeAt(0).toString(16).padStart(4, '0')}`
   const blanks = [' ', '\t'].filter((blank) => blank !== separator).join('')
-  // Each field in quotes is matched, so that nothing within one is taken for another.
+  // Match every quoted field, so that text inside one is not mistaken for another field.
   const field = `(?<=^|\\n|${between})(${isSpaced ? ' *' : ''}"[^"]*(?:""[^"]*)*")[${blanks}]*(?=${between}|\\r*\\n|\\r*$)`
   return Buffer.from(bytes.toString('latin1').replace(new RegExp(field, 'g'), '$1'), 'latin1')
 }
 
-/** Whether a field of a line begins with a quote and does not end with its own. */
+/** Whether a field in the line begins with a quote but lacks the closing one. */
 export function hasOpenQuote(line: Buffer, { separator, rules }: Pick<Quoting, 'separator' | 'rules'>): boolean {
   if (!line.includes(QUOTE)) return false
   const quoted = rules <= RULES.blanksCount ? /^"(?:[^"]|"")*"$/ : /^"(?:[^"]|"")*" *$/

@@ -8,7 +8,7 @@ import { mostFrequent, rowsOf } from './rows.js'
 
 const SEPARATORS = [',', ';', '\t', '|']
 
-/** The separator that the header has; where that has none, or several, the one that gives rows of one width. */
+/** Chooses the separator that occurs in the header. If none or several do, chooses the one that gives the most uniform rows. */
 export function separatorOf({ bytes }: Head, from: number, to: number, { path }: Hints): string {
   const isTabbed = path?.toLowerCase().endsWith('.tsv') ?? false
   const candidates = isTabbed ? ['\t', ...SEPARATORS.filter((separator) => separator !== '\t')] : SEPARATORS
@@ -29,7 +29,7 @@ export function separatorOf({ bytes }: Head, from: number, to: number, { path }:
   return best?.separator ?? candidates[0]
 }
 
-/** Whether each separator of the first line that is not empty has a space after it. */
+/** Whether every separator in the first non-empty line is followed by a space. */
 export function hasSpaces(bytes: Buffer, from: number, separator: string): boolean {
   const start = skipSpace(bytes, from, bytes.length)
   const end = bytes.indexOf(NEWLINE, start)

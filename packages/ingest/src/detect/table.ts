@@ -11,21 +11,24 @@ import { quoteOf } from './quote.js'
 import { mostFrequent, ROWS_MAX, type Row, rowSpans, rowsOf } from './rows.js'
 import { hasSpaces, separatorOf } from './separator.js'
 
-/** By the option's word. */
+/** Maps the values of the `quote` option. */
 const QUOTES = { double: 'around', none: 'none' } as const
 
-/** What a CSV file's head says of its rows; undefined if more of it has to be seen. */
+/** Detects the layout from the file's head, or returns undefined if it needs more bytes. */
 export function tableLayout(head: Head, hints: Hints): Layout | undefined {
   const { bytes } = head
   const start = afterLines(bytes, 0, hints.skipLines ?? 0)
-  // A line that Excel writes for itself.
+  // Excel may name the separator in a first line, as in `sep=;`.
   const named = /^"?sep=(.)"?\r*\n/i.exec(bytes.toString('latin1', start, start + 16))
   const from = start + (named?.[0].length ?? 0)
   const to = head.isEnd ? bytes.length : bytes.lastIndexOf(NEWLINE) + 1
   const separator = hints.delimiter ?? named?.[1] ?? separatorOf(head, from, to, hints)
   const quote = hints.quote ? QUOTES[hints.quote] : quoteOf(bytes, from, to, separator)
   if (start > 0 && start === bytes.length && head.isEnd) {
-    throw invalid('skipLines', `option skipLines: ${hints.name} has no line after those; nothing was written`)
+    throw invalid(
+      'skipLines',
+      `option skipLines: ${hints.name} has no lines after the skipped ones; nothing was written`,
+    )
   }
   if (quote === 'around' && hints.quote === undefined) checkEscapes(bytes, from, separator, hints)
   const quoting = { separator, quote, isSpaced: hasSpaces(bytes, from, separator), rules: RULES.latest }
@@ -33,7 +36,7 @@ export function tableLayout(head: Head, hints: Hints): Layout | undefined {
   const rows = rowsOf(bytes, from, to, quoting)
   if (rows.length === 0 && !head.isEnd) return undefined
   const isAsked = hints.columns !== undefined || hints.skipLines !== undefined
-  // Nobody waits for less than a record.
+  // Wait for the first record, since there is nothing to ingest before it arrives.
   if (!head.isLast && rows.length < (hints.columns ? 1 : 2)) return undefined
   const header = hints.columns ? undefined : rows[isAsked ? 0 : findHeader(rows, head, hints)]
   const isEmpty = header !== undefined && rows.length === 1 && head.isEnd
@@ -76,7 +79,7 @@ export function tableLayout(head: Head, hints: Hints): Layout | undefined {
   }
 }
 
-/** Whether plain lines seem to be the rows of a table: below names, all as wide as those. */
+/** Whether plain lines look like a table: a row of names, followed by rows of the same width. */
 export function looksLikeTable(head: Head, hints: Hints): boolean {
   const to = head.isEnd ? head.bytes.length : head.bytes.lastIndexOf(NEWLINE) + 1
   const separator = separatorOf(head, 0, to, hints)
@@ -90,7 +93,7 @@ export function looksLikeTable(head: Head, hints: Hints): boolean {
   return new Set(first.cells).size === first.width && first.cells.every((cell) => /^\p{L}[\w ./-]*$/u.test(cell))
 }
 
-/** MySQL and PHP write a backslash before a quote that is a letter, where CSV has two quotes. */
+/** MySQL and PHP escape a quote with a backslash, whereas CSV doubles it. */
 function checkEscapes(bytes: Buffer, from: number, separator: string, hints: Hints): void {
   const between = `\\u${separator.charCodeAt(0).toString(16).padStart(4, '0')}`
   const escaped = new RegExp(`(?:^|${between})"[^"\\r\\n]*\\\\"[^"\\r\\n${between}]`, 'm')
@@ -104,7 +107,7 @@ function checkEscapes(bytes: Buffer, from: number, separator: string, hints: Hin
   )
 }
 
-/** Programs of old put a carriage return alone after a line. A file that has both would have several lines for one. */
+/** Rejects a mix of line feeds and the bare carriage returns of old programs, which would merge several lines into one row. */
 function checkLineEnds(bytes: Buffer, from: number, to: number, quoting: Quoting, hints: Hints): void {
   if (!/\r[^\r\n]/.test(bytes.toString('latin1', from, to))) return
   const spans = rowSpans(bytes, from, to, quoting, ROWS_MAX)
@@ -131,7 +134,7 @@ function afterLines(bytes: Buffer, from: number, lines: number): number {
   return position
 }
 
-/** A name for each column, once: of several with one name, the second is `name_2`. */
+/** Makes the column names unique: the second column called `name` becomes `name_2`. */
 function namesOf(header: Row | undefined, notes: string[]): string[] {
   if (header === undefined) return []
   const cells = [...header.cells, ...Array<string>(header.width - header.cells.length).fill('')]
@@ -157,7 +160,10 @@ function checkColumns(columns: readonly string[], rows: readonly Row[], { name, 
   if (asked && rows.length > 0) {
     const width = mostFrequent(rows.map(({ cells }) => cells.length))
     if (width > asked.length) {
-      throw invalid('columns', `option columns: ${asked.length} are named, ${name} has ${width}; nothing was written`)
+      throw invalid(
+        'columns',
+        `option columns: ${asked.length} columns are named, but ${name} has ${width}; nothing was written`,
+      )
     }
   }
   if (key !== undefined && columns.length > 0 && !columns.includes(key)) {

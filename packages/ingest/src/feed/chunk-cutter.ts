@@ -8,25 +8,25 @@ import {
   skipSpace,
 } from '../boundaries/boundaries.js'
 
-/** Whole records, in the bytes of the source. */
+/** A run of complete records, as raw source bytes. */
 export interface Chunk {
   kind: 'chunk'
-  /** The records are in `[0, length)`; the array owns its buffer, so that it can change threads. */
+  /** The records are in `[0, length)`. The array owns its buffer, so it can be transferred to another thread. */
   bytes: Uint8Array<ArrayBuffer>
   length: number
-  /** Where the records begin and end, in pairs, if newlines do not tell. */
+  /** Start and end pairs of the records, unless newlines delimit them. */
   spans: Uint32Array<ArrayBuffer> | undefined
-  /** Bytes of the source that this stands for. */
+  /** The number of source bytes that the chunk accounts for. */
   sourceBytes: number
-  /** The source has ended after the chunk's last record, and no newline ends that one. */
+  /** The chunk's last record ends the source, and has no newline. */
   endsWithinLine: boolean
 }
 
-/** A part of the source that never became a chunk. */
+/** A part of the source that was rejected before parsing. */
 export interface Refusal {
   kind: 'refusal'
   reason: string
-  /** The line that the reject begins in, counted from 0 at the end of the chunk before. */
+  /** The line in which it begins, counted from 0 at the end of the previous chunk. */
   line: number
   newlines: number
   sourceBytes: number
@@ -36,36 +36,36 @@ export type Cut = Chunk | Refusal
 
 export interface ChunkCutterOptions {
   boundaries: Boundaries
-  /** This many bytes at the beginning of the source are no records. They are in the first chunk, whole. */
+  /** The length of the source's header, which contains no records. The first chunk includes all of it. */
   headBytes?: number
-  /** Size of a buffer; one that holds a single larger record grows beyond it. */
+  /** The size of a buffer. A buffer grows if a single record is larger. */
   chunkBytes: number
   /** A record that does not end within this many bytes is refused. */
   recordBytesMax: number
-  /** Gives a buffer of `chunkBytes`, perhaps a used one. */
+  /** Returns a buffer of `chunkBytes`, which may be recycled. */
   allocate(): Uint8Array<ArrayBuffer>
 }
 
 const BYTE_ORDER_MARK = [0xef, 0xbb, 0xbf]
 
 /**
- * Cuts a source into chunks that end where a record ends. The caller reads straight into `space()`, says how much by
- * `filled(n)`, and takes what `cut()` gives; only the beginning of a record that is not whole yet is copied, to the
- * front of the next buffer. Holds one buffer, however large the source is.
+ * Cuts a source into chunks at record boundaries. The caller reads directly into `space()`, reports the length with `filled(n)`, and
+ * collects chunks with `cut()`. Only an incomplete last record is copied, to the front of the next buffer. It holds one buffer, however
+ * large the source is.
  *
- * Invariants: boundaryBytes <= lengthBytes <= buffer.length; while isSkipping, lengthBytes = 0 after every call.
+ * Invariants: boundaryBytes <= lengthBytes <= buffer.length; while a record is being skipped, lengthBytes = 0 after every call.
  */
 export class ChunkCutter {
   readonly #options: ChunkCutterOptions
   readonly #boundaries: Boundaries
   #buffer: Uint8Array<ArrayBuffer>
   #lengthBytes = 0
-  /** End of the last whole record in the buffer. */
+  /** End of the last complete record in the buffer. */
   #boundaryBytes = 0
-  /** Source bytes in no cut yet and no longer in the buffer: a byte order mark, or what is being skipped. */
+  /** Source bytes that were dropped and are not yet accounted for in a cut: a byte order mark, or a skipped record. */
   #goneBytes = 0
   #isAtStart = true
-  /** Bytes at the buffer's beginning that hold no record. */
+  /** Header bytes at the start of the buffer. */
   #headBytes: number
   #skipped: { line: number; newlines: number } | undefined
   readonly #refusals: Refusal[] = []
@@ -78,19 +78,19 @@ export class ChunkCutter {
     this.#buffer = options.allocate()
   }
 
-  /** True once nothing more of this source can be taken; `filled` then counts bytes only. */
+  /** True once the rest of the source cannot be ingested. `filled` then only counts bytes. */
   get isOver(): boolean {
     return this.#isOver
   }
 
-  /** Where the next bytes of the source belong: at least one. */
+  /** The space for the next read. Never empty. */
   space(): Uint8Array<ArrayBuffer> {
     if (this.#lengthBytes === this.#buffer.length) this.#makeSpace()
     return this.#buffer.subarray(this.#lengthBytes)
   }
 
   filled(bytesRead: number): void {
-    assert(bytesRead <= this.#buffer.length - this.#lengthBytes, 'no more is filled than there is space')
+    assert(bytesRead <= this.#buffer.length - this.#lengthBytes, 'the bytes read fit into the space')
     if (this.#isOver) {
       this.#goneBytes += bytesRead
       return
@@ -98,23 +98,23 @@ export class ChunkCutter {
     const from = this.#isAtStart ? 0 : this.#lengthBytes
     this.#lengthBytes += bytesRead
     if (this.#isAtStart && !this.#hasBegun(bytesRead === 0)) return
-    this.#look(from)
+    this.#scan(from)
   }
 
-  /** The next piece, if there is one: with `isHungry` every whole record, else only once the buffer is full. */
-  cut(isHungry: boolean): Cut | undefined {
+  /** Returns the next cut, if any. Waits for a full buffer unless `isStarved` is set. */
+  cut(isStarved: boolean): Cut | undefined {
     if (this.#refusals.length > 0) return this.#refusals.shift()
     if (this.#boundaryBytes === 0) return undefined
     const isFull = this.#lengthBytes === this.#buffer.length || this.#boundaries.problem !== undefined
-    if (!isFull && !isHungry) return undefined
+    if (!isFull && !isStarved) return undefined
     const chunk = this.#takeChunk()
     this.#refuseProblem()
     return chunk
   }
 
   /**
-   * The source has ended: the rest, in order. A last record without an end goes with those before it, as it would if it had
-   * one: where a record goes must not hang on the byte after it, which a file may still gain.
+   * Returns the remaining cuts at the end of the source. An unterminated last record stays in the same chunk as if it were terminated: a
+   * record's partition must not depend on a newline that the file may gain later.
    */
   finish(): Cut[] {
     if (this.#isAtStart) this.filled(0)
@@ -140,7 +140,7 @@ export class ChunkCutter {
     return cuts
   }
 
-  /** The source has ended too early: gives the whole records, and a refusal for what should have followed. */
+  /** Call if the source ended early. Returns the complete records, and a refusal for the missing rest. */
   breakOff(reason: string): Cut[] {
     if (this.#isAtStart) this.filled(0)
     if (this.#skipped) this.#endSkip()
@@ -150,7 +150,7 @@ export class ChunkCutter {
     return [...cuts, ...this.#refusals.splice(0)]
   }
 
-  #look(from: number): void {
+  #scan(from: number): void {
     let start = from
     if (this.#skipped) {
       const end = this.#boundaries.next(this.#buffer, 0, this.#lengthBytes)
@@ -170,7 +170,7 @@ export class ChunkCutter {
       this.#giveUp()
   }
 
-  /** The buffer is as large as it may be, and full of one record that has not ended: perhaps it did, long ago. */
+  /** A single unfinished record fills the buffer at its maximum size. Its real end may have been missed, as after an unclosed quote. */
   #giveUp(): void {
     const end = this.#boundaries.giveUp()
     if (end === undefined) return
@@ -194,7 +194,7 @@ export class ChunkCutter {
     return { kind: 'chunk', bytes, length, spans: this.#boundaries.takeSpans(), sourceBytes, endsWithinLine: false }
   }
 
-  /** The buffer is full of one record that has not ended. */
+  /** Grows a buffer that a single unfinished record has filled, or starts to skip that record. */
   #makeSpace(): void {
     assert(this.#boundaryBytes === 0, 'a full buffer is cut before more is read')
     const grownBytes = this.#grownBytes(this.#buffer.length)
@@ -219,7 +219,11 @@ export class ChunkCutter {
   #endSkip(): void {
     const { line, newlines } = this.#skipped!
     this.#skipped = undefined
-    this.#refuse(`not ended within ${this.#options.recordBytesMax} bytes, the limit of a record`, line, newlines)
+    this.#refuse(
+      `the record has not ended within ${this.#options.recordBytesMax} bytes, which is the size limit`,
+      line,
+      newlines,
+    )
   }
 
   #drop(bytes: number): void {
@@ -234,7 +238,7 @@ export class ChunkCutter {
     this.#goneBytes = 0
   }
 
-  /** Called with everything before the problem taken: gives up on the rest of the source. */
+  /** Rejects the rest of the source. Call once everything before the problem has been cut. */
   #refuseProblem(problem: InputProblem | undefined = this.#boundaries.problem): void {
     if (!problem || this.#isOver) return
     const newlines = countNewlines(this.#buffer, 0, this.#lengthBytes)
@@ -244,7 +248,7 @@ export class ChunkCutter {
     this.#refuse(problem.reason, 0, newlines)
   }
 
-  /** Takes a byte order mark away. False while too little is there to tell. */
+  /** Strips a byte order mark. Returns false while there are too few bytes to decide. */
   #hasBegun(isEnd: boolean): boolean {
     const bytes = this.#buffer
     if (this.#lengthBytes < BYTE_ORDER_MARK.length && !isEnd) return false

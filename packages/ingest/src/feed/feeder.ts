@@ -5,23 +5,24 @@ import { CARRIAGE_RETURN, NEWLINE } from '../boundaries/boundaries.js'
 import { boundariesOf } from '../boundaries/boundaries-of.js'
 import type { Input } from '../input.js'
 import { codecOf, type Layout } from '../layout.js'
-import { openSource, type Source } from '../source.js'
+import type { Source } from '../peeking-source.js'
+import { openSource } from '../source.js'
 import { ChunkCutter, type Cut } from './chunk-cutter.js'
 import { CHUNK_BYTES, type Sink } from './sink.js'
 
-/** Of an export's line or row. JSON writes a control character as six, and the whole must fit into one string. */
+/** Limit on a line or row of an export. JSON escapes a control character as six characters, and the line must fit into one string. */
 const EXPORTED_BYTES_MAX = 7 * RECORD_BYTES_MAX
 
 /** An input whose layout is known; still open if it can be read only once. */
 export interface OpenInput extends Input {
   layout: Layout
-  /** Of a file, what is there: `sizeBytes` leaves out a last line that is still being written. */
+  /** The file's full size. `sizeBytes` excludes a last line that is still being written. */
   fileBytes: number | null
   source: Source | undefined
 }
 
 /**
- * Reads the inputs one after another, and hands them on cut into chunks. Ends early if the signal or the sink says so. Returns the CRC of
+ * Reads the inputs in order, and submits them to the sink in chunks. Stops early if the signal aborts or the sink stops. Returns the CRC of
  * each file that was read to its end.
  */
 export async function feed(
@@ -34,7 +35,7 @@ export async function feed(
     if (signal?.aborted || sink.isStopped) break
     const feed = new InputFeed(input, fileIndex, sink)
     if (await isGone(input)) {
-      await feed.refuse('the file was renamed or removed while others were read; --resume takes it under its new name')
+      await feed.refuse('the file was renamed or removed while others were read; run --resume with its new name')
       continue
     }
     const source = input.source ?? (await openSource(input, signal))
@@ -48,7 +49,7 @@ export async function feed(
   return crcs
 }
 
-/** Whether another file, or none, is where one was that has been looked at. */
+/** Whether the file was removed or replaced since it was inspected. */
 async function isGone({ path, inode }: OpenInput): Promise<boolean> {
   if (path === null || inode === undefined) return false
   try {
@@ -64,14 +65,14 @@ async function feedSource(source: Source, feed: InputFeed, signal: AbortSignal |
     if (arrival && !(await feed.serveUntil(arrival))) return
     const space = feed.cutter.space()
     const bytesRead = await source.read(space)
-    // What came of a source that did not end is not its last record.
+    // After an abort, the buffered bytes must not be treated as a final record.
     if (signal?.aborted) return
     if (bytesRead === 0) return feed.finish(source.missingBytes)
     await feed.filled(space.subarray(0, bytesRead))
   }
 }
 
-/** One input on its way to the sink. */
+/** Feeds one input to the sink. */
 class InputFeed {
   readonly cutter: ChunkCutter
   readonly #input: OpenInput
@@ -79,7 +80,7 @@ class InputFeed {
   readonly #sink: Sink
   #cuts = 0
   #crc = 0
-  #isWhole = false
+  #isComplete = false
   #isFirst = true
 
   constructor(input: OpenInput, fileIndex: number, sink: Sink) {
@@ -95,9 +96,9 @@ class InputFeed {
     })
   }
 
-  /** Of the file's bytes, once all were read as they are. */
+  /** The CRC of the file's bytes, if all were read without transcoding. */
   get crc(): number | undefined {
-    return this.#isWhole && this.#input.encoding === undefined ? this.#crc : undefined
+    return this.#isComplete && this.#input.encoding === undefined ? this.#crc : undefined
   }
 
   get isOver(): boolean {
@@ -105,21 +106,21 @@ class InputFeed {
   }
 
   /**
-   * Hands on what is there while the source gives nothing, so that no record waits for the next. False if the sink stopped
-   * before the arrival.
+   * Submits the buffered records while the source is idle, so that no record waits for the next one. Returns false if the sink stopped
+   * before more data arrived.
    */
   async serveUntil(arrival: Promise<void>): Promise<boolean> {
-    let isThere = false
+    let hasArrived = false
     const arrived = arrival.finally(() => {
-      isThere = true
+      hasArrived = true
     })
-    // Reported by the await below; the error is met once, whether or not that is still the case.
+    // The await below reports the error. This prevents an unhandled rejection if the loop returns first.
     arrived.catch(() => {})
     for (;;) {
       await this.#cutAll()
       if (this.#sink.isStopped) return false
       await Promise.race([arrived, this.#sink.changed()])
-      if (isThere) {
+      if (hasArrived) {
         await arrived
         return true
       }
@@ -138,24 +139,24 @@ class InputFeed {
 
   async #cutAll(): Promise<void> {
     for (;;) {
-      // A file is cut where its bytes say, even if a producer is idle: another run over it then cuts it the same.
+      // Where a file is cut depends only on its bytes, even if a producer is idle, so that every run cuts it the same way.
       const cut = this.cutter.cut(this.#input.sizeBytes === null && this.#sink.isHungry)
       if (!cut) return
       await this.#submit(cut)
     }
   }
 
-  /** `missingBytes`: a file has become shorter while it was read. */
+  /** `missingBytes` is positive if the file shrank while it was read. */
   async finish(missingBytes: number): Promise<void> {
-    this.#isWhole = missingBytes === 0
+    this.#isComplete = missingBytes === 0
     const cuts =
       missingBytes === 0
         ? this.cutter.finish()
-        : this.cutter.breakOff(`the file has lost its last ${missingBytes} bytes while it was read`)
+        : this.cutter.breakOff(`the file lost its last ${missingBytes} bytes while it was being read`)
     for (const cut of cuts) await this.#submit(cut)
   }
 
-  /** Says that nothing of the input can be taken. */
+  /** Rejects the whole input. */
   refuse(reason: string): Promise<void> {
     return this.#submit({ kind: 'refusal', reason, line: 0, newlines: 0, sourceBytes: 0 })
   }
@@ -178,7 +179,7 @@ class InputFeed {
   }
 }
 
-/** The codec that all inputs of a run agree on. */
+/** The codec that all inputs share, or undefined if they differ. */
 export function commonCodec(inputs: readonly OpenInput[]): Codec | undefined {
   const codecs = new Set(inputs.map(({ layout }) => codecOf(layout)))
   return codecs.size === 1 ? [...codecs][0] : undefined

@@ -4,18 +4,18 @@ import { NEWLINE } from '../boundaries/boundaries.js'
 import type { Format } from '../format.js'
 import { logOf } from '../rotation.js'
 
-/** A last line that is longer is taken as it is. */
+/** A longer last line is assumed to be complete. */
 const LINE_BYTES_MAX = 1024 * 1024
 
-/** A JSON value that can be told from a part of it. */
+/** The start of a JSON value whose truncation can be detected. */
 const BEGINNING = /^\s*[{["]/
 
-/** A log that was renamed and not written for so long is complete. */
+/** A rotated log is considered complete once it has not been written for this long. */
 const RENAMED_MS = 3_600_000
 
 /**
- * How far a file's whole lines go, if the last one seems to be still being written: a line without an end that is the beginning
- * of a JSON value, or any in a log. Else all of the file.
+ * The length of the file, excluding a last line that appears to be still being written. That is an unterminated line that is either
+ * incomplete JSON or part of a log file.
  */
 export async function wholeLinesBytes(path: string, sizeBytes: number, format: Format): Promise<number> {
   const isLog = format === 'lines' && logOf(path) !== undefined
@@ -28,11 +28,11 @@ export async function wholeLinesBytes(path: string, sizeBytes: number, format: F
     const { buffer, bytesRead } = await handle.read(Buffer.alloc(length), 0, length, sizeBytes - length)
     const newline = buffer.lastIndexOf(NEWLINE, bytesRead - 1)
     const line = buffer.toString('utf8', newline + 1, bytesRead)
-    const isWhole =
+    const isComplete =
       line.trim() === '' ||
       (newline === -1 && length < sizeBytes) ||
       (!isLog && (!BEGINNING.test(line) || isJson(line)))
-    return isWhole ? sizeBytes : sizeBytes - (bytesRead - newline - 1)
+    return isComplete ? sizeBytes : sizeBytes - (bytesRead - newline - 1)
   } finally {
     await handle.close()
   }

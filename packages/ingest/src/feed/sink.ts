@@ -1,16 +1,18 @@
 import type { ParserInput } from '../parse/parsed-record.js'
 import type { Cut } from './chunk-cutter.js'
 
-/** Large enough that a message between threads costs little (some 30 µs) beside parsing it (some ms), small enough that
- *  a file of a few MB keeps every producer busy. */
+/**
+ * Large enough that a message between threads (about 30 µs) is cheap compared with parsing the chunk (a few ms). Small enough that a file
+ * of a few MB keeps every producer busy.
+ */
 export const CHUNK_BYTES = 256 * 1024
 
-/** A cut, and what its source says of it. */
+/** A cut with the details of its file. */
 export interface FileCut {
   cut: Cut
   file: string
   fileIndex: number
-  /** Counted from 0 in the file: it decides which stream the records go to. */
+  /** The cut's number in its file, from 0. It determines the stream of its records. */
   number: number
   /** See `ParserInput`. */
   rowsStart: number
@@ -19,13 +21,13 @@ export interface FileCut {
   codec: ParserInput['codec']
 }
 
-/** Where cuts go. */
+/** The receiver of cuts. */
 export interface Sink {
-  /** Nothing more is taken. */
+  /** The sink accepts no more cuts. */
   readonly isStopped: boolean
   /** A producer is idle. */
   readonly isHungry: boolean
-  /** Resolves when one of these may have changed. */
+  /** Resolves when `isStopped` or `isStarved` may have changed. */
   changed(): Promise<void>
   allocate(): Uint8Array<ArrayBuffer>
   submit(fileCut: FileCut): Promise<void>

@@ -1,6 +1,6 @@
 import { isAscii, isUtf8 } from 'node:buffer'
 
-/** The text of a chunk, whose encoding is checked once for all of it where that answers for every part. */
+/** The text of a chunk. The encoding is checked once for the whole chunk, and per record only if that check fails. */
 export class ChunkText {
   readonly bytes: Buffer
   readonly #isAscii: boolean
@@ -12,7 +12,7 @@ export class ChunkText {
     this.#isUtf8 = this.#isAscii || isUtf8(this.bytes)
   }
 
-  /** Whether a part that begins and ends where a character does is valid UTF-8. */
+  /** Whether the range is valid UTF-8. It must begin and end at character boundaries. */
   isValid(start: number, end: number): boolean {
     return this.#isUtf8 || isUtf8(this.bytes.subarray(start, end))
   }

@@ -5,7 +5,7 @@ import type { ChunkText } from './chunk-text.js'
 import type { ParsedRecord, ParserInput } from './parsed-record.js'
 import type { ChunkRejects } from './rejects.js'
 
-/** One object a row, its fields the columns', their values text. */
+/** Yields one JSON object per row, with a string field for each column. */
 export function* parseCsv(text: ChunkText, input: ParserInput, rejects: ChunkRejects): Generator<ParsedRecord> {
   const { keyField, rowsStart } = input
   const table = input.table!
@@ -17,8 +17,8 @@ export function* parseCsv(text: ChunkText, input: ParserInput, rejects: ChunkRej
   const record: ParsedRecord = { value: text.bytes, key: undefined, position: 0 }
   let hasOpenLines: boolean | undefined
 
-  // Many rows in one call, since a call costs as much as dozens of them. A bad row fails the call, so halves are tried
-  // until it stands alone; the good rows beside it lose nothing.
+  // Parses many rows per call, since a call costs as much as dozens of rows. A bad row fails the call, so the range is bisected until that
+  // row is isolated.
   function* parseRows(from: number, to: number): Generator<ParsedRecord> {
     if (from === to) return
     const start = spans[from * 2]
@@ -52,13 +52,13 @@ export function* parseCsv(text: ChunkText, input: ParserInput, rejects: ChunkRej
     }
   }
 
-  /** Makes the row as long as the header, but for columns without a name that have no value. */
+  /** Pads or trims the row to the header's width, omitting empty unnamed columns. Returns the reason if the row has to be rejected. */
   function problemOf(cells: string[]): string | undefined {
     while (cells.length > columnsNamed && isNoValue(cells.at(-1)!)) cells.pop()
     if (cells.length >= columnsNamed && cells.length <= columns.length) return undefined
     const count = `${cells.length} ${cells.length === 1 ? 'column' : 'columns'}, the header has ${columns.length}`
     if (cells.length > columns.length || isExact) return count
-    // Perhaps the row is the rest of a field that goes on over several lines, as nothing before has shown.
+    // The row may be the rest of a multi-line field, although detection saw none.
     if (table.quote === 'line' && isBesideOpenLine()) return `${count}, and a quote near it is not closed in its line`
     while (cells.length < columnsNamed) cells.push('')
     return undefined
@@ -80,7 +80,7 @@ export function* parseCsv(text: ChunkText, input: ParserInput, rejects: ChunkRej
   yield* parseRows(0, spans.length / 2)
 }
 
-/** Writes rows as JSON objects, whose fields stand in the order of the columns. */
+/** Writes rows as JSON objects with their fields in column order. */
 function rowWriter({ columns, rules }: Table): (cells: readonly string[]) => Buffer {
   if (rules <= RULES.exact)
     return (cells) => Buffer.from(JSON.stringify(Object.fromEntries(columns.map((name, at) => [name, cells[at]]))))
@@ -98,7 +98,7 @@ function reasonOf(error: unknown): string {
     case 'CSV_QUOTE_NOT_CLOSED':
       return 'a quoted field is not closed'
     case 'CSV_INVALID_CLOSING_QUOTE':
-      return 'text behind the closing quote of a field'
+      return 'text after the closing quote of a field'
     case 'INVALID_OPENING_QUOTE':
       return 'a quote within a field that is not quoted'
     default:

@@ -47,7 +47,7 @@ function fieldsOfLine(json: string, codec: Codec): Fields {
   const fields: Fields = JSON.parse(json) ?? {}
   if (fields['value'] === undefined && fields['valueBase64'] === undefined) throw new Error('no field "value"')
   if (fields['tombstone'] === true) return { ...fields, value: null, valueBase64: null }
-  // Parsing has rounded large numbers.
+  // Use the original text, because `JSON.parse` rounds large numbers.
   if (HAS_JSON_VALUES[codec]) fields['value'] = memberText(json, 'value')
   return fields
 }
@@ -71,7 +71,8 @@ function recordOf(fields: Fields, codec: Codec, position: number): ParsedRecord 
   const bytes = (key?.length ?? 0) + (value?.length ?? 0) + (headers?.length ?? 0)
   if (bytes > RECORD_BYTES_MAX) throw new Error(`a record of ${bytes} bytes is over the limit of ${RECORD_BYTES_MAX}`)
   const partition = Number(fields['partition'] ?? 0)
-  if (!Number.isSafeInteger(partition) || partition < 0) throw wrongField(fields, 'partition', 'an integer from 0')
+  if (!Number.isSafeInteger(partition) || partition < 0)
+    throw wrongField(fields, 'partition', 'an integer of at least 0')
   return { value, key, position, exported: { partition, timestamp: timestampOf(fields), headers } }
 }
 
@@ -84,7 +85,7 @@ function bytesOf(fields: Fields, name: string, encode: (text: string) => Uint8Ar
 
 function base64Of(fields: Fields, name: string): Uint8Array | undefined {
   return bytesOf(fields, name, (text) => {
-    // Node skips whatever is not base64.
+    // Node silently skips invalid characters, so check by encoding again.
     const bytes = Buffer.from(text, 'base64')
     if (bytes.toString('base64') !== text) throw wrongField(fields, name, 'base64')
     return bytes

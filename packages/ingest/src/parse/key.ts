@@ -2,8 +2,8 @@
 export type KeyResult = { key: string; reason?: undefined } | { key?: undefined; reason: string }
 
 /**
- * Keys are text: a number or a boolean is written as JSON writes it. `json` is what the value was parsed from, if it was: a
- * whole number keeps its digits, also where JavaScript would make one number of several.
+ * Extracts a key as text. Numbers and booleans are formatted as in JSON. If the source text `json` is passed, large integers keep their
+ * exact digits instead of being rounded.
  */
 export function keyOf(value: unknown, field: string, json?: string): KeyResult {
   if (typeof value !== 'object' || value === null || !Object.hasOwn(value, field)) {
@@ -12,7 +12,7 @@ export function keyOf(value: unknown, field: string, json?: string): KeyResult {
   const key = (value as Record<string, unknown>)[field]
   if (typeof key === 'string') {
     if (key.isWellFormed()) return { key }
-    return { reason: `field ${JSON.stringify(field)} has half of a surrogate pair, which no key can hold` }
+    return { reason: `field ${JSON.stringify(field)} has half of a surrogate pair, which is not valid in a key` }
   }
   if (typeof key === 'number' && Number.isInteger(key) && !Number.isSafeInteger(key) && json !== undefined) {
     const text = memberText(json, field)!
@@ -20,13 +20,10 @@ export function keyOf(value: unknown, field: string, json?: string): KeyResult {
   }
   if (typeof key === 'number' || typeof key === 'boolean') return { key: String(key) }
   const kind = key === null ? 'null' : Array.isArray(key) ? 'an array' : 'an object'
-  return { reason: `field ${JSON.stringify(field)} is ${kind}; a key is text, a number or a boolean` }
+  return { reason: `field ${JSON.stringify(field)} is ${kind}; a key must be text, a number or a boolean` }
 }
 
-/**
- * The text of a field of an object, as it is in the object's JSON, which must be valid. Of two fields of one name the last one
- * counts, as in `JSON.parse`.
- */
+/** The source text of an object's field. `json` must be valid. If the name is repeated the last field wins, as in `JSON.parse`. */
 export function memberText(json: string, field: string): string | undefined {
   let depth = 0
   let nameAt = json.indexOf('{') + 1

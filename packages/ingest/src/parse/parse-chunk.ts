@@ -5,7 +5,7 @@ import type { ParsedRecord, ParserInput } from './parsed-record.js'
 import type { ChunkRejects } from './rejects.js'
 import { parseJsonLines, parseJsonSpans, parseLines } from './text-parser.js'
 
-/** The good records of a chunk, in order; what is not good goes to `rejects`. */
+/** Yields the valid records of a chunk in order, and adds the others to `rejects`. */
 export function parseChunk(input: ParserInput, rejects: ChunkRejects): Generator<ParsedRecord> {
   const text = new ChunkText(input.bytes, input.length)
   switch (input.format) {

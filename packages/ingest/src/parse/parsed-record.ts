@@ -2,7 +2,7 @@ import type { Codec } from '@walrus-log/core'
 import type { Format } from '../format.js'
 import type { Table } from '../layout.js'
 
-/** A record as it is sent. Parsers give the same object each time: it holds until the next is asked for. */
+/** A record that is ready to send. Parsers reuse the object, so it is valid only until the next record is requested. */
 export interface ParsedRecord {
   /** In the encoding of the topic's codec. Null: a tombstone, which only an export has. */
   value: Uint8Array | null
@@ -16,25 +16,25 @@ export type Key = string | Uint8Array
 
 /** What an exported record has besides its key and value. */
 export interface Exported {
-  /** In the topic that was exported. */
+  /** The partition in the exported topic. */
   partition: number
   timestamp: number
   /** A msgpack map. */
   headers: Uint8Array | undefined
 }
 
-/** A chunk, and what a parser has to know of its source. */
+/** A chunk, with the details of its source that a parser needs. */
 export interface ParserInput {
   format: Format
   bytes: Uint8Array<ArrayBuffer>
   length: number
-  /** Of JSON: starts and ends of the values, in pairs. */
+  /** For JSON: start and end pairs of the values. */
   spans: Uint32Array<ArrayBuffer> | undefined
-  /** Of CSV: where the rows begin (a header may stand before). */
+  /** For CSV: the position of the first row, after any header. */
   rowsStart: number
   table: Table | undefined
-  /** Of an export. */
+  /** Set for an export. */
   codec?: Codec | undefined
-  /** Name of the field that is the key. */
+  /** The name of the key field. */
   keyField: string | undefined
 }

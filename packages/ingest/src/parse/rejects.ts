@@ -1,26 +1,25 @@
 import { printable } from '@walrus-log/core'
 import { countNewlines } from '../boundaries/boundaries.js'
 
-/** One record that was not taken; `line` is counted from 0 at the beginning of its chunk. */
+/** A rejected record. `line` is counted from 0 at the start of its chunk. */
 export interface ChunkReject {
   line: number
   reason: string
 }
 
-/** No more are described than anybody reads; the rest is counted. */
+/** Further rejects are only counted. */
 export const REJECTS_DESCRIBED_MAX = 20
 
 const REASON_LENGTH_MAX = 200
 
-/** What could not be taken of a chunk. */
 export class ChunkRejects {
   count = 0
   readonly described: ChunkReject[] = []
-  /** Where the first one begins in the chunk. */
+  /** The position of the first reject in the chunk. */
   firstPosition: number | undefined
-  /** Of format `lines`. They are left out, and are no rejects. */
+  /** Empty lines in format `lines`. They are skipped, and do not count as rejects. */
   emptyLines = 0
-  /** Those before the first reject, where a strict run stops. */
+  /** The empty lines before the first reject, at which a strict run stops. */
   emptyLinesBeforeFirst = 0
 
   countEmptyLine(): void {
@@ -40,7 +39,7 @@ export class ChunkRejects {
   }
 }
 
-/** Reasons quote what they are about, and that may hold anything, escape sequences for a terminal included. */
+/** Sanitises and shortens a reason. Reasons quote the input, which may contain anything, including terminal escape sequences. */
 export function oneLine(text: string): string {
   const clean = printable(text)
   return clean.length <= REASON_LENGTH_MAX ? clean : `${clean.slice(0, REASON_LENGTH_MAX - 1)}…`

@@ -6,7 +6,7 @@ import type { ChunkRejects } from './rejects.js'
 
 const NOT_UTF8 = 'not valid UTF-8'
 
-/** One value a line. White space around it is not stored; a blank line is nothing. */
+/** Yields one value per line, without surrounding white space. Skips blank lines. */
 export function* parseJsonLines(
   text: ChunkText,
   keyField: string | undefined,
@@ -20,7 +20,7 @@ export function* parseJsonLines(
   }
 }
 
-/** One value a span. A blank span is a value that is missing. */
+/** Yields one value per span. A blank span is rejected as a missing value. */
 export function* parseJsonSpans(
   text: ChunkText,
   spans: Uint32Array,
@@ -33,7 +33,7 @@ export function* parseJsonSpans(
   }
 }
 
-/** One text a line, stored as it is but for the line's end. Empty lines are counted, and are no records. */
+/** Yields each line without its line ending. Empty lines are counted and skipped. */
 export function* parseLines(text: ChunkText, rejects: ChunkRejects): Generator<ParsedRecord> {
   const { bytes } = text
   const record: ParsedRecord = { value: bytes, key: undefined, position: 0 }
@@ -56,12 +56,12 @@ export function* parseLines(text: ChunkText, rejects: ChunkRejects): Generator<P
   }
 }
 
-/** Part of a chunk; half the price of a Buffer's own `subarray`. */
+/** Twice as fast as `Buffer.subarray`. */
 function view(bytes: Buffer, start: number, end: number): Uint8Array {
   return new Uint8Array(bytes.buffer, bytes.byteOffset + start, end - start)
 }
 
-/** Sets `record` from the value in `[from, to)`; false if there is none or a bad one. */
+/** Sets `record` from the value in `[from, to)`. Returns false if the value is missing or invalid. */
 function setJson(
   record: ParsedRecord,
   text: ChunkText,
@@ -88,7 +88,7 @@ function setJson(
   try {
     value = JSON.parse(json)
   } catch (error) {
-    // Brackets that do not match make one value of many lines, and the count of rejects would hide how much is lost.
+    // Unbalanced brackets merge many lines into one value, so the count of rejects alone would understate the loss.
     const lines = isRequired ? countNewlines(bytes, start, end) + 1 : 1
     const extent = lines > 1 ? `; all its ${lines} lines are left out` : ''
     rejects.add(bytes, start, `not JSON: ${(error as Error).message}${extent}`)

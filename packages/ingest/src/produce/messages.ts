@@ -2,28 +2,28 @@ import { type Chain, type ContentCheck, emptyContent } from '../checksum.js'
 import type { Exported, Key, ParserInput } from '../parse/parsed-record.js'
 import type { ChunkReject } from '../parse/rejects.js'
 
-// The protocol between the feeding thread and the producers' threads.
+// The protocol between the feeding thread and the producer threads.
 //
-// Records go to the topic in streams, each of which leads to one partition. All streams of a partition are one thread's, so
-// that a partition has its records in the source's order. A thread that has started says how far its streams came in runs
-// before, and `begin` says which records are there already.
+// Records are sent in streams, each of which writes to one partition. One thread owns all streams of a partition, so the partition's
+// records stay in source order. On startup a thread reports its streams' next sequences, and `begin` then lists the records that are
+// already in the log.
 //
-// Where each chunk goes to one partition, and each thread has partitions of its own: `parse` with a stream parses a chunk and
-// sends its records into that.
+// If each chunk goes to one partition and each thread has its own partitions, `parse` parses a chunk and sends its records to the specified
+// stream.
 //
-// Otherwise (a key or an export chooses the partition; there are more threads than partitions; `strict` writes nothing after the first
-// reject) any thread parses, and the partition's thread sends:
-// 1. `parse` with `packing` parses a chunk and answers with its records, a pack for each stream.
-// 2. In the chunks' order, `send` gives each stream's thread its pack.
+// Otherwise (with a key, an export, more threads than partitions, or `strict`, which writes nothing after the first reject), any thread
+// parses and the partition's thread sends:
+// 1. `parse` with `packing` parses a chunk and replies with one pack of records per stream.
+// 2. `send` passes each pack to its stream's thread, in chunk order.
 
 export interface StreamPlace {
   stream: number
   partition: number
-  /** Undefined: the stream is not gone on with by another run. */
+  /** Undefined if the stream cannot be resumed. */
   producerId: string | undefined
 }
 
-/** Records of a file that a stream has in the log already: pairs of their first sequence and one past the last. */
+/** The records of a file that a stream has already written, as pairs of the first sequence and one past the last. */
 export interface KnownRecords {
   stream: number
   file: number
@@ -33,10 +33,10 @@ export interface KnownRecords {
 /** Records of one stream, in order. */
 export interface Pack {
   stream: number
-  /** The values, one after another. */
+  /** The concatenated values. */
   values: Uint8Array<ArrayBuffer>
   ends: Uint32Array<ArrayBuffer>
-  /** Lines of the chunk that the records begin in, counted from 0. */
+  /** The line in which each record begins, counted from 0 within the chunk. */
   lines: Uint32Array<ArrayBuffer>
   /** Empty if no record has a key. */
   keys: (Key | undefined)[]
@@ -50,9 +50,9 @@ export type ProducerRequest =
       /** The chunk's number in the source. */
       chunk: number
       input: ParserInput
-      /** The file that it is of. */
+      /** The index of the chunk's file. */
       file: number
-      /** Where the chunk's records go; with `packing`, those that have no key. */
+      /** The stream for the chunk's records. With `packing`, only for those without a key. */
       stream: number
       packing?: { partitions: number; isStrict: boolean }
     }
@@ -60,18 +60,18 @@ export type ProducerRequest =
   | { kind: 'send'; chunk: number; file: number; pack: Pack }
   | { kind: 'flush' }
 
-/** What became of a chunk, or of a pack. */
+/** The result for a chunk or a pack. */
 export interface ChunkReply {
   kind: 'chunk'
-  /** The chunk's buffer, to be used again. */
+  /** The chunk's buffer, returned for reuse. */
   bytes: Uint8Array<ArrayBuffer> | undefined
-  /** In what was read of it. */
+  /** The number of newlines in the part that was read. */
   newlines: number
-  /** What a strict run left, from the first reject on. */
+  /** In a strict run, the bytes from the first reject on. */
   unreadBytes: number
-  /** The good records, by the bytes of the source. */
+  /** The checksum of the valid records, computed from the source. */
   content: ContentCheck
-  /** Those of them that had been there already. */
+  /** The part of `content` that was already in the log. */
   there: ContentCheck
   emptyLines: number
   rejectsCount: number
@@ -82,7 +82,7 @@ export interface ChunkReply {
 /** Everything that was sent is acknowledged. */
 export interface FlushReply {
   kind: 'flushed'
-  /** Of what earlier runs have sent of the same files, as far as this one has met it; and of what this one has sent. */
+  /** Chains over the records that this run skipped because earlier runs sent them, and over those that it sent itself. */
   thereChains: Chain[]
   ownChains: Chain[]
   /** When the first record was sent and when the last one was acknowledged; null if there was none. */
@@ -91,7 +91,7 @@ export interface FlushReply {
 
 export interface StartedReply {
   kind: 'started'
-  /** The streams' next sequences, where they have any. */
+  /** The next sequence of each resumable stream. */
   nexts: { stream: number; next: number }[]
 }
 

@@ -56,11 +56,10 @@ export class Packer {
   readonly #streamWithoutKey: number
   readonly #partitions: number
   readonly #builders = new Map<number, PackBuilder>()
-  /** The first newline that is not counted, or the end. */
+  /** The position of the first uncounted newline, or the end of the chunk. */
   #newlineAt: number
   #line = 0
 
-  /** `bytes` are the chunk's. */
   constructor(bytes: Uint8Array, { stream, partitions }: { stream: number; partitions: number }) {
     this.#bytes = bytes
     this.#streamWithoutKey = stream
@@ -82,7 +81,7 @@ export class Packer {
     return [...this.#builders.values()].map((builder) => builder.build())
   }
 
-  /** Records come in the order of their positions, so each byte is looked at once, also where there are no newlines. */
+  /** Records arrive in position order, so each byte is scanned only once, even in a chunk without newlines. */
   #lineOf(position: number): number {
     while (this.#newlineAt < position) {
       this.#line++

@@ -22,28 +22,28 @@ import {
 } from './messages.js'
 import { startProducer } from './producer-service.js'
 
-/** One to work on, and one so that the next is there. */
+/** One in progress and one queued. */
 const CHUNKS_PER_THREAD_MAX = 2
 
-/** Chunks grow with records; so that large ones do not add up, no more than this is on its way (or one chunk). */
+/** Large records make large chunks, so the bytes in flight are limited too. One chunk may exceed the limit. */
 const BYTES_IN_FLIGHT_MAX = 128 * 1024 * 1024
 
 const THREADS_MAX = 8
-/** A thread takes as long to start as to parse and send so much. */
-const BYTES_A_THREAD = 16 * 1024 * 1024
+/** Starting a thread takes about as long as parsing and sending this many bytes. */
+const BYTES_PER_THREAD = 16 * 1024 * 1024
 
-/** So little is parsed and sent sooner than a thread has started. */
-const BYTES_OF_NO_THREAD = 1024 * 1024
+/** An input of this size is parsed and sent before a thread could start. */
+const INLINE_BYTES_MAX = 1024 * 1024
 
 /** How many threads suit an input of this size (null if unknown); 0 if it needs none. */
 export function threadsFor(bytes: number | null): number {
   const most = Math.max(2, Math.min(usableCores(), THREADS_MAX))
   if (bytes === null) return most
-  return bytes <= BYTES_OF_NO_THREAD ? 0 : Math.min(most, Math.ceil(bytes / BYTES_A_THREAD))
+  return bytes <= INLINE_BYTES_MAX ? 0 : Math.min(most, Math.ceil(bytes / BYTES_PER_THREAD))
 }
 
 export interface ProducerPoolOptions {
-  /** 0: the thread that feeds is the producer too. */
+  /** If 0, the feeding thread is also the producer. */
   threadsCount: number
   handle: WalrusHandle
   topic: Topic
@@ -54,11 +54,11 @@ export interface ProducerPoolOptions {
   isStrict: boolean
   isExport: boolean
   tally: Tally
-  /** Called when the tally has grown. */
+  /** Called after each addition to the tally. */
   onTallied(): void
 }
 
-/** A cut on its way. */
+/** A cut in flight. */
 interface Flight {
   fileCut: FileCut
   chunksCount: 0 | 1
@@ -71,20 +71,20 @@ interface Parsed {
 }
 
 /**
- * The producers' threads, seen from the thread that feeds them: holds a bounded number of chunks, and adds what became
- * of them to the tally in the source's order.
+ * The feeding thread's interface to the producer threads. Bounds the number of chunks in flight, and adds their results to the tally in
+ * source order.
  *
  * Invariant: chunksInFlight <= CHUNKS_PER_THREAD_MAX * threads; a chunk is in flight until its result is in `#tallied`.
  */
 export class ProducerPool implements Sink {
   readonly #options: ProducerPoolOptions
   readonly #threads: Server<ProducerRequest, ProducerReply>[]
-  /** Results, on their way to the tally. */
+  /** Reorders results for the tally. */
   readonly #tallied: Sequencer<CutResult>
-  /** Parsed chunks, on their way to the threads that send them; used where those are others than parse. */
+  /** Reorders parsed chunks for the sending threads. Used only with packing. */
   readonly #parsed: Sequencer<Parsed>
   readonly #isPacked: boolean
-  /** By stream: one past the last sequence that its runs before this one have in the log. */
+  /** By stream: one past the last sequence that earlier runs wrote. */
   readonly nexts: number[] = []
   /** By file and stream: how many records were sent. */
   readonly added: number[][] = []
@@ -135,7 +135,7 @@ export class ProducerPool implements Sink {
     return pool
   }
 
-  /** Says which streams each file's chunks go to, and which of its records are there already, by stream. */
+  /** Sets each file's streams, and the records that are already in the log, by file and stream. */
   async begin(places: readonly Place[], there: readonly (readonly number[][])[]): Promise<void> {
     this.#places = places
     const known = there.flatMap((streams, file) =>
@@ -149,17 +149,17 @@ export class ProducerPool implements Sink {
     )
   }
 
-  /** Which thread sends a stream's records: one for all streams of a partition. */
+  /** The thread that sends a stream's records. All streams of a partition share one thread. */
   #senderOf(stream: number): number {
     return (stream % this.#options.partitions) % (this.#options.threadsCount || 1)
   }
 
-  /** True once `strict` has met a reject, or a thread has failed: nothing more is taken. */
+  /** True once a strict run has found a reject, or a thread has failed. */
   get isStopped(): boolean {
     return this.#isStopped || this.#failure !== undefined
   }
 
-  /** Whether a thread has nothing to do. */
+  /** Whether a thread is idle. */
   get isHungry(): boolean {
     return this.#chunksInFlight < this.#threads.length
   }
@@ -168,7 +168,7 @@ export class ProducerPool implements Sink {
     return this.#buffersFree.pop() ?? new Uint8Array(CHUNK_BYTES)
   }
 
-  /** Hands a cut on. Resolves when there is room for another one. */
+  /** Resolves once there is room for another cut. */
   async submit(fileCut: FileCut): Promise<void> {
     this.#throwFailure()
     if (this.#isStopped) return
@@ -210,7 +210,7 @@ export class ProducerPool implements Sink {
     const { rowsStart, table, format, codec, fileIndex: file, number } = flight.fileCut
     const { bytes, length, spans } = cut
     const input: ParserInput = { format, bytes, length, spans, rowsStart, table, codec, keyField }
-    // By the chunk's number in its file, so that another run over the same file does the same.
+    // The stream depends only on the chunk's number in its file, so that every run chooses the same one.
     const { streams, streamFirst } = this.#places[file]
     const stream = (streamFirst + number) % streams
     const packing = this.#isPacked ? { partitions, isStrict } : undefined
@@ -312,7 +312,7 @@ export class ProducerPool implements Sink {
     return this.#bytesInFlight < BYTES_IN_FLIGHT_MAX
   }
 
-  /** Resolves when something has moved. One waits at a time: the thread that feeds. */
+  /** Resolves when a chunk completes or a thread fails. Supports only one waiter, the feeding thread. */
   changed(): Promise<void> {
     return new Promise((resolve) => {
       this.#wake = resolve

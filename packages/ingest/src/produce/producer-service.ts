@@ -25,9 +25,9 @@ function keyBytes(key: Key | undefined): number {
 }
 
 /**
- * Parses the chunks that it is given and sends their records. See `messages.ts` for the protocol.
+ * Parses chunks and sends their records. See `messages.ts` for the protocol.
  *
- * Invariant: the chunks that it sends records of come in the source's order.
+ * Invariant: chunks are sent in source order.
  */
 class ProducerService implements Service<ProducerRequest, ProducerReply> {
   readonly #sender: RecordSender
@@ -60,7 +60,7 @@ class ProducerService implements Service<ProducerRequest, ProducerReply> {
     return this.#sender.close()
   }
 
-  /** A chunk has a pack for each partition of a key, so it may come again. */
+  /** A chunk has one pack per stream, so the same number may occur several times. */
   #beginChunk(chunk: number): void {
     assert(chunk >= this.#chunkSent, 'records are sent in the order of the source')
     this.#chunkSent = chunk
@@ -102,7 +102,7 @@ class ProducerService implements Service<ProducerRequest, ProducerReply> {
     const rejects = new ChunkRejects()
     const packer = new Packer(bytes, { stream, partitions: packing.partitions })
     for (const record of parseChunk(input, rejects)) {
-      // A reject is known once the parser has gone on to the next good record, which is one too far for a strict run.
+      // The parser reports a reject only when it yields the next valid record, which a strict run must not send.
       if (packing.isStrict && rejects.count > 0) break
       packer.add(record)
     }
@@ -156,7 +156,7 @@ class ProducerService implements Service<ProducerRequest, ProducerReply> {
   }
 }
 
-/** `streams`: those that it sends into. */
+/** `streams` are the streams that this producer sends to. */
 export async function startProducer(
   topic: Topic,
   streams: readonly StreamPlace[],

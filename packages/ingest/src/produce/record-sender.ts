@@ -4,20 +4,19 @@ import { type Chain, chainNext } from '../checksum.js'
 import type { Key } from '../parse/parsed-record.js'
 import type { FlushReply, KnownRecords, StreamPlace } from './messages.js'
 
-/** A stream's end in this thread. */
+/** The sending state of one stream. */
 interface Stream {
   producer: Producer
-  /** The stream that its partition has got the latest records from. */
+  /** `latest` is the stream that last sent to the partition. */
   partition: { number: number; latest: Stream | undefined }
-  /** Of what earlier runs have sent, and of what this one sends. */
+  /** Chains over the records of earlier runs, and over those of this run. */
   thereChains: Chain[]
   ownChains: Chain[]
-  /** What is in the log already, by file. */
+  /** By file: the sequence ranges that are already in the log. */
   known: Map<number, number[]>
-  /** Whose records come now, and the sequences of those that are in the log already. */
+  /** The current file, and its remaining sequence ranges that are already in the log. */
   file: number
   there: number[]
-  /** Of the next record that is sent. */
   sequenceNext: number
   /** Whether later runs can resume the stream. */
   isNamed: boolean
@@ -30,27 +29,27 @@ export interface Kept {
   isTombstone: boolean
 }
 
-/** What became of a record. */
+/** The outcome of `trySend`. `there` means that the record was already in the log. */
 export type Sent = 'sent' | 'there' | 'full'
 
 /**
- * Sends records into this thread's streams, and keeps a chain over what each of them has.
+ * Sends records to this thread's streams, and keeps a checksum chain for each.
  *
- * A partition has its records in the order in which they are sent. Runs of earlier versions had several streams for a
- * partition; a run that resumes one of those waits for the acknowledgement of one stream before the next one sends.
+ * A partition stores its records in sending order. Earlier versions used several streams per partition. When such a run is resumed, one
+ * stream's records are acknowledged before the next stream sends.
  */
 export class RecordSender {
   readonly #streams = new Map<number, Stream>()
-  /** One object for all records: it is read at once. */
+  /** Reused for all records, since the producer reads it synchronously. */
   readonly #options: RecordOptions = {}
   #full: Producer | undefined
-  /** Waits until what its partition has got from another stream is there. */
+  /** A stream that waits until another stream's records in the same partition are acknowledged. */
   #waiting: Stream | undefined
-  /** Who has been refused something, and what the next record then met, if anything. */
+  /** A producer whose records were refused, and the error that its next send threw, if any. */
   #refused: { producer: Producer; error?: unknown } | undefined
   #firstSentMs: number | undefined
 
-  /** Opens the streams; resolves when they know how far they came. */
+  /** Opens the streams, and resolves once their last sequences are known. */
   static async open(topic: Topic, places: readonly StreamPlace[]): Promise<RecordSender> {
     const sender = new RecordSender()
     const partitions = new Map(places.map(({ partition: number }) => [number, { number, latest: undefined }]))
@@ -74,21 +73,17 @@ export class RecordSender {
     return sender
   }
 
-  /** The streams' next sequences. */
   nexts(): { stream: number; next: number }[] {
     return [...this.#streams].map(([stream, { producer }]) => ({ stream, next: producer.lastSequence + 1 }))
   }
 
-  /** The file's first records in the stream are in the log already. */
+  /** Skips a file's first records in the stream, which are already in the log. */
   skip({ stream, file, ranges }: KnownRecords): void {
-    // Counted down while they are met; in the thread that feeds, the ranges are still those of the files.
+    // Copy the ranges, because `trySend` consumes them and the feeding thread may share the array.
     this.#streamOf(stream).known.set(file, [...ranges])
   }
 
-  /**
-   * `full` if there was no room: `await ready()`, and try again. Throws what makes this record impossible to take, with
-   * nothing sent.
-   */
+  /** Returns `full` if there is no room; then `await ready()` and try again. Throws, without sending, if the record is unacceptable. */
   trySend(number: number, file: number, value: Uint8Array, key: Key | undefined, hash: number, kept?: Kept): Sent {
     const stream = this.#streamOf(number)
     if (stream.file !== file) {
@@ -98,13 +93,13 @@ export class RecordSender {
     const { there } = stream
     if (there.length > 0) {
       checkSize(value.length + (key === undefined ? 0 : Buffer.byteLength(key)))
-      lengthen(stream, stream.thereChains, there[0], hash)
+      extendChain(stream, stream.thereChains, there[0], hash)
       if (++there[0] === there[1]) there.splice(0, 2)
       return 'there'
     }
     this.#firstSentMs ??= nowMs()
     if (!this.#send(stream, value, key, kept)) return 'full'
-    lengthen(stream, stream.ownChains, stream.sequenceNext++, hash)
+    extendChain(stream, stream.ownChains, stream.sequenceNext++, hash)
     return 'sent'
   }
 
@@ -117,14 +112,15 @@ export class RecordSender {
       return
     }
     if (this.#refused === undefined) return this.#full!.ready()
-    // Tells why.
+    // The flush rejects with the cause of the refusal.
     await this.#refused.producer.flush()
     throw this.#refused.error
   }
 
   /**
-   * Another run counts the records that a stream has in the log, so there must be none after a gap: each one says which it
-   * is, and is refused where one before it was, by a full disk for example. What comes over a pipe has no other run, and ends there too.
+   * A resuming run counts a stream's records in the log, so none may be stored after a gap. Each record carries its sequence, and is
+   * refused if an earlier one was, for example because the disk was full. Piped input cannot be resumed, but also stops at the first
+   * refusal.
    */
   #send(stream: Stream, value: Uint8Array, key: Key | undefined, kept: Kept | undefined): boolean {
     const { producer, sequenceNext, partition, isNamed } = stream
@@ -172,7 +168,7 @@ export class RecordSender {
 
   #streamOf(number: number): Stream {
     const stream = this.#streams.get(number)
-    if (stream === undefined) throw new Error(`stream ${number} is another thread's`)
+    if (stream === undefined) throw new Error(`stream ${number} belongs to another thread`)
     return stream
   }
 }
@@ -182,8 +178,8 @@ function sendExported(producer: Producer, value: Uint8Array, { key, sequence }: 
   return kept.isTombstone ? producer.send(null, options) : producer.sendEncoded(value, options)
 }
 
-/** Adds a record to the latest chain, or begins one where it does not follow that. */
-function lengthen({ producer, partition }: Stream, chains: Chain[], sequence: number, hash: number): void {
+/** Adds a record to the latest chain, or starts a new chain if its sequence is not the next one. */
+function extendChain({ producer, partition }: Stream, chains: Chain[], sequence: number, hash: number): void {
   let chain = chains.at(-1)
   if (chain === undefined || chain.first + chain.records !== sequence) {
     chain = { partition: partition.number, producerId: producer.id, first: sequence, records: 0, chain: 0 }
@@ -193,7 +189,7 @@ function lengthen({ producer, partition }: Stream, chains: Chain[], sequence: nu
   chain.records++
 }
 
-/** As the log refuses it: a record over the limit was not stored by any run. */
+/** Applies the log's own limit, since no earlier run can have stored a larger record. */
 function checkSize(bytes: number): void {
   if (bytes <= RECORD_BYTES_MAX) return
   throw new WalrusError('RECORD_TOO_LARGE', `a record of ${bytes} bytes is over the limit of ${RECORD_BYTES_MAX}`)

@@ -103,7 +103,7 @@ export interface SummaryParts {
   seconds: number
   isCluster: boolean
   isOrdered: boolean
-  /** Null if nothing was read back, or not to the end. */
+  /** Null if verification was skipped or interrupted. */
   verifyResult: { problems: string[]; seconds: number; records: number } | null
   isInterrupted: boolean
 }
@@ -154,7 +154,6 @@ export function statsSince(before: SummaryParts['stats'], now: SummaryParts['sta
   return { ...now, writers, syncs: now.syncs - before.syncs }
 }
 
-/** MB are of 1,000,000 bytes. */
 export const BYTES_PER_MB = 1_000_000
 
 export function perSecond(count: number, seconds: number): number {

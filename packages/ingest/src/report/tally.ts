@@ -23,15 +23,15 @@ export interface Position {
   byte: number
 }
 
-/** What became of one cut of a source. */
+/** The result for one cut of a source. */
 export interface CutResult {
   file: string
   fileIndex: number
-  /** That end in it. */
+  /** The number of lines that end in the cut. */
   lines: number
   sourceBytes: number
   content: ContentCheck
-  /** What of it an earlier run has sent. */
+  /** The part of `content` that an earlier run had sent. */
   there: ContentCheck
   emptyLines: number
   rejectsCount: number
@@ -39,7 +39,7 @@ export interface CutResult {
   rejects: ChunkReject[]
 }
 
-/** Sums up a run. Results are added in the order of the source, so that lines can be counted. */
+/** The totals of a run. Results must be added in source order, so that line numbers are correct. */
 export class Tally {
   readonly content = emptyContent()
   readonly there = emptyContent()
@@ -51,7 +51,7 @@ export class Tally {
   readonly #onReject: (reject: Reject) => void
   #fileIndex = -1
 
-  /** `onReject` is told of the rejects that are described, as they are found. */
+  /** `onReject` is called for each of the first `REJECTS_DESCRIBED_MAX` rejects. */
   constructor(onReject: (reject: Reject) => void) {
     this.#onReject = onReject
   }

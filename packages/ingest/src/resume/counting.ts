@@ -9,17 +9,20 @@ import { ChunkRejects } from '../parse/rejects.js'
 export interface Counted {
   /** By stream. */
   records: number[]
-  /** Chunks, and what was refused in place of one. */
+  /** The number of chunks and refusals. */
   cuts: number
 }
 
-/** A key chooses its partition's stream. Exported records without a key stay together, in their order. Others follow their chunk. */
+/**
+ * A key selects its partition's stream. Exported records without a key are grouped by their original partition, which keeps their order.
+ * All others use their chunk's stream.
+ */
 export function streamOf({ key, exported }: ParsedRecord, streamOfChunk: number, partitions: number): number {
   if (key !== undefined) return partitionOfKey(typeof key === 'string' ? Buffer.from(key) : key, partitions)
   return exported === undefined ? streamOfChunk : exported.partition % partitions
 }
 
-/** Counts the records that a run has sent, or would have sent, of a file, and sends none. */
+/** Counts how many of a file's records belong to each stream, without sending any. */
 export async function countRecords(
   input: OpenInput,
   { streams, streamFirst }: { streams: number; streamFirst: number },

@@ -6,7 +6,7 @@ import { gzipContentBytes, gzipTrailerOf, readGzip } from '../gzip.js'
 import { invalid } from '../options.js'
 import type { Identity } from './ingested-files.js'
 
-/** Enough to tell two logs apart that begin alike, and little to read. */
+/** Enough to distinguish two logs with the same beginning, and cheap to read. */
 const FINGERPRINT_BYTES = 64 * 1024
 
 const BEGINNING_BYTES_MIN = 8
@@ -20,10 +20,10 @@ export function beginningsOf(head: Buffer): number[] {
   return beginnings
 }
 
-/** What a file's bytes say of it, whatever its name is. Of a gzip file, those of its content. */
+/** Identifies a file by its bytes rather than its name. For a gzip file, these are the decompressed bytes. */
 export class FileIdentity {
   readonly path: string
-  /** All that is there; the input may leave out a last line. */
+  /** The full size. The input may exclude an incomplete last line. */
   readonly bytes: number
   #beginnings: readonly number[] = []
   readonly inode: number
@@ -37,7 +37,7 @@ export class FileIdentity {
     this.inode = inode
   }
 
-  /** Of the file that is there now. Undefined if there is none. */
+  /** Identifies the file that is now at `path`. Returns undefined if there is none. */
   static async at(path: string): Promise<FileIdentity | undefined> {
     try {
       const { size, ino } = await stat(path)
@@ -54,29 +54,29 @@ export class FileIdentity {
     return identity
   }
 
-  /** As it will be known once this many of its bytes are ingested. */
+  /** The identity to store once the first `bytes` are ingested. */
   async upTo(bytes: number): Promise<Identity> {
     const beginnings = this.#beginnings.filter((_, index) => BEGINNING_BYTES_MIN << index <= bytes)
     return { inode: this.inode, bytes, fingerprint: await this.#fingerprint(bytes), beginnings }
   }
 
-  /** Whether the file begins with all that another one has. */
+  /** Whether this file begins with all the bytes of `other`. */
   async continues(other: Identity): Promise<boolean> {
     return this.mayContinue(other) && (await this.#fingerprint(other.bytes)) === other.fingerprint
   }
 
-  /** False for most files that do not, without a look at the disk. */
+  /** A quick check that rules out most files without reading from the disk. */
   mayContinue(other: Identity): boolean {
     return other.bytes <= this.bytes && this.beginsLike(other) !== false
   }
 
-  /** Whether the first bytes of both are the same, as far as both go; undefined where too little is there to say so. */
+  /** Whether both files begin with the same bytes. Undefined if either is too short to decide. */
   beginsLike({ beginnings }: Identity): boolean | undefined {
     const last = Math.min(beginnings.length, this.#beginnings.length) - 1
     return last < 0 ? undefined : beginnings[last] === this.#beginnings[last]
   }
 
-  /** Whether the first `bytes`, after which there are more, end with a line: with its newline, or just before it. */
+  /** Whether the first `bytes` end with a newline or are directly followed by one. The file must be longer than `bytes`. */
   async hasLineEnd(bytes: number): Promise<boolean> {
     return (await this.#read(bytes - 1, 2)).includes(NEWLINE)
   }

@@ -4,9 +4,9 @@ import type { Format } from '../format.js'
 import { RULES, type Table } from '../layout.js'
 import type { Group, IngestedFiles, Ranges, SourceFile } from './ingested-files.js'
 
-/** Version 1 put a last line without a newline into another stream, version 2 made one key of several large numbers. */
+/** Version 1 put an unterminated last line into a different stream, and version 2 rounded large numeric keys. */
 const VERSION_MIN = 3
-/** Up to version 4, a run's files were known together and by their paths, since version 5 each one by its bytes. */
+/** Up to version 4, a run's files were identified as a list of paths. Since version 5, each file is identified by its bytes. */
 const VERSION_OF_LISTS = 4
 const VERSION = 5
 
@@ -16,26 +16,26 @@ interface Parsed extends Partial<IngestedFiles> {
   sources?: ListSource[]
 }
 
-/** The files of a run, as versions 3 and 4 noted them. */
+/** The files of a run, as stored by versions 3 and 4. */
 interface ListSource {
   files: { path: string; bytes: number; fingerprint: number }[]
   mapping: {
     formats: Format[]
     delimiters: string[]
     key: string | null
-    /** Of version 4. */
+    /** Only in version 4. */
     tables?: (Pick<Table, 'quote' | 'isSpaced'> & { isExact: boolean; headBytes: number })[]
     lists?: string[]
     streams: number
   }
   offsets: number[]
-  /** By stream: the first sequence, and how many records there are; null while the run is in progress, or where it was killed. */
+  /** By stream: the first sequence and the record count. `counts` is null if the run is in progress or was killed. */
   runs: { firsts: number[]; counts: number[] | null }[]
 }
 
 const checkOf = (content: unknown): number => crc32(JSON.stringify(content))
 
-/** `file`: where the text is kept. `remedy`: what to do to start over. */
+/** For error messages, `file` names where the text is stored, and `remedy` says how to start over. */
 export function parseIngested(read: () => string, file: string, remedy: string): IngestedFiles {
   let parsed: Parsed | null
   try {

@@ -1,19 +1,18 @@
-// How far the files of a topic were ingested, in the words of its producers. Pure.
+// Tracks how much of each file has been ingested into a topic, as ranges of producer sequences. Pure.
 //
-// Records go to the topic in streams: each chunk of a file, or each key, has one, and a stream has one named producer
-// in one partition. Which record goes where depends on the file alone, so that "these sequences of stream s are of this
-// file" says exactly which of its records are there.
+// Records are sent in streams. Each chunk or key maps to one stream, and each stream has one named producer in one partition. The mapping
+// depends only on the file, so a file's sequence ranges in each stream identify exactly which of its records are in the log.
 
 import type { Format } from '../format.js'
 import type { Table } from '../layout.js'
 
-/** Sequences in rising order: pairs of the first one and one past the last. */
+/** Ascending ranges of sequences, as pairs of the first one and one past the last. */
 export type Ranges = number[]
 
-/** The end of what a run is still writing. */
+/** The end of a range that a run is still writing. */
 const OPEN = Number.MAX_SAFE_INTEGER
 
-/** What decides which record of a file is which. Null: not known of a run that an earlier version began. */
+/** The settings that determine a file's records. Except in `key`, null means that an earlier version did not store the value. */
 export interface Reading extends Pick<Table, 'quote' | 'isSpaced' | 'rules'> {
   format: Format
   delimiter: string
@@ -23,22 +22,22 @@ export interface Reading extends Pick<Table, 'quote' | 'isSpaced' | 'rules'> {
   isOldMac: boolean | null
 }
 
-/** What tells a file from others, under whatever name it comes. */
+/** Identifies a file regardless of its name. */
 export interface Identity {
-  /** How many were read, or were to be read. */
+  /** The number of bytes that the run read, or planned to read. */
   bytes: number
-  /** Of the first and the last of them. */
+  /** A CRC of the start and the end of those bytes. */
   fingerprint: number
-  /** CRCs of the first 8, 16, 32 … bytes, which tell most other files at a glance; none where an earlier version noted it. */
+  /** CRCs of the first 8, 16, 32 … bytes, which quickly rule out most other files. Empty in entries from earlier versions. */
   beginnings: number[]
-  /** The file system's number: tells a log that was renamed from one that was copied, where both have the same bytes. */
+  /** Distinguishes a renamed log from a copy with the same bytes. */
   inode: number | null
 }
 
 export interface SourceFile extends Identity {
-  /** Of all bytes, where a run has read them to the end: tells the file once it is compressed. */
+  /** The CRC of all bytes, if a run read the file to its end. Identifies the file after it has been compressed. */
   crc: number | null
-  /** Where it was last. */
+  /** Its last known path. */
   path: string
   reading: Reading
   /** Its chunks are distributed over this many streams, the first chunk to `streamFirst`. */
@@ -46,30 +45,30 @@ export interface SourceFile extends Identity {
   streamFirst: number
   /** By partition: the offset before its first record. */
   offsets: number[]
-  /** By stream: its records. */
+  /** By stream: the sequences of its records. */
   ranges: Ranges[]
 }
 
 /**
- * Records of several files, one file after the other, with no note of where each file ends, because the run was killed. A run that
- * resumes one of the files counts their records.
+ * The records of several consecutive files whose boundaries were not stored, because the run was killed. A run that resumes one of the
+ * files finds the boundaries by counting records.
  */
 export interface Group {
-  /** Indexes of the files, as they were read. */
+  /** Indexes of the files, in reading order. */
   files: number[]
   /** By stream. */
   ranges: Ranges[]
-  /** Chunks were numbered through all files, as earlier versions did: `streamFirst` holds for the first one alone. */
+  /** Chunks were numbered continuously across the files, as in earlier versions, so `streamFirst` is valid only for the first file. */
   isNumberedThrough: boolean
 }
 
-/** The files of a topic, the latest ones last. */
+/** The files of a topic, oldest first. */
 export interface IngestedFiles {
   files: SourceFile[]
   groups: Group[]
 }
 
-/** The oldest are forgotten; an ingest of them then starts over. */
+/** The oldest entries above this limit are dropped, and ingesting those files starts over. */
 const FILES_MAX = 10_000
 
 export const nothingIngested = (): IngestedFiles => ({ files: [], groups: [] })
@@ -79,20 +78,20 @@ export const countOf = (ranges: Ranges): number =>
 
 export const hasRecords = ({ ranges }: { ranges: Ranges[] }): boolean => ranges.some(({ length }) => length > 0)
 
-/** Those of which something is in the log, or may be. */
+/** The files that have, or may have, records in the log. */
 export function filesWithRecords({ files, groups }: IngestedFiles): SourceFile[] {
   const grouped = new Set(groups.flatMap((group) => group.files))
   return files.filter((file, index) => file.bytes > 0 && (hasRecords(file) || grouped.has(index)))
 }
 
-/** Ranges that follow others; those that meet become one. */
+/** Appends `more` to `ranges`, merging adjacent ranges. */
 export function joined(ranges: Ranges, more: Ranges): Ranges {
   return more.length > 0 && ranges.at(-1) === more[0]
     ? [...ranges.slice(0, -1), ...more.slice(1)]
     : [...ranges, ...more]
 }
 
-/** The first `count` sequences, and the others. */
+/** Splits the ranges after the first `count` sequences. */
 export function split(ranges: Ranges, count: number): [Ranges, Ranges] {
   const taken: Ranges = []
   let left = count
@@ -114,15 +113,15 @@ const joinedAll = (ranges: Ranges[], more: Ranges[]): Ranges[] =>
   })
 
 /**
- * What the log holds: `nexts` are, by stream, one past the last sequence that was accepted. A run that was killed has come so far;
- * where the log has lost its end with the power, runs are shorter than they were.
+ * Clamps all ranges to the log. `nexts` is, by stream, one past the last accepted sequence. This closes the open ranges of a killed run,
+ * and shortens ranges whose records were lost in a power failure.
  */
 export function settle({ files, groups }: IngestedFiles, nexts: readonly number[]): IngestedFiles {
   const clamp = (ranges: Ranges[]) => ranges.map((edges, stream) => upTo(edges, nexts[stream]))
   const settled: IngestedFiles = { files: files.map((file) => ({ ...file, ranges: clamp(file.ranges) })), groups: [] }
   for (const group of groups) {
     const ranges = clamp(group.ranges)
-    if (group.files.length === 1) give(settled.files, group.files[0], ranges)
+    if (group.files.length === 1) addRanges(settled.files, group.files[0], ranges)
     else if (hasRecords({ ranges })) settled.groups.push({ ...group, ranges })
   }
   return settled
@@ -133,11 +132,11 @@ function upTo(ranges: Ranges, end: number): Ranges {
   return edges.filter((edge, index) => edge !== edges[index % 2 === 0 ? index + 1 : index - 1])
 }
 
-function give(files: SourceFile[], index: number, ranges: Ranges[]): void {
+function addRanges(files: SourceFile[], index: number, ranges: Ranges[]): void {
   files[index] = { ...files[index], ranges: joinedAll(files[index].ranges, ranges) }
 }
 
-/** Gives the first file of a group its own: `records` are, by stream, how many it has, and `cuts` how many chunks. */
+/** Splits the first file's ranges off a group. `records` is that file's record count by stream, and `cuts` its number of chunks. */
 export function share(
   { files, groups }: IngestedFiles,
   group: Group,
@@ -150,7 +149,7 @@ export function share(
   })
   const left = { ...group, files: others, ranges: shared.map(([, rest]) => rest) }
   const given = [...files]
-  give(
+  addRanges(
     given,
     index,
     shared.map(([own]) => own),
@@ -159,20 +158,20 @@ export function share(
     const [next] = others
     given[next] = { ...given[next], streamFirst: (streamFirst + cuts) % streams }
   }
-  // The last one has what the others have not.
-  if (others.length === 1) give(given, others[0], left.ranges)
+  // The last file gets the remaining records.
+  if (others.length === 1) addRanges(given, others[0], left.ranges)
   const isOver = others.length === 1 || !hasRecords(left)
   return { files: given, groups: groups.flatMap((other) => (other !== group ? [other] : isOver ? [] : [left])) }
 }
 
-/** Begins a run over these files, which stand for those at the indexes `replaced`. They have been settled. */
+/** Begins a run over the files in `run`, which replace the entries at the indexes `replaced`. Call `settle` first. */
 export function begin(
   ingested: IngestedFiles,
   run: readonly SourceFile[],
   replaced: ReadonlySet<number>,
   nexts: readonly number[],
 ): IngestedFiles {
-  // What nothing of is there needs no name; but a group counts on its files.
+  // Drop the entries without records, unless a group refers to them.
   const grouped = new Set(ingested.groups.flatMap((group) => group.files))
   const kept = ingested.files.flatMap((file, index) => {
     return grouped.has(index) || (!replaced.has(index) && hasRecords(file)) ? [index] : []
@@ -186,9 +185,9 @@ export function begin(
   return { files, groups: [...groups, { files: own, ranges, isNumberedThrough: false }] }
 }
 
-/** What a run has done with a file. */
+/** A run's result for one file. */
 export interface Done {
-  /** By stream: how many records it has sent. */
+  /** By stream: how many records were sent. */
   added: readonly number[]
   crc: number | undefined
 }
@@ -200,7 +199,7 @@ export function end(ingested: IngestedFiles, done: readonly Done[]): IngestedFil
   let left = ranges
   for (const [index, file] of files.entries()) {
     const shared = left.map((edges, stream) => split(edges, done[index].added[stream] ?? 0))
-    give(
+    addRanges(
       ended.files,
       file,
       shared.map(([own]) => own),

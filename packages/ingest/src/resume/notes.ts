@@ -5,18 +5,18 @@ import { invalid } from '../options.js'
 import { parseIngested, textOfIngested } from './ingest-json.js'
 import { type IngestedFiles, nothingIngested } from './ingested-files.js'
 
-/** Where it is kept which records of a topic are of which file. */
+/** Storage for a topic's `IngestedFiles`. */
 export interface Notes {
-  /** Empty where nothing was ingested from files, or there is no topic yet. */
+  /** The result is empty if no files were ingested, or the topic does not exist yet. */
   read(): Promise<IngestedFiles>
-  /** Resolves when it is durable. Where it rejects with `DISK_FULL`, the notes are what they were. */
+  /** Resolves once the notes are durable. After `DISK_FULL`, they are unchanged. */
   write(ingested: IngestedFiles): Promise<void>
   close?(): Promise<void>
 }
 
 const FILE_NAME = 'ingest.json'
 
-/** In the topic's directory, which the log's lock guards against other processes. */
+/** Stores the notes in the topic's directory, which the log's lock protects from other processes. */
 export function notesInDirectory(directory: string): Notes {
   const file = join(directory, FILE_NAME)
   const fs = new NodeFileSystem()
@@ -38,8 +38,8 @@ const NOTES_TOPIC = 'walrus-ingest'
 const NOTES_SEGMENT_BYTES = 1024 * 1024
 
 /**
- * In a cluster, so that any host can resume a run: the latest record of the topic's name in `walrus-ingest`. There is no lock.
- * The notes' producer has a name instead, so a run that is still going writes none once this one has read them.
+ * Stores the notes in `walrus-ingest`, keyed by topic name, so that any host can resume a run. Instead of a lock, a named producer fences
+ * the writes of any earlier run before this one reads the notes.
  */
 export async function notesInCluster(walrus: Walrus, topic: string): Promise<Notes> {
   if (topic === NOTES_TOPIC) throw invalid('topic', `${topic} is reserved for ingest progress; name another --topic`)
@@ -50,7 +50,7 @@ export async function notesInCluster(walrus: Walrus, topic: string): Promise<Not
   })
   const producer = notes.producer({ producerId: topic, trace: false })
   await producer.ready()
-  // Notes of an earlier topic of that name count for nothing.
+  // Notes from an earlier topic with the same name are ignored.
   const createdMs = async (): Promise<number | undefined> =>
     (await walrus.topics()).find(({ name }) => name === topic)?.createdMs
   return {

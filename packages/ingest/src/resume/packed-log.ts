@@ -5,8 +5,8 @@ import { BEGINNING_BYTES_MAX, beginningsOf } from './file-identity.js'
 import type { SourceFile } from './ingested-files.js'
 
 /**
- * A gzip file that has not been decompressed, such as one that `logrotate` has made of an old log. Its trailer usually shows that it was
- * ingested already, which spares each run from cron the work of decompressing all old logs.
+ * A gzip file that has not been decompressed, such as an old log from `logrotate`. Its trailer usually shows that it was already ingested,
+ * so a periodic run need not decompress all old logs.
  */
 export interface PackedLog extends GzipTrailer {
   input: Input
@@ -33,7 +33,7 @@ export async function packedLogOf(input: Input): Promise<PackedLog | undefined> 
   }
 }
 
-/** Whether its content is exactly what was ingested. The beginnings count too, because the trailer describes only the last member. */
+/** Whether its content is exactly what was ingested. Also compares `beginnings`, because the trailer describes only the last member. */
 export function isPackedFrom(log: PackedLog, { crc, bytes, beginnings }: SourceFile): boolean {
   return crc === log.crc && bytes % 2 ** 32 === log.bytes && beginnings.every((one, at) => one === log.beginnings[at])
 }

@@ -8,7 +8,7 @@ import { FileIdentity } from './file-identity.js'
 import type { SourceFile } from './ingested-files.js'
 import { isPackedFrom, type PackedLog } from './packed-log.js'
 
-/** Gzip files that were ingested whole, each with what is known of it. They need not be read. */
+/** Gzip files that were completely ingested and need not be read, each with its stored entry. */
 export type Skipped = ReadonlyMap<PackedLog, SourceFile>
 
 export async function skippedOf(
@@ -28,7 +28,7 @@ export async function skippedOf(
   return skipped
 }
 
-/** Gives each file a source whose bytes it begins with, if there is one. */
+/** Matches each file with a stored entry whose bytes are a prefix of the file, if there is one. */
 async function match(
   files: readonly FileIdentity[],
   sources: readonly SourceFile[],
@@ -37,10 +37,10 @@ async function match(
   for (const file of files) continued.push(await sourcesOf(file, sources))
   const left = new Set(sources)
   const found = files.map((): SourceFile | undefined => undefined)
-  const take = async (isIt: (file: FileIdentity, source: SourceFile) => boolean | Promise<boolean>) => {
+  const take = async (isMatch: (file: FileIdentity, source: SourceFile) => boolean | Promise<boolean>) => {
     for (const [index, file] of files.entries()) {
       for (const source of continued[index]) {
-        if (found[index] !== undefined || !left.has(source) || !(await isIt(file, source))) continue
+        if (found[index] !== undefined || !left.has(source) || !(await isMatch(file, source))) continue
         found[index] = source
         left.delete(source)
       }
@@ -54,8 +54,8 @@ async function match(
 }
 
 /**
- * Finds what earlier runs have taken of files, by their bytes: a renamed log resumes under its new name, and a file with its old
- * name may be a new one. Undefined where that is nothing. Throws where several files, or none, may be what was taken.
+ * Finds each file's entry from earlier runs, or undefined for a new file. It matches by content, so a renamed log resumes under its new
+ * name, and a file under the old name may be new. Throws if the match is ambiguous, or a partly ingested file seems to be missing.
  */
 export async function recognise(
   files: readonly FileIdentity[],
@@ -83,7 +83,7 @@ export async function recognise(
   return found
 }
 
-/** Those whose bytes a file begins with: the longest ones first, and of these the latest. */
+/** The entries whose bytes are a prefix of the file, sorted by longest and then by newest. */
 async function sourcesOf(file: FileIdentity, sources: readonly SourceFile[]): Promise<SourceFile[]> {
   const found: SourceFile[] = []
   for (const source of sources) if (file.mayContinue(source) && (await file.continues(source))) found.unshift(source)
@@ -93,14 +93,14 @@ async function sourcesOf(file: FileIdentity, sources: readonly SourceFile[]): Pr
 const isSameLog = (file: { path: string }, other: { path: string }): boolean =>
   logOf(file.path) !== undefined && logOf(file.path) === logOf(other.path)
 
-/** Whether a file is where it was: then another one with the same bytes is no new name of it. */
+/** Whether the ingested file is still at its path. If so, another file with the same bytes is a copy, not a rename. */
 async function isInPlace(source: SourceFile): Promise<boolean> {
   return (await (await FileIdentity.at(source.path))?.continues(source)) ?? false
 }
 
 /**
- * Some programs copy a log, and then cut it to nothing. What was written to it between the two is missing in the copy, but may have been
- * taken. Reading back shows whether the lines are the same.
+ * Finds the entry for a log that was rotated by copying and truncating. Lines written between those steps are missing from the copy, but
+ * may have been ingested. Verification checks that the remaining lines match.
  */
 function longerCopy(file: FileIdentity, left: ReadonlySet<SourceFile>): SourceFile | undefined {
   const log = logOf(file.path)
@@ -108,7 +108,7 @@ function longerCopy(file: FileIdentity, left: ReadonlySet<SourceFile>): SourceFi
   return [...left].find((source) => isSameLog(file, source) && source.bytes > file.bytes && file.beginsLike(source))
 }
 
-/** A log that is just being copied is there twice. */
+/** A log exists twice while it is being copied. */
 async function checkCopy(file: FileIdentity, files: readonly FileIdentity[]): Promise<void> {
   const path = logOf(file.path)
   const log = path === undefined || path === file.path ? undefined : files.find((other) => other.path === path)
@@ -119,7 +119,7 @@ async function checkCopy(file: FileIdentity, files: readonly FileIdentity[]): Pr
   )
 }
 
-/** A file that is just being compressed or decompressed is there twice, and so is one after `gzip --keep`. */
+/** A file exists twice while it is being compressed or decompressed, and after `gzip --keep`. */
 async function checkTwin(file: FileIdentity, files: readonly FileIdentity[]): Promise<void> {
   const twin = files.find(({ path }) => path === `${file.path}.gz` || `${path}.gz` === file.path)
   if (twin === undefined || twin.bytes === 0) return
@@ -131,7 +131,7 @@ async function checkTwin(file: FileIdentity, files: readonly FileIdentity[]): Pr
   )
 }
 
-/** Nothing named begins with what was taken from a file's path. */
+/** Checks a file whose path was ingested before, when none of the named files begins with the ingested bytes. */
 async function checkReplaced(
   file: FileIdentity,
   former: SourceFile,

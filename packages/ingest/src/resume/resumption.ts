@@ -24,11 +24,11 @@ import type { Notes } from './notes.js'
 import { isPacked, type PackedLog } from './packed-log.js'
 import { changed, recognise, skippedOf } from './recognition.js'
 
-/** Names that the streams' producers have, one for each round over the partitions. */
+/** The producer id of a stream. Streams in different partitions share an id, with one id per round over the partitions. */
 export const streamName = (stream: number, partitions: number): string =>
   `walrus-ingest-${Math.floor(stream / partitions)}`
 
-/** A file's records are counted by stream. After partitions were added, a key, or a stream past the old partitions, has another one. */
+/** A file's records are counted by stream. Adding partitions remaps keys, and any streams beyond the old partition count. */
 function requireSameStreams({ path, offsets, reading, streams }: SourceFile, partitions: number): void {
   const before = offsets.length
   const followsChunks = reading.key === null && reading.format !== 'export'
@@ -39,7 +39,7 @@ function requireSameStreams({ path, offsets, reading, streams }: SourceFile, par
   )
 }
 
-/** Which streams a file's chunks go to: the first one to `streamFirst`, and so on in turn. */
+/** A file's chunks are assigned to `streams` streams round-robin, starting with `streamFirst`. */
 export interface Place {
   streams: number
   streamFirst: number
@@ -52,7 +52,7 @@ export interface ResumptionOptions {
   key: string | undefined
   /** Skip what earlier runs ingested from the same files. */
   isResume: boolean
-  /** Looks into a file; `format`: the one in which it was read before. */
+  /** Opens a file and detects its layout. `format` is the format that an earlier run used. */
   open(input: Input, format?: Format): Promise<OpenInput>
 }
 
@@ -60,20 +60,20 @@ export interface ResumptionOptions {
 interface Part {
   input: OpenInput
   identity: FileIdentity
-  /** Index of what earlier runs have taken of it. */
+  /** The index of its entry from earlier runs. */
   known: number | undefined
 }
 
 /**
- * What a run over files does to be resumable: it keeps to streams that depend on each file alone, and says in the topic's
- * notes where it began, and at its end which records are whose. `open`, then `begin` when the producers have said how far they came, and
- * `end` when everything is acknowledged.
+ * Makes a run over files resumable. It assigns streams that depend only on each file, stores the starting sequences in the topic's notes,
+ * and finally stores each file's ranges. Call `open`, then `begin` once the producers have reported their sequences, and `end` once
+ * everything is acknowledged.
  */
 export class Resumption {
   readonly #notes: Notes
   readonly #key: string | undefined
   readonly #parts: readonly Part[]
-  /** What the run takes once more. */
+  /** The entries of files that this run ingests again from the start. */
   readonly #replaced: ReadonlySet<number>
   #ingested: IngestedFiles
   /** By file. */
@@ -95,14 +95,14 @@ export class Resumption {
     this.#replaced = replaced
   }
 
-  /** Throws `INVALID_ARGUMENT` where it is not clear what was taken of the files, or they were read in another way. */
+  /** Throws `INVALID_ARGUMENT` if it is unclear how much of the files was ingested, or they were read with different options. */
   static async open(options: ResumptionOptions): Promise<Resumption> {
     const { notes, key, isResume, open } = options
     let ingested = nothingIngested()
     try {
       ingested = await notes.read()
     } catch (error) {
-      // A run that starts over can ignore damaged notes. But those of a cluster that does not answer must not be replaced.
+      // A run that starts over can ignore corrupt notes. It must not overwrite notes just because the cluster did not respond.
       if (isResume || !isWalrusError(error) || !['SEGMENT_CORRUPT', 'FORMAT_VERSION'].includes(error.code)) throw error
     }
     const { files } = ingested
@@ -115,7 +115,7 @@ export class Resumption {
       let input = inputs[index]
       if (source) {
         const { format } = source.reading
-        // Its name may say something else by now.
+        // After a rename, the extension may suggest a different format.
         if (format !== input.layout.format) input = await open({ ...input, sizeBytes: input.fileBytes }, format)
         input = await inputAsBefore(input, identity, source)
         await checkReading(input, identity, source, key)
@@ -129,24 +129,24 @@ export class Resumption {
     return new Resumption(options, ingested, parts, replaced)
   }
 
-  /** To be read as the runs before have read them. */
+  /** The inputs, with the layouts that earlier runs used. */
   get inputs(): readonly OpenInput[] {
     return this.#parts.map(({ input }) => input)
   }
 
-  /** How many streams have to be opened, so that all runs before can be counted. */
+  /** The number of streams to open, including all that earlier runs used. */
   streamsOf(partitions: number): number {
     return Math.max(partitions, ...this.#ingested.files.map(({ streams }) => streams))
   }
 
   /**
-   * Notes durably that the run begins. `nexts` are, by stream, one past the last sequence that is in the log; `offsets`
-   * the partitions' ends. Returns which records are there already, by file and stream.
+   * Durably records the start of the run. `nexts` is, by stream, one past the last sequence in the log, and `offsets` are the partitions'
+   * ends. Returns the ranges that are already in the log, by file and stream.
    */
   async begin(nexts: readonly number[], offsets: readonly number[]): Promise<Ranges[][]> {
     const partitions = offsets.length
     this.#ingested = settle(this.#ingested, nexts)
-    await this.#shareGroups(partitions)
+    await this.#splitGroups(partitions)
     const { files } = this.#ingested
     const replaced = new Set(this.#replaced)
     const run: SourceFile[] = []
@@ -165,7 +165,7 @@ export class Resumption {
       const ownOffsets = offsets.map((offset, partition) => Math.min(offset, before?.offsets[partition] ?? offset))
       this.#offsets = this.#offsets.map((offset, partition) => Math.min(offset, ownOffsets[partition]))
       if (known !== undefined) replaced.add(known)
-      // Of a copy that lacks the end, what has more stays known.
+      // If the file is a copy that lacks the end, keep the longer entry.
       const isCopy = before !== undefined && before.bytes > input.sizeBytes!
       this.#isCopy.push(isCopy)
       const own = isCopy
@@ -185,7 +185,7 @@ export class Resumption {
     return there
   }
 
-  /** Notes which of the run's records are whose. */
+  /** Stores which of the run's records belong to which file. */
   async end(done: readonly Done[]): Promise<void> {
     this.#ingested = end(
       this.#ingested,
@@ -199,23 +199,23 @@ export class Resumption {
     return this.#places
   }
 
-  /** Where, by partition, the first record of any of the files may be. */
+  /** By partition: the lowest offset that a record from these files can have. */
   get offsets(): readonly number[] {
     return this.#offsets
   }
 
-  /** False where runs of an earlier version have sent from several threads to a partition, which mixed a file's chunks. */
+  /** False if an earlier version sent to one partition from several threads, which reordered a file's chunks. */
   get isOrdered(): boolean {
     return this.#isOrdered
   }
 
-  /** Whether nothing that earlier runs have sent was forgotten since; `firsts` are the partitions' first offsets. */
+  /** Whether all records of earlier runs are still in the log. `firsts` are the partitions' first offsets. */
   isWhole(firsts: readonly number[]): boolean {
     return this.offsets.every((offset, partition) => firsts[partition] <= offset)
   }
 
-  /** Finds out which records of a run that was killed are of the files that this one resumes. */
-  async #shareGroups(partitions: number): Promise<void> {
+  /** Attributes the records of a killed run to the files that this run resumes. */
+  async #splitGroups(partitions: number): Promise<void> {
     const key = this.#key
     for (;;) {
       const { files, groups } = this.#ingested
@@ -238,7 +238,7 @@ export class Resumption {
   }
 }
 
-/** Opens the gzip files that may have something new, and leaves the others out. */
+/** Opens the gzip files that may contain new records, and skips the others. */
 async function filesToRead({ inputs: named, open }: ResumptionOptions, sources: readonly SourceFile[]) {
   const identityOf = ({ path, fileBytes, inode, gzipBytes }: OpenInput): Promise<FileIdentity> =>
     FileIdentity.of(path!, fileBytes!, inode!, gzipBytes)
@@ -274,21 +274,21 @@ function readingOf(
   }
 }
 
-/** What an earlier run has told by less of a file, or by other rules, holds for all of it. */
+/** Keeps the layout that an earlier run detected, even if that run saw less of the file or used older rules. */
 async function inputAsBefore(input: OpenInput, identity: FileIdentity, source: SourceFile): Promise<OpenInput> {
   const { layout, sizeBytes, fileBytes } = input
   const { bytes, reading } = source
   const { quote, isSpaced, rules } = reading
   const table = layout.table && { ...layout.table, quote, isSpaced, rules }
   if (table && rules <= RULES.blanksCount) table.columns = table.columns.slice(0, table.columnsNamed)
-  // By the rules of that time, a newline at the end was one that all lines had.
+  // Under the old rules, a final line feed meant that all lines ended with one.
   const isOldMac = reading.isOldMac ?? (layout.isOldMac && !(await identity.hasNewlineAt(bytes - 1)))
-  // It took a last line without an end that this one would leave.
+  // The earlier run ingested an unterminated last line, which this run would leave out.
   const hasTakenAll = bytes > sizeBytes! && bytes === fileBytes
   return { ...input, sizeBytes: hasTakenAll ? bytes : sizeBytes, layout: { ...layout, table, isOldMac } }
 }
 
-/** The options that say how a file is read; the other words of `Reading` follow from the file itself. */
+/** The fields of `Reading` that options control. The others are detected from the file. */
 const OPTIONS = {
   format: 'format',
   delimiter: 'delimiter',
@@ -310,18 +310,18 @@ async function checkReading(
     throw changed(`${path} was ingested with ${before} for the option ${OPTIONS[name]}`, 'resume with the same value')
   }
   if (bytes >= identity.bytes) return
-  // Its former last record has moved.
+  // Appending to a JSON document changes the bytes after its former last record.
   if (reading.format === 'json') {
     throw changed(
       `${path} has grown, and a file of format json cannot be resumed once it grows`,
       'ingest it without --resume',
     )
   }
-  // The earlier run may have taken the beginning of the line as a record, which nothing can take back.
+  // The earlier run may have stored the beginning of the line as a record, which cannot be undone.
   if (!(await identity.hasLineEnd(bytes))) {
     throw changed(
       `${path} had an unterminated last line when it was ingested (up to byte ${bytes}), and that line has grown since`,
-      'ingest what is new from a file of its own, or all of it without --resume',
+      'ingest the new data from a separate file, or the whole file without --resume',
     )
   }
 }

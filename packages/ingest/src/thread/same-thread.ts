@@ -1,6 +1,6 @@
 import type { Server, Started } from './service.js'
 
-/** Has its service in the thread that asks: for so little to do that another one would take longer to start. */
+/** Runs a service on the calling thread, for jobs that take less time than starting a thread. */
 export class SameThread<Request, Reply> implements Server<Request, Reply> {
   readonly #started: Promise<Started<Request, Reply>>
   #latest: Promise<unknown>

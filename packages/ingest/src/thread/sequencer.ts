@@ -1,4 +1,4 @@
-/** Takes what comes in any order, and hands it on in the order of its numbers, which begin at 0 and leave none out. */
+/** Accepts values in any order, and delivers them in sequence order. Sequences start at 0 and have no gaps. */
 export class Sequencer<T> {
   readonly #waiting = new Map<number, T>()
   readonly #take: (value: T) => void

@@ -25,7 +25,7 @@ export function serve<Request, Reply, Options>(start: Start<Request, Reply, Opti
       return answer.reply
     },
     async end() {
-      // Closing is not the caller's business any more: a failure before has been told, and hides a later one.
+      // Ignore errors while closing. Any earlier failure has been reported, and takes precedence.
       await service?.close().catch(() => {})
       await walrus?.close().catch(() => {})
       port.close()

@@ -1,6 +1,6 @@
 import type { Topic, WalrusHandle } from '@walrus-log/actors'
 
-/** What a handler answers with; the buffers named in `transfer` go along without a copy. */
+/** A handler's reply. The buffers in `transfer` are transferred instead of copied. */
 export interface Answer<Reply> {
   reply: Reply
   transfer?: ArrayBuffer[]
@@ -11,7 +11,7 @@ export interface Service<Request, Reply> {
   close(): Promise<void>
 }
 
-/** A service that is ready, and what it says first. */
+/** A running service and its startup reply. */
 export interface Started<Request, Reply> {
   service: Service<Request, Reply>
   reply: Reply
@@ -19,7 +19,7 @@ export interface Started<Request, Reply> {
 
 export type Start<Request, Reply, Options> = (topic: Topic, options: Options) => Promise<Started<Request, Reply>>
 
-/** What the thread of a service answers, one call after the other. */
+/** The calls that a service's thread handles, one at a time. */
 export interface ServiceCalls<Request, Reply> {
   start(): Reply
   handle(request: Request): Reply
@@ -32,13 +32,12 @@ export interface ServiceData<Options> {
   options: Options
 }
 
-/** Has a service that answers requests one after another, in the order of asking. One that fails answers nothing any more. */
+/** Runs a service that handles requests one at a time, in order. After a failure it handles no more. */
 export interface Server<Request, Reply> {
-  /** Requests without an answer yet. */
   readonly pendingCount: number
   started(): Promise<Reply>
   call(request: Request, transfer?: ArrayBuffer[]): Promise<Reply>
-  /** Lets the service finish what it was asked, and end. */
+  /** Finishes the pending requests, then stops the service. */
   end(): Promise<void>
   terminate(): Promise<void>
 }

@@ -2,10 +2,10 @@ import { type StartedThread, startThread } from '@walrus-log/actors/internal/run
 import { type AnswerMessage, Calls, decodeError, ownWords } from '@walrus-log/core'
 import type { Server, ServiceCalls, ServiceData } from './service.js'
 
-/** Has its service in a thread of its own. */
+/** Runs a service on its own thread. */
 export class Thread<Request, Reply, Options> implements Server<Request, Reply> {
   readonly #thread: StartedThread
-  /** Each with the buffers that go along without a copy. */
+  /** Each call carries its transfer list. */
   readonly #calls: Calls<ServiceCalls<Request, Reply>, ArrayBuffer[]>
   #failure: Error | undefined
   #isEnding = false
@@ -19,7 +19,7 @@ export class Thread<Request, Reply, Options> implements Server<Request, Reply> {
     thread.onMessage((answer: AnswerMessage) => this.#receive(ownWords(answer)))
     void thread.ended.then(({ reason, error }) => {
       if (reason !== 'exited') this.#fail(error!)
-      else if (!this.#isEnding) this.#fail(new Error(`a worker thread of the run ended by itself: ${error!.message}`))
+      else if (!this.#isEnding) this.#fail(new Error(`an ingest worker thread exited unexpectedly: ${error!.message}`))
     })
   }
 
@@ -48,7 +48,7 @@ export class Thread<Request, Reply, Options> implements Server<Request, Reply> {
     await this.#thread.terminate()
   }
 
-  /** A service that has failed answers nothing any more. */
+  /** A failed service sends no more replies, so one failure rejects all calls. */
   #receive(answer: AnswerMessage): void {
     if (answer[0] === 'failure') this.#fail(decodeError(answer[2]))
     else this.#calls.receive(answer)

@@ -7,13 +7,13 @@ export interface VerifyRequest {
   partition: number
   from: number
   next: number
-  /** Records of others, in the same partition at the same time, are not looked at. */
+  /** Records that other producers wrote to the partition in the meantime are ignored. */
   producers: VerifiedProducer[]
   /** Times, headers and tombstones are compared too. */
   isExport: boolean
 }
 
-/** Whose records are looked at: those whose sequences are in one of these ranges, which rise. */
+/** A producer whose records are verified, with the ascending ranges of their sequences. */
 export interface VerifiedProducer {
   producerId: number
   ranges: { first: number; records: number }[]

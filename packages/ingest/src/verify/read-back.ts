@@ -6,7 +6,7 @@ import type { VerifiedProducer, VerifyReply, VerifyRequest } from './messages.js
 
 const NO_BYTES = new Uint8Array(0)
 
-/** Reads a partition, and sums up what is in it. */
+/** Reads a partition and computes its checksums. */
 async function readBack(
   topic: Topic,
   recordsRead: BigUint64Array,
@@ -21,7 +21,7 @@ async function readBack(
   if (from === next) return { reply: { content, chains: [] } }
   for await (const batch of topic.read({ from, partition })) {
     if (batch.baseOffset >= next) break
-    // What is missing shows in the counts.
+    // Missing records show up in the counts.
     if (batch.gap !== undefined) continue
     const track = tracks.get(batch.producerId)
     if (!track) continue
@@ -45,7 +45,7 @@ async function readBack(
   return { reply: { content, chains } }
 }
 
-/** Which of a producer's records are looked at. They come in the order of their sequences. */
+/** Maps a producer's records to their chains. Records must arrive in sequence order. */
 class Track {
   readonly #partition: number
   readonly #producerId: number
@@ -83,7 +83,7 @@ class Track {
   }
 }
 
-/** `progress`: records read so far, by all who read: one BigUint64 that they add to. */
+/** `progress` is one BigUint64, to which all threads add the number of records that they have read. */
 export async function startReadingBack(
   topic: Topic,
   progress: SharedArrayBuffer,

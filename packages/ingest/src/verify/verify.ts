@@ -7,29 +7,29 @@ import { Thread } from '../thread/thread.js'
 import type { VerifiedProducer, VerifyReply, VerifyRequest } from './messages.js'
 import { startReadingBack } from './read-back.js'
 
-/** How often `onProgress` is told while the verifiers read. */
+/** The interval between calls of `onProgress`. */
 const PROGRESS_MS = 100
-/** A thread takes as long to start as to read this many. */
-const RECORDS_A_THREAD = 50_000
+/** Starting a thread takes about as long as reading this many records. */
+const RECORDS_PER_THREAD = 50_000
 
 export interface VerifyOptions {
   handle: WalrusHandle
   topic: Topic
-  /** What this run appended to: offsets before and after it. */
+  /** The offset ranges that this run appended to. */
   ranges: { partition: number; from: number; next: number }[]
   /** What the producers sent, in order. */
   chainsSent: Chain[]
-  /** What the source holds. */
+  /** The checksum of the source. */
   contentSource: ContentCheck
   isExport: boolean
-  /** `seconds` since a thread was up and began to read. Not called before. */
+  /** First called once a thread has started reading. `seconds` counts from then. */
   onProgress(records: number, seconds: number): void
   signal: AbortSignal | undefined
 }
 
 /**
- * Reads back what a run has written, the partitions in parallel, and compares it with the source and with what the
- * producers sent. Returns what differs: nothing, if all is well. Rejects with the signal's reason.
+ * Reads back a run's partitions in parallel, and compares them with the source and with what the producers sent. Returns the differences.
+ * Rejects with the signal's reason if it is aborted.
  */
 export async function verify(options: VerifyOptions): Promise<string[]> {
   const { handle, topic, ranges, signal } = options
@@ -39,20 +39,20 @@ export async function verify(options: VerifyOptions): Promise<string[]> {
   const workerData = { handle, topic: topic.name, options: progress }
   const url = new URL('./verifier.worker.js', import.meta.url)
   const records = tasks.reduce((sum, { from, next }) => sum + next - from, 0)
-  const threadsCount = Math.min(tasks.length, usableCores(), Math.ceil(records / RECORDS_A_THREAD))
+  const threadsCount = Math.min(tasks.length, usableCores(), Math.ceil(records / RECORDS_PER_THREAD))
   const threads: Server<VerifyRequest, VerifyReply>[] =
-    records <= RECORDS_A_THREAD
+    records <= RECORDS_PER_THREAD
       ? [new SameThread(() => startReadingBack(topic, progress))]
       : Array.from({ length: threadsCount }, () => new Thread(url, workerData))
   let startMs: number | undefined
   const onStarted = () => {
     startMs ??= performance.now()
   }
-  const tell = () => {
+  const reportProgress = () => {
     if (startMs === undefined) return
     options.onProgress(Number(Atomics.load(new BigUint64Array(progress), 0)), (performance.now() - startMs) / 1000)
   }
-  const timer = setInterval(tell, PROGRESS_MS)
+  const timer = setInterval(reportProgress, PROGRESS_MS)
   let stop = () => {}
   const aborted = new Promise<never>((_, reject) => {
     stop = () => reject(signal?.reason)
@@ -61,7 +61,7 @@ export async function verify(options: VerifyOptions): Promise<string[]> {
   aborted.catch(() => {})
   try {
     const replies = await Promise.race([readAll(threads, tasks, onStarted, options), aborted])
-    tell()
+    reportProgress()
     await Promise.all(threads.map((thread) => thread.end()))
     return differences(options, replies)
   } finally {
@@ -103,7 +103,7 @@ function producersOf(chains: readonly Chain[]): VerifiedProducer[] {
   return [...producers.values()]
 }
 
-/** What is not as it should be, in words. */
+/** Describes each mismatch between the log and what was sent. */
 export function differences(
   { chainsSent, contentSource }: Pick<VerifyOptions, 'chainsSent' | 'contentSource'>,
   replies: readonly VerifyReply[],
@@ -112,9 +112,9 @@ export function differences(
   const contentRead = emptyContent()
   for (const { content } of replies) addContent(contentRead, content)
   if (contentRead.records !== contentSource.records) {
-    found.push(`${contentSource.records} records were taken from the source, ${contentRead.records} are in the log`)
+    found.push(`${contentSource.records} records were read from the source, ${contentRead.records} are in the log`)
   } else if (!isSameContent(contentRead, contentSource)) {
-    found.push('the records in the log are not those of the source: their checksums differ')
+    found.push('the records in the log do not match the source: their checksums differ')
   }
   const nameOf = ({ partition, producerId, first }: Chain) => `${partition}/${producerId}/${first}`
   const chainsRead = new Map(replies.flatMap(({ chains }) => chains.map((chain) => [nameOf(chain), chain] as const)))

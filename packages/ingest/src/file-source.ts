@@ -1,0 +1,82 @@
+import type { FileHandle } from 'node:fs/promises'
+import { gunzip, isGzipDamage } from './gzip.js'
+import { PeekingSource } from './peeking-source.js'
+
+/**
+ * Reads the first `sizeBytes` of a file, and leaves any later growth to the next run. The size is stored for resumption before the file is
+ * read, so the run must stop exactly there.
+ */
+export class FileSource extends PeekingSource {
+  readonly #handle: FileHandle
+  #leftBytes: number
+
+  constructor(handle: FileHandle, sizeBytes: number) {
+    super()
+    this.#handle = handle
+    this.#leftBytes = sizeBytes
+  }
+
+  override get missingBytes(): number {
+    return this.#leftBytes
+  }
+
+  protected override async readMore(space: Uint8Array): Promise<number> {
+    const length = Math.min(space.length, this.#leftBytes)
+    if (length === 0) return 0
+    const { bytesRead } = await this.#handle.read(space, 0, length, null)
+    this.#leftBytes -= bytesRead
+    return bytesRead
+  }
+
+  override close(): Promise<void> {
+    return this.#handle.close()
+  }
+}
+
+/** Reads the first `sizeBytes` of a gzip file's content. Like `FileSource` it fills each buffer, so that both produce the same chunks. */
+export class GzipSource extends PeekingSource {
+  readonly #handle: FileHandle
+  readonly #pieces: AsyncGenerator<Buffer>
+  #piece: Buffer = Buffer.alloc(0)
+  #leftBytes: number
+
+  constructor(handle: FileHandle, gzipBytes: number, sizeBytes: number) {
+    super()
+    this.#handle = handle
+    this.#pieces = gunzip(handle, gzipBytes)
+    this.#leftBytes = sizeBytes
+  }
+
+  override get missingBytes(): number {
+    return this.#leftBytes
+  }
+
+  protected override async readMore(space: Uint8Array): Promise<number> {
+    const length = Math.min(space.length, this.#leftBytes)
+    let bytesRead = 0
+    while (bytesRead < length && (this.#piece.length > 0 || (await this.#maybeNextPiece()))) {
+      const copied = this.#piece.copy(space, bytesRead, 0, length - bytesRead)
+      this.#piece = this.#piece.subarray(copied)
+      bytesRead += copied
+    }
+    this.#leftBytes -= bytesRead
+    return bytesRead
+  }
+
+  async #maybeNextPiece(): Promise<boolean> {
+    try {
+      const { value, done } = await this.#pieces.next()
+      if (!done) this.#piece = value
+      return !done
+    } catch (error) {
+      // The file was intact when it was checked, so it has changed since. The rest is reported as missing.
+      if (isGzipDamage(error)) return false
+      throw error
+    }
+  }
+
+  override async close(): Promise<void> {
+    await this.#pieces.return(undefined)
+    await this.#handle.close()
+  }
+}
