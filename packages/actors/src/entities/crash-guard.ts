@@ -1,16 +1,16 @@
-// Finds the message that ends its shard's thread or process. Messages from the inbox and reminders are delivered again after a crash, so
-// such a message would stop all entities of that thread for good. So would a state whose `restore` or `apply` does that, which is why loads
-// pass through here as messages too.
+// Finds the message that crashes its shard's thread or process. Inbox messages and reminders are redelivered after a crash, so such a
+// message would stop all entities of that thread permanently. A state's `restore` or `apply` can crash the thread too, so loads are
+// guarded like messages.
 //
-// A crash leaves no trace, so a shard notes in the checkpoint what it is about to risk:
+// A crash leaves no trace, so a shard writes crash marks to the checkpoint before it runs messages:
 //
-//   the checkpoint at the opening   the shard
+//   on open, the checkpoint         the shard
 //   has no marks                    stores empty marks before its first message, runs at full speed, and removes them after `WATCH_MS`
-//   has marks                       records for `WATCH_MS` which messages run, each before it starts
+//   has marks                       records each message before it starts, for `WATCH_MS`
 //   lists a message as running      runs that suspect alone
 //   says that a suspect ran alone   counts a crash against it, and refuses it at `CRASHES_MAX`
 //
-// So a healthy shard writes two records, and none per message.
+// A healthy shard therefore writes two records in total, and none per message.
 
 import { createHash } from 'node:crypto'
 import { WalrusError } from '@walrus-log/core'
@@ -23,35 +23,34 @@ import type { EntityPartition } from './storage/entity-log.js'
 import { hasCrashed } from './storage/reminder-set.js'
 import type { CrashMarks } from './storage/states.js'
 
-/** A message that takes longer than this to end its thread is not found. */
+/** A message that takes longer than this to crash its thread is not detected. */
 const WATCH_MS = 60_000
-/** One crash among other messages, and two alone. */
+/** One crash while other messages were running, and two while running alone. */
 const CRASHES_MAX = 3
-/** Bounds the marks, which are written for each turn's messages. Further messages wait for room. */
+/** Limits the size of the marks, which are rewritten for each turn's messages. Further messages wait. */
 const RUNNING_MAX = 1_000
-/** How long a suspect waits for the running messages, and later ones for it. Also the longest wait for room. */
+/** How long a suspect waits for running messages, and later messages for the suspect. Also limits the wait at `RUNNING_MAX`. */
 const HOLD_MS = 5_000
-/** The same in a suspect's first run. A thousand slow messages may have become suspects together. */
+/** Replaces `HOLD_MS` in a suspect's first run, because a thousand slow messages may have become suspects together. */
 const FIRST_HOLD_MS = 50
 
-/** A key whose load has crashed is not loaded for reminders and checkpoints for this long, or until the next opening. */
+/** A key whose load crashed is not loaded for reminders or checkpoints for this long, or until the partition is reopened. */
 const REFUSED_LOAD_MS = 3_600_000
 const LOAD_METHOD = 'restore or apply'
 
-/** The entity that has taken a message. */
+/** The entity that received a message. */
 export interface Guarded {
   start(message: Message): void
   refuse(message: Message, error: Error): void
 }
 
-/** What the guard needs of its shard. */
 interface GuardParts {
   readonly kernel: Pick<KernelParts, 'setAlarm' | 'services'>
   readonly log: EntityPartition
   /** Resolves when the marks are durable. If it rejects, the shard has failed. */
   store(marks: CrashMarks | undefined): Promise<void>
   onRefused(message: Message, error: Error): void
-  /** Starts the loads that an opening has left for later. False: there are none. */
+  /** Starts the loads that were deferred when the partition was opened. Returns false if there are none. */
   maybeLoadBacklog(): boolean
 }
 
@@ -62,22 +61,22 @@ interface Held {
   readonly token: number
 }
 
-/** A crash ends all shards of a thread, so they all wait for the suspect of one. */
+/** A crash kills all shards of a thread, so they all wait while one of them runs a suspect. */
 interface Thread {
   readonly guards: Set<CrashGuard>
-  /** The guard whose suspect is about to run, or runs. */
+  /** The guard whose suspect is running or about to run. */
   holder: CrashGuard | undefined
 }
 
 const threads = new WeakMap<object, Thread>()
-/** Partitions whose last shard in this thread could not remove its marks. Those tell of no crash. */
-const leftAlive = new WeakSet<EntityPartition>()
+/** Partitions whose last shard in this thread failed to remove its marks. Such marks do not indicate a crash. */
+const staleMarks = new WeakSet<EntityPartition>()
 
 /**
  * Owned by the shard.
  *
  * Invariants: the messages of one key start in the order of `maybeHold`; while `#isRecording`, a message starts only after marks that
- * have it in `#running` are durable, except for an entity's message that finds no room; `#queuedOf` has the messages of `#queue`.
+ * list it as running are durable, except for a nested message when `#running` is full; `#queuedOf` and `#queue` hold the same messages.
  */
 export class CrashGuard {
   readonly #parts: GuardParts
@@ -89,18 +88,18 @@ export class CrashGuard {
   #hasMarks = false
   readonly #queue = new Set<Held>()
   readonly #queuedOf = new Map<Guarded, Held[]>()
-  /** Start after the next write. */
+  /** Messages that start after the next write. */
   #starting: Held[] = []
   readonly #nested = new WeakSet<Message>()
   readonly #running = new Map<Message, number>()
   #alone: Message | undefined
-  /** By token, of the suspects. */
+  /** The crash count of each suspect, by token. */
   #crashes = new Map<number, number>()
   /** The loads that have not started. They must start even if the shard ends, because its checkpoint waits for them. */
   readonly #loads = new Set<() => void>()
   readonly #refusedLoads = new Map<string, { error: Error; untilMs: number }>()
   #watch: Alarm | undefined
-  /** Bounds the present wait: of the first message in `#queue`, or of all for `#alone`. */
+  /** Limits the current wait: that of the first message in `#queue`, or that of all messages for `#alone`. */
   #deadline: Alarm | undefined
   #hasWaited = false
   #isChanged = false
@@ -113,9 +112,9 @@ export class CrashGuard {
     threads.set(parts.kernel, this.#thread)
   }
 
-  /** `marks`: those that the opening has found. */
+  /** `marks`: the marks that were in the checkpoint when the partition was opened. */
   open(marks: CrashMarks | undefined): void {
-    const hasSurvived = leftAlive.delete(this.#parts.log)
+    const hasSurvived = staleMarks.delete(this.#parts.log)
     if (marks === undefined) return
     this.#hasMarks = true
     const crashes = new Map(marks.crashes)
@@ -128,12 +127,12 @@ export class CrashGuard {
     this.#isRecording = !hasSurvived || crashes.size > 0
   }
 
-  /** An entity has sent the message. It does not wait for others, because one of those may be waiting for it. */
+  /** Notes that an entity sent this message. It must not wait for running messages, because one of them may be waiting for it. */
   noteNested(message: Message): void {
     if (this.#isRecording) this.#nested.add(message)
   }
 
-  /** False: the message may start at once. */
+  /** Returns false if the message may start immediately. */
   maybeHold(entity: Guarded, message: Message): boolean {
     const isKnown = message instanceof Firing && hasCrashed(message.reminder)
     if (!(this.#isOn || isKnown) || this.#isClosed) return false
@@ -152,7 +151,7 @@ export class CrashGuard {
     return true
   }
 
-  /** Runs `load`, which restores a key's state for no message. Throws or rejects as that does, or with `HANDLER_CRASHED`. */
+  /** Runs `load`, which restores a key's state outside any message. Fails with the error of `load`, or with `HANDLER_CRASHED`. */
   guardLoad(key: string, load: () => Promise<void> | undefined): Promise<void> | undefined {
     const { services } = this.#parts.kernel
     const refused = this.#refusedLoads.size > 0 ? this.#refusedLoads.get(key) : undefined
@@ -173,7 +172,7 @@ export class CrashGuard {
     })
   }
 
-  /** The message's outcome is durable. */
+  /** Called once the message's outcome is durable. */
   onEnded(message: Message): void {
     if (this.#running.size === 0 || !this.#running.has(message)) return
     this.#crashes.delete(this.#running.get(message)!)
@@ -186,14 +185,14 @@ export class CrashGuard {
     for (const guard of this.#thread.guards) guard.#proceedSoon()
   }
 
-  /** The shard ends, and its thread is alive. So what is running has not crashed. */
+  /** The shard is stopping while its thread is alive, so the running messages must not count as crashes. */
   close(): void {
     this.#stop()
     if (!this.#hasMarks) return
     const { log, store } = this.#parts
-    leftAlive.add(log)
+    staleMarks.add(log)
     store(this.#crashes.size > 0 ? { running: [], crashes: [...this.#crashes] } : undefined).then(
-      () => leftAlive.delete(log),
+      () => staleMarks.delete(log),
       () => {},
     )
   }
@@ -221,11 +220,11 @@ export class CrashGuard {
     this.#proceedSoon()
   }
 
-  /** Gathers the messages of a turn, and those that come during a write. */
+  /** Batches the messages of one turn, and those that arrive during a write. */
   #proceedSoon(): void {
     if (this.#isBusy) return
     this.#isBusy = true
-    // A failed write has ended the shard.
+    // If a write fails, the shard has already failed.
     queueMicrotask(() => void this.#proceed().catch(() => this.#stop()))
   }
 
@@ -247,13 +246,13 @@ export class CrashGuard {
     this.#isBusy = false
   }
 
-  /** Admits the first messages of the queue that need not wait. Returns the suspect among them, which is the last. */
+  /** Admits messages from the head of the queue until one has to wait. Stops after admitting a suspect, and returns it. */
   #admitQueued(): Held | undefined {
     const thread = this.#thread
     for (const held of this.#queue) {
       const crashes = this.#crashesOf(held)
       const isSuspect = crashes > 0 && crashes < CRASHES_MAX
-      // The suspect that it held the thread for was admitted ahead of an entity's message.
+      // The thread was reserved for a suspect that has since been admitted ahead of a nested message.
       if (thread.holder === this && this.#alone === undefined && !isSuspect) this.#release()
       if (this.#isRecording && this.#mustWait(held, isSuspect)) return undefined
       this.#admit(held)
@@ -286,13 +285,13 @@ export class CrashGuard {
       return true
     }
     this.#clearDeadline()
-    // Messages that have run for so long are the least likely to end the thread.
+    // Messages that have already run this long are the least likely to crash the thread.
     if (this.#running.size >= RUNNING_MAX)
       for (const message of this.#running.keys()) if (message !== this.#alone) this.#running.delete(message)
     return false
   }
 
-  /** `held` is the first of its entity's. */
+  /** `held` must be the first queued message of its entity. */
   #admit(held: Held): void {
     const { entity, message, token } = held
     const queued = this.#queuedOf.get(entity)!
@@ -304,7 +303,7 @@ export class CrashGuard {
       this.#starting.push(held)
       return
     }
-    // A retry runs alone, and costs one more crash. A load would be retried at once, so it stays refused.
+    // A retry runs alone and may cause one more crash. A load would be retried immediately, so it stays refused.
     if (message.method !== LOAD_METHOD) this.#crashes.set(token, CRASHES_MAX - 1)
     this.#isChanged = true
     const error = crashError(message.method)
@@ -328,7 +327,7 @@ export class CrashGuard {
     return this.#parts.store({ running: [...this.#running.values()], alone, crashes: [...this.#crashes] })
   }
 
-  /** Lets the thread's messages continue, those of the other shards first. */
+  /** Releases the thread, so that queued messages proceed. The other shards go first. */
   #release(): void {
     const thread = this.#thread
     this.#clearDeadline()
@@ -358,7 +357,7 @@ export class CrashGuard {
   }
 }
 
-/** A subscription's record and a message with an id keep their token when another process sends them again. */
+/** A subscription's record and a message with an id keep their token when another process resends them. */
 function tokenOf(message: Message): number {
   const { key, source, position, id, call } = message
   const name = message instanceof Firing ? [message.name] : source === undefined ? id : [source, position!.offset]

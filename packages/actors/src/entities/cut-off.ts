@@ -2,7 +2,7 @@ import { WalrusError } from '@walrus-log/core'
 import { type Asker, PromiseAsker } from '../system/kernel/asks.js'
 import type { KernelParts } from '../system/kernel/parts.js'
 
-/** What has failed under a message, through no known fault of that message. It is the `field` of the error. */
+/** The component whose failure interrupted a message that is not known to be at fault. Reported as the error's `field`. */
 export type CutOffBy = 'partition' | 'thread'
 
 export function cutOffError(method: string, by: CutOffBy, cause: unknown): WalrusError {
@@ -18,34 +18,34 @@ export function cutOffBy(error: unknown): CutOffBy | undefined {
   return error.field === 'partition' || error.field === 'thread' ? error.field : undefined
 }
 
-/** Sends a record to its entity. `isAgain`: this try has sent it before. */
-type Send = (asker: Asker, isAgain: boolean) => void
+/** Sends a record to its entity. `isResend` is true if this attempt has already sent it. */
+type Send = (asker: Asker, isResend: boolean) => void
 
-/** A record is sent alone once its thread has ended under it so often. */
+/** A record is sent alone once it has been cut off by this many thread crashes. */
 const THREAD_ENDS_MAX = 2
-/** A record that is sent alone holds up the others for so long at most. */
+/** The longest time that a record sent alone may block the others. */
 const ALONE_MS_MAX = 5_000
 
 /**
- * Sends a subscription's records again that were cut off by the failure of their partition or thread, so that this does not count as a
- * try. A record may itself be what ends the thread. So suspects are sent one at a time, and the try counts if no other record was cut off.
- * There is no pause here, because a message waits until its partition is open again.
+ * Resends a subscription's records that were cut off by a partition or thread failure, without counting an attempt. A record may itself
+ * crash the thread, so suspects are sent one at a time, and the attempt counts if no other record was cut off.
+ * No backoff is needed, because a message waits until its partition is open again.
  */
 export class CutOffRetries {
   readonly #kernel: Pick<KernelParts, 'setAlarm'>
-  /** Resolves when the last record that is to be sent alone has had its turn. */
-  #line: Promise<void> | undefined
-  /** How many sendings have ended with their thread. */
+  /** Resolves when the last record that is queued to be sent alone has finished. */
+  #aloneQueue: Promise<void> | undefined
+  /** The number of sends that were cut off by a thread crash. */
   #threadEnds = 0
 
   constructor(kernel: Pick<KernelParts, 'setAlarm'>) {
     this.#kernel = kernel
   }
 
-  /** One try of a record. Unless it is cut off or has to wait, it makes no promise beside the one that is returned. */
+  /** Runs one attempt. Allocates only the returned promise, unless the record is cut off or has to wait. */
   run(send: Send): Promise<unknown> {
     return new Promise((resolve, reject) => {
-      if (this.#line !== undefined) return resolve(this.#sendUntilDone(send, 0, false))
+      if (this.#aloneQueue !== undefined) return resolve(this.#sendUntilDone(send, 0, false))
       const onFailure = (error: unknown): void => {
         const by = cutOffBy(error)
         if (by === undefined) return reject(error)
@@ -56,45 +56,45 @@ export class CutOffRetries {
     })
   }
 
-  async #sendUntilDone(send: Send, threadEnds: number, isAgain: boolean): Promise<unknown> {
-    // The route is still refusing the other messages that were cut off.
+  async #sendUntilDone(send: Send, threadEnds: number, isResend: boolean): Promise<unknown> {
+    // Let the route finish refusing the other messages that were cut off.
     await undefined
-    for (; ; isAgain = true) {
-      const endTurn = threadEnds >= THREAD_ENDS_MAX ? await this.#turnAlone() : undefined
-      while (endTurn === undefined && this.#line !== undefined) await this.#line
+    for (; ; isResend = true) {
+      const release = threadEnds >= THREAD_ENDS_MAX ? await this.#acquireAlone() : undefined
+      while (release === undefined && this.#aloneQueue !== undefined) await this.#aloneQueue
       const endsBefore = this.#threadEnds
       try {
-        return await new Promise((resolve, reject) => send(new PromiseAsker(resolve, reject), isAgain))
+        return await new Promise((resolve, reject) => send(new PromiseAsker(resolve, reject), isResend))
       } catch (error) {
         const by = cutOffBy(error)
         if (by === undefined) throw error
         if (by === 'partition') continue
         threadEnds++
         this.#threadEnds++
-        // The others that were cut off with it are counted by then.
+        // Let the other records that were cut off by the same crash be counted first.
         await undefined
-        if (endTurn !== undefined && this.#threadEnds === endsBefore + 1) throw error
+        if (release !== undefined && this.#threadEnds === endsBefore + 1) throw error
       } finally {
-        endTurn?.()
+        release?.()
       }
     }
   }
 
-  /** Resolves to the function that ends the turn. */
-  async #turnAlone(): Promise<() => void> {
-    const before = this.#line
+  /** Waits for exclusive access, and resolves to the function that releases it. */
+  async #acquireAlone(): Promise<() => void> {
+    const before = this.#aloneQueue
     let pass!: () => void
     const own = new Promise<void>((resolve) => {
       pass = resolve
     })
-    this.#line = own
+    this.#aloneQueue = own
     await before
-    const endTurn = (): void => {
+    const release = (): void => {
       alarm.cancel()
-      if (this.#line === own) this.#line = undefined
+      if (this.#aloneQueue === own) this.#aloneQueue = undefined
       pass()
     }
-    const alarm = this.#kernel.setAlarm(ALONE_MS_MAX, endTurn)
-    return endTurn
+    const alarm = this.#kernel.setAlarm(ALONE_MS_MAX, release)
+    return release
   }
 }

@@ -1,11 +1,11 @@
-// Finds cycles of asks among entities with `reentrant: false`, in any thread or process, and breaks them.
+// Detects and breaks cycles of asks among entities with `reentrant: false`, across threads and processes.
 //
-//   1. Each command of such an entity has a random token, and so has each command that it asks. An ask names the token of its sender.
-//   2. While such asks wait in the mailbox of a busy entity, it sends a probe after each open ask of its running command.
-//   3. The receiver answers with the tokens of the commands that this ask waits for, having probed their open asks in turn.
-//   4. A waiting ask whose sender is among these can never be handled. It is taken out of the mailbox and refused with `DEADLOCK`.
+//   1. Each command of such an entity has a random token, as does each command that it asks. An ask carries its sender's token.
+//   2. While such asks wait in a busy entity's mailbox, the entity sends a probe along each pending ask of its running command.
+//   3. The receiver probes its own pending asks, and answers with the tokens of all commands that the ask is waiting for.
+//   4. A waiting ask whose sender is among these can never be handled. It is removed from the mailbox and refused with `DEADLOCK`.
 //
-// A probe is an ordinary message that the entity's actor never sees. An earlier release refuses it, which counts as no cycle.
+// A probe is an ordinary message that the entity's actor never sees. An earlier release refuses it, which is treated as "no cycle".
 
 import { WalrusError } from '@walrus-log/core'
 import { traces, tracing } from '../journal/tracing.js'
@@ -18,18 +18,18 @@ import type { Entry } from './storage/entry.js'
 
 export const PROBE_METHOD = 'walrus:probe'
 
-/** An ask waits one to two times this long for the first probe. The jitter lets one entity of a cycle find it first. */
+/** The first probe is sent after one to two times this delay. The jitter lets one entity of a cycle detect it before the others. */
 const PROBE_AFTER_MS = 100
 /** The delay doubles while one command keeps running. */
 const PROBE_AFTER_MS_MAX = 1_000
 const PROBE_TIMEOUT = { timeout: 2_000 }
-/** A longer cycle ends by the timeouts of its asks. */
+/** A longer cycle is broken only when its asks time out. */
 const CYCLE_LENGTH_MAX = 64
 
 /** A command's token, and the names of the entities that lead to it. */
 type Awaited = [token: string, path: string[]]
 
-/** The entity that an ask went to. */
+/** The entity that an ask was sent to. */
 interface Target {
   readonly key: string
   readonly topic: string
@@ -39,7 +39,7 @@ interface Target {
 /** A command that other messages may wait for. */
 export class Command {
   readonly token: string
-  /** The token of the command that asked for it. */
+  /** The token of the command whose ask started this one. */
   readonly sender: string | undefined
   readonly #asks = new Set<{ target: Target }>()
   isOver = false
@@ -49,7 +49,7 @@ export class Command {
     this.sender = sender
   }
 
-  /** Counts an ask as open from `send` until its outcome. Throws what `send` throws. */
+  /** Tracks an ask from `send` until it settles. Rethrows errors from `send`. */
   ask(target: Target, asker: Asker, send: (asker: Asker) => void): void {
     const ask = { target }
     this.#asks.add(ask)
@@ -60,7 +60,7 @@ export class Command {
       },
       reject: (error) => {
         this.#asks.delete(ask)
-        asker.reject(explained(error))
+        asker.reject(withCycleHint(error))
       },
     }
     try {
@@ -71,7 +71,7 @@ export class Command {
     }
   }
 
-  /** This command, and those that it waits for. `seen`: the tokens of the commands that have probed up to here. Does not reject. */
+  /** Returns this command and those that it waits for. `seen` holds the tokens along the probe's path. Never rejects. */
   async awaited(seen: readonly string[]): Promise<Awaited[]> {
     if (seen.includes(this.token) || seen.length >= CYCLE_LENGTH_MAX) return []
     const probes = new Map<string, Promise<unknown>>()
@@ -88,7 +88,7 @@ export class Command {
   }
 }
 
-/** The command that sends this ask, if others may wait for it. */
+/** Returns the command that is sending this ask, if other commands may be waiting for it. */
 export function senderOf(method: string): Command | undefined {
   if (!tracing.isOn || method === PROBE_METHOD) return undefined
   const command = traces.getStore()?.command as Command | undefined
@@ -96,10 +96,10 @@ export function senderOf(method: string): Command | undefined {
 }
 
 /**
- * The commands of one entity that others may wait for. Owned by the entity, which has one only if it is not reentrant, or was asked by
- * such a command.
+ * Tracks the commands of one entity that others may wait for. Owned by the entity, which creates it only if it is not reentrant, or when
+ * it is asked by a tracked command.
  *
- * Invariant: `#alarm` is set, or a probe is under way, while `#waiting` has an ask and the entity is not reentrant.
+ * Invariant: while `#waiting` is not empty and the entity is not reentrant, `#alarm` is set or a probe is in flight.
  */
 export class Deadlocks {
   readonly #kernel: KernelParts
@@ -107,7 +107,7 @@ export class Deadlocks {
   readonly #entry: Entry
   readonly #isReentrant: boolean
   readonly #cellOf: () => Cell | undefined
-  /** By the numbers of their asks: the senders of the messages in the mailbox, and the commands that have begun. */
+  /** Both by ask number: the sender tokens of the messages in the mailbox, and the commands that have started. */
   readonly #waiting = new Map<number, string>()
   readonly #running = new Map<number, Command>()
   #alarm: Alarm | undefined
@@ -146,7 +146,7 @@ export class Deadlocks {
     this.#running.delete(ask)
   }
 
-  /** Answers a probe, whose last token is its sender's. */
+  /** Answers a probe. The last token in `seen` is the sender's. */
   async awaitedBy(seen: readonly string[]): Promise<Awaited[]> {
     const commands = this.#isReentrant
       ? [...this.#running.values()].filter(({ sender }) => sender === seen.at(-1))
@@ -154,7 +154,7 @@ export class Deadlocks {
     return (await Promise.all(commands.map((command) => command.awaited(seen)))).flat()
   }
 
-  /** The command that keeps the mailbox waiting, unless it may only be waiting for the disk, beside an ask that it does not await. */
+  /** The command that blocks the mailbox. Undefined while appends are in flight: it may be waiting for the disk and not for its ask. */
   get #blocker(): Command | undefined {
     const cell = this.#cellOf()
     return cell?.isBusy && this.#entry.appends === 0 ? this.#running.get(cell.current?.ask ?? 0) : undefined
@@ -199,8 +199,8 @@ function nameOf(topic: string, key: string): string {
   return `${topic} ${JSON.stringify(key)}`
 }
 
-/** Probes cannot follow a cycle through a plain actor or a service. */
-function explained(error: unknown): unknown {
+/** Adds a hint to a timeout, because probes cannot follow a cycle through a plain actor or a service. */
+function withCycleHint(error: unknown): unknown {
   if (!(error instanceof WalrusError) || error.code !== 'ASK_TIMEOUT') return error
   const words = error.message.slice(error.code.length + 2)
   return new WalrusError(

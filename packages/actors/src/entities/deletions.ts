@@ -1,7 +1,7 @@
 // Deletes entities. A deletion waits for the key's earlier messages, passivates its entity, and appends a control record (`deleted.ts`).
-// Later messages to the key wait until it is answered, so a deletion that is sent again after a crash cannot erase what they did.
+// Later messages to the key wait until it is answered, so a deletion that is resent after a crash cannot erase their effects.
 //
-// `runReminder` takes the same steps, except for the passivation. So no reminder of the key fires while its change is on the way.
+// `runReminder` takes the same steps, except for the passivation, so none of the key's reminders fires while its change is in flight.
 
 import { encodeError, isDenial, isError } from '@walrus-log/core'
 import { thisClock } from '../runtime/due-alarm.js'
@@ -15,11 +15,10 @@ import type { Message } from './routing/messages.js'
 import type { Entry } from './storage/entry.js'
 import { madeDue, packChanges, RUN_METHOD } from './storage/reminder-set.js'
 
-/** An entity that answers nothing for so long is killed. Its handlers may be waiting for the deletion, or for a message after it. */
+/** An entity that answers no message for this long is killed. Its handlers may be waiting for the deletion, or for a later message. */
 const STALLED_MS = 10_000
 const OUTAGE_PAUSE_MS = 100
 
-/** What deletions need of their shard. */
 interface Target extends Home {
   take(message: Message): void
 }
@@ -49,7 +48,7 @@ export class Deletions {
     return this.#byKey.has(key)
   }
 
-  /** Keeps the message if its key is being deleted. */
+  /** Queues the message if its key is being deleted. */
   maybeHold(message: Message): boolean {
     return this.#byKey.get(message.key)?.later.push(message) !== undefined
   }
@@ -69,7 +68,7 @@ export class Deletions {
     if (deletion?.step === 'passivating') void this.#change(deletion)
   }
 
-  /** The shard ends. What has not begun goes to the next one. */
+  /** Called when the shard stops. Messages that have not started are handed back for the next shard. */
   close(): void {
     for (const { message, later, step, alarm } of this.#byKey.values()) {
       alarm?.cancel()
@@ -83,7 +82,7 @@ export class Deletions {
     const { kernel, store } = this.#shard
     const { open } = entity
     deletion.alarm = kernel.setAlarm(STALLED_MS, async () => {
-      // Handlers that wait for the log have not stalled.
+      // Handlers that are waiting for the log are not stalled.
       await store.settled()
       if (deletion.step !== 'passivating' || this.#shard.isClosing) return
       this.#watch(deletion, entity)
@@ -98,7 +97,7 @@ export class Deletions {
     deletion.alarm?.cancel()
     const isRun = message.method === RUN_METHOD
     let unloadable: unknown
-    // A deletion loads it only to recognize a repeat. A state that cannot be loaded is one of the reasons for a deletion.
+    // A deletion loads the state only to detect a duplicate. It tolerates failure, because an unloadable state is one reason to delete.
     try {
       await shard.store.entries.loadGuarded(entry)
     } catch (error) {
@@ -134,7 +133,7 @@ export class Deletions {
     const reminder = entry.memory!.reminders?.get(name)
     if (reminder === undefined) return this.#reply(deletion, undefined, false)
     const due = remindersOf(entry)?.isFiring(name) ? undefined : madeDue(reminder, thisClock.dateMs())
-    // The number is stored even without a change. Otherwise a message that is sent again after a crash would use up the next period too.
+    // Store the call number even if nothing changes. Otherwise a message that is resent after a crash would also consume the next period.
     const headers = {
       ...(due && { reminders: packChanges([due]) }),
       ...(message.call !== undefined && { id: message.call }),
@@ -146,7 +145,7 @@ export class Deletions {
     return this.#reply(deletion, error, true)
   }
 
-  /** `error`: why the control record may not be stored. An `answer` that is an error refuses the message. */
+  /** `error` is set if the control record may not have been stored. If `answer` is an error, the message is refused with it. */
   #reply(
     { message, entry }: Deletion,
     error: Error | undefined,
@@ -160,7 +159,7 @@ export class Deletions {
       else answers.answer(message, answer)
       return undefined
     }
-    // Its sender sends it to the next shard, which knows whether it was done.
+    // The sender resends it to the next shard, which knows whether it was handled.
     if (error !== undefined) return undefined
     const headers = { epoch: store.epoch, call: message.call, ...(isError(answer) && { isRefusal: true as const }) }
     const value = encodeValue(isError(answer) ? encodeError(answer) : answer)

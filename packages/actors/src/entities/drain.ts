@@ -1,22 +1,22 @@
 import type { KernelParts } from '../system/kernel/parts.js'
 
-/** What a draining shard still has open: messages from before the drain, only later ones, or none. */
+/** A draining shard's unfinished messages: some from before the drain, only later ones, or none. */
 export type OpenWork = 'earlier' | 'later' | 'none'
 
 export interface Drainable {
-  /** Begins to drain, unless it has begun already. */
+  /** Starts draining. Idempotent. */
   drain(): OpenWork
 }
 
 /** Less than the 10 s after which a stop is forced. */
 const DRAIN_MS_MAX = 8_000
-/** Under load some message is always open, so those that came during the drain are waited for only briefly. */
+/** Under load some message is always in flight, so the wait for messages that arrived during the drain is short. */
 const LATER_MS_MAX = 500
 const POLL_MS = 10
 
 /**
- * Resolves when the shards can stop. Their open handlers may still ask entities of the same shards, so they keep serving such messages
- * until those handlers have ended.
+ * Resolves when the shards can stop. Running handlers may still ask entities of the same shards, so the shards keep serving such messages
+ * until those handlers have finished.
  */
 export async function drain(kernel: KernelParts, shards: () => readonly Drainable[]): Promise<void> {
   const { services } = kernel

@@ -31,13 +31,13 @@ export type EntitiesOptions<Args = unknown> = {
   /** Approximate limit on the events that are replayed when a partition is opened. Default: 100,000. */
   replayMax?: number | undefined
   /**
-   * About how many bytes of handled messages, and how many of answers, a partition keeps. A sender that lags further behind the
-   * answers gets `UNKNOWN_OUTCOME`. Default: 512 MiB.
+   * Approximate limit on the bytes of handled messages that a partition retains. The same limit applies to its answers; a sender that lags
+   * further behind gets `UNKNOWN_OUTCOME`. Default: 512 MiB.
    */
   keepBytes?: number | undefined
   /**
-   * A deleted entity remembers for this many milliseconds which records of subscriptions it has handled. After that nothing of it is
-   * left, and a group that is reset would deliver those records again. Default: forever.
+   * How many milliseconds a deleted entity remembers which subscription records it has handled. After that it is removed completely, and a
+   * group that is reset would redeliver those records. Default: forever.
    */
   keepDeletedMs?: number | undefined
   /** What happens when an entity fails. A stopped entity is activated again by its next message. */
@@ -60,14 +60,14 @@ export type EntitiesOptions<Args = unknown> = {
   signal?: AbortSignal | undefined
 }
 
-/** Leaves room in the names of topics and actors for what is added to it. */
+/** Leaves room for the prefixes and suffixes of the derived topic and actor names. */
 const TOPIC_LENGTH_MAX = 170
 const THREADS_MAX = 256
-/** Outlasts a caller's retries through a failover. More would enlarge the states of all entities with over 8 ids a second. */
+/** Outlasts a caller's retries during a failover. A higher value would enlarge the state of every entity with over 8 ids a second. */
 const IDS_MS = 120_000
 
 const entitiesOptions = z.later(() => {
-  const checkedApart = <Value>() => z.optional(z.known<Value>(() => true, 'anything'))
+  const checkedSeparately = <Value>() => z.optional(z.known<Value>(() => true, 'anything'))
   return z.optionsOf<EntitiesOptions>()({
     topic: z.known<string>(
       (name) => typeof name === 'string' && name.length <= TOPIC_LENGTH_MAX,
@@ -83,19 +83,19 @@ const entitiesOptions = z.later(() => {
     replayMax: z._default(z.whole(2), 100_000),
     keepBytes: z._default(z.whole(1), 512 * 1024 * 1024),
     keepDeletedMs: z.optional(z.whole(60_000)),
-    supervision: checkedApart<SupervisionOptions>(),
-    durability: checkedApart<EntitiesOptions['durability']>(),
-    replicas: checkedApart<number>(),
-    copies: checkedApart<number>(),
-    segmentBytes: checkedApart<number>(),
-    compression: checkedApart<TopicOptions['compression']>(),
+    supervision: checkedSeparately<SupervisionOptions>(),
+    durability: checkedSeparately<EntitiesOptions['durability']>(),
+    replicas: checkedSeparately<number>(),
+    copies: checkedSeparately<number>(),
+    segmentBytes: checkedSeparately<number>(),
+    compression: checkedSeparately<TopicOptions['compression']>(),
     signal: z.optional(abortSignal()),
   })
 })
 
 type Defaulted = 'threads' | 'idleMs' | 'awakeMax' | 'idsMax' | 'idsMs' | 'replayMax' | 'keepBytes'
 
-/** The options, filled. */
+/** The options with their defaults applied. */
 export type Settings = Omit<EntitiesOptions, Defaulted | 'signal'> & Record<Defaulted, number>
 
 export function checkEntitiesOptions(options: EntitiesOptions): Settings {

@@ -1,23 +1,23 @@
-// Why an entity refuses a message.
+// The errors with which an entity refuses a message.
 
 import { systemErrorCode, WalrusError } from '@walrus-log/core'
 import { errorText } from '../log/groups/dead-letters.js'
 import { encodeInPool, encodeValue } from './entity-type.js'
 import type { Entry } from './storage/entry.js'
 
-/** The codes by which a read of a cluster gives up. */
+/** The error codes of a read that failed because the cluster is unavailable. */
 const OUTAGES: ReadonlySet<unknown> = new Set(['NO_QUORUM', 'UNKNOWN_OUTCOME', 'NOT_CONNECTED'])
 export const isOutage = (error: unknown): boolean => OUTAGES.has(systemErrorCode(error))
 
-let lifeOverError: WalrusError | undefined
+let incarnationEnded: WalrusError | undefined
 
-/** One for all, because a stack would take longer than the rest of a passivation. */
+/** Returns a shared instance, because capturing a stack would take longer than the rest of a passivation. */
 export function lifeOver(): WalrusError {
-  lifeOverError ??= new WalrusError(
+  incarnationEnded ??= new WalrusError(
     'ACTOR_STOPPED',
     'this incarnation of the entity has ended; cancel any work that it started',
   )
-  return lifeOverError
+  return incarnationEnded
 }
 
 export function alreadyDone(method: string): WalrusError {
@@ -34,7 +34,7 @@ export function mailboxFull(method: string, bytesMax: number): WalrusError {
   )
 }
 
-/** The answer as it is stored, or why it cannot be. One that `isKept` in memory gets bytes of its own. */
+/** Encodes an answer for storage, or returns the error. With `isKept`, the bytes stay in memory and so get their own buffer. */
 export function encodedAnswer(
   method: string,
   answer: unknown,
@@ -51,11 +51,11 @@ export function encodedAnswer(
   }
 }
 
-/** All errors of an entity's reminders then add at most 500 KB to its state. */
+/** The errors of all its reminders then add at most 500 KB to an entity's state. */
 const ERROR_BYTES_MAX = 500
 
-/** What a reminder keeps of a failure: the handler's own error, and its cause. */
+/** The error text that is stored with a failed reminder: the handler's own error and its cause. */
 export function failureText(failure: Error): string {
-  const whole = errorText((systemErrorCode(failure) === 'ACTOR_FAILED' && failure.cause) || failure)
-  return whole.slice(0, new TextEncoder().encodeInto(whole, new Uint8Array(ERROR_BYTES_MAX)).read).toWellFormed()
+  const text = errorText((systemErrorCode(failure) === 'ACTOR_FAILED' && failure.cause) || failure)
+  return text.slice(0, new TextEncoder().encodeInto(text, new Uint8Array(ERROR_BYTES_MAX)).read).toWellFormed()
 }

@@ -1,7 +1,7 @@
-// The reminders of one active entity, from a command's call until the change is durable, and from a reminder's message until it is spent.
+// The reminders of one active entity. Tracks each change until it is durable, and each firing until it is spent.
 //
-// A change travels in the headers of its command's events, or in a control record if there are none. So does the removal of the reminder
-// that a handler runs for. That is why a reminder's events take effect exactly once.
+// A change is stored in the headers of its command's events, or in a control record if there are no events. So is the removal of the
+// reminder that fired. A reminder's events therefore take effect exactly once.
 
 import { WalrusError } from '@walrus-log/core'
 import type { Cause, Decision, ReminderStore, ReminderTime } from '../journal/journal-store.js'
@@ -30,7 +30,7 @@ import {
   type ReminderChange,
 } from './storage/reminder-set.js'
 
-/** Of one entity. They are all in each of its stored states. */
+/** Limits per entity. Every stored state contains all of the entity's reminders. */
 const REMINDERS_MAX = 1_000
 const REMINDERS_BYTES_MAX = 1024 * 1024
 
@@ -38,9 +38,9 @@ const REMINDERS_BYTES_MAX = 1024 * 1024
 export class Firing extends Message {
   override readonly call = undefined
   readonly reminder: Reminder
-  /** `error`: why its handler has failed. */
+  /** `error` is set if the handler failed. */
   readonly onOver: (firing: Firing, error: Error | undefined) => void
-  /** Its removal or next period is written, or it was obsolete. */
+  /** True once its removal or next period has been written, or it turned out to be obsolete. */
   isSpent = false
 
   constructor(key: string, reminder: Reminder, onOver: Firing['onOver']) {
@@ -55,11 +55,10 @@ export class Firing extends Message {
   }
 }
 
-/** What the reminders need of their entity. */
 interface Owner {
   readonly entry: Entry
   readonly isStarting: boolean
-  /** Why this incarnation's events are not appended any more. */
+  /** Set once this incarnation may no longer append events. */
   readonly refusal: Error | undefined
 }
 
@@ -71,19 +70,19 @@ interface Held {
 /**
  * Owned by the entity.
  *
- * Invariants: `#held` is in the order of the calls, and a change that is written removes the earlier ones of its name, so the last call
- * wins; a name that is held, being written or firing is busy, and is not fired.
+ * Invariants: `#held` is in call order, and writing a change drops earlier ones with the same name, so the last call wins; a name that
+ * is held, being written or firing is busy, and does not fire.
  */
 export class EntityReminders implements ReminderStore {
   readonly #owner: Owner
   readonly #store: PartitionStore
   readonly #kernel: KernelParts
   #held: Held[] = []
-  /** By name: the last change that is on its way to the log. */
+  /** The latest change in flight to the log, by name. */
   readonly #writing = new Map<string, ReminderChange>()
   readonly #firing = new Set<string>()
   #controlRecords = 0
-  /** Why a control record may not be stored. The shard has failed then. */
+  /** Set if a control record may not have been stored, in which case the shard has failed. */
   #lost: Error | undefined
 
   constructor(owner: Owner, { store, kernel }: { store: PartitionStore; kernel: KernelParts }) {
@@ -102,19 +101,18 @@ export class EntityReminders implements ReminderStore {
     return this.#firing.has(name)
   }
 
-  /** Whether a change of that name is on its way to the log. */
   isStoring(name: string): boolean {
     return this.#writing.has(name)
   }
 
-  /** Whether changes are on their way that no `persist` waits for. */
+  /** Whether changes are in flight that no `persist` waits for. */
   get isWriting(): boolean {
     return this.#controlRecords > 0 || this.#lost !== undefined
   }
 
   set(cause: Cause | undefined, name: string, time: ReminderTime, method: string, args: unknown[]): void {
     const reminder = newReminder(name, time, method, encodeValue(args), thisClock.dateMs())
-    // Otherwise `onStart` would postpone the very reminder that has activated the entity, for ever.
+    // Otherwise `onStart` would keep postponing the reminder that activated the entity.
     if (this.#owner.isStarting && isSamePeriodic(this.#decided(name), reminder)) return
     this.#checkRoom(reminder)
     this.#hold(cause, reminder)
@@ -137,18 +135,18 @@ export class EntityReminders implements ReminderStore {
   isObsolete(cause: Cause | undefined): boolean {
     const firing = firingOf(cause)
     if (firing === undefined) return false
-    // The clock may have gone back meanwhile.
+    // The clock may have gone backwards in the meantime.
     const isEarly = dueMsOf(firing.reminder) > thisClock.dateMs()
     firing.isSpent = isEarly || this.#decided(firing.name) !== firing.reminder
     return firing.isSpent
   }
 
-  /** The entity has taken the message. */
+  /** Called when the entity receives the message. */
   beginFiring({ name }: Firing): void {
     this.#firing.add(name)
   }
 
-  /** A handler has ended. Returns the message's failure. */
+  /** Called when a handler has finished. Returns the error with which the message fails, if any. */
   finish(handling: Handling, error: Error | undefined): Error | undefined {
     // A handler whose answer cannot be sent has not failed.
     const hasFailed = error !== undefined && (error as WalrusError).field !== 'answer'
@@ -160,7 +158,7 @@ export class EntityReminders implements ReminderStore {
     return error
   }
 
-  /** Holds a handler's outcome back until the changes so far are durable. */
+  /** Delays a handler's outcome until all earlier changes are durable. */
   afterWriting(
     { message, takesOriginal }: Handling,
     answer: unknown,
@@ -169,7 +167,7 @@ export class EntityReminders implements ReminderStore {
   ): void {
     let [kept, refusal] = [answer, error]
     try {
-      // Otherwise it is copied as it leaves, and the handler's code may have changed it by then.
+      // Copy the answer now, because the handler's code may modify it before it is sent.
       if (takesOriginal && typeof answer === 'object') [kept] = this.#kernel.outbox.copy([answer]).args
     } catch (cause) {
       refusal = unsendableError(message.method, cause)
@@ -179,7 +177,7 @@ export class EntityReminders implements ReminderStore {
       .then(() => then(kept, refusal ?? (this.#lost && cutOffError(message.method, 'partition', this.#lost))))
   }
 
-  /** The message is over. If it has failed and left nothing, its backoff is stored, so that it outlasts a passivation and a crash. */
+  /** Ends a firing. If it failed without storing a change, its backoff is stored, so that it survives a passivation or a crash. */
   endFiring(firing: Firing, error: Error | undefined, done: () => void): void {
     const end = (): void => {
       this.#firing.delete(firing.name)
@@ -196,7 +194,7 @@ export class EntityReminders implements ReminderStore {
     void this.#store.eventsSettled().then(end)
   }
 
-  /** What has to be stored with the next record of that cause. */
+  /** The changes to store with the next record of this cause. */
   changesOf(cause: Cause | undefined): ReminderChange[] {
     const own = this.#held.filter((held) => held.cause === cause).map(({ change }) => change)
     const firing = firingOf(cause)
@@ -204,7 +202,7 @@ export class EntityReminders implements ReminderStore {
     return own.length < 2 ? own : [...new Map(own.map((change) => [change[0], change])).values()]
   }
 
-  /** The events of a decision are appended, and take these changes along. */
+  /** Attaches these changes to a decision whose events are being appended. */
   along(decision: Decision, changes: readonly ReminderChange[]): Pick<Decision, 'state' | 'settle'> {
     const done = this.#noteWriting(decision.cause, changes)
     if (changes.length === 0) return decision
@@ -215,7 +213,7 @@ export class EntityReminders implements ReminderStore {
     return { state: decision.state, settle }
   }
 
-  /** Returns what is to be called once the record is durable or has failed. */
+  /** Returns a function to call once the record is durable or has failed. */
   #noteWriting(cause: Cause | undefined, changes: readonly ReminderChange[]): () => void {
     const firing = firingOf(cause)
     if (firing !== undefined) firing.isSpent = true
@@ -236,7 +234,7 @@ export class EntityReminders implements ReminderStore {
   }
 
   #hold(cause: Cause | undefined, change: ReminderChange): void {
-    // No message ends for such a change, as after an `await` in a timer.
+    // A change without a cause, such as one after an `await` in a timer, has no message whose end would commit it.
     if (cause === undefined && !this.#holdsFor(cause)) void Promise.resolve().then(() => this.commit(undefined))
     this.#held.push({ cause, change })
   }
@@ -261,7 +259,7 @@ export class EntityReminders implements ReminderStore {
     })
   }
 
-  /** Whether the log will still have this reminder unless the firing changes it. */
+  /** Whether the reminder stays in the log unless this firing changes it. */
   #isPending({ isSpent, name, reminder }: Firing): boolean {
     return !isSpent && !this.#writing.has(name) && this.#stored(name) === reminder
   }
@@ -270,7 +268,7 @@ export class EntityReminders implements ReminderStore {
     return this.#owner.entry.memory!.reminders?.get(name)
   }
 
-  /** The last change of that name, durable or not. */
+  /** The latest change with this name, durable or not. */
   #decided(name: string): ReminderChange | undefined {
     const held = this.#held.findLast(({ change }) => change[0] === name)
     return held?.change ?? this.#writing.get(name) ?? this.#stored(name)
@@ -295,7 +293,7 @@ export class EntityReminders implements ReminderStore {
   }
 }
 
-/** Undefined for a message that is a cause only because its entity has reminders. */
+/** Returns undefined for a message without an id, which is a cause only because its entity has reminders. */
 export function causeHeaders(
   cause: Cause | undefined,
   decision: Pick<Decision, 'isAtOnce' | 'events'>,

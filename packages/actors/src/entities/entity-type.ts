@@ -1,4 +1,4 @@
-// An entity type: one definition with its settings and topics. Also decides which definitions can be entities, and how their values are encoded.
+// An entity type is one definition with its settings and topics. This file also validates definitions and encodes their values.
 
 import { RECORD_BYTES_MAX, WalrusError } from '@walrus-log/core'
 import { journaledOptionsOf } from '../journal/define-journaled-actor.js'
@@ -12,7 +12,6 @@ import { emitWarning } from '../runtime/threads/thread-warnings.js'
 import type { Settings } from './entities-options.js'
 import type { EntityLog } from './storage/entity-log.js'
 
-/** All entities of one definition, as a thread that runs them knows them. */
 export interface EntityType {
   readonly options: AnyOptions & { children?: ChildrenStrategy | undefined }
   readonly settings: Settings
@@ -40,7 +39,7 @@ export function optionsOfKind(definition: unknown): EntityType['options'] {
 /** The name under which a partition's shard is registered in its process. */
 export const keeperName = (topic: string, partition: number): string => `entities:${topic}:${partition}`
 
-/** What is left of a record for its value and key. */
+/** The space in a record that is available for its key and value. */
 const BYTES_MAX = RECORD_BYTES_MAX - 4096
 
 /** Throws `RECORD_TOO_LARGE`. */
@@ -48,14 +47,14 @@ export function requireRoom(bytes: number): void {
   if (bytes > BYTES_MAX) throw recordTooLargeError(bytes)
 }
 
-/** A value as journals store it. Throws `INVALID_ARGUMENT`, and `RECORD_TOO_LARGE` if it has no room beside `bytesBeside`. */
+/** Encodes a value in the journal format. Throws `INVALID_ARGUMENT`, or `RECORD_TOO_LARGE` if it does not fit with `bytesBeside`. */
 export function encodeValue(value: unknown, bytesBeside = 0): Uint8Array {
   const bytes = CODECS.msgpack.encode(withStoredMaps(value))
   requireRoom(bytes.length + bytesBeside)
   return bytes
 }
 
-/** The same for bytes that are not kept for long: they share the packer's buffer with others, which saves a copy. */
+/** Like `encodeValue`, for short-lived bytes: the result shares the packer's buffer, which saves a copy. */
 export function encodeInPool(value: unknown, bytesBeside: number): Uint8Array {
   const packed = CODECS.msgpack.prepare(withStoredMaps(value)) as Uint8Array
   requireRoom(packed.length + bytesBeside)

@@ -20,21 +20,21 @@ import type { Entry } from './storage/entry.js'
 import type { PartitionStore } from './storage/partition-store.js'
 import { packChanges } from './storage/reminder-set.js'
 
-/** What an entity needs of its shard. */
+/** The shard, as seen by its entities. */
 export interface Home {
   readonly kernel: KernelParts
   readonly kind: EntityType
   readonly store: PartitionStore
   readonly answers: LocalAnswers
   readonly guard: CrashGuard
-  /** The shard takes no more messages. */
+  /** Whether the shard has stopped accepting messages. */
   readonly isClosing: boolean
-  /** Why it ends, if it has failed. */
+  /** Set if the shard has failed. */
   readonly failure: Error | undefined
   spawn(key: string): Cell
-  /** Ends the shard. Its open messages go to the next one. */
+  /** Fails the shard. Its unanswered messages go to the next shard. */
   fail(error: Error): void
-  /** The entity has no actor, and nothing in flight. */
+  /** Called once the entity has no actor and nothing in flight. */
   onAsleep(entity: Entity): void
 }
 
@@ -48,23 +48,23 @@ interface EncodedDecision {
 const PAUSE_MS = 100
 const PAUSE_MS_MAX = 10_000
 
-/** Some 150,000 small messages may wait for an entity. The shard passes all on at once, so that a slow entity holds up no other one. */
+/** Room for about 150,000 small messages. The shard forwards every message immediately, so that a slow entity blocks no other. */
 export const ENTITY_MAILBOX_BYTES = 16 * 1024 * 1024
 /**
- * Above this many open handlers, their messages count against the same bound. Further messages are refused and do not wait, because the
- * open handlers may be waiting for them.
+ * Above this many running handlers, their messages also count against `ENTITY_MAILBOX_BYTES`. Further messages are refused instead of
+ * queued, because the running handlers may be waiting for them.
  */
 const HANDLERS_UNCOUNTED = 1_000
 
 /**
- * One key, from its activation until its passivation. It gives messages to its actor, unless they are done already, and is that
- * actor's journal. Owned by its shard.
+ * One key, from activation to passivation. It filters out duplicate messages, delivers the others to its actor, and acts as that actor's
+ * journal. Owned by its shard.
  *
- * Invariants: at most one `#cell` lives; messages reach it in the order of `take`; `#open` counts the messages that were taken and whose
- * answers have not left.
+ * Invariants: at most one `#cell` is alive; messages reach it in the order of `take`; `#open` counts the messages that were accepted and
+ * whose answers have not been sent.
  */
 export class Entity implements JournalStore, Guarded {
-  /** For `Passivation`: its neighbours in the order of their last messages, and when it had one. */
+  /** Used by `Passivation`: the links of its LRU list, and the time of the last message. */
   earlier: Entity | undefined
   later: Entity | undefined
   usedAt = -1
@@ -72,31 +72,31 @@ export class Entity implements JournalStore, Guarded {
   readonly isEntity = true
   readonly entry: Entry
   reminders: EntityReminders | undefined
-  readonly #home: Home
+  readonly #shard: Home
   #cell: Cell | undefined
   #isLoading = false
-  /** It is to be deleted, and is passivated as soon as its messages are over. */
+  /** Set while a deletion waits. The entity is passivated as soon as its messages have finished. */
   #isRetiring = false
-  /** For the next incarnation. */
+  /** Messages for the next incarnation. */
   #waiting: Message[] | undefined
   #open = 0
-  /** Of these, those that came while the shard was draining. */
+  /** The part of `#open` that arrived while the shard was draining. */
   #openLate = 0
   #openBytes = 0
-  /** Messages that are done once, until their answers are durable. Usually there is at most one, which needs no map. */
+  /** Deduplicated messages whose answers are not durable yet. There is usually at most one, which avoids allocating the map. */
   #once: Handling | undefined
   #moreOnce: Map<MessageId, Handling> | undefined
-  /** Why this incarnation's events are not appended any more. */
+  /** Set once this incarnation may no longer append events. */
   #refusal: Error | undefined
   #failure: { error: Error; untilMs: number; retries: number } | undefined
   #deadlocks: Deadlocks | undefined
-  /** Events that were persisted after an `await`. They wait until that code yields, for the reminders that it may still set. */
+  /** Events that were persisted after an `await`. They are held until the handler yields, because it may still set reminders. */
   #deferred: EncodedDecision | undefined
 
-  constructor(home: Home, entry: Entry) {
-    this.#home = home
+  constructor(shard: Home, entry: Entry) {
+    this.#shard = shard
     this.entry = entry
-    if (home.kind.options.reentrant === false) this.#deadlocks = this.#newDeadlocks()
+    if (shard.kind.options.reentrant === false) this.#deadlocks = this.#newDeadlocks()
   }
 
   /** Whether it has work in flight, or a timer. */
@@ -125,8 +125,8 @@ export class Entity implements JournalStore, Guarded {
     this.#openBytes += message.bytes
     if (message.isLate) this.#openLate++
     if (message.method === PROBE_METHOD) return void this.#answerProbe(message)
-    // A message of this process is not delivered again after a crash.
-    if (message.envelope !== undefined || !this.#home.guard.maybeHold(this, message)) this.start(message)
+    // A message from this process is not redelivered after a crash, so it needs no guard.
+    if (message.envelope !== undefined || !this.#shard.guard.maybeHold(this, message)) this.start(message)
   }
 
   refuse(message: Message, error: Error): void {
@@ -137,7 +137,7 @@ export class Entity implements JournalStore, Guarded {
     if (this.#waiting === undefined && this.#cell?.isClosed === false) return this.#deliver(message)
     if (this.#waiting === undefined) this.#waiting = [message]
     else this.#waiting.push(message)
-    this.#wake()
+    this.#activate()
   }
 
   async #answerProbe(message: Message): Promise<void> {
@@ -145,36 +145,36 @@ export class Entity implements JournalStore, Guarded {
   }
 
   #newDeadlocks(): Deadlocks {
-    const { kernel, kind } = this.#home
+    const { kernel, kind } = this.#shard
     return new Deadlocks(kernel, kind.log.name, this.entry, kind.options.reentrant ?? true, () => this.#cell)
   }
 
   sleep(): void {
     this.#failure = undefined
-    if (this.#cell !== undefined) this.#home.kernel.lifecycle.stop(this.#cell)
+    if (this.#cell !== undefined) this.#shard.kernel.lifecycle.stop(this.#cell)
     else this.#maybeLeave()
   }
 
   retire(): void {
     this.#isRetiring = true
-    // Not within the kernel's handling of an answer.
+    // Deferred, because the kernel may be in the middle of handling an answer.
     if (this.#open === 0) queueMicrotask(() => this.sleep())
   }
 
   kill(): void {
-    if (this.#cell !== undefined) this.#home.kernel.lifecycle.kill(this.#cell)
+    if (this.#cell !== undefined) this.#shard.kernel.lifecycle.kill(this.#cell)
   }
 
-  #wake(): void {
+  #activate(): void {
     if (this.#cell !== undefined || this.#isLoading) return
     const failure = this.#failure
-    if (failure !== undefined && this.#home.kernel.services.nowMs() < failure.untilMs)
+    if (failure !== undefined && this.#shard.kernel.services.nowMs() < failure.untilMs)
       return this.#refuseWaiting(failure.error)
     let loading: Promise<void> | undefined
     try {
-      loading = this.#home.store.entries.load(this.entry)
+      loading = this.#shard.store.entries.load(this.entry)
     } catch (error) {
-      return this.#couldNotWake(toError(error))
+      return this.#onActivationFailed(toError(error))
     }
     if (loading === undefined) return this.#begin()
     this.#isLoading = true
@@ -185,22 +185,22 @@ export class Entity implements JournalStore, Guarded {
     loading.then(
       () => loaded(() => this.#begin()),
       (error) => {
-        // An outage or a denial is no failure of the entity, and its messages must not be refused for it.
-        if (isDenial(error)) this.#home.fail(error)
-        else if (!isOutage(error)) return loaded(() => this.#couldNotWake(toError(error)))
-        this.#home.kernel.setAlarm(PAUSE_MS, () => loaded(() => this.#wakeAgain()))
+        // An outage or a denial is not the entity's fault, so its messages must not be refused.
+        if (isDenial(error)) this.#shard.fail(error)
+        else if (!isOutage(error)) return loaded(() => this.#onActivationFailed(toError(error)))
+        this.#shard.kernel.setAlarm(PAUSE_MS, () => loaded(() => this.#retryActivation()))
       },
     )
   }
 
-  #wakeAgain(): void {
-    if (this.#home.isClosing) this.#refuseWaiting(undefined)
-    else this.#wake()
+  #retryActivation(): void {
+    if (this.#shard.isClosing) this.#refuseWaiting(undefined)
+    else this.#activate()
   }
 
   #begin(): void {
-    if (this.#home.isClosing) return this.#refuseWaiting(undefined)
-    const cell = this.#home.spawn(this.entry.key)
+    if (this.#shard.isClosing) return this.#refuseWaiting(undefined)
+    const cell = this.#shard.spawn(this.entry.key)
     this.#cell = cell
     cell.finished = this.#onEnded.bind(this)
     cell.started = this.#onStarted.bind(this)
@@ -212,7 +212,7 @@ export class Entity implements JournalStore, Guarded {
   #onStarted(error: Error | undefined, isEnded: boolean): void {
     if (error === undefined) this.#failure = undefined
     if (error === undefined || isEnded) return
-    // The kernel tells this in place of the end.
+    // The kernel reports a failed start here instead of calling `finished`.
     this.#pause(error)
     this.#onEnded()
   }
@@ -220,18 +220,18 @@ export class Entity implements JournalStore, Guarded {
   #onEnded(): void {
     this.#appendDeferred()
     this.#cell = undefined
-    // One that was killed has not waited for its events, which its next incarnation has to see.
+    // A killed actor does not wait for its appends, but the next incarnation has to see them.
     if (this.entry.appends > 0) {
       this.#isLoading = true
       void this.close()!.then(() => {
         this.#isLoading = false
         this.#onEnded()
       })
-    } else if (this.#waiting !== undefined) this.#wake()
+    } else if (this.#waiting !== undefined) this.#activate()
     else this.#maybeLeave()
   }
 
-  #couldNotWake(error: Error): void {
+  #onActivationFailed(error: Error): void {
     this.#pause(error)
     this.#refuseWaiting(error)
   }
@@ -239,17 +239,17 @@ export class Entity implements JournalStore, Guarded {
   #pause(error: Error): void {
     const retries = this.#failure === undefined ? 0 : this.#failure.retries + 1
     const pauseMs = backoffMs(retries, PAUSE_MS, PAUSE_MS_MAX)
-    this.#failure = { error, retries, untilMs: this.#home.kernel.services.nowMs() + pauseMs }
+    this.#failure = { error, retries, untilMs: this.#shard.kernel.services.nowMs() + pauseMs }
   }
 
-  /** Without a cause they are for the next shard. */
+  /** Without a `cause`, the messages are handed back for the next shard. */
   #refuseWaiting(cause: Error | undefined): void {
     const waiting = this.#waiting ?? []
     this.#waiting = undefined
     for (const message of waiting) {
       if (cause !== undefined) this.#reply(message, undefined, failedError(message.method, cause))
       else {
-        if (message.envelope !== undefined) this.#home.answers.refuse(message, stoppedError(message.method))
+        if (message.envelope !== undefined) this.#shard.answers.refuse(message, stoppedError(message.method))
         this.#close(message)
       }
     }
@@ -262,7 +262,7 @@ export class Entity implements JournalStore, Guarded {
     if (id !== undefined && this.#isRepeat(handling, id)) return
     if (this.#openBytes > ENTITY_MAILBOX_BYTES && this.#cell!.inFlight >= HANDLERS_UNCOUNTED)
       return this.#reply(message, undefined, mailboxFull(method, ENTITY_MAILBOX_BYTES))
-    handling.ask = this.#home.kernel.post.requestOfChild(this.#cell!, method, message.args, message.bytes, handling)
+    handling.ask = this.#shard.kernel.post.requestOfChild(this.#cell!, method, message.args, message.bytes, handling)
     if (handling.ask === 0) return this.#reply(message, undefined, mailboxFull(method, ENTITY_MAILBOX_BYTES))
     if (message.waiter !== undefined) {
       this.#deadlocks ??= this.#newDeadlocks()
@@ -273,7 +273,7 @@ export class Entity implements JournalStore, Guarded {
     else this.#moreOnce = (this.#moreOnce ?? new Map()).set(id, handling)
   }
 
-  /** Answers a message that was done, or has it wait for the first one's answer. False: its handler is to run. */
+  /** Answers a duplicate, or makes it wait for the original's answer. Returns false if the handler has to run. */
   #isRepeat(handling: Handling, id: MessageId): boolean {
     const { message } = handling
     const memory = this.entry.memory!
@@ -315,7 +315,7 @@ export class Entity implements JournalStore, Guarded {
 
   #onHandledOnce(handling: Handling, answer: unknown, error: Error | undefined): void {
     const { message } = handling
-    // The answer to a record is ignored.
+    // The answer to a subscription's record is ignored.
     if (message.source !== undefined)
       return this.#finish(
         handling,
@@ -325,8 +325,8 @@ export class Entity implements JournalStore, Guarded {
     if (error !== undefined) return this.#finish(handling, undefined, error)
     if (handling.unanswered?.isFound === false) return this.#finish(handling, undefined, alreadyDone(message.method))
     if (message.id === undefined) return this.#finish(handling, answer, undefined)
-    // A sender that has seen this answer gets the same one again, also after a crash.
-    const { store } = this.#home
+    // Store the answer first, so that a duplicate gets the same one even after a crash.
+    const { store } = this.#shard
     const bytes = encodedAnswer(message.method, answer, this.entry, true)
     if (isError(bytes)) return this.#finish(handling, undefined, bytes)
     store.appendAnswer(this.entry, bytes, { epoch: store.epoch, id: message.id, call: message.call }, (lost) =>
@@ -334,17 +334,17 @@ export class Entity implements JournalStore, Guarded {
     )
   }
 
-  /** `ACTOR_STOPPED` tells a sender that its message was not begun, and has to go to the next shard. */
+  /** Replaces `ACTOR_STOPPED`, which would tell the sender that its message never started and must be resent to the next shard. */
   #refusalOf(method: string, error: Error): Error {
     if ((error as Partial<WalrusError>).code !== 'ACTOR_STOPPED') return error
-    const { failure } = this.#home
+    const { failure } = this.#shard
     return failure === undefined ? failedError(method, error.cause ?? error) : cutOffError(method, 'partition', failure)
   }
 
   #finish(handling: Handling, answer: unknown, error: Error | undefined, isStored = false): void {
-    // Its events may still be on their way, and a repeat has to find them.
+    // Its events may still be in flight, and a duplicate has to find them.
     if (error !== undefined && this.entry.appends > 0)
-      return void this.#home.store.eventsSettled().then(() => this.#finishNow(handling, answer, error, isStored))
+      return void this.#shard.store.eventsSettled().then(() => this.#finishNow(handling, answer, error, isStored))
     this.#finishNow(handling, answer, error, isStored)
   }
 
@@ -352,8 +352,8 @@ export class Entity implements JournalStore, Guarded {
     const { message, repeats, id } = handling
     if (this.#once === handling) this.#once = undefined
     else if (this.#moreOnce!.delete(id!) && this.#moreOnce!.size === 0) this.#moreOnce = undefined
-    if (error !== undefined && this.#home.failure === undefined)
-      this.entry.memory!.noteFailure(id!, this.#home.kind.settings)
+    if (error !== undefined && this.#shard.failure === undefined)
+      this.entry.memory!.noteFailure(id!, this.#shard.kind.settings)
     if (repeats !== undefined) for (const repeat of repeats) this.#reply(repeat, answer, error)
     if (isStored && message.envelope === undefined) return this.#close(message)
     const { local, source, position } = message
@@ -366,16 +366,16 @@ export class Entity implements JournalStore, Guarded {
   #reply(message: Message, answer: unknown, failure: Error | undefined): void {
     if (message instanceof Firing) return this.reminders!.endFiring(message, failure, () => this.#close(message))
     if (message.envelope === undefined) return this.#replyByLog(message, answer, failure)
-    if (failure === undefined) this.#home.answers.answer(message, answer)
-    else this.#home.answers.refuse(message, failure)
+    if (failure === undefined) this.#shard.answers.answer(message, answer)
+    else this.#shard.answers.refuse(message, failure)
     this.#close(message)
   }
 
   #replyByLog(message: Message, answer: unknown, failure: Error | undefined): void {
     const { method, call } = message
-    const { store } = this.#home
-    // Its sender sends it to the next shard, which knows whether it was done.
-    if (this.#home.failure !== undefined) return this.#close(message)
+    const { store } = this.#shard
+    // The sender resends it to the next shard, which knows whether it was handled.
+    if (this.#shard.failure !== undefined) return this.#close(message)
     const bytes = failure ?? encodedAnswer(method, answer, this.entry, false)
     const headers: AnswerHeaders = { epoch: store.epoch, call }
     if (isError(bytes)) headers.isRefusal = true
@@ -383,10 +383,9 @@ export class Entity implements JournalStore, Guarded {
     store.appendAnswer(this.entry, value, headers, () => this.#close(message))
   }
 
-  /** A message is over. */
   #close(message: Message): void {
-    // A message that is cut off by the shard's end may still be a suspect.
-    if (message.envelope === undefined && this.#home.failure === undefined) this.#home.guard.onEnded(message)
+    // A message that was cut off by the shard's failure may still be a suspect.
+    if (message.envelope === undefined && this.#shard.failure === undefined) this.#shard.guard.onEnded(message)
     this.#openBytes -= message.bytes
     if (message.isLate) this.#openLate--
     if (--this.#open > 0) return
@@ -394,13 +393,13 @@ export class Entity implements JournalStore, Guarded {
     else if (this.#cell === undefined) this.#maybeLeave()
   }
 
-  /** One whose activation failed stays until it is idle, to remember its pause. */
+  /** An entity whose activation failed stays in memory until it is idle, so that its backoff is kept. */
   #maybeLeave(): void {
-    if (!this.isBusy && (this.#failure === undefined || this.#home.isClosing || this.#isRetiring))
-      this.#home.onAsleep(this)
+    if (!this.isBusy && (this.#failure === undefined || this.#shard.isClosing || this.#isRetiring))
+      this.#shard.onAsleep(this)
   }
 
-  // As the journal of its actor's incarnations.
+  // The `JournalStore` of the actor's incarnations.
 
   recover(): Recovery {
     this.#refusal = undefined
@@ -409,7 +408,7 @@ export class Entity implements JournalStore, Guarded {
 
   apply(state: unknown, event: unknown): unknown {
     try {
-      return this.#home.kind.options.apply(state, event)
+      return this.#shard.kind.options.apply(state, event)
     } catch (cause) {
       throw new WalrusError('ACTOR_FAILED', 'apply threw for a new event, which is not kept; see the cause', { cause })
     }
@@ -418,13 +417,13 @@ export class Entity implements JournalStore, Guarded {
   inHand(): Cause | undefined {
     const hasReminders = this.reminders !== undefined
     if (!hasReminders && this.#once === undefined && this.#moreOnce === undefined) return undefined
-    const asker = this.#home.kernel.asks.askerOf(this.#cell?.current?.ask ?? 0)
+    const asker = this.#shard.kernel.asks.askerOf(this.#cell?.current?.ask ?? 0)
     const isOwn = asker instanceof Handling && asker.store === this
     return isOwn && (hasReminders || asker.id !== undefined) ? asker : undefined
   }
 
   useReminders(): EntityReminders {
-    this.reminders ??= new EntityReminders(this, this.#home)
+    this.reminders ??= new EntityReminders(this, this.#shard)
     return this.reminders
   }
 
@@ -461,31 +460,31 @@ export class Entity implements JournalStore, Guarded {
     this.#appendEncoded(decision, values, headers)
   }
 
-  /** The events take their command's changes of reminders along. */
+  /** Appends the events together with their command's reminder changes. */
   #appendEncoded(decision: Decision, values: Uint8Array[], given: EventHeaders | undefined): void {
     const { entry, reminders } = this
     const changes = reminders?.changesOf(decision.cause)
     let headers = given
     if (changes?.length) {
       headers = { ...given, reminders: packChanges(changes) }
-      const beside = entry.keyBytes.length + TRACED_EVENT_BYTES_BESIDE + headers.reminders!.length
+      const overhead = entry.keyBytes.length + TRACED_EVENT_BYTES_BESIDE + headers.reminders!.length
       try {
-        requireRoom(values.reduce((bytes, { length }) => bytes + length + beside, 0))
+        requireRoom(values.reduce((bytes, { length }) => bytes + length + overhead, 0))
       } catch (error) {
         return refuseSoon(decision, this.#refuseEvents(error))
       }
     }
-    this.#home.store.appendEvents(entry, values, headers, reminders?.along(decision, changes!) ?? decision)
+    this.#shard.store.appendEvents(entry, values, headers, reminders?.along(decision, changes!) ?? decision)
   }
 
-  /** Undefined where they cannot be stored, or earlier ones could not, which these have seen. */
+  /** Returns undefined if the events cannot be stored, or if earlier events that they depend on could not. */
   #encodedEvents(events: readonly unknown[]): Uint8Array[] | undefined {
     if (this.#refusal !== undefined) return undefined
     const values = new Array<Uint8Array>(events.length)
     let bytes = 0
     try {
       for (let index = 0; index < events.length; index++) {
-        bytes += this.entry.keyBytes.length + EVENT_BYTES_BESIDE
+        bytes += this.entry.keyBytes.length + EVENT_OVERHEAD_BYTES
         values[index] = encodeInPool(events[index], bytes)
         bytes += values[index].length
       }
@@ -498,7 +497,7 @@ export class Entity implements JournalStore, Guarded {
 
   #refuseEvents(error: unknown): Error {
     this.#refusal = toError(error)
-    // As a rule it is an argument that cannot be stored. A timer or a hook would fail again at once.
+    // The usual cause is a message argument that cannot be stored. A timer or a hook would fail again immediately.
     if (this.#open > 0 && this.#cell?.state === RUNNING) this.onRefused()
     return this.#refusal
   }
@@ -506,12 +505,12 @@ export class Entity implements JournalStore, Guarded {
   close(): Promise<void> | undefined {
     this.#appendDeferred()
     this.#refusal ??= lifeOver()
-    return this.entry.appends === 0 ? undefined : this.#home.store.eventsSettled()
+    return this.entry.appends === 0 ? undefined : this.#shard.store.eventsSettled()
   }
 }
 
-/** More than the headers of an event take. */
-const EVENT_BYTES_BESIDE = 1024
+/** An upper bound on the size of an event's headers. */
+const EVENT_OVERHEAD_BYTES = 1024
 
 const RESOLVED = Promise.resolve()
 

@@ -10,16 +10,16 @@ import type { Message } from './routing/messages.js'
 import type { Begun, EventHeaders, MessageId } from './storage/entity-state.js'
 import type { SourcePosition } from './storage/source-offsets.js'
 
-/** The entity that has the message. */
+/** The entity that is handling the message. */
 interface Handler extends JournalStore {
   onHandled(handling: Handling, answer: unknown, failure: Error | undefined): void
 }
 
-/** A message on its way through the entity's actor. */
+/** A message that is being handled by the entity's actor. */
 export class Handling implements Asker, Cause {
   isOver = false
   unanswered: Unanswered | undefined
-  /** The same message, if it was redelivered meanwhile. */
+  /** Duplicates of the message that arrived in the meantime. */
   repeats: Message[] | undefined
   ask = 0
   readonly store: Handler
@@ -36,7 +36,7 @@ export class Handling implements Asker, Cause {
     return this.message.trace
   }
 
-  /** An answer that leaves at once is copied as it does. */
+  /** An answer that is sent immediately is copied by the send, so it needs no earlier copy. */
   get takesOriginal(): boolean {
     return this.id === undefined && this.message.envelope !== undefined
   }
@@ -58,7 +58,7 @@ export function headersOf(
   return isAtOnce ? { id, of: events.length } : { id }
 }
 
-/** More than the headers of an event take together with a trace. */
+/** An upper bound on the size of an event's headers, including a trace. */
 export const TRACED_EVENT_BYTES_BESIDE = 2048
 
 /** Adds the active trace to the headers of a command's events, unless that could make them too large to store. */
@@ -77,7 +77,7 @@ function positionHeaders(source: string, { offset, epoch, timeMs, latestMs }: So
   return epoch === undefined ? { source, offset } : { source, offset, epoch, timeMs: latestMs ?? timeMs }
 }
 
-/** A migrated event may have its properties in another order than the handler gives them. */
+/** A migrated event may have its properties in a different order than the event that the handler creates. */
 function isSame(one: Uint8Array, other: Uint8Array): boolean {
   return Buffer.compare(one, other) === 0 || isDeepEqual(unpack(one), unpack(other))
 }

@@ -9,7 +9,8 @@ import type { Kernel } from '../system/kernel/kernel.js'
 import type { ActorRef } from '../system/kernel/ref.js'
 import { checkEntitiesOptions, type EntitiesOptions } from './entities-options.js'
 import { type EntityType, optionsOfKind, WARNING_CODE } from './entity-type.js'
-import { Routes, Senders } from './routing/senders.js'
+import { Routes } from './routing/partition-routes.js'
+import { Senders } from './routing/senders.js'
 import { defineRunner, type RunnerProtocol } from './runner.js'
 import type { EntityLog } from './storage/entity-log.js'
 import { openEntityLog } from './storage/entity-topics.js'
@@ -21,18 +22,18 @@ type RunnerRef = ActorRef<RunnerProtocol>
 
 const RUNNER = new URL('./runner.actor.js', import.meta.url)
 
-/** An entity type is never abandoned: all its keys depend on its runners, whichever of them has made a thread end. */
+/** Runners restart indefinitely, because all keys depend on them, and not only the key that crashed the thread. */
 const supervision = { restartsMax: Number.POSITIVE_INFINITY, pauseMsMax: 1_000 }
 
 /** The entity types that one thread sends to, through one `Walrus`. */
 export class EntityTypes {
   readonly #walrus: Walrus
   readonly #kernel: Kernel
-  /** By topic, and the time of its making. All calls share them, so that a thread's messages keep their order. */
+  /** By topic name and creation time. Shared by all calls, so that a thread's messages keep their order. */
   readonly #routes = new Map<string, Routes>()
   /** Runners in this thread, whose entities may send through these routes. */
   readonly #ownRunners = new Set<RunnerRef>()
-  /** By topic: the code that this thread last started its entities with, or warned about. */
+  /** By topic: the code that this thread last started the entities with, or warned about. */
   readonly #versions = new Map<string, Version>()
 
   constructor(walrus: Walrus, kernel: Kernel) {
@@ -40,15 +41,15 @@ export class EntityTypes {
     this.#kernel = kernel
   }
 
-  /** See `Walrus.entities`. Runners have names, so a process starts each of them once, however often this is called. */
-  async open(what: unknown, given: EntitiesOptions): Promise<Senders> {
+  /** See `Walrus.entities`. Runners are named, so a process starts each only once, however often this is called. */
+  async open(definition: unknown, given: EntitiesOptions): Promise<Senders> {
     const walrus = this.#walrus
     const settings = checkEntitiesOptions(given)
     const signal = signalOf(given)
-    const options = typeof what === 'string' || isUrlObject(what) ? undefined : optionsOfKind(what)
-    // A module that makes no entities is refused before there are topics.
-    if (options === undefined && settings.threads > 0 && (await canLoadHere(String(what))))
-      optionsOfKind(await loadModule(String(what)))
+    const options = typeof definition === 'string' || isUrlObject(definition) ? undefined : optionsOfKind(definition)
+    // Reject a module that does not define entities before any topic is created.
+    if (options === undefined && settings.threads > 0 && (await canLoadHere(String(definition))))
+      optionsOfKind(await loadModule(String(definition)))
     const log = await unlessAborted(signal, openEntityLog(walrus, settings))
     const known = this.#routesTo(log)
     const started: RunnerRef[] = []
@@ -58,7 +59,12 @@ export class EntityTypes {
       const name = `entities:${log.name}:${options === undefined ? `runner ${index}` : `thread ${this.#kernel.thread}`}`
       try {
         const runner = await (options === undefined
-          ? walrus.spawn(RUNNER, { name, placement: 'shared', supervision, args: { url: String(what), settings } })
+          ? walrus.spawn(RUNNER, {
+              name,
+              placement: 'shared',
+              supervision,
+              args: { url: String(definition), settings },
+            })
           : walrus.spawn(
               defineRunner<undefined>(() => ({ options, settings, log })),
               { name, supervision },
@@ -69,7 +75,7 @@ export class EntityTypes {
       } catch (error) {
         const { code, field, cause } = error as Partial<WalrusError>
         if (field === 'name') return undefined
-        // The user has spawned no runner, and knows only the module that it loads.
+        // Runners are internal, so report the error of the user's module.
         throw code === 'SPAWN_FAILED' && isError(cause) ? cause : error
       }
     }
@@ -77,18 +83,18 @@ export class EntityTypes {
     const starts = await Promise.allSettled(Array.from({ length: threads }, (_, index) => start(index)))
     try {
       for (const result of starts) if (result.status === 'rejected') throw result.reason
-      // Twice, because a partition that one runner gives up comes to another one later.
+      // Twice, because a partition that one runner releases is assigned to another only afterwards.
       await unlessAborted(signal, openAll(started))
       if (started.length > 1) await unlessAborted(signal, openAll(started))
     } catch (error) {
       await stop().catch(() => {})
       throw error
     }
-    if (threads > 0) this.#noteVersion(log.name, versionOf(what, options), started.length > 0)
+    if (threads > 0) this.#noteVersion(log.name, versionOf(definition, options), started.length > 0)
     return new Senders(known, stop)
   }
 
-  /** For `StoredEntities`. It starts no runner. */
+  /** Used by `StoredEntities`. Starts no runner. */
   async change(topic: string, change: EntityChange): Promise<boolean> {
     const log = await unlessAborted(change.signal, openEntityLog(this.#walrus, checkEntitiesOptions({ topic })))
     return changeEntity(this.#walrus, new Senders(this.#routesTo(log), async () => {}), change)
@@ -100,7 +106,7 @@ export class EntityTypes {
     return known
   }
 
-  /** A development server evaluates an edited module again. Runners that are there keep the old code, and so do threads that have loaded it. */
+  /** Warns if a development server has reloaded an edited module: existing runners and threads keep the old code. */
   #noteVersion(topic: string, version: Version, hasStarted: boolean): void {
     const known = this.#versions.get(topic)
     this.#versions.set(topic, version)
@@ -111,7 +117,7 @@ export class EntityTypes {
     emitWarning({ words, code: WARNING_CODE })
   }
 
-  /** Takes no more messages but those of entities. Waits for this thread's answers, and then for its entities' open handlers. */
+  /** Refuses new messages except those from entities. Waits for this thread's answers, and then for its entities' running handlers. */
   async drain(withinMs: number): Promise<void> {
     for (const routes of this.#routes.values()) routes.beginClosing()
     await Promise.all([...this.#routes.values()].map((routes) => routes.drain(withinMs)))
@@ -128,15 +134,15 @@ async function openAll(runners: readonly RunnerRef[]): Promise<void> {
   for (const error of errors) if (error !== undefined) throw error
 }
 
-/** A definition's commands, or the URL of its module with the time of that file's last edit. */
+/** Identifies the code: a definition's commands, or its module's URL and modification time. */
 interface Version {
   code: unknown
   editedMs?: number | undefined
 }
 
-function versionOf(what: unknown, options: EntityType['options'] | undefined): Version {
+function versionOf(definition: unknown, options: EntityType['options'] | undefined): Version {
   if (options !== undefined) return { code: options.commands }
-  const url = String(what)
+  const url = String(definition)
   const file = url.startsWith('file:') ? new URL(sourceOf(url, existsSync) ?? url) : undefined
   return { code: url, editedMs: file && statSync(file, { throwIfNoEntry: false })?.mtimeMs }
 }

@@ -10,14 +10,14 @@ import type { Entity } from './entity.js'
 const SWEEPS = 4
 /** How many entities one message may try to passivate. */
 const ATTEMPTS_PER_MESSAGE = 4
-/** The `usedAt` of an entity that its next message has to add to the list. */
+/** The `usedAt` of an entity that is not in the list. Its next message adds it. */
 const UNLISTED = -1
 
 /**
  * Owned by the shard.
  *
- * Invariants: the list from `#oldest` to `#newest` has the entities that were not passivated since their last message, and `#awake` counts
- * them. It is sorted by `usedAt`, and if `#isSorted` also by `touchedAt`.
+ * Invariants: the list from `#oldest` to `#newest` holds the entities that have not been passivated since their last message, and `#active`
+ * counts them. It is sorted by `usedAt`, and if `#isSorted` also by `touchedAt`.
  */
 export class Passivation {
   readonly #kernel: KernelParts
@@ -25,14 +25,14 @@ export class Passivation {
   readonly #onSweep: () => void
   #oldest: Entity | undefined
   #newest: Entity | undefined
-  #awake = 0
-  /** Includes those whose passivation has begun. */
+  #active = 0
+  /** Also counts entities that are being passivated. */
   #entities = 0
   /** The number of sweeps so far: the clock of `usedAt`. */
   #sweeps = 0
   /** The clock of `touchedAt`. */
   #touches = 0
-  /** Moving an entity writes to three others, which are rarely in the cache. Only `awakeMax` needs that for every message. */
+  /** Moving an entity writes to three others, which are rarely in the CPU cache. Only `awakeMax` requires a move for every message. */
   #isSorted = false
   #alarm: Alarm | undefined
 
@@ -42,7 +42,7 @@ export class Passivation {
     this.#onSweep = onSweep
   }
 
-  /** The first active entity. `later` leads to the others. */
+  /** The least recently used active entity. Follow `later` for the others. */
   get oldest(): Entity | undefined {
     return this.#oldest
   }
@@ -70,13 +70,13 @@ export class Passivation {
     if (this.#newest === undefined) this.#oldest = entity
     else this.#newest.later = entity
     this.#newest = entity
-    this.#awake++
+    this.#active++
   }
 
-  /** Call it after each message. Passivates entities in excess of `awakeMax`, and keeps the sweeps running. */
+  /** Call after each message. Passivates entities in excess of `awakeMax`, and keeps the sweeps running. */
   enforceLimits(): void {
-    if (!this.#isSorted && this.#awake > this.#settings.awakeMax) this.#sort()
-    for (let left = ATTEMPTS_PER_MESSAGE; this.#awake > this.#settings.awakeMax && left > 0; left--) this.#tryOldest()
+    if (!this.#isSorted && this.#active > this.#settings.awakeMax) this.#sort()
+    for (let left = ATTEMPTS_PER_MESSAGE; this.#active > this.#settings.awakeMax && left > 0; left--) this.#tryOldest()
     this.#alarm ??= this.#sweepLater()
   }
 
@@ -91,7 +91,7 @@ export class Passivation {
     this.#isSorted = true
   }
 
-  /** An entity with work in flight is not idle, however long ago its message came. */
+  /** An entity with work in flight is not idle, however long ago its message arrived. */
   #tryOldest(): void {
     const oldest = this.#oldest!
     if (oldest.isBusy) return this.touch(oldest)
@@ -104,8 +104,8 @@ export class Passivation {
     const { idleMs, awakeMax } = this.#settings
     return this.#kernel.setAlarm(idleMs / SWEEPS, () => {
       this.#sweeps++
-      for (let left = this.#awake; left > 0 && this.#oldest !== undefined; left--) {
-        if (this.#awake <= awakeMax && this.#sweeps - this.#oldest.usedAt <= SWEEPS) break
+      for (let left = this.#active; left > 0 && this.#oldest !== undefined; left--) {
+        if (this.#active <= awakeMax && this.#sweeps - this.#oldest.usedAt <= SWEEPS) break
         this.#tryOldest()
       }
       this.#onSweep()
@@ -122,6 +122,6 @@ export class Passivation {
     else later.earlier = earlier
     entity.earlier = undefined
     entity.later = undefined
-    this.#awake--
+    this.#active--
   }
 }

@@ -11,16 +11,15 @@ import { warn } from './entity-type.js'
 import type { Entry } from './storage/entry.js'
 import { SKEW_MS_MAX } from './storage/reminder-set.js'
 
-/** So many keys are looked at before other messages get their turn, and the disk has to catch up. */
-const LOOKS_AT_ONCE = 256
-/** A state that could not be read is tried again after this time. */
-const AGAIN_MS = 5_000
-/** A fault in a handler may hit a million reminders. */
+/** How many keys are checked before yielding to other messages and waiting for the disk. */
+const CHECKS_PER_RUN = 256
+/** Delay before retrying a state that could not be read. */
+const RETRY_MS = 5_000
+/** Limits the rate of warnings, because a bug in a handler may affect a million reminders. */
 const WARNING_PAUSE_MS = 1_000
 
-/** What the driver needs of its shard. */
 interface Target extends Home {
-  /** Also while `runReminder` changes the key. */
+  /** Also true while `runReminder` is changing the key. */
   isDeleting(key: string): boolean
   take(firing: Firing): void
 }
@@ -35,9 +34,9 @@ export class ReminderDriver {
       if (byMs > SKEW_MS_MAX) this.#shard.store.entries.due.bringForward(byMs)
     },
   )
-  /** Reminders that were given to their entities and are not over. `awakeMax` bounds them, because each keeps its entity active. */
+  /** The number of firings in flight. Limited by `awakeMax`, because each keeps its entity active. */
   #running = 0
-  #isLooking = false
+  #isChecking = false
   #isClosed = false
   #warnedMs = Number.NEGATIVE_INFINITY
 
@@ -45,13 +44,13 @@ export class ReminderDriver {
     this.#shard = shard
   }
 
-  /** The partition is open. */
+  /** Called once the partition is open. */
   start(): void {
     this.#shard.store.entries.due.onChange = () => this.#arm()
     this.#arm()
   }
 
-  /** What is due from now on is left to the next shard. */
+  /** Reminders that become due after this call are left to the next shard. */
   close(): void {
     this.#isClosed = true
     this.#alarm.cancel()
@@ -62,7 +61,7 @@ export class ReminderDriver {
   }
 
   get #isPaused(): boolean {
-    return this.#isLooking || this.#isFull
+    return this.#isChecking || this.#isFull
   }
 
   #arm(): void {
@@ -70,41 +69,41 @@ export class ReminderDriver {
   }
 
   async #run(): Promise<void> {
-    if (this.#isLooking) return
+    if (this.#isChecking) return
     const { store } = this.#shard
-    this.#isLooking = true
+    this.#isChecking = true
     await store.eventsSettled()
     const nowMs = thisClock.dateMs()
-    const looks: (Promise<void> | undefined)[] = []
-    while (looks.length < LOOKS_AT_ONCE && !this.#isFull) {
-      const item = store.entries.due.take(nowMs, nowMs + AGAIN_MS)
+    const checks: (Promise<void> | undefined)[] = []
+    while (checks.length < CHECKS_PER_RUN && !this.#isFull) {
+      const item = store.entries.due.take(nowMs, nowMs + RETRY_MS)
       if (item === undefined) break
-      looks.push(typeof item === 'string' ? this.#look(item) : this.#lookAtState(item))
+      checks.push(typeof item === 'string' ? this.#checkKey(item) : this.#checkState(item))
     }
-    await Promise.all(looks)
-    this.#isLooking = false
+    await Promise.all(checks)
+    this.#isChecking = false
     this.#arm()
   }
 
-  #lookAtState(number: number): Promise<void> | undefined {
+  #checkState(number: number): Promise<void> | undefined {
     const { store } = this.#shard
-    const look = (key: string | undefined): Promise<void> | undefined => {
-      // A newer state has taken its place and its item, or else it is tried again.
+    const check = (key: string | undefined): Promise<void> | undefined => {
+      // Either a newer state has replaced this one and its item, or the item is retried later.
       if (key === undefined) return undefined
       store.entries.due.setState(number, Number.POSITIVE_INFINITY)
-      store.entries.due.lowerKey(key, thisClock.dateMs() + AGAIN_MS)
-      return this.#look(key)
+      store.entries.due.lowerKey(key, thisClock.dateMs() + RETRY_MS)
+      return this.#checkKey(key)
     }
     const failed = (error: unknown): undefined => this.#report('a state with reminders could not be read', error)
     try {
       const key = store.entries.keyOfState(number)
-      return isPromise(key) ? key.then(look, failed) : look(key)
+      return isPromise(key) ? key.then(check, failed) : check(key)
     } catch (error) {
       return failed(error)
     }
   }
 
-  #look(key: string): Promise<void> | undefined {
+  #checkKey(key: string): Promise<void> | undefined {
     const { store } = this.#shard
     if (this.#isClosed || this.#shard.isDeleting(key)) return undefined
     const entry = store.entries.pin(key)
@@ -126,7 +125,7 @@ export class ReminderDriver {
     return loading === undefined ? loaded() : loading.then(loaded, failed)
   }
 
-  /** One reminder at a time, so that those of other keys that were due earlier come between. */
+  /** Fires only one reminder, so that other keys' reminders that were due earlier can run in between. */
   #fire(entry: Entry): void {
     const shard = this.#shard
     if (entry.memory!.maybeExpire(thisClock.dateMs())) entry.isChanged = true

@@ -15,26 +15,26 @@ import { keeper } from './shard.js'
 import type { Held, InboxCursor, Member } from './storage/entity-log.js'
 
 export interface RunnerProtocol {
-  /** Answers when the partitions that it has now are open: with why one could not be, or undefined. */
+  /** Answers once its current partitions are open, or with the error that prevented one from opening. */
   open(): Error | undefined
-  /** The first step of a stop, which can also be taken ahead of it. Answers when its entities' open handlers have ended. */
+  /** The first step of a stop, which may also be requested earlier. Answers once its entities' running handlers have finished. */
   drain(): void
 }
 
 /**
- * The actor that runs an entity type in one thread. It is a member of the type's group, with a shard for each assigned partition. It joins
- * as it starts, and opens partitions after `openAfterMs`, or when it is asked to. So runners that start together divide the partitions
- * among them before any is read.
+ * Defines the actor that runs an entity type in one thread. It is a member of the type's group, with a shard for each assigned partition.
+ * It joins on start, but opens partitions only on request or after `OPEN_AFTER_MS`. Runners that start together thus divide the partitions
+ * before any is read.
  */
 export function defineRunner<Args>(
-  kindOf: (context: ActorContext<RunnerProtocol, Args>) => EntityType | Promise<EntityType>,
+  loadType: (context: ActorContext<RunnerProtocol, Args>) => EntityType | Promise<EntityType>,
 ): ActorDefinition<RunnerProtocol, Args> {
   return defineActor<RunnerProtocol, Args>(
     (context) => {
       let runner: Runner | undefined
       return {
         async onStart() {
-          runner = new Runner(context as ActorContext<RunnerProtocol, unknown>, await kindOf(context))
+          runner = new Runner(context as ActorContext<RunnerProtocol, unknown>, await loadType(context))
           await runner.join()
         },
         open: () => runner!.open(),
@@ -48,30 +48,30 @@ export function defineRunner<Args>(
   )
 }
 
-/** A runner that is not asked to open its partitions, as after the end of its thread, does so after this time. */
+/** A runner that is not asked to open its partitions, as after a thread restart, opens them after this delay. */
 const OPEN_AFTER_MS = 1_000
-/** A shard that has to give its partition up waits so long for its entities' handlers. */
+/** How long a shard whose partition is revoked waits for its entities' handlers. */
 const STOP_MS = 10_000
-/** Before what has failed is tried again; it doubles while nothing opens. */
+/** Delay before a retry. It doubles with each consecutive failure. */
 const PAUSE_MS = 50
 const PAUSE_MS_MAX = 5_000
-/** The group's cursors follow the shards so much later, because only those who watch the lag need them. */
+/** Delay before committing the group's cursors, which are needed only to monitor the lag. */
 const COMMIT_MS = 1_000
 
-interface Kept {
+interface OwnedShard {
   readonly ref: ActorRef<object>
   readonly generation: number
-  /** Undefined until it is open. */
+  /** Undefined until the partition is open. */
   shard: Drainable | undefined
 }
 
-/** Invariant: a partition is released, or gets a new shard, only when its shard here has ended. */
+/** Invariant: a partition is released, or gets a new shard, only after its previous shard in this runner has stopped. */
 class Runner {
   readonly #context: ActorContext<RunnerProtocol, unknown>
   readonly #kernel: KernelParts
   readonly #kind: EntityType
-  readonly #shards = new Map<number, Kept>()
-  /** By partition: how many failures it has had in a row. */
+  readonly #shards = new Map<number, OwnedShard>()
+  /** Consecutive failures, by partition. */
   readonly #retries = new Map<number, number>()
   /** By partition. */
   readonly #uncommitted = new Map<number, InboxCursor>()
@@ -80,7 +80,7 @@ class Runner {
   #commitFailure: string | undefined
   #mayOpen = false
   #isOver = false
-  /** It has met a partition of a newer version, so it leaves the group to the members that run that version. */
+  /** Set once it finds a partition of a newer version. It then leaves the group to the members that run that version. */
   #isSuperseded = false
   #adjusting: Promise<void> | undefined
   #draining: Promise<void> | undefined
@@ -95,14 +95,14 @@ class Runner {
     cell.more.beforeStop = () => this.drain()
   }
 
-  /** Its shards drain together, and it opens those that it is given meanwhile, because a handler may ask any key. */
+  /** Drains all shards together. Partitions that are assigned in the meantime are still opened, because a handler may ask any key. */
   drain(): Promise<void> {
     this.#draining ??= drain(this.#kernel, () => [...this.#shards.values()].flatMap(({ shard }) => shard ?? []))
     return this.#draining
   }
 
   async join(): Promise<void> {
-    // `open` reports a denial. A runner that failed to start would be restarted for ever, and answer nobody.
+    // `open` reports a denial. Failing here would restart the runner forever, and no caller would get an answer.
     await this.#membership().catch((error) => (isDenial(error) ? undefined : Promise.reject(error)))
     this.#context.timers.once('open', OPEN_AFTER_MS, () => void this.open())
   }
@@ -113,11 +113,11 @@ class Runner {
     return new Promise((resolve) => this.#waiting.push(resolve))
   }
 
-  /** Its shards have ended, or are about to be killed. */
+  /** Called when its shards have stopped, or are about to be killed. */
   async leave(): Promise<void> {
     this.#isOver = true
     await this.#adjusting
-    await Promise.all([this.#commit(), this.#giveUpMembership()])
+    await Promise.all([this.#commit(), this.#leaveGroup()])
   }
 
   #commitSoon(cursor: InboxCursor): void {
@@ -126,7 +126,7 @@ class Runner {
     if (!this.#isOver && !timers.has('commit')) timers.once('commit', COMMIT_MS, () => void this.#commit())
   }
 
-  /** Does not reject: a commit that fails is tried again. */
+  /** Never rejects: a failed commit is retried. */
   async #commit(): Promise<void> {
     const cursors = [...this.#uncommitted.values()]
     if (cursors.length === 0) return
@@ -160,14 +160,14 @@ class Runner {
     return this.#member
   }
 
-  async #giveUpMembership(): Promise<void> {
+  async #leaveGroup(): Promise<void> {
     const member = await this.#member?.catch(() => undefined)
     this.#member = undefined
     await member?.leave()
   }
 
   onEnded(ref: ActorRef<object>, { error }: End): void {
-    const [partition] = [...this.#shards].find(([, kept]) => kept.ref === ref)!
+    const [partition] = [...this.#shards].find(([, owned]) => owned.ref === ref)!
     this.#shards.delete(partition)
     this.#context.timers.cancel(`stop ${partition}`)
     if (isNewerVersion(error)) this.#supersede(error!)
@@ -175,87 +175,92 @@ class Runner {
     this.#adjust()
   }
 
-  /** A process that starts during a rollout still sends messages. On one host it is a rollback, which is refused. */
+  /** A process that starts during a rollout can still send messages. On one host an older version means a rollback, which is refused. */
   #supersede(error: Error): void {
     const { name, isShared } = this.#kind.log
-    if (!isShared && this.#waiting.length > 0) this.#tell(error)
+    if (!isShared && this.#waiting.length > 0) this.#answerOpen(error)
     else if (!this.#isSuperseded)
-      warn(`entities of ${name}: this thread leaves them to a newer version, and messages wait while none runs`, error)
+      warn(
+        `entities of ${name}: this thread leaves them to a newer version, and messages wait until one is running`,
+        error,
+      )
     this.#isSuperseded = true
   }
 
-  /** -1 stands for the group. */
+  /** `partition` is -1 for a failure of the group. */
   #failed(partition: number, error: Error): void {
     const retries = this.#retries.get(partition) ?? 0
     const pauseMs = backoffMs(retries, PAUSE_MS, PAUSE_MS_MAX)
     this.#retries.set(partition, retries + 1)
     this.#context.timers.once(`pause ${partition}`, pauseMs, () => this.#adjust())
     const { code } = error as Partial<WalrusError>
-    // Another one has the partition, and the group will say so.
+    // Another member owns the partition, and the next assignment will reflect that.
     if (code === 'PRODUCER_FENCED' || code === 'CONSUMER_FENCED' || code === 'CLOSED') return
-    if (this.#waiting.length > 0) return this.#tell(error)
+    if (this.#waiting.length > 0) return this.#answerOpen(error)
     const what =
-      partition < 0 ? 'the request for its assignment failed' : `partition ${partition} has failed, and is opened again`
+      partition < 0
+        ? 'the request for its assignment failed'
+        : `partition ${partition} has failed, and will be reopened`
     warn(`entities of ${this.#kind.log.name}: ${what}`, error)
   }
 
-  /** Brings the shards into line with the assignment, one look at a time. */
+  /** Reconciles the shards with the assignment, one pass at a time. */
   #adjust(): void {
     this.#isOutdated = true
     this.#adjusting ??= (async () => {
       do {
         this.#isOutdated = false
-        await this.#look().catch((error) => this.#failed(-1, toError(error)))
+        await this.#reconcile().catch((error) => this.#failed(-1, toError(error)))
       } while (this.#isOutdated)
       this.#adjusting = undefined
-      this.#maybeTellOpen()
+      this.#maybeAnswerOpen()
     })()
   }
 
-  async #look(): Promise<void> {
+  async #reconcile(): Promise<void> {
     const { timers, kill } = this.#context
     if (this.#isOver || timers.has('pause -1')) return
     if (this.#isSuperseded && this.#shards.size === 0) {
       await this.#commit()
       this.#uncommitted.clear()
-      return this.#giveUpMembership()
+      return this.#leaveGroup()
     }
-    const share = await this.#share()
+    const assignment = await this.#fetchAssignment()
     if (this.#isOver) return
     for (const [partition, { ref, generation, shard }] of this.#shards) {
-      const held = share.find((one) => one.partition === partition && one.generation === generation)
+      const held = assignment.find((one) => one.partition === partition && one.generation === generation)
       if (held === undefined) void kill(ref)
       else if ((held.isRevoked || this.#isSuperseded) && !timers.has(`stop ${partition}`)) {
         timers.once(`stop ${partition}`, STOP_MS, () => void kill(ref))
         void drain(this.#kernel, () => (shard === undefined ? [] : [shard])).then(() => this.#context.stop(ref))
       }
     }
-    for (const held of share) {
+    for (const held of assignment) {
       if (this.#shards.has(held.partition)) continue
       if (held.isRevoked) await (await this.#membership()).release(held)
-      else if (this.#mayOpen && !this.#isSuperseded && !timers.has(`pause ${held.partition}`)) this.#keep(held)
+      else if (this.#mayOpen && !this.#isSuperseded && !timers.has(`pause ${held.partition}`)) this.#startShard(held)
     }
   }
 
-  /** A member that was put out, because its process was silent for too long, has nothing, and joins again. */
-  async #share(): Promise<readonly Held[]> {
+  /** A member that was evicted because its process was unresponsive loses all partitions, and rejoins. */
+  async #fetchAssignment(): Promise<readonly Held[]> {
     try {
-      const share = await (await this.#membership()).share()
+      const assignment = await (await this.#membership()).share()
       this.#retries.delete(-1)
-      return share
+      return assignment
     } catch (error) {
       for (const { ref } of this.#shards.values()) void this.#context.kill(ref)
-      await this.#giveUpMembership()
+      await this.#leaveGroup()
       throw error
     }
   }
 
-  #keep({ partition, generation }: Held): void {
+  #startShard({ partition, generation }: Held): void {
     const onOpen = (shard: Drainable): void => {
-      kept.shard = shard
+      owned.shard = shard
       if (this.#draining !== undefined) shard.drain()
-      this.#context.timers.once(`sound ${partition}`, PAUSE_MS_MAX, () => this.#retries.delete(partition))
-      this.#maybeTellOpen()
+      this.#context.timers.once(`healthy ${partition}`, PAUSE_MS_MAX, () => this.#retries.delete(partition))
+      this.#maybeAnswerOpen()
     }
     const onTaken = (offset: number): void => this.#commitSoon({ partition, generation, offset })
     let ref: ActorRef<object>
@@ -268,17 +273,17 @@ class Runner {
       // The runner is stopping.
       return
     }
-    const kept: Kept = { ref, generation, shard: undefined }
-    this.#shards.set(partition, kept)
+    const owned: OwnedShard = { ref, generation, shard: undefined }
+    this.#shards.set(partition, owned)
     this.#context.watch(ref)
   }
 
-  #maybeTellOpen(): void {
+  #maybeAnswerOpen(): void {
     if (this.#adjusting === undefined && [...this.#shards.values()].every(({ shard }) => shard !== undefined))
-      this.#tell(undefined)
+      this.#answerOpen(undefined)
   }
 
-  #tell(error: Error | undefined): void {
+  #answerOpen(error: Error | undefined): void {
     for (const resolve of this.#waiting.splice(0)) resolve(error)
   }
 }

@@ -1,5 +1,5 @@
 // The shard: the actor that owns one partition of an entity type. It receives the partition's messages, directly or through the inbox, and
-// passes each to the entity of its key. Active entities are its children. If it fails, it ends, and the runner opens the partition again.
+// passes each to the entity of its key. Active entities are its children. If it fails, it stops, and the runner reopens the partition.
 
 import { setUpJournaled } from '../journal/incarnation.js'
 import { tracing } from '../journal/tracing.js'
@@ -36,9 +36,9 @@ import { RUN_METHOD } from './storage/reminder-set.js'
 export interface ShardArgs {
   kind: EntityType
   partition: number
-  /** The partition is open, and takes messages. */
+  /** Called once the partition is open and accepts messages. */
   onOpen(shard: Drainable): void
-  /** It has taken the inbox's messages below this offset, or skipped them. */
+  /** Called when all inbox messages below this offset have been accepted or skipped. */
   onTaken(offset: number): void
 }
 
@@ -63,7 +63,7 @@ class Shard implements MessageRouter, Home, Drainable {
   readonly #args: ShardArgs
   readonly #definition: AnyDefinition
   readonly #options: FilledOptions
-  readonly #over = new AbortController()
+  readonly #closed = new AbortController()
   readonly #passivation: Passivation
   readonly #reminders = new ReminderDriver(this)
   readonly #deletions = new Deletions(this)
@@ -72,7 +72,7 @@ class Shard implements MessageRouter, Home, Drainable {
   #isDraining = false
   #opening: Promise<void> | undefined
   #isOpen = false
-  #isGreeting = false
+  #isAnnouncing = false
   #localInbox: LocalInbox | undefined
 
   constructor(kernel: KernelParts, cell: Cell, args: ShardArgs) {
@@ -83,8 +83,8 @@ class Shard implements MessageRouter, Home, Drainable {
     this.answers = new LocalAnswers(kernel)
     this.#cell = cell
     this.#args = args
-    const clockAndChance = { nowMs: () => services.nowMs(), random: () => services.random() }
-    this.store = new PartitionStore(kind, partition, clockAndChance, (error) => this.fail(error))
+    const storeServices = { nowMs: () => services.nowMs(), random: () => services.random() }
+    this.store = new PartitionStore(kind, partition, storeServices, (error) => this.fail(error))
     this.guard = new CrashGuard({
       kernel,
       log: kind.log.partitions[partition],
@@ -98,14 +98,14 @@ class Shard implements MessageRouter, Home, Drainable {
     })
     this.#passivation = new Passivation(kernel, kind.settings, () => this.store.entries.rest())
     const setUp = setUpJournaled(kind.options, ({ name }) => this.store.entries.entryOf(name).holder as Entity)
-    // Handlers that wait must not keep out the messages that they wait for. The entity bounds them by their bytes.
+    // Waiting handlers must not block the messages that they are waiting for. The entity limits them by size instead.
     const overlapMax = Number.POSITIVE_INFINITY
     this.#definition = defineActor<object, unknown>(setUp, {
       reentrant: kind.options.reentrant ?? true,
       overlapMax,
       children: kind.options.children,
     })
-    // Messages through the inbox say whether an entity has sent them.
+    // Tracing is needed to mark the inbox messages that an entity has sent.
     if (kind.log.isShared) tracing.isOn = true
     const { supervision } = kind.settings
     this.#options = fillOptions({ supervision, mailbox: { bytes: ENTITY_MAILBOX_BYTES } }, OPTIONS_OF_DEFINITIONS)
@@ -116,7 +116,7 @@ class Shard implements MessageRouter, Home, Drainable {
   }
 
   get failure(): Error | undefined {
-    // The stop has timed out. Its open messages are not refused, so that their senders take them to the next shard.
+    // The stop timed out. Unanswered messages are not refused, so that their senders resend them to the next shard.
     if (this.kernel.lifecycle.isAbandoned) return stoppedError('shard')
     const { end } = this.#cell
     return end === null || end.reason === 'stopped' ? undefined : (end.error ?? stoppedError('shard'))
@@ -151,9 +151,9 @@ class Shard implements MessageRouter, Home, Drainable {
     return work
   }
 
-  /** Its entities have ended by now. */
+  /** Called after all its entities have stopped. */
   async close(end: End): Promise<void> {
-    this.#over.abort()
+    this.#closed.abort()
     this.#reminders.close()
     this.#deletions.close()
     this.#passivation.close()
@@ -206,7 +206,7 @@ class Shard implements MessageRouter, Home, Drainable {
     this.#localInbox = new LocalInbox(this.store.epoch)
     const id = partitionId(this.kind.log, this.#args.partition)
     const take = (record: LocalRecord): void => this.#takeLocal(record)
-    this.#localInbox.serve(this.kernel, id, this.#over.signal, take).catch((error) => this.fail(toError(error)))
+    this.#localInbox.serve(this.kernel, id, this.#closed.signal, take).catch((error) => this.fail(toError(error)))
   }
 
   #takeLocal(record: LocalRecord): void {
@@ -221,9 +221,9 @@ class Shard implements MessageRouter, Home, Drainable {
 
   async #followInbox(): Promise<void> {
     const { inbox } = this.kind.log.partitions[this.#args.partition]
-    this.#greet()
+    this.#announceEpoch()
     this.#args.onTaken(this.store.inboxEnd)
-    for await (const batch of inbox.read(this.store.inboxEnd, this.#over.signal)) {
+    for await (const batch of inbox.read(this.store.inboxEnd, this.#closed.signal)) {
       if (this.isClosing) return
       for (const record of batch) this.#takeRecord(record)
       this.#args.onTaken(this.store.inboxEnd)
@@ -235,19 +235,19 @@ class Shard implements MessageRouter, Home, Drainable {
     const { epoch, call, isNested } = headers
     const { key, bytes } = record
     this.store.noteMessage(record.offset, key, bytes)
-    if (epoch !== this.store.epoch) return this.#greet()
+    if (epoch !== this.store.epoch) return this.#announceEpoch()
     if (!this.#order.admits(headers) || (this.#isDraining && !isNested)) return
     const message = messageOfInbox(keyText(key!), record.value, bytes!.length, call).from(headers)
     if (isNested) this.guard.noteNested(message)
     this.take(message)
   }
 
-  /** Tells senders the epoch. A greeting that is already queued is appended after all that their messages could know. */
-  #greet(): void {
-    if (this.#isGreeting) return
-    this.#isGreeting = true
+  /** Announces the epoch to senders. One queued announcement serves all messages read so far, because it is appended after them. */
+  #announceEpoch(): void {
+    if (this.#isAnnouncing) return
+    this.#isAnnouncing = true
     void Promise.resolve().then(() => {
-      this.#isGreeting = false
+      this.#isAnnouncing = false
       this.store.appendAnswer(undefined, encodeValue(null), { epoch: this.store.epoch }, (error) => {
         if (error === undefined) this.#serveThread()
       })
@@ -270,8 +270,8 @@ class Shard implements MessageRouter, Home, Drainable {
     this.#passivation.enforceLimits()
   }
 
-  /** All its entities share the partition's writers, so they end together. Its runner opens the partition again. */
+  /** All entities share the partition's writers, so they fail together. The runner then reopens the partition. */
   fail(error: Error): void {
-    if (!this.#over.signal.aborted) this.kernel.lifecycle.kill(this.#cell, error)
+    if (!this.#closed.signal.aborted) this.kernel.lifecycle.kill(this.#cell, error)
   }
 }

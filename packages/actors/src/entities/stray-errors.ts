@@ -1,5 +1,5 @@
-// An uncaught error ends its thread, and with it all entities there. In the shared threads that run entities, it fails only the
-// entity that it can be traced to. The application's own threads are left alone.
+// An uncaught error normally kills its thread and all entities in it. In the shared threads that run entities, it instead fails only the
+// entity that it can be traced to. The application's own threads are not affected.
 
 import { isError } from '@walrus-log/core'
 import { traces, tracing } from '../journal/tracing.js'
@@ -14,13 +14,13 @@ import { WARNING_CODE, warn } from './entity-type.js'
 const runners = new Map<Cell, string>()
 let kernel: KernelParts
 
-/** For as long as the incarnation of this runner lasts. */
+/** Catches uncaught errors for the lifetime of this runner's incarnation. */
 export function catchStrayErrors(context: { readonly signal: AbortSignal }, topic: string): void {
   const parts = IncarnationContext.partsOf(context)
   const { cell } = parts
   kernel = parts.kernel
   relayWarnings()
-  // The thread before this one may have ended by an error that tracing would have placed.
+  // The previous thread may have died of an error that tracing would have attributed to an entity.
   if (cell.restarts > 0) tracing.isOn = true
   if (runners.size === 0) process.on('uncaughtException', onUncaught)
   runners.set(cell, topic)
@@ -33,38 +33,38 @@ export function catchStrayErrors(context: { readonly signal: AbortSignal }, topi
 }
 
 function noteRunners(): void {
-  const words = `a thread that runs the entities of ${kinds()} has ended, and is started again`
+  const words = `a thread that runs the entities of ${topicNames()} has ended, and will be restarted`
   warnAtFailure(runners.size === 0 ? undefined : { words, code: WARNING_CODE })
 }
 
-function kinds(): string {
+function topicNames(): string {
   return [...new Set(runners.values())].join(', ')
 }
 
-/** Node calls it in the async context of the error, also for a rejection without a handler. */
+/** Node calls this in the async context of the error, including for unhandled rejections. */
 function onUncaught(error: Error, origin: NodeJS.UncaughtExceptionOrigin): void {
-  // The application deals with such errors itself.
+  // The application handles such errors itself.
   if (process.listenerCount('uncaughtException') > 1) return
   if (isOwnFault(error)) throw error
-  const life = traces.getStore()?.life
-  if (life?.isEntity) {
-    warn(`the entity ${JSON.stringify(life.name)} has left an error uncaught`, error)
+  const incarnation = traces.getStore()?.life
+  if (incarnation?.isEntity) {
+    warn(`the entity ${JSON.stringify(incarnation.name)} threw an uncaught error`, error)
     const failure = toError(error)
     reportedErrors.add(failure)
-    life.fail(failure)
+    incarnation.fail(failure)
   } else if (origin === 'unhandledRejection' && hasOnlyRunners()) {
     // Handlers that begin from now on are traced.
     tracing.isOn = true
-    warn(`an entity of ${kinds()} has left a rejection unhandled`, error)
+    warn(`an entity of ${topicNames()} caused an unhandled rejection`, error)
   } else throw error
 }
 
-/** After a failed assertion of this project, the thread's state cannot be trusted. */
+/** After one of Walrus's own assertions has failed, the thread's state cannot be trusted. */
 function isOwnFault(error: unknown): boolean {
   return isError(error) && error.message.startsWith('invariant broken')
 }
 
-/** Otherwise the error may be another actor's, which is restarted with its thread. */
+/** If the thread has other actors, the error may come from one of them, and the thread has to restart. */
 function hasOnlyRunners(): boolean {
   return [...kernel.cells].every(
     (cell) => cell === kernel.root || runners.has(cell) || (cell.parent !== null && cell.parent !== kernel.root),

@@ -3,9 +3,9 @@ import type { ActorContext, Timers } from '../system/kernel/context-types.js'
 // biome-ignore lint/suspicious/noExplicitAny: one context for all journaled actors, whatever their types
 export type AnyContext = ActorContext<any, any>
 
-/** What a journaled actor's incarnation does in the place of the kernel. */
+/** The operations that a journaled actor's incarnation takes over from the kernel. */
 export interface Commands {
-  /** Makes a command of a handler. */
+  /** Wraps a handler so that it runs as a command. */
   wrap(handler: unknown): unknown
   /** Runs code as one command. */
   run(code: () => unknown): unknown
@@ -13,12 +13,12 @@ export interface Commands {
   resume(): void
 }
 
-/** The context that commands are given: what `become` is told, and timers call, are commands too. */
+/** The context that commands receive. Handlers passed to `become` and timer callbacks also run as commands. */
 export function commandContext(context: AnyContext, commands: Commands): AnyContext {
   return new Proxy(context, new Traps(commands))
 }
 
-/** Makes a member when it is taken, because most entities take none. */
+/** Creates members on access, because most entities use none of them. */
 class Traps implements ProxyHandler<AnyContext> {
   readonly #commands: Commands
 

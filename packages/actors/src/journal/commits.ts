@@ -1,11 +1,11 @@
-/** Who waits until what was decided so far is durable. Exactly one of the two is called, once. */
+/** Waits until all earlier decisions are durable. Exactly one of the two methods is called, once. */
 export interface Waiter<State> {
-  /** `state` is that of the moment when it began to wait. Does not throw. */
+  /** `state` is the state at the time it began to wait. Must not throw. */
   release(state: State): void
   fail(error: Error): void
 }
 
-/** A class for the reason that `PromiseAsker` gives. */
+/** A class instead of an object literal; see `PromiseAsker` for the reason. */
 class Waiting<State> {
   readonly waiter: Waiter<State>
   readonly state: State
@@ -17,16 +17,16 @@ class Waiting<State> {
   }
 }
 
-/** Gives the state after an event. `ahead`: how many events of the same command are before it. */
+/** Computes the state after an event. `ahead` is the number of earlier events in the same command. */
 export interface Applier<State, Event> {
   apply(state: State, event: Event, ahead: number): State
 }
 
-/** The events of one command, which are appended together or not at all. */
+/** The events of one command, which are appended atomically. */
 export class Commit<State, Event> {
   /** Undefined while it has only waiters. */
   events: Event[] | undefined
-  /** Of its append: undefined while it is under way. */
+  /** The outcome of its append. Undefined while the append is in flight. */
   outcome: true | Error | undefined
   next: Commit<State, Event> | undefined
   first: Waiting<State> | undefined
@@ -45,24 +45,24 @@ export class Commit<State, Event> {
 }
 
 /**
- * The decisions of a journaled actor, and which of them are durable. Commands see `state`, which has the events of
- * all earlier commands, durable or not. An answer waits until the whole state that it may show is durable. Pure: the
- * owner appends, and appends may end in any order.
+ * Tracks the decisions of a journaled actor, and which of them are durable. Commands see `state`, which includes the events of all earlier
+ * commands, durable or not. An answer waits until all state that it could reveal is durable. Pure: the owner does the appends, which may
+ * complete in any order.
  *
- * It has linked lists, and keeps nothing of a command that is over: among thousands of entities, whatever stays until an
- * actor's next command is moved to the old generation of the heap.
+ * It uses linked lists and retains nothing of a finished command. With thousands of entities, anything that survives until an actor's
+ * next command is promoted to the heap's old generation.
  *
- * Invariants: `state` is the recovered state with the events of all released commits, of those from `#oldest` to `#newest`,
- * and of `#collected`; waiters are released in the order in which they came, each when the commits before it have `outcome
- * === true`; after a failed commit no later one is released, and nothing is taken any more.
+ * Invariants: `state` is the recovered state plus the events of all released commits, of those from `#oldest` to `#newest`, and of
+ * `#collected`; waiters are released in arrival order, each once all earlier commits have `outcome === true`; after a failed commit,
+ * no later one is released and no more events are accepted.
  */
 export class Commits<State, Event> {
   readonly #applier: Applier<State, Event>
   #state: State
-  /** What `#state` goes back to where the current command throws. */
+  /** The state to roll back to if the current command throws. */
   #stateBefore: State | undefined
   #isCollecting = false
-  /** Of the current command, once it has an event or a waiter. */
+  /** The current command's commit, once it has an event or a waiter. */
   #collected: Commit<State, Event> | undefined
   #oldest: Commit<State, Event> | undefined
   #newest: Commit<State, Event> | undefined
@@ -77,7 +77,7 @@ export class Commits<State, Event> {
     return this.#state
   }
 
-  /** Why nothing is taken any more. */
+  /** Set once no more events are accepted. */
   get failure(): Error | undefined {
     return this.#failure
   }
@@ -86,18 +86,18 @@ export class Commits<State, Event> {
     return this.#isCollecting
   }
 
-  /** Whether all that `state` holds is durable. */
+  /** Whether all events in `state` are durable. */
   get isDurable(): boolean {
     return this.#failure === undefined && this.#oldest === undefined && this.#collected?.events === undefined
   }
 
-  /** A command begins: what is added until `end` belongs to it. */
+  /** Begins a command. Everything that is added until `end` belongs to it. */
   begin(): void {
     this.#stateBefore = this.#state
     this.#isCollecting = true
   }
 
-  /** Applies events to the state, and keeps their array. Throws what `apply` throws, and why nothing is taken; nothing is added then. */
+  /** Applies events to the state, and takes ownership of the array. Throws `failure` or the error of `apply`, and then adds nothing. */
   add(events: Event[]): void {
     if (this.#failure !== undefined) throw this.#failure
     if (events.length === 0) return
@@ -111,7 +111,7 @@ export class Commits<State, Event> {
     else for (const event of events) commit.events.push(event)
   }
 
-  /** Released, at once where nothing has to be waited for, when all that was decided so far is durable. */
+  /** Releases the waiter once all earlier decisions are durable, which may be immediately. */
   wait(waiter: Waiter<State>): void {
     if (!this.#isCollecting) return this.#waitForAppends(waiter, this.#state)
     this.#collected ??= new Commit()
@@ -124,7 +124,7 @@ export class Commits<State, Event> {
     else waiter.release(state)
   }
 
-  /** The command is over. Returns what is to be appended, behind what was returned before; undefined: nothing. */
+  /** Ends the command. Returns the commit to append after the earlier ones, or undefined if there are no events. */
   end(): Commit<State, Event> | undefined {
     const commit = this.#endCollecting()
     if (commit?.events === undefined) {
@@ -138,7 +138,7 @@ export class Commits<State, Event> {
     return commit
   }
 
-  /** The command has failed: nothing of it is left. */
+  /** Rolls back a failed command. */
   abort(error: Error): void {
     this.#state = this.#stateBefore as State
     this.#endCollecting()?.fail(error)
@@ -153,8 +153,8 @@ export class Commits<State, Event> {
   }
 
   /**
-   * An append has ended: by an error, or else what it appended is durable. Returns the error where it is the one by which
-   * this has failed: the state may then hold what is not there.
+   * Records the outcome of an append. Returns the error if this call causes the failure, after which the state may include events that were
+   * never stored.
    */
   settle(commit: Commit<State, Event>, error?: Error): Error | undefined {
     commit.outcome = error ?? true
@@ -169,7 +169,7 @@ export class Commits<State, Event> {
     return undefined
   }
 
-  /** Nothing is released any more. Returns the error. */
+  /** Fails all waiters, and releases nothing from now on. Returns the error. */
   fail(error: Error): Error {
     const oldest = this.#oldest
     this.#failure = error

@@ -43,10 +43,10 @@ function check(options: unknown): void {
   checkVersion(what, given['version'] ?? 1, given['migrate'])
 }
 
-/** A missing migration is refused here, before the new code can take a journal over from the old. */
+/** Rejects a missing migration early, before the new code can take over a journal from the old code. */
 function checkVersion(what: string, version: unknown, migrate: unknown): void {
   if (!Number.isSafeInteger(version) || (version as number) < 1)
-    throw invalidOption('version', 'a whole number of at least 1', version, what)
+    throw invalidOption('version', 'an integer of at least 1', version, what)
   if (version === 1 && migrate === undefined) return
   for (const name of ['state', 'event']) {
     const given = (migrate as Record<string, unknown> | null | undefined)?.[name]

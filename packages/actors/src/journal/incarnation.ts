@@ -1,5 +1,5 @@
-// One incarnation of a journaled actor or entity, from its start to its restart or stop. It recovers the state, runs each command at once,
-// and holds back each answer until all events up to that command are durable.
+// One incarnation of a journaled actor or entity, from its start until it restarts or stops. It recovers the state, runs each command
+// immediately, and delays each answer until all events up to that command are durable.
 
 import { WalrusError } from '@walrus-log/core'
 import { activeContext, inContext, propagation } from '../runtime/tracing/active-context.js'
@@ -19,15 +19,12 @@ type Table = Record<string, unknown>
 type Then = (state: unknown) => unknown
 type Handler = (this: unknown, ...args: unknown[]) => unknown
 
-// Why it is paused: a command has failed and others are still to be answered, its user wants it. The answers that wait for the disk are
-// bounded by the kernel, as in any reentrant actor.
+// Reasons for a pause: a command has failed while earlier ones are unanswered, or the user called `pause`. Answers that wait for the
+// disk need no pause, because the kernel limits them as in any reentrant actor.
 const FAILING = 1
 const USER = 2
 
-/**
- * Turns of the queue of promises that an answer may take from its release on: one of an async handler is a promise in a
- * promise.
- */
+/** How many microtask turns an answer may need after its release. An async handler's answer is a nested promise. */
 const ANSWER_TURNS = 16
 
 class Incarnation implements Commands, TracedIncarnation, ReminderScope {
@@ -36,12 +33,12 @@ class Incarnation implements Commands, TracedIncarnation, ReminderScope {
   readonly #store: JournalStore
   #commits: Commits<unknown, unknown> | undefined
   #hooks: Table | undefined
-  /** What `persist` returned last within the present command: a handler that returns it is answered by it. */
+  /** The last result of `persist` in the current command. If the handler returns it, it serves directly as the answer. */
   #lastPersisted: LaterAnswer | undefined
-  /** How often the present state was asked for. */
-  #looks = 0
+  /** Counts the calls of `state()`. */
+  #stateReads = 0
   #isOver = false
-  /** Why no messages are taken. */
+  /** A bit set of the reasons for the current pause. */
   #pausedBy = 0
 
   constructor(options: AnyOptions, context: AnyContext, store: JournalStore) {
@@ -63,7 +60,7 @@ class Incarnation implements Commands, TracedIncarnation, ReminderScope {
   }
 
   fail(error: unknown): void {
-    if (this.#commits !== undefined && !this.#isOver) this.#failIfLost()(error)
+    if (this.#commits !== undefined && !this.#isOver) this.#failIfUnhandled()(error)
   }
 
   useReminders(): ReminderStore | undefined {
@@ -74,7 +71,7 @@ class Incarnation implements Commands, TracedIncarnation, ReminderScope {
     return this.#causeNow()
   }
 
-  /** Recovers the state, then gives `behaviour` its handlers. */
+  /** Recovers the state, then adds the handlers to `behaviour`. */
   start(behaviour: Table): unknown {
     const recovered = this.#store.recover()
     if (!isThenable(recovered)) return this.#begin(behaviour, recovered.state)
@@ -91,7 +88,7 @@ class Incarnation implements Commands, TracedIncarnation, ReminderScope {
     this.#commits = new Commits(state, this.#store)
     const journal = Object.assign(new ReminderCalls(this), {
       state: () => {
-        this.#looks++
+        this.#stateReads++
         return this.#require().state
       },
       persist: (events: unknown, then?: Then) => this.#persist(asList(events), then),
@@ -116,20 +113,20 @@ class Incarnation implements Commands, TracedIncarnation, ReminderScope {
     return this.#hooks?.[hook] !== undefined
   }
 
-  /** Calls what the user has given of that name, as one command. */
+  /** Runs the user's hook of this name as one command. */
   hook(name: string, ...args: unknown[]): unknown {
     const hook = this.#hooks?.[name]
     return typeof hook === 'function' ? this.#command(hook as Handler, this.#hooks, args, undefined) : undefined
   }
 
-  /** The incarnation is over: waits for what is in flight. */
+  /** Ends the incarnation, and waits for appends in flight. */
   close(): Promise<void> | undefined {
     this.#isOver = true
-    return this.#store.close()?.then(() => this.#giveUp()) ?? this.#giveUp()
+    return this.#store.close()?.then(() => this.#failCommits()) ?? this.#failCommits()
   }
 
-  /** What still works for this incarnation persists nothing, and waits in vain. */
-  #giveUp(): undefined {
+  /** Code that is still running for this incarnation can no longer persist, and its waits fail. */
+  #failCommits(): undefined {
     if (this.#commits !== undefined && this.#commits.failure === undefined) this.#commits.fail(ended())
   }
 
@@ -137,7 +134,7 @@ class Incarnation implements Commands, TracedIncarnation, ReminderScope {
     return this.#command(code, undefined, [], undefined)
   }
 
-  /** The user's code, as one command: the events that it persists while it runs are appended together. */
+  /** Runs the user's code as one command. The events that it persists synchronously are appended together. */
   #command(code: Handler, self: unknown, args: unknown[], cause: Cause | undefined): unknown {
     const commits = this.#commits
     if (commits === undefined || commits.isCollecting) return code.apply(self, args)
@@ -155,7 +152,7 @@ class Incarnation implements Commands, TracedIncarnation, ReminderScope {
     return result
   }
 
-  /** All code of the user's runs in here, because it would otherwise take the cause of whatever ran in its thread before. */
+  /** All user code must run through here. Otherwise it would inherit the cause of whatever ran earlier in the thread. */
   #within(
     cause: Cause | undefined,
     command: object | undefined,
@@ -163,25 +160,25 @@ class Incarnation implements Commands, TracedIncarnation, ReminderScope {
     self: unknown,
     args: unknown[],
   ): unknown {
-    // The trace tells whose events a handler persists after an `await`.
+    // Tracing identifies the message for which a handler persists events after an `await`.
     if (cause !== undefined || command !== undefined) tracing.isOn = true
     return tracing.isOn
       ? traces.run({ life: this, cause, command }, Reflect.apply, code, self, args)
       : code.apply(self, args)
   }
 
-  /** The message that the running code works for. */
+  /** The message on whose behalf the current code is running. */
   #causeNow(): Cause | undefined {
     const cause = tracing.isOn ? traces.getStore()?.cause : undefined
     if (cause?.store !== this.#store) return undefined
-    // An async handler that was rerun for its answer continues, but has persisted other events than the first time.
+    // An async handler that was rerun for its answer has continued, but it persisted different events than the first time.
     if (cause.unanswered?.isFound === false && !this.#commits!.isCollecting) throw ended()
     return cause.isOver ? undefined : cause
   }
 
   /**
-   * Runs a handler whose events are stored, to get the answer that a crash has prevented. It sees the state of that time, and
-   * what it persists at once is not appended. It continues only if those are the stored events.
+   * Reruns a handler whose events are already stored, to recover an answer that was lost in a crash. The handler sees the state of that
+   * time, and the events that it persists synchronously are not appended. It continues only if they match the stored events.
    */
   #runForAnswer(code: Handler, self: unknown, args: unknown[], cause: Cause, unanswered: Unanswered): unknown {
     const present = this.#commits
@@ -193,7 +190,7 @@ class Incarnation implements Commands, TracedIncarnation, ReminderScope {
       result = this.#within(cause, this.#store.beginCommand?.(), code, self, args)
       unanswered.isFound = true
     } catch {
-      // It did not throw the first time.
+      // The first run did not throw, so this run cannot reproduce its answer.
     }
     this.#commits = present
     const commit = past.end()
@@ -210,14 +207,14 @@ class Incarnation implements Commands, TracedIncarnation, ReminderScope {
 
   wrap(handler: unknown): unknown {
     if (typeof handler !== 'function') return handler
-    const life = this
+    const incarnation = this
     return function (this: unknown, ...args: unknown[]): unknown {
-      return life.#handle(handler as Handler, this, args)
+      return incarnation.#handle(handler as Handler, this, args)
     }
   }
 
   #handle(code: Handler, self: unknown, args: unknown[]): unknown {
-    // One that is called by another one is part of that one's command.
+    // A handler that is called by another handler is part of the caller's command.
     if (this.#commits?.isCollecting) return code.apply(self, args)
     const cause = this.#store.inHand()
     if (this.#store.reminders?.isObsolete(cause)) return undefined
@@ -243,7 +240,7 @@ class Incarnation implements Commands, TracedIncarnation, ReminderScope {
     )
   }
 
-  /** The value, which is no promise, when all that was decided up to now is durable. */
+  /** Resolves to `value`, which must not be a promise, once all earlier decisions are durable. */
   #durably(value: unknown): Promise<unknown> {
     const answer = new LaterAnswer()
     this.#require().wait({
@@ -253,16 +250,13 @@ class Incarnation implements Commands, TracedIncarnation, ReminderScope {
     return answer
   }
 
-  /**
-   * A command has failed, and with it the actor; but what was decided before is answered first, and what comes behind waits
-   * for the next incarnation.
-   */
+  /** Fails the actor because a command has failed. Earlier commands are answered first, and later messages wait for the next incarnation. */
   #failLater(error: unknown, isByHandler = false): Promise<never> {
     this.pause(FAILING)
     return new Promise((_resolve, reject) => {
       const fail = async (): Promise<void> => {
         for (let turn = 0; turn < ANSWER_TURNS; turn++) await undefined
-        // Where it is resumed, and not restarted, the kernel resumes delivering messages.
+        // If the actor is resumed instead of restarted, the kernel resumes delivering messages.
         this.#pausedBy &= ~FAILING
         if (isByHandler && !this.#isOver) this.#store.onRefused()
         reject(error)
@@ -301,26 +295,26 @@ class Incarnation implements Commands, TracedIncarnation, ReminderScope {
     return persisted
   }
 
-  /** The events of a `persist` are durable, and `state` is the one after them. */
+  /** Called when the events of a `persist` are durable. `state` is the state after them. */
   onDurable({ answer, call, cause, command }: Persisting, state: unknown): void {
-    const looks = this.#looks
+    const stateReads = this.#stateReads
     let value: unknown
     try {
       if (call) value = tracing.isOn ? this.#within(cause, command, call, undefined, [state]) : call(state)
     } catch (error) {
-      return LaterAnswer.refuse(answer, error, this.#failIfLost())
+      return LaterAnswer.refuse(answer, error, this.#failIfUnhandled())
     }
-    // What was made of the present state may tell of events that are not durable yet; what is still being made may look at it later.
-    if (looks === this.#looks && !isThenable(value)) LaterAnswer.give(answer, value)
-    else LaterAnswer.follow(answer, this.#afterwardsDurably(value), this.#failIfLost())
+    // A value derived from `state()` may reveal events that are not durable yet, and a pending promise may still call `state()`.
+    if (stateReads === this.#stateReads && !isThenable(value)) LaterAnswer.give(answer, value)
+    else LaterAnswer.follow(answer, this.#resolveDurably(value), this.#failIfUnhandled())
   }
 
-  #afterwardsDurably(value: unknown): Promise<unknown> {
+  #resolveDurably(value: unknown): Promise<unknown> {
     return Promise.resolve(value).then((made) => this.#durably(made))
   }
 
-  /** For what `then` throws, if nothing awaits it. */
-  #failIfLost(): (error: unknown) => void {
+  /** Returns a handler for an error from `then` that nothing awaits. */
+  #failIfUnhandled(): (error: unknown) => void {
     return (error) => {
       if (this.#commits!.failure === undefined) this.#failLater(error).catch((late) => this.#context.fail(late))
     }
@@ -336,7 +330,7 @@ class Incarnation implements Commands, TracedIncarnation, ReminderScope {
     if (!this.#endIfFenced(failure)) this.#context.fail(failure, 'restart')
   }
 
-  /** An actor that was fenced must not take the journal back. */
+  /** A fenced actor must stop, because a restart would take the journal back. */
   #endIfFenced(error: Error): boolean {
     const isFenced = (error as Partial<WalrusError>).code === 'PRODUCER_FENCED'
     if (isFenced) this.#context.fail(error, 'stop')
@@ -352,25 +346,25 @@ class Incarnation implements Commands, TracedIncarnation, ReminderScope {
   }
 }
 
-/** A `persist` that waits for the disk. */
+/** A `persist` that is waiting for the disk. */
 class Persisting implements Waiter<unknown> {
-  readonly #life: Incarnation
+  readonly #incarnation: Incarnation
   readonly answer: LaterAnswer
   /** The user's `then`. */
   readonly call: Then | undefined
-  /** Of OpenTelemetry. One acknowledgement releases the commands of many traces. */
+  /** The OpenTelemetry context. Saved because one acknowledgement releases the commands of many traces. */
   readonly #context = activeContext()
   readonly cause: Cause | undefined
   readonly command: object | undefined
 
   constructor(
-    life: Incarnation,
+    incarnation: Incarnation,
     answer: LaterAnswer,
     call: Then | undefined,
     cause: Cause | undefined,
     command: object | undefined,
   ) {
-    this.#life = life
+    this.#incarnation = incarnation
     this.answer = answer
     this.call = call
     this.cause = cause
@@ -379,34 +373,34 @@ class Persisting implements Waiter<unknown> {
 
   release(state: unknown): void {
     if (propagation.isOn) this.#releaseInContext(state)
-    else this.#life.onDurable(this, state)
+    else this.#incarnation.onDurable(this, state)
   }
 
   #releaseInContext(state: unknown): void {
-    inContext(this.#context, () => this.#life.onDurable(this, state))
+    inContext(this.#context, () => this.#incarnation.onDurable(this, state))
   }
 
-  /** The actor fails already, by its command or its append. */
+  /** The actor is already failing because of its command or its append, so an unhandled rejection is ignored. */
   fail(error: Error): void {
     LaterAnswer.refuse(this.answer, error, ignore)
   }
 }
 
 class Appending implements Decision {
-  readonly #life: Incarnation
+  readonly #incarnation: Incarnation
   readonly #commit: Commit<unknown, unknown>
   readonly state: unknown
   readonly cause: Cause | undefined
   readonly isAtOnce: boolean
 
   constructor(
-    life: Incarnation,
+    incarnation: Incarnation,
     commit: Commit<unknown, unknown>,
     state: unknown,
     cause: Cause | undefined,
     isAtOnce: boolean,
   ) {
-    this.#life = life
+    this.#incarnation = incarnation
     this.#commit = commit
     this.state = state
     this.cause = cause
@@ -418,60 +412,60 @@ class Appending implements Decision {
   }
 
   settle(error: Error | undefined): void {
-    this.#life.onAppended(this.#commit, error)
+    this.#incarnation.onAppended(this.#commit, error)
   }
 }
 
-/** An incarnation's hooks. Its handlers become own members as it starts. */
+/** An incarnation's hooks. Its handlers are added as own properties when it starts. */
 class Behaviour implements Hooks {
-  readonly #life: Incarnation
+  readonly #incarnation: Incarnation
 
-  constructor(life: Incarnation) {
-    this.#life = life
+  constructor(incarnation: Incarnation) {
+    this.#incarnation = incarnation
   }
 
   onStart(): unknown {
-    return this.#life.start(this as unknown as Table)
+    return this.#incarnation.start(this as unknown as Table)
   }
 
   onRestart(error: Error): unknown {
-    return closing(this.#life, 'onRestart', error)
+    return closing(this.#incarnation, 'onRestart', error)
   }
 
   onStop(end: End): unknown {
-    return closing(this.#life, 'onStop', end)
+    return closing(this.#incarnation, 'onStop', end)
   }
 
   onEnded(ref: ActorRef<object>, end: End): unknown {
-    return this.#life.hook('onEnded', ref, end)
+    return this.#incarnation.hook('onEnded', ref, end)
   }
 
   onReceiveTimeout(): unknown {
-    return this.#life.hook('onReceiveTimeout')
+    return this.#incarnation.hook('onReceiveTimeout')
   }
 }
 
-/** Sets up each incarnation of the actor with the journal that `storeOf` gives. */
+/** Sets up each incarnation of the actor with the journal that `storeOf` returns. */
 export function setUpJournaled(options: AnyOptions, storeOf: (context: AnyContext) => JournalStore) {
   return (context: AnyContext): Hooks => new Behaviour(new Incarnation(options, context, storeOf(context)))
 }
 
-function closing(life: Incarnation, hook: string, why: unknown): Promise<unknown> | undefined {
-  if (!life.has(hook)) return life.close()
-  return (async () => life.hook(hook, why))().finally(() => life.close())
+function closing(incarnation: Incarnation, hook: string, why: unknown): Promise<unknown> | undefined {
+  if (!incarnation.has(hook)) return incarnation.close()
+  return (async () => incarnation.hook(hook, why))().finally(() => incarnation.close())
 }
 
 let endedError: WalrusError | undefined
 
-/** One for all incarnations: its stack says nothing, and would take longer than all the rest of an end. */
+/** Returns a shared instance, because a stack would be useless and would take longer than the rest of a stop. */
 function ended(): WalrusError {
-  endedError ??= new WalrusError('ACTOR_STOPPED', 'the actor has ended before its events were durable')
+  endedError ??= new WalrusError('ACTOR_STOPPED', 'the actor ended before its events were durable')
   return endedError
 }
 
 const HOOKS: ReadonlySet<string> = new Set(['onStart', 'onRestart', 'onStop', 'onEnded', 'onReceiveTimeout'])
 
-/** An array of its own. */
+/** Always returns a new array. */
 function asList(events: unknown): unknown[] {
   return Array.isArray(events) ? [...events] : [events]
 }

@@ -19,11 +19,11 @@ export interface JournalOptions extends Pick<TopicOptions, 'segmentBytes' | 'seg
   durability?: Exclude<TopicOptions['durability'], 'none'> | undefined
 }
 
-/** Says of a record that it is a snapshot; events have no `kind`. */
+/** Marks a record as a snapshot. Events have no `kind`. */
 const SNAPSHOT_HEADERS = Object.freeze({ kind: 'snapshot' })
-/** What the record takes beside its value. */
+/** Leaves room for the rest of the record. */
 const SNAPSHOT_BYTES_MAX = RECORD_BYTES_MAX - 1024
-/** The last record is looked for among this many offsets. In a cluster, each opening takes one without a record. */
+/** How many offsets are searched for the last record. In a cluster, each opening of the producer uses an offset without a record. */
 const TAIL_OFFSETS = 16
 
 /**
@@ -65,7 +65,7 @@ export class JournalLog {
     await refuseNewerJournal(topic, definition)
     const producer = topic.producer({ producerId: name, partition: 0, trace: false })
     try {
-      // From here on nothing that an earlier owner had in flight is accepted any more.
+      // Fences earlier owners, including their appends in flight.
       await producer.ready()
       const { first, next } = topic.offsets()[0]
       return new JournalLog(topic, producer, first, next, definition)
@@ -87,7 +87,7 @@ export class JournalLog {
 
   /** Appends the events atomically, after all earlier appends. Resolves when they are durable. */
   append(events: readonly unknown[]): Promise<unknown> {
-    // Taken also for what cannot be stored: it leaves a gap, for which what comes behind it is refused too.
+    // Consume the sequences even if the events cannot be stored. The gap makes all later appends fail too.
     const sequence = this.#take(events.length)
     let stored: unknown[]
     try {
@@ -100,7 +100,7 @@ export class JournalLog {
     return stored.length === 1 ? this.#producer.append(stored[0], options) : this.#producer.appendBatch(stored, options)
   }
 
-  /** The state as `snapshot` takes it. Throws, before anything is written, where it cannot be stored. */
+  /** Converts the state to the form that `snapshot` accepts. Throws, before anything is written, if it cannot be stored. */
   storable(state: unknown): unknown {
     const stored = withStoredMaps(state)
     const { length } = CODECS.msgpack.encode(stored)
@@ -122,7 +122,7 @@ export class JournalLog {
     if (before > this.#offsetFirst) await this.#topic.trimAsOwner(0, before)
   }
 
-  /** Waits for appends in flight. Does not reject: their callers get the errors. */
+  /** Waits for appends in flight. Never rejects, because their callers get the errors. */
   async close(): Promise<void> {
     await this.#producer.close().catch(ignore)
   }
@@ -137,7 +137,7 @@ export class JournalLog {
   async *#read(from: number): AsyncGenerator<Iterable<JournalRecord>, void, undefined> {
     const { id } = this.#producer
     for await (const batch of this.#topic.read({ from, partition: 0 })) {
-      // A gap is found by the offsets that are missing.
+      // Recovery detects a gap by its missing offsets.
       if (batch.gap !== undefined) continue
       if (batch.producerId !== id) throw foreign(this.name, batch.baseOffset)
       yield recordsOf(batch, batch.sequenceShift)
@@ -145,7 +145,7 @@ export class JournalLog {
   }
 }
 
-/** Recovery would refuse it too, but only after this opening had fenced the newer actor, which may still run. */
+/** Recovery would refuse a newer journal too, but only after fencing the newer actor, which may still be running. */
 async function refuseNewerJournal(topic: Topic<unknown>, definition: Versioned): Promise<void> {
   const { first, next } = topic.offsets()[0]
   if (first === next) return
@@ -155,12 +155,12 @@ async function refuseNewerJournal(topic: Topic<unknown>, definition: Versioned):
   }
 }
 
-/** `shift`: from an offset to its sequence. */
+/** `shift` is a record's sequence minus its offset. */
 function* recordsOf(batch: Iterable<LogRecord<unknown>>, shift: number): Generator<JournalRecord, void, undefined> {
   for (const record of batch) yield new StoredRecord(record, record.offset + shift)
 }
 
-/** Looks at nothing of the record before it is asked for. */
+/** Decodes the record's fields lazily. */
 class StoredRecord implements JournalRecord {
   readonly sequence: number
   readonly #record: LogRecord<unknown>

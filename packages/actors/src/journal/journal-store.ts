@@ -1,25 +1,25 @@
-// What an incarnation of a journaled actor asks of its journal. There are two: `OwnJournal`, a topic for one actor, and an entity's part of the
-// topics of its entity type.
+// The interface between an incarnation and its journal. It has two implementations: `OwnJournal`, which is one actor's own topic, and
+// `Entity`, which is one key's part of the topics of its entity type.
 
 export interface JournalStore {
   readonly isEntity: boolean
-  /** Undefined until `useReminders` was called. */
+  /** Undefined until `useReminders` is called. */
   readonly reminders?: ReminderStore | undefined
-  /** Only entities have it. */
+  /** Implemented only by entities. */
   useReminders?(): ReminderStore
-  /** The state with all durable events. Called once an incarnation, before all else. */
+  /** Returns the state with all durable events. Called once per incarnation, before any other method. */
   recover(): Recovery | Promise<Recovery>
-  /** The user's `apply`, with the event's place in what it throws. `ahead`: events before it that are not appended yet. */
+  /** Calls the user's `apply`, and adds the event's location to errors. `ahead` counts the earlier events that are not appended yet. */
   apply(state: unknown, event: unknown, ahead: number): unknown
-  /** The message whose handler is about to run, if it is to be done once. */
+  /** The message whose handler is about to run, if it is deduplicated or may change reminders. */
   inHand(): Cause | undefined
-  /** A handler, timer or hook is about to run. What this returns is the `command` of its trace. */
+  /** Called before a handler, timer or hook runs. The result becomes the `command` of its trace. */
   beginCommand?(): object | undefined
-  /** All or none of the events, behind those that were appended before. After one that fails, no later one of this incarnation is kept. */
+  /** Appends the events atomically, after all earlier ones. If an append fails, no later append of this incarnation is stored. */
   append(decision: Decision): void
-  /** A handler has thrown, and the actor is about to fail for that. */
+  /** Called when a handler has thrown and the actor is about to fail. */
   onRefused(): void
-  /** Waits for what is in flight. Does not reject. */
+  /** Waits for appends in flight. Never rejects. */
   close(): Promise<void> | undefined
 }
 
@@ -30,25 +30,25 @@ export interface Recovery {
 /** The events of one command. */
 export interface Decision {
   readonly events: readonly unknown[]
-  /** After them. */
+  /** The state after the events. */
   readonly state: unknown
   readonly cause: Cause | undefined
   /** Whether they were persisted before the handler's first `await`. */
   readonly isAtOnce: boolean
-  /** Called once, and never within `append`: without an error, the events are durable. */
+  /** Called once, and never synchronously from `append`. Without an error, the events are durable. */
   settle(error: Error | undefined): void
 }
 
-/** A message that may be redelivered, but must be handled once. So its events name it. */
+/** A message that may be redelivered but must be handled only once, so its events identify it. */
 export interface Cause {
   readonly store: JournalStore
-  /** It was answered or refused: later events are none of its own. */
+  /** Whether it was answered or refused. Later events do not belong to it. */
   readonly isOver: boolean
-  /** Where its events are stored already. */
+  /** Set if its events are already stored. */
   readonly unanswered: Unanswered | undefined
 }
 
-/** A command whose events have outlived a crash that came before its answer. */
+/** A command whose events were stored, but whose answer was lost in a crash. */
 export interface Unanswered {
   /** The state that its handler saw. */
   readonly before: unknown
@@ -59,18 +59,18 @@ export interface Unanswered {
 
 export interface ReminderTime {
   readonly atMs: number
-  /** 0: it is not repeated. */
+  /** 0 if the reminder is not periodic. */
   readonly everyMs: number
 }
 
-/** What an incarnation asks of a journal that has reminders. `cause` is the message that the running code works for. */
+/** The reminder operations of a journal. `cause` is the message on whose behalf the current code is running. */
 export interface ReminderStore {
-  /** Holds the change back until the command's next events, or its end. */
+  /** Holds the change until the command next persists events, or ends. */
   set(cause: Cause | undefined, name: string, time: ReminderTime, method: string, args: unknown[]): void
   cancel(cause: Cause | undefined, name: string): void
-  /** A command has returned, and not a promise of its own. Stores the changes that no event has taken along. */
+  /** Called when a command returns, unless it returns a promise of its own. Stores the changes that no event has carried. */
   commit(cause: Cause | undefined): void
-  /** Drops the changes that are held back. */
+  /** Discards the held changes. */
   abort(cause: Cause | undefined): void
   /** Whether the message is a reminder that was cancelled or replaced while it waited in the mailbox. */
   isObsolete(cause: Cause | undefined): boolean

@@ -19,7 +19,7 @@ export interface Journal<State, Event> {
   whenDurable<Answer>(then: (state: State) => Answer): Promise<Awaited<Answer>>
 }
 
-/** Methods, whose parameters may be named more narrowly, unlike those of functions. */
+/** Declared as methods, because TypeScript then accepts implementations with narrower parameter types. */
 interface Choices<P extends object, State, Args> {
   journal(context: ActorContext<P, Args>): JournalOptions
   snapshot(state: State): unknown
@@ -53,8 +53,8 @@ export interface JournaledOptions<P extends object, State, Event, Args> {
    */
   keepEvents?: boolean | number | undefined
   /**
-   * The version of the states' and events' form, which is stored with each of them. Older records pass through `migrate`, and
-   * newer ones are never read. Default: 1.
+   * The version of the format of states and events, which is stored with each of them. Older records pass through `migrate`, and newer ones
+   * are never read. Default: 1.
    */
   version?: number | undefined
   /** Converts the states and events of earlier versions. Required if `version` is above 1. */

@@ -8,16 +8,16 @@ import type { AnyOptions } from './journaled-options.js'
 import { applyAt, recover } from './recovery.js'
 import { isNewerVersion, migrated } from './versions.js'
 
-/** Events between two snapshots where nothing is said. */
+/** The default number of events between snapshots. */
 const SNAPSHOT_EVERY = 1_000
 
-/** Records beside the events of one interval in which the newest snapshot is looked for first. */
+/** The first search for the newest snapshot covers one snapshot interval plus this many records. */
 const WINDOW_RECORDS = 256
 
-/** Failed trims are reported once none has succeeded for so long. A failover or a lagging replica fails some. */
+/** Failed trims are reported only after this long without a success, because a failover or a lagging replica makes some fail. */
 const FAILED_TRIMS_MS = 60_000
 
-/** The journal of an actor that has a topic of its own, with snapshots among the events. For one incarnation. */
+/** The journal of an actor with its own topic, in which snapshots are stored among the events. Serves one incarnation. */
 export class OwnJournal implements JournalStore {
   readonly isEntity = false
   readonly #options: AnyOptions
@@ -86,7 +86,7 @@ export class OwnJournal implements JournalStore {
     await log?.close()
   }
 
-  /** Of the state that has all events before, durable or not: it travels behind them. */
+  /** The state may include events that are not durable yet. That is safe, because the snapshot is appended after them. */
   #snapshot(state: unknown): void {
     const { snapshot = same, keepEvents = true, snapshotEvery = SNAPSHOT_EVERY } = this.#options
     const log = this.#log!
@@ -104,12 +104,12 @@ export class OwnJournal implements JournalStore {
     log.snapshot(stored).then(
       () => {
         const events = keepEvents === true ? Number.POSITIVE_INFINITY : Number(keepEvents)
-        // Earlier snapshots lie among them.
+        // Earlier snapshots take up offsets between the events.
         const kept = events + Math.floor(events / snapshotEvery)
-        // What could not be forgotten now is with the next snapshot.
+        // If the trim fails, the next snapshot retries it.
         if (offset - kept > 0) void this.#trim(log, offset - kept)
       },
-      // The actor continues without it; where nothing can be written, its next event says so.
+      // The actor continues without the snapshot. If the log is not writable, its next event fails.
       ignore,
     )
   }
@@ -151,7 +151,7 @@ export class OwnJournal implements JournalStore {
     return JournalLog.open(this.#context.walrus, { ...given, topic }, this.#options)
   }
 
-  /** A restart cannot mend the name, so the actor ends at once, and its messages are refused with the reason. */
+  /** A restart cannot fix the name, so the actor stops immediately, and its messages are refused with the reason. */
   #checkTopic(topic: string): void {
     try {
       checkName('topic', topic)

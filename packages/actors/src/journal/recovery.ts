@@ -1,50 +1,50 @@
 import { WalrusError } from '@walrus-log/core'
 import { migrationError } from './versions.js'
 
-/** A record of a journal: an event, or the state with all events before it. */
+/** A record of a journal: an event, or a snapshot that includes all earlier events. */
 export interface JournalRecord {
   readonly offset: number
-  /** How many records the journal had before it. Left out: each offset has one. */
+  /** The number of records before it in the journal. Defaults to the offset. */
   readonly sequence?: number
   readonly isSnapshot: boolean
-  /** Of the definition that wrote it. Left out: 1. */
+  /** The version of the definition that wrote it. Default: 1. */
   readonly version?: number
   readonly value: unknown
 }
 
-/** What there is to recover from. */
+/** The stored records of a journal. */
 export interface JournalRecords {
   readonly name: string
-  /** First offset that exists, and one past the last. */
+  /** The first offset, and the offset after the last record. */
   readonly first: number
   readonly next: number
-  /** How many records it has had. In a cluster there are more offsets, because each opening takes one. */
+  /** The number of records ever appended. In a cluster there are more offsets, because each opening of the producer uses one. */
   readonly sequenceNext?: number
-  /** From an offset to the end, in order. A record is valid until the next batch is pulled. */
+  /** Reads from an offset to the end. A record is valid only until the next batch is read. */
   read(from: number): AsyncIterable<Iterable<JournalRecord>>
 }
 
 export interface RecoveryRules<State, Event> {
   /** The state before the first event. */
   initial(): State
-  /** The state that a snapshot stands for. */
+  /** Rebuilds the state from a snapshot. */
   restore(snapshot: unknown): State
   apply(state: State, event: Event, offset: number): State
-  /** Converts a record's value into what `restore` or `apply` takes. Left out: it needs no conversion. */
+  /** Converts a record's value for `restore` or `apply`. If omitted, values are passed unchanged. */
   migrate?(what: 'state' | 'event', value: unknown, version: number): unknown
-  /** Records at the end in which a snapshot is looked for first. */
+  /** How many records at the end are searched first for a snapshot. */
   window: number
 }
 
 export interface Recovered<State> {
   readonly state: State
-  /** Events since the newest snapshot. */
+  /** The number of events since the newest snapshot. */
   readonly events: number
-  /** Offset of the newest snapshot; -1: there is none. */
+  /** The offset of the newest snapshot, or -1. */
   readonly snapshot: number
 }
 
-/** The newest snapshot, and the events behind it, each once and in order. Throws where one is missing. */
+/** Restores the newest snapshot, and applies each later event once and in order. Throws if an event is missing. */
 export async function recover<State, Event>(
   journal: JournalRecords,
   rules: RecoveryRules<State, Event>,
@@ -76,7 +76,7 @@ export async function recover<State, Event>(
   return { state: state as State, events, snapshot }
 }
 
-/** Offset of the newest snapshot, -1 for none. Looks at the end first, then at ever more before it, each record once. */
+/** Returns the offset of the newest snapshot, or -1. Searches backwards from the end, in windows that double in size. */
 async function newestSnapshot(journal: JournalRecords, window: number): Promise<number> {
   const { first, next } = journal
   let end = next
@@ -130,7 +130,7 @@ function missing({ name, first, next }: JournalRecords, offset: number): WalrusE
   )
 }
 
-/** `apply` with the event's place in what it throws. */
+/** Wraps `apply` so that its errors include the event's location. */
 export function applyAt<State, Event>(
   name: string,
   apply: (state: State, event: Event) => State,

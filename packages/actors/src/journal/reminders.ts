@@ -1,5 +1,4 @@
-// `remind` and `cancelReminder`, as commands call them: their types, and the checks of what they are given. The journal of an entity stores
-// the result (`entities/entity-reminders.ts`).
+// The types and argument checks of `remind` and `cancelReminder`. The entity's journal stores the result (`entities/entity-reminders.ts`).
 
 import { invalidOption, isDate, WalrusError } from '@walrus-log/core'
 import { thisClock } from '../runtime/due-alarm.js'
@@ -8,37 +7,37 @@ import type { Tells } from '../system/kernel/ref.js'
 import { defineFace } from '../system/kernel/ref-methods.js'
 import type { Cause, ReminderStore, ReminderTime } from './journal-store.js'
 
-/** When a reminder is due. Give `afterMs` or `at`, `everyMs`, or `everyMs` with one of the other two for its first call. */
+/** When a reminder is due. Pass `afterMs`, `at` or `everyMs`. Combine `everyMs` with one of the other two to set its first call. */
 export interface ReminderOptions {
-  /** So many milliseconds from now. */
+  /** The delay from now, in milliseconds. */
   afterMs?: number | undefined
   /** A date, or milliseconds since 1970. If it has passed, the reminder is due at once. */
   at?: Date | number | undefined
-  /** Repeats the reminder with this period, until it is cancelled. Calls that were missed during an outage become one. */
+  /** Repeats the reminder with this period until it is cancelled. Calls that were missed during an outage are merged into one. */
   everyMs?: number | undefined
 }
 
 /** The reminders of an entity, as its commands use them. Its functions need no `this`. */
 export interface Reminders<P> {
   /**
-   * Stores a message that the entity gets when it is due, even if it is passivated or its process has crashed by then:
-   * `remind('expiry', { afterMs: 900_000 }).release(count)`. It replaces the reminder of that name, is stored atomically
-   * with the command's events, and is dropped if the command fails. Throws `INVALID_ARGUMENT` in an actor that is no entity.
+   * Stores a message that the entity receives when it is due, even if the entity is passivated or its process has crashed by then:
+   * `remind('expiry', { afterMs: 900_000 }).release(count)`. It replaces any reminder with the same name, is stored atomically with the
+   * command's events, and is dropped if the command fails. Throws `INVALID_ARGUMENT` in an actor that is not an entity.
    */
   remind(name: string, options: ReminderOptions): Tells<P, void>
   /** Removes the reminder of that name, if there is one, atomically with the command's events. */
   cancelReminder(name: string): void
 }
 
-/** What the two functions need of their incarnation. */
+/** The incarnation, as seen by `remind` and `cancelReminder`. */
 export interface ReminderScope {
   readonly isOver: boolean
-  /** Undefined for an actor that is no entity. From the first call on, each message is a cause. */
+  /** Returns undefined if the actor is not an entity. After the first call, every message has a `Cause`. */
   useReminders(): ReminderStore | undefined
   causeNow(): Cause | undefined
 }
 
-/** Makes each function when it is taken, so that entities without reminders pay nothing for them. */
+/** Creates each function on access, so that entities without reminders pay nothing for them. */
 export class ReminderCalls implements Reminders<object> {
   readonly #scope: ReminderScope
 
@@ -89,7 +88,7 @@ function storeOf(scope: ReminderScope, what: string, name: string): ReminderStor
 }
 
 const OPTIONS = ['afterMs', 'at', 'everyMs']
-/** The last date that a `Date` holds. */
+/** The latest time that a `Date` can represent. */
 const DATE_MS_MAX = 8.64e15
 
 function timeOf(options: ReminderOptions): ReminderTime {
@@ -109,10 +108,10 @@ function timeOf(options: ReminderOptions): ReminderTime {
   return { atMs: nowMs + delayMs, everyMs: periodMs }
 }
 
-/** Rounds up, because a reminder is never early. */
+/** Rounds up, because a reminder must never fire early. */
 function wholeMs(field: string, value: unknown, min: number, max: number): number {
   if (typeof value === 'number' && value >= min && value <= max) return Math.ceil(value)
   const wanted =
-    field === 'at' ? 'a date, or milliseconds since 1970' : `a finite number of milliseconds from ${min} on`
+    field === 'at' ? 'a date, or milliseconds since 1970' : `a finite number of milliseconds, at least ${min}`
   throw invalidOption(field, wanted, value, 'remind')
 }

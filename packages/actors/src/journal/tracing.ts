@@ -1,4 +1,4 @@
-// Tells which journaled actor the running code works for, also after an `await` or in a timer. Tracing slows down every promise of the
+// Tracks which journaled actor the running code belongs to, even after an `await` or in a timer. Tracing slows down every promise in the
 // thread, so it is off until something needs it, and then stays on.
 
 import { AsyncLocalStorage } from 'node:async_hooks'
@@ -8,13 +8,13 @@ export interface TracedIncarnation {
   readonly isEntity: boolean
   readonly isOver: boolean
   readonly name: string
-  /** Fails the actor, unless this incarnation is over. */
+  /** Fails the actor, unless this incarnation has ended. */
   fail(error: unknown): void
 }
 
 export interface Trace {
   readonly life: TracedIncarnation
-  /** The message, if it is one that is done once. */
+  /** The message, if it is deduplicated or may change reminders. */
   readonly cause: Cause | undefined
   /** Set if other commands may be waiting for this one (`entities/deadlocks.ts`). */
   readonly command?: object | undefined
@@ -22,10 +22,10 @@ export interface Trace {
 
 export const traces = new AsyncLocalStorage<Trace>()
 
-/** Of this thread. */
+/** One switch per thread. */
 export const tracing = { isOn: false }
 
-/** Whether the running code works for an active entity. */
+/** Whether the running code belongs to an active entity. */
 export function isInEntity(): boolean {
   const life = traces.getStore()?.life
   return life?.isEntity === true && !life.isOver

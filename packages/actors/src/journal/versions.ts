@@ -3,19 +3,19 @@
 import { isPromise, WalrusError } from '@walrus-log/core'
 
 /**
- * Converts what another version of a definition has stored into the form of the present `version`. Both functions must be pure and
- * synchronous. They are called as records are read, and never for records of the present version.
+ * Converts data that an earlier version of a definition stored into the format of the current `version`. Both functions must be pure and
+ * synchronous. They are called as records are read, and never for records of the current version.
  */
 export interface Migrations<Event = unknown> {
   /** Returns the state, or what `snapshot` would return for it. `from` is the version that stored it. */
   // biome-ignore lint/suspicious/noExplicitAny: only the caller knows the types of its earlier versions
   state(stored: any, from: number): unknown
-  /** Returns the event as `apply` takes it. `from` is the version that stored it. */
+  /** Returns the event in the format that `apply` expects. `from` is the version that stored it. */
   // biome-ignore lint/suspicious/noExplicitAny: as above
   event(stored: any, from: number): Event
 }
 
-/** The first version has no header, so its records are those of releases without versions. */
+/** Version 1 has no header, so its records match those of releases that had no versions. */
 export type VersionHeaders = { v?: number | undefined }
 
 export interface Versioned {
@@ -27,7 +27,7 @@ export function versionOf(headers: VersionHeaders | null | undefined): number {
   return headers?.v ?? 1
 }
 
-/** Undefined for the first version. */
+/** Returns undefined for version 1. */
 export function versionHeaders({ version = 1 }: Versioned): VersionHeaders | undefined {
   return version === 1 ? undefined : { v: version }
 }
@@ -42,13 +42,13 @@ export function requireKnownVersion({ version = 1 }: Versioned, stored: number, 
   )
 }
 
-/** Whether `requireKnownVersion` threw it. */
+/** Whether the error came from `requireKnownVersion`. */
 export function isNewerVersion(error: unknown): boolean {
   const { code, field } = (error ?? {}) as Partial<WalrusError>
   return code === 'FORMAT_VERSION' && field === 'version'
 }
 
-/** A stored state or event, in the form of the definition's version. Throws if it is newer, or its migration fails. */
+/** Converts a stored state or event to the definition's version. Throws if it is newer, or if its migration fails. */
 export function migrated(options: Versioned, what: 'state' | 'event', value: unknown, from: number): unknown {
   const { version = 1, migrate } = options
   if (from === version) return value
@@ -68,12 +68,12 @@ export function migrated(options: Versioned, what: 'state' | 'event', value: unk
     result.catch(() => {})
     throw fails('returned a promise, but must be synchronous')
   }
-  // As a rule, a `switch` lacks the case for this version.
+  // Usually a `switch` lacks the case for this version.
   if (result === undefined && value !== undefined) throw fails('returned undefined')
   return result
 }
 
-/** Adds the record's location to an error of `migrated`. Undefined for any other error. */
+/** Adds the record's location to an error from `migrated`. Returns undefined for any other error. */
 export function migrationError(error: unknown, name: string, offset: number): WalrusError | undefined {
   if (!(error instanceof WalrusError) || (error.field !== 'migrate' && !isNewerVersion(error))) return undefined
   const { code, field, cause, message } = error

@@ -1,13 +1,11 @@
 /**
- * Some messages to one actor, in order, of which a few may be unanswered at a time. Pure.
+ * A sliding window over a list of messages to one actor, which limits how many are unanswered. Pure.
  *
- * If a message is not answered, it is sent again, with all later ones, because a failed actor may have lost them.
- * Before that, everything in flight has to end. So the actor sees each message at least once, and never before all
- * earlier ones were sent. But later messages that were in flight with the failed one may be handled before it is sent
- * again.
+ * If a message fails, it is resent with all later ones, because a failed actor may have lost them. The resend waits until nothing is in
+ * flight. The actor therefore sees each message at least once, and never before all earlier ones were sent. However, later messages that
+ * were in flight together with the failed one may be handled before it is resent.
  *
- * Invariants: `handled <= sent <= messages`; all before `handled` are answered; `inFlight` of those before `sent` are
- * open.
+ * Invariants: `handled <= sent <= messages`; all messages before `handled` are answered; `inFlight` of those before `sent` are pending.
  */
 export class DeliveryWindow {
   readonly #messages: number
@@ -16,7 +14,7 @@ export class DeliveryWindow {
   #sent = 0
   #inFlight = 0
   #isAnswered: boolean[] = []
-  /** Sends nothing before it has sent again what failed. */
+  /** Set after a failure. Nothing is sent until `rewind`. */
   #hasFailed = false
 
   constructor(messages: number, inFlightMax: number) {
@@ -28,7 +26,7 @@ export class DeliveryWindow {
     return this.#inFlight
   }
 
-  /** How many from the first on are answered. */
+  /** The length of the answered prefix. */
   get handled(): number {
     return this.#handled
   }
@@ -37,12 +35,12 @@ export class DeliveryWindow {
     return this.#handled === this.#messages
   }
 
-  /** Whether something has failed, and all has come to an end: `again` is due. */
+  /** Whether a message has failed and nothing is in flight, so that `rewind` should be called. */
   get isStuck(): boolean {
     return this.#hasFailed && this.#inFlight === 0
   }
 
-  /** Index of a message that may be sent now, and counts as sent; -1: there is none. */
+  /** Returns the index of the next message to send and counts it as sent, or -1 if none may be sent now. */
   take(): number {
     if (this.#hasFailed || this.#sent === this.#messages || this.#inFlight === this.#inFlightMax) return -1
     this.#inFlight++
@@ -60,7 +58,7 @@ export class DeliveryWindow {
     this.#hasFailed = true
   }
 
-  /** Goes back to the first message that is not answered. Returns how many are sent again. */
+  /** Goes back to the first unanswered message. Returns the number of messages to resend. */
   again(): number {
     const count = this.#sent - this.#handled
     this.#sent = this.#handled

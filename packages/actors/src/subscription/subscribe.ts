@@ -1,4 +1,4 @@
-import { WalrusError } from '@walrus-log/core'
+import { invalidOption } from '@walrus-log/core'
 import type { ControlCalls } from '../log/client/calls.js'
 import { unknownTopicError } from '../log/shared/errors.js'
 import type { Topic } from '../log/topic.js'
@@ -23,11 +23,7 @@ export async function subscribe<Value, P extends object>(
   options: SubscribeOptions & { method?: MessageName<P> & string },
 ): Promise<Subscription<Value>> {
   const filled = checkSubscribeOptions(options)
-  if (!isActorRef(ref)) {
-    throw new WalrusError('INVALID_ARGUMENT', 'subscribe takes an actor ref from spawn, or entities', {
-      field: 'ref',
-    })
-  }
+  if (!isActorRef(ref)) throw invalidOption('ref', 'an actor ref, or the result of walrus.entities', ref, 'subscribe')
   const opened = await open(filled.signal)
   const { group, from, commitEvery } = filled
   return new ActorSubscription<Value>({

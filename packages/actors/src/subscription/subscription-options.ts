@@ -20,7 +20,7 @@ export type SubscribeOptions = {
   commitEvery?: number | undefined
   /** Where the group starts in a partition for which it has no cursor. Default: `'start'`. */
   from?: ConsumeFrom | undefined
-  /** Shown among the group's members, beside the host and the process. */
+  /** A name that is shown in the group's member list, next to the host and the process. */
   name?: string | undefined
   /** Stops the subscription, like `stop`. */
   signal?: AbortSignal | undefined

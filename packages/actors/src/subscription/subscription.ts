@@ -42,25 +42,24 @@ export interface SubscriptionEnd {
   error?: Error
 }
 
-/** What a subscription needs of its thread. */
 export interface SubscriptionParts<Value> {
   topic: string
   consumer: Consumer<Value>
   ref: ActorRef<object>
-  /** Resolves at the actor's end. */
+  /** Resolves when the actor ends. */
   watch(signal: AbortSignal): Promise<End>
   options: FilledSubscribeOptions
 }
 
-/** Bytes of keys and values of one message at most, but for one record: a quarter of an actor's mailbox. */
+/** Limit on the key and value bytes in one message, unless it has a single record. A quarter of an actor's mailbox. */
 const MESSAGE_BYTES_MAX = 64 * 1024
-/** How many rounds of messages are read at once: between two reads, all are answered. */
+/** How many rounds of messages are read at once. All are answered before the next read. */
 const WINDOW_ROUNDS = 8
-/** Pause before what failed is sent again, which doubles while nothing is answered; in milliseconds. */
+/** Delay before resending failed messages. It doubles until a message is answered. */
 const PAUSE_MS = 20
 const PAUSE_MS_MAX = 5_000
 
-/** Turns of the queue of promises that a refusal takes through the spans of the ask and of the delivery. */
+/** How many microtask turns a refusal needs to pass through the spans of the ask and the delivery. */
 const TRACED_REFUSAL_TURNS = 3
 
 type AskMethod = (records: readonly SubscribedRecord[]) => Promise<unknown>
@@ -99,18 +98,18 @@ export class ActorSubscription<Value> implements Subscription<Value> {
   readonly #options: FilledSubscribeOptions
   readonly #stats = { delivered: 0, handled: 0, redelivered: 0 }
   #window: DeliveryWindow | undefined
-  /** Records that were read and are not answered. */
+  /** The number of records that were read but not answered. */
   #unhandled = 0
   #end: SubscriptionEnd | undefined
-  /** Ends a wait for records, and the watch. */
-  readonly #over = new AbortController()
-  /** Moves whenever something was answered, has failed, or the subscription is over: then `#wake` ends what waits. */
+  /** Aborts the wait for records, and the watch. */
+  readonly #finished = new AbortController()
+  /** Incremented when a message is answered or fails, or the subscription ends. `#wake` then wakes the delivery loop. */
   #changes = 0
   #wake: () => void = () => {}
   #retries = 0
-  /** The deadline of a stop has passed. */
+  /** Whether the deadline of a stop has passed. */
   #isCutOff = false
-  readonly #letGoOfSignal: (() => void) | undefined
+  readonly #removeAbortListener: (() => void) | undefined
 
   constructor({ topic, consumer, ref, watch, options }: SubscriptionParts<Value>) {
     this.#topic = topic
@@ -120,9 +119,9 @@ export class ActorSubscription<Value> implements Subscription<Value> {
     const ask = ref.ask.with({ timeout: Number.POSITIVE_INFINITY }) as unknown as Record<string, AskMethod>
     this.#ask = ask[options.method]
     const { signal } = options
-    this.#letGoOfSignal = signal && whenAborted(signal, () => this.#finish({ reason: 'stopped' }))
+    this.#removeAbortListener = signal && whenAborted(signal, () => this.#finish({ reason: 'stopped' }))
     if (signal?.aborted) this.#finish({ reason: 'stopped' })
-    watch(this.#over.signal).then(
+    watch(this.#finished.signal).then(
       (actor) => this.#finish({ reason: 'actor-ended', actor }),
       (error) => this.#finish(endOf(error)),
     )
@@ -167,7 +166,7 @@ export class ActorSubscription<Value> implements Subscription<Value> {
   #finish(end: SubscriptionEnd): void {
     if (this.#end !== undefined) return
     this.#end = end
-    this.#over.abort()
+    this.#finished.abort()
     this.#changed()
   }
 
@@ -179,7 +178,7 @@ export class ActorSubscription<Value> implements Subscription<Value> {
   async #run(): Promise<SubscriptionEnd> {
     const { batch, inFlight, commitEvery } = this.#options
     const max = Math.min(batch * inFlight * WINDOW_ROUNDS, commitEvery)
-    const { signal } = this.#over
+    const { signal } = this.#finished
     try {
       while (this.#end === undefined) {
         const records = await this.#consumer.read({ max, wait: true, signal })
@@ -188,17 +187,17 @@ export class ActorSubscription<Value> implements Subscription<Value> {
     } catch (error) {
       this.#finish(endOf(toError(error)))
     } finally {
-      this.#letGoOfSignal?.()
+      this.#removeAbortListener?.()
     }
     const left = this.#consumer.commit().finally(() => this.#consumer.close())
     await left.catch((error) => {
-      // What is handled and could not be committed is redelivered.
+      // Records that were handled but could not be committed will be redelivered.
       if (this.#end!.reason === 'stopped') this.#end = endOf(error)
     })
     return reported(this.#end!, this.#topic, this.group)
   }
 
-  /** Resolves when all of them are handled, or when it is over. What is not handled is put back, also where this throws. */
+  /** Resolves when all records are handled, or the subscription ends. Unhandled records are put back, even if this throws. */
   async #deliver(records: readonly LogRecord<Value>[]): Promise<void> {
     this.#unhandled = records.length
     try {
@@ -212,28 +211,28 @@ export class ActorSubscription<Value> implements Subscription<Value> {
   }
 
   async #sendAll(records: readonly LogRecord<Value>[]): Promise<void> {
-    const messages = cut(records, this.#options.batch)
+    const messages = toMessages(records, this.#options.batch)
     const window = new DeliveryWindow(messages.length, this.#options.inFlight)
     this.#window = window
     while (!window.isDone) {
       const seen = this.#changes
       if (this.#end === undefined) await this.#sendSome(window, messages)
       else if (this.#end.reason !== 'stopped' || window.inFlight === 0 || this.#isCutOff) break
-      // A record that fails for ever would hold up the pause, and with it the reset that is to skip it.
+      // A record that keeps failing would block the group's pause, and thus the reset that is meant to skip it.
       if (window.isStuck && this.#consumer.holdsUpPause) break
-      if (window.isStuck && this.#end === undefined) await this.#goBack(window, messages)
+      if (window.isStuck && this.#end === undefined) await this.#rewind(window, messages)
       else if (!window.isDone && this.#changes === seen) await this.#change()
     }
   }
 
-  /** Sends what may be sent. */
+  /** Sends as many messages as the window allows. */
   async #sendSome(window: DeliveryWindow, messages: Messages<Value>): Promise<void> {
     for (let index = window.take(); index >= 0; index = this.#end === undefined ? window.take() : -1) {
       const message = messages[index]
       let isRefused = false
       this.#stats.delivered += message.length
       const onHandled = (): void => {
-        // The subscription is over, and has put it back.
+        // The subscription has ended, and has put the records back.
         if (this.#window !== window) return
         const before = window.handled
         window.answered(index)
@@ -248,7 +247,7 @@ export class ActorSubscription<Value> implements Subscription<Value> {
         if (!isWorthRetrying(error)) this.#finish(endOf(error))
         this.#changed()
       })
-      // One that is refused at once must not be overtaken: that is known when this turn of promises is over.
+      // A message that is refused immediately must not be overtaken, so wait for the microtasks that report a refusal.
       for (let turn = isTracing() ? TRACED_REFUSAL_TURNS : 1; turn > 0; turn--) await undefined
       if (isRefused) return
     }
@@ -260,17 +259,17 @@ export class ActorSubscription<Value> implements Subscription<Value> {
     return traceProcessing({ topic: this.#topic, group: this.group }, message, () => this.#ask(message))
   }
 
-  /** What was not answered is sent again, a moment later. */
-  async #goBack(window: DeliveryWindow, messages: Messages<Value>): Promise<void> {
+  /** Waits for the backoff, and then rewinds to the first unanswered message. */
+  async #rewind(window: DeliveryWindow, messages: Messages<Value>): Promise<void> {
     await this.#pause()
     if (this.#end === undefined) await this.#room()
     if (this.#end !== undefined) return
     const { handled } = window
-    const again = window.again()
-    this.#stats.redelivered += countBefore(messages, handled + again) - countBefore(messages, handled)
+    const resent = window.again()
+    this.#stats.redelivered += countBefore(messages, handled + resent) - countBefore(messages, handled)
   }
 
-  /** This many more are answered, with all before them: what was answered after one that failed is sent again. */
+  /** Counts records of the answered prefix only, because those that were answered after a failed message are resent. */
   #count(records: number): void {
     this.#unhandled -= records
     this.#stats.handled += records
@@ -282,7 +281,7 @@ export class ActorSubscription<Value> implements Subscription<Value> {
     })
   }
 
-  /** Resolves when the actor's mailbox has room. Ends early with the subscription. */
+  /** Resolves when the actor's mailbox has room, or the subscription ends. */
   #room(): Promise<void> {
     return new Promise((resolve, reject) => {
       this.#wake = () => {
@@ -292,7 +291,7 @@ export class ActorSubscription<Value> implements Subscription<Value> {
     })
   }
 
-  /** Grows while nothing is answered. Ends early with the subscription. */
+  /** Waits for a backoff that grows until a message is answered. Returns early if the subscription ends. */
   async #pause(): Promise<void> {
     const pauseMs = backoffMs(this.#retries++, PAUSE_MS, PAUSE_MS_MAX)
     await new Promise<void>((resolve) => {
@@ -315,13 +314,13 @@ function countBefore(messages: Messages<unknown>, end: number): number {
   return count
 }
 
-/** Whether it is only the answer, which is ignored, that could not be sent. */
+/** Whether the handler succeeded, and only its answer, which is ignored, could not be sent. */
 function isHandled(error: unknown): boolean {
   const { code, field } = error as Partial<WalrusError>
   return code === 'ACTOR_FAILED' && field === 'answer'
 }
 
-/** Whether the actor may yet handle it: it fails, or is in between two lives. Its end is told by its watch. */
+/** Whether the actor may still handle the message, for example after a restart. If the actor has ended, the watch reports that. */
 function isWorthRetrying(error: unknown): boolean {
   const { code } = error as Partial<WalrusError>
   return code === 'ACTOR_FAILED' || code === 'ACTOR_STOPPED' || code === 'MAILBOX_FULL'
@@ -332,7 +331,7 @@ export function endOf(error: Error): SubscriptionEnd {
   return { reason: isClosed ? 'closed' : 'failed', error }
 }
 
-/** Warns of a failure, because few applications await `ended`. */
+/** Emits a warning for a failure, because few applications await `ended`. */
 export function reported(end: SubscriptionEnd, topic: string, group: string): SubscriptionEnd {
   const error = end.reason === 'failed' ? end.error : end.actor?.error
   if (error === undefined) return end
@@ -341,7 +340,7 @@ export function reported(end: SubscriptionEnd, topic: string, group: string): Su
   return end
 }
 
-function cut<Value>(records: readonly LogRecord<Value>[], batch: number): SubscribedRecord<Value>[][] {
+function toMessages<Value>(records: readonly LogRecord<Value>[], batch: number): SubscribedRecord<Value>[][] {
   const messages: SubscribedRecord<Value>[][] = []
   let message: SubscribedRecord<Value>[] = []
   let bytes = 0

@@ -5,20 +5,20 @@ import { type ActorRef, isActorRef } from '../system/kernel/ref.js'
 
 type OnRef = (ref: ActorRef<object>) => unknown
 
-/** Deeper, a value is taken for one that contains itself, as between threads. */
+/** A more deeply nested value is treated as circular, as it is between threads. */
 const DEPTH_MAX = 500
 const ORDINARY = { enumerable: true, writable: true, configurable: true }
 
 /**
- * Copies a message as it would arrive in another thread (`transport/sendable.ts`): an object that is referred to
- * twice becomes two copies, and errors become plain ones with their code and fields. `onRef` gives the receiver's
- * ref. Throws `INVALID_ARGUMENT`, whose `field` is the path of a part that cannot be sent.
+ * Copies a message as it would arrive in another thread (`transport/sendable.ts`): an object that is referenced twice becomes two copies, and
+ * errors become plain errors with their code and fields. `onRef` returns the receiver's ref. Throws `INVALID_ARGUMENT`, whose `field` is
+ * the path of the part that cannot be sent.
  */
 export function copySent<Value>(value: Value, onRef: OnRef, path: string): Value {
   try {
     return copy(value, onRef, '', 0) as Value
   } catch {
-    // To name each part takes longer than to copy it, so only the second attempt does.
+    // Building the paths takes longer than the copy, so only this second attempt does it.
     return copy(value, onRef, path, 0) as Value
   }
 }
@@ -26,7 +26,7 @@ export function copySent<Value>(value: Value, onRef: OnRef, path: string): Value
 /** An empty `path` stays empty. */
 function copy(value: unknown, onRef: OnRef, path: string, depth: number): unknown {
   if (typeof value === 'function' || typeof value === 'symbol') throw notSent(value, path)
-  // Half of a surrogate pair has no bytes of its own.
+  // A lone surrogate has no UTF-8 encoding, and is replaced.
   if (typeof value === 'string') return /\p{Surrogate}/u.test(value) ? Buffer.from(value).toString() : value
   if (typeof value !== 'object' || value === null) return value
   if (isActorRef(value)) return onRef(value)
@@ -35,7 +35,7 @@ function copy(value: unknown, onRef: OnRef, path: string, depth: number): unknow
     const copied: Record<string, unknown> = {}
     for (const name of Object.keys(value)) {
       const each = copy((value as typeof copied)[name], onRef, path && `${path}.${name}`, depth + 1)
-      // To assign it would change the prototype.
+      // Assigning this key would change the prototype.
       if (name === '__proto__') Object.defineProperty(copied, name, { ...ORDINARY, value: each })
       else copied[name] = each
     }
@@ -58,14 +58,14 @@ function copy(value: unknown, onRef: OnRef, path: string, depth: number): unknow
     case 'Set':
       return new Set([...(value as Set<unknown>)].map((each) => member(each, '.values()')))
     default:
-      return copyWhole(value, path)
+      return copyLeaf(value, path)
   }
 }
 
-function copyWhole(value: object, path: string): unknown {
+function copyLeaf(value: object, path: string): unknown {
   const kind = builtInClass(value)
   try {
-    // Of memory that was transferred away, no copy is made.
+    // Copying a detached buffer throws.
     if (Object.getPrototypeOf(value) === Buffer.prototype) return Buffer.from(value as Buffer)
     if (kind === 'Uint8Array') return new Uint8Array(value as Uint8Array)
     if (kind === 'Date' || kind === 'RegExp' || kind === 'ArrayBuffer' || bodyKindOf(value) >= 0)

@@ -12,10 +12,10 @@ const setRealImmediate = setImmediate
 const realTurn = (): Promise<void> => new Promise((resolve) => void setRealImmediate(resolve))
 
 /**
- * The event loop of a simulated process. Events that are due run by themselves, one in each turn of the real event loop, so that all
- * promises settle between two of them. The clock moves only in `moveTo`.
+ * The event loop of a simulated process. Due events run automatically, one per turn of the real event loop, so that all promises settle
+ * between two events. The clock moves only in `moveTo`.
  *
- * Invariant: `#events` is sorted by time, and by the order of arrival within one time.
+ * Invariant: `#events` is sorted by time, and by arrival order within the same time.
  */
 export class EventLoop {
   #nowMs = 0
@@ -23,11 +23,11 @@ export class EventLoop {
   #running: Promise<void> | undefined
   /** Real work that the clock waits for. */
   readonly #holds = new Set<Promise<unknown>>()
-  /** Events since `settle` was called, while it waits. */
+  /** The number of events since `settle` was called. Undefined outside `settle`. */
   #count: number | undefined
   readonly #eventsMax: number
 
-  /** `eventsMax`: so many events at one instant are taken for an endless loop. */
+  /** `eventsMax`: this many events at one instant are treated as an endless loop. */
   constructor(eventsMax: number) {
     this.#eventsMax = eventsMax
   }
@@ -53,7 +53,7 @@ export class EventLoop {
     }
   }
 
-  /** `settle` waits until the promise has settled. */
+  /** Makes `settle` wait for the promise. */
   hold(promise: Promise<unknown>): void {
     const release = (): void => void this.#holds.delete(hold)
     const hold = promise.then(release, release)
@@ -74,7 +74,7 @@ export class EventLoop {
     }
   }
 
-  /** Call `settle` afterwards, and skip no event. */
+  /** The caller must not skip past an event, and must call `settle` afterwards. */
   moveTo(nowMs: number): void {
     this.#nowMs = Math.max(this.#nowMs, nowMs)
   }
@@ -96,7 +96,7 @@ export class EventLoop {
       try {
         this.#events.shift()!.action()
       } catch (error) {
-        // It is an uncaught exception, as in a real timer.
+        // Rethrow it as an uncaught exception, as a real timer would.
         setRealImmediate(() => {
           throw error
         })
@@ -106,7 +106,7 @@ export class EventLoop {
   }
 }
 
-/** Lets promises settle, and the package load its parts, which takes real time. */
+/** Lets promises settle and lazily loaded modules finish loading, which takes real time. */
 async function drain(): Promise<void> {
   for (let loaded: Promise<unknown> | undefined; loaded !== partsLoaded(); ) {
     loaded = partsLoaded()

@@ -1,4 +1,4 @@
-// Tells which kit the running code belongs to, by its async context. Other code in the thread keeps the real clock.
+// Uses the async context to find the kit that the running code belongs to. Other code in the thread keeps the real clock.
 
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { endTurn } from '../log/client/turn.js'
@@ -16,7 +16,7 @@ const running = (): KitThread | undefined => context.getStore()
 let kits = 0
 let uninstall: () => void
 
-/** Runs `test`, and all that it starts, on the thread's clock. Globals are restored when the last kit of the real thread ends. */
+/** Runs `test`, and everything that it starts, on the thread's clock. Globals are restored when the real thread's last kit ends. */
 export async function onVirtualTime<Result>(thread: KitThread, test: () => Promise<Result>): Promise<Result> {
   if (kits++ === 0) uninstall = install()
   try {
@@ -29,7 +29,7 @@ export async function onVirtualTime<Result>(thread: KitThread, test: () => Promi
 /** For calls that may come from another context, such as that of a second kit. */
 export const inThread = <Result>(thread: KitThread, call: () => Result): Result => context.run(thread, call)
 
-/** `index.cjs` sets this if a test runner's context has required the package, which then runs in the main context. */
+/** `index.cjs` sets this if the package was required from a test runner's VM context. The package itself then runs in the main context. */
 const CALLER_REALM = Symbol.for('walrus-log.caller-realm')
 
 /** Makes a realm's `new Date()` follow the running kit. Returns the function that undoes this. */
@@ -59,7 +59,7 @@ function install(): () => void {
     const thread = running()
     return thread === undefined ? call : () => context.run(thread, call)
   }
-  // An overdue item needs no millisecond to pass, and this clock never jumps.
+  // On the virtual clock an overdue item needs no minimum delay, and no recheck is needed because the clock never jumps.
   thisClock.after = (ms, action) => running()?.after(ms, action) ?? real.after(ms, action)
   const recheckMs = (): DueClock['recheckMs'] => running() && Number.POSITIVE_INFINITY
   Object.defineProperty(thisClock, 'recheckMs', { get: recheckMs, configurable: true })
@@ -70,7 +70,7 @@ function install(): () => void {
     for (const restore of restoreDates) restore()
     restoreTimers()
     endTurn()
-    // Tracking slows down every promise of the thread.
+    // Context tracking slows down every promise in the thread.
     context.disable()
   }
 }

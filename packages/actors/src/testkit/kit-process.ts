@@ -25,14 +25,14 @@ import type { MemoryLog } from './memory-log.js'
 import { simulatedChannel } from './simulated-port.js'
 import type { VirtualThread } from './virtual-time.js'
 
-/** The seed delays the answer to an append by up to so many events. */
+/** The answer to an append is delayed by up to this many events, depending on the seed. */
 const ANSWER_EVENTS_MAX = 4
 
-/** The kit's event loop waits for parts, so no event overtakes the module. */
+/** The kit's event loop waits for `loadPart`, so no event runs while the module is loading. */
 const load = (url: string): Promise<unknown> => loadPart(() => loadModule(url))
 
 /**
- * One life of the application's process. It is what `Cluster.connect` assembles, with a `MemoryLog` as the cluster, and with the
+ * One run of the application's process. It assembles the same parts as `Cluster.connect`, with a `MemoryLog` as the cluster, and with the
  * forwarding thread and all actors in the test's thread.
  */
 export class KitProcess {
@@ -64,7 +64,7 @@ export class KitProcess {
     this.#system = system
   }
 
-  /** What `forwarding.actor.ts` does. */
+  /** Mirrors `forwarding.actor.ts`. */
   #forward({ memory, writer }: WriterStart<ForwardedPartition>, log: MemoryLog, machine: Machine): WriterThreads {
     const post = (action: () => void): void => void machine.after(0, () => this.#isKilled || action())
     const [near, control] = simulatedChannel(post, post)
@@ -76,7 +76,7 @@ export class KitProcess {
     return { control: near, ended, addSyncThread: () => false }
   }
 
-  /** A killed process stores nothing more and is not woken by its successor's records. What is stored may not be acknowledged yet. */
+  /** A killed process stores nothing more, and is not woken by its successor's records. A stored record may not be acknowledged yet. */
   #connect(destination: Destination): Destination {
     const { random, after } = this.#thread
     const append: Destination['append'] = async (place, batch) => {
@@ -91,13 +91,13 @@ export class KitProcess {
     return { ...destination, append, ends }
   }
 
-  /** No actor runs and no record is stored from now on. The caller drops the process's events. */
+  /** Stops running actors and storing records. The caller must drop the process's events. */
   kill(): void {
     this.#isKilled = true
     this.#system.part.loop.close()
   }
 
-  /** When its promises have settled: later calls are refused with `CLOSED`, while nothing that waits is woken. */
+  /** Call once its promises have settled. Later calls are refused with `CLOSED`, but pending calls are not woken. */
   release(): void {
     Atomics.store(this.#host.memory.words, HEADER_STATE_AT, STATE_CLOSED)
     this.#host.groups.close()

@@ -13,7 +13,7 @@ export function notInKit(what: string): WalrusError {
   return new WalrusError('INVALID_ARGUMENT', `the test kit does not support ${what}; test it with Walrus.open`)
 }
 
-/** One simulated process's way into a `MemoryLog`, which takes the place of a cluster. */
+/** Connects one simulated process to a `MemoryLog`, which stands in for a cluster. */
 export function memoryDestination(log: MemoryLog): Destination {
   const groups = new MemoryGroups(log)
   const scheduler = new Scheduler(memorySchedulerPort(log))

@@ -25,13 +25,13 @@ import type { MemoryPartition } from './memory-partition.js'
 interface Group {
   readonly topic: string
   readonly group: ConsumerGroup<GroupStart>
-  /** Those that no member was told of yet. */
+  /** Cursor moves that have not been reported to a member yet. */
   readonly moves: Attendance['moves']
 }
 
 interface Member {
   readonly of: Group
-  /** Its latest call. Earlier ones are answered with undefined. */
+  /** The state from its latest call. Earlier calls resolve to undefined. */
   state: DistantMember
   wake: () => void
 }
@@ -84,8 +84,8 @@ export class MemoryGroups {
     while (member.state === state && this.#members.has(id)) {
       const shares = group.shareNow(id)
       const isAssigned = group.hasShare(id)
-      const told = shares.map(({ marks: _marks, ...share }) => share)
-      if (isAssigned !== state.isAssigned || !isDeepEqual(told, state.shares))
+      const assignment = shares.map(({ marks: _marks, ...share }) => share)
+      if (isAssigned !== state.isAssigned || !isDeepEqual(assignment, state.shares))
         return { shares, isAssigned, moves: moves.splice(0) }
       await new Promise<void>((resolve) => {
         member.wake = resolve
@@ -135,7 +135,7 @@ export class MemoryGroups {
     const key = { group, topic, createdMs }
     const known = this.#groups.get(groupKeyText(key))
     if (known !== undefined) return known
-    const made: Group = {
+    const created: Group = {
       topic,
       moves: [],
       group: new ConsumerGroup<GroupStart>({
@@ -143,17 +143,17 @@ export class MemoryGroups {
         key,
         partitions: this.#log.topic(topic).partitions.length,
         endsOf: (partition) => this.#log.partition({ topic, createdMs, partition }).ends,
-        // Whether a member has its share also depends on the other members.
+        // A member's assignment also depends on the other members.
         notify: () => {
-          for (const member of this.#members.values()) if (member.of === made) member.wake()
+          for (const member of this.#members.values()) if (member.of === created) member.wake()
         },
-        onMoved: (partition, from, to, reason) => made.moves.push({ partition, from, to, reason }),
+        onMoved: (partition, from, to, reason) => created.moves.push({ partition, from, to, reason }),
         onIdle: () => {
-          if (this.#groups.get(groupKeyText(key)) === made) this.#groups.delete(groupKeyText(key))
+          if (this.#groups.get(groupKeyText(key)) === created) this.#groups.delete(groupKeyText(key))
         },
       }),
     }
-    this.#groups.set(groupKeyText(key), made)
-    return made
+    this.#groups.set(groupKeyText(key), created)
+    return created
   }
 }

@@ -20,7 +20,7 @@ export interface MemoryTopic {
   readonly partitions: MemoryPartition[]
 }
 
-/** What survives a kit's crashes: its topics, including the hidden ones. Retention and compaction remove nothing. */
+/** The topics of a kit, including the hidden ones. They survive its crashes. Retention and compaction remove nothing. */
 export class MemoryLog {
   readonly #topics = new Map<string, MemoryTopic>()
   #createdMs = 0
@@ -36,7 +36,7 @@ export class MemoryLog {
     return topic
   }
 
-  /** The topic that was created then, unless it is deleted. */
+  /** The topic with this name and creation time, unless it has been deleted. */
   find(name: string, createdMs: number): MemoryTopic | undefined {
     const topic = this.#topics.get(name)
     return topic?.config.createdMs === createdMs ? topic : undefined
@@ -57,7 +57,7 @@ export class MemoryLog {
       return known
     }
     checkNewTopicName(name, [...this.#topics.keys()])
-    // The time tells a topic from an earlier one of its name, and this clock may stand still.
+    // The creation time distinguishes a recreated topic from the old one, so it must increase even if the clock has not moved.
     this.#createdMs = Math.max(Date.now(), this.#createdMs + 1)
     const config = newTopicConfig(name, request, { durability: 'disk', createdMs: this.#createdMs })
     const topic = { config, partitions: Array.from({ length: config.partitions }, () => new MemoryPartition()) }

@@ -21,10 +21,11 @@ import {
 } from '@walrus-log/core'
 import type { NamedProducer, PartitionEnds } from '../log/shared/destination.js'
 
-/** No producer of a client has this id. */
+/** No client producer has this id. */
 const OWN_PRODUCER = 0
 
-const fenced = (): WalrusError => new WalrusError('PRODUCER_FENCED', 'a newer producer has this name; close this one')
+const fenced = (): WalrusError =>
+  new WalrusError('PRODUCER_FENCED', 'a newer producer has this producerId; close this one')
 const endOf = (batch: Region): number => batchBaseOffset(batch, 0) + batchRecordCount(batch, 0)
 
 /** The batches of one partition, in their on-disk form. Each is durable as soon as it is appended. */
@@ -63,7 +64,7 @@ export class MemoryPartition {
     return offset
   }
 
-  /** Appends the records as one batch, by default as the log's own. */
+  /** Appends the records as one batch, by default from the log's internal producer. */
   appendRecords(records: readonly RawRecord[], origin?: Omit<BatchOrigin, 'timestampMs'>): number {
     origin ??= {
       producerId: OWN_PRODUCER,
@@ -73,7 +74,7 @@ export class MemoryPartition {
     return this.append(encodeBatch(records, { ...origin, timestampMs: Date.now() }).region.u8)
   }
 
-  /** The batches from the one that has `offset` on. */
+  /** Yields the batch that contains `offset`, and all later ones. */
   *from(offset: number): Generator<Region> {
     const batches = this.#batches
     for (let index = batches.findLastIndex((batch) => endOf(batch) <= offset) + 1; index < batches.length; index++)
@@ -118,7 +119,7 @@ export class MemoryPartition {
   }
 }
 
-/** Opens a producer's name in these partitions, with a new epoch unless it continues with the `resumed` one. */
+/** Opens a named producer in these partitions, with the `resumed` epoch or else a new one. */
 export function fenceProducer(name: string, partitions: readonly MemoryPartition[], resumed?: number): NamedProducer {
   const id = producerIdOf(name)
   const tables = partitions.map(({ producers }) => producers)

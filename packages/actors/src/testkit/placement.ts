@@ -1,25 +1,25 @@
 import { WalrusError } from '@walrus-log/core'
 import type { KernelServices } from '../system/kernel/contract.js'
 
-/** What the placement of actors does with simulated threads. */
+/** The operations on simulated threads that `Placement` needs. */
 export interface PlacedThreads {
-  /** Whether it lives. */
+  /** Whether the thread is alive. */
   has(thread: number): boolean
   start(thread: number): void
   end(thread: number, reason: 'killed' | 'stopped'): void
 }
 
-/** In which simulated thread an actor is placed, and when such a thread has done its part. */
+/** Chooses the simulated thread for each actor, and ends threads that are no longer needed. */
 export class Placement {
   readonly #threads: PlacedThreads
   readonly #shared: readonly number[]
   readonly #bulkheads = new Map<string, number>()
-  /** Threads whose actor needs them no more: none takes their place. */
-  readonly #givenUp = new Set<number>()
+  /** Threads that their actors have released. They are not replaced. */
+  readonly #released = new Set<number>()
   #nextThread: number
   #nextShared = 0
 
-  /** `count`: threads that there are from the start, the first of which has shared actors only where it is alone. */
+  /** `count` is the initial number of threads. Thread 0 runs shared actors only if it is the only thread. */
   constructor(count: number, threads: PlacedThreads) {
     this.#threads = threads
     this.#shared = count > 1 ? Array.from({ length: count - 1 }, (_, index) => index + 1) : [0]
@@ -34,13 +34,13 @@ export class Placement {
 
   release(thread: number, isNow: boolean): void {
     const isShared = this.#shared.includes(thread) || [...this.#bulkheads.values()].includes(thread)
-    if (!isShared) this.#givenUp.add(thread)
+    if (!isShared) this.#released.add(thread)
     if (isNow) this.#threads.end(thread, 'killed')
     else if (!isShared) this.#threads.end(thread, 'stopped')
   }
 
   async replace(thread: number): Promise<void> {
-    if (this.#givenUp.has(thread)) throw new WalrusError('SPAWN_FAILED', `thread ${thread} was released`)
+    if (this.#released.has(thread)) throw new WalrusError('SPAWN_FAILED', `thread ${thread} was released`)
     if (!this.#threads.has(thread)) this.#threads.start(thread)
   }
 

@@ -1,4 +1,4 @@
-/** A small generator of numbers from 0 up to 1 (mulberry32): the same ones for the same seed. */
+/** A small deterministic generator (mulberry32) of numbers in [0, 1). */
 export function seededRandom(seed: number): () => number {
   let state = seed >>> 0
   return () => {

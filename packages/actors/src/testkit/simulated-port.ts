@@ -5,7 +5,7 @@ type Port = WriterThreads['control']
 /** Runs an action in a simulated thread, after those that were posted before. */
 type Post = (action: () => void) => void
 
-/** The two ends of a `MessageChannel` between simulated threads. Each `Post` reaches the thread that has that end. */
+/** The two ends of a `MessageChannel` between simulated threads. Each `Post` reaches the thread that owns that end. */
 export function simulatedChannel(postNear: Post, postFar: Post): [near: Port, far: Port] {
   const [near, far] = [new EventEmitter(), new EventEmitter()]
   return [portOf(near, far, postFar), portOf(far, near, postNear)]

@@ -10,7 +10,7 @@ import type { ActorRef } from '../system/kernel/ref.js'
 import { copySent } from './copy.js'
 import type { Placement } from './placement.js'
 
-/** What is on its way between two threads. */
+/** An item in transit between two threads. */
 export type Parcel =
   | { control: ControlMessage }
   | { to: Address; method: string; args: unknown[]; ask: number; receipt: number; bytes: number }
@@ -21,7 +21,7 @@ export class SimulatedLane {
   parcels: Parcel[] = []
   bytes = 0
   readonly from: number
-  /** Where they arrive. */
+  /** The receiving thread. */
   readonly thread: number
 
   constructor(from: number, thread: number) {
@@ -30,7 +30,7 @@ export class SimulatedLane {
   }
 }
 
-/** What a simulated thread needs of the system of such threads. */
+/** The simulated system, as seen by one of its threads. */
 export interface SimulatedThreads {
   readonly laneBytes: number
   readonly walrus: unknown
@@ -39,9 +39,9 @@ export interface SimulatedThreads {
   lane(from: number, to: number): SimulatedLane
   isGone(thread: number): boolean
   thread(number: number): SimulatedThread | undefined
-  /** A message was for a thread that is gone. */
+  /** Called when a message was sent to a thread that has ended. */
   onLost(from: number): void
-  /** Never given twice. */
+  /** Returns a unique number. */
   nextReceipt(): number
   load(url: string): Promise<unknown>
   readonly placement: Placement
@@ -50,7 +50,7 @@ export interface SimulatedThreads {
 
 const MESSAGE_BYTES = 64
 
-/** What one thread has sent to one actor of another, and that has not begun with. */
+/** The messages that one thread has sent to an actor in another, and that the actor has not started handling. */
 interface Credit {
   readonly thread: number
   readonly receipt: number
@@ -59,24 +59,24 @@ interface Credit {
   wakes: (() => void)[]
 }
 
-/** A kernel with everything around it simulated, in the one real thread. */
+/** A kernel with a simulated environment. All simulated threads share one real thread. */
 export class SimulatedThread implements KernelServices, Outbox {
   readonly outbox = this
   readonly thread: number
   readonly kernel: Kernel
-  /** When `run` is wanted at the latest. */
+  /** The latest time by which `run` must be called. */
   runAtMs: number | undefined
-  /** It has run, and promises have not settled since. */
+  /** True if it has run and promises have not settled since. */
   isTurnOver = false
-  /** Nothing gets out of it any more, whatever its handlers still do. */
+  /** Once set, nothing leaves the thread, even if its handlers are still running. */
   isEnded = false
-  /** It hangs, and runs nothing. */
+  /** While set, the thread hangs and runs nothing. */
   isPaused = false
   #isRunWanted = false
   readonly #threads: SimulatedThreads
   readonly #credits = new Map<string, Credit>()
   readonly #creditOf = new Map<number, Credit>()
-  /** Saves making a key for each message. */
+  /** Avoids building a key for each message. */
   readonly #creditAt = new WeakMap<Address, Credit>()
 
   constructor(thread: number, threads: SimulatedThreads) {
@@ -97,7 +97,7 @@ export class SimulatedThread implements KernelServices, Outbox {
     this.#isRunWanted = true
   }
 
-  /** Whether it has something to do at that time. */
+  /** Whether it has work to do at this time. */
   isDue(nowMs: number): boolean {
     return !this.isPaused && (this.#isRunWanted || (this.runAtMs !== undefined && this.runAtMs <= nowMs))
   }
@@ -193,7 +193,7 @@ export class SimulatedThread implements KernelServices, Outbox {
 
   forget(_place: ActorPlace): void {}
 
-  /** An actor of another thread has begun with a message of this one. */
+  /** Called when an actor in another thread starts handling a message from this thread. */
   onBegun(receipt: number, bytes: number): void {
     const credit = this.#creditOf.get(receipt)
     if (credit === undefined) return
@@ -202,12 +202,12 @@ export class SimulatedThread implements KernelServices, Outbox {
     this.#wake(credit)
   }
 
-  /** Whatever waits for room in that thread may look again. */
+  /** Wakes the senders that are waiting for room in the given thread. */
   onRoomIn(thread: number): void {
     for (const credit of this.#credits.values()) if (credit.thread === thread) this.#wake(credit)
   }
 
-  /** That thread has ended. Returns how many messages of this one no actor there had begun with. */
+  /** Called when the given thread has ended. Returns the number of this thread's messages that had not started there. */
   dropCredits(thread: number): number {
     let messages = 0
     for (const [key, credit] of this.#credits) {
@@ -251,7 +251,7 @@ export class SimulatedThread implements KernelServices, Outbox {
   }
 }
 
-/** About the bytes of a message's arguments. */
+/** The approximate size of a message's arguments, in bytes. */
 function sizeOf(value: unknown): number {
   if (typeof value === 'string') return 8 + value.length
   if (ArrayBuffer.isView(value)) return 8 + value.byteLength

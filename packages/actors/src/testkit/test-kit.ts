@@ -7,7 +7,7 @@ export type TestKitOptions = {
   seed?: number | undefined
   /** The date at which the clock starts, as a `Date` or in milliseconds. Default: 1 January 2030, 00:00 UTC. */
   now?: Date | number | undefined
-  /** After so many steps at one instant, a call that runs the clock reports an endless loop. A record takes about 5. Default: 20,000. */
+  /** After this many steps at one instant, a call that runs the clock reports an endless loop. A record takes about 5. Default: 20,000. */
   eventsMax?: number | undefined
   /** Called with the events of the log and its actors, as with `Walrus.open`. */
   onEvent?: OpenOptions['onEvent'] | undefined
@@ -19,20 +19,20 @@ export interface TestKit {
   readonly walrus: Walrus
   /** The seed of this run. */
   readonly seed: number
-  /** Runs until nothing is left to do at the present time. */
+  /** Runs until nothing is left to do at the current time. */
   settle(): Promise<void>
   /** Advances the clock by `ms`, and runs everything that becomes due at its due time. */
   advance(ms: number): Promise<void>
   /** Advances the clock until the promise settles. Rejects if that takes more than `withinMs`, by default an hour. */
   until<Value>(promise: Promise<Value>, withinMs?: number): Promise<Value>
   /**
-   * Kills the simulated process at once, and starts a new one with the records that were stored. Pending promises of the old process never
+   * Kills the simulated process immediately, and starts a new one with the stored records. Pending promises of the old process never
    * settle, and no hook runs. Start the application again with the new `walrus`.
    */
   crash(): Promise<void>
   /** Closes the log, advancing the clock if that needs time, and opens it in a new process. */
   restart(): Promise<void>
-  /** Resolves after `ms` of virtual time, unless the process ends first. For stand-ins of slow services. */
+  /** Resolves after `ms` of virtual time, unless the process ends first. Use it to fake slow services. */
   sleep(ms: number): Promise<void>
   /** Stops the clock until real work, such as I/O, has ended. Settles like the promise, unless the process ends first. */
   hold<Value>(promise: Promise<Value>): Promise<Value>

@@ -8,7 +8,7 @@ export interface TestRecord {
   offset: number
   /** The value, as a real log would return it. */
   value: unknown
-  /** Its headers, or null. Those of a snapshot have `kind: 'snapshot'`. */
+  /** Its headers, or null. A snapshot has `kind: 'snapshot'`. */
   headers: Record<string, unknown> | null
 }
 
@@ -22,7 +22,7 @@ export interface TestAppend {
   readonly sequence: number
   /** Makes all its records durable, and acknowledges it. */
   complete(): void
-  /** Fails it. None of its records is kept. */
+  /** Fails the append. None of its records is stored. */
   fail(error: Error): void
 }
 
@@ -33,9 +33,9 @@ export interface TestAppend {
 export class TestLog {
   /** If true, appends are durable at once. If false, each waits in `appends` until the test completes or fails it. */
   isAutomatic = true
-  /** Unanswered appends, in their order. */
+  /** Unanswered appends, oldest first. */
   readonly appends: TestAppend[] = []
-  /** All topics by their names. */
+  /** All topics, by name. */
   readonly topics = new Map<string, TestTopic>()
 
   /** Opens a topic, creating it if necessary. */
@@ -63,25 +63,21 @@ export class TestTopic {
   readonly config = {}
   /** All records that were completed and not trimmed. */
   readonly records: TestRecord[] = []
-  /** The offset of each trim, in the order of the calls. */
+  /** The offset of each trim, in call order. */
   readonly trims: number[] = []
   /** First offset that exists. */
   first = 0
   /** One past the last offset. */
   next = 0
   /**
-   * Who may append.
+   * The only producer that may append.
    *
    * @internal
    */
   owner: TestProducer | undefined
   /** The topic's name. */
   readonly name: string
-  /**
-   * Where it is.
-   *
-   * @internal
-   */
+  /** @internal */
   readonly log: TestLog
 
   constructor(name: string, log: TestLog) {
@@ -89,40 +85,24 @@ export class TestTopic {
     this.log = log
   }
 
-  /**
-   * As journaled actors use it.
-   *
-   * @internal
-   */
+  /** @internal */
   producer(): TestProducer {
     return new TestProducer(this)
   }
 
-  /**
-   * As journaled actors use it.
-   *
-   * @internal
-   */
+  /** @internal */
   offsets(): object[] {
     return [{ partition: 0, first: this.first, next: this.next }]
   }
 
-  /**
-   * As journaled actors use it.
-   *
-   * @internal
-   */
+  /** @internal */
   async trimAsOwner(_partition: number, before: number): Promise<void> {
     this.trims.push(before)
     this.first = Math.max(this.first, before)
     while (this.records.length > 0 && this.records[0].offset < before) this.records.shift()
   }
 
-  /**
-   * As journaled actors use it.
-   *
-   * @internal
-   */
+  /** @internal */
   async *read({ from }: { from: number }) {
     for (const record of this.records.filter(({ offset }) => offset >= from)) {
       yield Object.assign([record], { producerId: 7, baseOffset: record.offset })
@@ -187,9 +167,7 @@ class TestProducer {
           return
         }
         if (sequence !== this.#sequenceNext) {
-          reject(
-            new WalrusError('OUT_OF_SEQUENCE', `sequence ${sequence} was given, ${this.#sequenceNext} is the next`),
-          )
+          reject(new WalrusError('OUT_OF_SEQUENCE', `the next sequence must be ${this.#sequenceNext}; got ${sequence}`))
           return
         }
         this.#sequenceNext += values.length
@@ -215,7 +193,7 @@ function fenced(name: string): WalrusError {
   return new WalrusError('PRODUCER_FENCED', `another producer has opened ${name}; this one is fenced`)
 }
 
-/** The value as it comes back from a log: a copy, of which a journal's codec has kept what it keeps. */
+/** Returns the value as a real log would: a copy that has passed through the journal's codec. */
 function asStored(value: unknown): unknown {
   const bytes = CODECS.msgpack.encode(withStoredMaps(value))
   const region = Region.allocate(bytes.length)

@@ -8,7 +8,7 @@ import type { ActorRef, Ref } from '../system/kernel/ref.js'
 
 /** A message that a probe has received. */
 export interface ProbeMessage {
-  /** Its name. */
+  /** The name of the handler that it was sent to. */
   readonly method: string
   /** Its arguments. */
   readonly args: readonly unknown[]
@@ -16,7 +16,7 @@ export interface ProbeMessage {
   reply(value: unknown): void
 }
 
-/** Of a `TestSystem`: a probe lets time pass while it waits for a message. */
+/** The part of `TestSystem` with which a probe advances time while it waits for a message. */
 interface VirtualTime {
   readonly seed: number
   readonly nowMs: number
@@ -67,11 +67,11 @@ export class TestProbe<P extends object> {
     while (this.#messages.length === 0 && this.#system.nowMs < untilMs) await this.#system.advanceToNext(untilMs)
     const message = this.#messages.shift()
     const wanted = method === undefined ? 'a message' : `'${method}'`
-    if (message === undefined) throw this.#failure(`${wanted} was expected within ${withinMs} ms, and none arrived`)
+    if (message === undefined) throw this.#failure(`expected ${wanted} within ${withinMs} ms, but none arrived`)
     const isOther = method !== undefined && message.method !== method
     if (isOther || (args !== undefined && !isDeepEqual(message.args, args))) {
       throw this.#failure(
-        `${wanted} ${args ? JSON.stringify(args) : ''} was expected, '${message.method}' ${JSON.stringify(message.args)} came`,
+        `expected ${wanted}${args ? ` ${JSON.stringify(args)}` : ''}, but got '${message.method}' ${JSON.stringify(message.args)}`,
       )
     }
     return message
@@ -82,14 +82,14 @@ export class TestProbe<P extends object> {
     await this.#system.advance(withinMs)
     if (this.#messages.length === 0) return
     const { method, args } = this.#messages[0]
-    throw this.#failure(`no message was expected within ${withinMs} ms, '${method}' ${JSON.stringify(args)} came`)
+    throw this.#failure(`expected no message within ${withinMs} ms, but got '${method}' ${JSON.stringify(args)}`)
   }
 
   #failure(words: string): Error {
     return new Error(`${words} (seed ${this.#system.seed})`)
   }
 
-  /** A handler for whatever name it is asked for: the kernel takes own properties only, so each is one when it is looked at. */
+  /** Provides a handler for any name. The kernel accepts only own properties, so the proxy reports every name as one. */
   #handlers(): object {
     const handle =
       (method: string) =>
@@ -108,7 +108,7 @@ export class TestProbe<P extends object> {
     })
   }
 
-  /** Takes the message out of its actor's hands, as a stash does, which is done with it so. */
+  /** Detaches the message from the actor, as a stash does, so that the kernel does not answer it. */
   #take(method: string, args: unknown[]): void {
     const cell = (this.ref as unknown as Ref).cell as Cell
     const envelope = cell.current!

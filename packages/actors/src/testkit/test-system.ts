@@ -25,7 +25,7 @@ export interface TestSystemOptions {
   /** Passed to actors as `context.walrus`. */
   walrus?: unknown
   /**
-   * Lets promises settle; a turn of the event loop does so for all that there are. For tests that run millions of steps.
+   * Lets promises settle. The default is a turn of the event loop, which is too slow for tests that run millions of steps.
    *
    * @internal
    */
@@ -33,24 +33,24 @@ export interface TestSystemOptions {
 }
 
 interface InThread {
-  /** Number of the simulated thread. */
+  /** The number of the simulated thread. */
   thread: number
 }
 
-/** Most steps are of a few messages, and one in eight of as many as a turn of a real thread may have. */
+/** Most steps handle a few messages. One in eight handles as many as a turn of a real thread can. */
 const MESSAGES_FEW = 8
 const MESSAGES_MANY = 4_096
-const MANY_SHARE = 1 / 8
-/** How often promises settle before they have to. */
-const SETTLE_SHARE = 1 / 4
-/** How often another thread or lane begins to be held up, as by a busy processor. */
-const HOLD_SHARE = 1 / 32
+const MANY_PROBABILITY = 1 / 8
+/** The probability that promises settle earlier than they have to. */
+const SETTLE_PROBABILITY = 1 / 4
+/** The probability that a different thread or lane becomes the stalled one, as if on a busy processor. */
+const STALL_PROBABILITY = 1 / 32
 const turn = (): Promise<void> => new Promise((resolve) => void setImmediate(resolve))
 
 /** An hour. */
 const UNTIL_MS = 3_600_000
 const STEPS_MAX = 10_000_000
-/** More than a test starts. */
+/** More threads than any test starts. */
 const THREADS_MAX = 2 ** 20
 
 /**
@@ -70,8 +70,8 @@ export class TestSystem {
   readonly #random: () => number
   readonly #settled: () => Promise<void>
   readonly #shared: SimulatedThreads
-  /** Nothing of it happens while anything else can. */
-  #heldUp: SimulatedThread | SimulatedLane | undefined
+  /** The stalled thread or lane. It runs only when nothing else can. */
+  #stalled: SimulatedThread | SimulatedLane | undefined
   #nowMs = 0
   #modulesMade = 0
   #probes = 0
@@ -109,11 +109,7 @@ export class TestSystem {
     return this.#nowMs
   }
 
-  /**
-   * The heart of a simulated thread.
-   *
-   * @internal
-   */
+  /** @internal */
   kernel(thread = 0): Kernel {
     const found = this.#threads.get(thread)
     if (found !== undefined) return found.kernel
@@ -153,24 +149,24 @@ export class TestSystem {
     return new TestProbe<P>(this, this.kernel(thread), `probe-${++this.#probes}`)
   }
 
-  /** Runs until nothing is left to do at the present time. */
+  /** Runs until nothing is left to do at the current time. */
   async run(): Promise<void> {
-    let isAtRest = false
+    let isIdle = false
     for (let steps = 0; steps < STEPS_MAX; steps++) {
       const next = this.#choose()
       if (next === undefined) {
-        if (isAtRest) return
-        isAtRest = true
+        if (isIdle) return
+        isIdle = true
         await this.#settle()
         continue
       }
-      isAtRest = false
-      // Between two turns of a real thread its promises settle.
+      isIdle = false
+      // A real thread's promises settle between two of its turns.
       const isTurnOver = this.#threads.get(next.thread)?.isTurnOver
-      if (isTurnOver || this.#random() < SETTLE_SHARE) await this.#settle()
-      else this.#happen(next)
+      if (isTurnOver || this.#random() < SETTLE_PROBABILITY) await this.#settle()
+      else this.#perform(next)
     }
-    throw new Error(`the system does not come to rest; seed ${this.seed}`)
+    throw new Error(`the system never becomes idle (seed ${this.seed})`)
   }
 
   /** Advances the clock by `ms`, and runs everything that becomes due at its due time. */
@@ -186,7 +182,7 @@ export class TestSystem {
   }
 
   /**
-   * Runs what is due at that time. For tests that move the clocks of several systems together, and know by `dueMs` when.
+   * Runs everything that is due at `nowMs`. For tests that use `dueMs` to move the clocks of several systems together.
    *
    * @internal
    */
@@ -196,7 +192,7 @@ export class TestSystem {
   }
 
   /**
-   * When it has something to do, if nothing comes from outside.
+   * When the system next has work to do, if there is no outside input.
    *
    * @internal
    */
@@ -243,7 +239,7 @@ export class TestSystem {
   step(): boolean {
     const next = this.#choose()
     if (next === undefined) return false
-    this.#happen(next)
+    this.#perform(next)
     return true
   }
 
@@ -272,11 +268,7 @@ export class TestSystem {
     if (found !== undefined) found.isPaused = isPaused
   }
 
-  /**
-   * Whether the thread has not ended.
-   *
-   * @internal
-   */
+  /** @internal */
   hasThread(thread: number): boolean {
     return this.#threads.has(thread)
   }
@@ -287,7 +279,7 @@ export class TestSystem {
   }
 
   /**
-   * The same while the caller lets time pass.
+   * Like `close`, but the caller advances the clock.
    *
    * @internal
    */
@@ -297,27 +289,27 @@ export class TestSystem {
 
   #start(number: number): void {
     const thread = new SimulatedThread(number, this.#shared)
-    // Unlike a real thread, it can look into the others.
+    // Unlike a real thread, a simulated one can inspect the others.
     thread.kernel.asks.startErrorOf = (to) => this.#threads.get(to.thread)?.kernel.startErrorOf(to)
     this.#threads.set(number, thread)
     this.#gone.delete(number)
   }
 
-  /** One out of all that could happen now: a thread has its turn, or something of a lane arrives. */
+  /** Chooses one of the possible steps: a thread runs, or a lane delivers. */
   #choose(): SimulatedThread | SimulatedLane | undefined {
     const choices: (SimulatedThread | SimulatedLane)[] = []
     for (const thread of this.#threads.values()) if (thread.isDue(this.#nowMs)) choices.push(thread)
     for (const lane of this.#lanes.values()) if (lane.parcels.length > 0) choices.push(lane)
     if (choices.length === 0) return undefined
     const chosen = choices[Math.floor(this.#random() * choices.length)]
-    if (this.#random() < HOLD_SHARE) this.#heldUp = chosen
-    if (chosen !== this.#heldUp || choices.length === 1) return chosen
+    if (this.#random() < STALL_PROBABILITY) this.#stalled = chosen
+    if (chosen !== this.#stalled || choices.length === 1) return chosen
     const others = choices.filter((choice) => choice !== chosen)
     return others[Math.floor(this.#random() * others.length)]
   }
 
-  #happen(chosen: SimulatedThread | SimulatedLane): void {
-    const count = this.#random() < MANY_SHARE ? MESSAGES_MANY : 1 + Math.floor(this.#random() * MESSAGES_FEW)
+  #perform(chosen: SimulatedThread | SimulatedLane): void {
+    const count = this.#random() < MANY_PROBABILITY ? MESSAGES_MANY : 1 + Math.floor(this.#random() * MESSAGES_FEW)
     if (chosen instanceof SimulatedThread) chosen.run(count)
     else this.#deliver(chosen, count)
   }
@@ -345,7 +337,7 @@ export class TestSystem {
     if (hasRoom) this.#threads.get(from)?.onRoomIn(thread)
   }
 
-  /** Lets async handlers continue as far as they can: versions of Node may differ in how many microtasks that takes. */
+  /** Lets async handlers run as far as they can. The number of microtasks that this takes may differ between Node versions. */
   async #settle(): Promise<void> {
     await this.#settled()
     for (const thread of this.#threads.values()) thread.isTurnOver = false

@@ -8,7 +8,7 @@ const HOOKS: Readonly<Record<number, string>> = {
   [CLOSING]: 'onStop',
 }
 
-/** Which actors hold others up, and by what: to follow a statement that something does not come to its end. */
+/** Lists the actors with unfinished work, as a suffix for an error that reports a hang. */
 export function unsettledIn(kernels: readonly Kernel[]): string {
   const found: string[] = []
   for (const kernel of kernels) {
@@ -25,8 +25,8 @@ export function unsettledIn(kernels: readonly Kernel[]): string {
 function unsettledOf(cell: Cell): string | undefined {
   const { current, extras, state } = cell
   if (cell.isBusy || cell.inFlight > 0) {
-    const inHand = current === null ? cell.overlapping : [current]
-    const names = inHand.length > 0 ? inHand.map(({ method }) => method) : [HOOKS[state] ?? 'what it does by itself']
+    const inFlight = current === null ? cell.overlapping : [current]
+    const names = inFlight.length > 0 ? inFlight.map(({ method }) => method) : [HOOKS[state] ?? 'a timer or hook']
     return `has not finished ${[...new Set(names)].join(' and ')}`
   }
   return extras?.isPaused ? 'is paused' : undefined

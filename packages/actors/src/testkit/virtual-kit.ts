@@ -1,4 +1,4 @@
-import { checkOptions, shown, WalrusError } from '@walrus-log/core'
+import { checkOptions, invalidOption, WalrusError } from '@walrus-log/core'
 import * as z from '../runtime/schema.js'
 import type { Walrus } from '../walrus/walrus.js'
 import { EventLoop } from './event-loop.js'
@@ -11,7 +11,7 @@ import type { TestKit, TestKitOptions } from './test-kit.js'
 const START_MS = Date.UTC(2030, 0, 1)
 /** An hour. */
 const UNTIL_MS = 3_600_000
-/** They take about half a second, so an endless loop is reported before a test runner's usual limit of 5 s. */
+/** This many events take about half a second, so an endless loop is reported before a test runner's usual timeout of 5 s. */
 const EVENTS_MAX = 20_000
 
 const kitOptions = z.later(() =>
@@ -28,10 +28,8 @@ export async function runWithKit<Result>(
   test: (kit: TestKit) => Result | Promise<Result>,
   options: TestKitOptions,
 ): Promise<Result> {
-  if (typeof test !== 'function') {
-    const message = `withTestKit takes the test as a function, but ${shown(test)} was given; pass options after it`
-    throw new WalrusError('INVALID_ARGUMENT', message, { field: 'test' })
-  }
+  if (typeof test !== 'function')
+    throw invalidOption('test', 'a function, followed by any options', test, 'withTestKit')
   return new VirtualKit(checkOptions(kitOptions(), options)).run(test)
 }
 
@@ -44,7 +42,7 @@ class VirtualKit implements TestKit {
   readonly #thread: KitThread
   readonly #releases: (() => void)[] = []
   #process!: KitProcess
-  /** False from a kill until the next start: events are dropped. */
+  /** False between a kill and the next start. Events are dropped during that time. */
   #isAlive = false
   /** The call that is moving the clock, or replacing the process. */
   #busy: string | undefined
@@ -122,12 +120,15 @@ class VirtualKit implements TestKit {
       this.#loop.hold(real.then(resume, resume))
     })
 
-  /** Two calls at once would move the clock under each other. */
+  /** Allows only one call at a time, because concurrent calls would each move the clock. */
   async #drive<Result>(call: string, action: () => Promise<Result>): Promise<Result> {
     if (this.#isOver)
       throw new WalrusError('CLOSED', `${call} was called after the test had ended; await it in the test`)
     if (this.#busy !== undefined)
-      throw new WalrusError('INVALID_ARGUMENT', `${call} came while ${this.#busy} was running; await that call first`)
+      throw new WalrusError(
+        'INVALID_ARGUMENT',
+        `${call} was called while ${this.#busy} was running; await that call first`,
+      )
     this.#busy = call
     try {
       return await inThread(this.#thread, action)
@@ -139,7 +140,7 @@ class VirtualKit implements TestKit {
   async #settle(): Promise<void> {
     if (await this.#loop.settle()) return
     throw new Error(
-      `the process does not come to rest (seed ${this.seed}); look for a retry or a loop without a pause, or raise option eventsMax if the work is finite`,
+      `the process never becomes idle (seed ${this.seed}); look for a retry or a loop without a pause, or raise eventsMax if the work is finite`,
     )
   }
 
@@ -180,6 +181,5 @@ class VirtualKit implements TestKit {
 
 function checkMs(field: string, ms: number): number {
   if (Number.isSafeInteger(ms) && ms >= 0) return ms
-  const message = `${field} must be a whole number of milliseconds from 0 on, but ${shown(ms)} was given`
-  throw new WalrusError('INVALID_ARGUMENT', message, { field })
+  throw invalidOption(field, 'an integer of at least 0', ms)
 }

@@ -45,7 +45,7 @@ function virtualTimers(real: Timers, running: Running): Timers {
     (action, ms, ...args) => {
       const thread = running()
       if (thread === undefined) return (start as Start)(action, ms, ...args)
-      // Node truncates a delay, and waits a millisecond at least.
+      // Node truncates the delay, and waits at least one millisecond.
       return new VirtualTimer(thread, Math.max(Math.trunc(Number(ms)) || 1, 1), () => action(...args), isRepeated)
     }
   const immediate: Start = (action, ...args) => {
@@ -72,13 +72,13 @@ function virtualTimers(real: Timers, running: Running): Timers {
   } as unknown as Timers
 }
 
-/** `Atomics.waitAsync` and `Atomics.notify`: a notified thread wakes in an event of its own. */
+/** Virtual `Atomics.waitAsync` and `Atomics.notify`. A notified thread wakes in a separate event. */
 function virtualAtomics({ waitAsync, notify }: Waits, running: Running): Waits {
   const sleepers = new WeakMap<ArrayBufferLike, Map<number, (() => void)[]>>()
   return {
     waitAsync(words: Int32Array, at: number, value: number, timeoutMs?: number) {
       const thread = running()
-      // The package waits without a time limit. A wait with one is a library's, for a real thread.
+      // This package never waits with a timeout, so such a wait comes from a library that expects a real thread.
       if (thread === undefined || timeoutMs !== undefined || words[at] !== value)
         return waitAsync(words, at, value, timeoutMs)
       const byWord = sleepers.get(words.buffer) ?? new Map<number, (() => void)[]>()
@@ -104,7 +104,7 @@ function virtualAtomics({ waitAsync, notify }: Waits, running: Running): Waits {
  * thread still gets the real ones. Returns the function that undoes this.
  */
 export function installVirtualTime(running: Running, realms = [globalThis]): () => void {
-  // A test framework may swap the globals meanwhile.
+  // A test framework may replace the globals in the meantime.
   const originals = realms.map(({ Date: dates, Math: math }) => ({ dates, math, now: dates.now, random: math.random }))
   const { random: machineRandom } = thisMachine
   const { waitAsync, notify } = Atomics

@@ -1,5 +1,5 @@
-// Code that only the opener of a log needs. It is loaded when a log is opened, so that attached threads do not load
-// it. It is loaded as a whole, because Node never tries again to load a module that once found no free descriptor.
+// Code that is needed only by the thread that opens a log, so attached threads do not load it. It is loaded all at once, because Node never
+// retries a module that failed to load for lack of file descriptors.
 
 import type { LogHost } from '../log/host/log-host.js'
 import type { OpenStore } from '../log/shared/store.js'
@@ -8,7 +8,7 @@ import type { FilledOpenOptions } from './open-options.js'
 
 export { hostLog } from '../log/host/hosting.js'
 
-/** The actors beside the log. No other thread is started before there is one. */
+/** Creates the log's actor system. It starts no threads until an actor needs one. */
 export function hostActors(options: FilledOpenOptions, log: LogHost, store?: OpenStore): SystemHost {
   const host = new SystemHost({ ...options.actors, onEvent: options.onEvent })
   host.inspectLog = async () => {

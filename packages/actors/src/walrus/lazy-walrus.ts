@@ -4,18 +4,17 @@ import type { TopicOptions } from '../log/shared/options.js'
 import type { Walrus } from './walrus.js'
 import type { WalrusHandle } from './walrus-handle.js'
 
-/** What any `Walrus` can do. */
-type Face = Pick<Walrus, keyof Walrus>
+/** The public members of `Walrus`. */
+type Api = Pick<Walrus, keyof Walrus>
 
-/** `Walrus.attach`, which is not to be loaded before it is wanted. */
+/** `Walrus.attach`, passed in so that its code is loaded only when needed. */
 export type AttachLog = (handle: WalrusHandle) => Promise<Walrus>
 
 /**
- * `context.walrus` in a system's own thread: the opener's log, which the thread attaches to when the first of its actors
- * uses it; loading the log's own code waits for that too. It belongs to all actors of the thread, and is closed with the
- * thread: what an actor has sent is settled then.
+ * `context.walrus` in a thread of the actor system. The thread loads the log's code and attaches to the log only when an actor first uses
+ * it. All actors of the thread share this object. It is closed with the thread, which settles the records that they have sent.
  */
-export class LazyWalrus implements Face {
+export class LazyWalrus implements Api {
   readonly directory: string
   readonly isReadOnly: boolean
   readonly #handle: WalrusHandle
@@ -29,33 +28,33 @@ export class LazyWalrus implements Face {
     this.#attach = attach
   }
 
-  topic: Face['topic'] = async (name: string, options?: TopicOptions) => (await this.#attached()).topic(name, options)
-  topics: Face['topics'] = async (...args) => (await this.#attached()).topics(...args)
-  deleteTopic: Face['deleteTopic'] = async (...args) => (await this.#attached()).deleteTopic(...args)
-  stored: Face['stored'] = async (...args) => (await this.#attached()).stored(...args)
-  backup: Face['backup'] = async (...args) => (await this.#attached()).backup(...args)
-  scan: Face['scan'] = async (...args) => (await this.#attached()).scan(...args)
-  publishedStats: Face['publishedStats'] = async () => (await this.#attached()).publishedStats()
-  clusterState: Face['clusterState'] = async (options) => (await this.#attached()).clusterState(options)
-  actors: Face['actors'] = async () => (await this.#attached()).actors()
-  spawn: Face['spawn'] = async (what: never, ...options: never) =>
+  topic: Api['topic'] = async (name: string, options?: TopicOptions) => (await this.#attached()).topic(name, options)
+  topics: Api['topics'] = async (...args) => (await this.#attached()).topics(...args)
+  deleteTopic: Api['deleteTopic'] = async (...args) => (await this.#attached()).deleteTopic(...args)
+  stored: Api['stored'] = async (...args) => (await this.#attached()).stored(...args)
+  backup: Api['backup'] = async (...args) => (await this.#attached()).backup(...args)
+  scan: Api['scan'] = async (...args) => (await this.#attached()).scan(...args)
+  publishedStats: Api['publishedStats'] = async () => (await this.#attached()).publishedStats()
+  clusterState: Api['clusterState'] = async (options) => (await this.#attached()).clusterState(options)
+  actors: Api['actors'] = async () => (await this.#attached()).actors()
+  spawn: Api['spawn'] = async (what: never, ...options: never) =>
     (await this.#attached()).spawn(what, ...(options as []))
-  entities: Face['entities'] = async (what: never, options: never) => (await this.#attached()).entities(what, options)
-  storedEntities: Face['storedEntities'] = async (topic) => (await this.#attached()).storedEntities(topic)
-  find: Face['find'] = async (...args) => (await this.#attached()).find(...args)
-  watch: Face['watch'] = async (...args) => (await this.#attached()).watch(...args)
-  stop: Face['stop'] = async (...args) => (await this.#attached()).stop(...args)
-  kill: Face['kill'] = async (...args) => (await this.#attached()).kill(...args)
-  subscribe: Face['subscribe'] = async (topic: never, to: never, options: never) =>
+  entities: Api['entities'] = async (what: never, options: never) => (await this.#attached()).entities(what, options)
+  storedEntities: Api['storedEntities'] = async (topic) => (await this.#attached()).storedEntities(topic)
+  find: Api['find'] = async (...args) => (await this.#attached()).find(...args)
+  watch: Api['watch'] = async (...args) => (await this.#attached()).watch(...args)
+  stop: Api['stop'] = async (...args) => (await this.#attached()).stop(...args)
+  kill: Api['kill'] = async (...args) => (await this.#attached()).kill(...args)
+  subscribe: Api['subscribe'] = async (topic: never, to: never, options: never) =>
     (await this.#attached()).subscribe(topic, to, options)
-  inspect: Face['inspect'] = async (options) => (await this.#attached()).inspect(options)
+  inspect: Api['inspect'] = async (options) => (await this.#attached()).inspect(options)
 
   handle(): WalrusHandle {
     return this.#handle
   }
 
   stats(): never {
-    throw new WalrusError('INVALID_ARGUMENT', 'stats() is for the thread that opened the log; call it there', {
+    throw new WalrusError('INVALID_ARGUMENT', 'stats() works only in the thread that opened the log', {
       field: 'thread',
     })
   }
@@ -66,8 +65,8 @@ export class LazyWalrus implements Face {
   async [Symbol.asyncDispose](): Promise<void> {}
 
   /** Does nothing: the thread lives as long as its actors. */
-  ref: Face['ref'] = () => this as unknown as Walrus
-  unref: Face['unref'] = () => this as unknown as Walrus
+  ref: Api['ref'] = () => this as unknown as Walrus
+  unref: Api['unref'] = () => this as unknown as Walrus
 
   settle(): void {
     void this.#attaching?.then(
@@ -78,7 +77,7 @@ export class LazyWalrus implements Face {
 
   leave(): void {}
 
-  /** The thread ends. */
+  /** Called when the thread ends. */
   async end(): Promise<void> {
     await (await this.#attaching?.catch(() => undefined))?.close()
   }

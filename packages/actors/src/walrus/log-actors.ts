@@ -9,7 +9,7 @@ import { type Shown, SystemPart } from '../system/system-part.js'
 import { type AttachLog, LazyWalrus } from './lazy-walrus.js'
 import type { WalrusHandle } from './walrus-handle.js'
 
-/** The actors beside a log, as one thread sees them: the opener's, or one that takes part when it first uses them. */
+/** One thread's view of a log's actor system. A thread other than the opener's joins the system on first use. */
 export class LogActors {
   readonly handle: ActorSystemHandle
   readonly #host: SystemHost | undefined
@@ -24,19 +24,19 @@ export class LogActors {
     if (host !== undefined) this.#system = Promise.resolve(new ActorSystem(host))
   }
 
-  /** In the opener's thread, whose the host is. */
+  /** For the thread that opened the log, which owns `host`. */
   static of(host: SystemHost, attach: AttachLog): LogActors {
     return new LogActors(host.handle, host, attach)
   }
 
-  /** In an attached thread. */
+  /** For an attached thread. */
   static member(log: WalrusHandle, attach: AttachLog): LogActors {
     const actors = new LogActors(log.actors, undefined, attach)
     actors.#log = log
     return actors
   }
 
-  /** Before the first actor: the log that they get. */
+  /** Sets the log that actors get as `context.walrus`. Call before the first actor starts. */
   begin(log: WalrusHandle): void {
     this.#host!.setLog(log, new LazyWalrus(log, this.#attach))
   }
@@ -46,17 +46,17 @@ export class LogActors {
     return this.#system
   }
 
-  /** This thread's, once it takes part. */
+  /** This thread's kernel. The thread must have joined the system. */
   get kernel(): Kernel {
     return SystemPart.of(this.handle.system)!.kernel
   }
 
-  /** Shows a subscription of this thread, once the thread takes part. */
+  /** Lists a subscription of this thread in snapshots, if the thread has joined the system. */
   show(subscription: Shown): void {
     SystemPart.of(this.handle.system)?.show(subscription)
   }
 
-  /** Resolves to what it could not do: `STOP_TIMEOUT`. */
+  /** Rejects with `STOP_TIMEOUT` if actors do not stop in time. */
   async close(options: CloseOptions | undefined): Promise<void> {
     const system = await this.#system?.catch(() => undefined)
     await system?.close(options)

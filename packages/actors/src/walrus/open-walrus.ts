@@ -3,9 +3,9 @@ import {
   checkName,
   configWithReplicas,
   type FileSystem,
+  invalidOption,
   isAbortSignal,
   ownWords,
-  shown,
   statusWithReplicas,
   type TopicConfig,
   unlessAborted,
@@ -54,17 +54,16 @@ import type { CloseOptions } from '../system/system-options.js'
 // biome-ignore lint/suspicious/noImportCycles: only the dynamic import in walrus.ts closes the cycle
 import { LogActors } from './log-actors.js'
 import { checkOpenOptions, type OpenOptions } from './open-options.js'
-// biome-ignore lint/suspicious/noImportCycles: that one loads this one when it is called
+// biome-ignore lint/suspicious/noImportCycles: walrus.ts imports this module only dynamically
 import { Walrus } from './walrus.js'
 import type { WalrusHandle } from './walrus-handle.js'
 
-/** The directory of a log if none is given. */
 const DATA_DIRECTORY_DEFAULT = './data'
 
 const importWholeLog = () => import('../log/whole-log.js')
 let wholeLog: ReturnType<typeof importWholeLog> | undefined
 
-/** Only the opener imports it at once (`load`), and needs no look for free descriptors afterwards. */
+/** The opener imports it eagerly (`load`), so that it need not check for free file descriptors later. */
 function loadWholeLog(load = () => loadLater(importWholeLog)): ReturnType<typeof importWholeLog> {
   if (wholeLog === undefined) {
     const loading = load()
@@ -87,7 +86,7 @@ interface HostedParts {
   release?: (() => Promise<void>) | undefined
 }
 
-/** What `Walrus.open` and `Walrus.attach` give. */
+/** The object that `Walrus.open` and `Walrus.attach` return. */
 export class OpenWalrus extends Walrus {
   readonly directory: string
   readonly isReadOnly: boolean
@@ -102,7 +101,7 @@ export class OpenWalrus extends Walrus {
   readonly #actors: LogActors
   readonly #keepAlive = new KeepAlive()
   #scanPools: ScanPools | undefined
-  #kinds: EntityTypes | undefined
+  #loadedEntityTypes: EntityTypes | undefined
   #isHeld = false
   #hasLeft = false
 
@@ -135,7 +134,7 @@ export class OpenWalrus extends Walrus {
     simulation.onKill(() => forget(this))
   }
 
-  /** `Walrus.open`, once this code is loaded. */
+  /** The implementation of `Walrus.open`. */
   static async openWith(directory: string | undefined, options: OpenOptions, early: EarlyThreads): Promise<OpenWalrus> {
     const filled = checkOpenOptions(options)
     const root = directory ?? (process.env['WALRUS_DATA_DIR'] || DATA_DIRECTORY_DEFAULT)
@@ -237,27 +236,27 @@ export class OpenWalrus extends Walrus {
   ): Promise<Part | undefined> {
     this.#client.requireTaking()
     const { ScanPools, scanTopic } = await loadWholeLog()
-    // It may have closed meanwhile, without any pools to close.
+    // The log may have been closed during the load, in which case new pools would never be closed.
     this.#client.requireTaking()
     this.#scanPools ??= new ScanPools()
     const pools = this.#scanPools
     const { control } = this.#client
     const name = topic instanceof Topic ? topic.name : topic
     const signal = signalOf(options)
-    // Listing the topics reads the settings of all, which is only needed to tell a wrong name.
+    // Listing topics reads their settings, which is needed only to detect an unknown name.
     if (!(topic instanceof Topic)) {
       const configs = await unlessAborted(signal, control.topics(name))
       if (!configs.some((config) => config.name === name)) throw unknownTopicError(name)
     }
     const place = await unlessAborted(signal, control.openTopic(name, {}, false))
-    // A topic that was made again under the name is not meant.
+    // A `Topic` does not refer to a later topic with the same name.
     if (topic instanceof Topic && place.config.createdMs !== topic.config.createdMs) throw deletedTopicError(name)
     return scanTopic(this.#client, place, { fileSystem: this.#fileSystem, pools }, module, options)
   }
 
   stats(): WalrusStats {
     if (this.#host === undefined)
-      throw new WalrusError('INVALID_ARGUMENT', 'stats() is for the thread that opened the log; call it there', {
+      throw new WalrusError('INVALID_ARGUMENT', 'stats() works only in the thread that opened the log', {
         field: 'thread',
       })
     const stats = this.#host.stats()
@@ -339,8 +338,8 @@ export class OpenWalrus extends Walrus {
   async #entityTypes(): Promise<EntityTypes> {
     const [{ EntityTypes }] = await Promise.all([loadPart(() => import('../entities/open-entities.js')), this.actors()])
     this.#client.requireTaking()
-    this.#kinds ??= new EntityTypes(this, this.#actors.kernel)
-    return this.#kinds
+    this.#loadedEntityTypes ??= new EntityTypes(this, this.#actors.kernel)
+    return this.#loadedEntityTypes
   }
 
   async storedEntities(topic: string): Promise<StoredEntities> {
@@ -356,11 +355,11 @@ export class OpenWalrus extends Walrus {
     this.#client.requireTaking()
     await this.actors()
     const open = (given: unknown): Promise<Topic<Value>> => {
-      // A signal that has aborted, or is none, is the subscription's to deal with.
+      // The subscription itself handles a signal that is invalid or already aborted.
       const signal = isAbortSignal(given) && !given.aborted ? given : undefined
       return unlessGivenUp(this.#client, signal, openKnown(this, this.#client.control, topic))
     }
-    const subscription = feedsItself<Value>(to)
+    const subscription = isEntities<Value>(to)
       ? to.subscribe(await open(options?.signal), options)
       : await subscribe<Value, P>(this, open, to as ActorRef<P>, options)
     this.#actors.show(subscription)
@@ -387,16 +386,16 @@ export class OpenWalrus extends Walrus {
   async close(options?: CloseOptions): Promise<void> {
     forget(this)
     this.#host?.beginClosing?.()
-    // Messages to entities may still wait here, and a route that begins to read needs a log that takes new work.
-    if (this.#kinds !== undefined) await this.#kinds.drain(ASK_TIMEOUT_MS)
+    // Drain first: messages to entities may still be queued, and their routes need a log that accepts new reads.
+    if (this.#loadedEntityTypes !== undefined) await this.#loadedEntityTypes.drain(ASK_TIMEOUT_MS)
     this.#client.beginClosing()
     let refusal: unknown
-    // Actors have the log to their end.
+    // Actors can use the log until they have stopped.
     await this.#actors.close(options).catch((error) => {
       refusal = error
     })
-    await this.#kinds?.close()
-    // Consumers commit what is handled, for which they need the log.
+    await this.#loadedEntityTypes?.close()
+    // Consumers need the log to commit what they have handled.
     await this.#groups.close()
     this.#host?.groups.close()
     if (!this.#client.isClosed) {
@@ -444,8 +443,8 @@ export class OpenWalrus extends Walrus {
   }
 }
 
-/** Whether it is what `entities` gives, whose code is loaded by that call alone. */
-function feedsItself<Value>(
+/** Whether this is the result of `entities`. It avoids `instanceof`, because only that call loads the class. */
+function isEntities<Value>(
   to: unknown,
 ): to is { subscribe(topic: Topic<Value>, options: unknown): Subscription<Value> } {
   return (to as { kind?: unknown } | null | undefined)?.kind === 'walrus-entities'
@@ -463,16 +462,12 @@ function leaveOpenLogs(): void {
   for (const walrus of openLogs) walrus.leave()
 }
 
-/** A process that ends without `close` still settles what it has sent: that keeps it alive a moment longer. */
+/** Settles the sent records of a process that exits without `close`, which keeps it alive a moment longer. */
 function settleOpenLogs(): void {
   for (const walrus of openLogs) walrus.settle()
 }
 
 function checkDirectory(directory: unknown): asserts directory is string {
   if (typeof directory === 'string' && directory !== '' && !directory.includes('\0')) return
-  throw new WalrusError(
-    'INVALID_ARGUMENT',
-    `the directory of a log must be a path, but ${shown(directory)} was given; omit it to use ${DATA_DIRECTORY_DEFAULT}`,
-    { field: 'directory' },
-  )
+  throw invalidOption('directory', `a path, or omitted to use ${DATA_DIRECTORY_DEFAULT}`, directory)
 }

@@ -10,30 +10,30 @@ import type { WalrusHandle } from './walrus-handle.js'
 
 relayWarnings()
 
-/** The entry of the threads that the opener of a system starts. */
+/** The entry point of the actor system's threads. */
 const { system, log } = threadData<ActorThreadData>().data as SystemThreadData
 const walrus =
   log === undefined
     ? undefined
     : new LazyWalrus(log as WalrusHandle, async (handle) => {
-        if (part.loop instanceof BlockingLoop) throw neverHeard()
+        if (part.loop instanceof BlockingLoop) throw blockingThreadError()
         return (await import('./open-walrus.js')).OpenWalrus.attach(handle)
       })
 const { part } = makePart(system.system, (makeKernel) => runActorThread(makeKernel, () => walrus), {
   tellsEvents: system.tellsEvents,
 })
 
-// What the thread's actors have sent to the log is settled before the thread ends.
-const others = part.transport.onSystemMessage
+// Settle the records that this thread's actors have sent before the thread stops.
+const defaultHandler = part.transport.onSystemMessage
 part.transport.onSystemMessage = (from, message) => {
-  if (message[0] !== 'stop' || walrus === undefined) return others(from, message)
-  const stop = (): void => others(from, message)
-  // What was refused, who sent it was told.
+  if (message[0] !== 'stop' || walrus === undefined) return defaultHandler(from, message)
+  const stop = (): void => defaultHandler(from, message)
+  // An error is ignored, because refused records were already reported to their senders.
   void walrus.end().then(stop, stop)
 }
 
-/** The log answers over the event loop, which does not run in a thread that blocks. */
-function neverHeard(): WalrusError {
+/** The log answers through the event loop, which does not run in a blocking thread. */
+function blockingThreadError(): WalrusError {
   return new WalrusError(
     'INVALID_ARGUMENT',
     "context.walrus waits for the log, whose answers never reach a blocking thread; spawn the actor with loop: 'evented'",

@@ -24,11 +24,11 @@ import type { CloseOptions } from '../system/system-options.js'
 import type { OpenOptions } from './open-options.js'
 import type { WalrusHandle } from './walrus-handle.js'
 
-/** `before` runs once it is known that the package's files are there. */
+/** `before` runs once the package's files are known to exist. */
 const loadOpenWalrus = (before?: () => void) =>
   loadPart(() => {
     before?.()
-    // biome-ignore lint/suspicious/noImportCycles: it is loaded when this module has long been
+    // biome-ignore lint/suspicious/noImportCycles: this dynamic import runs after this module has been evaluated
     return import('./open-walrus.js')
   })
 
@@ -67,7 +67,7 @@ export abstract class Walrus {
    * `INVALID_ARGUMENT` (see `error.field`).
    */
   static async open(directory?: string, options: OpenOptions = {}): Promise<Walrus> {
-    // Its `receiveMessageOnPort` takes no `BroadcastChannel`, and the addon for file locks crashes it.
+    // Deno's `receiveMessageOnPort` does not accept a `BroadcastChannel`, and the file lock addon crashes Deno.
     if ('deno' in process.versions)
       throw new WalrusError('INVALID_ARGUMENT', 'Deno cannot run a log; use Node, or Bun on Linux')
     const early = new EarlyThreads()
@@ -138,7 +138,7 @@ export abstract class Walrus {
    */
   abstract publishedStats(): Promise<PublishedStats | undefined>
 
-  /** The nodes, leaders and replicas of the cluster. Needs the right `monitor`. Resolves to undefined if this log is not a cluster's. */
+  /** The nodes, leaders and replicas of the cluster. Needs the `monitor` right. Resolves to undefined if the log is not in a cluster. */
   abstract clusterState(options?: CallOptions): Promise<ClusterState | undefined>
 
   /** A handle that another thread of this process passes to `Walrus.attach`. Valid until the log is closed. */

@@ -32,7 +32,7 @@ export interface EntityAskOptions extends AskOptions {
 }
 
 interface AskingWith<P> {
-  /** The same messages, with an id, a timeout or a signal. */
+  /** Returns the same methods, with an id, a timeout or a signal applied. */
   with(options: EntityAskOptions): Asks<P>
 }
 
@@ -55,16 +55,16 @@ export interface EntityRef<P> {
   ready(): Promise<void>
 }
 
-/** An entity type, as one thread uses it: one actor per key. */
+/** One thread's handle to an entity type, which has one actor per key. */
 export interface Entities<P> {
   /** The topic that stores the events of all its entities. */
   readonly topic: string
   /** Returns the entity of a key, which may be any string. Sends no message and activates nothing. */
   get(key: string): EntityRef<P>
   /**
-   * Forgets the entity's state, message ids and reminders, after this thread's earlier messages to it and before its later
-   * ones. Resolves when that is durable. The next message finds the initial state. The events stay in the topic, as
-   * `keepEvents` says. Rejects like an ask.
+   * Deletes the entity's state, message ids and reminders, after this thread's earlier messages to it and before its later ones. Resolves
+   * when the deletion is durable. The next message finds the initial state. The events stay in the topic, subject to `keepEvents`. Rejects
+   * like an ask.
    */
   delete(key: string, options?: AskOptions): Promise<void>
   /**

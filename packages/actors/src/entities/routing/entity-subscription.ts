@@ -36,7 +36,7 @@ import type { EntitySubscribeOptions } from './entity-ref.js'
 import type { Mark } from './messages.js'
 import type { SendOptions } from './route.js'
 
-/** What a subscription needs of the entities. */
+/** The entities, as seen by a subscription. */
 export interface Fed {
   readonly topic: string
   readonly routes: { readonly kernel: Kernel }
@@ -57,13 +57,13 @@ const OPTIONS = [
   'ratePerSecond',
 ]
 const IN_FLIGHT = 1_000
-/** About what the other fields of a record take in a message. */
-const RECORD_BYTES_BESIDE = 32
-/** Between the tries of a record where nothing is said; it doubles with each. */
+/** Approximate size of a record's other fields in a message. */
+const RECORD_OVERHEAD_BYTES = 32
+/** The default delay between a record's attempts. It doubles with each attempt. */
 const PAUSE_MS = 20
 const PAUSE_MS_MAX = 30_000
 
-/** Gives each record of a consumer group to the entity of its key, one record of a key at a time. Owned by the thread that made it. */
+/** Delivers each record of a consumer group to the entity of its key, one at a time per key. Owned by the thread that created it. */
 export class EntitySubscription<Value> implements Subscription<Value> {
   readonly ended: Promise<SubscriptionEnd>
   readonly group: string
@@ -72,7 +72,7 @@ export class EntitySubscription<Value> implements Subscription<Value> {
   readonly #method: string
   readonly #consumer: Consumer<Value>
   readonly #stopping = new AbortController()
-  /** By partition: what an entity knows its records by. Offsets of a topic that is made again count from 0. */
+  /** By partition: the source name by which entities deduplicate records. It includes the creation time, as a recreated topic reuses offsets. */
   readonly #sources: string[] = []
   /** By partition: the latest timestamp among the records that were delivered. */
   readonly #latestMs: number[] = []
@@ -114,7 +114,7 @@ export class EntitySubscription<Value> implements Subscription<Value> {
     })
     // In a cluster the entity's shard counts the crashes.
     if (topic.parts.client.isForwarded) markAsRelay(this.#deliver)
-    const letGo = signal && whenAborted(signal, () => void this.stop())
+    const removeAbortListener = signal && whenAborted(signal, () => void this.stop())
     this.ended = this.#consumer
       .each(this.#deliver, { ...limits, order: 'key', retryMs: withLongestPause(ifWorthRetrying(pauseMs), pauseMsMax) })
       .catch((error) => {
@@ -124,7 +124,7 @@ export class EntitySubscription<Value> implements Subscription<Value> {
         (): SubscriptionEnd => ({ reason: 'stopped' }),
         (error) => reported(endOf(toError(error)), topic.name, group),
       )
-      .finally(letGo)
+      .finally(removeAbortListener)
     if (signal?.aborted) void this.stop()
   }
 
@@ -164,28 +164,28 @@ export class EntitySubscription<Value> implements Subscription<Value> {
     const { partition, offset, timestamp, key } = record
     if (key === null || !isUtf8(key)) throw noKey(this.#topic.name, record)
     const signal = this.#hasTimeout ? context.signal : partitionSignalOf(context)
-    // Each sending decodes the record again, so the entity may keep it.
-    const ownBytes = this.#areValuesViews ? undefined : record.storedBytes + RECORD_BYTES_BESIDE
-    const patient = { timeout: Number.POSITIVE_INFINITY, signal, ownBytes }
-    // Filled as records come, because the topic may get more partitions.
+    // Each send decodes the record again, so the entity may keep it.
+    const ownBytes = this.#areValuesViews ? undefined : record.storedBytes + RECORD_OVERHEAD_BYTES
+    const sendOptions = { timeout: Number.POSITIVE_INFINITY, signal, ownBytes }
+    // Filled lazily, because the topic may gain partitions.
     this.#sources[partition] ??= `${this.group} ${this.#topic.name}/${partition} ${this.#topic.config.createdMs}`
     this.#latestMs[partition] ??= 0
-    // Not beyond the present, so that one record that is dated ahead cannot hide new ones from all keys.
+    // Capped at the current time, so that one record with a future timestamp cannot hide new records from all keys.
     if (timestamp > this.#latestMs[partition]) this.#latestMs[partition] = Math.min(timestamp, Date.now())
     const mark: Mark = [this.#sources[partition], offset, record.leaseEpoch, timestamp]
     if (this.#latestMs[partition] > timestamp) mark.push(this.#latestMs[partition])
     const entity = this.#entities.get(keyText(key))
-    return this.#retries.run((asker, isAgain) => {
+    return this.#retries.run((asker, isResend) => {
       const { headers, value } = record
       const records: SubscribedRecord<Value>[] = [{ partition, offset, timestamp, key: key.slice(), headers, value }]
       this.#delivered++
-      if (isAgain || attempt > 1) this.#redelivered++
-      entity.send(this.#method, [records], mark, patient, asker)
+      if (isResend || attempt > 1) this.#redelivered++
+      entity.send(this.#method, [records], mark, sendOptions, asker)
     })
   }
 }
 
-/** Retries forever, except a record that ends its process or thread, which would take the other keys down with it each time. */
+/** Retries forever, except for a record that crashes its process or thread, because each attempt would also take down the other keys. */
 function defaultPause(hasDeadLetters: boolean): RetryPause {
   return (attempt, error) => {
     const endsThread = hasDeadLetters && attempt > 1 && cutOffBy(error) === 'thread'
@@ -197,12 +197,12 @@ function defaultPause(hasDeadLetters: boolean): RetryPause {
 function ifWorthRetrying(pauseMs: RetryPause): RetryPause {
   return (attempt, error) => {
     const { code, cause } = error as Partial<WalrusError>
-    // That is no fault of the record's, which stays for the group's next consumer.
+    // The record is not at fault, so it is left for the group's next consumer.
     if (code === 'CLOSED') throw error
     if (isDenial(error)) throw error
     if (code === 'UNKNOWN_OUTCOME' && isDenial(cause)) throw cause
-    const isHopeless = code === 'INVALID_ARGUMENT' || code === 'UNKNOWN_MESSAGE' || code === 'RECORD_TOO_LARGE'
-    return isHopeless ? undefined : pauseMs(attempt, error)
+    const isPermanent = code === 'INVALID_ARGUMENT' || code === 'UNKNOWN_MESSAGE' || code === 'RECORD_TOO_LARGE'
+    return isPermanent ? undefined : pauseMs(attempt, error)
   }
 }
 

@@ -16,13 +16,13 @@ class InboxCall extends Call implements LocalRecord {
   keyBytes!: Uint8Array
   value!: Uint8Array
   isNested = false
-  /** By how many appends it may have been stored. */
+  /** The number of appends that may have stored it. */
   appends = 0
-  /** The epoch of its last append, unless that has certainly failed. */
+  /** The epoch of its last append, unless that append definitely failed. */
   sentIn: number | undefined
-  /** It is a subscription's record. */
+  /** Whether it is a subscription's record. */
   isRecord = false
-  /** The epoch in which it was given to a shard in this thread. */
+  /** The epoch in which it was handed to a shard in this thread. */
   handedIn: number | undefined
 
   onStored(): void {
@@ -30,39 +30,39 @@ class InboxCall extends Call implements LocalRecord {
   }
 }
 
-/** The answers are followed for so long after the last one that was waited for. That keeps the process alive. */
+/** How long the route keeps following the answers after the last expected one. Following keeps the process alive. */
 const LINGER_MS = 500
 /** Delay before retrying a failed read of the answers, or a failed append. */
-const AGAIN_MS = 200
+const RETRY_MS = 200
 
 /**
- * To a shard in any process, through the log; `messages.ts` has the steps.
+ * Sends messages through the log to a shard in any process. `messages.ts` describes the protocol.
  *
- * Invariants: nothing is sent before `#isPlaced`; each open call was sent with `#epoch` in the present round, or waits for
- * the next round, or was given to a shard in this thread; a round sends the open calls in their order, and each names the one before it.
+ * Invariants: nothing is sent before `#isPositioned`; each open call was sent with `#epoch` in the current round, or waits for the next
+ * round, or was handed to a shard in this thread; a round sends the open calls in order, and each names its predecessor.
  */
 export class InboxRoute extends Route {
   readonly #log: EntityPartition
   readonly #id: string
-  /** By their numbers, in their order. */
+  /** By number, in send order. */
   readonly #calls = new Map<number, InboxCall>()
-  /** Counts the open calls that are no records. Only kept once a record could skip the inbox, because it slows asks down. */
+  /** Counts open calls other than subscription records. Maintained only once a record could skip the inbox, because it slows down asks. */
   #othersByKey: Map<string, number> | undefined
   #writer: SharedWriter | undefined
   #epoch = -1
   #following: AbortController | undefined
-  /** It is known from where on the answers are read. */
-  #isPlaced = false
+  /** Whether the start offset for reading the answers is known. */
+  #isPositioned = false
   #lingering: Alarm | undefined
-  /** Tells its messages from those of other routes. */
+  /** Distinguishes this route's messages from those of other routes. */
   readonly #sender: number
-  /** Number of the call that this round has appended last. */
+  /** The number of the last call appended in this round. */
   #appendedLast: number | undefined
   /** Appends that have not settled. */
   #appending = 0
-  /** An append has failed. Nothing is sent until the next round. */
+  /** Set after a failed append. Nothing is sent until the next round. */
   #isBroken = false
-  /** False while the shard is of an earlier release, which would do a message twice that is appended twice. */
+  /** False while the shard runs an earlier release, which does not deduplicate inbox messages. */
   #mayRepeat = true
 
   /** `id`: see `partitionId`. */
@@ -104,7 +104,7 @@ export class InboxRoute extends Route {
   protected post(call: InboxCall): void {
     this.#calls.set(call.number, call)
     this.#count(call, 1)
-    if (this.#isPlaced) this.#append(call)
+    if (this.#isPositioned) this.#append(call)
     else if (this.#following === undefined) {
       this.#following = new AbortController()
       void this.#follow(this.#following.signal)
@@ -131,7 +131,7 @@ export class InboxRoute extends Route {
     })
   }
 
-  /** Returns whether the shard of the present epoch is in this thread, and has the record. */
+  /** Hands the record to the current epoch's shard if that runs in this thread. Returns whether that shard now has the record. */
   #maybeHandOver(call: InboxCall): boolean {
     const epoch = this.#epoch
     if (call.handedIn === epoch) return true
@@ -143,7 +143,7 @@ export class InboxRoute extends Route {
     return true
   }
 
-  /** Whether the key has an open message that is no record. A record must not overtake that. */
+  /** Whether the key has an open message other than a subscription record. A record must not overtake such a message. */
   #hasOthers(key: string): boolean {
     if (this.#othersByKey === undefined) {
       this.#othersByKey = new Map()
@@ -159,7 +159,7 @@ export class InboxRoute extends Route {
     else this.#othersByKey.set(key, count)
   }
 
-  /** Unless it is refused here, the call is sent again in the next round. */
+  /** Unless it is refused here, the call is resent in the next round. */
   #onNotAppended(call: InboxCall, epoch: number, error: unknown): void {
     if (call.isOver) return
     const { code } = error as Partial<WalrusError>
@@ -169,7 +169,7 @@ export class InboxRoute extends Route {
     }
     if (code === 'NO_QUORUM') {
       if (call.sentIn === epoch) call.sentIn = undefined
-      // This code promises that nothing was done, so no other append of the call may have been stored.
+      // `NO_QUORUM` guarantees that nothing was done, so report it only if no other append can have stored the call.
       if (--call.appends > 0 || call.isPatient) return
     } else if (code === 'UNKNOWN_OUTCOME' && (this.#mayRepeat || epoch !== this.#epoch)) return
     this.kernel.asks.reject(call.ask, error)
@@ -178,9 +178,9 @@ export class InboxRoute extends Route {
   /** The next round begins when all appends of the broken one have settled. */
   readonly #onSettled = (): void => {
     if (--this.#appending > 0 || !this.#isBroken) return
-    this.kernel.setAlarm(AGAIN_MS, () => {
+    this.kernel.setAlarm(RETRY_MS, () => {
       this.#isBroken = false
-      if (this.#isPlaced) this.#appendAll()
+      if (this.#isPositioned) this.#appendAll()
     })
   }
 
@@ -200,13 +200,13 @@ export class InboxRoute extends Route {
           offset = (await answers.ends()).next
           if (signal.aborted) return
           this.#writer ??= inbox.writer()
-          this.#isPlaced = true
+          this.#isPositioned = true
           this.#appendAll()
         }
         for await (const batch of answers.read(offset, signal)) {
           for (const record of batch) {
             offset = record.offset + 1
-            this.#take(record)
+            this.#onAnswer(record)
           }
         }
       } catch (error) {
@@ -223,14 +223,14 @@ export class InboxRoute extends Route {
           reported = String(error)
           warn(`messages to entities wait, because the answers in ${answers.name} cannot be read`, error)
         }
-        await new Promise<void>((resolve) => this.kernel.setAlarm(AGAIN_MS, resolve))
+        await new Promise<void>((resolve) => this.kernel.setAlarm(RETRY_MS, resolve))
       }
     }
   }
 
-  #take(record: StoredRecord): void {
+  #onAnswer(record: StoredRecord): void {
     const { epoch, call: number, isRefusal, dedups } = (record.headers ?? {}) as Partial<AnswerHeaders>
-    // Not only a higher one: epochs are offsets of the answers, and fall where a rescue has cut those.
+    // A lower epoch counts too: epochs are offsets in the answers topic, and decrease if a rescue truncates it.
     if (epoch !== undefined && epoch !== this.#epoch) {
       this.#epoch = epoch
       this.#mayRepeat = dedups === true
@@ -242,7 +242,7 @@ export class InboxRoute extends Route {
     else this.kernel.asks.resolve(call.ask, record.value)
   }
 
-  /** A denial promises that nothing was done, which does not hold for a message that may be in the inbox. */
+  /** A denial guarantees that nothing was done, which is not true of a message that may already be in the inbox. */
   #deny({ ask, appends }: InboxCall, denial: WalrusError): void {
     this.kernel.asks.reject(ask, appends > 0 ? deniedInDoubt('the message', denial) : denial)
   }
@@ -255,7 +255,7 @@ export class InboxRoute extends Route {
   #stopFollowing(): void {
     this.#following?.abort()
     this.#following = undefined
-    this.#isPlaced = false
+    this.#isPositioned = false
     this.#othersByKey = undefined
   }
 }

@@ -23,7 +23,7 @@ export class LocalAnswers {
     const { thread, outbox } = this.#kernel
     try {
       if (envelope.from === thread) return this.#add(envelope, message.place, outbox.copy([value]).args[0])
-      // At once and alone, because sending is what copies it, and may fail.
+      // Send it immediately and on its own, because the send copies the value and may fail.
       this.#send()
       outbox.answer(envelope.from, envelope.ask, [message.place, value] satisfies Outcomes)
     } catch (cause) {
@@ -35,13 +35,13 @@ export class LocalAnswers {
     this.#add(message.envelope!, ~message.place, error)
   }
 
-  #add(envelope: Envelope, place: number, outcome: unknown): void {
+  #add(envelope: Envelope, batchIndex: number, outcome: unknown): void {
     if (this.#envelope !== envelope) {
       this.#send()
       this.#envelope = envelope
       queueMicrotask(this.#send)
     }
-    this.#outcomes.push(place, outcome)
+    this.#outcomes.push(batchIndex, outcome)
   }
 
   readonly #send = (): void => {

@@ -1,15 +1,16 @@
-// Hands a subscription's records to a shard in the same thread, in place of the inbox of a shared log.
+// Hands a subscription's records to a shard in the same thread, bypassing the inbox topic of a shared log.
 //
-// The inbox only transports messages: a new shard never reads what was sent to an earlier one. So a record that skips it is as safe, and
-// saves a replicated append. It saves a second one if it leads to an event: the event proves that the shard was not fenced, and every later
-// shard finds it. All other outcomes are appended to the answers as usual, because a fenced shard may have decided on an outdated state.
+// The inbox is only a transport: a new shard never reads messages sent to an earlier one. Skipping it is therefore safe, and saves a
+// replicated append. If the record produces an event, the answer is skipped too: the event proves that the shard was not fenced, and every
+// later shard finds it. All other outcomes are appended to the answers as usual, because a fenced shard may have used an outdated state.
 //
-// Other messages keep to the inbox. A failed append tells their senders that nothing was done. A record follows them there while its key has one.
+// Other messages always use the inbox, where a failed append tells the sender that nothing was done. While a key has such a message in
+// flight, its records use the inbox too.
 
 import { whenAborted } from '@walrus-log/core'
 import type { Origin } from './messages.js'
 
-/** A subscription's record, as its route has it. */
+/** A subscription's record, as held by its route. */
 export interface LocalRecord {
   readonly key: string
   /** An encoded `InboxValue`. */
@@ -17,16 +18,15 @@ export interface LocalRecord {
   readonly number: number
   readonly isNested: boolean
   readonly origin: Origin | undefined
-  /** Its events are durable, and no answer follows. */
+  /** Called once its events are durable. No answer follows. */
   onStored(): void
 }
 
 /** By kernel, and then by the partition's `id`. */
 const inboxes = new WeakMap<object, Map<string, LocalInbox>>()
 
-/** Owned by a shard whose greeting is durable, so that no other shard has its epoch. */
+/** Owned by a shard whose epoch announcement is durable, so no other shard has the same epoch. */
 export class LocalInbox {
-  /** The shard's. */
   readonly epoch: number
   #records: LocalRecord[] = []
   #wake: (() => void) | undefined
@@ -39,12 +39,12 @@ export class LocalInbox {
     return inboxes.get(kernel)?.get(id)
   }
 
-  /** If the shard ends first, the route sends the record again when it reads the next epoch, as it does with those in the inbox. */
+  /** If the shard stops first, the route resends the record when it sees the next epoch, as it does for records in the inbox. */
   add(record: LocalRecord): void {
     if (this.#records.push(record) === 1) this.#wake?.()
   }
 
-  /** Can be found until `signal` aborts. `take` runs in the caller's asynchronous context, not in the sender's. */
+  /** Registers this inbox until `signal` aborts. `take` runs in the caller's async context, not in the sender's. */
   async serve(kernel: object, id: string, signal: AbortSignal, take: (record: LocalRecord) => void): Promise<void> {
     if (signal.aborted) return
     const ofKernel = inboxes.get(kernel) ?? new Map<string, LocalInbox>()
@@ -65,5 +65,5 @@ export class LocalInbox {
   }
 }
 
-/** Tells a partition from those of other entity types, and of an entity type whose topics were deleted. */
+/** Unique across entity types, including a type whose topics were deleted and recreated. */
 export const partitionId = (log: { readonly id: string }, partition: number): string => `${log.id} ${partition}`

@@ -19,17 +19,17 @@ class LocalCall extends Call implements Sendable {
   bytes = 0
 }
 
-/** A batch is sent before the turn ends when it has this many messages, so that the shard works meanwhile. */
+/** A batch with this many messages is sent before the turn ends, so that the shard can start working. */
 const BATCH_MAX = 128
-/** An eighth of the shard's mailbox. A larger message goes alone. */
+/** An eighth of the shard's mailbox. A larger message is sent alone. */
 const BATCH_BYTES_MAX = 32 * 1024
 
-/** One sending of a batch. Its ask is open until each call has its outcome. */
-class Sent implements Asker {
+/** A batch in flight. Its ask stays open until every call has an outcome. */
+class SentBatch implements Asker {
   readonly takesMany = true
   ask = 0
   readonly #route: LocalRoute
-  /** Undefined: it has its outcome. */
+  /** An element becomes undefined once its call has an outcome. */
   readonly #calls: (LocalCall | undefined)[]
   #left: number
 
@@ -43,9 +43,9 @@ class Sent implements Asker {
     const outcomes = value as Outcomes
     for (let at = 0; at < outcomes.length; at += 2) {
       const signed = outcomes[at] as number
-      const place = signed < 0 ? ~signed : signed
-      const call = this.#calls[place]!
-      this.#calls[place] = undefined
+      const index = signed < 0 ? ~signed : signed
+      const call = this.#calls[index]!
+      this.#calls[index] = undefined
       if (signed < 0) this.#route.onRefusal(call, outcomes[at + 1])
       else this.#route.onAnswer(call, outcomes[at + 1])
     }
@@ -54,7 +54,7 @@ class Sent implements Asker {
   }
 
   reject(error: unknown): void {
-    // The shard refuses messages one by one, so this is the end of its thread.
+    // The shard refuses messages individually, so a rejected batch means that its thread has exited.
     const { code, cause } = error as Partial<WalrusError>
     for (const call of this.#calls) {
       if (call === undefined) continue
@@ -65,8 +65,8 @@ class Sent implements Asker {
 }
 
 /**
- * Invariant: all `#inFlight` batches went to `#used`. Another shard gets none before their messages are answered or handed back, so that
- * none overtakes an earlier one.
+ * Invariant: all `#inFlight` batches were sent to `#used`. Nothing is sent to another shard until their messages are answered or handed
+ * back, so no message overtakes an earlier one.
  */
 export class LocalRoute extends Route {
   readonly #unsubscribe: () => void
@@ -74,7 +74,7 @@ export class LocalRoute extends Route {
   #used: Ref | undefined
   #inFlight = 0
   #waiting: LocalCall[] = []
-  /** What `#used` has not begun with. */
+  /** Messages that `#used` refused without starting them. */
   #handedBack: LocalCall[] = []
   #waitsForRoom = false
   #isSendDue = false
@@ -104,7 +104,7 @@ export class LocalRoute extends Route {
     ownBytes: number | undefined,
   ): Call {
     const call = new LocalCall(this, asker)
-    // An argument that cannot be sent must fail here, and not with its whole batch.
+    // An argument that cannot be sent must fail here, instead of failing its whole batch.
     const isOwn = ownBytes !== undefined && areAllPlain(given)
     const bytes = isOwn ? bytesOfCopied(ownBytes) : bytesUnlessCopied(given, isActorRef)
     const copied = bytes < 0 ? this.kernel.outbox.copy(given) : undefined
@@ -116,7 +116,7 @@ export class LocalRoute extends Route {
   }
 
   protected post(call: LocalCall): void {
-    // Without a shard, messages that were given up would pile up.
+    // While there is no shard, calls that have timed out or were aborted would pile up.
     if (this.#waiting.length > 2 * this.open) this.#waiting = this.#waiting.filter(({ isOver }) => !isOver)
     this.#waiting.push(call)
     if (this.#inFlight === 0 || this.#waiting.length >= BATCH_MAX) this.#sendWaiting()
@@ -155,7 +155,7 @@ export class LocalRoute extends Route {
     }
     const waiting = this.#waiting
     if (waiting.length === 0 || !this.#maySend()) return
-    // A refusal may come within the sending, and finds nothing to send then.
+    // A refusal may re-enter this method during the send, and must then find nothing to send.
     this.#waiting = []
     let sent = 0
     while (sent < waiting.length && this.#maySend()) {
@@ -172,18 +172,18 @@ export class LocalRoute extends Route {
     return !this.kernel.post.isGone(shard) && !(shard.cell as { isClosed: boolean } | null)?.isClosed
   }
 
-  /** False: the shard's mailbox is full. */
+  /** Returns false if the shard's mailbox is full. */
   #trySend(calls: LocalCall[]): boolean {
     if (calls.length === 0) return true
     const shard = this.#shard!
     const { post, asks } = this.kernel
     const batch: unknown[] = []
     let bytes = 0
-    for (let place = 0; place < calls.length; place++) {
-      addToBatch(batch, calls[place], place === 0 ? undefined : calls[place - 1].method)
-      bytes += calls[place].bytes
+    for (let index = 0; index < calls.length; index++) {
+      addToBatch(batch, calls[index], index === 0 ? undefined : calls[index - 1].method)
+      bytes += calls[index].bytes
     }
-    const sent = new Sent(this, calls)
+    const sent = new SentBatch(this, calls)
     this.#used = shard
     this.#inFlight++
     try {

@@ -1,42 +1,42 @@
-// What senders and shards say to each other.
+// The protocol between senders and shards.
 //
-// On one host a batch of messages is an ask of the kernel to the partition's shard, which answers it with `Outcomes`, once or in parts.
-// The refusal `ACTOR_STOPPED` says that a message was not begun, so the sender gives it to the next shard.
+// On one host, a batch of messages is a kernel ask to the partition's shard, which answers with `Outcomes`, all at once or in parts.
+// The refusal `ACTOR_STOPPED` means that a message never started, so the sender resends it to the next shard.
 //
-// Where processes share the log, a message is a record in the partition's inbox, and its answer a record among the answers:
+// If several processes share the log, a message is a record in the partition's inbox, and its answer is a record in the answers topic:
 //
-//   1. A shard takes the partition, notes where the inbox ends, and writes an answer without a message. Each answer has its epoch.
-//   2. A sender notes where the answers end, follows them, and appends messages with the newest epoch that it has seen.
-//   3. The shard handles the messages of its own epoch. To others it replies as in step 1.
-//   4. A sender that sees a newer epoch has read all answers of the shards before. It sends its other messages again, in their order.
-//   5. Events name their message by its number, so the new shard knows which of those were done.
-//   6. If an append fails, the sender appends all its open messages again. Each names its sender and its predecessor, so the shard takes
-//      them once and in order (`inbox-order.ts`).
-//   7. A shard that drains takes only the messages of entities. The others go to the next shard by step 4.
-//   8. A subscription's record for a shard in the same thread skips the inbox, and as a rule the answers too (`local-inbox.ts`).
+// 1. A shard acquires the partition, notes the end of the inbox, and announces its epoch with an empty answer. Every answer has the epoch.
+//   2. A sender notes the end of the answers, follows them, and appends messages with the newest epoch that it has seen.
+//   3. The shard handles the messages of its own epoch. It replies to others by announcing its epoch again.
+//   4. A sender that sees a newer epoch has read all answers of earlier shards. It resends its unanswered messages in order.
+//   5. Events carry the number of their message, so the new shard knows which of those messages were already handled.
+//   6. If an append fails, the sender appends all its unanswered messages again. Each names its sender and its predecessor, so the shard
+//      accepts them once and in order (`inbox-order.ts`).
+//   7. A draining shard accepts only messages from entities. The others reach the next shard through step 4.
+//   8. A subscription's record for a shard in the same thread skips the inbox, and usually the answers too (`local-inbox.ts`).
 
 import { parseTrace, type TraceHeaders } from '../../runtime/tracing/trace-headers.js'
 import type { Envelope } from '../../system/kernel/envelope.js'
 import type { SourcePosition } from '../storage/source-offsets.js'
 
-/** What makes a message one that is done once: its id, or the source and position of a subscription's record. */
+/** The deduplication key of a message: its id, or the source and position of a subscription's record. */
 export type Mark =
   | string
   | [source: string, offset: number, epoch?: number, timeMs?: number, latestMs?: number]
   | undefined
 
-/** For some messages of a batch: the place in the batch and the answer, or `~place` and the error. */
+/** A flat list of pairs for some messages of a batch: the index in the batch and the answer, or `~index` and the error. */
 export type Outcomes = unknown[]
 
 export const BATCH_METHOD = 'take'
 
-/** What few messages carry. In the inbox these are headers, which a shard of an earlier release ignores. */
+/** Optional metadata of a message. In the inbox these are headers, which a shard of an earlier release ignores. */
 export type Origin = Partial<TraceHeaders> & {
   /** The token of the command that waits for its answer (`deadlocks.ts`). */
   readonly waiter?: string
 }
 
-/** A message as its sender has it. */
+/** A message on the sender's side. */
 export interface Sendable {
   readonly key: string
   readonly method: string
@@ -46,35 +46,35 @@ export interface Sendable {
   readonly origin: Origin | undefined
 }
 
-/** Of a record in the inbox, whose key is the entity's. */
+/** The headers of an inbox record. The record's key is the entity's key. */
 export type InboxHeaders = Origin & {
   epoch: number
   call: number
   sender?: number
-  /** The `call` that has to be taken before this one. */
+  /** The `call` that must be accepted before this one. */
   after?: number
-  /** An entity has sent it. */
+  /** Set if an entity sent the message. */
   isNested?: true
 }
 export type InboxValue = [method: string, args: unknown[], mark: Mark]
 
-/** A message as its shard has it. */
+/** A message on the shard's side. */
 export class Message {
   readonly key: string
   readonly method: string
   readonly args: unknown[]
-  /** What it counts for in the entity's mailbox. */
+  /** The size that counts against the entity's mailbox. */
   readonly bytes: number
   readonly id: string | undefined
   readonly source: string | undefined
   readonly position: SourcePosition | undefined
-  /** Its shard was draining when it came. */
+  /** Whether it arrived while the shard was draining. */
   isLate = false
   trace: TraceHeaders | undefined
   waiter: string | undefined
   /** Set if it has skipped the inbox. */
   local: { onStored(): void } | undefined
-  /** Whom to answer: the sender of a batch, in which it has that place, or the sender of that number in the inbox. */
+  /** Where the answer goes: to the sender of a batch (`envelope` and `batchIndex`), or to the sender of the inbox message `call`. */
   readonly envelope: Envelope | undefined
   readonly place: number
   readonly call: number | undefined
@@ -112,8 +112,8 @@ function positionOf([, offset, epoch, timeMs, latestMs]: Extract<Mark, unknown[]
 }
 
 /**
- * A batch is the arguments of one ask. For each message: key, method unless it is the one before, mark, bytes, how many arguments, and those.
- * If it has an origin, the count is `~count`, and the origin follows the arguments.
+ * A batch is the argument list of one ask. Each message adds its key, method (null if unchanged), mark, bytes, argument count and
+ * arguments. If it has an origin, the count is `~count`, and the origin follows the arguments.
  */
 export function addToBatch(
   batch: unknown[],
@@ -133,7 +133,7 @@ export function addToBatch(
 
 const HEAD = 5
 
-/** Undefined: it is not a batch, because other code has found the shard by its name. */
+/** Returns undefined if the envelope is not a batch, which happens if other code looks up the shard by name. */
 export function messagesOf(envelope: Envelope): Message[] | undefined {
   const batch = envelope.args
   if (envelope.method !== BATCH_METHOD) return undefined

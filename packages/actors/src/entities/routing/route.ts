@@ -7,20 +7,20 @@ import type { AskOptions } from '../../system/kernel/ref.js'
 import type { Mark, Origin } from './messages.js'
 
 export interface SendOptions extends AskOptions {
-  /** Set if nothing else refers to the arguments, so that they need no copy: about how many bytes they take. */
+  /** The approximate size of the arguments. Set only if nothing else refers to them, so that they need not be copied. */
   ownBytes?: number | undefined
 }
 
 /** A message that its sender waits for. */
 export class Call implements Asker {
-  /** It was answered, refused, or given up. */
+  /** Whether it was answered, was refused, timed out or was aborted. */
   isOver = false
-  /** By which the kernel knows it, which has its deadline. */
+  /** The number of the kernel ask that tracks its deadline. */
   ask = 0
-  /** Its place among the messages of its route. */
+  /** Its sequence number within the route. */
   number = 0
   key = ''
-  /** It has no deadline, like a tell or a subscription's record. */
+  /** True for a tell and for a subscription's record. */
   isPatient = false
   origin: Origin | undefined
   readonly route: Route
@@ -42,23 +42,23 @@ export class Call implements Asker {
   }
 }
 
-/** Above this many open messages to its key, `tell` takes no more. */
+/** `tell` returns false once its key has this many open messages. */
 const KEY_OPEN_MAX = 10_000
-/** The same for all keys of the partition. It bounds the memory where many keys are slow, or no process runs the entity type. */
+/** The limit across all keys of the partition. It bounds memory if many keys are slow, or if no process runs the entity type. */
 const OPEN_MAX = 50_000
-/** A key without an open message has more room, so that a few slow keys cannot shut it out. */
+/** A key without open messages has a higher limit, so that a few slow keys cannot starve it. */
 const IDLE_OPEN_MAX = 100_000
 
 /** One thread's route to one partition of an entity type, wherever its shard runs. Messages arrive in the order of `send`. */
 export abstract class Route {
-  /** Messages that are not over. */
+  /** The number of messages that have no outcome yet. */
   open = 0
   readonly kernel: Kernel
   readonly #here: Address
   #numberNext: number
-  /** Only kept while many messages are open, because it would take a tenth of an ask's time. */
+  /** Maintained only while many messages are open, because it would cost a tenth of an ask's time. */
   #openByKey: Map<string, number> | undefined
-  /** Who waits for room, by key. */
+  /** Callers that are waiting for room, by key. */
   readonly #waiters = new Map<string, (() => void)[]>()
   readonly #idleWaiters: (() => void)[] = []
 
@@ -66,11 +66,11 @@ export abstract class Route {
     const { services } = kernel
     this.kernel = kernel
     this.#here = kernel.addressOf(kernel.root)
-    // Numbers tell the messages of all senders apart.
+    // A random start keeps the call numbers of different senders distinct.
     this.#numberNext = Math.floor(services.random() * 2 ** 52)
   }
 
-  /** Throws `INVALID_ARGUMENT` for arguments that cannot be sent; the asker is told all else. */
+  /** Throws `INVALID_ARGUMENT` for arguments that cannot be sent. All other outcomes go to `asker`. */
   send(
     key: string,
     method: string,
@@ -144,10 +144,10 @@ export abstract class Route {
     for (const resolve of waiters) resolve()
   }
 
-  /** Refuses the messages that are still open, and gives back what it has. */
+  /** Refuses the messages that are still open, and releases the route's resources. */
   abstract close(error: Error): Promise<void>
 
-  /** With a copy of the arguments, because the message may have to wait, or to be sent again. */
+  /** Copies the arguments, because the message may be queued or resent. */
   protected abstract makeCall(
     key: string,
     method: string,

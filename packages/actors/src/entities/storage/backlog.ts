@@ -3,31 +3,31 @@ import { encodeValue, keyText } from '../entity-type.js'
 import type { StoredRecord } from './entity-log.js'
 import { KeyTable } from './key-table.js'
 
-// A record lies in the buffer as this head, and then its key, headers and value.
+// The layout of a record in the buffer: this fixed header, followed by the key, the headers and the value.
 const OFFSET_AT = 0
 const TIMESTAMP_AT = 8
-/** Where the key's record before it lies; -1: there is none. */
+/** The position of the key's previous record, or -1. */
 const EARLIER_AT = 16
 const KEY_LENGTH_AT = 24
-/** -1 for either: the record has none. */
+/** This length and the next are -1 if the record has no headers or no value. */
 const HEADERS_LENGTH_AT = 28
 const VALUE_LENGTH_AT = 32
 const IS_TAKEN_AT = 36
 const HEAD_BYTES = 37
 
-const BYTES_FIRST = 4096
+const INITIAL_BYTES = 4096
 
 /**
- * Records that an opening has found after the checkpoint, by their keys, until an entry takes them. They are kept in one buffer, because
- * objects for each key and record would take twenty times the memory, and most of the opening's time. Pure.
+ * The records after the checkpoint, read when the partition is opened and indexed by key until an entry takes them. They share one buffer,
+ * because an object per key and record would take twenty times the memory and most of the time to open. Pure.
  *
- * Invariants: `#newest` leads to the last record of each key, and that one to those before; keys with the same hash share such a chain.
+ * Invariants: `#newest` points to each key's last record, and each record to the previous one; keys with the same hash share a chain.
  */
 export class Backlog {
-  /** About how many keys have records that were not taken. */
+  /** The approximate number of keys whose records have not been taken. */
   keyCount = 0
   readonly #newest: KeyTable
-  #bytes = new Uint8Array(BYTES_FIRST)
+  #bytes = new Uint8Array(INITIAL_BYTES)
   #view = new DataView(this.#bytes.buffer)
   #end = 0
 
@@ -35,7 +35,7 @@ export class Backlog {
     this.#newest = KeyTable.by(random)
   }
 
-  /** Copies the record, which has that key. */
+  /** Copies the record. `key` is the record's key. */
   add(key: Uint8Array, record: StoredRecord): void {
     const { offset, timestamp, bytes } = record
     const packed = record.packedHeaders ?? (record.headers && encodeValue(record.headers))
@@ -60,7 +60,7 @@ export class Backlog {
     return this.#newest.get(key) >= 0
   }
 
-  /** The key's records that were not taken yet, in their order and in memory of their own. Undefined: there are none. */
+  /** Removes the key's remaining records, and returns copies in order, or undefined if there are none. */
   take(key: Uint8Array): StoredRecord[] | undefined {
     const view = this.#view
     let records: StoredRecord[] | undefined
@@ -75,7 +75,7 @@ export class Backlog {
     return records?.reverse()
   }
 
-  /** The key of each record that is not taken by the time at which it is its turn. */
+  /** Yields the key of each record that has not been taken by the time the iteration reaches it. */
   *keys(): Generator<string, void, undefined> {
     for (let at = 0; at < this.#end; at = this.#valueAt(at) + this.#lengthAt(at + VALUE_LENGTH_AT))
       if (this.#bytes[at + IS_TAKEN_AT] === 0) yield keyText(this.#keyAt(at))
@@ -139,7 +139,7 @@ class TakenRecord implements StoredRecord {
     this.bytes = bytes
   }
 
-  /** Decoded each time: an event that cannot be read stops its own entity alone, and `apply` may keep what it is given. */
+  /** Decoded on each access, so that an unreadable event fails only its own entity, and `apply` may keep the value. */
   get value(): unknown {
     return this.bytes && unpack(this.bytes)
   }

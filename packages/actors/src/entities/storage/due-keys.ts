@@ -1,17 +1,16 @@
-// When a partition has to look at which key, because a reminder of that key may be due. Pure.
+// Tracks when each key of a partition has to be checked for due reminders. Pure.
 
 import { DueIndex, type DueItems } from '../../runtime/due-index.js'
 import { retryPauseMs } from './reminder-set.js'
 
-/** Above all offsets, and below the numbers that `StateIndex` gives to the states that it has seen written. */
+/** Above all offsets, and below the numbers that `StateIndex` assigns to newly written states. */
 const KEY_IDS_FROM = 2 ** 51
 
 /**
- * A key has one item, however many reminders it has. For a key that is only stored, the item is the number of its state in `StateIndex`,
- * so memory holds nothing of the key or its reminders. An item is a hint: the entity's loaded state decides what is due.
+ * A key has one item, however many reminders it has. For a key that is not in memory, the item is the number of its state in `StateIndex`,
+ * so neither the key nor its reminders take memory. An item is only a hint: the entity's loaded state decides what is due.
  *
- * Invariant: a key with a reminder that is not busy has an item that is due no later than that, unless a look at the key is under way
- * or has failed.
+ * Invariant: a key's item is due no later than its first reminder that is not busy, unless a check of the key is running or has failed.
  */
 export class DueKeys {
   /** Called when `nextMs` may have changed. */
@@ -19,7 +18,7 @@ export class DueKeys {
   readonly #index = new DueIndex()
   readonly #byKey = new Map<string, { readonly id: number; failures: number }>()
   readonly #keys = new Map<number, string>()
-  /** The keys that cannot be loaded, each with the time of its first failed look. */
+  /** The keys that cannot be loaded, each with the time of its first failure. */
   readonly #postponed = new Map<string, number>()
   #idNext = KEY_IDS_FROM
 
@@ -59,13 +58,13 @@ export class DueKeys {
     this.setState(item.id, dueMs)
   }
 
-  /** For a key that is not loaded, and may have earlier reminders. */
+  /** Moves the key's item earlier but never later. For a key that is not loaded, and so may have earlier reminders. */
   lowerKey(key: string, dueMs: number): void {
     const item = this.#byKey.get(key)
     this.setKey(key, Math.min(dueMs, item === undefined ? dueMs : this.#index.get(item.id)!))
   }
 
-  /** The key could not be loaded. It is looked at again, with backoff. */
+  /** Schedules a retry, with backoff, for a key that could not be loaded. */
   postpone(key: string, nowMs: number): void {
     const failures = (this.#byKey.get(key)?.failures ?? 0) + 1
     const sinceMs = this.#postponed.get(key) ?? nowMs
@@ -74,7 +73,7 @@ export class DueKeys {
     this.#postponed.set(key, sinceMs)
   }
 
-  /** How many keys and states have waited since before that time: to be looked at, or to be loaded. Leaves out the `loaded` keys. */
+  /** Counts the keys and states that have been waiting to be checked or loaded since before `sinceMs`. Excludes `loaded` keys. */
   countWaiting(sinceMs: number, loaded: (key: string) => boolean): number {
     let count = this.#index.countBefore(sinceMs)
     for (const [key, { id }] of this.#byKey) {
@@ -85,18 +84,18 @@ export class DueKeys {
     return count
   }
 
-  /** The clock has gone back by this much. Each item is looked at when it would have been. */
+  /** Compensates for the clock going back by `byMs`, so that each item is still checked after the same delay. */
   bringForward(byMs: number): void {
     const { ids, dueMs } = this.#index.items()
     for (let at = 0; at < ids.length; at++) this.#index.set(ids[at], dueMs[at] - byMs)
     this.onChange()
   }
 
-  /** The first key or state that is due. Its item moves to `againMs`, so that a look that fails loses nothing. */
-  take(nowMs: number, againMs: number): string | number | undefined {
+  /** Returns the first key or state that is due, and reschedules its item to `retryAtMs` in case the check fails. */
+  take(nowMs: number, retryAtMs: number): string | number | undefined {
     const id = this.#index.peek(nowMs)
     if (id === undefined) return undefined
-    this.#index.set(id, againMs)
+    this.#index.set(id, retryAtMs)
     return this.#keys.get(id) ?? id
   }
 }

@@ -11,7 +11,7 @@ const DUE = [0xa3, 0x64, 0x75, 0x65]
 
 const scratch = new DataView(new ArrayBuffer(8))
 
-/** The header `due` of a state, which is its first if it has one; else infinite. */
+/** Returns a state's `due` header, or infinity if it has none. If present, it is always the first header. */
 export function dueMsIn(bytes: Uint8Array, from: number, length: number): number {
   const at = from + (bytes[from] === MAP_16 ? 3 : 1)
   if (length <= DUE.length) return Number.POSITIVE_INFINITY
@@ -38,13 +38,13 @@ export class DueStates {
     this.#dueMs[this.#count++] = dueMs
   }
 
-  /** `isDue`: the states that were added since the last call are due at once. */
+  /** With `isDue`, the states that were added since the last call become due immediately. */
   endBatch(isDue: boolean): void {
     if (isDue) this.#dueMs.fill(0, this.#batchFrom, this.#count)
     this.#batchFrom = this.#count
   }
 
-  /** Ends the collection. Leaves out the states that have a newer one, which compaction has not removed yet. */
+  /** Returns the collected items, except for superseded states that compaction has not removed yet. */
   keep(newest: { forEach(visit: (offset: number) => void): void }): DueItems {
     const [offsets, dueMs] = [this.#offsets, this.#dueMs]
     const isNewest = new Uint8Array(this.#count)
@@ -63,7 +63,7 @@ export class DueStates {
     return { ids: offsets.subarray(0, kept), dueMs: dueMs.subarray(0, kept) }
   }
 
-  /** Of the first offset that is not below this one, or of the last. Each offset is at least one above the one before. */
+  /** The index of the first offset at or above `offset`, or the last index. Offsets are distinct integers, which narrows the search. */
   #indexOf(offset: number): number {
     const offsets = this.#offsets
     const last = this.#count - 1

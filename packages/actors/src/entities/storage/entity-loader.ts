@@ -18,35 +18,32 @@ const NONE: readonly StoredRecord[] = []
 /** Restores a state without the user's code. */
 const AS_STORED = {} as EntityType['options']
 
-/**
- * Gives the partition the definition's version, so that older code no longer opens it. Undefined once that is durable. Does not
- * reject.
- */
+/** Stores the definition's version in the partition, so that older code cannot open it. Returns undefined if already durable. Never rejects. */
 type ClaimVersion = () => Promise<void> | undefined
 
 /** Only reads the log. Owned by the partition's store. */
 export class EntityLoader {
-  readonly #kind: EntityType
+  readonly #type: EntityType
   readonly #log: EntityPartition
   readonly #index: StateIndex
   readonly #lookup: RecordLookup<StoredRecord>
   readonly #claimVersion: ClaimVersion
 
   constructor(
-    kind: EntityType,
+    type: EntityType,
     log: EntityPartition,
     index: StateIndex,
     lookup: RecordLookup<StoredRecord>,
     claimVersion: ClaimVersion,
   ) {
-    this.#kind = kind
+    this.#type = type
     this.#log = log
     this.#index = index
     this.#lookup = lookup
     this.#claimVersion = claimVersion
   }
 
-  /** Sets the entry's `memory`. The entry is not loading yet, and has taken its records from the backlog. */
+  /** Sets the entry's `memory`. The entry must not be loading, and must have taken its records from the backlog. */
   load(entry: Entry): Promise<void> | undefined {
     if (entry.unreadTo !== undefined)
       return this.#whileLoading(
@@ -64,7 +61,7 @@ export class EntityLoader {
     return entry.loading
   }
 
-  /** For a key that the checkpoint lists as `behind`: its records before the checkpoint are not in the backlog. */
+  /** Reads the records before the checkpoint of a key that the checkpoint lists as `behind`. These are not in the backlog. */
   async #findRecords(entry: Entry): Promise<void> {
     const find = (what: keyof Position) =>
       recordsOf(this.#log[what], entry.keyBytes, entry.behindFrom![what], entry.unreadTo![what])
@@ -86,13 +83,13 @@ export class EntityLoader {
     location: StateLocation | undefined,
     found: FoundRecord<StoredRecord> | undefined,
   ): Promise<void> | undefined {
-    const { options, settings } = this.#kind
-    // What a deletion has erased is neither restored nor applied, so an entity that cannot be loaded can be deleted.
+    const { options, settings } = this.#type
+    // Records before a deletion are neither restored nor applied, so deleting works even for an entity that cannot be loaded.
     const deletion = entry.events?.findLast(isDeletion)
     const deletedAt = deletion?.offset ?? -1
     let memory: EntityState
     let at = 0
-    if (location === undefined) memory = new EntityState(initialState(this.#kind))
+    if (location === undefined) memory = new EntityState(initialState(this.#type))
     else {
       if (found === undefined || !isExpected(found, entry.keyBytes, location))
         throw stateLost(this.#log.states.name, location.offset)
@@ -105,7 +102,7 @@ export class EntityLoader {
             ? EntityState.restore(undefined, headers.done, AS_STORED)
             : EntityState.restore(stored.value, headers.done, options, versionOf(headers))
         if (headers.reminders !== undefined) memory.reminders = ReminderSet.restore(headers.reminders)
-        if (headers.deleted) Object.assign(memory, { state: initialState(this.#kind), isDeleted: true })
+        if (headers.deleted) Object.assign(memory, { state: initialState(this.#type), isDeleted: true })
         if (headers.deleted && settings.keepDeletedMs !== undefined) memory.expiresMs = headers.due
       } catch (cause) {
         throw unreadable('state', this.#log.states.name, location.offset, 'restore', cause)
@@ -116,7 +113,7 @@ export class EntityLoader {
       if (record.offset < at) continue
       isChanged = true
       if (record === deletion)
-        memory.forget(initialState(this.#kind), this.#kind.log.isShared ? record.timestamp : undefined)
+        memory.forget(initialState(this.#type), this.#type.log.isShared ? record.timestamp : undefined)
       if (record.bytes === null || record.offset < deletedAt) {
         memory.noteEvents(record.headers ?? {}, [], memory.state, record.timestamp)
         continue
@@ -137,7 +134,7 @@ export class EntityLoader {
     entry.memory = memory
     entry.isChanged = isChanged
     if (!isChanged) markSaved(entry)
-    // Only now, so that a version whose migrations all fail can still be rolled back. Nothing is written for an entry that is loading.
+    // Claimed last, so that a version whose migrations all fail can still be rolled back. Nothing is written while an entry is loading.
     return this.#claimVersion()
   }
 }

@@ -4,16 +4,16 @@
 import type { KeyVisitor } from '../../log/read/batch.js'
 import type { RecordLookup } from '../../log/read/record-lookup.js'
 
-/** The topics of one entity type. Partition N of each belongs to the keys of partition N. */
+/** The topics of one entity type. A key has the same partition number in all of them. */
 export interface EntityLog {
-  /** Of the topic with the events. */
+  /** The name of the events topic. */
   readonly name: string
   /** Distinguishes it from an entity type of the same name whose topics were deleted. */
   readonly id: string
   readonly partitions: readonly EntityPartition[]
   /** Whether other processes may run the entity type too. All messages and answers then go through the log. */
   readonly isShared: boolean
-  /** Joins the group of the runners. `onChange` is called when the member's assignment may have changed. */
+  /** Joins the runners' group. `onChange` is called when the member's assignment may have changed. */
   join(onChange: () => void): Promise<Member>
 }
 
@@ -21,30 +21,30 @@ export interface EntityPartition {
   readonly events: LogPartition
   /** The newest state of each key, and the checkpoint. */
   readonly states: LogPartition
-  /** Of messages that may be redelivered, and of those from the inbox. */
+  /** The answers to messages that have an id or came through the inbox. */
   readonly answers: LogPartition
-  /** Messages, where the log is shared. */
+  /** Messages to the entities. Used only if the log is shared. */
   readonly inbox: LogPartition
 }
 
 export interface Member {
-  /** Rejects if the group has put this member out. */
+  /** Returns the member's assignment. Rejects if the member was evicted from the group. */
   share(): Promise<readonly Held[]>
   release(held: Held): Promise<void>
-  /** Moves the group's cursors, by which `stats` tells how many messages no shard has taken. Reading never starts from them. */
+  /** Commits the group's cursors, from which `stats` computes the inbox lag. Reading never starts from them. */
   commit(cursors: readonly InboxCursor[]): Promise<void>
-  /** Does not reject. */
+  /** Never rejects. */
   leave(): Promise<void>
 }
 
 export interface Held {
   readonly partition: number
   readonly generation: number
-  /** It is to be released. */
+  /** Whether the member has to release the partition. */
   readonly isRevoked: boolean
 }
 
-/** How far the shard of that grant has read its inbox. */
+/** How far the shard of this generation has read its inbox. */
 export interface InboxCursor {
   readonly partition: number
   readonly generation: number
@@ -52,22 +52,22 @@ export interface InboxCursor {
 }
 
 export interface LogPartition {
-  /** For messages of errors. */
+  /** For error messages. */
   readonly name: string
-  /** The first offset, and the one after all records that were acknowledged before the call. */
+  /** The first offset, and the offset after all records that were acknowledged before the call. */
   ends(): Promise<{ first: number; next: number }>
-  /** Becomes the only writer: when this resolves, nothing more is accepted from earlier writers. */
+  /** Becomes the only writer. Once this resolves, earlier writers are fenced. */
   take(): Promise<SoleWriter>
   writer(): SharedWriter
-  /** To the end; with a signal it follows until that aborts. Throws where records are lost. */
+  /** Reads to the end, or with a signal follows the partition until it aborts. Throws if records are missing. */
   read(from: number, signal?: AbortSignal): AsyncIterable<StoredBatch>
   lookup(): RecordLookup<StoredRecord>
   trim(before: number): Promise<void>
 }
 
-/** One writer among many. */
+/** A writer that shares its partition with others. */
 export interface SharedWriter {
-  /** Appends after all earlier calls. Exactly one of the two functions is called, and never within this call. */
+  /** Appends after all earlier calls. Exactly one of the two callbacks is called, and never synchronously. */
   append(
     key: Uint8Array,
     headers: Record<string, unknown>,
@@ -75,40 +75,40 @@ export interface SharedWriter {
     onDurable: () => void,
     onFailed: (error: unknown) => void,
   ): void
-  /** Waits for what is in flight. Does not reject. */
+  /** Waits for appends in flight. Never rejects. */
   close(): Promise<void>
 }
 
-/** A writer that has taken its partition. Its records have consecutive sequences. */
+/** The exclusive writer of a partition. Its records have consecutive sequences. */
 export interface SoleWriter {
   readonly producerId: number
-  /** Of the first record that it appends. */
+  /** The sequence of the first record that it appends. */
   readonly sequenceFirst: number
   /**
-   * Appends after all earlier calls. Resolves, in the order of the calls, when all are durable: to the offset after the last record, or
-   * to undefined if the log does not remember it. If it rejects, the first ones may be kept, but no later call is.
+   * Appends after all earlier calls. Resolves in call order, once all records are durable, to the offset after the last record, or to
+   * undefined if the log no longer knows it. If it rejects, a prefix of the records may have been stored, but nothing from a later call.
    */
   append(records: readonly NewRecords[]): Promise<number | undefined>
-  /** Waits for what is in flight. Does not reject. */
+  /** Waits for appends in flight. Never rejects. */
   close(): Promise<void>
 }
 
-/** Records with the same key and headers, of which all are kept or none. */
+/** Records with the same key and headers, which are stored atomically. */
 export interface NewRecords {
   readonly key: Uint8Array | undefined
   /** Must not be modified. */
   readonly headers: Record<string, unknown> | undefined
-  /** As msgpack. Null: a record without a value. */
+  /** Encoded as msgpack. Null for a record without a value. */
   readonly values: readonly (Uint8Array | null)[]
 }
 
-/** Valid until the next one is pulled, unless it is a copy. */
+/** Valid only until the next batch is read, unless it is a copy. */
 export interface StoredBatch extends Iterable<StoredRecord> {
   readonly producerId: number
   /** A record's sequence minus its offset. */
   readonly sequenceShift: number
   copy(): StoredBatch
-  /** Shows each key in place, and returns the last record. */
+  /** Visits each key without copying it, and returns the last record. */
   visitKeys(visit: KeyVisitor): StoredRecord | undefined
 }
 
@@ -117,7 +117,7 @@ export interface StoredRecord {
   readonly timestamp: number
   readonly key: Uint8Array | null
   readonly headers: Record<string, unknown> | null
-  /** Spares a caller that only copies the headers their decoding and encoding. */
+  /** Lets a caller copy the headers without decoding and re-encoding them. */
   readonly packedHeaders?: Uint8Array | null
   readonly value: unknown
   readonly bytes: Uint8Array | null

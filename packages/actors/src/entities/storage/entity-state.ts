@@ -1,4 +1,4 @@
-// The durable part of one entity: its state, and the messages and records that it has handled. The latter make redelivery safe.
+// The durable part of one entity: its state, and which messages and records it has handled, which makes redelivery safe.
 
 import type { AnyOptions } from '../../journal/journaled-options.js'
 import { migrated, type VersionHeaders } from '../../journal/versions.js'
@@ -12,83 +12,83 @@ import { isCovered, maybeAdvance, type SourceMark, type SourcePosition, withReco
 /** Identifies a message that may be redelivered: by a string that its sender chose, or by its number in the inbox. */
 export type MessageId = string | number
 
-/** The headers of an event, which say what has caused it. */
+/** The headers of an event, which identify its cause. */
 export type EventHeaders = VersionHeaders & {
   id?: MessageId
-  /** Of the events that a handler has persisted before its first `await`: how many they are. */
+  /** On events that a handler persisted before its first `await`: the number of these events. */
   of?: number
-  /** Of a subscription's record: where it came from, and its `SourcePosition` there. */
+  /** On events caused by a subscription's record: the record's source and its `SourcePosition`. */
   source?: string
   offset?: number
   epoch?: number | undefined
   timeMs?: number | undefined
   /** The command's `ReminderChange`s, packed. */
   reminders?: Uint8Array
-  /** Of a deletion: it forgets the answers below this offset. */
+  /** On a deletion: answers below this offset are forgotten. */
   deleted?: number
 }
 
-/** The headers of an answer. */
 export type AnswerHeaders = {
-  /** Of the shard that wrote it. Each opening of the partition has a higher one. */
+  /** The epoch of the shard that wrote it. It increases each time the partition is opened. */
   epoch: number
-  /** Set if the answer is to be remembered. */
+  /** Set if the answer must be remembered for duplicates. */
   id?: string | undefined
-  /** Number of a message from the inbox. */
+  /** The number of the inbox message that it answers. */
   call?: number | undefined
-  /** The value is an error. */
+  /** Set if the value is an error. */
   isRefusal?: true | undefined
-  /** The shard drops duplicates in the inbox, so senders may append a message again. Earlier releases do not. */
+  /** Set if the shard deduplicates the inbox, so that senders may append a message again. Earlier releases do not. */
   dedups?: true | undefined
 }
 
-/** The headers of a state. */
 export type StateHeaders = VersionHeaders & {
-  /** The state has all events of its key below this offset. */
+  /** The state includes all events of its key below this offset. */
   at: number
-  /** `StoredDone`, packed, because an opening looks at `at` alone. */
+  /** `StoredDone`, packed separately because opening a partition needs only `at`. */
   done?: Uint8Array
-  /** When its first reminder is due, or a deleted entity expires; with a failing reminder, at the latest when it was written. It is the first header, so that an opening finds it without decoding. */
+  /**
+   * When the first reminder is due, or when a deleted entity expires. With a failing reminder, no later than the time of writing.
+   * It is the first header, so that it can be found without decoding when the partition is opened.
+   */
   due?: number
   reminders?: Uint8Array
   /** The entity is deleted, and the state is kept only for `done`. */
   deleted?: true
 }
 
-/** A message that has no stored answer, though it has events. */
+/** A message that has stored events but no stored answer. */
 export interface Begun {
   readonly timeMs: number
-  /** What it takes to find the answer; undefined where that cannot be done. */
+  /** The data needed to recompute the answer. Undefined if that is impossible. */
   past: { before: unknown; events: Uint8Array[]; of: number } | undefined
 }
 
 interface StoredDone {
   answers: StoredAnswer[]
-  /** The id and the time; then, if they are kept, the state before, the events so far, and how many there are. */
+  /** The id and the time, optionally followed by the previous state, the events so far, and their expected number. */
   begun: [MessageId, number, Uint8Array?, Uint8Array[]?, number?][]
   /** Earlier releases read and write only the source and its highest offset. */
   sources: [string, number, SourceMark[]?][]
 }
 
-/** A sender that still waits for an answer after a crash sends its message again within this time. */
+/** A sender that is still waiting for an answer after a crash resends its message within this time. */
 const BEGUN_MS = 24 * 3_600_000
-/** The same for an id that a deletion would forget. Shorter, because a message that failed after its events looks the same. */
+/** Like `BEGUN_MS`, for an id that a deletion would forget. Shorter, because a message that failed after storing events looks the same. */
 const RESENT_ID_MS = 10 * 60_000
-/** Of the past states that a state takes along. */
+/** Limit on the past states that are embedded in one state record. */
 const PAST_BYTES_MAX = 1024 * 1024
-/** Age keeps the id of a message that failed after its events only while it is among this many. */
+/** The most ids of messages that failed after storing events that `idsMs` can keep. */
 const FAILED_IDS_MAX = 10_000
 
 /**
- * Pure. The same calls bring it up to date as records are
- * acknowledged, and as they are read again.
+ * Pure. It is updated by the same calls when records are acknowledged and when they are replayed.
  *
  * Invariants: an id is in `#answers` or in `#begun`, never in both; both are in arrival order.
  */
 export class EntityState {
   state: unknown
   reminders: ReminderSet | undefined
-  /** It has had neither an event nor a reminder since a deletion. */
+  /** True from a deletion until the next event or reminder. */
   isDeleted = false
   /** When a deleted entity forgets its subscriptions' records too. See `keepDeletedMs`. */
   expiresMs: number | undefined
@@ -96,14 +96,14 @@ export class EntityState {
   idLimits: IdLimits | undefined
   #answers: RememberedAnswers | undefined
   #begun: Map<MessageId, Begun> | undefined
-  /** By source: the records that have led to an event. */
+  /** By source: the records that have produced an event. */
   #sources: Map<string, SourceMark[]> | undefined
 
   constructor(state: unknown) {
     this.state = state
   }
 
-  /** `version` is the record's. Throws what `restore` and `migrated` throw. */
+  /** `version` is the version of the stored record. Rethrows errors from `restore` and `migrated`. */
   static restore(value: unknown, done: Uint8Array | undefined, options: AnyOptions, version = 1): EntityState {
     const restore = (stored: unknown): unknown => (options.restore ?? same)(migrated(options, 'state', stored, version))
     const convert = (events: Uint8Array[]): Uint8Array[] =>
@@ -125,7 +125,7 @@ export class EntityState {
     return memory
   }
 
-  /** The value and the header `done` of its record. Throws what `snapshot` throws, and where the state cannot be stored. */
+  /** Returns the value and the `done` header of a state record. Throws if `snapshot` throws or the state cannot be encoded. */
   store({ snapshot = same }: AnyOptions, keyBytes: number, nowMs: number): { value: Uint8Array; done?: Uint8Array } {
     if (this.idLimits !== undefined) this.#answers?.forgetOld(this.idLimits, nowMs)
     if (!this.#answers?.size && !this.#begun?.size && !this.#sources?.size)
@@ -141,14 +141,14 @@ export class EntityState {
       bytesLeft -= before?.length ?? 0
       stored.begun.push(before === undefined ? [id, timeMs] : [id, timeMs, before, past!.events, past!.of])
     }
-    // It has no `Map`, and the search for one would take most of the time.
+    // Skip `encodeValue`: `stored` contains no `Map`, and searching for one would take most of the time.
     const done = CODECS.msgpack.encode(stored)
     return { value: encodeInPool(snapshot(this.state), keyBytes + done.length), done }
   }
 
   /**
-   * A deletion is durable. What tells redelivered records and inbox messages from new ones stays. `inboxMs` is the deletion's time if
-   * the log is shared: an inbox message that has an id is known only by that, and its sender may be about to resend it.
+   * Applies a durable deletion, but keeps what is needed to deduplicate subscription records and inbox messages. `inboxMs` is the time of
+   * the deletion if the log is shared: an inbox message with an id is recognized only by that id, and its sender may be about to resend it.
    */
   forget(initial: unknown, inboxMs?: number): void {
     this.state = initial
@@ -162,12 +162,12 @@ export class EntityState {
     }
   }
 
-  /** When it has to be looked at next, for a reminder that is not busy or for its expiry. Infinite: never. */
+  /** When its next reminder that is not busy is due, or else when it expires. Infinity if neither applies. */
   dueMs(busy?: { has(name: string): boolean }): number {
     return this.reminders?.next(busy)?.dueMs ?? this.expiresMs ?? Number.POSITIVE_INFINITY
   }
 
-  /** Returns whether it has expired now. Its next state is then a tombstone. */
+  /** Returns true if this call expired it. Its next stored state is then a tombstone. */
   maybeExpire(nowMs: number): boolean {
     if (this.expiresMs === undefined || nowMs < this.expiresMs) return false
     this.expiresMs = undefined
@@ -189,7 +189,7 @@ export class EntityState {
     return isCovered(this.#sources?.get(source) ?? [], position)
   }
 
-  /** Events are durable, and `state` is the one after them. A control record has none. Without `timeMs` they are new. */
+  /** Records durable events and the `state` after them. A control record has no events. `timeMs` is omitted for new events. */
   noteEvents(headers: EventHeaders, events: readonly Uint8Array[], state: unknown, timeMs?: number): void {
     const { id, of, source } = headers
     const before = this.state
@@ -207,7 +207,7 @@ export class EntityState {
         this.#sources.set(source, withRecord(marks ?? [], headers as SourcePosition))
     }
     if (id === undefined) return
-    // It was forgotten, and has been done a second time since.
+    // The id had been forgotten, and the message has since been handled a second time.
     if (typeof id === 'string') this.#answers?.delete(id)
     this.#begun ??= new Map()
     const begun = this.#begun.get(id)
@@ -219,8 +219,8 @@ export class EntityState {
   }
 
   /**
-   * An answer is durable. A message with a number is never resent after that, because its sender reads the answer first. Returns
-   * whether this has changed anything.
+   * Records a durable answer, and returns whether anything changed. A message that is identified by its number is never resent afterwards,
+   * because its sender reads the answer first.
    */
   noteAnswer(id: MessageId, answer: Uint8Array | undefined, limits: IdLimits, timeMs: number): boolean {
     const wasBegun = this.#begun?.delete(id) ?? false
@@ -231,7 +231,7 @@ export class EntityState {
     return true
   }
 
-  /** The message has failed, so there is no answer to be found. Its events stay, if it has any. */
+  /** Records that the message failed, so its answer cannot be recomputed. Any events that it stored remain. */
   noteFailure(id: MessageId, { idsMax, idsMs }: IdLimits): void {
     const begun = this.#begun?.get(id)
     if (begun === undefined) return

@@ -25,13 +25,13 @@ import type {
   StoredBatch,
 } from './entity-log.js'
 
-/** More of them cost syncs, and fewer leave cores idle. */
+/** The default. More partitions need more syncs, and fewer leave cores idle. */
 const PARTITIONS = 4
-/** Of all topics but the events'. Compaction and trimming work on sealed segments, and an opening reads all states that they have left. */
+/** For all topics except the events. Only sealed segments are compacted or trimmed, and opening a partition reads all remaining states. */
 const SEGMENT_BYTES = 8 * 1024 * 1024
-/** To find one state its whole batch is read, and its checksum is computed. */
+/** Small, because looking up one state reads and checksums its whole batch. */
 const STATES_BATCH_BYTES = 2048
-/** The producer that writes a partition, and the group that assigns the partitions. */
+/** The name of the producer that writes a partition, and of the group that assigns the partitions. */
 const NAME = 'entities'
 
 export { NAME as ENTITIES_GROUP }
@@ -52,7 +52,7 @@ export async function openEntityLog(
     durability: events.config.durability,
   }
   const [states, answers, inbox] = await Promise.all([
-    // Events are removed for what a state says of them, so no power failure may take the state.
+    // Events are trimmed once a state includes them, so states must survive a power failure.
     open(`${name}.states`, 'states', { ...small, durability: 'disk', cleanup: 'compact' }),
     open(`${name}.answers`, 'answers', small),
     open(`${name}.inbox`, 'inbox', small),
@@ -71,7 +71,7 @@ export async function openEntityLog(
   }
 }
 
-/** As a consumer of the inbox whose shards read for themselves. */
+/** Joins the inbox's consumer group for the assignment only. The shards read the inbox themselves. */
 async function join(inbox: Topic<unknown>, onChange: () => void): Promise<Member> {
   const { client, access, place } = inbox.parts
   const { groups } = access
@@ -155,7 +155,7 @@ export class TopicPartition implements LogPartition {
     if (before > this.#topic.offsets()[this.#partition].first) await this.#topic.trimAsOwner(this.#partition, before)
   }
 
-  /** It takes values that are encoded already, so that one which cannot be stored is refused before it has a sequence. */
+  /** The producer takes encoded values, so that a value that cannot be stored is refused before it gets a sequence. */
   #producer(producerId: string | undefined): OwnProducer<Uint8Array> {
     const { client, place } = this.#topic.parts
     return encodedProducer(client, place, this.#partition, producerId)
@@ -164,7 +164,7 @@ export class TopicPartition implements LogPartition {
 
 type Headers = Record<string, unknown>
 
-/** An idempotent producer is given each record's sequence, so that none is accepted if one before it is missing. */
+/** Passes each record's sequence to an idempotent producer, so that no record is accepted if an earlier one is missing. */
 class ProducerWriter implements SoleWriter {
   readonly producerId: number
   readonly sequenceFirst: number
@@ -192,7 +192,7 @@ class ProducerWriter implements SoleWriter {
         const options = { key, headers: headers && this.#encoded(headers), sequence: this.#sequenceNext }
         const isLast = index === records.length - 1
         this.#sequenceNext += values.length
-        // The last one's acknowledgement stands for all, because sequences tie them together.
+        // Sequences allow no gaps, so the last acknowledgement covers all records.
         if (values.length > 1) last = producer.appendBatch(values, options)
         else if (isLast || !producer.sendWithoutYielding(values[0], options)) last = producer.append(values[0], options)
         else last = undefined
@@ -220,7 +220,7 @@ class ProducerWriter implements SoleWriter {
   }
 
   #maybeEndBatch(bytes: number): void {
-    this.#batchBytes += bytes + RECORD_BYTES_BESIDE
+    this.#batchBytes += bytes + RECORD_OVERHEAD_BYTES
     if (this.#batchBytes >= this.#batchBytesMax) this.#endBatch()
   }
 
@@ -230,8 +230,8 @@ class ProducerWriter implements SoleWriter {
   }
 }
 
-/** About what a record's own header, its headers and its padding take. */
-const RECORD_BYTES_BESIDE = 32
+/** Approximate size of a record's fixed header, headers and padding. */
+const RECORD_OVERHEAD_BYTES = 32
 
 function lost(name: string, from: number, to: number): WalrusError {
   return new WalrusError(

@@ -1,4 +1,4 @@
-// The keys of one partition that are in memory. It loads their states, stores them again, and drops the entries that nothing needs.
+// The in-memory keys of one partition. Loads and saves their states, and drops entries that are no longer needed.
 
 import { isPromise } from '@walrus-log/core'
 import { type VersionHeaders, versionHeaders } from '../../journal/versions.js'
@@ -18,54 +18,54 @@ import type { TurnWriter } from './turn-writer.js'
 
 /** How many entities a checkpoint loads and saves at once. Messages are handled between these steps. */
 const SAVES_AT_ONCE = 512
-/** Fewer where `replayMax` is small, so that small partitions take the same path as large ones. */
+/** A small `replayMax` gives smaller steps, so that small partitions exercise the same path as large ones. */
 const STEPS_MIN = 16
 
-/** Where the partition's store stands now. */
+/** The current position of the partition's store. */
 export interface StoreProgress {
   checkpoint(): Checkpoint
   /** The end of the acknowledged events. */
   eventsEnd(): number
-  /** Why nothing more is written. */
+  /** Set once the store has stopped writing. */
   failure(): Error | undefined
   /** See `CrashGuard.guardLoad`. */
   guardLoad(key: string, load: () => Promise<void> | undefined): Promise<void> | undefined
 }
 
-/** Owned by a `PartitionStore`, whose invariants it keeps. */
+/** Owned by a `PartitionStore`, whose invariants it maintains. */
 export class EntryTable {
-  readonly #kind: EntityType
+  readonly #type: EntityType
   readonly #log: EntityPartition
   readonly #progress: StoreProgress
   readonly #entries = new Map<string, Entry>()
-  /** By key, also of passivated entities: how many of its reminders are failing. An opening loads each such key. */
+  /** The number of failing reminders by key, including passivated entities. Each such key is loaded when the partition is opened. */
   readonly #failing = new Map<string, number>()
   readonly #lookup: RecordLookup<StoredRecord>
   readonly #version: VersionHeaders | undefined
   #states!: TurnWriter
   #index!: StateIndex
   #loader!: EntityLoader
-  /** The records that the opening found after the checkpoint. Kept until the next checkpoint. */
+  /** The records that followed the checkpoint when the partition was opened. Kept until the next checkpoint. */
   #backlog: Record<keyof Position, Backlog> | undefined
-  /** States that share the object are spared its encoding. */
+  /** States that share this object encode their headers only once. */
   #plainHeaders: StateHeaders | undefined
 
-  constructor(kind: EntityType, log: EntityPartition, progress: StoreProgress) {
-    this.#kind = kind
+  constructor(type: EntityType, log: EntityPartition, progress: StoreProgress) {
+    this.#type = type
     this.#log = log
     this.#progress = progress
-    this.#version = versionHeaders(kind.options)
+    this.#version = versionHeaders(type.options)
     this.#lookup = log.states.lookup()
   }
 
-  /** The store has read the states. */
+  /** Called once the store has read the states. */
   open(states: TurnWriter, index: StateIndex, claimVersion: () => Promise<void> | undefined): void {
     this.#states = states
     this.#index = index
-    this.#loader = new EntityLoader(this.#kind, this.#log, index, this.#lookup, claimVersion)
+    this.#loader = new EntityLoader(this.#type, this.#log, index, this.#lookup, claimVersion)
   }
 
-  /** For the opening to fill. */
+  /** Filled while the partition is being opened. */
   backlog(random: () => number): Record<keyof Position, Backlog> {
     this.#backlog ??= { events: new Backlog(random), answers: new Backlog(random) }
     return this.#backlog
@@ -86,12 +86,11 @@ export class EntryTable {
     return this.#entries.has(key)
   }
 
-  /** Each entry has to be loaded again. */
   unloadAll(): void {
     for (const entry of this.#entries.values()) entry.memory = undefined
   }
 
-  /** Closes the files that it has read states from, which compaction may have replaced. */
+  /** Closes the files that states were read from, because compaction may have replaced them. */
   rest(): void {
     this.#lookup.rest()
   }
@@ -100,14 +99,14 @@ export class EntryTable {
     return this.#index.due
   }
 
-  /** The key of a state that `due` has named. Undefined if compaction has removed that state. */
+  /** The key of a state that `due` returned. Undefined if compaction has removed that state. */
   keyOfState(number: number): string | undefined | Promise<string | undefined> {
     const keyOf = (found: FoundRecord<StoredRecord> | undefined) => found && keyText(found.record.key!)
     const found = this.#lookup.get(this.#index.locationOf(number).offset)
     return isPromise(found) ? found.then(keyOf) : keyOf(found)
   }
 
-  /** Brings the item of a loaded key up to date. */
+  /** Updates a loaded key's item in `due`. */
   trackReminders(entry: Entry): void {
     const { key, memory, busyReminders } = entry
     if (memory !== undefined && !this.#correctReminders(entry)) this.due.setKey(key, memory.dueMs(busyReminders))
@@ -130,7 +129,7 @@ export class EntryTable {
     return { failing, overdue }
   }
 
-  /** Returns whether it had times that were chosen while the clock was ahead. */
+  /** Corrects reminder times that were computed while the clock was ahead. Returns whether there were any. */
   #correctReminders(entry: Entry): boolean {
     const { key, memory, busyReminders } = entry
     if (!memory?.reminders?.correct(thisClock.dateMs(), busyReminders)) return false
@@ -139,7 +138,7 @@ export class EntryTable {
     return true
   }
 
-  /** The key's entry, which stays until `unpin`. */
+  /** Returns the key's entry, which stays in memory until `unpin`. */
   pin(key: string): Entry {
     const entry = this.entryOf(key)
     entry.pins++
@@ -150,7 +149,7 @@ export class EntryTable {
     if (--entry.pins === 0 && entry.holder === undefined) this.letGo(entry)
   }
 
-  /** Nothing of the entity is in flight. Its entry is dropped once its state is stored; until then it is activated from memory. */
+  /** Called when the entity has nothing in flight. The entry is dropped once its state is stored; until then it can be reactivated from memory. */
   letGo(entry: Entry): void {
     entry.holder = undefined
     if (entry.busyReminders !== undefined) {
@@ -161,20 +160,20 @@ export class EntryTable {
     this.#maybeDrop(entry)
   }
 
-  /** Gives the entry its `memory`. Throws, or rejects, where its state cannot be read or an event cannot be applied. */
+  /** Sets the entry's `memory`. Throws or rejects if its state cannot be read or an event cannot be applied. */
   load(entry: Entry): Promise<void> | undefined {
     if (entry.memory !== undefined || entry.loading !== undefined) return entry.loading
     this.takeBacklog(entry)
     return this.#loader.load(entry)
   }
 
-  /** The same for a load that no message has asked for, and that the next shard would repeat if it crashed. */
+  /** Like `load`, for a load outside any message, which the next shard would repeat after a crash. */
   loadGuarded(entry: Entry): Promise<void> | undefined {
     if (entry.memory !== undefined || entry.loading !== undefined) return entry.loading
     return this.#progress.guardLoad(entry.key, () => this.load(entry))
   }
 
-  /** The caller gives it a holder, or something that is unsaved. */
+  /** Returns or creates the key's entry. The caller must give a new entry a holder or unsaved data. */
   entryOf(key: string): Entry {
     let entry = this.#entries.get(key)
     if (entry === undefined) {
@@ -198,18 +197,18 @@ export class EntryTable {
     this.#entries.delete(entry.key)
     if (entry.memory === undefined || !this.#progress.checkpoint().hasControl) return
     this.#noteFailing(entry)
-    // Its state's item takes over.
+    // The item of its stored state replaces the item of the key.
     this.#index.setDue(entry.keyBytes, entry.memory.dueMs())
     this.due.setKey(entry.key, Number.POSITIVE_INFINITY)
   }
 
-  /** A state that cannot be stored stays in memory, and its events in the log. */
+  /** If the state cannot be stored, it stays in memory and its events stay in the log. */
   #save(entry: Entry): void {
-    // An opening unloads the entries that it has left behind.
+    // Entries that could not be saved while the partition was being opened have been unloaded.
     if (this.#progress.failure() !== undefined || entry.memory === undefined) return
     const { keyBytes } = entry
-    const { keepDeletedMs } = this.#kind.settings
-    // An opening recognizes wrong times by the date of their state, which is about to be a right one.
+    const { keepDeletedMs } = this.#type.settings
+    // Correct them now: wrong times are detected on open by the state's future timestamp, and the new state will not have one.
     this.#correctReminders(entry)
     if (entry.memory.isDeleted && keepDeletedMs !== undefined)
       entry.memory.expiresMs ??= thisClock.dateMs() + keepDeletedMs
@@ -217,7 +216,7 @@ export class EntryTable {
     if (this.#plainHeaders?.at !== at) this.#plainHeaders = { at, ...this.#version }
     let stored: ReturnType<typeof stateRecord>
     try {
-      stored = stateRecord(entry.memory, this.#kind.options, keyBytes.length, this.#plainHeaders)
+      stored = stateRecord(entry.memory, this.#type.options, keyBytes.length, this.#plainHeaders)
     } catch (error) {
       this.#leaveBehind(entry, error)
       return
@@ -239,16 +238,16 @@ export class EntryTable {
     const { events, answers } = this.#progress.checkpoint()
     entry.behindFrom = { events, answers }
     warn(
-      `no state of ${JSON.stringify(entry.key)} in ${this.#log.states.name} could be stored, its events are kept`,
+      `the state of ${JSON.stringify(entry.key)} could not be stored in ${this.#log.states.name}, so its events are kept`,
       error,
     )
   }
 
-  /** Stores every changed state. Throws where the store has failed. */
+  /** Stores every changed state. Throws if the store has failed. */
   async saveChanged(): Promise<void> {
     await this.#saveAll(this.#entriesOfBacklog())
     this.#backlog = undefined
-    // Only now, because an entity that was activated meanwhile has taken its own records from the backlog.
+    // Second, because an entity that was activated in the meantime has taken its own records from the backlog.
     await this.#saveAll([...this.#entries.values()].filter(isUnsaved))
   }
 
@@ -270,9 +269,9 @@ export class EntryTable {
     }
   }
 
-  /** Throws where the store has failed. */
+  /** Throws if the store has failed. */
   async #saveAll(entries: Iterable<Entry>): Promise<void> {
-    const atOnce = Math.min(SAVES_AT_ONCE, Math.ceil(this.#kind.settings.replayMax / STEPS_MIN))
+    const atOnce = Math.min(SAVES_AT_ONCE, Math.ceil(this.#type.settings.replayMax / STEPS_MIN))
     const saving: (Promise<void> | undefined)[] = []
     const settle = async (): Promise<void> => {
       await Promise.all(saving.splice(0).filter((loading) => loading !== undefined))
@@ -285,7 +284,7 @@ export class EntryTable {
   }
 
   #loadAndSave(entry: Entry): Promise<void> | undefined {
-    // Its state was stored meanwhile, and the key may have another entry by now; or it stays behind.
+    // Skip it if it was saved in the meantime (the key may have a new entry by now), or if it remains `behind`.
     if (!isUnsaved(entry) || entry.unreadTo !== undefined) return undefined
     const save = (): undefined => {
       if (entry.isChanged) this.#save(entry)

@@ -2,31 +2,31 @@ import type { StoredRecord } from './entity-log.js'
 import type { EntityState } from './entity-state.js'
 import type { Position } from './states.js'
 
-/** One key, while more is known of it than its stored state, or an entity holds it. */
+/** The in-memory record of one key. It exists while the key has unsaved data, or while an entity holds it. */
 export class Entry {
   readonly key: string
   readonly keyBytes: Uint8Array
   /** Undefined until it is loaded. */
   memory: EntityState | undefined
   loading: Promise<void> | undefined
-  /** What it has taken from the backlog, until a state has that. */
+  /** Records taken from the backlog. Kept until a stored state includes them. */
   events: StoredRecord[] | undefined
   answers: StoredRecord[] | undefined
-  /** Where no state could be written for a checkpoint: its stored state lacks what came from here on. */
+  /** Set if its state could not be written for a checkpoint. The stored state lacks the records from this position on. */
   behindFrom: Position | undefined
-  /** Its records from `behindFrom` up to here are still to be looked for. */
+  /** Its records from `behindFrom` up to this position have not been read yet. */
   unreadTo: Position | undefined
-  /** Whether `memory` has something that no state has, written or on its way. */
+  /** Whether `memory` has changes that no stored or in-flight state includes. */
   isChanged = false
-  /** States on their way. */
+  /** The number of state records in flight. */
   saves = 0
-  /** Commands whose events are on their way. */
+  /** The number of commands whose events are in flight. */
   appends = 0
-  /** Reminders and deletions that work with it. It is not dropped meanwhile. */
+  /** The number of reminder checks and deletions that are using it. A pinned entry is not dropped. */
   pins = 0
   /** The names of its reminders that are being changed or handled. */
   busyReminders: { has(name: string): boolean } | undefined
-  /** The shard's entity, from `entryOf` until `letGo`. */
+  /** The shard's entity, from `entryOf` until `release`. */
   holder: object | undefined
 
   constructor(key: string) {

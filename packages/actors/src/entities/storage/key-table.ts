@@ -1,17 +1,17 @@
-const SLOTS_FIRST = 1024
-/** Above this share of taken slots the table doubles: a key takes 21 to 43 bytes. */
+const INITIAL_SLOTS = 1024
+/** The table doubles above this load factor, so a key takes 21 to 43 bytes. */
 const LOAD_MAX = 0.75
-/** Below this share it halves. */
+/** The table halves below this load factor. */
 const LOAD_MIN = 0.125
-/** This many keys are put in together, because the processor then waits for their slots' memory at the same time. */
+/** Keys are inserted in batches of this size, so that their cache misses overlap. */
 const QUEUED_MAX = 64
 
-/** Slots of 16 bytes, so that each lies in one cache line: two words of a hash, and an offset that is one more than it is. */
+/** Slots of 16 bytes, so that each fits in one cache line: two hash words, and the offset plus one. */
 class Slots {
   readonly count: number
-  /** Of slot n at 4n and 4n + 1. */
+  /** The hash of slot n is at 4n and 4n + 1. */
   readonly hashes: Int32Array
-  /** Of slot n at 2n + 1. */
+  /** The offset of slot n is at 2n + 1. */
   readonly offsets: Float64Array
 
   constructor(count: number) {
@@ -21,7 +21,7 @@ class Slots {
     this.offsets = new Float64Array(this.hashes.buffer)
   }
 
-  /** The hash's slot, or the free one where it would go. */
+  /** Returns the slot that holds this hash, or the free slot where it would be inserted. */
   find(low: number, high: number): number {
     const { hashes, offsets } = this
     const mask = this.count - 1
@@ -44,7 +44,7 @@ class Slots {
     offsets[2 * hole + 1] = 0
   }
 
-  /** Takes over what the first `count` slots of others have. Returns how many of their keys are new. */
+  /** Inserts the first `count` slots of another table. Returns the number of new keys. */
   take({ hashes, offsets }: Slots, count: number): number {
     let added = 0
     for (let from = 0; from < count; from++) {
@@ -60,25 +60,25 @@ class Slots {
 }
 
 /**
- * The offset of each key's newest state, without the keys: a slot has 64 bits of a key's hash, and the offset. Code that reads a state
- * compares its key, because two of a million keys have the same hash in one table out of 40 million. The hash has a secret, so that
- * an attacker cannot look for such keys. Pure.
+ * Maps each key to the offset of its newest state, without storing the keys: a slot holds a 64-bit hash and the offset. Readers must
+ * compare the state's key, because one in 40 million tables of a million keys has a collision. The hash is keyed with a secret, so that an
+ * attacker cannot search for collisions. Pure.
  *
- * Invariants: `#size <= LOAD_MAX * #slots.count`; a key lies in the first slot from its hash on that was free; the offset of a free slot
- * is 0; the first `#queued` slots of `#queue` are newer than `#slots`.
+ * Invariants: `#size <= LOAD_MAX * #slots.count`; keys are placed by linear probing; the offset of a free slot is 0; the first `#queued`
+ * slots of `#queue` are newer than `#slots`.
  */
 export class KeyTable {
   readonly #secret: Int32Array
   readonly #queue = new Slots(QUEUED_MAX)
   #queued = 0
-  #slots = new Slots(SLOTS_FIRST)
+  #slots = new Slots(INITIAL_SLOTS)
   #size = 0
 
   constructor(secret: readonly [number, number]) {
     this.#secret = Int32Array.from(secret)
   }
 
-  /** With a secret that chance has chosen. */
+  /** Creates a table with a random secret. */
   static by(random: () => number): KeyTable {
     return new KeyTable([(random() * 2 ** 32) | 0, (random() * 2 ** 32) | 0])
   }
@@ -88,21 +88,20 @@ export class KeyTable {
     return this.#size
   }
 
-  /** -1: the key has no state. */
+  /** Returns -1 if the key has no state. */
   get(key: Uint8Array): number {
     this.#putQueued()
     halfSipHash(key, 0, key.length, this.#secret, hash, 0)
     return this.#slots.offsets[2 * this.#slots.find(hash[0], hash[1]) + 1] - 1
   }
 
-  /** The key is all of the bytes, or `length` of them from `from` on. */
+  /** The key is the `length` bytes that start at `from`. */
   set(bytes: Uint8Array, offset: number, from = 0, length = bytes.length): void {
     halfSipHash(bytes, from, length, this.#secret, this.#queue.hashes, 4 * this.#queued)
     this.#queue.offsets[2 * this.#queued + 1] = offset + 1
     if (++this.#queued === QUEUED_MAX) this.#putQueued()
   }
 
-  /** The key is as for `set`. */
   delete(bytes: Uint8Array, from = 0, length = bytes.length): void {
     this.#putQueued()
     halfSipHash(bytes, from, length, this.#secret, hash, 0)
@@ -110,12 +109,12 @@ export class KeyTable {
     const slot = slots.find(hash[0], hash[1])
     if (slots.offsets[2 * slot + 1] === 0) return
     slots.vacate(slot)
-    if (--this.#size >= LOAD_MIN * slots.count || slots.count === SLOTS_FIRST) return
+    if (--this.#size >= LOAD_MIN * slots.count || slots.count === INITIAL_SLOTS) return
     this.#slots = new Slots(slots.count / 2)
     this.#slots.take(slots, slots.count)
   }
 
-  /** Shows the offset of each key, in no particular order. */
+  /** Visits the offset of each key, in no particular order. */
   forEach(visit: (offset: number) => void): void {
     this.#putQueued()
     const { offsets } = this.#slots
@@ -137,8 +136,8 @@ export class KeyTable {
 const hash = new Int32Array(2)
 
 /**
- * HalfSipHash-2-4, the algorithm of Jean-Philippe Aumasson and Daniel J. Bernstein, which needs only 32-bit words. Writes its two words
- * from `into[to]` on.
+ * HalfSipHash-2-4, the algorithm of Jean-Philippe Aumasson and Daniel J. Bernstein, which needs only 32-bit words. Writes the result to
+ * `into[to]` and `into[to + 1]`.
  */
 export function halfSipHash(
   bytes: Uint8Array,
@@ -152,7 +151,7 @@ export function halfSipHash(
   let v1 = secret[1] ^ 0xee
   let v2 = secret[0] ^ 0x6c79_6765
   let v3 = secret[1] ^ 0x7465_6462
-  // A step for each word, of which the last has the rest and the length; then one for each half of the output.
+  // One step per input word, where the last word holds the remaining bytes and the length. Then one step per output word.
   const words = (length >>> 2) + 1
   for (let step = 0; step < words + 2; step++) {
     const at = from + 4 * step

@@ -1,17 +1,17 @@
 import { assert, WalrusError } from '@walrus-log/core'
 import type { LogPartition, SoleWriter } from './entity-log.js'
 
-/** Records from this sequence on, up to the next run, are at consecutive offsets. */
+/** The records from this sequence up to the next run have consecutive offsets. */
 interface Run {
   readonly sequence: number
   readonly offset: number
 }
 
 /**
- * The offsets of the records that one writer has appended, by their sequences. An acknowledgement may lack the offset, and records of
- * others may lie between the writer's own. In both cases the offsets are read from the log, and never guessed.
+ * Maps the sequences of one writer's records to their offsets. An acknowledgement may lack the offset, and other writers' records may be
+ * interleaved. In both cases the offsets are read from the log, and never guessed.
  *
- * Invariants: `#runs` ascend; they place every record below `#sequenceEnd` that compaction has left; all later records are at or above
+ * Invariants: `#runs` ascend; they locate every record below `#sequenceEnd` that compaction has kept; all later records are at or above
  * `#offsetEnd`.
  */
 export class OwnOffsets {
@@ -21,7 +21,7 @@ export class OwnOffsets {
   #sequenceEnd: number
   #offsetEnd: number
 
-  /** `offsetEnd`: where the partition ended after the writer had taken it, and before its first append. */
+  /** `offsetEnd`: the end of the partition after the writer acquired it, and before its first append. */
   constructor(partition: LogPartition, writer: SoleWriter, offsetEnd: number) {
     this.#partition = partition
     this.#writer = writer
@@ -30,7 +30,7 @@ export class OwnOffsets {
     this.#runs = [{ sequence: writer.sequenceFirst, offset: offsetEnd }]
   }
 
-  /** Of a record that `place` has covered. */
+  /** The record must have been covered by a call to `place`. */
   offsetOf(sequence: number): number {
     assert(sequence < this.#sequenceEnd, 'a record is placed before its offset is used')
     const runs = this.#runs
@@ -39,7 +39,7 @@ export class OwnOffsets {
     return runs[index].offset + sequence - runs[index].sequence
   }
 
-  /** The records below `sequenceEnd` are stored, and end at `offsetEnd` if that is known. Calls do not overlap. */
+  /** Notes that the records below `sequenceEnd` are stored, and end at `offsetEnd` if that is known. Calls must not overlap. */
   place(sequenceEnd: number, offsetEnd: number | undefined): Promise<void> | undefined {
     if (sequenceEnd <= this.#sequenceEnd) return undefined
     if (offsetEnd !== this.#offsetEnd + sequenceEnd - this.#sequenceEnd) return this.#read(sequenceEnd)
@@ -51,7 +51,7 @@ export class OwnOffsets {
   /** Reads to the end, because the acknowledgements that follow usually lack their offsets too. */
   async #read(sequenceEnd: number): Promise<void> {
     const partition = this.#partition
-    // Brings this process's view of the end up to date, which an acknowledgement without an offset does not.
+    // Refresh this process's view of the end, which an acknowledgement without an offset does not update.
     await partition.ends()
     for await (const batch of partition.read(this.#offsetEnd)) {
       if (batch.producerId !== this.#writer.producerId) continue

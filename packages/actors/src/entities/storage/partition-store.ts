@@ -18,18 +18,17 @@ import { CHECKPOINT_KEY, type Checkpoint, type CrashMarks, encodeCheckpoint, isR
 import { Trimmer } from './trimming.js'
 import { TurnWriter } from './turn-writer.js'
 
-/** What a store needs of its thread. */
 export interface ClockAndChance {
   nowMs(): number
   random(): number
 }
 
-/** What a store needs of its shard's `CrashGuard`. */
+/** The part of the shard's `CrashGuard` that the store uses. */
 interface Guard extends Pick<StoreProgress, 'guardLoad'> {
   open(marks: CrashMarks | undefined): void
 }
 
-/** A class for the reason that `PromiseAsker` gives. */
+/** A class instead of an object literal; see `PromiseAsker` for the reason. */
 class NewEvents implements NewRecords {
   readonly key: Uint8Array
   readonly headers: EventHeaders | undefined
@@ -49,11 +48,11 @@ class NewEvents implements NewRecords {
 const NO_HEADERS: EventHeaders = {}
 
 /**
- * Knows no actor. Owned by the partition's shard.
+ * Owned by the partition's shard. It does not depend on actors.
  *
  * Invariants: every event below `#checkpoint.events` is in its key's stored state, or the key is in `#checkpoint.behind`; a key without
- * an entry has all its events in its stored state and in the backlog; an entry's `memory` has all its events below `#eventsEnd`, and no
- * others; so a state is written only of acknowledged events.
+ * an entry has all its events in its stored state or in the backlog; an entry's `memory` includes exactly its events below `#eventsEnd`,
+ * so a stored state includes only acknowledged events.
  */
 export class PartitionStore {
   epoch = 0
@@ -61,12 +60,12 @@ export class PartitionStore {
   inboxEnd = 0
   readonly entries: EntryTable
   #guard: Guard | undefined
-  readonly #kind: EntityType
+  readonly #type: EntityType
   readonly #log: EntityPartition
   readonly #services: ClockAndChance
   readonly #onFailure: (error: Error) => void
   readonly #trimmer: Trimmer
-  /** What `close` releases, even if `open` has failed. */
+  /** Closed by `close`, even if `open` failed. */
   #writers: (SoleWriter | TurnWriter)[] = []
   #events!: TurnWriter
   #states!: TurnWriter
@@ -79,35 +78,35 @@ export class PartitionStore {
   #moving: Promise<void> | undefined
   #failure: Error | undefined
 
-  /** `onFailure`: an append has failed, and nothing more is written. */
-  constructor(kind: EntityType, partition: number, services: ClockAndChance, onFailure: (error: Error) => void) {
-    this.#kind = kind
-    this.#log = kind.log.partitions[partition]
+  /** `onFailure` is called when an append fails. Nothing is written after that. */
+  constructor(type: EntityType, partition: number, services: ClockAndChance, onFailure: (error: Error) => void) {
+    this.#type = type
+    this.#log = type.log.partitions[partition]
     this.#services = services
-    this.#version = versionHeaders(kind.options)
+    this.#version = versionHeaders(type.options)
     this.#onFailure = onFailure
-    this.entries = new EntryTable(kind, this.#log, {
+    this.entries = new EntryTable(type, this.#log, {
       checkpoint: () => this.#checkpoint,
       eventsEnd: () => this.#eventsEnd,
       failure: () => this.#failure,
       guardLoad: (key, load) => (this.#guard === undefined ? load() : this.#guard.guardLoad(key, load)),
     })
-    this.#trimmer = new Trimmer(kind, this.#log)
+    this.#trimmer = new Trimmer(type, this.#log)
   }
 
   /** Fences the previous shard, and only then reads what that shard has written. */
   async open(guard?: Guard): Promise<void> {
     const { events, states, answers } = this.#log
-    // Answers first: the previous shard is silent from then on, so it shows no state that this one changes.
+    // Fence the answers first, so that the previous shard cannot reply from a state that this one changes.
     const taken: SoleWriter[] = []
     this.#writers = taken
     for (const partition of [answers, events, states]) taken.push(await partition.take())
     const [answersEnds, eventsEnds, statesEnds] = await Promise.all([answers.ends(), events.ends(), states.ends()])
-    const gathering = (partition: LogPartition, writer: SoleWriter, end: number): TurnWriter =>
+    const turnWriter = (partition: LogPartition, writer: SoleWriter, end: number): TurnWriter =>
       new TurnWriter(partition, writer, end, (error) => this.#fail(error))
-    this.#answers = gathering(answers, taken[0], answersEnds.next)
-    this.#events = gathering(events, taken[1], eventsEnds.next)
-    this.#states = gathering(states, taken[2], statesEnds.next)
+    this.#answers = turnWriter(answers, taken[0], answersEnds.next)
+    this.#events = turnWriter(events, taken[1], eventsEnds.next)
+    this.#states = turnWriter(states, taken[2], statesEnds.next)
     this.#writers = [this.#answers, this.#events, this.#states]
     const found = await readStates(
       states,
@@ -115,7 +114,7 @@ export class PartitionStore {
       eventsEnds.next,
       answersEnds,
       this.#services.random,
-      this.#kind.options,
+      this.#type.options,
     )
     this.epoch = answersEnds.next
     this.entries.open(this.#states, found.index, () => this.#claimVersion())
@@ -126,7 +125,7 @@ export class PartitionStore {
     guard?.open(found.checkpoint.marks)
     for (const [key, from] of found.checkpoint.behind) {
       Object.assign(this.entries.entryOf(key), { behindFrom: from, unreadTo: found.checkpoint })
-      // Only its unread events tell whether it has reminders.
+      // Only its unread events show whether it has reminders.
       if (found.checkpoint.hasControl) this.entries.due.lowerKey(key, 0)
     }
     const forgotten = new Map<string, number>()
@@ -135,7 +134,7 @@ export class PartitionStore {
     await Promise.all([...found.deleted].map((key) => this.#deleteAgain(this.entries.entryOf(key))))
   }
 
-  /** The log has lost events that the key's tombstone knew. The new tombstone keeps the next opening from doing this again. */
+  /** Repeats a deletion whose tombstone is ahead of the events, which the log has lost. The new tombstone prevents another repeat. */
   async #deleteAgain(entry: Entry): Promise<void> {
     const error = await this.appendDeletion(entry, undefined)
     if (error !== undefined) throw error
@@ -143,8 +142,8 @@ export class PartitionStore {
   }
 
   /**
-   * Groups the records after the checkpoint by key. They are applied when an entity is activated, or at the next checkpoint. `forgotten` has
-   * for each deleted key where its forgotten answers end.
+   * Groups the records after the checkpoint by key. They are applied when an entity is activated, or at the next checkpoint. `forgotten`
+   * maps each deleted key to the end offset of its forgotten answers.
    */
   async #replay(what: 'events' | 'answers', end: number, forgotten: Map<string, number>): Promise<void> {
     const moveTo = (offset: number): void => {
@@ -155,14 +154,14 @@ export class PartitionStore {
       const backlog = this.entries.backlog(this.#services.random)
       for (const record of batch) {
         const { key, offset } = record
-        // A shard that took the partition since is writing.
+        // A newer shard has acquired the partition and is writing.
         if (offset >= end) return moveTo(end)
         moveTo(offset + 1)
         if (what === 'answers') this.#trimmer.answers.add(key, record.bytes, offset + 1)
         if (key === null || isRedriven(record)) continue
         if (what === 'events') this.#noteReplayed(key, record, forgotten)
         else if (forgotten.size > 0 && isForgotten(record, forgotten.get(keyText(key)))) continue
-        // An answer without an id only ends what the key's events have begun.
+        // An answer without an id matters only if it completes a message that stored events for this key.
         const isWanted =
           what === 'events' ||
           record.headers?.['id'] !== undefined ||
@@ -170,10 +169,10 @@ export class PartitionStore {
           this.entries.has(keyText(key))
         if (isWanted) backlog[what].add(key, record)
       }
-      // Only where the states were lost is there more than memory should hold.
-      if (this.#recordsToReplay() <= 2 * this.#kind.settings.replayMax) continue
+      // The backlog exceeds this limit only if the states were lost.
+      if (this.#recordsToReplay() <= 2 * this.#type.settings.replayMax) continue
       await this.#moveCheckpoint()
-      // These were left behind, and further records of theirs may follow.
+      // The remaining entries could not be saved, and more of their records may follow.
       this.entries.unloadAll()
     }
     moveTo(end)
@@ -181,8 +180,8 @@ export class PartitionStore {
 
   #noteReplayed(key: Uint8Array, record: StoredRecord, forgotten: Map<string, number>): void {
     const headers: EventHeaders | null = record.headers
-    // The states know the version, unless they were deleted, or are older than the events as in a backup.
-    requireKnownVersion(this.#kind.options, versionOf(headers), this.#log.events.name)
+    // The checkpoint has the version too, but the states may have been deleted, or may be older than the events, as in a backup.
+    requireKnownVersion(this.#type.options, versionOf(headers), this.#log.events.name)
     if (headers?.reminders === undefined && headers?.deleted === undefined) return
     this.#claimControl()
     if (headers.deleted === undefined) {
@@ -195,7 +194,7 @@ export class PartitionStore {
     const version = this.#version?.v
     if (this.#checkpoint.version !== version) {
       this.#checkpoint = { ...this.#checkpoint, version }
-      // If the append fails, so does the store.
+      // A failed append already fails the store.
       this.#claiming = this.#appendCheckpoint()
         .catch(ignore)
         .then(() => {
@@ -205,21 +204,21 @@ export class PartitionStore {
     return this.#claiming
   }
 
-  /** Earlier releases would lose reminders and deletions. So no such record is appended before a checkpoint keeps those releases out. */
+  /** Earlier releases would lose reminders and deletions, so such records wait for a checkpoint that those releases cannot open. */
   #claimControl(): void {
     if (this.#checkpoint.hasControl) return
     this.#checkpoint = { ...this.#checkpoint, hasControl: true }
     this.#events.holdUntil(this.#appendCheckpoint())
   }
 
-  /** Resolves when they are durable. */
+  /** Resolves when the marks are durable. */
   storeMarks(marks: CrashMarks | undefined): Promise<void> {
     const { marks: _earlier, ...checkpoint } = this.#checkpoint
     this.#checkpoint = marks === undefined ? checkpoint : { ...checkpoint, marks }
     return this.#appendCheckpoint()
   }
 
-  /** The decision is settled when its events, which `values` has, are durable and in the entry's memory; or with why they may not be. */
+  /** Appends the encoded events. Settles the decision once they are durable and applied to the entry's memory, or with the append's error. */
   appendEvents(
     entry: Entry,
     values: Uint8Array[],
@@ -244,7 +243,7 @@ export class PartitionStore {
     decision.settle(errorOf(outcome))
   }
 
-  /** The same for a control record. Only a deletion may be for an entry that could not be loaded. */
+  /** Like `appendEvents`, for a control record. Only a deletion may be appended for an entry that could not be loaded. */
   appendControl(entry: Entry, given: EventHeaders, done: (error: Error | undefined) => void): void {
     const headers = { [CONTROL_HEADER]: true, ...given, ...this.#version }
     const { keyBytes: key } = entry
@@ -259,7 +258,7 @@ export class PartitionStore {
         entry.events = [...(entry.events ?? []), { offset, timestamp, key, headers, value: null, bytes: null }]
       } else {
         if (headers.deleted !== undefined)
-          entry.memory.forget(initialState(this.#kind), this.#kind.log.isShared ? timestamp : undefined)
+          entry.memory.forget(initialState(this.#type), this.#type.log.isShared ? timestamp : undefined)
         entry.memory.noteEvents(headers, [], entry.memory.state, timestamp)
         entry.isChanged = true
       }
@@ -269,23 +268,23 @@ export class PartitionStore {
     })
   }
 
-  /** The key has no entity, and no answer on its way. `call` is the number of the message in the inbox. Resolves to why it has failed. */
+  /** The key must have no entity and no answer in flight. `call` is the number of the inbox message. Resolves to the error, if any. */
   appendDeletion(entry: Entry, call: number | undefined): Promise<Error | undefined> {
     const headers = { deleted: this.#answersEnd, ...(call !== undefined && { id: call }) }
     return new Promise((resolve) => this.appendControl(entry, headers, resolve))
   }
 
-  /** The same for an answer. Without an entry it only tells senders the epoch. */
+  /** Like `appendEvents`, for an answer. Without an entry, the record only announces the epoch. */
   appendAnswer(
     entry: Entry | undefined,
     value: Uint8Array,
     headers: AnswerHeaders,
     done: (error: Error | undefined) => void,
   ): void {
-    if (this.#kind.log.isShared) headers.dedups = true
+    if (this.#type.log.isShared) headers.dedups = true
     this.#answers.append({ key: entry?.keyBytes, headers, values: [value] }, (outcome) => {
       if (typeof outcome === 'number') {
-        const { settings } = this.#kind
+        const { settings } = this.#type
         if (entry?.memory !== undefined && noteAnswer(entry.memory, headers, value, settings, Date.now()))
           entry.isChanged = true
         this.#answersEnd = this.#answers.offsetOf(outcome) + 1
@@ -296,7 +295,7 @@ export class PartitionStore {
     })
   }
 
-  /** The shard has read this record of the inbox. Its answer, or the greeting in its place, starts a checkpoint if one is due. */
+  /** Notes that the shard has read this inbox record. Its answer, or the epoch announcement instead, starts a checkpoint if one is due. */
   noteMessage(offset: number, key: Uint8Array | null, bytes: Uint8Array | null): void {
     this.inboxEnd = offset + 1
     this.#trimmer.inbox.add(key, bytes, this.inboxEnd)
@@ -307,13 +306,13 @@ export class PartitionStore {
     return this.#events.settled()
   }
 
-  /** The same for the answers too. */
+  /** Like `eventsSettled`, but also waits for the answers. */
   async settled(): Promise<void> {
     await this.#events.settled()
     await this.#answers.settled()
   }
 
-  /** With `isOrderly`, after all entries were let go: leaves a checkpoint, unless that would take long. Does not reject. */
+  /** With `isOrderly`, all entries must have been released, and a checkpoint is written unless that would be slow. Never rejects. */
   async close(isOrderly: boolean): Promise<void> {
     if (!isOrderly) this.#failure ??= new WalrusError('CLOSED', 'the partition is closed; send the message again')
     // In this order, because the last answers may start a checkpoint.
@@ -329,13 +328,13 @@ export class PartitionStore {
     return this.#eventsEnd - this.#checkpoint.events + this.#answersEnd - this.#checkpoint.answers
   }
 
-  /** At half of what may be replayed, because more comes while the states are written; or earlier, so that large records are trimmed. */
+  /** Checkpoints at half of `replayMax`, because more records arrive while the states are written, or earlier to trim large records. */
   #maybeMoveCheckpoint(): void {
-    if (2 * this.#recordsToReplay() >= this.#kind.settings.replayMax || this.#trimmer.wantsCheckpoint)
+    if (2 * this.#recordsToReplay() >= this.#type.settings.replayMax || this.#trimmer.wantsCheckpoint)
       this.#moveCheckpointSoon()
   }
 
-  /** Stores the states of the keys whose events the opening has found after the checkpoint, so that the states list these keys too. False: there are none. */
+  /** Stores the states of the keys in the backlog, so that the states topic lists them too. Returns false if there are none. */
   storeBacklog(): boolean {
     const hasAny = this.entries.hasEventsInBacklog && this.#failure === undefined
     if (hasAny) this.#moveCheckpointSoon()
@@ -344,10 +343,10 @@ export class PartitionStore {
 
   #moveCheckpointSoon(): void {
     if (this.#moving !== undefined) return
-    // Not at once: the records that were acknowledged together with this one are not in their entries yet.
+    // Deferred, because the records that were acknowledged together with this one have not been applied to their entries yet.
     this.#moving = Promise.resolve()
       .then(async () => {
-        // A burst during a checkpoint must not stay on the disk until the next message.
+        // Otherwise a burst during a checkpoint would stay on disk until the next message.
         do await this.#moveCheckpoint()
         while (this.#trimmer.wantsCheckpoint)
       })
@@ -362,7 +361,7 @@ export class PartitionStore {
     const [events, answers] = [this.#eventsEnd, this.#answersEnd]
     const mark = this.#trimmer.mark(this.inboxEnd)
     await this.entries.saveChanged()
-    // From now on, because a key that is left behind while the record is in flight has all before it in its state.
+    // Set before the append: if a key falls behind while the record is in flight, its state already includes everything up to here.
     this.#checkpoint = { ...this.#checkpoint, events, answers, behind: this.entries.behind() }
     await this.#appendCheckpoint()
     this.#trimmer.trim(this.#checkpoint, mark, this.#services.nowMs())

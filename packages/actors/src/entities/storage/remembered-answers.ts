@@ -1,4 +1,4 @@
-/** An id, its answer, and the second in which it was given, unless that is the previous entry's. Earlier releases store no seconds. */
+/** An id, its answer, and its time in seconds, which is omitted if equal to the previous entry's. Earlier releases store no time. */
 export type StoredAnswer = [id: string, answer: Uint8Array, seconds?: number]
 
 /** How long ids are remembered. */
@@ -8,11 +8,11 @@ export interface IdLimits {
 }
 
 /**
- * Age keeps an id beyond `idsMax` only while an entity's ids and answers take less than this, because each of its state records has
- * them all. That is about 20,000 UUIDs with small answers.
+ * `idsMs` keeps ids beyond `idsMax` only while an entity's ids and answers are within this size, because every state record contains them
+ * all. That is about 20,000 UUIDs with small answers.
  */
 export const IDS_BYTES_MAX = 1024 * 1024
-/** What an entry takes beside its id and its answer. */
+/** The overhead of an entry, excluding its id and answer. */
 const ENTRY_BYTES = 8
 
 /**
@@ -25,7 +25,7 @@ export class RememberedAnswers {
   readonly #entries = new Map<string, StoredAnswer>()
   #bytes = 0
   #oldest: StoredAnswer | undefined
-  /** Kept, because a new iterator would step over all deleted entries again. */
+  /** Reused, because a new iterator would step over all deleted entries again. */
   #rest: Iterator<StoredAnswer> | undefined
 
   constructor(stored: readonly StoredAnswer[] = []) {

@@ -6,8 +6,8 @@ import { unpack } from '../../log/values/msgpack.js'
 import { encodeValue } from '../entity-type.js'
 
 /**
- * As it is stored. `everyMs` is 0 unless it is repeated. `failures`, `retryMs` and `error` are set once its handler has failed, and `retryMs`
- * also by `runReminder`. Earlier releases ignore `flags` and `error`.
+ * The stored form of a reminder. `everyMs` is 0 unless it is periodic. `failures`, `retryMs` and `error` are set once its handler has
+ * failed; `runReminder` also sets `retryMs`. Earlier releases ignore `flags` and `error`.
  */
 export type Reminder = readonly [
   name: string,
@@ -21,47 +21,47 @@ export type Reminder = readonly [
   error?: string | undefined,
 ]
 
-/** `atMs` was at most one period away when it was chosen. */
+/** Flag: `atMs` was at most one period away when it was computed. */
 const WITHIN_PERIOD = 1
-/** Its handler has ended the thread. */
+/** Flag: its handler has crashed the thread. */
 const CRASHED = 2
 
-/** A clock that goes back by less than this only delays reminders. The clocks of a cluster's processes may differ by as much. */
+/** If the clock goes back by less than this, reminders are only delayed. The clocks of a cluster's processes may differ by this much. */
 export const SKEW_MS_MAX = 60_000
 
-/** A reminder is overdue once its next try is further in the past than this. */
+/** A reminder is overdue once its next attempt is more than this far in the past. */
 export const OVERDUE_MS = 60_000
 
-/** The method of the message that makes a reminder due. Like `DELETE_METHOD`, it is no identifier. */
+/** The method of the message that makes a reminder due. Like `DELETE_METHOD`, it is not a valid identifier. */
 export const RUN_METHOD = 'walrus:run-reminder'
 
-/** Sets a reminder, or removes the one of that name. Applying a command's changes twice is harmless, so each of its events has them all. */
+/** Sets a reminder, or removes it by name. Applying a command's changes twice is harmless, so each of its events carries all of them. */
 export type ReminderChange = Reminder | readonly [name: string]
 
-/** A reminder as it is shown to users. */
+/** A reminder that has been set and has not completed. */
 export interface PendingReminder {
-  /** As given to `remind`. */
+  /** The name that was passed to `remind`. */
   name: string
-  /** When it is next tried, in milliseconds since 1970. */
+  /** The time of its next attempt, in milliseconds since 1970. */
   at: number
   /** When it was originally due. Present only while that differs from `at`: after a failure, or after `runReminder`. */
   dueAt?: number
-  /** Its period, if it is repeated. */
+  /** Its period in milliseconds, if it is periodic. */
   everyMs?: number
   /** The handler that it calls. */
   method: string
   /** The handler's arguments. */
   args: unknown[]
-  /** How often its handler has failed in a row. */
+  /** The number of consecutive failures of its handler. */
   failures?: number
   /** The last failure and its cause, limited to 500 bytes. */
   error?: string
 }
 
-/** The pause after a handler's first failure. It doubles with each further one. */
+/** The delay after a handler's first failure. It doubles with each further failure. */
 const RETRY_MS = 1_000
 const RETRY_MS_MAX = 60_000
-/** The pause after a crash. Each attempt may cost all entities of the thread a restart. */
+/** The delay after a crash. It is long because each attempt may restart all entities of the thread. */
 const CRASHED_RETRY_MS = 3_600_000
 
 export const isReminder = (change: ReminderChange): change is Reminder => change.length > 1
@@ -74,7 +74,7 @@ export const hasCrashed = (reminder: Reminder): boolean => ((reminder[7] ?? 0) &
 
 export const retryPauseMs = (failures: number): number => backoffMs(failures - 1, RETRY_MS, RETRY_MS_MAX)
 
-/** About what it takes in a record. Its error is left out, so that a failure cannot make a later `remind` throw. */
+/** Its approximate stored size. The error is excluded, so that a failure cannot make a later `remind` throw. */
 export function bytesOf(change: ReminderChange | undefined): number {
   return change !== undefined && isReminder(change) ? 32 + change[0].length + change[3].length + change[4].length : 0
 }
@@ -90,11 +90,11 @@ export function newReminder(
   return [name, atMs, everyMs, method, args, undefined, undefined, WITHIN_PERIOD]
 }
 
-/** What a handled reminder leaves: nothing, or its first period after now. So missed periods become one, and none is handled twice. */
+/** Removes a handled reminder, or moves it to its first period after now. Missed periods thus collapse into one, and none runs twice. */
 export function afterSuccess(reminder: Reminder, nowMs: number): ReminderChange {
   const [name, atMs, everyMs, method, args] = reminder
   if (everyMs === 0) return [name]
-  // It was run ahead of its time, so the next call is more than a period away, and must not be corrected.
+  // It ran early, so the next call is more than a period away and must not be corrected.
   if (dueMsOf(reminder) < atMs && nowMs < atMs) return [name, atMs + everyMs, everyMs, method, args]
   const periods = Math.max(Math.floor((nowMs - atMs) / everyMs), 0) + 1
   return [name, atMs + periods * everyMs, everyMs, method, args, undefined, undefined, WITHIN_PERIOD]
@@ -108,7 +108,7 @@ export function afterFailure(reminder: Reminder, nowMs: number, isCrash = false,
   return [name, atMs, everyMs, method, args, failures, retryMs, isCrash ? flags | CRASHED : flags & ~CRASHED, error]
 }
 
-/** Brings the next try forward. `atMs` stays, so a period keeps its rhythm. Undefined: it is due already. */
+/** Moves the next attempt to now. `atMs` is unchanged, so a periodic reminder keeps its phase. Returns undefined if it is already due. */
 export function madeDue(reminder: Reminder, nowMs: number): Reminder | undefined {
   const [name, atMs, everyMs, method, args, failures, , flags = 0, error] = reminder
   return dueMsOf(reminder) <= nowMs ? undefined : [name, atMs, everyMs, method, args, failures, nowMs, flags, error]
@@ -129,7 +129,7 @@ export function pendingOf(reminder: Reminder): PendingReminder {
   }
 }
 
-/** The same reminder, unless its next period or its retry is further away than it can have been chosen. A period keeps its rhythm. */
+/** Pulls back a next period or retry that is further away than a correct clock could have set it. A periodic reminder keeps its phase. */
 function corrected(reminder: Reminder, nowMs: number): Reminder {
   if (reminder.length <= 5) return reminder
   const [name, atMs, everyMs, method, args, failures, retryMs, flags = 0, error] = reminder
@@ -156,8 +156,8 @@ export const packChanges = (changes: readonly ReminderChange[]): Uint8Array => e
 const unpackChanges = (packed: Uint8Array): ReminderChange[] => unpack(packed) as ReminderChange[]
 
 /**
- * When the first reminder that these changes set is due, even if a later change removes it; infinite if they set none. A failing one counts
- * as due at once, so that an opening loads its key, and counts it.
+ * The earliest due time among the reminders that these changes set, even if a later change removes it; infinity if they set none. A failing
+ * reminder counts as due immediately, so that its key is loaded and counted when the partition is opened.
  */
 export function earliestOf(packed: Uint8Array): number {
   let earliestMs = Number.POSITIVE_INFINITY
@@ -166,13 +166,13 @@ export function earliestOf(packed: Uint8Array): number {
   return earliestMs
 }
 
-/** Invariants: `#byName` is in the order in which they were set; `bytes` is the sum of their `bytesOf`; `failing` counts those that are. */
+/** Invariants: `#byName` is in the order of setting; `bytes` sums `bytesOf` over it; `failing` counts its failing reminders. */
 export class ReminderSet {
   bytes = 0
   failing = 0
   readonly #byName = new Map<string, Reminder>()
 
-  /** From the header `reminders` of a state. */
+  /** Restores the set from a state's `reminders` header. */
   static restore(packed: Uint8Array | undefined): ReminderSet {
     const set = new ReminderSet()
     set.apply(packed)
@@ -183,7 +183,7 @@ export class ReminderSet {
     return this.#byName.size
   }
 
-  /** The same object for as long as the reminder is unchanged. */
+  /** Returns the same object for as long as the reminder is unchanged. */
   get(name: string): Reminder | undefined {
     return this.#byName.get(name)
   }
@@ -192,7 +192,7 @@ export class ReminderSet {
     return this.#byName.values()
   }
 
-  /** Applies the header `reminders` of an event. */
+  /** Applies an event's `reminders` header. */
   apply(packed: Uint8Array | undefined): void {
     if (packed === undefined) return
     for (const change of unpackChanges(packed)) {
@@ -204,7 +204,7 @@ export class ReminderSet {
     }
   }
 
-  /** The one that is due first, among those that are not busy. */
+  /** The earliest reminder that is not busy. */
   next(busy?: { has(name: string): boolean }): { reminder: Reminder; dueMs: number } | undefined {
     let first: Reminder | undefined
     for (const reminder of this.#byName.values())
@@ -212,7 +212,7 @@ export class ReminderSet {
     return first && { reminder: first, dueMs: dueMsOf(first) }
   }
 
-  /** Corrects the times that were chosen while the clock was ahead, except of busy reminders. Returns whether there were any. */
+  /** Corrects times that were computed while the clock was ahead, except for busy reminders. Returns whether anything changed. */
   correct(nowMs: number, busy?: { has(name: string): boolean }): boolean {
     let isChanged = false
     for (const reminder of this.#byName.values()) {
@@ -228,7 +228,7 @@ export class ReminderSet {
     return packChanges([...this.#byName.values()])
   }
 
-  /** In the order in which they are due. */
+  /** Sorted by due time. */
   list(): PendingReminder[] {
     return [...this.#byName.values()].map(pendingOf).sort((one, other) => one.at - other.at)
   }

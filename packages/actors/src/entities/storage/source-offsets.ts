@@ -1,10 +1,10 @@
-// Decides whether an entity has already handled a record of a subscription.
+// Decides whether an entity has already handled a subscription's record.
 //
-// An entity remembers which records of a source partition have led to an event. The last offset is not enough: a restore, a rescue or a
-// power failure may leave the partition shorter, and new records then get offsets that were used before. But they have a higher epoch, or
-// a later timestamp. So a record counts as handled if one mark covers all three of its numbers. Usually there is a single mark.
+// An entity remembers which records of a source partition have produced an event. The last offset is not enough: a restore, a rescue or a
+// power failure may shorten the partition, and new records then reuse offsets. But those records have a higher epoch or a later timestamp.
+// A record therefore counts as handled if one mark covers its offset, epoch and timestamp. Usually there is a single mark.
 //
-// Invariant: every record that was noted stays covered, in whatever order records are noted.
+// Invariant: every record that was added stays covered, in whatever order records are added.
 
 /** Identifies a record of a subscription's partition. Earlier releases sent and stored the offset alone. */
 export interface SourcePosition {
@@ -12,14 +12,14 @@ export interface SourcePosition {
   /** The lease epoch of its batch. */
   readonly epoch?: number | undefined
   readonly timeMs?: number | undefined
-  /** The latest timestamp up to this record. Its event notes that one, so that earlier records without an event stay handled too. */
+  /** The latest timestamp up to this record. Its event stores this value, so that earlier records without an event stay covered. */
   readonly latestMs?: number | undefined
 }
 
-/** The highest offset, epoch and timestamp of some records. Null: not known, so it may be any. */
+/** The highest offset, epoch and timestamp of a set of records. Null means unknown, and covers any value. */
 export type SourceMark = [offset: number, epoch: number | null, timeMs: number | null]
 
-/** Beyond this many, the two oldest marks become one. */
+/** Above this limit, the two oldest marks are merged. */
 const MARKS_MAX = 8
 
 export function isCovered(
@@ -30,7 +30,7 @@ export function isCovered(
   return false
 }
 
-/** Does what `withRecord` does, in place, if the record simply follows the only mark. Returns whether it has. */
+/** An in-place fast path of `withRecord` for a record that follows the only mark. Returns whether it applied. */
 export function maybeAdvance(marks: readonly SourceMark[], { offset, epoch, timeMs }: SourcePosition): boolean {
   const mark = marks[0]
   if (marks.length !== 1 || offset <= mark[0] || epoch !== mark[1]) return false
@@ -39,11 +39,11 @@ export function maybeAdvance(marks: readonly SourceMark[], { offset, epoch, time
   return true
 }
 
-/** The marks with one more record. The newest mark is the last. */
+/** Returns marks that also cover this record. The newest mark is last. */
 export function withRecord(marks: readonly SourceMark[], { offset, epoch, timeMs }: SourcePosition): SourceMark[] {
   const own: SourceMark = [offset, epoch ?? null, timeMs ?? null]
   const newest = marks.at(-1)
-  // A mark without an epoch stays apart: it would keep covering whatever comes at lower offsets.
+  // A mark without an epoch is not merged, because it would keep covering new records at lower offsets.
   const continues = newest !== undefined && offset > newest[0] && (newest[1] !== null || own[1] === null)
   const mark = continues ? merged(newest, own) : own
   if (continues && marks.length === 1) return [mark]

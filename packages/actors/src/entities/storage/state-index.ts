@@ -13,15 +13,15 @@ export interface StateLocation {
   readonly sequence: number | undefined
 }
 
-/** Added to a sequence in the table, to tell it from an offset. */
+/** Added to a sequence in the table, to distinguish it from an offset. */
 const WRITTEN = 2 ** 52
 
 /**
- * Finds each key's newest state. A state that was written since the partition was opened is remembered by its sequence, which the
- * writer chose. So a wrong offset cannot pass off an older state of the key as the newest.
+ * Finds each key's newest state. A state that was written since the partition was opened is indexed by its sequence, which the writer
+ * assigned, so that a wrong offset cannot make an older state of the key pass for the newest.
  */
 export class StateIndex {
-  /** Its items for states follow each key's newest one. */
+  /** Its state items always refer to each key's newest state. */
   readonly due = new DueKeys()
   #dueStates: DueStates | undefined
   readonly #table: KeyTable
@@ -32,7 +32,7 @@ export class StateIndex {
     this.#writer = writer
   }
 
-  /** For each record of the opening, in order. */
+  /** Called for each record, in order, while the partition is being opened. */
   readonly noteRead: KeyVisitor = (bytes, at, length, offset, headersLength, hasValue) => {
     if (!hasValue) return this.#table.delete(bytes, at, length)
     this.#table.set(bytes, offset, at, length)
@@ -42,18 +42,18 @@ export class StateIndex {
     this.#dueStates.add(offset, dueMs)
   }
 
-  /** `isDatedAhead`: the batch was written while the clock was ahead, so its states are looked at without delay. */
+  /** `isDatedAhead`: the batch was written while the clock was ahead, so its states are checked immediately. */
   endBatch(isDatedAhead: boolean): void {
     this.#dueStates?.endBatch(isDatedAhead)
   }
 
-  /** The opening has read all records. */
+  /** Called once all records have been read. */
   endReading(): void {
     if (this.#dueStates !== undefined) this.due.loadStates(this.#dueStates.keep(this.#table))
     this.#dueStates = undefined
   }
 
-  /** `dueMs` is the state's header `due`. */
+  /** `dueMs` is the state's `due` header. */
   noteWritten(key: Uint8Array, sequence: number, dueMs?: number): void {
     this.setDue(key, Number.POSITIVE_INFINITY)
     this.#table.set(key, WRITTEN + sequence)
@@ -72,13 +72,13 @@ export class StateIndex {
     if (number >= 0) this.due.setState(number, dueMs)
   }
 
-  /** Undefined: the key has no state. */
+  /** Returns undefined if the key has no state. */
   locate(key: Uint8Array): StateLocation | undefined {
     const number = this.#table.get(key)
     return number < 0 ? undefined : this.locationOf(number)
   }
 
-  /** Of a state that `due` has named. */
+  /** `number` is a state number that `due` returned. */
   locationOf(number: number): StateLocation {
     if (number < WRITTEN) return { offset: number, sequence: undefined }
     const sequence = number - WRITTEN

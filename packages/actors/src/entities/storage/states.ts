@@ -8,34 +8,34 @@ import { SKEW_MS_MAX } from './reminder-set.js'
 import { StateIndex } from './state-index.js'
 import type { TurnWriter } from './turn-writer.js'
 
-/** An offset in each of the two topics that states are made of. */
+/** An offset in each of the two topics from which states are built. */
 export interface Position {
   events: number
   answers: number
 }
 
-/** Where an opening begins to read: all before it is in the states. It is a record among the states, so it is never newer than they are. */
+/** Where replay starts: the states include everything before it. It is stored in the states topic, so it is never ahead of the states. */
 export interface Checkpoint extends Position {
-  /** But for these keys, whose states could not be written since that earlier checkpoint. */
+  /** The exceptions: keys whose states could not be written since the given earlier checkpoint. */
   behind: [key: string, from: Position][]
-  /** The newest version of the definition that may have written to the partition. Undefined for the first. */
+  /** The newest version of the definition that may have written to the partition. Undefined for version 1. */
   version?: number | undefined
-  /** The partition may have reminders or deletions. */
+  /** Set if the partition may contain reminders or deletions. */
   hasControl?: true
-  /** Set while a shard watches for a crash. Earlier releases keep it, and ignore it. */
+  /** Set while a shard watches for a crash. Earlier releases preserve but ignore it. */
   marks?: CrashMarks
 }
 
 /** See `crash-guard.ts`. The numbers identify messages. */
 export interface CrashMarks {
   running: number[]
-  /** The one of them that was started alone. */
+  /** The running message that was started alone. */
   alone?: number | undefined
-  /** How many crashes each suspect has been part of. */
+  /** The number of crashes in which each suspect was involved. */
   crashes: [token: number, count: number][]
 }
 
-/** Earlier releases would misread a partition that has a version, reminders or deletions. They fail to open it, because `behind` has another name then. */
+/** Earlier releases would misread a partition with a version, reminders or deletions. Storing `behind` as `left` makes them fail to open it. */
 export function encodeCheckpoint({ behind, version, ...rest }: Checkpoint): Uint8Array {
   if (version !== undefined) return encodeValue({ ...rest, version, left: behind })
   return encodeValue(rest.hasControl ? { ...rest, left: behind } : { ...rest, behind })
@@ -46,10 +46,10 @@ export function checkpointOf({ value }: StoredRecord): Checkpoint {
   return { ...checkpoint, behind: left ?? checkpoint.behind }
 }
 
-/** No text has this byte. */
+/** This byte never occurs in UTF-8, so no entity has this key. */
 export const CHECKPOINT_KEY = Uint8Array.of(0xff)
 
-/** Reads a partition of states, which the caller has taken: where each key's newest one is, and the newest checkpoint. */
+/** Indexes each key's newest state, and finds the newest checkpoint. The caller must be the partition's exclusive writer. */
 export async function readStates(
   states: LogPartition,
   writer: TurnWriter,
@@ -67,13 +67,13 @@ export async function readStates(
     if (length > 0 && bytes[at] === CHECKPOINT_KEY[0]) checkpointAt = offset
     else index.noteRead(bytes, at, length, offset, headersLength, hasValue)
   }
-  // From 0, so that it throws if states were trimmed away.
+  // Read from offset 0, so that it throws if states were trimmed.
   for await (const batch of states.read(0)) {
     checkpointAt = -1
     const last = batch.visitKeys(visit)
     index.endBatch(last !== undefined && last.timestamp > futureMs)
     if (checkpointAt >= 0) found = checkpointOf([...batch].find(({ offset }) => offset === checkpointAt)!)
-    // `at` grows within a batch.
+    // `at` increases within a batch, so checking the last record is enough.
     if (last !== undefined && atOf(last) > eventsEnd) isAhead = true
   }
   index.endReading()
@@ -87,7 +87,7 @@ export async function readStates(
     ...within(found),
     behind: found.behind.map(([key, from]) => [key, within(from)]),
   }
-  const deleted = isAhead ? await pullBack(states, writer, index, eventsEnd) : new Set<string>()
+  const deleted = isAhead ? await rewriteStatesAhead(states, writer, index, eventsEnd) : new Set<string>()
   if (isAhead || checkpoint.answers < found.answers)
     await writer.appendAndWait({
       key: CHECKPOINT_KEY,
@@ -98,11 +98,11 @@ export async function readStates(
 }
 
 /**
- * States may know events that the log has lost: by a power failure with `'os'`, or in a backup, which copies one topic after the other.
- * New events get those offsets, and would be taken for old ones. So these states are written again, with the present end.
- * Returns the keys that have such a tombstone: the log may have lost their deletion, and kept their earlier events.
+ * States may include events that the log has lost, after a power failure with `'os'` or in a backup, which copies the topics one by one.
+ * New events reuse those offsets and would be mistaken for old ones, so these states are rewritten with the current end offset.
+ * Returns the keys whose tombstone is ahead in this way: the log may have lost their deletion but kept their earlier events.
  */
-async function pullBack(
+async function rewriteStatesAhead(
   states: LogPartition,
   writer: TurnWriter,
   index: StateIndex,
@@ -126,8 +126,8 @@ async function pullBack(
 }
 
 /**
- * The record of a state. A deleted key that has nothing to remember gets a tombstone. `plain`: the headers that every state has. Throws what
- * `EntityState.store` throws.
+ * Builds a state record, or a tombstone for a deleted key with nothing to remember. `plain` holds the headers that every state has.
+ * Rethrows errors from `EntityState.store`.
  */
 export function stateRecord(
   memory: EntityState,
@@ -136,7 +136,7 @@ export function stateRecord(
   plain: StateHeaders,
 ): { headers: StateHeaders; value: Uint8Array | null } {
   const nextMs = memory.reminders?.next()?.dueMs
-  // So an opening loads the key at once, and counts its failing reminders.
+  // Due immediately, so that the key is loaded and its failing reminders are counted when the partition is opened.
   const due = memory.reminders?.failing ? Math.min(nextMs!, thisClock.dateMs()) : nextMs
   const reminders = due === undefined ? undefined : memory.reminders!.pack()
   const { value, done } = memory.store(options, keyBytes + (reminders?.length ?? 0), Date.now())
@@ -148,7 +148,7 @@ export function stateRecord(
   return { headers: { ...(expiresMs !== undefined && { due: expiresMs }), ...headers, deleted: true }, value }
 }
 
-/** One key's records between two offsets, in memory of their own. */
+/** Returns copies of one key's records between two offsets. */
 export async function recordsOf(
   partition: LogPartition,
   key: Uint8Array,
@@ -166,7 +166,7 @@ export async function recordsOf(
   return found
 }
 
-/** A copy of an event, which a consumer of the events gave up and got back. The entity has had it already. */
+/** Whether this is a copy of an event that was redriven from a consumer's dead letters. The entity has already applied the original. */
 export function isRedriven({ headers }: StoredRecord): boolean {
   return headers?.[REDRIVEN_HEADER] !== undefined
 }

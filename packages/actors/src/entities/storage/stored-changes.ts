@@ -1,5 +1,5 @@
-// Deletes entities and makes reminders due without their code. A partition that has a shard is changed by that shard. In a directory where
-// no thread runs the entity type, the caller appends the shard's control record itself.
+// Deletes entities and makes reminders due without their code. If the partition has a shard, that shard makes the change. In a directory
+// where no thread runs the entity type, the caller appends the control record itself.
 
 import { unlessAborted, WalrusError } from '@walrus-log/core'
 import { versionHeaders } from '../../journal/versions.js'
@@ -17,8 +17,8 @@ import { CHECKPOINT_KEY, encodeCheckpoint, readStates } from './states.js'
 import { type EntityChange, readKey } from './stored-entities.js'
 import { TurnWriter } from './turn-writer.js'
 
-/** The pause while a partition has no shard and is not free either. */
-const AGAIN_MS = 20
+/** The retry delay while a partition has no shard but is assigned to a member. */
+const RETRY_MS = 20
 /** No state is restored, so no version is too new. */
 const ANY_VERSION = { version: Number.POSITIVE_INFINITY }
 
@@ -43,7 +43,7 @@ export async function changeEntity(
       if (reminder !== undefined) return senders.runReminder(key, reminder, { timeout, signal })
       return senders.delete(key, { timeout, signal }).then(() => true)
     }
-    // Joining beside a runner would take partitions from it.
+    // Joining a group that has a runner would take partitions away from it.
     const outcome = hasMembers
       ? undefined
       : await unlessAborted(
@@ -55,14 +55,14 @@ export async function changeEntity(
       const message = `partition ${partition} of ${log.name} was not opened within ${timeout} ms, so nothing was changed; raise the timeout, or see the process's warnings`
       throw new WalrusError('ASK_TIMEOUT', message)
     }
-    // The pause varies, so that callers who have joined together do not meet again.
-    await new Promise<void>((resolve) => kernel.setAlarm(AGAIN_MS * (1 + kernel.services.random()), resolve))
+    // The jitter keeps callers that joined together from colliding again.
+    await new Promise<void>((resolve) => kernel.setAlarm(RETRY_MS * (1 + kernel.services.random()), resolve))
   }
 }
 
 /**
- * Holds the partition as a member of the runners' group, so a runner that starts meanwhile opens it only afterwards, and finds the record.
- * Undefined: another member has the partition, and nothing was changed.
+ * Holds the partition as a member of the runners' group, so a runner that starts in the meantime opens it afterwards and finds the record.
+ * Returns undefined, and changes nothing, if another member owns the partition.
  */
 export async function changeAlone(
   log: EntityLog,
@@ -76,7 +76,7 @@ export async function changeAlone(
   const writers: SoleWriter[] = []
   try {
     if (!(await isHeld())) return undefined
-    // As in an opening, this fences a shard that was killed with appends on their way.
+    // As when a shard opens the partition, this fences a shard that was killed with appends in flight.
     for (const topic of [partition.answers, partition.events, partition.states]) writers.push(await topic.take())
     return (await isHeld()) ? await appendChange(partition, writers, change, random) : undefined
   } finally {
@@ -100,7 +100,7 @@ async function appendChange(
   const states = new TurnWriter(log.states, statesWriter, statesEnd, () => {})
   // This repairs states that are ahead of the events, as after a restore. They would hide the new record.
   let { checkpoint, deleted } = await readStates(log.states, states, eventsEnd, answers, random, ANY_VERSION)
-  /** The steps of `PartitionStore.appendControl`. */
+  /** Mirrors `PartitionStore.appendControl`. */
   const appendControl = async (of: string, given: EventHeaders, version: number | undefined): Promise<void> => {
     if (!checkpoint.hasControl) {
       checkpoint = { ...checkpoint, hasControl: true }

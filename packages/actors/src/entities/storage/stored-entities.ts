@@ -36,21 +36,20 @@ export interface EntityChange extends AskOptions {
   readonly reminder: string | undefined
 }
 
-/** Resolves to false if the entity or its reminder does not exist any more. */
+/** Resolves to false if the entity or its reminder no longer exists. */
 type Change = (change: EntityChange) => Promise<boolean>
 
-/** What a read wants of a partition. */
 interface Query {
   isWanted(key: string): boolean
-  /** `reminders` skips the states that have none, and so finds only the keys' reminders. */
+  /** `reminders` skips states without reminders, so only the reminders in the result are complete. */
   detail: 'reminders' | 'counts' | 'values'
   signal: AbortSignal | undefined
 }
 
 const REMINDERS_LIMIT = 100
-/** A read starts over this often if a newer checkpoint has let its events be trimmed meanwhile. */
+/** A read is retried if a newer checkpoint caused its events to be trimmed in the meantime. */
 const ATTEMPTS_MAX = 3
-/** Compaction may remove a state before it is read, for a newer one beyond the end of the read. Each further pass is much shorter. */
+/** Compaction may remove a state before it is read, in favour of a newer one past the end of the read. Each further pass is much shorter. */
 const PASSES_MAX = 4
 
 /** See `Walrus.storedEntities`. */
@@ -75,7 +74,7 @@ export async function openStoredEntities(
   }))
   return storedEntitiesOf(name, partitions, change, (what) => {
     events.parts.client.requireWritable(what)
-    // A change opens the topics as those of entities. Earlier releases recorded no owner.
+    // A change opens the topics as entity topics, so check that they are. Earlier releases recorded no owner.
     if (events.config.owner === 'events' || names.has(`${name}.inbox`)) return
     const message = `topic ${name} has no entities, because there is no topic ${name}.inbox; name the topic that is passed to walrus.entities`
     throw new WalrusError('INVALID_ARGUMENT', message, { field: 'topic' })
@@ -138,7 +137,7 @@ export function storedEntitiesOf(
     },
     async delete(key, options = {}): Promise<boolean> {
       const deletion = checkedChange('delete', key, undefined, options)
-      // A shard cannot tell a new key from one whose state is the initial one.
+      // A shard cannot distinguish a new key from one that is in the initial state.
       const found = await readKey(partitions[deletion.partition], key, 'counts', deletion.signal)
       return found !== undefined && change(deletion)
     },
@@ -154,12 +153,12 @@ async function listReminders(
   if (only !== undefined && only !== 'failing' && only !== 'overdue')
     throw invalidOption('only', "'failing' or 'overdue'", only, 'reminders')
   if (!Number.isSafeInteger(limit) || limit < 0)
-    throw invalidOption('limit', 'a whole number from 0 on', limit, 'reminders')
+    throw invalidOption('limit', 'an integer of at least 0', limit, 'reminders')
   const signal = signalOf(options)
   const counts = { pending: 0, failing: 0, overdue: 0 }
   let listed: KeyedReminder[] = []
   for (const log of partitions) {
-    // Before the read, so that a slow read makes no reminder overdue.
+    // Computed before the read, so that a slow read does not make reminders overdue.
     const overdueMs = thisClock.dateMs() - OVERDUE_MS
     for (const [key, { reminders }] of await readKeys(log, { isWanted: () => true, detail: 'reminders', signal })) {
       for (const reminder of reminders?.values() ?? []) {
@@ -184,19 +183,19 @@ function byUrgency([key, one]: KeyedReminder, [otherKey, other]: KeyedReminder):
   return Number(isFailing(other)) - Number(isFailing(one)) || sinceMs(one) - sinceMs(other) || (isBefore ? -1 : 1)
 }
 
-/** What the records of one key add up to. */
+/** A summary of one key's records. */
 class Found {
   exists = false
   version = 1
-  /** Its state has the events below this offset. */
+  /** Its state includes the events below this offset. */
   at = 0
   eventCount = 0
   state: StoredValue | undefined
   events: StoredValue[] | undefined
-  /** Packed, which takes a fraction of the memory. */
+  /** Kept packed, which takes a fraction of the memory. */
   #changes: Uint8Array[] | undefined
 
-  /** Decodes them with each call. */
+  /** Decoded on each access. */
   get reminders(): ReminderSet | undefined {
     if (this.#changes === undefined) return undefined
     const reminders = new ReminderSet()
@@ -213,7 +212,7 @@ class Found {
   }
 }
 
-/** Undefined: nothing is stored for the key. */
+/** Returns undefined if nothing is stored for the key. */
 export async function readKey(
   log: Partition,
   key: string,
@@ -262,7 +261,7 @@ async function readStatesOf(
           continue
         }
         if (due?.has(record.offset) === false) {
-          // Its `at` is not needed: changes of reminders that are applied again, in their order, lead to the same set.
+          // Its `at` is not needed, because reapplying reminder changes in order gives the same set.
           if (found.size > 0) found.delete(keyText(record.key))
           continue
         }
@@ -310,7 +309,7 @@ async function readEventsOf(
       }
       found.set(key, entity)
       entity.note(record)
-      // It only changes reminders.
+      // A control record, which only changes reminders.
       if (record.bytes === null) continue
       entity.eventCount++
       if (detail !== 'values') continue
@@ -320,7 +319,7 @@ async function readEventsOf(
   }
 }
 
-/** From a copy, because the reader reuses its memory. */
+/** Decodes a copy, because the reader reuses its buffer. */
 function storedValue({ bytes, headers, offset, timestamp }: StoredRecord): StoredValue {
   return { value: unpack(Uint8Array.from(bytes!)), version: versionOf(headers), offset, timestamp }
 }

@@ -2,7 +2,7 @@ import type { CallOptions } from '../../log/shared/options.js'
 import type { AskOptions } from '../../system/kernel/ref.js'
 import type { PendingReminder } from './reminder-set.js'
 
-/** The entities of one type, as the log has them. Each call reads the log, and sees everything that was answered before it. */
+/** The stored entities of one type. Each call reads the log, and sees the effects of all messages that were answered before it. */
 export interface StoredEntities {
   /** The topic that stores their events. */
   readonly topic: string
@@ -13,39 +13,40 @@ export interface StoredEntities {
   /** Counts the reminders of all entities, and lists some. Reads all states, and decodes only the headers of those with reminders. */
   reminders(options?: ListRemindersOptions): Promise<ListedReminders>
   /**
-   * Makes a reminder due now, and resolves when that is durable, which may be before its handler has run. False: there is no such
-   * reminder. For a periodic reminder this run takes the place of its next call, and later calls keep their times. A reminder that is due
-   * or running already is left as it is. Rejects as `delete` does, and with `ACTOR_FAILED` if the entity's state cannot be loaded.
+   * Makes a reminder due now, and resolves when that is durable, which may be before its handler has run. Resolves to false if there is no
+   * such reminder. For a periodic reminder this run replaces its next call, and later calls keep their times. A reminder that is already
+   * due or running is unchanged. Rejects as `delete` does, and with `ACTOR_FAILED` if the entity's state cannot be loaded.
    */
   runReminder(key: string, name: string, options?: AskOptions): Promise<boolean>
   /**
-   * As `Entities.delete`, without the entity's code. False: `get` finds no such entity, and nothing was changed. Rejects like an ask, with
-   * `READ_ONLY`, and in a cluster with `ACTOR_STOPPED` if no process runs the entity type, or `UNKNOWN_MESSAGE` if an earlier release does.
+   * Like `Entities.delete`, without the entity's code. Resolves to false, and changes nothing, if `get` finds no such entity. Rejects like
+   * an ask, with `READ_ONLY`, and in a cluster with `ACTOR_STOPPED` if no process runs the entity type, or `UNKNOWN_MESSAGE` if an earlier
+   * release does.
    */
   delete(key: string, options?: AskOptions): Promise<boolean>
 }
 
 /** Options of `StoredEntities.reminders`. */
 export interface ListRemindersOptions extends CallOptions {
-  /** Lists only these. The counts are not affected. */
+  /** Lists only failing or only overdue reminders. The counts are not affected. */
   only?: 'failing' | 'overdue' | undefined
-  /** The most reminders to list. Default: 100. */
+  /** The maximum number of reminders to list. Default: 100. */
   limit?: number | undefined
 }
 
 /** The reminders of an entity type. */
 export interface ListedReminders {
-  /** How many there are in all. */
+  /** The total number of reminders. */
   pending: number
-  /** How many have failed in their last try. */
+  /** The number of reminders whose last attempt failed. */
   failing: number
-  /** How many have their next try more than a minute in the past, by the caller's clock. */
+  /** The number of reminders whose next attempt is more than a minute in the past, by the caller's clock. */
   overdue: number
-  /** The failing ones first, and then by the time at which they first fell due or will. */
+  /** Failing reminders first, then sorted by original due time. */
   reminders: ListedReminder[]
 }
 
-/** A reminder in the list of an entity type. */
+/** A reminder listed by `StoredEntities.reminders`. */
 export interface ListedReminder extends PendingReminder {
   /** The key of its entity. */
   key: string
@@ -53,11 +54,11 @@ export interface ListedReminder extends PendingReminder {
 
 /** Options of `StoredEntities.list`. */
 export interface ListEntitiesOptions extends CallOptions {
-  /** Lists only the keys that begin with it. */
+  /** Lists only the keys that start with this prefix. */
   prefix?: string | undefined
 }
 
-/** An entity in the list of `StoredEntities`. */
+/** An entity listed by `StoredEntities.list`. */
 export interface ListedEntity {
   /** The entity's key. */
   key: string
@@ -77,24 +78,24 @@ export interface StoredValue {
   value: unknown
   /** The version of the definition that wrote it. */
   version: number
-  /** Its offset in the topic of the states or of the events. */
+  /** Its offset in the states topic or the events topic. */
   offset: number
   /** When it was written, in milliseconds since 1970. */
   timestamp: number
 }
 
-/** An entity as the log has it. Its present state is `state` with `events` applied, which only its code can do. */
+/** An entity as stored in the log. Its current state is `state` with `events` applied, which only its own code can compute. */
 export interface StoredEntity {
   /** The entity's key. */
   key: string
   /** The partition of that key. */
   partition: number
-  /** Whether `state` is its present state. False if events follow it, or none has been stored yet. */
+  /** Whether `state` is its current state. False if events follow it, or if no state has been stored yet. */
   isCurrent: boolean
-  /** The newest stored state. Null: there is none, and the events start from `initial`. */
+  /** The newest stored state. Null if there is none, in which case the events start from `initial`. */
   state: StoredValue | null
   /** The events that `state` does not include, oldest first. */
   events: StoredValue[]
-  /** In the order in which they are due. */
+  /** Its pending reminders, sorted by due time. */
   reminders: PendingReminder[]
 }

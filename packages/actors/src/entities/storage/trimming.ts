@@ -6,28 +6,28 @@ import { type EntityType, warn } from '../entity-type.js'
 import type { EntityPartition } from './entity-log.js'
 import type { Checkpoint, Position } from './states.js'
 
-/** Answers and messages are kept this long, for senders that read slowly, unless `keepBytes` of newer ones follow sooner. */
+/** Answers and messages are kept this long for slow senders, unless `keepBytes` of newer ones arrive first. */
 const KEEP_MS = 60_000
-/** Large records bring this many checkpoints for each `keepBytes`. More would trim closer to it, and write the states more often. */
+/** Large records trigger this many checkpoints per `keepBytes`. More would trim closer to the limit, but write the states more often. */
 const CHECKPOINTS_PER_KEEP = 8
 
-/** Since `timeMs`, the records below `offset` are no longer needed. `bytes` were counted up to there. */
+/** The records below `offset` have been unneeded since `timeMs`. `bytes` is the byte count up to that offset. */
 interface Release {
   readonly offset: number
   readonly timeMs: number
   readonly bytes: number
 }
 
-/** Holds back the trimming of the inbox or of the answers. Pure. */
+/** Delays the trimming of the inbox or of the answers. Pure. */
 export class TrimDelay {
   readonly #keepBytes: number
   /** Oldest first. */
   readonly #releases: Release[] = []
-  /** Offsets that no release has passed yet, oldest first. A trim may end at any of them, however far apart slow checkpoints are. */
+  /** Offsets that no release has passed yet, oldest first. They provide trim points between checkpoints that are far apart. */
   readonly #steps: Omit<Release, 'timeMs'>[] = []
   #releasedBytes = 0
   #steppedBytes = 0
-  /** Of all records that were counted. */
+  /** The total size of all records counted so far. */
   bytes = 0
 
   constructor(keepBytes: number) {
@@ -42,12 +42,12 @@ export class TrimDelay {
     this.#steps.push({ offset: end, bytes: this.bytes })
   }
 
-  /** Whether so many bytes follow the last release that the next one should not wait. */
+  /** Whether enough bytes have accumulated since the last release to need another. */
   get isDue(): boolean {
     return this.bytes - this.#releasedBytes >= this.#keepBytes / CHECKPOINTS_PER_KEEP
   }
 
-  /** Returns the offset of this or an earlier release to trim to, or 0. */
+  /** Adds a release, and returns the offset that may now be trimmed to, or 0. */
   release(release: Release): number {
     const isOver = ({ timeMs, bytes }: Release): boolean =>
       release.timeMs - timeMs >= KEEP_MS || this.bytes - bytes >= this.#keepBytes
@@ -69,49 +69,49 @@ interface TrimMark {
 export class Trimmer {
   readonly answers: TrimDelay
   readonly inbox: TrimDelay
-  readonly #kind: EntityType
+  readonly #type: EntityType
   readonly #log: EntityPartition
   /** The code of the last failure that was reported. */
   #reported: string | undefined
 
-  constructor(kind: EntityType, log: EntityPartition) {
-    this.#kind = kind
+  constructor(type: EntityType, log: EntityPartition) {
+    this.#type = type
     this.#log = log
-    this.answers = new TrimDelay(kind.settings.keepBytes)
-    this.inbox = new TrimDelay(kind.settings.keepBytes)
+    this.answers = new TrimDelay(type.settings.keepBytes)
+    this.inbox = new TrimDelay(type.settings.keepBytes)
   }
 
   /**
-   * The inbox waits for a checkpoint too, although no opening reads it. The checkpoint proves that no later shard has the partition,
-   * whose unread messages these could be.
+   * Trimming the inbox also needs a checkpoint, although the inbox is never replayed. The checkpoint proves that no later shard owns the
+   * partition, so these cannot be that shard's unread messages.
    */
   get wantsCheckpoint(): boolean {
     return this.answers.isDue || this.inbox.isDue
   }
 
-  /** Call it when a checkpoint begins, and pass the result to `trim`. */
+  /** Call when a checkpoint begins, and pass the result to `trim`. */
   mark(inboxEnd: number): TrimMark {
     return { inboxEnd, inboxBytes: this.inbox.bytes, answersBytes: this.answers.bytes }
   }
 
-  /** Call it once `checkpoint` is durable. A trim that fails is made up for after a later checkpoint. */
+  /** Call once `checkpoint` is durable. A failed trim is retried after a later checkpoint. */
   trim(checkpoint: Checkpoint, { inboxEnd, inboxBytes, answersBytes }: TrimMark, timeMs: number): void {
     const lowest = (what: keyof Position): number =>
       checkpoint.behind.reduce((offset, [, from]) => Math.min(offset, from[what]), checkpoint[what])
-    const { keepEvents = true } = this.#kind.options
-    const befores = {
+    const { keepEvents = true } = this.#type.options
+    const trimOffsets = {
       events: keepEvents === true ? 0 : lowest('events') - Number(keepEvents),
       answers: this.answers.release({ offset: lowest('answers'), bytes: answersBytes, timeMs }),
       inbox: this.inbox.release({ offset: inboxEnd, bytes: inboxBytes, timeMs }),
     }
     for (const what of ['events', 'answers', 'inbox'] as const)
-      if (befores[what] > 0) this.#log[what].trim(befores[what]).catch(this.#onFailed)
+      if (trimOffsets[what] > 0) this.#log[what].trim(trimOffsets[what]).catch(this.#onFailed)
   }
 
   readonly #onFailed = (error: unknown): void => {
     const code = systemErrorCode(error)
     if (isOutage(error) || code === 'CLOSED' || code === 'UNKNOWN_TOPIC' || code === this.#reported) return
     this.#reported = code
-    warn(`the topics of the entities of ${this.#kind.log.name} keep growing, because they cannot be trimmed`, error)
+    warn(`the topics of the entities of ${this.#type.log.name} keep growing, because they cannot be trimmed`, error)
   }
 }

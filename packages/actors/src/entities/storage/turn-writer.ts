@@ -3,31 +3,31 @@ import { toError } from '../../system/kernel/errors.js'
 import type { LogPartition, NewRecords, SoleWriter } from './entity-log.js'
 import { OwnOffsets } from './own-offsets.js'
 
-/** Told the sequence of the last record once all are durable, or why they may not be. */
+/** Called with the sequence of the last record once all are durable, or with the error if they may not be. */
 export type Appended<Records = NewRecords> = (outcome: number | Error, records: Records) => void
 
-/** This many are sent before the turn ends, so that the disk works meanwhile. */
-const GATHERED_MAX = 256
+/** This many appends are sent before the turn ends, so that the disk can start working. */
+const BATCH_MAX = 256
 
 /**
- * Gathers the appends of a turn, so that one promise does for all. They are told in their order, and all of one acknowledgement at once.
+ * Batches the appends of one turn, so that they share one promise. Callbacks run in append order, and together for each acknowledgement.
  *
- * Invariant: once `#failure` is set, every append is told so, also one that the log has acknowledged.
+ * Invariant: once `#failure` is set, every append fails with it, even one that the log has acknowledged.
  */
 export class TurnWriter {
   readonly #writer: SoleWriter
   readonly #offsets: OwnOffsets
   readonly #onFailure: (error: Error) => void
   #records: NewRecords[] = []
-  #told: Appended[] = []
+  #callbacks: Appended[] = []
   #sequenceNext: number
   #last = Promise.resolve()
   #failure: Error | undefined
   #gate = Promise.resolve()
-  /** The gate itself while it is shut, and the sendings that wait for it. */
+  /** Counts the gate while it is closed, plus the batches that are waiting for it. */
   #gated = 0
 
-  /** `offsetEnd`: the partition's end since `writer` has taken it. `onFailure` is called once, before any append is told. */
+  /** `offsetEnd`: the end of the partition after `writer` acquired it. `onFailure` is called once, before any append's callback gets the error. */
   constructor(partition: LogPartition, writer: SoleWriter, offsetEnd: number, onFailure: (error: Error) => void) {
     this.#writer = writer
     this.#offsets = new OwnOffsets(partition, writer, offsetEnd)
@@ -35,7 +35,7 @@ export class TurnWriter {
     this.#onFailure = onFailure
   }
 
-  /** Of a record whose append was told its sequence. */
+  /** `sequence` must have been passed to an append's callback. */
   offsetOf(sequence: number): number {
     return this.#offsets.offsetOf(sequence)
   }
@@ -43,11 +43,11 @@ export class TurnWriter {
   append<Records extends NewRecords>(records: Records, done: Appended<Records>): void {
     if (this.#records.length === 0) queueMicrotask(this.#send)
     this.#records.push(records)
-    this.#told.push(done as Appended)
-    if (this.#records.length >= GATHERED_MAX) this.#send()
+    this.#callbacks.push(done as Appended)
+    if (this.#records.length >= BATCH_MAX) this.#send()
   }
 
-  /** What is appended from now on reaches the log only after `gate` has resolved, and fails if it rejects. Call it once. */
+  /** Later appends reach the log only after `gate` resolves, and fail if it rejects. Call at most once. */
   holdUntil(gate: Promise<void>): void {
     this.#gate = gate
     this.#gated++
@@ -60,7 +60,7 @@ export class TurnWriter {
     )
   }
 
-  /** Resolves when all appends so far are told. */
+  /** Resolves when the callbacks of all earlier appends have run. */
   async settled(): Promise<void> {
     this.#send()
     await this.#last
@@ -82,30 +82,30 @@ export class TurnWriter {
 
   readonly #send = (): void => {
     if (this.#records.length === 0) return
-    const [records, told] = [this.#records, this.#told]
+    const [records, callbacks] = [this.#records, this.#callbacks]
     this.#records = []
-    this.#told = []
+    this.#callbacks = []
     let sequence = this.#sequenceNext - 1
     for (const { values } of records) this.#sequenceNext += values.length
     const sequenceEnd = this.#sequenceNext
     const appended = this.#failure === undefined ? this.#pass(records) : Promise.reject(this.#failure)
     appended.catch(ignore)
-    const tell = (): void => {
-      for (let index = 0; index < told.length; index++) {
+    const runCallbacks = (): void => {
+      for (let index = 0; index < callbacks.length; index++) {
         sequence += records[index].values.length
-        told[index](this.#failure ?? sequence, records[index])
+        callbacks[index](this.#failure ?? sequence, records[index])
       }
     }
-    // After the append before it, whose offsets may have to be read first.
+    // Chained after the previous append, whose offsets may have to be read first.
     this.#last = this.#last
       .then(() => appended)
       .then((offsetEnd) => this.#offsets.place(sequenceEnd, offsetEnd))
-      .then(tell, (error) => {
+      .then(runCallbacks, (error) => {
         if (this.#failure === undefined) {
           this.#failure = toError(error)
           this.#onFailure(this.#failure)
         }
-        tell()
+        runCallbacks()
       })
   }
 }

@@ -1,0 +1,149 @@
+import { invalidOption, WalrusError } from '@walrus-log/core'
+import { isTracing } from '../../runtime/tracing/active-context.js'
+import { entityAttributes, traceAsk } from '../../runtime/tracing/messages.js'
+import { type Asker, PromiseAsker } from '../../system/kernel/asks.js'
+import { checkDelay, checkNames, checkShortText, checkSignal } from '../../system/kernel/checks.js'
+import { toError } from '../../system/kernel/errors.js'
+import { defineFace } from '../../system/kernel/ref-methods.js'
+import { type Command, senderOf } from '../deadlocks.js'
+import type { EntityAskOptions, EntityRef } from './entity-ref.js'
+import type { Mark } from './messages.js'
+import { entitiesClosed, type Routes } from './partition-routes.js'
+import type { Route, SendOptions } from './route.js'
+
+/** The part of `Senders` that its refs use. */
+interface RefOwner {
+  readonly topic: string
+  readonly routes: Routes
+  readonly takesMessages: boolean
+}
+
+export class KeyRef implements EntityRef<object> {
+  readonly key: string
+  readonly #senders: RefOwner
+  readonly #route: Route
+  #ask: object | undefined
+  #tell: object | undefined
+
+  constructor(senders: RefOwner, key: string) {
+    this.key = key
+    this.#senders = senders
+    this.#route = senders.routes.of(key)
+  }
+
+  get topic(): string {
+    return this.#senders.topic
+  }
+
+  get ask(): EntityRef<object>['ask'] {
+    this.#ask ??= makeAsk(this, NO_OPTIONS)
+    return this.#ask as EntityRef<object>['ask']
+  }
+
+  get tell(): EntityRef<object>['tell'] {
+    this.#tell ??= makeTell(this, undefined)
+    return this.#tell
+  }
+
+  ready(): Promise<void> {
+    return this.#route.whenRoom(this.key)
+  }
+
+  request(method: string, args: unknown[], mark: Mark, options: EntityAskOptions): Promise<unknown> {
+    return isTracing() ? this.#requestInTrace(method, args, mark, options) : this.#request(method, args, mark, options)
+  }
+
+  #requestInTrace(method: string, args: unknown[], mark: Mark, options: EntityAskOptions): Promise<unknown> {
+    const attributes = entityAttributes(this.#senders.topic, this.key)
+    return traceAsk(method, () => this.#request(method, args, mark, options), attributes)
+  }
+
+  #request(method: string, args: unknown[], mark: Mark, options: EntityAskOptions): Promise<unknown> {
+    const answer = new Promise(captureAsker)
+    const asker = newAsker!
+    newAsker = undefined
+    try {
+      this.send(method, args, mark, options, asker)
+    } catch (error) {
+      asker.reject(error)
+    }
+    return answer
+  }
+
+  /** Throws if the message is refused at once. Otherwise `asker` gets its outcome. */
+  send(method: string, args: unknown[], mark: Mark, options: SendOptions, asker: Asker): void {
+    options.signal?.throwIfAborted()
+    if (!this.#senders.takesMessages) throw entitiesClosed()
+    const command = senderOf(method)
+    if (command === undefined) this.#route.send(this.key, method, args, mark, asker, options)
+    else this.#sendFrom(command, method, args, mark, options, asker)
+  }
+
+  #sendFrom(command: Command, method: string, args: unknown[], mark: Mark, options: SendOptions, asker: Asker): void {
+    command.ask(this, asker, (tracked) =>
+      this.#route.send(this.key, method, args, mark, tracked, options, command.token),
+    )
+  }
+
+  post(method: string, args: unknown[]): boolean {
+    if (!this.#senders.takesMessages) throw entitiesClosed()
+    if (!this.#route.hasRoom(this.key)) return false
+    const tellAsker: Asker = {
+      resolve: () => {},
+      reject: (error) => {
+        const { code, field } = error as Partial<WalrusError>
+        // The entity's thread has already counted a message that has no handler.
+        if (code === 'UNKNOWN_MESSAGE' || field === 'answer') return
+        const { topic, routes } = this.#senders
+        routes.kernel.deadLetters.add('stopped', method)
+        if (code !== 'CLOSED') routes.kernel.reportUnnoticed('failed', `/entities:${topic}/${this.key}`, toError(error))
+      },
+    }
+    this.#route.send(this.key, method, args, undefined, tellAsker, NO_DEADLINE)
+    return true
+  }
+}
+
+let newAsker: PromiseAsker | undefined
+
+/** A shared promise executor, which saves allocating a closure and its context for each ask. */
+function captureAsker(resolve: (value: unknown) => void, reject: (error: unknown) => void): void {
+  newAsker = new PromiseAsker(resolve, reject)
+}
+
+export const NO_OPTIONS: EntityAskOptions = Object.freeze({})
+const NO_DEADLINE: SendOptions = Object.freeze({ timeout: Number.POSITIVE_INFINITY })
+const ASK_OPTIONS = ['id', 'timeout', 'signal']
+/** Most refs are used for only one message. */
+const FOR_ONE_CALL = { keepsMethods: false }
+
+const makeAsk = defineFace<KeyRef, EntityAskOptions>(
+  (ref, options, method) =>
+    (...args) =>
+      ref.request(method, args, options.id, options),
+  (ref, options): object => makeAsk(ref, checkAskOptions(options)),
+  FOR_ONE_CALL,
+)
+
+const makeTell = defineFace<KeyRef, undefined>(
+  (ref, _none, method) =>
+    (...args) =>
+      ref.post(method, args),
+  () => {
+    throw new WalrusError(
+      'INVALID_ARGUMENT',
+      "an entity's tell has no options; use ask, which waits for room and accepts an id",
+    )
+  },
+  FOR_ONE_CALL,
+)
+
+export function checkAskOptions(options: unknown): EntityAskOptions {
+  checkNames('ask.with', options, ASK_OPTIONS)
+  const { id, timeout, signal } = options as EntityAskOptions
+  if (id !== undefined) checkShortText('ask.with', 'id', id)
+  if (id?.isWellFormed() === false) throw invalidOption('id', 'a string without lone surrogates', id, 'ask.with')
+  if (timeout !== undefined) checkDelay('ask.with', 'timeout', timeout, Number.POSITIVE_INFINITY)
+  checkSignal('ask.with', signal)
+  return { id, timeout, signal }
+}
