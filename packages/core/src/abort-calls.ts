@@ -1,9 +1,9 @@
-/** What is to be done in this thread when signals abort. */
+/** This thread's abort callbacks, by signal. */
 const callsOf = new WeakMap<AbortSignal, Set<() => void>>()
 
 /**
- * Has `call` called when the signal, which has not aborted yet, does. Returns what takes that back. A signal gets one listener
- * however many wait for it, since Node warns of a leak where there are more than ten.
+ * Runs `call` when the signal aborts, and returns a function that unsubscribes. The signal must not have aborted yet.
+ * All callbacks of a signal share one listener, because Node warns of a leak above ten listeners.
  */
 export function whenAborted(signal: AbortSignal, call: () => void): () => void {
   const calls = callsOf.get(signal) ?? listen(signal)
@@ -13,13 +13,13 @@ export function whenAborted(signal: AbortSignal, call: () => void): () => void {
   }
 }
 
-/** Settles as `work` does, or rejects with the signal's reason as soon as that aborts. The work continues then. */
+/** Settles like `work`, or rejects with the signal's reason as soon as the signal aborts. The work itself is not cancelled. */
 export function unlessAborted<Value>(signal: AbortSignal | undefined, work: Promise<Value>): Promise<Value> {
   if (signal === undefined) return work
   return new Promise((resolve, reject) => {
     if (signal.aborted) reject(signal.reason)
-    const letGo = signal.aborted ? undefined : whenAborted(signal, () => reject(signal.reason))
-    void work.then(resolve, reject).finally(letGo)
+    const unsubscribe = signal.aborted ? undefined : whenAborted(signal, () => reject(signal.reason))
+    void work.then(resolve, reject).finally(unsubscribe)
   })
 }
 

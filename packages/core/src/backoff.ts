@@ -1,4 +1,4 @@
-/** Keeps the product finite: 0 times infinity is no number. */
+/** Keeps the multiplier finite, since 0 × Infinity is NaN. */
 const DOUBLINGS_MAX = 60
 
 /**

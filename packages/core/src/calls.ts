@@ -3,21 +3,21 @@ import { withCode } from './errors.js'
 import { OpenRequests } from './open-requests.js'
 import { isPromise } from './realms.js'
 
-/** A numbered request to run a method elsewhere. */
+/** A request to run a remote method. */
 export type CallMessage = readonly ['call', id: number, name: string, args: readonly unknown[]]
 
-/** What became of the call of that number. */
+/** The response to the call with the same id. */
 export type AnswerMessage =
   | readonly ['answer', id: number, value: unknown]
   | readonly ['failure', id: number, error: EncodedError]
 
-/** Methods that another thread, process or host answers: one table for each pair of them, imported by both. */
+/** The methods that another thread, process or host serves. Caller and callee import the same table. */
 export type CallTable<Table> = { [Name in keyof Table]: (...args: never[]) => unknown }
 
-/** What a call of a method resolves to. */
+/** The resolved result type of a method. */
 export type AnswerOf<Table extends CallTable<Table>, Name extends keyof Table> = Awaited<ReturnType<Table[Name]>>
 
-/** The same methods as the caller sees them. */
+/** The caller's view of a table: every method returns a promise. */
 export type Remote<Table extends CallTable<Table>> = {
   [Name in keyof Table]: (...args: Parameters<Table[Name]>) => Promise<AnswerOf<Table, Name>>
 }
@@ -27,10 +27,7 @@ interface Open<To> {
   call: CallMessage
 }
 
-/**
- * Calls of others' methods, whatever carries them there. Pass each answer to `receive`. A caller that learns
- * that a callee is gone rejects what that one was asked, or asks its successor with `repeat`.
- */
+/** The client side of remote calls, independent of the transport. Pass each response to `receive`, and call `rejectAll` when a callee is gone. */
 export class Calls<Table extends CallTable<Table>, To = void> {
   readonly #send: (to: To, call: CallMessage) => void
   readonly #open = new OpenRequests<unknown, Open<To>>()
@@ -39,12 +36,12 @@ export class Calls<Table extends CallTable<Table>, To = void> {
     this.#send = send
   }
 
-  /** Calls without an answer yet. */
+  /** The number of calls in flight. */
   get count(): number {
     return this.#open.count
   }
 
-  /** Rejects with the other side's own error, or with that of `send`. */
+  /** Rejects with the callee's error, or with the error that `send` throws. */
   ask<Name extends keyof Table & string>(
     to: To,
     name: Name,
@@ -62,23 +59,23 @@ export class Calls<Table extends CallTable<Table>, To = void> {
     else this.#open.reject(id, decodeError(outcome as EncodedError))
   }
 
-  /** Calls that are open now. */
+  /** The calls in flight. */
   get open(): CallMessage[] {
     return this.#open.entries().map(([, { call }]) => call)
   }
 
-  /** The callee of these calls is gone. */
-  rejectAll(error: unknown, isOver: (to: To) => boolean = () => true): void {
-    this.#open.rejectAll(error, ({ to }) => isOver(to))
+  /** Rejects the calls in flight to the callees that match `isGone`. */
+  rejectAll(error: unknown, isGone: (to: To) => boolean = () => true): void {
+    this.#open.rejectAll(error, ({ to }) => isGone(to))
   }
 }
 
-/** An object whose methods are calls by `ask`. */
+/** Returns a proxy that forwards each method call to `ask`. */
 export function remoteOf<Table extends CallTable<Table>>(
   ask: (name: keyof Table & string, args: never) => Promise<unknown>,
 ): Remote<Table> {
   return new Proxy({} as Remote<Table>, {
-    // Awaiting the object looks for a `then`.
+    // `await` probes for `then`, which must not become a remote call.
     get: (_target, name) =>
       typeof name === 'string' && name !== 'then'
         ? (...args: unknown[]) => ask(name as keyof Table & string, args as never)
@@ -86,7 +83,7 @@ export function remoteOf<Table extends CallTable<Table>>(
   })
 }
 
-/** Runs the method that a call names, and sends what becomes of it: at once where the method returns no promise. */
+/** Runs the requested method and sends its result or error. Responds synchronously unless the method returns a promise. */
 export function answerCall(
   methods: object,
   [, id, name, args]: CallMessage,

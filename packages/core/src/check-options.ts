@@ -1,5 +1,5 @@
-// Checks the options of every public call against a zod schema, and words all errors about options. The caller brings the schema, so this
-// package loads no zod. Checks that run per message, or before any schema is loaded, are written by hand and throw the same errors.
+// Validates the options of every public call against a zod schema, and builds all option errors. The caller supplies the schema, so this
+// package does not load zod. Checks that run per message, or before any schema is loaded, are written by hand and throw the same errors.
 
 import { WalrusError } from './errors.js'
 import { looksSecret, shown } from './shown.js'
@@ -49,13 +49,13 @@ export function checkOptions<Filled>(schema: Parser<Filled>, options: unknown, w
     if (parsed.success) return parsed.data
     error = errorOf(innermost(parsed.error.issues[0]), schema as unknown as Schema, options, wording)
   } catch (cause) {
-    // A getter or a proxy's trap has thrown.
+    // A getter or a proxy trap threw.
     throw unreadableOptions(cause, wording.name)
   }
   throw error
 }
 
-/** `call` is the name of the function, where the option alone would not identify it. */
+/** Pass the function's name as `call` if the option's name alone is ambiguous. */
 export function invalidOption(field: string, wanted: string, value: unknown, call?: string): WalrusError {
   return invalid(field, `${field} must be ${wanted}; got ${shown(value)}`, call)
 }
@@ -73,7 +73,7 @@ export function unreadableOptions(cause: unknown, field = 'options'): WalrusErro
 const invalid = (field: string, message: string, call?: string): WalrusError =>
   new WalrusError('INVALID_ARGUMENT', call === undefined ? message : `${call}: ${message}`, { field })
 
-/** If a union takes objects and got one, reports the wrong option inside it. */
+/** If a union accepts objects and the value is one, reports the invalid option inside the object. */
 function innermost(issue: Issue): Issue {
   const inner = issue.errors?.flat().find(({ path }) => path.length > 0)
   return inner === undefined ? issue : { ...inner, path: [...issue.path, ...inner.path] }

@@ -1,12 +1,10 @@
-/**
- * Time and randomness. Code that a simulation drives takes this interface, or the methods of it that it needs, instead of using the globals.
- */
+/** Time and randomness. Code that runs in simulations uses this interface, or a subset of it, instead of the globals. */
 export interface Clock {
   /** Monotonic milliseconds. */
   nowMs(): number
-  /** The wall clock, as by `Date.now`. It may jump either way. */
+  /** Wall-clock time, like `Date.now`. It may jump in either direction. */
   dateMs(): number
-  /** Runs the action after that time on the monotonic clock. Does not keep the process alive. */
+  /** Runs the action after `ms` on the monotonic clock. Does not keep the process alive. */
   after(ms: number, action: () => void): Timer
   /** Runs the action in the next turn of the event loop. */
   soon(action: () => void): void

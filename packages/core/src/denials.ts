@@ -7,7 +7,7 @@ export const DENIAL_CODES = ['UNAUTHENTICATED', 'FORBIDDEN', 'UNTRUSTED_NODE'] a
 export const isDenial = (error: unknown): error is WalrusError =>
   (DENIAL_CODES as readonly string[]).includes(systemErrorCode(error))
 
-/** For `what`, of which an earlier attempt was sent and never answered. */
+/** The error for a denied operation whose earlier attempt was sent but never answered. */
 export const deniedInDoubt = (what: string, denial: WalrusError): WalrusError =>
   new WalrusError(
     'UNKNOWN_OUTCOME',

@@ -1,7 +1,7 @@
 import { WalrusError, type WalrusErrorCode } from './errors.js'
 import { errorsOf, fieldsOf, isError } from './is-error.js'
 
-/** An error as it crosses a thread or a socket: `postMessage` and comlink keep neither `code` nor own fields. */
+/** An error serialized for another thread or a socket. `postMessage` and comlink would drop `code` and other own properties. */
 export interface EncodedError {
   name: string
   message: string
@@ -9,11 +9,11 @@ export interface EncodedError {
   code?: string
   details?: Record<string, string | number | boolean>
   cause?: EncodedError
-  /** Of an `AggregateError`. */
+  /** Set for an `AggregateError`. */
   errors?: EncodedError[]
 }
 
-/** How long a chain of causes may be: it may also go round. */
+/** Limits the chain of causes, which may be cyclic. */
 const DEPTH_MAX = 8
 
 /** Encodes an error with its code, own fields and causes. */
@@ -29,7 +29,7 @@ function encode(error: unknown, depth: number): EncodedError {
   if (!isError(error)) return { name: 'Error', message: String(error) }
   const details = fieldsOf(error)
   const code = (error as { code?: unknown }).code
-  // Some libraries number their codes.
+  // Some libraries use numeric codes, which stay in `details`.
   if (typeof code === 'string') delete details['code']
   const errors = errorsOf(error)
   return {
@@ -39,7 +39,7 @@ function encode(error: unknown, depth: number): EncodedError {
     code: typeof code === 'string' ? code : undefined,
     details,
     cause: error.cause !== undefined && depth < DEPTH_MAX ? encodeError(error.cause, depth + 1) : undefined,
-    // With a cause each, and no further errors: of those there may be any number.
+    // There may be many inner errors, so each keeps only one cause and no inner errors of its own.
     ...(errors !== undefined &&
       depth < DEPTH_MAX - 1 && { errors: errors.map((one) => encodeError(one, DEPTH_MAX - 1)) }),
   }

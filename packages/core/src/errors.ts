@@ -49,17 +49,17 @@ export type WalrusErrorCode =
 export interface WalrusErrorDetails {
   /** The id of the process that holds the lock, with `LOCKED`. */
   pid?: number | undefined
-  /** Name of the option or argument, with `INVALID_ARGUMENT`; 'answer', with `ACTOR_FAILED`, where that cannot be sent. */
+  /** The name of the option or argument, with `INVALID_ARGUMENT`. With `ACTOR_FAILED`, it is 'answer' if the reply cannot be sent. */
   field?: string | undefined
   /** First offset that exists, with `OFFSET_OUT_OF_RANGE`. */
   first?: number | undefined
   /** One past the last offset that exists, with `OFFSET_OUT_OF_RANGE`. */
   next?: number | undefined
-  /** The file that the error is about. */
+  /** The affected file. */
   file?: string | undefined
   /** Byte position in `file`. */
   position?: number | undefined
-  /** First offset that is damaged or missing, with `SEGMENT_CORRUPT`. The one at which the histories diverge, with `LOG_DIVERGED`. */
+  /** The first damaged or missing offset, with `SEGMENT_CORRUPT`. The offset at which the histories diverge, with `LOG_DIVERGED`. */
   offset?: number | undefined
   /** The topic, with `LOG_DIVERGED`. */
   topic?: string | undefined
@@ -67,7 +67,7 @@ export interface WalrusErrorDetails {
   partition?: number | undefined
   /** The position at `offset`, from which a read can continue, with `LOG_DIVERGED`. */
   resumeAt?: string | undefined
-  /** The sequence that the producer's next record has, with `OUT_OF_SEQUENCE`. */
+  /** The sequence number expected for the producer's next record, with `OUT_OF_SEQUENCE`. */
   expected?: number | undefined
   /** How many records of a `flush` or `close` were not acknowledged. */
   unacknowledged?: number | undefined
@@ -77,11 +77,11 @@ export interface WalrusErrorDetails {
 
 /** Options of the `WalrusError` constructor. */
 export interface WalrusErrorOptions extends WalrusErrorDetails {
-  /** The error that led to it. */
+  /** The underlying error. */
   cause?: unknown
 }
 
-/** The one error class of the project. The message begins with the code and ends with what to do. */
+/** The error class of Walrus. The message begins with the code and ends with what to do. */
 export class WalrusError extends Error implements WalrusErrorDetails {
   /** The stable error code. Branch on this, not on the message. */
   readonly code: WalrusErrorCode
@@ -110,50 +110,50 @@ export class WalrusError extends Error implements WalrusErrorDetails {
   }
 }
 
-/** Whether it is an error of this package, which has a stable `code`. */
+/** Whether `error` is a `WalrusError`, which has a stable `code`. */
 export function isWalrusError(error: unknown): error is WalrusError {
   return error instanceof WalrusError
 }
 
-/** Thrown by an `assert` of this project: a bug of ours, never the user's doing. */
+/** Checks an internal invariant. A failure is a bug in Walrus, never a user error. */
 export function assert(condition: boolean, invariant: string): asserts condition {
   if (!condition) throw new Error(`invariant broken: ${invariant}`)
 }
 
-/** What a failed call to the system said, in the words of its own error code, such as `ENOSPC`. */
+/** The error's `code`, such as `ENOSPC`, or 'UNKNOWN'. */
 export function systemErrorCode(error: unknown): string {
   const code = (error as { code?: unknown } | null)?.code
   return typeof code === 'string' ? code : 'UNKNOWN'
 }
 
-/** Whether a call failed because the disk, or the user's share of it, has no room. */
+/** Whether the disk is full or the user's quota is exceeded. */
 export function isDiskFull(error: unknown): boolean {
   return ['ENOSPC', 'EDQUOT'].includes(systemErrorCode(error))
 }
 
 const FILES_NEEDED = 'too many files are open; raise the limit (`ulimit -n`) or close some'
 
-/** By what an error of the system has in its code or, as one of Node's threads that did not start, in its message. */
+/** Matched against a system error's code and message. A worker that fails to start has the code only in its message. */
 const REMEDIES: readonly [RegExp, string][] = [
   [/EMFILE|ENFILE/, FILES_NEEDED],
   [
     /MODULE_NOT_FOUND|Cannot find module/,
     "a file is missing; in a bundle keep the package external (Next.js: serverExternalPackages: ['walrus-log'])",
   ],
-  [/EAGAIN/, 'too many threads run; raise the limit (`ulimit -u`, or that of the container) or end some'],
+  [/EAGAIN/, 'too many threads are running; raise the limit (`ulimit -u`, or the container limit) or stop some'],
   [
     /ENOMEM|OUT_OF_MEMORY/,
-    'there is no memory for it; free some, allow the process more or, where `ulimit -v` is set, start it with `node --disable-wasm-trap-handler`, which needs much less of that',
+    'the process is out of memory; free some or raise its limit. If `ulimit -v` is set, start it with `node --disable-wasm-trap-handler`, which needs much less address space',
   ],
 ]
 
-/** What helps where a thread ended, or did not start. */
+/** Advice for a thread that crashed or failed to start. */
 export function remedyFor(cause: unknown): string {
   const words = `${systemErrorCode(cause)} ${isError(cause) ? cause.message : cause}`
   return REMEDIES.find(([pattern]) => pattern.test(words))?.[1] ?? 'see the cause'
 }
 
-/** For a call whose thread could not be started, or had too little memory for it. */
+/** The error for a call whose thread failed to start or ran out of memory. */
 export function threadNotStarted(cause: unknown): WalrusError {
   const message = isError(cause) ? cause.message : String(cause)
   const remedy = remedyFor(cause)
@@ -167,8 +167,8 @@ export function threadNotStarted(cause: unknown): WalrusError {
 }
 
 /**
- * The error with which a call rejects after an error of the system: `DISK_FULL`, `RESOURCE_EXHAUSTED` if too many
- * files are open, or `SEGMENT_CORRUPT` if there is a directory in place of a file. Any other error as it is.
+ * Maps a system error to `DISK_FULL`, `RESOURCE_EXHAUSTED` (too many open files) or `SEGMENT_CORRUPT` (a directory in place of a file).
+ * Returns any other error unchanged.
  */
 export function withCode(error: unknown): unknown {
   if (isDiskFull(error)) {

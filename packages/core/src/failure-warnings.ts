@@ -4,7 +4,7 @@ import { isError } from './is-error.js'
 import { printableLines } from './shown.js'
 
 const WINDOW_MS = 60_000
-/** Of one kind in a window. A full disk fails every partition, and a few of them tell the story. */
+/** Per kind and window. A full disk fails every partition, and a few warnings are enough. */
 const WARNINGS_MAX = 5
 /** A chain of causes may be a cycle. */
 const CAUSES_MAX = 5

@@ -1,21 +1,18 @@
 import { types } from 'node:util'
 import { isUint8Array } from './realms.js'
 
-/** What a socket reads at once. Anything shorter may share its memory with other values. */
+/** The size of a socket read. Shorter values may share their buffer with other values. */
 const BYTES_MIN = 64 * 1024
-/** Where memory is known not to be shared. Fewer bytes cost the garbage collector less than this does. */
+/** The minimum for buffers known to be unshared. Smaller ones are cheaper to leave to the garbage collector. */
 const OWN_BYTES_MIN = 8 * 1024
-/** The head of a message may stand before the bytes. */
+/** A message header may precede the bytes in their buffer. */
 const HEAD_BYTES_MAX = 4096
 
-let nowhere: InstanceType<typeof MessageChannel>['port1'] | undefined
-/** Memory that the system still reads. */
+let closedPort: InstanceType<typeof MessageChannel>['port1'] | undefined
+/** Buffers that the OS is still reading. */
 const held = new WeakMap<ArrayBufferLike, { holds: number; isFreed: boolean }>()
 
-/**
- * Until the returned function is called, `freeBytes` leaves this memory alone; it is made up for then. For bytes that a
- * socket is still writing.
- */
+/** Defers `freeBytes` for this buffer until the returned function is called. Use it while a socket is still writing the bytes. */
 export function holdBytes({ buffer }: Uint8Array): () => void {
   const hold = held.get(buffer) ?? { holds: 0, isFreed: false }
   hold.holds++
@@ -28,9 +25,9 @@ export function holdBytes({ buffer }: Uint8Array): () => void {
 }
 
 /**
- * Gives the memory of many bytes back at once, if they fill it to its end; views of it are empty from then on. Does nothing with any other
- * value. For the last user of bytes that pass through a thread: left to the garbage collector, each 10 MiB of them would cost a
- * thread with a small heap a full collection, and be new pages.
+ * Immediately frees the buffer of a large byte array that extends to the buffer's end, which empties all of its views. Ignores other
+ * values. Only the last user of the bytes may call this. Left to the garbage collector, every 10 MiB that pass through a thread with a
+ * small heap would cost a full collection and fresh pages.
  */
 export function freeBytes(bytes: unknown): void {
   if (!isUint8Array(bytes) || bytes.length < BYTES_MIN) return
@@ -39,7 +36,7 @@ export function freeBytes(bytes: unknown): void {
   free(buffer)
 }
 
-/** The same for fewer bytes too, where they are all of their memory, and the caller knows that no other view of it exists. */
+/** Like `freeBytes`, but also for smaller arrays. The array must span its entire buffer, and no other view may exist. */
 export function freeOwnBytes({ buffer, length }: Uint8Array): void {
   if (length >= OWN_BYTES_MIN && types.isArrayBuffer(buffer) && length === buffer.byteLength) free(buffer)
 }
@@ -50,10 +47,10 @@ function free(buffer: ArrayBuffer): void {
     hold.isFreed = true
     return
   }
-  // Node 20 has no `ArrayBuffer.prototype.transfer`. A closed port takes the memory away too, and drops it.
-  if (nowhere === undefined) {
-    nowhere = new MessageChannel().port1
-    nowhere.close()
+  // Node 20 has no `ArrayBuffer.prototype.transfer`. Transferring to a closed port also detaches and frees the buffer.
+  if (closedPort === undefined) {
+    closedPort = new MessageChannel().port1
+    closedPort.close()
   }
-  nowhere.postMessage(undefined, [buffer])
+  closedPort.postMessage(undefined, [buffer])
 }

@@ -1,4 +1,4 @@
-/** Runs the action when all that were given before it have ended, well or not. */
+/** Runs the action after all earlier actions have settled. */
 export type InOrder = <Result>(action: () => Promise<Result>) => Promise<Result>
 
 export function inOrder(): InOrder {

@@ -33,6 +33,7 @@ export {
 } from './calls.js'
 export { checkOptions, invalidOption, unknownOption, unreadableOptions } from './check-options.js'
 export type { Clock, Timer } from './clock.js'
+export { type MissingNodes, waitedInVain } from './cluster-timeout.js'
 export {
   type CompactionOptions,
   type CompactionPass,
@@ -377,4 +378,3 @@ export type { Finding, FindingKind } from './verify/findings.js'
 export type { RepairMode } from './verify/repair-partition.js'
 export { isDamage, type TopicReport, type VerifyOptions, verifyLog } from './verify/verify-log.js'
 export { type PartitionReport, verifyPartition } from './verify/verify-partition.js'
-export { type MissingNodes, waitedInVain } from './waited-in-vain.js'

@@ -1,20 +1,20 @@
 import { types } from 'node:util'
 
-// Whichever realm made the error: `node:vm` and test runners have an `Error` of their own, which `instanceof` does not know.
+// These functions work across realms. `node:vm` and test runners have their own `Error` class, which `instanceof` does not match.
 
-/** Also a `DOMException`, as an aborted signal has it, which is no native error. */
+/** Also accepts a `DOMException`, such as an aborted signal's reason, although it is not a native error. */
 export function isError(value: unknown): value is Error {
   if (types.isNativeError(value) || value instanceof Error) return true
   return typeof value === 'object' && value !== null && tagOf(value) === 'DOMException'
 }
 
-/** What an `AggregateError` stands for. An error with a member `errors` that was assigned to it has that as a field like any other. */
+/** The inner errors of an `AggregateError`. An assigned (enumerable) `errors` property is treated as an ordinary field. */
 export function errorsOf(error: Error): readonly unknown[] | undefined {
   const errors = Object.getOwnPropertyDescriptor(error, 'errors')
   return errors !== undefined && !errors.enumerable && Array.isArray(errors.value) ? errors.value : undefined
 }
 
-/** What an error has of its own beside its name, message and stack, as far as that is plain: `code`, `path`, `status`. */
+/** An error's own primitive properties, such as `code`, `path` and `status`. Excludes its name, message and stack. */
 export function fieldsOf(error: Error): Record<string, string | number | boolean> {
   const fields: Record<string, string | number | boolean> = {}
   for (const [name, value] of Object.entries(error)) {
@@ -24,7 +24,6 @@ export function fieldsOf(error: Error): Record<string, string | number | boolean
   return fields
 }
 
-/** What an object calls itself, as most built-in classes do. */
 export function tagOf(value: object): unknown {
   return (value as { [Symbol.toStringTag]?: unknown })[Symbol.toStringTag]
 }

@@ -4,18 +4,18 @@ import { isError } from './is-error.js'
 import { isUint8Array } from './realms.js'
 
 /**
- * JSON also of what it has no word for: bytes become base64, a `Map` an object, a `Set` an array, a large integer its digits, an error an
- * object with its name and message.
+ * Like `JSON.stringify`, but also encodes bytes as base64, a `Map` as an object, a `Set` as an array, a bigint as a decimal string,
+ * and an error as an object with its name and message.
  */
 export function toJson(value: unknown): string {
   const text = JSON.stringify(value, function (this: Record<string, unknown>, name, part) {
-    // A Buffer has been made an object of its numbers by now; what it was is still in its holder.
+    // `toJSON` has already converted a Buffer, so read the original value from its parent.
     const original = this[name]
     if (typeof original !== 'object') return typeof original === 'bigint' ? original.toString() : part
     if (isUint8Array(original)) return toBase64(original)
     if (types.isMap(original)) return Object.fromEntries(original)
     if (types.isSet(original)) return [...original]
-    // JSON makes `{}` of these.
+    // `JSON.stringify` would turn these into `{}`.
     if (isError(original)) return errorMembers(original)
     if (types.isRegExp(original)) return String(original)
     if (types.isArrayBuffer(original)) return toBase64(new Uint8Array(original))
@@ -27,13 +27,13 @@ export function toJson(value: unknown): string {
   return text ?? 'null'
 }
 
-/** With what it stands for, which JSON leaves out: an error's own members cannot be enumerated. */
+/** Includes the non-enumerable properties, which `JSON.stringify` skips. */
 function errorMembers(error: Error): object {
   const { name, message, cause, errors } = error as AggregateError
   return Object.assign({ name, message }, error, { cause, errors })
 }
 
-/** A record's key as people read it: base64 where it is no text. */
+/** Formats a record's key for display: as UTF-8 if it is valid, and as base64 otherwise. */
 export function keyText(key: Uint8Array): string {
   return isUtf8(key) ? toUtf8(key) : toBase64(key)
 }

@@ -4,12 +4,12 @@ interface OpenRequest<Value, About> {
   reject(error: unknown): void
 }
 
-/** Requests to another thread, process or host that wait for their answers. An answer names its request by a number. */
+/** Tracks in-flight requests to another thread, process or host, and matches responses to them by id. */
 export class OpenRequests<Value, About = void> {
   readonly #open = new Map<number, OpenRequest<Value, About>>()
   #last: number
 
-  /** Numbers count on from `last`. Where answers to an earlier asker may still come, let it be a random one. */
+  /** Ids start after `last`. Pass a random value if responses to a predecessor's requests may still arrive. */
   constructor(last = 0) {
     this.#last = last
   }
@@ -18,7 +18,7 @@ export class OpenRequests<Value, About = void> {
     return this.#open.size
   }
 
-  /** `send` gets the number that the answer is to name, and may return what is to be known of the request until then. */
+  /** Calls `send` with the request's id. Its return value is kept with the request until the response arrives. */
   ask(send: (id: number) => About): Promise<Value> {
     return new Promise((resolve, reject) => {
       const id = ++this.#last
@@ -32,7 +32,7 @@ export class OpenRequests<Value, About = void> {
     })
   }
 
-  /** Does nothing where the request is settled already. */
+  /** Does nothing if the request is already settled. */
   resolve(id: number, value: Value): void {
     this.#take(id)?.resolve(value)
   }
@@ -41,12 +41,12 @@ export class OpenRequests<Value, About = void> {
     this.#take(id)?.reject(error)
   }
 
-  /** The receiver of these requests is gone. */
-  rejectAll(error: unknown, isOver: (about: About) => boolean = () => true): void {
-    for (const [id, about] of this.entries()) if (isOver(about)) this.reject(id, error)
+  /** Rejects the requests that match `isGone`, for when their receiver has disappeared. */
+  rejectAll(error: unknown, isGone: (about: About) => boolean = () => true): void {
+    for (const [id, about] of this.entries()) if (isGone(about)) this.reject(id, error)
   }
 
-  /** Those that are open now. */
+  /** The requests in flight. */
   entries(): [id: number, about: About][] {
     return Array.from(this.#open, ([id, { about }]) => [id, about as About])
   }

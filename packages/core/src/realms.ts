@@ -1,11 +1,11 @@
-// Says what a value is, whichever realm made it. Jest and Vitest's vm pools run this package in a context of its own, while Node's modules and
-// ports make values of the main one. Fake timers replace `Date`. `instanceof` and `isDeepStrictEqual` fail in both cases.
+// Type checks that work across realms. Jest and Vitest's vm pools run this package in a separate context, while Node's modules and ports
+// create values in the main one. Fake timers replace `Date`. `instanceof` and `isDeepStrictEqual` fail in both cases.
 
 import { isDeepStrictEqual, types } from 'node:util'
 import { runInThisContext } from 'node:vm'
 import { isError, tagOf } from './is-error.js'
 
-/** The globals of the thread itself. Jest gives its context a copy of `process`, and can fake that context's timers before any import. */
+/** The thread's real globals. Jest gives its context a copy of `process`, and can fake that context's timers before any import. */
 export const mainRealm: typeof globalThis = runInThisContext('globalThis')
 
 export const { isDate, isUint8Array } = types
@@ -16,7 +16,7 @@ export const isUrlObject = (value: unknown): value is URL => hasTag(value, 'URL'
 
 export const isAbortSignal = (value: unknown): value is AbortSignal => hasTag(value, 'AbortSignal')
 
-/** For the classes that the language and Node throw. */
+/** A cross-realm `instanceof` for built-in error classes. */
 export const isErrorOf = (name: 'RangeError' | 'SyntaxError' | 'TypeError', value: unknown): value is Error =>
   isError(value) && value.name === name
 
@@ -49,7 +49,7 @@ export function isDeepEqual(one: unknown, other: unknown): boolean {
   return isDeepStrictEqual(one, other)
 }
 
-/** In any order. Takes linear time if the order is the same. */
+/** Ignores order. Takes linear time if the order is the same. */
 function haveSameMembers(members: unknown[], unmatched: unknown[]): boolean {
   if (members.length !== unmatched.length) return false
   return members.reverse().every((member) => {

@@ -8,17 +8,17 @@ export const looksSecret = (text: string): boolean => /wtk1\.|wsk1\.|-----BEGIN 
 /** A terminal executes control characters, and bidirectional controls reorder what it shows. */
 const UNPRINTABLE = /[\p{Cc}\p{Bidi_Control}\p{Zl}\p{Zp}]/gu
 
-/** Untrusted text as one line that is safe for a terminal. It is escaped as in JSON, so JSON text stays valid. */
+/** Makes untrusted text a single line that is safe for a terminal. It uses JSON escapes, so JSON text stays valid. */
 export const printable = (text: string): string =>
   text.replace(UNPRINTABLE, (character) => `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`)
 
-/** The same, but tabs and newlines stay. */
+/** Like `printable`, but keeps tabs and newlines. */
 export const printableLines = (text: string): string =>
   text.replace(UNPRINTABLE, (character) =>
     character === '\t' || character === '\n' ? character : printable(character),
   )
 
-/** What a caller gave, in a few words for a message. Never throws, and runs none of the caller's code. */
+/** Briefly describes a caller's value for an error message. Never throws, and runs none of the caller's code. */
 export function shown(value: unknown): string {
   switch (typeof value) {
     case 'string':

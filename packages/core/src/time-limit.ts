@@ -1,15 +1,15 @@
-/** A limit is checked in this many steps, so that a process that is frozen is noticed by a step that comes late. */
+/** The limit is checked in this many steps, so that a late step reveals that the process was frozen. */
 const STEPS = 8
 const STEP_MS_MIN = 20
 const STEP_MS_MAX = 1000
-/** A check that comes later than this was held up by this process: it was stopped, suspended or blocked, and read no answers. */
+/** A check that is later than this means that this process was stopped, suspended or blocked, and could not read responses. */
 const LATE_MS = 500
-/** After this many attempts that made progress and then failed, progress no longer counts: the same bytes are sent in a circle. */
+/** After this many attempts that made progress and then failed, progress no longer counts, since the same bytes are being resent. */
 const SETBACKS_MAX = 3
 
 /**
- * A limit on waiting for another host. It counts only time without progress, and only time in which this process ran. Pure: the owner sets a
- * timer for `nextCheckMs`, and calls `check` when that fires.
+ * A timeout for waiting on another host. It counts only time without progress, and only while this process is running. Pure: the owner
+ * sets a timer for `nextCheckMs`, and calls `check` when it fires.
  */
 export class TimeLimit {
   readonly #limitMs: number
@@ -33,14 +33,14 @@ export class TimeLimit {
     this.#setbacks = 0
   }
 
-  /** The request or its answer has moved on. */
+  /** Records progress on the request or its response. */
   progressed(nowMs: number): void {
     if (this.#setbacks >= SETBACKS_MAX) return
     this.#sinceMs = nowMs
     this.#hasProgressed = true
   }
 
-  /** The next attempt will start from the beginning. */
+  /** Records a failed attempt, whose progress is lost. */
   attemptFailed(): void {
     if (this.#hasProgressed) this.#setbacks++
     this.#hasProgressed = false
@@ -55,7 +55,7 @@ export class TimeLimit {
     return delayMs
   }
 
-  /** Returns the time that is left, which is zero or less once the limit is reached. */
+  /** Returns the remaining time, which is zero or negative once the limit is reached. */
   check(nowMs: number): number {
     if (nowMs - this.#dueMs > LATE_MS) this.#sinceMs += nowMs - Math.max(this.#plannedAtMs, this.#sinceMs)
     return this.#sinceMs + this.#limitMs - nowMs

@@ -42,7 +42,7 @@ function cpuQuota(read: ReadText): number {
   return quota
 }
 
-/** No limit is written as `max` or -1. */
+/** `max` and -1 both mean unlimited. */
 function shareOf(quota: string, period: string): number {
   const share = Number(quota) / Number(period)
   return share > 0 ? share : Infinity

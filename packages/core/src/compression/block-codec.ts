@@ -1,7 +1,7 @@
-/** Compresses and decompresses one block, in the calling thread and at once. */
+/** Compresses and decompresses one block synchronously. */
 export interface BlockCodec {
-  /** Returns the compressed bytes, which are valid until the next call; they may be more than there were. */
+  /** The result is valid until the next call, and may be longer than the source. */
   compress(source: Uint8Array): Uint8Array
-  /** Fills `target` from the compressed bytes. False where they are not those of exactly its length. */
+  /** Decompresses into `target`. Returns false unless the data decodes to exactly `target.length` bytes. */
   decompress(stored: Uint8Array, target: Uint8Array): boolean
 }

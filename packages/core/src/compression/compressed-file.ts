@@ -21,19 +21,18 @@ import type { OpenFile, OpenStub } from '../storage/file-system.js'
 import type { BlockCodec } from './block-codec.js'
 import { type Compression, codecOf } from './codec.js'
 
-/** What stands where a block cannot be read: no batch begins like this, and no batch's checksum holds over it. */
+/** The fill byte for unreadable blocks. It fails both a batch's header check and its checksum. */
 const UNREADABLE = 0xff
 
-/** A part of a compressed file that is there twice, and of which one is damaged. */
+/** A damaged part of a compressed file's metadata, which is stored at both ends of the file. */
 export type DamagedPart = 'headers' | 'block table' | 'headers at the end' | 'block table at the end' | 'length'
 
 /**
- * Shows a compressed segment's file as the raw one: positions, lengths and bytes are the same as before compression,
- * so indexes, cursors and checksums fit both. It takes no writes. Damaged parts read as bytes that belong to no
- * batch. Used by one thread.
+ * A read-only view of a compressed segment as the raw file. Positions, lengths and bytes are the same as before compression,
+ * so indexes, cursors and checksums stay valid. Damaged blocks read as `UNREADABLE` bytes. Used by one thread.
  *
- * Invariants: `#blocks` cover the raw segment after its header, or are empty if no copy of the table is whole; `#raw`
- * holds the block `#rawPlace`.
+ * Invariants: `#blocks` cover the raw segment after its header, or are empty if neither copy of the table is intact; `#raw`
+ * holds block number `#rawIndex`.
  */
 export class CompressedFile implements OpenFile {
   readonly compression: Compression
@@ -43,8 +42,8 @@ export class CompressedFile implements OpenFile {
   readonly #codec: BlockCodec
   readonly #header: Uint8Array
   #raw: Uint8Array | undefined
-  #rawPlace = -1
-  /** A stretch of the file, as it was read: blocks that follow one another are read at once. */
+  #rawIndex = -1
+  /** Read buffer for stored bytes, so that consecutive blocks need only one read. */
   #stored: Uint8Array | undefined
   #storedAt = 0
   #storedBytes = 0
@@ -53,7 +52,7 @@ export class CompressedFile implements OpenFile {
     const { name, codec } = codecOf(head.codec)!
     this.#file = file
     this.head = head
-    // A stub's table takes a request, which most who open a segment do not need.
+    // A stub's table is loaded lazily: it costs a request, and most callers never need it.
     if (file.stub === undefined) this.#table = readTable(file, head) ?? []
     this.compression = name
     this.#codec = codec
@@ -62,7 +61,7 @@ export class CompressedFile implements OpenFile {
     this.#header = region.u8
   }
 
-  /** The file as a compressed one; undefined where it is none. `name` is for errors: throws `FORMAT_VERSION`, and `INVALID_ARGUMENT` for a bare stub. */
+  /** Returns undefined if the file is not compressed. Throws `FORMAT_VERSION`, or `INVALID_ARGUMENT` for a stub without its store. */
   static open(file: OpenFile, name: string): CompressedFile | undefined {
     const head = readHead(file, name)
     return head === undefined ? undefined : new CompressedFile(file, head)
@@ -73,7 +72,7 @@ export class CompressedFile implements OpenFile {
     return this.#table
   }
 
-  /** As that of the stored file, but by raw positions. */
+  /** The underlying file's stub, addressed by raw positions. */
   get stub(): OpenStub | undefined {
     const { stub } = this.#file
     if (stub === undefined) return undefined
@@ -85,8 +84,8 @@ export class CompressedFile implements OpenFile {
         stub.offsetEnd = offset
       },
       distrust: (position, length) => {
-        const [first, last] = [position, position + length - 1].map((at) => this.#blocks[this.#placeOf(at)])
-        this.#rawPlace = -1
+        const [first, last] = [position, position + length - 1].map((at) => this.#blocks[this.#blockIndexAt(at)])
+        this.#rawIndex = -1
         this.#storedBytes = 0
         if (first !== undefined) return stub.distrust(first.fileAt, last.fileAt + last.storedBytes - first.fileAt)
         this.#table = undefined
@@ -99,7 +98,7 @@ export class CompressedFile implements OpenFile {
     return this.head.blockCount
   }
 
-  /** Bytes that the file takes, as against those that it stands for. */
+  /** The compressed size. `size` returns the raw size. */
   storedBytes(): number {
     return this.#file.size()
   }
@@ -108,9 +107,9 @@ export class CompressedFile implements OpenFile {
     return this.head.rawBytes
   }
 
-  /** Where the block ends that has the byte at `position`. */
+  /** The end of the block that contains `position`. */
   blockEnd(position: number): number {
-    const block = this.#blocks[this.#placeOf(position)]
+    const block = this.#blocks[this.#blockIndexAt(position)]
     return block === undefined ? this.size() : block.rawAt + block.rawBytes
   }
 
@@ -122,29 +121,29 @@ export class CompressedFile implements OpenFile {
       target.set(part, offset)
       at += part.length
     }
-    for (let place = at < end ? this.#placeOf(at) : 0; at < end; place++) {
-      const block = this.#blocks[place]
+    for (let index = at < end ? this.#blockIndexAt(at) : 0; at < end; index++) {
+      const block = this.#blocks[index]
       const blockEnd = block === undefined ? end : block.rawAt + block.rawBytes
       const to = Math.min(blockEnd, end)
       const part = target.subarray(offset + at - position, offset + to - position)
       if (block === undefined) part.fill(UNREADABLE)
-      else if (part.length === block.rawBytes && place !== this.#rawPlace) this.#decompress(block, part, end)
-      else part.set(this.#block(place).subarray(at - block.rawAt, to - block.rawAt))
+      else if (part.length === block.rawBytes && index !== this.#rawIndex) this.#decompress(block, part, end)
+      else part.set(this.#block(index).subarray(at - block.rawAt, to - block.rawAt))
       at = to
     }
     return Math.max(at - position, 0)
   }
 
   write(): never {
-    throw new Error('a compressed segment takes no writes')
+    throw new Error('a compressed segment is read-only')
   }
 
   writeMany(): never {
-    throw new Error('a compressed segment takes no writes')
+    throw new Error('a compressed segment is read-only')
   }
 
   truncate(): never {
-    throw new Error('a compressed segment cannot be cut; it has to be written out raw first')
+    throw new Error('a compressed segment cannot be truncated; decompress it first')
   }
 
   sync(): void {
@@ -155,7 +154,7 @@ export class CompressedFile implements OpenFile {
     this.#file.close()
   }
 
-  /** What is damaged of the parts that are there twice. Damage of blocks shows as damage of their batches. */
+  /** Checks both copies of the metadata. Damaged blocks are detected through their batches instead. */
   damagedParts(name: string): DamagedPart[] {
     const { head } = this
     const parts: DamagedPart[] = []
@@ -168,8 +167,8 @@ export class CompressedFile implements OpenFile {
     return parts
   }
 
-  /** The last block that begins at or before `position`. */
-  #placeOf(position: number): number {
+  /** The index of the last block that starts at or before `position`. */
+  #blockIndexAt(position: number): number {
     let low = 0
     let high = this.#blocks.length
     while (low < high) {
@@ -180,37 +179,37 @@ export class CompressedFile implements OpenFile {
     return Math.max(low - 1, 0)
   }
 
-  /** The raw bytes of a block that is wanted in parts. */
-  #block(place: number): Uint8Array {
-    const block = this.#blocks[place]
+  /** Decompresses a block and caches it for partial reads. */
+  #block(index: number): Uint8Array {
+    const block = this.#blocks[index]
     this.#raw ??= new Uint8Array(BLOCK_BYTES_MAX)
     const raw = this.#raw.subarray(0, block.rawBytes)
-    if (this.#rawPlace !== place) {
-      this.#rawPlace = -1
+    if (this.#rawIndex !== index) {
+      this.#rawIndex = -1
       this.#decompress(block, raw, 0)
-      this.#rawPlace = place
+      this.#rawIndex = index
     }
     return raw
   }
 
   #decompress(block: Block, target: Uint8Array, rawEnd: number): void {
-    const stored = this.#need(block, rawEnd)
-    const isSound = stored.length === block.storedBytes && crc32(stored) === block.check
-    if (isSound && !block.isCompressed) target.set(stored)
-    else if (!isSound || !this.#codec.decompress(stored, target)) target.fill(UNREADABLE)
+    const stored = this.#readStored(block, rawEnd)
+    const isIntact = stored.length === block.storedBytes && crc32(stored) === block.check
+    if (isIntact && !block.isCompressed) target.set(stored)
+    else if (!isIntact || !this.#codec.decompress(stored, target)) target.fill(UNREADABLE)
   }
 
-  /** The stored bytes of a block; those of the following ones up to `rawEnd` are read with it. Fewer at the file's end. */
-  #need({ rawAt, fileAt, storedBytes }: Block, rawEnd: number): Uint8Array {
+  /** Returns a block's stored bytes, or fewer if the file is truncated. Reads ahead as far as `rawEnd`. */
+  #readStored({ rawAt, fileAt, storedBytes }: Block, rawEnd: number): Uint8Array {
     if (fileAt < this.#storedAt || fileAt + storedBytes > this.#storedAt + this.#storedBytes) {
       this.#stored ??= new Uint8Array(STORED_BYTES)
       let bytes = storedBytes
-      // By guess that what follows is compressed as well as this block; what is too much is of use to the next call.
+      // Assume that the following blocks have the same compression ratio. Any excess serves the next call.
       if (rawEnd > rawAt) {
         const ratio = storedBytes / (this.blockEnd(rawAt) - rawAt)
         const last = compressedHeadBytes(this.blockCount)
-        const behind = this.head.fileBytes - last - fileAt
-        bytes = Math.min(Math.max(Math.ceil((rawEnd - rawAt) * ratio), storedBytes), behind, STORED_BYTES)
+        const remaining = this.head.fileBytes - last - fileAt
+        bytes = Math.min(Math.max(Math.ceil((rawEnd - rawAt) * ratio), storedBytes), remaining, STORED_BYTES)
       }
       this.#storedBytes = 0
       const read = this.#file.read(this.#stored, 0, bytes, fileAt)
@@ -227,10 +226,10 @@ const STORED_BYTES = Math.max(BLOCK_BYTES_MAX, READ_CHUNK_BYTES / 4)
 const isCodec = (codec: number): boolean => codecOf(codec) !== undefined
 const backTableAt = ({ fileBytes, blockCount }: CompressedHead): number => fileBytes - compressedHeadBytes(blockCount)
 
-/** From the file's beginning or, where that is damaged, from its end. */
+/** Reads the head at the start of the file, and falls back to the copy at the end. */
 function readHead(file: OpenFile, name: string): CompressedHead | undefined {
   const region = Region.allocate(COMPRESSED_HEAD_BYTES)
-  // The stub of a raw segment need not hold more than the segment header.
+  // A raw segment's stub may hold only the segment header.
   let read = file.read(region.u8, 0, file.stub === undefined ? COMPRESSED_HEAD_BYTES : SEGMENT_HEADER_BYTES, 0)
   if (segmentVersion(region, 0, read) === 1) return undefined
   if (file.stub !== undefined) read = file.read(region.u8, 0, COMPRESSED_HEAD_BYTES, 0)
@@ -258,7 +257,7 @@ function readTable(file: OpenFile, head: CompressedHead): readonly Block[] | und
 
 function tableAt(file: OpenFile, head: CompressedHead, at: number): Block[] | undefined {
   const bytes = head.blockCount * BLOCK_ENTRY_BYTES
-  assert(bytes <= head.fileBytes, 'a head is believed only where its file has room for its table')
+  assert(bytes <= head.fileBytes, 'the block table fits in its file')
   if (at + bytes > file.size()) return undefined
   const region = Region.allocate(bytes)
   if (file.read(region.u8, 0, bytes, at) < bytes) return undefined

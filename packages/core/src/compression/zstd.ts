@@ -6,14 +6,14 @@ import { requireMemory, wasm } from '../format/wasm.js'
 import { BLOCK_BYTES_MAX } from '../limits.js'
 import type { BlockCodec } from './block-codec.js'
 
-/** Node's own, from 22.15 and 23.8 on. */
+/** Node's built-in zstd, available since 22.15 and 23.8. */
 interface BuiltIn {
   zstdCompressSync(source: Uint8Array, options: { params: Record<number, number> }): Uint8Array
   zstdDecompressSync(source: Uint8Array, options: { maxOutputLength: number }): Uint8Array
   constants: { ZSTD_c_compressionLevel: number }
 }
 
-/** The content of frames, or why they were refused. */
+/** The decompressed bytes, or the reason for rejecting the input. */
 export type ZstdContent = Uint8Array | 'malformed' | 'too-large'
 
 interface Zstd extends BlockCodec {
@@ -23,10 +23,10 @@ interface Zstd extends BlockCodec {
 /** `ZSTD_error_dstSize_tooSmall`, as the library returns it. */
 const TARGET_TOO_SMALL = -70
 
-/** Of blocks of this size in flight records, level 1 made no less than level 3, and was faster. */
+/** On blocks of flight records, level 1 compressed about as well as level 3, and was faster. */
 const LEVEL = 1
 
-/** What of `@bokuweb/zstd-wasm` is used: its module, which can also be started without a promise. */
+/** The Emscripten module of `@bokuweb/zstd-wasm`, which can be initialised synchronously. */
 interface WasmModule {
   HEAPU8: Uint8Array
   instantiateWasm?: (imports: Record<string, Record<string, unknown>>, receive: (instance: object) => void) => object
@@ -38,7 +38,7 @@ interface WasmModule {
   _ZSTD_decompress(to: number, capacity: number, from: number, bytes: number): number
 }
 
-/** The codec of a Node that has none of its own: one instance a thread, made when it is first asked for. */
+/** The fallback for Node versions without zstd. Each thread creates one instance, on first use. */
 class WasmZstd implements Zstd {
   readonly #module: WasmModule
   readonly #sourceAt: number
@@ -56,7 +56,7 @@ class WasmZstd implements Zstd {
     const module = this.#module
     module.HEAPU8.set(source, this.#sourceAt)
     const bytes = module._ZSTD_compress(this.#targetAt, this.#targetBytes, this.#sourceAt, source.length, LEVEL)
-    // A result that is an error's is far more than a block can have.
+    // Read as unsigned, an error code is far larger than any block.
     return bytes >>> 0 > this.#targetBytes ? source : module.HEAPU8.subarray(this.#targetAt, this.#targetAt + bytes)
   }
 
@@ -72,7 +72,7 @@ class WasmZstd implements Zstd {
 
   decompressUpTo(frames: Uint8Array, bytesMax: number): ZstdContent {
     const module = this.#module
-    // Only the pages that are written to take memory.
+    // Untouched pages use no physical memory.
     const sourceAt = module._malloc(frames.length + bytesMax)
     if (sourceAt === 0) return 'too-large'
     const targetAt = sourceAt + frames.length
@@ -87,13 +87,10 @@ class WasmZstd implements Zstd {
   }
 }
 
-/**
- * The package's own `init` waits for a file and a promise, but a reader needs its bytes at once. So this makes the
- * instance, which the package's module accepts.
- */
+/** Instantiates the module synchronously. The package's own `init` is asynchronous, and a reader cannot await it. */
 function startModule(): WasmModule {
   const entry = createRequire(import.meta.url).resolve('@bokuweb/zstd-wasm')
-  const module = loadAnew(createRequire(entry), './zstd.js')
+  const module = loadUncached(createRequire(entry), './zstd.js')
   const code = fs.readFileSync(path.join(path.dirname(entry), 'zstd.wasm'))
   module.instantiateWasm = (imports, receive) => {
     const instance = new wasm.Instance(new wasm.Module(code), imports)
@@ -104,8 +101,8 @@ function startModule(): WasmModule {
   return module
 }
 
-/** All users of the library share its module and memory: initialising it again, as the application might, would break what is open. */
-function loadAnew(require: NodeJS.Require, name: string): WasmModule {
+/** Loads a private copy of the module. The cached one is shared with the application, which would break ours by initialising it again. */
+function loadUncached(require: NodeJS.Require, name: string): WasmModule {
   const { cache } = require
   const file = require.resolve(name)
   const shared = cache[file]
@@ -149,16 +146,16 @@ class BuiltInZstd implements Zstd {
   }
 }
 
-/** zstd by Node, where it has it, else by the library. Both write frames that both read. */
+/** Uses Node's zstd if available, and the library otherwise. Their frames are interchangeable. */
 export function makeZstd(isBuiltIn = 'zstdDecompressSync' in zlib): Zstd {
   return isBuiltIn ? new BuiltInZstd(zlib as unknown as BuiltIn) : requireMemory(() => new WasmZstd())
 }
 
-let made: Zstd | undefined
+let cached: Zstd | undefined
 
 function codec(): Zstd {
-  made ??= makeZstd()
-  return made
+  cached ??= makeZstd()
+  return cached
 }
 
 export const zstd: BlockCodec = {

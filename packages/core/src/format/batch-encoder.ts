@@ -4,7 +4,7 @@ import { BATCH_HEADER_BYTES } from './layout.js'
 import { type RawRecord, rawRecordBytes, writeRecord } from './record.js'
 import { Region } from './region.js'
 
-/** A closed batch in memory of its own; `stampBatch` may be applied to it any number of times. */
+/** A closed batch in its own buffer. It can be stamped any number of times. */
 export interface EncodedBatch {
   region: Region
   length: number
@@ -15,7 +15,7 @@ export interface BatchOrigin {
   producerEpoch: number
   sequenceFirst: number
   attributes?: number
-  /** Time of records that name none, in milliseconds since 1970. */
+  /** The default timestamp of the records, in Unix milliseconds. */
   timestampMs: number
 }
 
@@ -28,7 +28,7 @@ export function encodeBatch(records: readonly RawRecord[], origin: BatchOrigin):
   return { region, length }
 }
 
-/** The same at `at` of memory that has room for it. Returns where the batch ends. */
+/** Encodes the batch at `at` in a region that is large enough. Returns the batch's end position. */
 export function encodeBatchInto(
   region: Region,
   at: number,

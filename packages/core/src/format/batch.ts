@@ -34,10 +34,10 @@ const NAMED_HIGH_MIN = NAMED_PRODUCER_ID_MIN / 2 ** 32
 
 // Every function here takes the region that holds the batch and `at`, the byte where the batch begins (8-aligned).
 
-/** The producer's part of a header, known when its batch ends. */
+/** The header fields that the producer sets when it closes a batch. */
 export interface BatchProperties {
   recordCount: number
-  /** Durability asked for, in bits 0-2. */
+  /** Bits 0-2 hold the requested durability. */
   attributes: number
   timestampFirst: number
   timestampMax: number
@@ -47,8 +47,8 @@ export interface BatchProperties {
 }
 
 /**
- * Completes the producer's part of the batch whose records lie in [at + 96, end). The stamp's fields become zero.
- * The bytes are the region owner's throughout; the checksum is taken over them as they are now.
+ * Writes the producer's header fields and checksum for the records in [at + 96, end), and zeroes the stamp.
+ * The caller must have exclusive access to these bytes.
  */
 export function closeBatch(region: Region, at: number, end: number, properties: BatchProperties): void {
   const { u32, f64 } = region
@@ -67,7 +67,7 @@ export function closeBatch(region: Region, at: number, end: number, properties: 
   u32[(at + BATCH_MAGIC_AT) >>> 2] = BATCH_MAGIC
 }
 
-/** Says of a closed batch how many records compaction has left in it, and recomputes the checksum. */
+/** Records how many records compaction kept in a closed batch, and recomputes the checksum. */
 export function sealThinned(region: Region, at: number, keptCount: number): void {
   region.u32[(at + BATCH_KEPT_COUNT_AT) >>> 2] = keptCount
   region.u32[(at + BATCH_CHECKSUM_AT) >>> 2] = region.hash(at + BATCH_CHECKSUM_FROM, at + batchLength(region, at))
@@ -75,13 +75,13 @@ export function sealThinned(region: Region, at: number, keptCount: number): void
 
 export interface BatchStamp {
   baseOffset: number
-  /** Everything below this offset is acknowledged as the stamp is made; recovery's proof that it must be there. */
+  /** All offsets below this were acknowledged at the time of stamping. Recovery uses it as proof that they must exist. */
   acknowledgedOffset: number
   leaseEpoch: number
   segmentId: number
 }
 
-/** Writes the segment writer's part, in place. Stamping again, with other values, is sound. */
+/** Writes the segment writer's header fields in place. A batch may be stamped again with different values. */
 export function stampBatch(region: Region, at: number, stamp: BatchStamp): void {
   writeU64(region, at + BATCH_BASE_OFFSET_AT, stamp.baseOffset)
   writeU64(region, at + BATCH_ACKNOWLEDGED_OFFSET_AT, stamp.acknowledgedOffset)
@@ -96,10 +96,10 @@ export const batchChecksum = (region: Region, at: number): number => region.u32[
 export const batchBaseOffset = (region: Region, at: number): number => readU64(region, at + BATCH_BASE_OFFSET_AT)
 export const batchEpoch = (region: Region, at: number): number => region.u32[(at + BATCH_EPOCH_AT) >>> 2]
 export const batchSegmentId = (region: Region, at: number): number => region.u32[(at + BATCH_SEGMENT_ID_AT) >>> 2]
-/** Offsets that the batch spans: as many records as its producer wrote. What is left of them, `batchKeptCount` says. */
+/** The number of offsets that the batch spans. After compaction, fewer records may remain: see `batchKeptCount`. */
 export const batchRecordCount = (region: Region, at: number): number => region.u32[(at + BATCH_RECORD_COUNT_AT) >>> 2]
 export const batchProducerId = (region: Region, at: number): number => readU64(region, at + BATCH_PRODUCER_ID_AT)
-/** Whether a producer that has a name of its user's made the batch: by its id's high word, with one load. */
+/** Whether the batch comes from a named producer. Needs only the high word of the id. */
 export const isBatchOfNamed = (region: Region, at: number): boolean =>
   region.u32[(at + BATCH_PRODUCER_ID_AT + 4) >>> 2] >= NAMED_HIGH_MIN
 export const batchProducerEpoch = (region: Region, at: number): number =>
@@ -113,29 +113,25 @@ export const batchDurability = (region: Region, at: number): number =>
 export const batchAcknowledgedOffset = (region: Region, at: number): number =>
   readU64(region, at + BATCH_ACKNOWLEDGED_OFFSET_AT)
 
-/** Whether compaction has taken records out of the batch. */
+/** Whether compaction has removed records from the batch. */
 export const isBatchThinned = (region: Region, at: number): boolean =>
   (region.u32[(at + BATCH_ATTRIBUTES_AT) >>> 2] & ATTRIBUTE_THINNED) !== 0
-/** Records that are there. */
+/** The number of records actually stored. */
 export const batchKeptCount = (region: Region, at: number): number =>
   isBatchThinned(region, at) ? region.u32[(at + BATCH_KEPT_COUNT_AT) >>> 2] : batchRecordCount(region, at)
-/** Where the records end; behind them, a thinned batch has the table of their offsets. */
+/** The end of the records. In a thinned batch, the table of their offsets follows. */
 export const batchRecordsEnd = (region: Region, at: number): number =>
   at + batchLength(region, at) - (isBatchThinned(region, at) ? deltaTableBytes(batchKeptCount(region, at)) : 0)
-/** Bytes of a table with the given number of offsets. */
 export const deltaTableBytes = (keptCount: number): number => align8(keptCount * OFFSET_DELTA_BYTES)
-/** Offset of the record that is the `index`th of those that are there. */
+/** The offset of the stored record at `index`. */
 export const batchRecordOffset = (region: Region, at: number, index: number): number =>
   batchBaseOffset(region, at) +
   (isBatchThinned(region, at) ? region.u32[(batchRecordsEnd(region, at) >>> 2) + index] : index)
 
-/** What a look at the bytes of a supposed batch found. `torn` and `zeros` need more bytes or are the end of the data. */
+/** The result of validating a batch. `torn` and `zeros` mean either that more bytes must be read or that the data ends here. */
 export type BatchCheck = 'sound' | 'zeros' | 'torn' | 'bad-header' | 'bad-checksum'
 
-/**
- * Whether the header at `at` is whole: the stamp's checksum holds, and the numbers are possible. There are
- * `available` bytes from `at` on. This says nothing yet about the records.
- */
+/** Validates the stamp's checksum and the ranges of the header fields, but not the records. `available` counts the bytes from `at`. */
 export function checkBatchHeader(region: Region, at: number, available: number): BatchCheck {
   if (available < BATCH_HEADER_BYTES) return isZero(region, at, available) ? 'zeros' : 'torn'
   const { u32 } = region
@@ -146,8 +142,8 @@ export function checkBatchHeader(region: Region, at: number, available: number):
     return 'bad-header'
   const length = u32[(at + BATCH_LENGTH_AT) >>> 2]
   if (length > BATCH_BYTES_MAX || (length & 7) !== 0) return 'bad-header'
-  // The count decides about offsets, so a count that the bytes cannot hold is refused before the checksum of the body
-  // is looked at. So is a length below that of the header.
+  // The count determines offsets, so reject one that cannot fit in the batch before the body's checksum is checked. This also rejects a
+  // length shorter than the header.
   const recordCount = u32[(at + BATCH_RECORD_COUNT_AT) >>> 2]
   if (recordCount === 0) return 'bad-header'
   if (isBatchThinned(region, at)) {
@@ -160,7 +156,7 @@ export function checkBatchHeader(region: Region, at: number, available: number):
   return 'sound'
 }
 
-/** Whether the whole batch at `at` is sound. `torn`: the header is, but fewer than its length of bytes are there. */
+/** Validates the header and the body. Also returns `torn` if the header is valid but the body is incomplete. */
 export function checkBatch(region: Region, at: number, available: number): BatchCheck {
   const header = checkBatchHeader(region, at, available)
   if (header !== 'sound') return header
@@ -168,12 +164,12 @@ export function checkBatch(region: Region, at: number, available: number): Batch
   return isBodySound(region, at) ? 'sound' : 'bad-checksum'
 }
 
-/** Whether the rest of a batch is as it was written, all of which is there, and whose header is sound. */
+/** Verifies the body's checksum. The header must be valid, and the complete batch must be in the region. */
 export function isBodySound(region: Region, at: number): boolean {
   return batchChecksum(region, at) === region.hash(at + BATCH_CHECKSUM_FROM, at + batchLength(region, at))
 }
 
-/** Compared a piece at a time: some thirty times as fast as a look at each byte, of which a reserve has 64 million. */
+/** Comparing against this buffer is about 30 times faster than a byte loop, which matters for 64 MiB of preallocated space. */
 const ZEROS = Buffer.alloc(16 * 1024)
 
 export function isZero({ bytes }: Region, from: number, length: number): boolean {

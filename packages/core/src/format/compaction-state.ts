@@ -7,13 +7,13 @@ import { Region, readU64, writeU64 } from './region.js'
 
 export const COMPACTION_STATE_FILE = 'compaction.state'
 
-/** What a partition's `compaction.state` file says: how far compaction has come. Without it, it starts over. */
+/** Compaction's progress, stored in the partition's `compaction.state`. If the file is missing, compaction starts over. */
 export interface CompactionState {
-  /** Where a segment ends: no record below has a newer one of its key below. */
+  /** A segment boundary below which each key has at most one record. */
   cleanedTo: number
-  /** Digest of that segment's index: of another segment that ends there, the state says nothing. */
+  /** The digest in the index of the segment that ends at `cleanedTo`. If it differs, this state does not apply. */
   digest: number
-  /** When tombstones that are kept are looked at again, one of which may go by then; infinite where none is. */
+  /** The earliest time at which a retained tombstone may be removed. Infinity if there are none. */
   tombstonesDueMs: number
 }
 
@@ -38,13 +38,13 @@ export function encodeCompactionState(state: CompactionState): Uint8Array {
   return region.u8
 }
 
-/** Decodes a whole state file. Throws `FORMAT_VERSION` or `SEGMENT_CORRUPT`, naming `file`. */
+/** Throws `FORMAT_VERSION` or `SEGMENT_CORRUPT`. */
 export function decodeCompactionState(bytes: Uint8Array, file: string): CompactionState {
   const region = Region.allocate(COMPACTION_STATE_BYTES)
   if (bytes.length === COMPACTION_STATE_BYTES) region.u8.set(bytes)
   const { u32, f64 } = region
-  const isSound = u32[MAGIC_AT >>> 2] === COMPACTION_STATE_MAGIC
-  if (!isSound || u32[CHECK_AT >>> 2] !== checksumSmall(region, 0, CHECK_AT)) throw corrupt(file)
+  const hasMagic = u32[MAGIC_AT >>> 2] === COMPACTION_STATE_MAGIC
+  if (!hasMagic || u32[CHECK_AT >>> 2] !== checksumSmall(region, 0, CHECK_AT)) throw corrupt(file)
   requireKnownState(region, u32[VERSION_AT >>> 2], RESERVED_AT, CHECK_AT, file)
   const cleanedTo = readU64(region, CLEANED_TO_AT)
   if (cleanedTo > OFFSET_MAX) throw corrupt(file)

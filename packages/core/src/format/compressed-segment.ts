@@ -26,19 +26,19 @@ import {
 import { Region, readU64, writeU64 } from './region.js'
 import { decodeSegmentHeader, encodeSegmentHeader, type SegmentHeader, segmentVersion } from './segment-header.js'
 
-/** What a compressed segment's file says of itself, at its beginning and once more at its end. */
+/** A compressed segment's metadata, stored at both ends of the file. */
 export interface CompressedHead {
   header: SegmentHeader
   codec: number
   blockCount: number
   /** CRC of the block table. */
   tableCheck: number
-  /** Length of the segment as it was before: header and batches. */
+  /** The uncompressed length of the segment, including its header. */
   rawBytes: number
   fileBytes: number
 }
 
-/** A stretch of the raw segment, behind its header, and the bytes that it is kept as. */
+/** A byte range of the raw segment after its header, and the location of its stored form. */
 export interface Block {
   rawAt: number
   rawBytes: number
@@ -49,25 +49,22 @@ export interface Block {
   isCompressed: boolean
 }
 
-/** Both headers and the table of blocks, as they stand at the file's beginning; at its end, their order is the reverse. */
+/** The size of both headers plus the block table. The end of the file repeats them in reverse order. */
 export function compressedHeadBytes(blockCount: number): number {
   return COMPRESSED_HEAD_BYTES + blockCount * BLOCK_ENTRY_BYTES
 }
 
-/**
- * Encodes what stands before and behind the blocks, in this order. `blocks` follow one another without a gap, in the raw
- * segment as in the file.
- */
+/** Encodes the metadata that precedes and follows the blocks. `blocks` must be contiguous, both in the raw segment and in the file. */
 export function encodeCompressedEnds(
   header: SegmentHeader,
   codec: number,
   blocks: readonly Block[],
-): { before: Uint8Array; behind: Uint8Array } {
+): { before: Uint8Array; after: Uint8Array } {
   const tableBytes = blocks.length * BLOCK_ENTRY_BYTES
   const before = Region.allocate(COMPRESSED_HEAD_BYTES + tableBytes)
   let [rawBytes, fileBytes] = [SEGMENT_HEADER_BYTES, 2 * before.byteLength]
-  for (const [place, block] of blocks.entries()) {
-    const at = COMPRESSED_HEAD_BYTES + place * BLOCK_ENTRY_BYTES
+  for (const [index, block] of blocks.entries()) {
+    const at = COMPRESSED_HEAD_BYTES + index * BLOCK_ENTRY_BYTES
     before.u32[(at + BLOCK_RAW_BYTES_AT) >>> 2] = block.rawBytes
     before.u32[(at + BLOCK_STORED_BYTES_AT) >>> 2] = block.storedBytes
     before.u32[(at + BLOCK_CHECK_AT) >>> 2] = block.check
@@ -85,16 +82,16 @@ export function encodeCompressedEnds(
   writeU64(before, at + COMPRESSION_RAW_BYTES_AT, rawBytes)
   writeU64(before, at + COMPRESSION_FILE_BYTES_AT, fileBytes)
   before.u32[(at + COMPRESSION_CHECK_AT) >>> 2] = checksumSmall(before, at, at + COMPRESSION_CHECK_AT)
-  const behind = new Uint8Array(before.byteLength)
-  behind.set(before.u8.subarray(COMPRESSED_HEAD_BYTES), 0)
-  behind.set(before.u8.subarray(at, COMPRESSED_HEAD_BYTES), tableBytes)
-  behind.set(before.u8.subarray(0, at), tableBytes + COMPRESSION_HEADER_BYTES)
-  return { before: before.u8, behind }
+  const after = new Uint8Array(before.byteLength)
+  after.set(before.u8.subarray(COMPRESSED_HEAD_BYTES), 0)
+  after.set(before.u8.subarray(at, COMPRESSED_HEAD_BYTES), tableBytes)
+  after.set(before.u8.subarray(0, at), tableBytes + COMPRESSION_HEADER_BYTES)
+  return { before: before.u8, after }
 }
 
 /**
- * Decodes the two headers: the segment's at `segmentAt`, the compression's at `compressionAt`, in a region that has
- * both. Undefined where either is not sound. Throws `FORMAT_VERSION` for a codec or a field that this version does not know.
+ * Decodes the segment header at `segmentAt` and the compression header at `compressionAt`. Returns undefined if either is invalid.
+ * Throws `FORMAT_VERSION` for an unknown codec or field.
  */
 export function decodeCompressedHead(
   region: Region,
@@ -123,13 +120,13 @@ export function decodeCompressedHead(
   const blockCount = word(COMPRESSION_BLOCK_COUNT_AT)
   const rawBytes = readU64(region, at + COMPRESSION_RAW_BYTES_AT)
   const fileBytes = readU64(region, at + COMPRESSION_FILE_BYTES_AT)
-  // A reader that trusts the head allocates and reads as much as it says.
+  // Readers size their allocations and reads by these fields.
   if (fileBytes < 2 * compressedHeadBytes(blockCount)) return undefined
   if (rawBytes < SEGMENT_HEADER_BYTES || rawBytes > SEGMENT_BYTES_MAX) return undefined
   return { header, codec, blockCount, tableCheck: word(COMPRESSION_TABLE_CHECK_AT), rawBytes, fileBytes }
 }
 
-/** Decodes a block table that begins at byte 0 of `region`. Undefined where it is not the head's, or cannot be one. */
+/** Decodes the block table at the start of `region`. Returns undefined if it is invalid or does not match `head`. */
 export function decodeBlockTable(region: Region, head: CompressedHead): Block[] | undefined {
   const { blockCount, tableCheck, rawBytes, fileBytes } = head
   const bytes = blockCount * BLOCK_ENTRY_BYTES

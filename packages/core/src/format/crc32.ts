@@ -21,8 +21,8 @@ for (let at = 256; at < TABLES.length; at++) {
 }
 
 /**
- * The same CRC-32 in plain code, without a call out of JavaScript or a view: right for the few bytes of a header. Takes four
- * bytes at once, whose look-ups do not wait for each other.
+ * The same CRC-32 in plain JavaScript. It needs no native call or view, so it suits short headers. Processes four bytes
+ * per step, with independent table lookups.
  */
 export function checksumSmall(region: Region, from: number, to: number): number {
   const { u8, u32 } = region
@@ -40,7 +40,7 @@ export function checksumSmall(region: Region, from: number, to: number): number 
   return ~crc >>> 0
 }
 
-/** Continues a digest over one 32-bit word (its four bytes, low first); start with 0. */
+/** Adds a little-endian 32-bit word to a running digest. The initial digest is 0. */
 export function digestWord(digest: number, word: number): number {
   let crc = ~digest
   for (let shift = 0; shift < 32; shift += 8) crc = (crc >>> 8) ^ TABLES[(crc ^ (word >>> shift)) & 0xff]

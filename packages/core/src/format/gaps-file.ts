@@ -16,7 +16,7 @@ import {
 } from './layout.js'
 import { Region, readU64, writeU64 } from './region.js'
 
-/** A stretch of a segment's file, and the offsets with it, that recovery has given up. `To` is exclusive. */
+/** A range of bytes and offsets that recovery has recorded as lost. The `To` bounds are exclusive. */
 export interface SegmentGap {
   offsetFrom: number
   offsetTo: number
@@ -25,8 +25,8 @@ export interface SegmentGap {
 }
 
 /**
- * The content of a segment's `.gaps` file: lost stretches that were accepted. Readers are told of them, and recovery
- * continues after them in every mode. Ascending, without overlap.
+ * A segment's `.gaps` file: ranges whose loss has been accepted, in ascending order and without overlap. Readers report them, and
+ * recovery skips them in every mode.
  */
 export interface SegmentGaps {
   segmentId: number
@@ -36,7 +36,6 @@ export interface SegmentGaps {
 
 export const GAPS_BYTES_MAX = GAPS_HEADER_BYTES + GAPS_MAX * GAPS_ENTRY_BYTES
 
-/** Returns the file's bytes, the caller's to keep. */
 export function encodeGaps({ segmentId, baseOffset, gaps }: SegmentGaps): Uint8Array {
   const region = Region.allocate(GAPS_HEADER_BYTES + gaps.length * GAPS_ENTRY_BYTES)
   region.u32[GAPS_MAGIC_AT >>> 2] = GAPS_MAGIC
@@ -51,18 +50,18 @@ export function encodeGaps({ segmentId, baseOffset, gaps }: SegmentGaps): Uint8A
     writeU64(region, at + 16, positionFrom)
     writeU64(region, at + 24, positionTo)
   }
-  // The check word is zero while the checksum is taken over the whole file.
+  // The checksum covers the whole file, with its own field set to zero.
   region.u32[GAPS_CHECK_AT >>> 2] = checksum(region, 0, region.byteLength)
   return region.u8
 }
 
-/** Decodes a whole gaps file. Throws `FORMAT_VERSION` or `SEGMENT_CORRUPT`, naming `file`. */
+/** Throws `FORMAT_VERSION` or `SEGMENT_CORRUPT`. */
 export function decodeGaps(bytes: Uint8Array, file: string): SegmentGaps {
   const region = Region.allocate(Math.min(bytes.length, GAPS_BYTES_MAX))
   region.u8.set(bytes.subarray(0, region.byteLength))
   const count = region.u32[GAPS_ENTRY_COUNT_AT >>> 2] ?? 0
-  const isWhole = bytes.length === GAPS_HEADER_BYTES + count * GAPS_ENTRY_BYTES && count <= GAPS_MAX
-  if (!isWhole || region.u32[GAPS_MAGIC_AT >>> 2] !== GAPS_MAGIC) throw corrupt(file, 'is not a valid gaps file')
+  const isComplete = bytes.length === GAPS_HEADER_BYTES + count * GAPS_ENTRY_BYTES && count <= GAPS_MAX
+  if (!isComplete || region.u32[GAPS_MAGIC_AT >>> 2] !== GAPS_MAGIC) throw corrupt(file, 'is not a valid gaps file')
   const expected = region.u32[GAPS_CHECK_AT >>> 2]
   region.u32[GAPS_CHECK_AT >>> 2] = 0
   if (expected !== checksum(region, 0, bytes.length)) throw corrupt(file, 'has a wrong checksum')

@@ -32,36 +32,37 @@ import { Region, readU64, writeU64 } from './region.js'
 import { isStub, stubNeedsStore } from './stub.js'
 
 /**
- * The content of a sealed segment's `.index` file. It is written after the segment's bytes are on the disk, and
- * published by a rename. So if it exists, the segment is whole and will never change.
+ * A sealed segment's `.index` file. It is published by a rename after the segment is synced, so its existence proves that the
+ * segment is complete and immutable.
  */
 export interface SegmentIndex {
   segmentId: number
   baseOffset: number
-  /** Offsets that the segment spans: of a compacted one, not all of them have a record. */
+  /** The number of offsets that the segment spans. A compacted segment holds fewer records. */
   recordCount: number
   batchCount: number
-  /** Length of the segment file: header and batches, nothing behind. */
+  /** The length of the header and batches, without preallocated space. */
   dataBytes: number
   timestampFirst: number
   timestampMax: number
   sealedMs: number
   /** Lease epoch of the last batch. */
   epochLast: number
-  /** CRC-32 over the checksum words of all batches in order: names the content apart from the content. */
+  /** CRC-32 over the checksums of all batches, in order. It identifies the segment's content. */
   digest: number
   entries: IndexEntries
-  /** The segment's: see `SegmentHeader`. */
+  /** See `SegmentHeader.generation`. */
   generation?: number
 }
 
-/** One entry for each `INDEX_INTERVAL_BYTES` of file, ascending: a batch's base offset, where it begins, and the
- *  latest timestamp in any batch before it. Flat: `[offset, position, timestampMax, offset, …]`. */
+/**
+ * One entry per `INDEX_INTERVAL_BYTES` of the segment, in ascending order: a batch's base offset, its position, and the latest
+ * timestamp of all earlier batches. Flattened as `[offset, position, timestampMax, offset, …]`.
+ */
 export type IndexEntries = Float64Array
 
 export const INDEX_ENTRY_NUMBERS = 3
 
-/** Returns the file's bytes, the caller's to keep. */
 export function encodeIndex(index: SegmentIndex): Uint8Array {
   const entryCount = index.entries.length / INDEX_ENTRY_NUMBERS
   const bytes = INDEX_HEADER_BYTES + entryCount * INDEX_ENTRY_BYTES
@@ -81,12 +82,12 @@ export function encodeIndex(index: SegmentIndex): Uint8Array {
   region.u32[INDEX_EPOCH_LAST_AT >>> 2] = index.epochLast
   region.u32[INDEX_GENERATION_AT >>> 2] = index.generation ?? 0
   writeEntries(region, INDEX_HEADER_BYTES, index.entries)
-  // The check word is zero while the checksum is taken over the whole file.
+  // The checksum covers the whole file, with its own field set to zero.
   region.u32[INDEX_CHECK_AT >>> 2] = checksum(region, 0, bytes)
   return region.u8
 }
 
-/** Decodes a whole index file. Throws `FORMAT_VERSION` or `SEGMENT_CORRUPT`, naming `file`. */
+/** Throws `FORMAT_VERSION` or `SEGMENT_CORRUPT`. */
 export function decodeIndex(bytes: Uint8Array, file: string): SegmentIndex {
   if (bytes.length > INDEX_BYTES_MAX) throw corrupt(file, 'is not a valid index file')
   const region = Region.allocate(bytes.length)
@@ -108,7 +109,7 @@ export function decodeIndex(bytes: Uint8Array, file: string): SegmentIndex {
   return index
 }
 
-/** Decodes the header at byte 0, whose checksum the caller vouches for. Throws `FORMAT_VERSION`. */
+/** Decodes the header at byte 0 without verifying the checksum. Throws `FORMAT_VERSION`. */
 export function decodeIndexHeader(region: Region, file: string): Omit<SegmentIndex, 'entries'> {
   const version = region.u32[INDEX_VERSION_AT >>> 2]
   let reserved = 0
@@ -136,7 +137,7 @@ export function decodeIndexHeader(region: Region, file: string): Omit<SegmentInd
   }
 }
 
-/** Returns a part of an open segment's index, the caller's to keep. */
+/** Encodes one part of an open segment's index. */
 export function encodeIndexPart(segmentId: number, entries: IndexEntries): Uint8Array {
   const entryCount = entries.length / INDEX_ENTRY_NUMBERS
   const region = Region.allocate(INDEX_PART_HEADER_BYTES + entryCount * INDEX_ENTRY_BYTES)
@@ -147,7 +148,7 @@ export function encodeIndexPart(segmentId: number, entries: IndexEntries): Uint8
   return region.u8
 }
 
-/** The entries of all parts up to the first one that is not whole, or speaks of another segment: maybe none. */
+/** Returns the entries of all parts before the first one that is damaged or belongs to another segment. */
 export function decodeIndexParts(
   bytes: Uint8Array,
   { segmentId, baseOffset }: Pick<SegmentIndex, 'segmentId' | 'baseOffset'>,
@@ -169,8 +170,8 @@ export function decodeIndexParts(
     numbers += part.length
     at = end
   }
-  const there = entries.subarray(0, numbers)
-  return areInOrder(there, baseOffset, OFFSET_MAX, SEGMENT_BYTES_MAX) ? there : there.subarray(0, 0)
+  const decoded = entries.subarray(0, numbers)
+  return areInOrder(decoded, baseOffset, OFFSET_MAX, SEGMENT_BYTES_MAX) ? decoded : decoded.subarray(0, 0)
 }
 
 function writeEntries(region: Region, from: number, entries: IndexEntries): void {
@@ -189,7 +190,7 @@ function readEntries(region: Region, from: number, into: IndexEntries): void {
   }
 }
 
-/** Whether a reader may follow the index: all that it names lies inside the segment that it describes. */
+/** Whether all offsets and positions in the index are within the segment's bounds. */
 function isPossible({ baseOffset, recordCount, dataBytes, entries }: SegmentIndex): boolean {
   if (baseOffset + recordCount > OFFSET_MAX || dataBytes < SEGMENT_HEADER_BYTES || dataBytes > SEGMENT_BYTES_MAX) {
     return false
@@ -197,7 +198,7 @@ function isPossible({ baseOffset, recordCount, dataBytes, entries }: SegmentInde
   return areInOrder(entries, baseOffset, baseOffset + recordCount, dataBytes)
 }
 
-/** Whether the entries ascend, from a segment's beginning on and below its end. */
+/** Whether the entries are strictly ascending and within the given bounds. */
 function areInOrder(entries: IndexEntries, baseOffset: number, offsetEnd: number, positionEnd: number): boolean {
   let offset = baseOffset - 1
   let position = SEGMENT_HEADER_BYTES - 1

@@ -2,7 +2,7 @@ import { WalrusError } from '../errors.js'
 import { FORMAT_VERSION } from './layout.js'
 import type { Region } from './region.js'
 
-/** Throws `FORMAT_VERSION` where a state file has another version, or something in its reserved bytes. */
+/** Throws `FORMAT_VERSION` if a state file has an unknown version or non-zero reserved bytes. */
 export function requireKnownState(
   region: Region,
   version: number,

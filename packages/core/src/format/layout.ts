@@ -1,17 +1,17 @@
 /**
- * The on-disk layout, version 1, as offsets and sizes; `docs/internals/format.md` is the specification. Everything is
+ * Offsets and sizes of the on-disk layout, version 1. The specification is `docs/internals/format.md`. Everything is
  * little-endian and every structure begins at a multiple of 8 bytes, so that typed arrays can address it in place.
  *
  * ```
- * segment file   = segment header, batch*, zeros*            (zeros: the part given to the file ahead of the data)
+ * segment file   = segment header, batch*, zeros*            (zeros: preallocated space)
  * compressed     = segment header, compression header, block entry*, block*, block entry*, compression header, segment header
  * batch          = batch header (96 bytes), record+          (length is a multiple of 8)
  * record         = record header (16 bytes), key, headers, value, padding to 8
  * ```
  *
- * Who writes which part of a batch header: bytes 0-23 and 36-39 the segment writer ("stamp"), all else the producer.
- * The stamp's own check covers bytes 0-35, thus also the producer's length and checksum; the producer's checksum covers
- * bytes 40 to the end. No byte of a batch is outside both.
+ * The segment writer writes bytes 0-23 and 36-39 of a batch header (the "stamp"), and the producer writes the rest.
+ * The stamp's checksum covers bytes 0-35, including the producer's length and checksum. The producer's checksum covers
+ * byte 40 to the end. Together they protect every byte of a batch.
  */
 export const FORMAT_VERSION = 1
 
@@ -32,7 +32,7 @@ export const SEGMENT_GENERATION_AT = 44
 export const SEGMENT_RESERVED_AT = 48
 export const SEGMENT_CHECK_AT = 60
 
-// Compressed segment: a file of this version begins and ends with the two headers and the table of its blocks.
+// Compressed segment. The file begins and ends with both headers and the block table.
 export const COMPRESSED_VERSION = 2
 export const COMPRESSION_MAGIC = 0x5a43_4c57 // "WLCZ"
 export const COMPRESSION_HEADER_BYTES = 64
@@ -74,27 +74,26 @@ export const BATCH_TIMESTAMP_MAX_AT = 56
 export const BATCH_PRODUCER_ID_AT = 64
 export const BATCH_SEQUENCE_FIRST_AT = 72
 export const BATCH_PRODUCER_EPOCH_AT = 80
-/** Of a thinned batch: how many records are left. Zero in any other. */
+/** The number of records left in a thinned batch. Zero in other batches. */
 export const BATCH_KEPT_COUNT_AT = 84
 export const BATCH_RESERVED_AT = 88
 /** The producer's checksum covers the batch from here on. */
 export const BATCH_CHECKSUM_FROM = BATCH_RECORD_COUNT_AT
-/** The stamp's check covers the header up to here. */
+/** The stamp's checksum covers the header up to here. */
 export const BATCH_STAMP_CHECK_TO = BATCH_STAMP_CHECK_AT
 
-// Batch attributes: bits 0-2 name the durability that the producer asked for, bit 3 says that compaction has thinned the
-// batch; all others are zero.
+// Batch attributes. Bits 0-2 hold the requested durability, and bit 3 is set if compaction has thinned the batch. The rest are zero.
 export const ATTRIBUTE_DURABILITY_MASK = 0b111
 export const ATTRIBUTE_THINNED = 0b1000
-/** An entry of the table behind a thinned batch's records: a record's offset, less the batch's base offset. */
+/** A thinned batch's records are followed by a table of their offsets, relative to the base offset. This is the size of an entry. */
 export const OFFSET_DELTA_BYTES = 4
 
-/** Ids of producers that a user named begin here: bit 52. Those of producers without a name are below 2^48. */
+/** Named producers have ids from 2^52 up. Unnamed producers have ids below 2^48. */
 export const NAMED_PRODUCER_ID_MIN = 2 ** 52
-/** In a cluster, producers without a name have ids of that range too, from here on. A name has one below. */
+/** In a cluster, unnamed producers also use the named range, from this id up. Ids of named producers stay below it. */
 export const UNNAMED_PRODUCER_ID_MIN = NAMED_PRODUCER_ID_MIN + 2 ** 51 + 2 ** 50
 
-// Record header. `LENGTH_NULL` in the value length means "no value" (a tombstone), which an empty value is not.
+// Record header. A value length of `LENGTH_NULL` marks a tombstone, which is distinct from an empty value.
 export const RECORD_HEADER_BYTES = 16
 export const RECORD_VALUE_LENGTH_AT = 0
 export const RECORD_KEY_LENGTH_AT = 4
@@ -123,14 +122,14 @@ export const INDEX_GENERATION_AT = 80
 export const INDEX_RESERVED_AT = 84
 export const INDEX_CHECK_AT = 92
 
-// Of an open segment's index, which is written part by part: each has this header and entries as above.
+// An open segment's index is written in parts. Each part has this header, followed by entries as above.
 export const INDEX_PART_HEADER_BYTES = 16
 export const INDEX_PART_SEGMENT_ID_AT = 0
 export const INDEX_PART_ENTRY_COUNT_AT = 4
-/** 4 reserved bytes stand before it. */
+/** Preceded by 4 reserved bytes. */
 export const INDEX_PART_CHECK_AT = 12
 
-// Gaps file of a segment of which something is given up.
+// Gaps file, which lists the lost ranges of a segment.
 export const GAPS_MAGIC = 0x5047_4c57 // "WLGP"
 export const GAPS_HEADER_BYTES = 32
 export const GAPS_ENTRY_BYTES = 32
@@ -142,7 +141,7 @@ export const GAPS_BASE_OFFSET_AT = 16
 export const GAPS_RESERVED_AT = 24
 export const GAPS_CHECK_AT = 28
 
-// File of the idempotent producers, beside a sealed segment.
+// Producers file: the state of the idempotent producers, stored next to a sealed segment.
 export const PRODUCERS_MAGIC = 0x5250_4c57 // "WLPR"
 export const PRODUCERS_HEADER_BYTES = 48
 export const PRODUCERS_MAGIC_AT = 0
@@ -153,16 +152,16 @@ export const PRODUCERS_BASE_OFFSET_AT = 16
 export const PRODUCERS_OFFSET_END_AT = 24
 export const PRODUCERS_RESERVED_AT = 32
 export const PRODUCERS_CHECK_AT = 44
-/** A producer: id, next sequence, epoch, number of recent batches; then these: sequence, offset, records, zero. */
+/** A producer entry is: id, next sequence, epoch, count of recent batches. Each recent batch follows as: sequence, offset, record count, zero. */
 export const PRODUCER_BYTES = 24
 export const RECENT_BATCH_BYTES = 24
 
-/** Bytes rounded up to the next multiple of 8. Exact for sizes below 2^31. */
+/** Rounds up to a multiple of 8. Valid for sizes below 2^31. */
 export function align8(bytes: number): number {
   return (bytes + 7) & ~7
 }
 
-/** Bytes that a record takes in a batch. */
+/** The encoded size of a record, including padding. */
 export function recordBytes(valueLength: number, keyLength: number, headersLength: number): number {
   return align8(RECORD_HEADER_BYTES + valueLength + keyLength + headersLength)
 }

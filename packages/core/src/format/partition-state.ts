@@ -5,42 +5,40 @@ import { requireKnownState } from './known-state.js'
 import { FORMAT_VERSION } from './layout.js'
 import { Region, readU64, writeU64 } from './region.js'
 
-// A partition's `partition.state` has two slots, each with the whole state. An update writes and syncs one of them,
-// and then writes the other. So there is a whole slot at each moment, and no update needs room on the disk. The
-// parity of an update's number says which slot was written first. If both slots have the same number, that one is
-// known to be synced.
+// `partition.state` has two slots, each holding the complete state. An update writes and syncs one slot, then writes the other.
+// One slot is therefore always intact, and updates need no disk space. The parity of the sequence number shows which slot
+// was written first. If both slots have the same sequence number, the one written first is known to be synced.
 
-/** Where a partition begins. */
 export interface PartitionBegin {
-  /** Records before it are gone, whether or not there is a file that still holds them. */
+  /** Records below this offset are trimmed, even if a file still contains them. */
   offsetFirst: number
-  /** No idempotent producer has written below it, whatever `producers.json` says; at most `offsetFirst`. */
+  /** No idempotent producer has written below this offset, regardless of `producers.json`. At most `offsetFirst`. */
   producersSince: number
 }
 
-/** What a partition's `partition.state` file says; where there is none, 0. */
+/** The content of `partition.state`. All fields are 0 if the file does not exist. */
 export interface PartitionState extends PartitionBegin {
-  /** Of a copy in a cluster: it takes nothing from a writer of a lower epoch. */
+  /** Replicas only: writes from a lower lease epoch are rejected. */
   epochFenced: number
-  /** Of a copy in a cluster: compaction may have removed tombstones below it. Left out: 0. */
+  /** Replicas only: compaction may have removed tombstones below this offset. Default: 0. */
   offsetPurged?: number
-  /** Acknowledged records may be only in the write-ahead log, in entries with this number. Left out or 0: none. */
+  /** If non-zero, acknowledged records may exist only in the write-ahead log, in entries with this ticket. */
   ticket?: number
 }
 
-/** What a partition says of itself that nothing has been written down of. */
+/** The state of a partition that has no state file. */
 export const STATE_NONE: Readonly<PartitionState> = { offsetFirst: 0, producersSince: 0, epochFenced: 0 }
 
-/** A state as it was found in a file. */
+/** A decoded state, with the slot that it was read from. */
 export interface PlacedState extends PartitionState {
-  /** Counts the updates; the larger one is the newer. Below 1 in a file of one slot, as it was written before there were two. */
+  /** Increases with each update. It is 0 in legacy files, which have a single slot. */
   sequence: number
   slot: number
 }
 
 export const STATE_MAGIC = 0x5350_4c57 // "WLPS"
 export const STATE_SLOT_BYTES = 64
-/** The slots lie in different sectors, whatever these are called on the disk. */
+/** Keeps the slots in different sectors, for any sector size up to 4 KiB. */
 const SLOT_DISTANCE_BYTES = 4096
 export const STATE_BYTES = 2 * SLOT_DISTANCE_BYTES
 const MAGIC_AT = 0
@@ -55,7 +53,6 @@ const RESERVED_AT = 56
 const CHECK_AT = 60
 const SEQUENCE_FIRST = 2
 
-/** A slot's bytes. */
 function encodeSlot(state: PartitionState, sequence: number): Uint8Array {
   const { offsetFirst, producersSince, epochFenced, offsetPurged = 0, ticket = 0 } = state
   const region = Region.allocate(STATE_SLOT_BYTES)
@@ -71,7 +68,7 @@ function encodeSlot(state: PartitionState, sequence: number): Uint8Array {
   return region.u8
 }
 
-/** A new file, with the same in both slots. */
+/** Encodes a new file, with identical slots. */
 export function encodePartitionState(state: PartitionState): Uint8Array {
   const bytes = new Uint8Array(STATE_BYTES)
   const slot = encodeSlot(state, SEQUENCE_FIRST)
@@ -80,19 +77,19 @@ export function encodePartitionState(state: PartitionState): Uint8Array {
   return bytes
 }
 
-/** Bytes that go into a file in place, the first of them synced before the second. */
+/** An in-place update. Write `slot` at `firstAt`, sync, then write it at `secondAt`. */
 export interface StateUpdate {
   slot: Uint8Array
   firstAt: number
   secondAt: number
   /**
-   * The content of the slot `firstAt` after a failed update: the earlier state, with a lower number than the other
-   * slot has. A reader that finds it knows that it may not be on the disk.
+   * Written at `firstAt` to roll back a failed update. It holds the previous state with a lower sequence number than the other
+   * slot, which warns a reader that the rollback may not be durable.
    */
   slotBefore: Uint8Array
 }
 
-/** How a file that says `placed` is made to say `state`. The slot that `placed` was read from is overwritten last. */
+/** Plans the update from `placed` to `state`. The slot that `placed` was read from is overwritten last. */
 export function updateState(placed: PlacedState, state: PartitionState): StateUpdate {
   const first = 1 - placed.slot
   const sequence = placed.sequence + (isFirst(placed.sequence + 1, first) ? 1 : 2)
@@ -104,19 +101,19 @@ export function updateState(placed: PlacedState, state: PartitionState): StateUp
   }
 }
 
-/** Whether the update of that number wrote that slot first. */
+/** Whether the update with this sequence number wrote `slot` first. */
 function isFirst(sequence: number, slot: number): boolean {
   return sequence % 2 === slot
 }
 
-/** Decodes a whole state file; the newer sound slot counts. Throws `FORMAT_VERSION` or `SEGMENT_CORRUPT`, naming `file`. */
+/** Returns the newest intact slot. Throws `FORMAT_VERSION` or `SEGMENT_CORRUPT`. */
 export function decodePartitionState(bytes: Uint8Array, file: string): PlacedState {
   let newest: PlacedState | undefined
   for (let slot = 0; slot < 2; slot++) {
     const at = slot * SLOT_DISTANCE_BYTES
     const found = decodeSlot(bytes.subarray(at, at + STATE_SLOT_BYTES), slot, file)
     if (found === undefined) continue
-    // A file that is not as long as one of two slots has had one from the beginning, which has no number.
+    // A two-slot file must have a sequence number, and a legacy single-slot file must not.
     if ((bytes.length === STATE_BYTES) !== found.sequence > 0) throw corrupt(file)
     if (newest === undefined || found.sequence > newest.sequence) newest = found
     else if (found.sequence === newest.sequence && isFirst(found.sequence, slot)) newest = found
@@ -134,7 +131,7 @@ export function olderTicket(bytes: Uint8Array, placed: PlacedState, file: string
 
 const BETWEEN_SLOTS = new Uint8Array(SLOT_DISTANCE_BYTES - STATE_SLOT_BYTES)
 
-/** Whether nothing of a file that can be decoded is damaged, which the next update would not mend either. */
+/** Whether a decodable file has two intact slots and zeroed padding. An update would not repair the padding. */
 export function isWholeState(bytes: Uint8Array, file: string): boolean {
   if (bytes.length !== STATE_BYTES) return true
   for (let slot = 0; slot < 2; slot++) {
@@ -146,13 +143,13 @@ export function isWholeState(bytes: Uint8Array, file: string): boolean {
   return true
 }
 
-/** Whether both slots of a whole file say the same, as they do unless the last update failed, or its second copy was lost. */
+/** The slots of an intact file differ only if the last update failed or its second write was lost. */
 export function isEvenState(bytes: Uint8Array): boolean {
   const second = bytes.subarray(SLOT_DISTANCE_BYTES, SLOT_DISTANCE_BYTES + STATE_SLOT_BYTES)
   return Buffer.compare(bytes.subarray(0, STATE_SLOT_BYTES), second) === 0
 }
 
-/** Undefined where the slot is not whole. */
+/** Returns undefined if the slot is damaged. */
 function decodeSlot(bytes: Uint8Array, slot: number, file: string): PlacedState | undefined {
   const region = Region.allocate(STATE_SLOT_BYTES)
   region.u8.set(bytes)

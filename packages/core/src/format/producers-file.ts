@@ -18,9 +18,9 @@ import {
 } from './layout.js'
 import { Region, readU64, writeU64 } from './region.js'
 
-/** What a `.producers` file says: how far each idempotent producer had come when its segment was full. */
+/** A `.producers` file: the state of each idempotent producer at the end of a segment. */
 export interface ProducersFile {
-  /** The segment that it stands beside, and the offset one past that segment's last: it speaks of nothing behind it. */
+  /** Identifies the segment that this file belongs to. The file covers offsets below `offsetEnd`. */
   segmentId: number
   baseOffset: number
   offsetEnd: number
@@ -35,7 +35,6 @@ export interface StoredProducer {
   recent: readonly { sequenceFirst: number; recordCount: number; baseOffset: number }[]
 }
 
-/** Returns the file's bytes, the caller's to keep. */
 export function encodeProducers(file: ProducersFile): Uint8Array {
   let bytes = PRODUCERS_HEADER_BYTES
   for (const { recent } of file.producers) bytes += PRODUCER_BYTES + recent.length * RECENT_BATCH_BYTES
@@ -61,17 +60,17 @@ export function encodeProducers(file: ProducersFile): Uint8Array {
       at += RECENT_BATCH_BYTES
     }
   }
-  // The check word is zero while the checksum is taken over the whole file.
+  // The checksum covers the whole file, with its own field set to zero.
   u32[PRODUCERS_CHECK_AT >>> 2] = checksum(region, 0, bytes)
   return region.u8
 }
 
-/** Decodes a whole file. Throws `FORMAT_VERSION` or `SEGMENT_CORRUPT`, naming `name`. */
+/** Throws `FORMAT_VERSION` or `SEGMENT_CORRUPT`. */
 export function decodeProducers(bytes: Uint8Array, name: string): ProducersFile {
   const region = Region.allocate(bytes.length)
   region.u8.set(bytes)
   const { u32 } = region
-  // Of a length that no such file has, the checksum or the counts tell.
+  // An invalid length is caught by the checksum or the counts.
   if (u32[PRODUCERS_MAGIC_AT >>> 2] !== PRODUCERS_MAGIC) throw corrupt(name, 'is not a producers file')
   const expected = u32[PRODUCERS_CHECK_AT >>> 2]
   u32[PRODUCERS_CHECK_AT >>> 2] = 0

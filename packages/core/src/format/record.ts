@@ -20,17 +20,17 @@ import {
 } from './layout.js'
 import type { Region } from './region.js'
 
-/** A record as its bytes. `null` is "none": no key, no headers, no value (a tombstone). */
+/** A record as raw bytes. `null` means that the part is absent; a null value is a tombstone. */
 export interface RawRecord {
   value: Uint8Array | null
   key?: Uint8Array | null
   /** A msgpack map. */
   headers?: Uint8Array | null
-  /** Milliseconds since 1970; the batch's own time where it is left out. */
+  /** Unix milliseconds. Defaults to the batch's timestamp. */
   timestamp?: number
 }
 
-/** Where one record's parts lie in its region: positions in bytes, lengths -1 for "none". Reused from record to record. */
+/** The byte positions and lengths of a record's parts in its region. An absent part has length -1. Reused across records. */
 export interface RecordParts {
   keyAt: number
   keyLength: number
@@ -43,7 +43,7 @@ export interface RecordParts {
   next: number
 }
 
-/** Writes a record's header at `at`; a negative length means "none". Returns where the key begins. */
+/** Writes a record header at `at`, and returns the position of the key. A length of -1 marks an absent part. */
 export function writeRecordHeader(
   region: Region,
   at: number,
@@ -61,19 +61,19 @@ export function writeRecordHeader(
   return at + RECORD_HEADER_BYTES
 }
 
-/** Zeroes the padding behind a record whose last byte is before `from`; `next` is where the next record begins. */
+/** Zeroes the padding between a record's end (`from`) and the next record. */
 export function padRecord(region: Region, from: number, next: number): void {
   for (let at = from; at < next; at++) region.u8[at] = 0
 }
 
-/** Bytes that `record` takes in a batch. */
+/** The encoded size of `record`, including padding. */
 export function rawRecordBytes(record: RawRecord): number {
   return recordBytes(record.value?.length ?? 0, record.key?.length ?? 0, record.headers?.length ?? 0)
 }
 
 /**
- * Writes a whole record at `at`; room for `rawRecordBytes(record)` is the caller's business. Returns where it ends.
- * Throws `INVALID_ARGUMENT` for a time too far from the batch's first.
+ * Writes a record at `at` and returns its end position. The caller must provide `rawRecordBytes(record)` bytes of space.
+ * Throws `INVALID_ARGUMENT` if the timestamp is too far from the batch's first timestamp.
  */
 export function writeRecord(region: Region, at: number, record: RawRecord, timestampFirst: number): number {
   const { value, key = null, headers = null } = record
@@ -81,7 +81,7 @@ export function writeRecord(region: Region, at: number, record: RawRecord, times
   if (delta !== (delta | 0)) {
     throw new WalrusError(
       'INVALID_ARGUMENT',
-      `timestamp ${record.timestamp} is not within 24 whole days of ${timestampFirst}, its batch's first; begin another batch`,
+      `timestamp ${record.timestamp} must be an integer within 24 days of its batch's first timestamp, ${timestampFirst}; start a new batch`,
       { field: 'timestamp' },
     )
   }
@@ -99,8 +99,8 @@ function putPart(region: Region, at: number, part: Uint8Array | null): number {
 }
 
 /**
- * Finds the parts of the record at `at`, in a batch that ends at `end`. Returns false where the lengths point outside
- * the batch, which a checksummed batch never does unless a faulty producer wrote it.
+ * Locates the parts of the record at `at`. Returns false if they extend past `end`. In a batch with a valid checksum, only a faulty
+ * producer can cause that.
  */
 export function readRecord(region: Region, at: number, end: number, parts: RecordParts): boolean {
   const word = at >>> 2
@@ -114,15 +114,15 @@ export function readRecord(region: Region, at: number, end: number, parts: Recor
   parts.keyAt = at + RECORD_HEADER_BYTES
   parts.headersAt = parts.keyAt + Math.max(parts.keyLength, 0)
   parts.valueAt = parts.headersAt + Math.max(parts.headersLength, 0)
-  // Lengths are below 2^32, so that these sums are exact; `align8` is for small sizes only.
+  // Lengths are below 2^32, so these sums are exact. `align8` would overflow.
   const bytes = parts.valueAt + Math.max(parts.valueLength, 0) - at
   parts.next = at + Math.ceil(bytes / 8) * 8
   return parts.next <= end
 }
 
 /**
- * Whether the records of a batch fill it exactly and, in a thinned batch, have rising offsets within its span. The batch's header must be
- * sound. Checksums do not prove this, because a faulty producer computes them over its own mistake. Reads only the records' headers.
+ * Whether the records fill the batch exactly and, in a thinned batch, have ascending offsets within its range. The batch header must be
+ * valid. Checksums do not prove this, because a faulty producer computes them over its own mistake. Reads only the record headers.
  */
 export function areRecordsWellFormed(region: Region, at: number): boolean {
   const { u32 } = region
@@ -166,7 +166,7 @@ export function emptyRecordParts(): RecordParts {
   }
 }
 
-/** Copies all records of the sound batch at `at` out of the region. For tests, tools and small reads. */
+/** Copies the records out of the valid batch at `at`. For tests, tools and small reads. */
 export function decodeRecords(region: Region, at: number): Required<RawRecord>[] {
   const records: Required<RawRecord>[] = []
   const parts = emptyRecordParts()
@@ -191,7 +191,7 @@ function copyPart(region: Region, at: number, length: number): Uint8Array | null
   return length < 0 ? null : region.u8.slice(at, at + length)
 }
 
-/** Offsets and times of the records of the batch at `at`, whose checksum holds. */
+/** Yields the offset and timestamp of each record. The batch's checksum must have been verified. */
 export function* recordOffsets(region: Region, at: number): Generator<{ offset: number; timestamp: number }> {
   const parts = emptyRecordParts()
   const timestampFirst = batchTimestampFirst(region, at)

@@ -8,27 +8,27 @@ if (endianness() !== 'LE') {
 }
 
 /**
- * One piece of memory under the views that the format code needs, so that none is made per record or per batch.
- * Owns nothing: the buffer stays the creator's. Positions are bytes and, for `u32` and `f64`, multiples of 4 and 8.
+ * A memory range with cached typed-array views, so that the format code creates no view per record or batch.
+ * It does not own the buffer. Positions are in bytes, and must be multiples of 4 for `u32` and 8 for `f64`.
  */
 export class Region {
   readonly u8: Uint8Array
   readonly u32: Uint32Array
-  /** The same words, signed: a small number of -1 costs nothing, one of 2^32 - 1 an object until the code is compiled. */
+  /** A signed view of the same words. In unoptimized code, -1 is a small integer, whereas 2^32 - 1 allocates a heap number. */
   readonly i32: Int32Array
   readonly f64: Float64Array
   readonly bytes: Buffer
   readonly byteLength: number
-  /** Hashes in place; undefined in memory that WebAssembly cannot see. */
+  /** Hashes in place. Undefined if WebAssembly cannot access the memory. */
   readonly #code: Xxh3 | undefined
   readonly #buffer: ArrayBufferLike
-  /** Where this piece begins in its buffer. */
+  /** The region's start within its buffer. */
   readonly #from: number
   readonly #isShared: boolean
 
   /**
-   * Views over `memory`, or over `bytes` of it from `from` on (a multiple of 8). Memory from `allocateHashed` is hashed where
-   * it lies, any other by way of a copy.
+   * Covers all of `memory`, or `bytes` bytes starting at `from` (a multiple of 8). Memory from `allocateHashed` is hashed in place.
+   * Other memory is copied for hashing.
    */
   constructor(memory: ArrayBufferLike | WasmMemory, from = 0, bytes?: number) {
     const isHashed = 'buffer' in memory
@@ -50,20 +50,20 @@ export class Region {
     return new Region(new ArrayBuffer(Math.ceil(bytes / 8) * 8))
   }
 
-  /** At least `bytes`, for windows that are filled again and again: batches in them are checked in place. */
+  /** Allocates at least `bytes` for a long-lived read buffer, whose batches can be verified in place. */
   static allocateHashed(bytes: number): Region {
     return new Region(allocateShared(bytes))
   }
 
-  /** A view of some bytes: half the cost of `u8.subarray`, which asks the array for its kind first. */
+  /** Twice as fast as `u8.subarray`, which first looks up the array's species constructor. */
   view(at: number, bytes: number): Uint8Array {
     return new Uint8Array(this.#buffer, this.#from + at, bytes)
   }
 
   /**
-   * Copies `source` to `at`; it has to fit. Uses `fill`, which calls `memcpy`. V8's own copy into shared memory goes
-   * byte by byte (`base::Relaxed_Memcpy`) unless both ends are aligned alike, and takes five times as long for 760
-   * bytes. The call of `fill` costs as much as copying some 128 bytes that way.
+   * Copies `source` to `at`, where it must fit. Large copies into shared memory use `fill`, which calls `memcpy`. V8's own copy
+   * (`base::Relaxed_Memcpy`) goes byte by byte unless source and target have the same alignment, and takes five times as long for 760
+   * bytes. Calling `fill` costs about as much as copying 128 bytes that way.
    */
   put(at: number, source: Uint8Array): void {
     const { length } = source
@@ -71,13 +71,13 @@ export class Region {
       for (let index = 0; index < length; index++) this.u8[at + index] = source[index]
       return
     }
-    const areAlike = ((source.byteOffset ^ at) & 7) === 0
-    if (this.#isShared && length > (areAlike ? WORDS_BYTES_MAX : SHIFTED_BYTES_MAX))
+    const isSameAlignment = ((source.byteOffset ^ at) & 7) === 0
+    if (this.#isShared && length > (isSameAlignment ? WORDS_BYTES_MAX : SHIFTED_BYTES_MAX))
       this.bytes.fill(source, at, at + length)
     else this.u8.set(source, at)
   }
 
-  /** XXH3 of the bytes in [from, to), at least `XXH3_BYTES_MIN` of them: the low 32 bits. */
+  /** The low 32 bits of the XXH3 hash of [from, to). The range must have at least `XXH3_BYTES_MIN` bytes. */
   hash(from: number, to: number): number {
     if (this.#code === undefined) return hashCopied(this.u8, from, to) >>> 0
     return this.#code.hash(this.#from + from, to - from) >>> 0
@@ -85,8 +85,8 @@ export class Region {
 }
 
 /**
- * Shared memory of at least `bytes` that is hashed in place. Or plain shared memory, if the process may not have the
- * gigabytes of address space that the former takes.
+ * Allocates at least `bytes` of shared memory that can be hashed in place. Falls back to a plain `SharedArrayBuffer` if the process
+ * cannot reserve the gigabytes of address space that WebAssembly needs.
  */
 export function allocateShared(bytes: number): WasmMemory | SharedArrayBuffer {
   try {
@@ -96,19 +96,19 @@ export function allocateShared(bytes: number): WasmMemory | SharedArrayBuffer {
   }
 }
 
-/** Up to here a plain loop is faster than a call (`npm run bench` has both). */
+/** Up to this size, a plain loop is faster than a call (`npm run bench` measures both). */
 const LOOP_BYTES_MAX = 32
-/** Up to here V8's own copy in shared memory is no slower than `memcpy` and its call: byte by byte, and word by word. */
+/** Up to these sizes, V8's copy into shared memory (byte-wise and word-wise, respectively) is no slower than calling `memcpy`. */
 const SHIFTED_BYTES_MAX = 128
 const WORDS_BYTES_MAX = 4096
 
-/** What glibc maps by itself whatever was freed before is above 32 MiB (`M_MMAP_THRESHOLD`). */
+/** Above 32 MiB, glibc always allocates with `mmap`, regardless of its dynamic `M_MMAP_THRESHOLD`. */
 const MAPPED_BYTES_MIN = 33 * 1024 * 1024
 
 /**
- * Plain shared memory of at least `bytes`. Its pages cost nothing until they are touched, and are given back when it
- * is collected. Memory from the heap would be written to at once, and kept, so that a process that opens logs again
- * and again would grow by some megabytes each time.
+ * Allocates at least `bytes` of mapped shared memory. Its pages cost nothing until they are touched, and return to the OS when it
+ * is collected. Heap memory would be zeroed immediately and never returned, so a process that opens logs repeatedly
+ * would grow by several megabytes each time.
  */
 export function allocateMapped(bytes: number): SharedArrayBuffer {
   return new SharedArrayBuffer(Math.max(bytes, MAPPED_BYTES_MIN))
@@ -116,7 +116,7 @@ export function allocateMapped(bytes: number): SharedArrayBuffer {
 
 const TWO_32 = 4_294_967_296
 
-/** Reads an unsigned 64-bit number; beyond 2^53 the result is not exact, which callers refuse by range. */
+/** Reads a u64. Values above 2^53 are inexact, so callers must check the range. */
 export function readU64(region: Region, at: number): number {
   return region.u32[at >>> 2] + region.u32[(at >>> 2) + 1] * TWO_32
 }

@@ -19,7 +19,7 @@ import {
 import { type Region, readU64, writeU64 } from './region.js'
 
 export interface SegmentHeader {
-  /** Random; every batch repeats it, which tells live bytes from those of a file's former life. */
+  /** A random id that every batch repeats, to distinguish current data from stale bytes of an earlier file. */
   segmentId: number
   baseOffset: number
   leaseEpoch: number
@@ -27,7 +27,7 @@ export interface SegmentHeader {
   /** Everything below this offset was acknowledged when the segment began. */
   acknowledgedOffset: number
   partition: number
-  /** How often compaction has rewritten the segment; left out: never. Positions are of one generation. */
+  /** How many times compaction has rewritten the segment. Default: 0. Byte positions are valid only within one generation. */
   generation?: number
 }
 
@@ -51,9 +51,8 @@ export function encodeSegmentHeader(
 }
 
 /**
- * Decodes the header at `at`, of which `available` bytes were read.
- * Returns undefined where the header is incomplete, all zeros or fails its check: the caller knows whether that is a
- * torn creation or damage. Throws `FORMAT_VERSION` for a sound header of another version than `versionRead`.
+ * Decodes the header at `at`, given `available` bytes. Returns undefined if it is incomplete, zeroed or fails its checksum. The caller
+ * decides whether that is a torn write or corruption. Throws `FORMAT_VERSION` if a valid header's version is not `versionRead`.
  */
 export function decodeSegmentHeader(
   region: Region,
@@ -85,7 +84,7 @@ export function decodeSegmentHeader(
   }
 }
 
-/** The version that a sound header at `at` names; undefined where there is no sound one. */
+/** The version in the header at `at`, or undefined if the header is invalid. */
 export function segmentVersion(region: Region, at: number, available: number): number | undefined {
   if (available < SEGMENT_HEADER_BYTES || region.u32[(at + SEGMENT_MAGIC_AT) >>> 2] !== SEGMENT_MAGIC) return undefined
   if (region.u32[(at + SEGMENT_CHECK_AT) >>> 2] !== checksumSmall(region, at, at + SEGMENT_CHECK_AT)) return undefined

@@ -12,10 +12,10 @@ import {
 } from './layout.js'
 import { Region, readU64, writeU64 } from './region.js'
 
-/** Bytes of an object that are part of a file. */
+/** A byte range of an object that holds part of a file. */
 export interface Extent {
   key: string
-  /** In the object. */
+  /** The byte position within the object. */
   position: number
   length: number
 }
@@ -23,9 +23,9 @@ export interface Extent {
 export interface Stub {
   /** The file's first bytes, which are read without a request: see `stubHeadBytes`. */
   head: Uint8Array
-  /** The file is their concatenation. */
+  /** The file's content is the concatenation of these extents. */
   extents: readonly Extent[]
-  /** The stub may be replaced by one that is longer, or has the same bytes at other extents. */
+  /** Whether the stub may be replaced by a longer one, or by one that maps the same bytes to other extents. */
   isGrowing?: boolean | undefined
 }
 
@@ -39,7 +39,7 @@ const EXTENT_COUNT_AT = 16
 const BODY_CHECK_AT = 20
 const RESERVED_AT = 24
 const FLAG_GROWING = 1
-/** "WLSTUB\r\n". No file that can be a stub has it there, so it marks a stub even if the header is damaged. */
+/** "WLSTUB\r\n". No segment or index file has these bytes at `MARK_AT`, so they identify a stub even if its header is damaged. */
 const MARK = [0x5453_4c57, 0x0a0d_4255]
 const MARK_AT = SEGMENT_HEADER_BYTES
 /** `isStub` needs this many bytes. */
@@ -64,9 +64,9 @@ export function encodeStub({ head, extents, isGrowing }: Stub): Uint8Array {
   const { u8, u32 } = region
   u32.set(MARK, MARK_AT >>> 2)
   u8.set(head, STUB_PREFIX_BYTES)
-  for (const [place, key] of keys.entries()) {
-    writeU64(region, at + EXTENT_POSITION_AT, extents[place].position)
-    writeU64(region, at + EXTENT_LENGTH_AT, extents[place].length)
+  for (const [index, key] of keys.entries()) {
+    writeU64(region, at + EXTENT_POSITION_AT, extents[index].position)
+    writeU64(region, at + EXTENT_LENGTH_AT, extents[index].length)
     u32[(at + EXTENT_KEY_BYTES_AT) >>> 2] = key.length
     u8.set(key, at + EXTENT_KEY_AT)
     at += aligned(EXTENT_KEY_AT + key.length)
@@ -83,19 +83,19 @@ export function encodeStub({ head, extents, isGrowing }: Stub): Uint8Array {
 
 /** Whether the file whose first `available` bytes are in `region` is a stub, damaged or not. */
 export function isStub(region: Region, available: number): boolean {
-  return available >= STUB_PREFIX_BYTES && MARK.every((word, place) => region.u32[(MARK_AT >>> 2) + place] === word)
+  return available >= STUB_PREFIX_BYTES && MARK.every((word, index) => region.u32[(MARK_AT >>> 2) + index] === word)
 }
 
-/** Decodes a whole stub. Throws `SEGMENT_CORRUPT` or `FORMAT_VERSION`, naming `file`. */
+/** Throws `SEGMENT_CORRUPT` or `FORMAT_VERSION`. */
 export function decodeStub(bytes: Uint8Array, file: string): Stub {
   const region = Region.allocate(aligned(bytes.length))
   const { u8, u32 } = region
   u8.set(bytes)
-  const isSound =
+  const isIntact =
     isStub(region, bytes.length) &&
     u32[SEGMENT_CHECK_AT >>> 2] === checksumSmall(region, 0, SEGMENT_CHECK_AT) &&
     u32[BODY_CHECK_AT >>> 2] === checksum(region, MARK_AT, bytes.length)
-  if (!isSound) throw damagedStub(file)
+  if (!isIntact) throw damagedStub(file)
   const flags = u32[FLAGS_AT >>> 2]
   const hasUnknownFields = flags > FLAG_GROWING || u8.subarray(RESERVED_AT, SEGMENT_CHECK_AT).some((byte) => byte !== 0)
   if (u32[SEGMENT_VERSION_AT >>> 2] !== STUB_VERSION || hasUnknownFields) {
@@ -114,8 +114,8 @@ export function decodeStub(bytes: Uint8Array, file: string): Stub {
     })
     at += aligned(EXTENT_KEY_AT + keyBytes)
   }
-  const isWhole = at === bytes.length && extents.length === u32[EXTENT_COUNT_AT >>> 2]
-  if (!isWhole || head.length > extentsBytes(extents)) throw damagedStub(file)
+  const isComplete = at === bytes.length && extents.length === u32[EXTENT_COUNT_AT >>> 2]
+  if (!isComplete || head.length > extentsBytes(extents)) throw damagedStub(file)
   return { head, extents, isGrowing: flags === FLAG_GROWING }
 }
 
@@ -127,7 +127,7 @@ export function damagedStub(file: string): WalrusError {
   )
 }
 
-/** For a stub that is read without the file system that knows its store. */
+/** The error for reading a stub without access to its object store. */
 export function stubNeedsStore(file: string): WalrusError {
   return new WalrusError(
     'INVALID_ARGUMENT',

@@ -1,4 +1,4 @@
-// The bytes of a write-ahead log: a file is a run of frames, and a frame is a header and entries. See `docs/internals/format.md`.
+// The write-ahead log format: a file is a sequence of frames, each with a header and entries. See `docs/internals/format.md`.
 
 import { assert, WalrusError } from '../errors.js'
 import { OFFSET_MAX, SEGMENT_BYTES_MAX } from '../limits.js'
@@ -7,7 +7,7 @@ import { ALIGNMENT_BYTES, FORMAT_VERSION, SEGMENT_HEADER_BYTES } from './layout.
 import { Region, readU64, writeU64 } from './region.js'
 import type { SegmentHeader } from './segment-header.js'
 
-/** Longer writes bypass the WAL: 8 × 64 KiB took 2.5 ms with it and 3.7 without, but 8 × 256 KiB 9.3 against 6.4. */
+/** Larger writes bypass the WAL. 8 × 64 KiB took 2.5 ms with it and 3.7 ms without; 8 × 256 KiB took 9.3 ms and 6.4 ms. */
 export const WAL_WRITE_BYTES_MAX = 64 * 1024
 export const WAL_FRAME_BYTES_MAX = 4 * 1024 * 1024
 export const WAL_FILE_BYTES_MAX = 32 * 1024 * 1024
@@ -45,7 +45,7 @@ export interface WalEntry extends Required<WalSegment> {
 const NO_SEGMENT: WalSegment = { baseOffset: 0, segmentId: 0 }
 const FRAME_BYTES_FIRST = 64 * 1024
 
-/** Collects the entries of the next frame, in memory that it reuses. */
+/** Collects the entries of the next frame in a reusable buffer. */
 export class FrameBuilder {
   /** Length of the frame so far, with its header. */
   bytes = WAL_FRAME_HEADER_BYTES
@@ -79,7 +79,7 @@ export class FrameBuilder {
     this.bytes += view.length
   }
 
-  /** Returns the frame for that position of that file, valid until the next entry is added, and begins an empty one. */
+  /** Returns the frame to write at `position` of file `fileId`, and resets the builder. The result is valid until the next entry is added. */
   finish(fileId: number, position: number): Uint8Array {
     const region = this.#region
     const { bytes } = this
@@ -104,9 +104,9 @@ export class FrameBuilder {
 }
 
 /**
- * Passes the entries of all intact frames to `onEntry`, as views of `region`. Returns the position of the first damage
- * that an intact frame follows. A frame is written only after the previous one is synced, so that is not a torn write.
- * Throws `FORMAT_VERSION`, naming `file`.
+ * Passes the entries of all intact frames to `onEntry`, as views of `region`. Returns the position of the first damage that is
+ * followed by an intact frame. Such damage cannot be a torn write, because a frame is written only after the previous one is synced.
+ * Throws `FORMAT_VERSION`.
  */
 export function decodeWalFile(
   region: Region,
@@ -130,7 +130,7 @@ export function decodeWalFile(
   return damageAt
 }
 
-/** The file id and the position tell a frame from a record that contains one. */
+/** The file id and the position distinguish a real frame from one embedded in a record's payload. */
 function intactLength(region: Region, at: number, fileId: number, file: string): number | undefined {
   const { u32 } = region
   if (u32[(at + MAGIC_AT) >>> 2] !== FRAME_MAGIC) return undefined
@@ -149,7 +149,7 @@ function intactLength(region: Region, at: number, fileId: number, file: string):
   return isIntact ? length : undefined
 }
 
-/** Returns false at an entry that no writer can have made. */
+/** Returns false at the first invalid entry. */
 function decodeEntries(region: Region, from: number, to: number, onEntry: (entry: WalEntry) => void): boolean {
   for (let at = from; at < to; ) {
     const bytesAt = at + WAL_ENTRY_HEADER_BYTES

@@ -1,7 +1,7 @@
 import { WalrusError } from '../errors.js'
 import { isErrorOf } from '../realms.js'
 
-// The part of WebAssembly's interface that is used here: TypeScript declares it for browsers only.
+// The subset of the WebAssembly API that we use. TypeScript declares it only for browsers.
 
 /** A memory that WebAssembly code and JavaScript share, and that may be sent to other threads. */
 export interface WasmMemory {
@@ -17,8 +17,8 @@ interface WasmNamespace {
 export const { WebAssembly: wasm } = globalThis as unknown as { WebAssembly: WasmNamespace }
 
 /**
- * Runs a function that needs a WebAssembly memory. Node reserves some gigabytes of addresses for each, which a
- * process may be denied. Then this throws `RESOURCE_EXHAUSTED`, which says what helps.
+ * Runs a function that allocates a WebAssembly memory. Node reserves several gigabytes of address space for each memory.
+ * If that fails, throws `RESOURCE_EXHAUSTED` with advice.
  */
 export function requireMemory<Result>(make: () => Result): Result {
   try {

@@ -5,37 +5,36 @@ import { FORMAT_VERSION } from './layout.js'
 import { Region, readU64, writeU64 } from './region.js'
 
 /**
- * The file of a namespace that tells other processes how far its partitions are acknowledged: a header, then an entry
- * for each partition, which is overwritten in place. If a reader meets a half-written entry, its checksum is wrong,
- * and the reader looks again. Recovery only asks up to which offset a partition was synced.
+ * Publishes a namespace's high watermarks to other processes. A header is followed by one entry per partition, which is overwritten
+ * in place. A reader detects a half-written entry by its checksum, and retries. Recovery uses the file only to learn how far a
+ * partition was synced.
  */
 export const WATERMARKS_FILE = 'watermarks'
-/** Of the header, and of each entry behind it: none crosses a page. */
+/** The size of the header and of each entry, chosen so that none crosses a page boundary. */
 export const WATERMARK_BYTES = 64
 export const WATERMARK_KEY_BYTES = 16
 
-/** Who opened the log for writing last. */
+/** Identifies the process that last opened the log for writing. */
 export interface WatermarksHeader {
-  /** Random, never 0: entries repeat it, so that those of openings before are told apart. */
+  /** A random non-zero id of this open. Entries repeat it, so that those left by earlier opens can be recognized. */
   opening: number
   pid: number
   openedMs: number
 }
 
-/** How far a partition is acknowledged. */
 export interface Watermark {
   /** One past the last acknowledged record: the high watermark. */
   offset: number
-  /** Base offset of the segment in which the next record lies, and the byte there. */
+  /** The location of the next record: its segment's base offset, and its byte position. */
   baseOffset: number
   position: number
   /** First offset that exists. */
   offsetFirst: number
-  /** Lease epoch of the partition's writer: it vouches for no batch of a later one. */
+  /** The writer's lease epoch. The entry does not cover batches from later epochs. */
   leaseEpoch: number
-  /** The opening whose writer said so. */
+  /** The `opening` of the writer that published this entry. */
   opening: number
-  /** All below `offset` was synced as this was said. */
+  /** Whether everything below `offset` was synced when the entry was written. */
   isSynced: boolean
 }
 
@@ -69,7 +68,7 @@ export function encodeWatermarksHeader({ opening, pid, openedMs }: WatermarksHea
   return region.u8
 }
 
-/** Undefined where there is no sound header of this version at the file's beginning. */
+/** Returns undefined if the header is invalid or has another version. */
 export function decodeWatermarksHeader(region: Region): WatermarksHeader | undefined {
   const { u32 } = region
   if (region.byteLength < WATERMARK_BYTES || u32[CHECK_AT >>> 2] !== checksumSmall(region, 0, CHECK_AT))
@@ -83,13 +82,13 @@ export function decodeWatermarksHeader(region: Region): WatermarksHeader | undef
   }
 }
 
-/** Names a partition of one life of a topic: a topic that is made again under the same name has other keys. */
+/** Identifies a partition. A topic that is recreated under the same name gets different keys. */
 export function watermarkKey(topic: string, createdMs: number, partition: number): string {
   const digest = createHash('sha256').update(`${topic}/${createdMs}/${partition}`).digest()
   return digest.toString('hex', 0, WATERMARK_KEY_BYTES)
 }
 
-/** Writes the key into an entry at byte 0 of `region`; the rest is `encodeWatermark`'s, again and again. */
+/** Writes the key of the entry at byte 0 of `region`, once. `encodeWatermark` updates the other fields. */
 export function encodeWatermarkKey(region: Region, key: string): void {
   region.bytes.write(key, KEY_AT, WATERMARK_KEY_BYTES, 'hex')
 }
@@ -105,7 +104,7 @@ export function encodeWatermark(region: Region, watermark: Watermark): void {
   region.u32[CHECK_AT >>> 2] = checksumSmall(region, 0, CHECK_AT)
 }
 
-/** The entry at `at`; undefined where there is none, or none that is whole. */
+/** Returns undefined if the entry at `at` is missing or damaged. */
 export function decodeWatermark(region: Region, at: number): Watermark | undefined {
   if (at + WATERMARK_BYTES > region.byteLength) return undefined
   const { u32 } = region
@@ -122,19 +121,19 @@ export function decodeWatermark(region: Region, at: number): Watermark | undefin
   return watermark.opening !== 0 && watermark.offset <= OFFSET_MAX ? watermark : undefined
 }
 
-/** The key of the entry at `at`, whole or not; all zeros where the place was never taken. */
+/** The key of the entry at `at`, even if the entry is damaged. All zeros for an unused slot. */
 export function watermarkKeyAt(region: Region, at: number): string {
   return region.bytes.toString('hex', at + KEY_AT, at + KEY_AT + WATERMARK_KEY_BYTES)
 }
 
-/** Bytes at which the keys in `region` stand. Later places win, as none is taken twice. */
+/** Maps each key to the position of its entry. Slots are never reused, so the last entry of a key wins. */
 export function watermarkPlaces(region: Region): Map<string, number> {
-  const places = new Map<string, number>()
+  const positions = new Map<string, number>()
   for (let at = WATERMARK_BYTES; at + WATERMARK_BYTES <= region.byteLength; at += WATERMARK_BYTES) {
     const key = watermarkKeyAt(region, at)
-    if (key !== NO_KEY) places.set(key, at)
+    if (key !== NO_KEY) positions.set(key, at)
   }
-  return places
+  return positions
 }
 
 const NO_KEY = '0'.repeat(2 * WATERMARK_KEY_BYTES)

@@ -1,4 +1,4 @@
-// Made from xxh3.wat by `npm run wasm`.
+// Generated from xxh3.wat by `npm run wasm`.
 export const XXH3_CODE = [
   'AGFzbQEAAAABPApgAn5+AX5gAX4BfmACf38BfmAAAGAFf39/f38AYAJ/fwBgAnt/AX5gA39/fwF+YAN/f38Bf2ACf38BfwIoAgZ3YWxydXMGbW',
   'Vtb3J5AgMBgIAEBndhbHJ1cwhzZWNyZXRBdAN/AAMODQABAgICAwQFBgcIAgkGVQR7Af0MAAAAAAAAAAAAAAAAAAAAAAt7Af0MAAAAAAAAAAAA',

@@ -1,34 +1,34 @@
 import { requireMemory, WASM_PAGE_BYTES, type WasmMemory, wasm } from './wasm.js'
 import { XXH3_CODE } from './xxh3-code.js'
 
-/** The exports of `xxh3.wat`, over one memory. Positions are bytes of it; results are the low 32 bits, signed. */
+/** The exports of `xxh3.wat`, bound to one memory. Positions are in bytes. Results are the low 32 bits, signed. */
 export interface Xxh3 {
   /** The hash of `length` bytes, at least `XXH3_BYTES_MIN`. */
   hash(at: number, length: number): number
-  /** Begins a hash of more than 240 bytes that are not all in the memory at once. */
+  /** Starts a streaming hash. The total input must exceed 240 bytes. */
   begin(): void
-  /** Takes in `count` blocks of 1,024 bytes; more has to follow. */
+  /** Consumes `count` blocks of 1,024 bytes. More input must follow. */
   blocks(at: number, count: number): void
-  /** Takes in the rest of `total` bytes, at least one; the 64 bytes before its end must be there. */
+  /** Consumes the last `length` (at least 1) of `total` bytes, and returns the hash. The input's last 64 bytes must be in memory. */
   end(at: number, length: number, total: number): number
 }
 
-/** Shorter inputs are never hashed: a batch has more. */
+/** Shorter inputs are not supported. Every batch is longer. */
 export const XXH3_BYTES_MIN = 17
 
-/** Memory that `xxh3` hashes in place: the user's bytes from 0 on, and a last page for what the code itself needs. */
+/** Allocates memory that `xxh3` can hash in place. The caller's bytes start at 0, and the last page is reserved for the hash code. */
 export function allocateHashed(bytes: number): WasmMemory {
   const pages = Math.ceil(bytes / WASM_PAGE_BYTES) + 1
   return new wasm.Memory({ initial: pages, maximum: pages, shared: true })
 }
 
-/** How many of a hashed memory's bytes are the user's. */
+/** The number of bytes available to the caller. */
 export const hashedBytes = (memory: WasmMemory): number => memory.buffer.byteLength - WASM_PAGE_BYTES
 
 let code: object | undefined
 const instances = new WeakMap<WasmMemory, Xxh3>()
 
-/** XXH3 over a memory from `allocateHashed`, in the calling thread. Synchronous; some 2 KB of code. */
+/** Returns this thread's XXH3 instance for a memory from `allocateHashed`. Compiles about 2 KB of code synchronously on first use. */
 export function xxh3(memory: WasmMemory): Xxh3 {
   let instance = instances.get(memory)
   if (instance === undefined) {
@@ -40,23 +40,22 @@ export function xxh3(memory: WasmMemory): Xxh3 {
   return instance
 }
 
-/** Bytes that are copied at a time, of memory that WebAssembly cannot see. */
+/** The chunk size for hashing memory that WebAssembly cannot access. */
 const COPY_BYTES = 256 * 1024
 const BLOCK_BYTES = 1024
 const LOOK_BACK_BYTES = 64
 
-/** One thread's room to copy to. */
-let room: { bytes: Uint8Array; code: Xxh3 } | undefined
+let scratch: { bytes: Uint8Array; code: Xxh3 } | undefined
 
-function makeRoom(): { bytes: Uint8Array; code: Xxh3 } {
+function allocateScratch(): { bytes: Uint8Array; code: Xxh3 } {
   const memory = requireMemory(() => allocateHashed(LOOK_BACK_BYTES + COPY_BYTES))
   return { bytes: new Uint8Array(memory.buffer), code: xxh3(memory) }
 }
 
-/** The same hash of bytes in any memory, by way of a copy. */
+/** Hashes bytes from any memory, by copying them into this thread's scratch buffer. */
 export function hashCopied(source: Uint8Array, from: number, to: number): number {
-  room ??= makeRoom()
-  const { bytes, code } = room
+  scratch ??= allocateScratch()
+  const { bytes, code } = scratch
   const total = to - from
   if (total <= COPY_BYTES) {
     bytes.set(source.subarray(from, to))

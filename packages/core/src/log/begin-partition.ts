@@ -9,18 +9,18 @@ import { ID_LOST, loadProducers } from './producers/producer-file.js'
 import { loadState, writeState } from './state-file.js'
 import { settleTicket } from './wal/wal-replay.js'
 
-/** Where a copy of a partition begins that lacks earlier records, and what it has to know of them. */
+/** The starting point of a replica that lacks the earlier records. */
 export interface Beginning {
   offset: number
-  /** How far producers had come there. */
+  /** The producers' state at `offset`. */
   producers: readonly StoredProducer[]
   /** See `PartitionState`. */
   offsetPurged: number
 }
 
 /**
- * Removes all records of a partition, and has it continue at an offset as if earlier ones had been trimmed. No open log may hold
- * the directory. A crash leaves the first part of the old records, the new beginning, or what `dropHalfBegun` finds.
+ * Removes all of a partition's records and restarts it at `offset`, as if earlier records had been trimmed. The partition must not be
+ * open. A crash leaves a prefix of the old records, the new start, or an intermediate state that `dropHalfBegun` resets.
  */
 export function beginPartition(
   fs: FileSystem,
@@ -34,14 +34,14 @@ export function beginPartition(
   // With the segments gone, it does not matter whether the WAL is complete.
   settleTicket(fs, directory, 'tail')
   if (offset > 0) {
-    // As a trim leaves the file of the last segment that it has removed.
+    // Mimics a trim, which keeps the `.producers` file of the last removed segment.
     const table = { segmentId: ID_LOST, baseOffset: offset - 1, offsetEnd: offset, producers }
     publishFile(fs, directory, producersFileName(offset - 1), encodeProducers(table))
   }
   writeState(fs, directory, { offsetFirst: offset, producersSince: 0, offsetPurged })
 }
 
-/** A partition without a segment that does not know how far producers had come at its first offset goes back to offset 0. */
+/** Resets an interrupted `beginPartition` to offset 0. Such a partition has no segments, and no producer state for its first offset. */
 export function dropHalfBegun(fs: FileSystem, directory: string): void {
   if (!fs.exists(directory) || segmentBases(fs.list(directory)).length > 0) return
   const { offsetFirst } = loadState(fs, directory)

@@ -15,11 +15,11 @@ import type { KnownGood } from './known-good.js'
 import { settleTicket } from './wal/wal-replay.js'
 
 /**
- * Removes everything that a partition holds after `durable`, when a write or sync has failed. None of it was
- * acknowledged, and none may come back at the next open. The segment is sealed there, so that no later write goes
- * into a file whose pages the kernel may have dropped. No open log may hold the directory. If this throws, the
- * partition must take no more writes. With `hasSyncFailed`, acknowledged records may not be on the disk, and are
- * written once more.
+ * Truncates a partition to `durable` after a failed write or sync. Nothing after that point was acknowledged, and none of it may
+ * reappear at the next open. The segment is sealed there, so that no later write goes to a file whose pages the kernel may have dropped.
+ * With `hasSyncFailed`, acknowledged records may not be on disk, so they are rewritten.
+ *
+ * The partition must not be open. If this throws, it must accept no more writes.
  */
 export function cutPartition(
   fs: FileSystem,
@@ -28,11 +28,11 @@ export function cutPartition(
   nowMs: number,
   hasSyncFailed = false,
 ): void {
-  // The WAL may have the only good copy of what stays, and must not bring back what goes.
+  // The WAL may hold the only good copy of the retained records, and must not restore the truncated ones later.
   settleTicket(fs, directory, 'strict')
-  const behind = segmentBases(fs.list(directory)).filter((base) => base > durable.baseOffset)
-  removeSegments(fs, directory, behind)
-  // Also where nothing is left to remove: an attempt before this one may have failed just here.
+  const later = segmentBases(fs.list(directory)).filter((base) => base > durable.baseOffset)
+  removeSegments(fs, directory, later)
+  // Sync even if nothing was removed, because an earlier attempt may have failed at this step.
   fs.syncDirectory(directory)
   const name = path.join(directory, segmentFileName(durable.baseOffset))
   if (!fs.exists(name)) return
@@ -42,7 +42,7 @@ export function cutPartition(
     removeSegments(fs, directory, [durable.baseOffset])
     return
   }
-  // Sealed beyond the durable point, in the background, before the failure: the seal is taken back.
+  // A background seal went past the durable point before the failure, so undo it.
   if (index !== undefined) removeIndex(fs, directory, durable.baseOffset)
   const { baseOffset, offset: offsetEnd, position: dataBytes } = durable
   if (hasSyncFailed) rewriteFile(fs, name, dataBytes)
@@ -59,14 +59,14 @@ function rewriteFile(fs: FileSystem, name: string, bytes: number): void {
 }
 
 /**
- * Removes segments, whose base offsets are given ascending. The last one is removed first, so that a failure leaves a
- * prefix and never a hole. An index is removed before its segment, so that it is never taken for a later file's.
+ * Removes the segments with the given ascending base offsets. It works from last to first, so that a failure leaves a prefix and never
+ * a hole. Each index is removed before its segment, so that it cannot be mistaken for the index of a later file.
  */
 export function removeSegments(fs: FileSystem, directory: string, bases: readonly number[]): void {
   for (const base of [...bases].reverse()) {
     removeIndex(fs, directory, base)
     fs.remove(path.join(directory, segmentFileName(base)))
-    // Last: without it, what is left of a segment that is half removed would be damage.
+    // Remove these last: without them, a segment that is still present would look corrupt.
     for (const name of [gapsFileName(base), indexToComeFileName(base)]) {
       if (fs.exists(path.join(directory, name))) fs.remove(path.join(directory, name))
     }
@@ -76,7 +76,7 @@ export function removeSegments(fs: FileSystem, directory: string, bases: readonl
 
 function removeIndex(fs: FileSystem, directory: string, base: number): void {
   const index = path.join(directory, indexFileName(base))
-  // It says nothing of a segment that ends elsewhere, so it needs no sync of its own.
+  // A stale `.producers` file is ignored if the segment's end differs, so its removal needs no sync.
   const producers = path.join(directory, producersFileName(base))
   if (fs.exists(producers)) fs.remove(producers)
   if (!fs.exists(index)) return

@@ -23,22 +23,22 @@ export const HISTORY_FILE = 'history.json'
 export type LossReason = 'takeover' | 'restore' | 'reboot' | 'damage'
 
 export interface TopicHistory {
-  /** The epoch of the last opening. Partitions that were added since have no other. 0: no opening was recorded. */
+  /** The epoch of the last open, or 0 if none was recorded. Partitions added since then have only this epoch. */
   epochId: number
-  /** The clock at the last opening, if `epochId` is ahead of it. */
+  /** The wall-clock time of the last open, if `epochId` is ahead of it. */
   openedMs?: number
-  /** That of the last divergence; 0 if there was none. */
+  /** The leader epoch of the last divergence, or 0 if there was none. */
   leaderEpoch: number
-  /** In a cluster's backup, and the log that is made of it: the cluster's last epoch. */
+  /** The cluster's last epoch. Set in a cluster's backup, and in a log restored from it. */
   clusterEpochId?: number | undefined
-  /** Records may be lost, and the groups have not been rewound since. */
+  /** Set if records may have been lost and the consumer groups have not been rewound yet. */
   loss?: LossReason | undefined
   partitions: History[]
 }
 
 const UNRECORDED: TopicHistory = { epochId: 0, leaderEpoch: 0, partitions: [] }
 
-/** `directory` is the topic's. A damaged file counts as a loss, because it may have recorded one. */
+/** Reads from the topic's directory. A damaged file counts as a loss, because it may have recorded one. */
 export function loadHistory(fs: FileSystem, directory: string): TopicHistory {
   const file = path.join(directory, HISTORY_FILE)
   if (!fs.exists(file)) return UNRECORDED
@@ -56,12 +56,12 @@ export function saveHistory(fs: FileSystem, directory: string, history: TopicHis
   publishFile(fs, directory, HISTORY_FILE, Buffer.from(`${JSON.stringify({ ...history, check })}\n`))
 }
 
-/** Makes the topic's next opening record a divergence. `directory` is the topic's. */
+/** Makes the next open of the topic in `directory` record a divergence. */
 export function noteLoss(fs: FileSystem, directory: string, loss: LossReason): void {
   saveHistory(fs, directory, { ...loadHistory(fs, directory), loss })
 }
 
-/** A backup has no watermarks until it is first opened for writing. Call this before that, with the namespace's directory. */
+/** Detects a restored backup by its missing watermarks file. Call it with the namespace's directory, before opening it for writing. */
 export function maybeNoteRestore(fs: FileSystem, directory: string): void {
   if (fs.exists(path.join(directory, WATERMARKS_FILE))) return
   for (const topic of fs.list(directory).filter(isName))
@@ -76,18 +76,18 @@ export function historyOf(
   return partitions[partition] ?? [{ id: epochId || createdMs, offset: 0, ...(leaderEpoch > 0 && { leaderEpoch }) }]
 }
 
-/** For the backup of a cluster. */
+/** Builds a topic's history for a cluster's backup. */
 export function topicHistoryOf(partitions: History[]): TopicHistory {
   const epochId = Math.max(...partitions.map((history) => history.at(-1)!.id))
   const leaderEpoch = Math.max(...partitions.map((history) => history.findLast(isDivergence)?.leaderEpoch ?? 0))
   return { epochId, leaderEpoch, clusterEpochId: epochId, partitions }
 }
 
-/** The lowest lease epoch that the topic's next opening may use. */
+/** The lowest lease epoch that the next open of the topic may use. */
 export const nextLeaderEpoch = ({ epochId, leaderEpoch, loss }: TopicHistory, nowMs: number): number =>
   loss === undefined ? leaderEpoch : leaderEpochAfterLoss(Math.max(leaderEpoch, leaderEpochOfOpening(epochId)), nowMs)
 
-/** The history after an opening that has found these ends. `loss` stays set. */
+/** Adds the epoch of an open that found the partitions ending at `ends`. `loss` stays set. */
 export function withOpening(
   known: TopicHistory,
   opening: { createdMs: number; ends: readonly number[]; leaderEpoch: number; nowMs: number },
@@ -95,7 +95,7 @@ export function withOpening(
   const { createdMs, ends, leaderEpoch, nowMs } = opening
   const before = ends.map((_, partition) => historyOf(known, createdMs, partition))
   const id = before.reduce((ms, history) => nextEpochId(history, ms), nowMs)
-  // A damaged file may have named any epoch up to now. A missing one has named none.
+  // A damaged file may have listed any epoch up to now, whereas a missing file listed none.
   const isUnknown = known.epochId === 0 && known.loss === 'damage'
   const partitions = before.map((history, partition) =>
     withEpoch(isUnknown ? [{ ...history[0], idLast: id - 1 }] : history, {

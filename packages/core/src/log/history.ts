@@ -1,22 +1,22 @@
-// A partition's history tells which records an offset has meant. Pure.
+// A partition's history of epochs, which shows whether an offset still refers to the same record. Pure.
 //
-// A takeover, a restore, a rescue or a power failure can shorten a log, and new records then get offsets that were used before. So each
-// opening and each failover begins an epoch, whether or not anything is known to be lost. An offset together with its epoch names one record
-// for ever. An epoch's id is the time at which it began, because a restored log does not know which ids its lost continuation has used.
+// A takeover, a restore, a rescue or a power failure can shorten a log, and new records then reuse offsets. So every open and every
+// failover starts an epoch, whether or not a loss is known. An offset and its epoch identify one record permanently. An epoch's id is
+// its start time, because a restored log cannot know which ids were used after its backup.
 //
-// Invariants of a history: it is not empty; it begins at offset 0; ids and offsets rise.
+// Invariants: a history is not empty; it begins at offset 0; ids and offsets increase.
 
 import { assert } from '../errors.js'
 
-/** The names of the properties are disk and wire format. */
+/** The property names are part of the disk and wire formats. */
 export interface Epoch {
-  /** When it began, in milliseconds since 1970. */
+  /** The start time, in Unix milliseconds. */
   readonly id: number
-  /** Of its first record. It ends where the next epoch begins. */
+  /** The offset of the epoch's first record. The epoch ends where the next one begins. */
   readonly offset: number
-  /** It also stands for the epochs up to this id, which were merged into it. */
+  /** The id of the last epoch that was merged into this one. */
   readonly idLast?: number
-  /** Set if records may have been lost just before it: the lowest lease epoch of its batches, and Kafka's leader epoch. */
+  /** Set if records may have been lost just before this epoch. It is the lowest lease epoch of its batches, and serves as Kafka's leader epoch. */
   readonly leaderEpoch?: number
 }
 
@@ -25,16 +25,15 @@ export type History = readonly Epoch[]
 /** An epoch that follows a loss. */
 export type Divergence = Epoch & { readonly leaderEpoch: number }
 
-/** Older epochs that follow no known loss are merged into their predecessors. */
+/** Beyond this many epochs without a known loss, the oldest is merged into its predecessor. */
 const ORDINARY_EPOCHS_MAX = 16
-/** Beyond this many, the oldest divergence is forgotten too. */
+/** Beyond this many epochs in total, the oldest is merged even if it is a divergence. */
 const EPOCHS_MAX = 100
 /** Leader epochs count seconds from here, so they fit Kafka's 31 bits until 2094. */
 const LEADER_EPOCH_ORIGIN_MS = Date.UTC(2026, 0, 1)
-/** A later date is ignored: a leader epoch never falls, so one wrong clock would use up the 31 bits for good. */
+/** Later dates are ignored. A leader epoch never decreases, so one wrong clock would permanently exhaust the 31 bits. */
 const LEADER_EPOCH_CLOCK_MS_MAX = Date.UTC(2093, 0, 1)
 
-/** Of a partition that has had one epoch. */
 export const firstHistory = (id: number): History => [{ id, offset: 0 }]
 
 export const isDivergence = (epoch: Epoch): epoch is Divergence => epoch.leaderEpoch !== undefined
@@ -42,12 +41,12 @@ export const isDivergence = (epoch: Epoch): epoch is Divergence => epoch.leaderE
 const leaderEpochAt = (dateMs: number): number =>
   dateMs > LEADER_EPOCH_CLOCK_MS_MAX ? 0 : Math.floor((dateMs - LEADER_EPOCH_ORIGIN_MS) / 1000)
 
-/** Of an opening on one host that has noticed no loss. A loss that is noticed within the same second gets a higher one. */
+/** The leader epoch of a single-host open with no known loss. The -1 gives a loss detected in the same second a higher epoch. */
 export const leaderEpochOfOpening = (id: number): number => leaderEpochAt(id) - 1
 
 /**
- * One host's history as Kafka's clients are told it. Any opening may follow a return to a snapshot, so each counts as a divergence, with a
- * leader epoch from the clock. The epoch in which the topic was created is left out. So are a cluster's failovers, up to `clusterEpochId`,
+ * Converts a single host's history for Kafka clients. Any open may follow a rollback to a snapshot, so each counts as a divergence, with a
+ * leader epoch derived from the clock. The topic's initial epoch is omitted. So are a cluster's failovers, up to `clusterEpochId`,
  * because its clients know them by other numbers.
  */
 export function asDivergences(history: History, createdMs: number, clusterEpochId = -1): Divergence[] {
@@ -61,7 +60,7 @@ export function asDivergences(history: History, createdMs: number, clusterEpochI
     })
 }
 
-/** Higher than `last`, and than any that a lost continuation of the log has used. Kafka's clients ignore a leader whose epoch has fallen. */
+/** Exceeds `last` and any epoch used in the lost part of the log. Kafka clients ignore a leader whose epoch has decreased. */
 export const leaderEpochAfterLoss = (last: number, nowMs: number): number => Math.max(last + 1, leaderEpochAt(nowMs))
 
 export function nextEpochId(history: History, nowMs: number): number {
@@ -69,7 +68,7 @@ export function nextEpochId(history: History, nowMs: number): number {
   return Math.max(Math.floor(nowMs), idLast + 1)
 }
 
-/** The history with an epoch that begins at the partition's end. Epochs that have no record left are dropped. */
+/** Appends an epoch that begins at the partition's end, and drops epochs that have no records left. */
 export function withEpoch(history: History, epoch: Epoch): History {
   assert(epoch.id >= nextEpochId(history, 0), 'the ids of epochs rise')
   const epochs = history.filter(({ offset }) => offset < epoch.offset)
@@ -84,14 +83,13 @@ export function withEpoch(history: History, epoch: Epoch): History {
   return epochs
 }
 
-/** The epoch of the record at that offset. */
 export const epochAt = (history: History, offset: number): Epoch => history.findLast((epoch) => epoch.offset <= offset)!
 
 const hasId = ({ id, idLast = id }: Epoch, wanted: number): boolean => wanted >= id && wanted <= idLast
 
 /**
- * Whether the record at `offset` is the one that had this offset in the epoch `id`. Null stands for a release that recorded no epochs, so
- * for any epoch before the first divergence.
+ * Whether the record now at `offset` was written in epoch `id`. A null id comes from a release that recorded no epochs, and matches
+ * any epoch before the first divergence.
  */
 export function isSameRecord(history: History, offset: number, id: number | null): boolean {
   if (id !== null) return hasId(epochAt(history, offset), id)
@@ -99,8 +97,8 @@ export function isSameRecord(history: History, offset: number, id: number | null
 }
 
 /**
- * Compares the history with what a reader has seen: the records below `offset`, whose last epochs were `seen`. Returns the offset up to
- * which both have the same records. If none of `seen` is in the history, the clocks decide which epoch came before them.
+ * Returns the offset up to which the log matches what a reader has seen. The reader saw the records below `offset`, and `seen` lists
+ * their last epochs. If none of those is in the history, their start times determine which epoch preceded them.
  */
 export function commonEnd(history: History, seen: readonly Epoch[], offset: number): number {
   const endOf = (index: number): number => history[index + 1]?.offset ?? Number.POSITIVE_INFINITY
@@ -113,10 +111,10 @@ export function commonEnd(history: History, seen: readonly Epoch[], offset: numb
   return end === 0 ? 0 : Math.min(end, endOf(history.findLastIndex(({ id }) => id < seen[0].id)))
 }
 
-/** Where the records of that leader epoch end, if a loss came after it. */
+/** The end offset of a leader epoch, or undefined if no divergence followed it. */
 export const endOfLeaderEpoch = (history: History, leaderEpoch: number): number | undefined =>
   history.find((epoch) => isDivergence(epoch) && epoch.leaderEpoch > leaderEpoch)?.offset
 
-/** The leader epoch that began last before the record was stored. `endOfLeaderEpoch` gives a higher offset for it. */
+/** The latest leader epoch that began at or before `offset`. Its `endOfLeaderEpoch` is greater than `offset`. */
 export const leaderEpochOfOffset = (history: History, offset: number): number =>
   history.findLast((epoch) => isDivergence(epoch) && epoch.offset <= offset)?.leaderEpoch ?? 0

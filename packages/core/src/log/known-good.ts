@@ -1,8 +1,8 @@
-/** A point up to which a partition's bytes are known to be whole: what lies behind it is read, or cut. */
+/** A point up to which a partition is known to be intact. Data after it must be scanned or truncated. */
 export interface KnownGood {
-  /** Base offset of the segment that the point lies in. */
+  /** The base offset of the segment that contains the point. */
   baseOffset: number
-  /** Byte of the segment's file where the next batch begins. */
+  /** The byte position of the next batch. */
   position: number
   /** Offset of that batch's first record. */
   offset: number

@@ -3,11 +3,11 @@ import { isDiskFull } from '../errors.js'
 import type { FileSystem } from '../storage/file-system.js'
 import { publishFile, readWholeFile } from '../storage/publish-file.js'
 
-/** Tells one namespace's log from all others, and is what a copy of it has in common with it. */
+/** Uniquely identifies a namespace's log. Copies of the log share the id. */
 export const LOG_ID_FILE = 'log.id'
 const LOG_ID = /^[0-9a-f]{32}\n$/
 
-/** Undefined where there is none that is whole: of a log that has not been opened for writing since there are ids. */
+/** Returns undefined if the file is damaged or missing, as in a log last written by a release without ids. */
 export function loadLogId(fs: FileSystem, directory: string): string | undefined {
   const file = path.join(directory, LOG_ID_FILE)
   if (!fs.exists(file)) return undefined
@@ -15,7 +15,7 @@ export function loadLogId(fs: FileSystem, directory: string): string | undefined
   return LOG_ID.test(text) ? text.trimEnd() : undefined
 }
 
-/** Gives the log that id unless it has one. On a full disk it goes without until a later open. */
+/** Writes `id` unless the log already has one. On a full disk, this is left to a later open. */
 export function ensureLogId(fs: FileSystem, directory: string, id: string): void {
   if (loadLogId(fs, directory) !== undefined) return
   try {

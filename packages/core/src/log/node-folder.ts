@@ -4,7 +4,7 @@ import type { FileSystem } from '../storage/file-system.js'
 
 // A cluster node's folder has the format of a log, but its partitions are replicas. Only the node may write to them.
 
-/** Written by a node's first start. */
+/** Written when a node first starts. */
 const IDENTITY_FILE = 'node.json'
 /** Marks an adopted log until its node has started. It is written before the folder gets the node's name. */
 const ADOPTED_FILE = '.adopted'
@@ -25,7 +25,7 @@ export function requireNoNodeFolder(fs: FileSystem, directory: string): void {
   )
 }
 
-/** A log on one host may have a topic, and so a directory, of any name. */
+/** A single-host log may have a topic directory with the same name as the file. */
 function isFile(fs: FileSystem, file: string): boolean {
   if (!fs.exists(file)) return false
   try {

@@ -1,8 +1,8 @@
 import { WalrusError } from '../errors.js'
 
 /**
- * The place of an offset in one partition, which ends at `next`, if a call means several partitions. If the partition
- * ends before the offset, its end. If all of them do, the offset itself, for the caller to refuse.
+ * Resolves an offset that applies to several partitions for one of them, which ends at `next`. An offset past `next` is clamped,
+ * unless it is past the end of every partition. In that case it is returned unchanged, for the caller to reject.
  */
 export function offsetInAll(offset: number, next: number, nextOfEach: readonly number[]): number {
   return offset > next && nextOfEach.some((other) => offset <= other) ? next : offset
@@ -13,7 +13,7 @@ export function requireOffset(offset: number, topic: string, partition: number, 
   if (offset >= first && offset <= next) return
   throw new WalrusError(
     'OFFSET_OUT_OF_RANGE',
-    `partition ${partition} of ${topic} has offsets ${first} to ${next - 1}, but ${offset} was asked for; use an offset from ${first} to ${next}`,
+    `partition ${partition} of ${topic} has offsets ${first} to ${next - 1}, but ${offset} was requested; use an offset from ${first} to ${next}`,
     { first, next, offset },
   )
 }

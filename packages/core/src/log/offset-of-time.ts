@@ -5,7 +5,7 @@ import { READ_CHUNK_BYTES } from '../limits.js'
 import { SegmentReader } from '../segment/segment-reader.js'
 import type { FileSystem } from '../storage/file-system.js'
 
-/** The first offset whose record is of that time or later; `end` where there is none. */
+/** The offset of the first record whose timestamp is at least `timestampMs`, or `end` if there is none. */
 export function offsetOfTime(fs: FileSystem, directory: string, end: number, timestampMs: number): number {
   const reader = new SegmentReader(fs, directory)
   try {

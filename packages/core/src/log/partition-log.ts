@@ -23,19 +23,19 @@ export interface PartitionLogOptions {
   fs: FileSystem
   directory: string
   partition: number
-  /** A batch that would make the open segment longer than this begins a new one. */
+  /** The segment is rolled before a batch would take it past this size. */
   segmentBytes: number
-  /** The same by records. A batch larger than either has a segment of its own. */
+  /** The corresponding limit on records. A batch that exceeds either limit gets a segment of its own. */
   segmentEntries: number
   recovery: RecoveryMode
   /** Wall clock in milliseconds, for the dates in headers. */
   now: () => number
-  /** A higher lease epoch than the one found; by default the next one. */
+  /** Must exceed the last lease epoch in the log. Defaults to that epoch plus one. */
   leaseEpoch?: number
-  /** The next one is at least this. */
+  /** A lower bound for the default lease epoch. */
   leaseEpochMin?: number
   knownGood?: KnownGood
-  /** Whether nothing else works on the directory, as it is unless the partition was in use before. */
+  /** Whether this open has exclusive access to the directory. Default: true. Pass false when reopening a partition that is in use. */
   tidy?: boolean
   /** See `RecoveryOptions`. */
   hasSyncFailed?: boolean
@@ -45,47 +45,47 @@ export interface PartitionLogOptions {
   acknowledgedFile?: string
   /** See `RecoveryOptions`. */
   mayBeUnsynced?: boolean
-  /** Called for each batch that recovery found behind the known-good point, for some maybe twice: see `RecoveryOptions.onBatch`. */
+  /** Called for each batch recovered after the known-good point, possibly twice. See `RecoveryOptions.onBatch`. */
   onRecovered?: (region: Region, at: number, position: number) => void
   /**
-   * Takes over segments that are full. By default they are sealed on the spot, which syncs them; a caller who seals
-   * elsewhere keeps this rule: nothing in a later segment is promised against power loss before this one is sealed.
+   * Takes over the sealing of full segments. By default they are sealed and synced inline. The caller must not report
+   * anything in a later segment as durable until this segment is sealed.
    */
   onRolled?: (rolled: RolledSegment) => void
-  /** No idempotent producer has written below this offset; left out: none has ever been opened. */
+  /** No idempotent producer has written below this offset. Omit it if none has ever been opened. */
   producersSince?: number
   /** Lets the partition share syncs through its thread's write-ahead log: see `PartitionLog.wal`. */
   shared?: { wal: Wal; owner: WalOwner }
 }
 
 /**
- * One partition's segments as their one writer sees them. Synchronous; owned by one thread.
+ * The writer's view of one partition's segments. Synchronous, and owned by one thread.
  *
- * A caller stages batches (which gives them offsets), writes what is staged, and syncs when the promise needs it:
- * `stage`* `writeStaged` (`sync`). Invariants: `offsetWritten <= offsetNext`; all staged bytes lie in the open segment.
+ * The caller stages batches, which assigns their offsets, then writes them, and syncs if their durability requires it:
+ * `stage`* `writeStaged` (`sync`). Invariants: `offsetWritten <= offsetNext`; all staged bytes belong to the open segment.
  */
 export class PartitionLog {
   readonly directory: string
-  /** Epoch of what is staged next. The writer of a copy sets it to that of each batch, and never back. */
+  /** The epoch to stamp on the next batch. A replica sets it to each batch's own epoch. It never decreases. */
   leaseEpoch: number
-  /** Everything below it was acknowledged; goes into the stamps. The caller moves it, never back. */
+  /** Everything below this offset is acknowledged. The caller advances it, and it is stamped on each batch. */
   acknowledgedOffset: number
   readonly cutBytes: number
   /** See `RecoveredPartition`. */
   readonly kept: readonly string[]
-  /** First offset that existed as the log was opened. */
+  /** The partition's first offset when it was opened. */
   readonly offsetFirst: number
   readonly bases: number[]
-  /** How far each idempotent producer has come, up to `offsetNext`. Batches that it does not admit are not to be staged. */
+  /** The idempotent producers' state at `offsetNext`. Do not stage batches that it rejects. */
   readonly producers: ProducerTable
-  /** How far idempotent producers came could not be found out, and the mode allowed to continue: repeats may be taken as new. */
+  /** Whether the producers' state was lost and the recovery mode allowed continuing. Retried batches may then be stored twice. */
   readonly isProgressLost: boolean
   #open: OpenSegment | undefined
   readonly #options: PartitionLogOptions
   #offsetNext: number
   #isEntryDurable = true
   readonly #member: Member | undefined
-  /** Syncs that were begun and have not succeeded. The system reports a lost page only once, so beside them another proves nothing. */
+  /** Syncs that are in flight or have failed. The OS reports a lost page only once, so another sync proves nothing while this is non-zero. */
   #syncsInDoubt = 0
 
   private constructor(options: PartitionLogOptions) {
@@ -123,7 +123,7 @@ export class PartitionLog {
         fs: options.fs,
         directory: options.directory,
         mode: options.recovery,
-        bases: [...recovered.forgotten, ...recovered.bases],
+        bases: [...recovered.trimmed, ...recovered.bases],
         openBase: recovered.open?.header.baseOffset,
         offsetNext: recovered.offsetNext,
         unsyncedFirst: options.mayBeUnsynced ? recovered.offsetFirst : undefined,
@@ -135,7 +135,7 @@ export class PartitionLog {
       if (options.tidy ?? true) {
         const { fs, directory } = options
         const sinceNow = settleProducersSince(fs, directory, recovered, since, isIncomplete)
-        // Only now: they may have been the last to tell how far idempotent producers came.
+        // This comes last, because trimmed segments may have been the only source of the producers' state.
         finishForgetting(fs, directory, recovered, sinceNow)
       }
       this.offsetFirst = recovered.offsetFirst
@@ -146,7 +146,7 @@ export class PartitionLog {
     }
   }
 
-  /** Recovers the directory and makes what it holds durable. Throws `SEGMENT_CORRUPT` as the recovery mode says. */
+  /** Recovers the directory and syncs its contents. Throws `SEGMENT_CORRUPT` on damage that the recovery mode does not tolerate. */
   static open(options: PartitionLogOptions): PartitionLog {
     return new PartitionLog(options)
   }
@@ -171,20 +171,17 @@ export class PartitionLog {
     return this.#offsetNext
   }
 
-  /** Base offset of the segment that takes writes, or of the one that the next write makes. */
+  /** The base offset of the open segment, or of the segment that the next write will create. */
   get openBaseOffset(): number {
     return this.#open?.header.baseOffset ?? this.#offsetNext
   }
 
-  /** Length of that segment up to what was written. */
+  /** The number of bytes written to the open segment. */
   get positionWritten(): number {
     return this.#open?.positionWritten ?? SEGMENT_HEADER_BYTES
   }
 
-  /**
-   * Whether a batch of this size fits into the open segment. `stretch` says how many times as long as usual the
-   * segment may become, if the disk seals more slowly than segments are filled.
-   */
+  /** Whether a batch fits in the open segment. `stretch` multiplies the limits, for when segments fill faster than they can be sealed. */
   fits(bytes: number, recordCount: number, stretch = 1): boolean {
     const open = this.#openSegment()
     if (open.recordCount === 0) return true
@@ -194,8 +191,8 @@ export class PartitionLog {
   }
 
   /**
-   * Gives the closed batch at `at` its offset, in place. The caller has asked `fits`, and rolled where it does not.
-   * The bytes are the caller's and have to stay until `writeStaged` has returned.
+   * Assigns an offset to the closed batch at `at`, and stamps it in place. The caller must first roll unless the batch `fits`,
+   * and must keep the bytes valid until `writeStaged` returns.
    */
   stage(region: Region, at: number): void {
     const open = this.#openSegment()
@@ -207,12 +204,12 @@ export class PartitionLog {
     if (isBatchOfNamed(region, at)) noteBatch(this.producers, region, at, this.acknowledgedOffset)
   }
 
-  /** For small batches that are synced as they are written: has the file's next blocks ready, so that these syncs are shorter. */
+  /** Initializes the file's next blocks in advance, which shortens the syncs of small batches that are synced one by one. */
   fillAhead(): void {
     this.#open?.fillAhead()
   }
 
-  /** Writes the staged batches. When it throws, `abandon` the log and `cutPartition`. */
+  /** Writes the staged batches. If this throws, call `abandon` and then `cutPartition`. */
   writeStaged(views: Uint8Array[]): void {
     const open = this.#openSegment()
     const position = open.positionWritten
@@ -222,7 +219,7 @@ export class PartitionLog {
     member?.wrote(open.header, position, length, this.#offsetNext, member.wants(position, length) ? views : undefined)
   }
 
-  /** The same, where the staged batches lie in one piece. */
+  /** Like `writeStaged`, for batches that are contiguous in memory. */
   writeStagedSpan(source: Uint8Array, from: number, length: number): void {
     const open = this.#openSegment()
     const position = open.positionWritten
@@ -231,7 +228,7 @@ export class PartitionLog {
     this.#member?.wrote(open.header, position, length, this.#offsetNext, views)
   }
 
-  /** Stages and writes one batch, in a new segment where it needs one. Returns its base offset. */
+  /** Stages and writes one batch, rolling first if necessary. Returns its base offset. */
   appendBatch(region: Region, at: number): number {
     const length = batchLength(region, at)
     if (!this.fits(length, batchRecordCount(region, at))) this.roll()
@@ -241,8 +238,7 @@ export class PartitionLog {
     return baseOffset
   }
 
-  /** Makes all that was written durable. After it threw, that is not known: `abandon` and
-   *  `cutPartition` back to what was durable before. */
+  /** Makes all writes durable. If this throws, their state is unknown: call `abandon`, then `cutPartition` at the last durable point. */
   sync(): void {
     if (this.#open === undefined) return
     this.#syncsInDoubt++
@@ -252,8 +248,8 @@ export class PartitionLog {
   }
 
   /**
-   * The same without waiting for the disk, where the file system can do that: `done` is called, maybe at once, when all that was
-   * written before the call is durable, or with the error.
+   * Like `sync`, but asynchronous if the file system supports it. Calls `done`, possibly synchronously, once all earlier writes
+   * are durable or the sync has failed.
    */
   startSync(done: (error?: unknown) => void): void {
     if (this.#open === undefined) return done()
@@ -274,11 +270,11 @@ export class PartitionLog {
     this.#isEntryDurable = true
   }
 
-  /** Ends the open segment and begins the next; an empty one just stays. Everything staged has been written. */
+  /** Ends the open segment and starts the next, unless it is empty. All staged batches must have been written. */
   roll(): void {
     const full = this.#open
     if (full === undefined || full.recordCount === 0) return
-    // Nothing could tell that a first segment is missing: that it is there is durable before there is a second one.
+    // The loss of the first segment would be undetectable, so its directory entry must be durable before a second segment exists.
     if (!this.#isEntryDurable && this.bases.length === 1) this.#syncEntry()
     const rolled = full.rolled(this.#options.now())
     const { segmentId, baseOffset } = full.header
@@ -287,11 +283,11 @@ export class PartitionLog {
     this.#open = undefined
     if (this.#options.onRolled) this.#options.onRolled(rolled)
     else sealIfRoom(this.#options.fs, this.directory, rolled, this.#options.now())
-    // A partition that fills its segments would otherwise grow each one in eight steps, which wait for the file's syncs.
+    // Preallocate in one step if the partition fills its segments. Otherwise each file grows in eight steps, which wait for its syncs.
     this.#openSegment(2 * rolled.dataBytes > this.#options.segmentBytes ? this.#options.segmentBytes : 0)
   }
 
-  /** Closes the descriptor; what was reserved ahead of the data is given back. Syncs only to leave the write-ahead log. */
+  /** Closes the file and releases its preallocated space. Syncs only if that is needed to leave the write-ahead log. */
   close(): void {
     try {
       if (this.#member?.owner !== undefined) this.#member.leave()
@@ -325,7 +321,7 @@ export class PartitionLog {
       partition,
     }
     this.#open = OpenSegment.create(fs, this.directory, header, segmentBytes, bytesExpected)
-    // The directory is synced with the first sync: until then nothing in the new file is promised.
+    // The first sync also syncs the directory. Until then, nothing in the new file counts as durable.
     this.#isEntryDurable = false
     this.bases.push(header.baseOffset)
     return this.#open

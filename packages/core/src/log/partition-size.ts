@@ -7,17 +7,17 @@ import type { FileSystem } from '../storage/file-system.js'
 import { fileBytes } from '../storage/publish-file.js'
 
 export interface PartitionSize {
-  /** Of the segments as they were written. */
+  /** The uncompressed size of the segments. */
   bytes: number
-  /** Of their files, some of which may be compressed. */
+  /** The size of the segment files, after any compression. */
   storedBytes: number
   /** With an object store: the part of `storedBytes` that is on this disk. */
   localBytes?: number
-  /** How many there are. */
+  /** The number of segments. */
   segments: number
 }
 
-/** By a partition's files, of which the one that takes writes has `openBytes`. */
+/** Measures a partition's files, counting the open segment as `openBytes`. */
 export function partitionSize(
   fs: FileSystem,
   directory: string,
@@ -30,7 +30,7 @@ export function partitionSize(
   const bases = segmentBases(names)
   for (const base of bases) {
     try {
-      // Of a full segment that is not sealed yet, what is reserved behind its data is counted in.
+      // A full segment that is not sealed yet is counted with its preallocated space.
       const name = path.join(directory, segmentFileName(base))
       const stored = base === openBaseOffset ? openBytes : fileBytes(fs, name)
       if (fs.local !== undefined && !isStubFile(fs, name)) localBytes += stored
@@ -38,7 +38,7 @@ export function partitionSize(
       storedBytes += stored
       bytes += index?.dataBytes ?? stored
     } catch (error) {
-      // Forgotten since the directory was listed.
+      // The segment was removed after the directory was listed.
       if (systemErrorCode(error) !== 'ENOENT') throw error
     }
   }

@@ -20,7 +20,7 @@ export interface ReadablePlace {
   offsetFirst: number
   /** One past the last record that may be read. */
   offset: number
-  /** The segment in which that lies, and the byte there. */
+  /** The location of `offset`: its segment's base offset, and its byte position. */
   baseOffset: number
   position: number
 }
@@ -29,49 +29,49 @@ export interface ReadableOptions {
   fs: FileSystem
   directory: string
   partition: number
-  /** What the partition's writer said last; undefined where it has said nothing. */
+  /** The watermark last published by the partition's writer, if any. */
   watermark: Watermark | undefined
-  /** Whether the writer that said so is alive: then its word holds. */
+  /** Whether that writer is still running, which makes its watermark authoritative. */
   isLive: boolean
-  /** Go on behind damage, as readers with gaps do. */
+  /** Continue past damage, for readers that tolerate gaps. */
   skip: boolean
-  /** Share one among the partitions of a topic. */
+  /** Share one instance among the partitions of a topic. */
   walCheck?: WalCheck
 }
 
-/** Files may be sealed, begun and removed beside this: then it looks again. */
-const LOOKS_MAX = 16
+/** Limits retries when files are sealed, created or removed concurrently. */
+const ATTEMPTS_MAX = 16
 
 /**
- * Finds out how far a partition is acknowledged, and changes nothing. Works beside a writer and without one. Throws
- * `SEGMENT_CORRUPT` if a strict opening would, or if records are only in the write-ahead log.
+ * Determines how far a partition is acknowledged. Read-only, and works with or without a running writer. Throws
+ * `SEGMENT_CORRUPT` if a strict open would, or if some records exist only in the write-ahead log.
  *
- * The watermark of a living writer holds. Without a writer, the watermark may be too high (a loss of power took
- * records that were not synced) or old (the disk kept an earlier page). Then the unsealed records are read up to the
- * first damage. Of these, records count as acknowledged if they are below the watermark and of no later epoch, or if
- * a later batch says so. Without any watermark all whole records count, because the next opening would keep them.
+ * A live writer's watermark is authoritative. Without a writer, the watermark may be too high (a power failure lost unsynced
+ * records) or stale (the disk kept an earlier page), so the unsealed records are scanned up to the first damage. They count as
+ * acknowledged if they are below the watermark and not from a later epoch, or if a later batch's stamp covers them.
+ * Without a watermark, all intact records count, because the next open would keep them.
  */
 export function findReadable(options: ReadableOptions): ReadablePlace {
-  for (let look = 1; ; look++) {
+  for (let attempt = 1; ; attempt++) {
     try {
       return findOnce(options)
     } catch (error) {
-      if (systemErrorCode(error) !== 'ENOENT' || look === LOOKS_MAX) throw error
+      if (systemErrorCode(error) !== 'ENOENT' || attempt === ATTEMPTS_MAX) throw error
     }
   }
 }
 
 function findOnce(options: ReadableOptions): ReadablePlace {
   const { fs, directory, watermark, isLive, skip, walCheck = new WalCheck(fs) } = options
-  // A topic whose partitions were not all made before its creator ended.
+  // The topic's creator exited before it had created all partitions.
   if (!fs.exists(directory)) return { offsetFirst: 0, offset: 0, baseOffset: 0, position: SEGMENT_HEADER_BYTES }
   if (watermark !== undefined && isLive) return watermark
   walCheck.require(directory, skip)
   const bases = segmentBases(fs.list(directory))
-  // After the listing: a trim records the new first offset before it removes segments.
-  const forgotten = loadState(fs, directory).offsetFirst
-  if (!skip) requireFirst({ fs, directory, mode: 'strict' }, bases[0], forgotten)
-  const offsetFirst = Math.max(forgotten, bases[0] ?? 0)
+  // Read this after the listing, because a trim records the new first offset before it removes segments.
+  const trimmedTo = loadState(fs, directory).offsetFirst
+  if (!skip) requireFirst({ fs, directory, mode: 'strict' }, bases[0], trimmedTo)
+  const offsetFirst = Math.max(trimmedTo, bases[0] ?? 0)
   const end = new Tail(options, bases).end()
   if (end.offset >= offsetFirst) return { ...end, offsetFirst }
   return { offsetFirst, offset: offsetFirst, baseOffset: end.baseOffset, position: end.position }
@@ -79,86 +79,86 @@ function findOnce(options: ReadableOptions): ReadablePlace {
 
 type End = Omit<ReadablePlace, 'offsetFirst'>
 
-/** What lies behind the last seal. */
+/** Scans the segments after the last acknowledged seal. */
 class Tail {
   readonly #options: ReadableOptions
   readonly #bases: readonly number[]
-  /** Where the whole batches end, and as far as the watermark and the stamps go. */
-  #whole: End
-  #vouched: End
-  /** The highest offset of which a batch or header says that all below it is acknowledged. */
+  /** The end of the intact batches, and the end of those that the watermark or the stamps confirm as acknowledged. */
+  #intact: End
+  #confirmed: End
+  /** The highest acknowledged offset in any stamp or segment header seen so far. */
   #acknowledged = 0
-  /** Points at which a batch begins and that the stamps may still reach. */
-  #open: End[] = []
-  #isVouching = true
+  /** Batch boundaries that a later stamp may still confirm. */
+  #unconfirmed: End[] = []
+  #isWatermarkCurrent = true
 
   constructor(options: ReadableOptions, bases: readonly number[]) {
     this.#options = options
     this.#bases = bases
     const first = bases[0] ?? options.watermark?.offset ?? 0
-    this.#whole = { offset: first, baseOffset: first, position: SEGMENT_HEADER_BYTES }
-    this.#vouched = this.#whole
+    this.#intact = { offset: first, baseOffset: first, position: SEGMENT_HEADER_BYTES }
+    this.#confirmed = this.#intact
   }
 
   end(): End {
     const bases = this.#bases
-    for (let place = this.#beginning(); place < bases.length; place++) {
-      const base = bases[place]
-      // A segment of which the one before does not tell, or that is not where it ends, is no part of the run.
-      if (place > 0 && base !== this.#whole.offset && !this.#options.skip) {
-        this.#requireTorn(place - 1)
+    for (let ordinal = this.#firstToScan(); ordinal < bases.length; ordinal++) {
+      const base = bases[ordinal]
+      // Stop at a segment that does not begin where the previous one ends.
+      if (ordinal > 0 && base !== this.#intact.offset && !this.#options.skip) {
+        this.#requireTorn(ordinal - 1)
         break
       }
-      if (!this.#read(base, place)) break
+      if (!this.#read(base, ordinal)) break
     }
     const { watermark } = this.#options
-    if (watermark === undefined) return this.#whole
+    if (watermark === undefined) return this.#intact
     this.#requireSynced(watermark)
-    this.#settle()
-    return this.#vouched
+    this.#confirm()
+    return this.#confirmed
   }
 
-  /** What was synced does not go by itself: a missing part must not be mistaken for the end. */
+  /** Synced records cannot legitimately disappear, so their absence is corruption and not the end of the log. */
   #requireSynced({ offset, isSynced }: Watermark): void {
     const { directory, skip } = this.#options
-    const whole = this.#whole
-    if (!isSynced || skip || whole.offset >= offset) return
-    const name = path.join(directory, segmentFileName(whole.baseOffset))
-    throw corrupt(name, whole.position, whole.offset, endsEarly(whole.offset, offset))
+    const intact = this.#intact
+    if (!isSynced || skip || intact.offset >= offset) return
+    const name = path.join(directory, segmentFileName(intact.baseOffset))
+    throw corrupt(name, intact.position, intact.offset, endsEarly(intact.offset, offset))
   }
 
-  /** The place of the last sealed segment, by its index; those behind it are read from there. */
-  #beginning(): number {
+  /** Finds the last sealed segment that is fully acknowledged, and returns the index in `#bases` of the next one. */
+  #firstToScan(): number {
     const { fs, directory, watermark, skip } = this.#options
-    for (let place = this.#bases.length - 1; place >= 0; place--) {
-      const base = this.#bases[place]
+    for (let ordinal = this.#bases.length - 1; ordinal >= 0; ordinal--) {
+      const base = this.#bases[ordinal]
       const index = unlessDamaged(skip, () => loadIndex(fs, directory, base))
       if (index === undefined) continue
       const offset = base + index.recordCount
-      // Sealed, and perhaps not yet acknowledged: then its batches have to be asked.
-      const isVouched =
+      // A sealed segment may not be acknowledged yet, in which case its batches must be scanned.
+      const isConfirmed =
         watermark === undefined || (watermark.leaseEpoch >= index.epochLast && watermark.offset >= offset)
-      if (!isVouched) continue
-      this.#whole = { offset, baseOffset: base, position: index.dataBytes }
-      this.#vouched = this.#whole
-      return place + 1
+      if (!isConfirmed) continue
+      this.#intact = { offset, baseOffset: base, position: index.dataBytes }
+      this.#confirmed = this.#intact
+      return ordinal + 1
     }
     return 0
   }
 
-  /** Reads a segment that is not sealed. Returns whether the run continues after it. */
-  #read(base: number, place: number): boolean {
+  /** Scans one segment. Returns whether scanning should continue with the next. */
+  #read(base: number, ordinal: number): boolean {
     const { fs, directory, skip } = this.#options
     const name = path.join(directory, segmentFileName(base))
     const file = openSegmentFile(fs, name, 'read')
     try {
       const identity = identifySegment(fs, directory, base, file, { name, skip })
       if (identity === undefined) {
-        this.#requireTorn(place)
+        this.#requireTorn(ordinal)
         return false
       }
       this.#acknowledged = Math.max(this.#acknowledged, readSegmentHeader(file, name)?.acknowledgedOffset ?? 0)
-      this.#pass(base, SEGMENT_HEADER_BYTES, base)
+      this.#advance(base, SEGMENT_HEADER_BYTES, base)
       const scan = scanSegment({
         file,
         segmentId: identity.segmentId,
@@ -168,30 +168,31 @@ class Tail {
         skip,
         onBatch: (region, at, position) => {
           const { watermark } = this.#options
-          if (watermark !== undefined && batchEpoch(region, at) > watermark.leaseEpoch) this.#isVouching = false
+          if (watermark !== undefined && batchEpoch(region, at) > watermark.leaseEpoch) this.#isWatermarkCurrent = false
           this.#acknowledged = Math.max(this.#acknowledged, batchAcknowledgedOffset(region, at))
           const offset = batchOffsetNext(region, at)
-          this.#pass(base, position + batchLength(region, at), offset)
+          this.#advance(base, position + batchLength(region, at), offset)
         },
-        onGap: ({ positionTo, offsetTo }) => this.#pass(base, positionTo, offsetTo),
+        onGap: ({ positionTo, offsetTo }) => this.#advance(base, positionTo, offsetTo),
       })
       if (scan.damage === undefined) return true
-      this.#requireTorn(place, scan.later)
+      this.#requireTorn(ordinal, scan.later)
       return false
     } finally {
       file.close()
     }
   }
 
-  /**
-   * If the missing records after the run were never acknowledged, a recovery would cut them. Otherwise this throws,
-   * as a recovery would, because damage must not be mistaken for the end.
-   */
-  #requireTorn(place: number, ...later: Witness[]): void {
+  /** Throws, as recovery would, unless the missing records were never acknowledged. Corruption must not be mistaken for the end of the log. */
+  #requireTorn(ordinal: number, ...later: Witness[]): void {
     const { fs, directory, partition, skip } = this.#options
     if (skip) return
-    const witness = witnessBehind({ options: { fs, directory, partition }, result: { bases: [...this.#bases] }, place })
-    const { offset, baseOffset, position } = this.#whole
+    const witness = witnessBehind({
+      options: { fs, directory, partition },
+      result: { bases: [...this.#bases] },
+      ordinal,
+    })
+    const { offset, baseOffset, position } = this.#intact
     if (decideRecovery('strict', classifyDamage(offset, witness, ...later)) === 'cut') return
     const name = path.join(directory, segmentFileName(baseOffset))
     throw corrupt(
@@ -202,24 +203,25 @@ class Tail {
     )
   }
 
-  /** The run goes up to here. */
-  #pass(baseOffset: number, position: number, offset: number): void {
+  /** Advances the end of the intact batches. */
+  #advance(baseOffset: number, position: number, offset: number): void {
     const point = { baseOffset, position, offset }
-    this.#whole = point
+    this.#intact = point
     const { watermark } = this.#options
     if (watermark === undefined) return
-    if (this.#isVouching && offset <= watermark.offset) {
-      this.#vouched = point
-      this.#open = []
+    if (this.#isWatermarkCurrent && offset <= watermark.offset) {
+      this.#confirmed = point
+      this.#unconfirmed = []
       return
     }
-    this.#open.push(point)
-    this.#settle()
+    this.#unconfirmed.push(point)
+    this.#confirm()
   }
 
-  /** Takes in what the stamps read so far say. */
-  #settle(): void {
-    while (this.#open.length > 0 && this.#open[0].offset <= this.#acknowledged) this.#vouched = this.#open.shift()!
+  /** Advances `#confirmed` over the boundaries that the stamps now cover. */
+  #confirm(): void {
+    while (this.#unconfirmed.length > 0 && this.#unconfirmed[0].offset <= this.#acknowledged)
+      this.#confirmed = this.#unconfirmed.shift()!
   }
 }
 

@@ -15,9 +15,9 @@ export type ReadyOptions = Pick<
 >
 
 /**
- * Recovers and syncs the partition, and gives each sealed segment its table of producers. It remains a valid partition
- * of its log, even if this is interrupted. It must not be open. Returns its first and next offsets and its highest
- * lease epoch. Throws `SEGMENT_CORRUPT`, or `INVALID_ARGUMENT` if it has gaps.
+ * Recovers and syncs the partition, and writes a producer snapshot for each sealed segment. The partition must not be open, and stays
+ * valid even if this is interrupted. Returns its first and next offsets and its highest lease epoch.
+ * Throws `SEGMENT_CORRUPT`, or `INVALID_ARGUMENT` if it has gaps.
  */
 export function readyForReplication(options: ReadyOptions): {
   offsetFirst: number
@@ -41,11 +41,11 @@ export function readyForReplication(options: ReadyOptions): {
   if (bases.length === 0)
     beginPartition(fs, directory, { offset: offsetFirst, producers: producers.states(), offsetPurged: 0 })
   else {
-    // A replica relies on this file alone.
+    // A replica reads only `partition.state`, not the topic's registry.
     writeState(fs, directory, {
       producersSince: Math.max(loadState(fs, directory).producersSince, Math.min(since, offsetFirst)),
     })
-    // Segments from before the first `producerId` have no table. If none exists, all are rebuilt.
+    // Segments older than the first `producerId` have no snapshot. Removing the others makes recovery rebuild them all.
     if (since > offsetFirst) removeTables(fs, directory)
     open(0)
   }

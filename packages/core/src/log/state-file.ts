@@ -19,16 +19,15 @@ import { publishFile, readWholeFile } from '../storage/publish-file.js'
 
 export const STATE_FILE = 'partition.state'
 
-// The file has its full length from the first opening of a partition on. So forgetting records, which gives a full
-// disk room again, takes no room itself.
+// The file gets its full length when the partition is first opened, so a trim needs no free space and can relieve a full disk.
 
-/** Reads a partition's state; what it says where there is no file. Throws `SEGMENT_CORRUPT`, `FORMAT_VERSION`. */
+/** Reads a partition's state, or returns the defaults if there is no file. Throws `SEGMENT_CORRUPT` or `FORMAT_VERSION`. */
 export function loadState(fs: FileSystem, directory: string): PartitionState {
   const { offsetFirst, producersSince, epochFenced, offsetPurged } = placedState(fs, directory) ?? STATE_NONE
   return { offsetFirst, producersSince, epochFenced, ...(offsetPurged !== undefined && { offsetPurged }) }
 }
 
-/** The same; throws `SEGMENT_CORRUPT` also where the file says enough and a part of it is damaged. */
+/** Throws `SEGMENT_CORRUPT` if any part of the file is damaged, even if the state can still be read. */
 export function checkState(fs: FileSystem, directory: string): void {
   const placed = placedState(fs, directory)
   if (placed === undefined || placed.isWhole) return
@@ -46,10 +45,7 @@ function placedState(
   return { ...decodePartitionState(bytes, name), isWhole: isWholeState(bytes, name), isEven: isEvenState(bytes) }
 }
 
-/**
- * Makes the file if there is no whole one, for a log that begins with `offsetFirst`. If the disk has no room for it
- * now, the next open tries again.
- */
+/** Creates or repairs the state file. A new file starts at `offsetFirst`. On a full disk, this is left to the next open. */
 export function ensureState(fs: FileSystem, directory: string, offsetFirst = 0): void {
   const placed = placedState(fs, directory)
   if (placed !== undefined && placed.sequence > 0 && placed.isWhole) {
@@ -64,9 +60,8 @@ export function ensureState(fs: FileSystem, directory: string, offsetFirst = 0):
 }
 
 /**
- * Syncs the state that this process has found. Another process may have written it and died before the sync, or its
- * sync failed, and the pages only look clean. Otherwise a loss of power could take a first offset back that a caller
- * was told of.
+ * Rewrites and syncs the existing state. Its writer may have crashed before the sync, or the sync may have failed and left the pages
+ * marked clean. A power failure could then revert a first offset that was already reported to a caller.
  */
 function makeDurable(fs: FileSystem, directory: string): void {
   const file = fs.open(path.join(directory, STATE_FILE), 'write')
@@ -78,19 +73,19 @@ function makeDurable(fs: FileSystem, directory: string): void {
   }
 }
 
-/** Puts a new file in the place of the one before; needs room on the disk. */
+/** Replaces the file atomically. Needs free disk space. */
 export function publishState(fs: FileSystem, directory: string, state: PartitionState): void {
   publishFile(fs, directory, STATE_FILE, encodePartitionState(state))
 }
 
 /**
- * Changes the named fields of the state, durably. If this throws, the earlier state holds until a loss of power.
- * After a loss of power, or if the process dies in the middle, either state may hold.
+ * Durably updates the given fields. If this throws, the previous state remains visible. If a power failure follows such an error, or
+ * the process crashes during the update, either state may survive.
  */
 export function writeState(fs: FileSystem, directory: string, change: Partial<PartitionState>): void {
   const placed = placedState(fs, directory)
   const state = { ...STATE_NONE, ...placed, ...change }
-  // A first offset moves back where a cut went below it, and from there on names may have written.
+  // A truncation can move the first offset back, and producers may write from there on.
   state.producersSince = Math.min(state.producersSince, state.offsetFirst)
   if (placed === undefined || placed.sequence === 0) {
     publishState(fs, directory, state)
@@ -100,8 +95,8 @@ export function writeState(fs: FileSystem, directory: string, change: Partial<Pa
 }
 
 /**
- * The partition's ticket for the write-ahead log. If it is not current, clearing it was interrupted: its entries are void,
- * but the older slot still has it. Throws as `loadState` does.
+ * The partition's write-ahead log ticket. `isCurrent` is false if clearing it was interrupted: its entries are obsolete,
+ * but the older slot still holds it. Throws like `loadState`.
  */
 export function loadTicket(fs: FileSystem, directory: string): { ticket: number; isCurrent: boolean } | undefined {
   const name = path.join(directory, STATE_FILE)
@@ -130,7 +125,7 @@ export function clearTicket(fs: FileSystem, directory: string): void {
   const update = updateState(placed, { ...placed, ticket: 0 })
   withStateFile(fs, directory, (file) => {
     writeInPlace(file, update)
-    // Once more, because `writeInPlace` ignores a failure here.
+    // Repeat the second write, because `writeInPlace` ignores its failure.
     file.write(update.slot, 0, update.slot.length, update.secondAt)
     file.sync()
   })
@@ -150,11 +145,11 @@ function writeInPlace(file: OpenFile, { slot, firstAt, secondAt, slotBefore }: S
     file.write(slot, 0, slot.length, firstAt)
     file.sync()
   } catch (error) {
-    // It may be read again from the system's memory, but is not known to be on the disk: it must not be relied on.
+    // Roll back, because the new state could be read from the page cache without being durable.
     tryWrite(file, slotBefore, firstAt)
     throw error
   }
-  // The state is durable. The second copy is against damage of the first, and is synced some time or never.
+  // The state is now durable. The second copy only guards against corruption of the first, so it needs no sync.
   tryWrite(file, slot, secondAt)
 }
 
@@ -162,6 +157,6 @@ function tryWrite(file: OpenFile, bytes: Uint8Array, position: number): void {
   try {
     file.write(bytes, 0, bytes.length, position)
   } catch {
-    // What is half written is not whole, and the other slot counts.
+    // A half-written slot fails its checksum, so readers use the other slot.
   }
 }

@@ -19,17 +19,16 @@ import { isImmutable, openSegmentFile } from './segment-file.js'
 import { gapsFileName, segmentFileName, TEMPORARY_SUFFIX } from './segment-name.js'
 
 /**
- * - `compressed`: the file is now a compressed one;
- * - `unfit`: the segment was compressed already, is a stub, is not sealed, or has gaps; it is left as it is;
- * - `stopped`: the caller said so; nothing has changed.
+ * - `compressed`: the file was replaced by its compressed form.
+ * - `unfit`: the segment is already compressed, is a stub, is unsealed or has gaps, and was left unchanged.
+ * - `stopped`: the caller cancelled, and nothing has changed.
  */
 export type CompressOutcome = 'compressed' | 'unfit' | 'stopped'
 
 /**
- * Replaces a sealed segment's file by a compressed one, which is written beside it, synced, read back, compared, and
- * then renamed. A crash leaves one of the two, whole, and the next open removes the rest. Readers that have the raw
- * file open continue reading it. Throws `SEGMENT_CORRUPT` if the segment does not fit its index; then the raw file
- * stays. Nothing else may change the segment meanwhile.
+ * Compresses a sealed segment into a temporary file, which is synced, read back, compared, and renamed over the original. A crash
+ * leaves one of the two intact, and the next open removes any leftover. Readers that have the raw file open are unaffected.
+ * Throws `SEGMENT_CORRUPT`, and keeps the raw file, if the segment does not match its index. Nothing else may change the segment meanwhile.
  */
 export function compressSegment(
   fs: FileSystem,
@@ -47,7 +46,7 @@ export function compressSegment(
   try {
     if (isImmutable(file)) return 'unfit'
     const header = readSegmentHeader(file, name)
-    if (header === undefined || header.segmentId !== index.segmentId) throw unsound(name, 0, baseOffset)
+    if (header === undefined || header.segmentId !== index.segmentId) throw indexMismatch(name, 0, baseOffset)
     const writing = { file, header, index, name, compression, isStopped }
     if (!writeBeside(fs, temporary, (target) => writeCompressed(writing, target))) return 'stopped'
   } finally {
@@ -58,7 +57,7 @@ export function compressSegment(
   return 'compressed'
 }
 
-/** If the segment cannot be replaced, as on Windows while a reader has it open, its copy would only take space. */
+/** Removes the temporary file if the rename fails, as it does on Windows while a reader has the segment open. */
 function renameOver(fs: FileSystem, temporary: string, name: string): void {
   try {
     fs.rename(temporary, name)
@@ -77,26 +76,23 @@ interface Writing {
   isStopped: () => boolean
 }
 
-/** Undefined where it was stopped. */
+/** Returns undefined if it was cancelled. */
 function writeCompressed(writing: Writing, target: OpenFile): true | undefined {
   const { file, header, index, name, compression, isStopped } = writing
   const blocks = writeBlocks(file, target, planBlocks(writing), compression, isStopped)
   if (blocks === undefined) return undefined
-  const { before, behind } = encodeCompressedEnds(header, CODEC_NUMBERS[compression], blocks)
+  const { before, after } = encodeCompressedEnds(header, CODEC_NUMBERS[compression], blocks)
   const last = blocks.at(-1)
   target.write(before, 0, before.length, 0)
-  target.write(behind, 0, behind.length, last === undefined ? before.length : last.fileAt + last.storedBytes)
+  target.write(after, 0, after.length, last === undefined ? before.length : last.fileAt + last.storedBytes)
   target.sync()
   const copy = CompressedFile.open(target, name)
-  if (copy === undefined) throw unsound(name, 0, index.baseOffset)
+  if (copy === undefined) throw indexMismatch(name, 0, index.baseOffset)
   verifyCopy(writing, copy)
   return isStopped() ? undefined : true
 }
 
-/**
- * Lengths of the blocks: whole batches, as many as fit, or a part of a batch that is larger than a block. Every batch is
- * checked here for the first time.
- */
+/** Verifies every batch, and returns the block lengths. A block holds as many complete batches as fit, or part of an oversized batch. */
 function planBlocks({ file, index, name }: Writing): number[] {
   const lengths: number[] = []
   let open = 0
@@ -117,13 +113,13 @@ function planBlocks({ file, index, name }: Writing): number[] {
     },
   })
   close()
-  const isWhole = scan.position === index.dataBytes && scan.offsetNext === index.baseOffset + index.recordCount
-  // Zeros behind the data are the reserve: the seal's truncation may not have reached the disk. The copy does without them.
-  if (!isWhole || scan.damage !== undefined) throw unsound(name, scan.position, scan.offsetNext)
+  const isComplete = scan.position === index.dataBytes && scan.offsetNext === index.baseOffset + index.recordCount
+  // Trailing zeros are preallocated space that the seal's truncation did not durably remove. The copy omits them.
+  if (!isComplete || scan.damage !== undefined) throw indexMismatch(name, scan.position, scan.offsetNext)
   return lengths
 }
 
-/** Undefined where it was stopped. */
+/** Returns undefined if it was cancelled. */
 function writeBlocks(
   file: OpenFile,
   target: OpenFile,
@@ -151,7 +147,7 @@ function writeBlocks(
   return blocks
 }
 
-/** That the copy has every byte of the raw file, and is a whole segment by its own checksums: the one that its index names. */
+/** Checks that the copy matches the raw file byte for byte, passes its own checksums, and reproduces the segment's index. */
 function verifyCopy({ file, index, name }: Writing, copy: CompressedFile): void {
   const [expected, found] = [new Uint8Array(READ_CHUNK_BYTES), new Uint8Array(READ_CHUNK_BYTES)]
   for (let position = 0; position < index.dataBytes; position += READ_CHUNK_BYTES) {
@@ -159,16 +155,16 @@ function verifyCopy({ file, index, name }: Writing, copy: CompressedFile): void 
     const bytes = file.read(expected, 0, length, position)
     const copied = copy.read(found, 0, length, position)
     if (bytes !== copied || Buffer.compare(expected.subarray(0, bytes), found.subarray(0, copied)) !== 0) {
-      throw unsound(name, position, index.baseOffset)
+      throw indexMismatch(name, position, index.baseOffset)
     }
   }
   const { segmentId, baseOffset, sealedMs, generation } = index
   const { index: rebuilt, scan } = rebuildIndex(copy, { segmentId, baseOffset, sealedMs, generation })
   if (Buffer.compare(encodeIndex(rebuilt), encodeIndex(index)) !== 0)
-    throw unsound(name, scan.position, scan.offsetNext)
+    throw indexMismatch(name, scan.position, scan.offsetNext)
 }
 
-function unsound(file: string, position: number, offset: number): WalrusError {
+function indexMismatch(file: string, position: number, offset: number): WalrusError {
   return new WalrusError(
     'SEGMENT_CORRUPT',
     `${file} does not match its index, starting at byte ${position} (offset ${offset}); it was left uncompressed: run 'walrus verify'`,
@@ -177,8 +173,8 @@ function unsound(file: string, position: number, offset: number): WalrusError {
 }
 
 /**
- * Replaces a compressed file or a stub by the raw one, up to byte `rawBytes`, in the same way, because only raw files can be
- * changed. Parts that cannot be read become bytes that belong to no batch.
+ * Replaces a compressed file or a stub with the first `rawBytes` of the raw segment, so that it can be modified. Uses a temporary file,
+ * like `compressSegment`. Unreadable blocks become bytes that fail every batch check.
  */
 export function inflateSegment(fs: FileSystem, directory: string, baseOffset: number, rawBytes?: number): void {
   const name = path.join(directory, segmentFileName(baseOffset))

@@ -9,19 +9,19 @@ import { loadIndex, readSegmentHeader } from './seal.js'
 import { openSegmentFile } from './segment-file.js'
 import { gapsFileName, segmentFileName } from './segment-name.js'
 
-/** Reads what of a segment was given up; undefined where nothing was. Throws `SEGMENT_CORRUPT` for a damaged file. */
+/** Reads a segment's lost ranges, or returns undefined if it has none. Throws `SEGMENT_CORRUPT` for a damaged file. */
 export function loadGaps(fs: FileSystem, directory: string, baseOffset: number): SegmentGaps | undefined {
   const name = path.join(directory, gapsFileName(baseOffset))
   if (!fs.exists(name)) return undefined
   return decodeGaps(readWholeFile(fs, name, GAPS_BYTES_MAX), name)
 }
 
-/** Writes down, for good, what of a segment is given up. */
+/** Durably records a segment's lost ranges. */
 export function publishGaps(fs: FileSystem, directory: string, gaps: SegmentGaps): void {
   publishFile(fs, directory, gapsFileName(gaps.baseOffset), encodeGaps(gaps))
 }
 
-/** Whose batches a segment's file holds, and what of it is given up. */
+/** The segment id that a file's batches must have, and the file's lost ranges. */
 export interface SegmentIdentity {
   segmentId: number
   gaps: SegmentGap[]
@@ -29,19 +29,18 @@ export interface SegmentIdentity {
   generation?: number
 }
 
-/** Whether the segment's header is among what was given up. */
 export function isHeaderGivenUp(gaps: readonly SegmentGap[]): boolean {
   return gaps[0]?.positionFrom === 0
 }
 
-/** The header as a stretch of its own: bytes without records. */
+/** The gap for a lost header, which spans bytes but no offsets. */
 export function headerGap(baseOffset: number): SegmentGap {
   return { offsetFrom: baseOffset, offsetTo: baseOffset, positionFrom: 0, positionTo: SEGMENT_HEADER_BYTES }
 }
 
 /**
- * Finds the segment id of the file's batches: from its header, or, if that was given up, from the gaps file. With
- * `skip`, also from the index or the batches themselves, and damaged files beside the segment count as missing.
+ * Reads the segment id from the header or, if that is recorded as lost, from the gaps file. With `skip`, falls back to the index or
+ * the batches themselves, and treats damaged gaps and index files as missing.
  */
 export function identifySegment(
   fs: FileSystem,
@@ -54,7 +53,7 @@ export function identifySegment(
   const known = unlessDamaged(skip, () => loadGaps(fs, directory, baseOffset))
   if (header !== undefined) {
     if (header.baseOffset !== baseOffset) return undefined
-    // Gaps of another segment of that name are not this one's.
+    // Ignore the gaps of an earlier segment with the same name.
     const { segmentId, generation } = header
     return { segmentId, generation, gaps: known?.segmentId === segmentId ? known.gaps : [] }
   }
@@ -65,7 +64,7 @@ export function identifySegment(
   return segmentId === undefined ? undefined : { segmentId, gaps: [headerGap(baseOffset)] }
 }
 
-/** Which segment the one that begins with `baseOffset` is; undefined where neither its header nor its gaps say so. */
+/** Returns undefined if neither the header nor the gaps file has the id. */
 export function loadSegmentId(fs: FileSystem, directory: string, baseOffset: number): number | undefined {
   const name = path.join(directory, segmentFileName(baseOffset))
   const file = openSegmentFile(fs, name, 'read')
@@ -76,7 +75,7 @@ export function loadSegmentId(fs: FileSystem, directory: string, baseOffset: num
   }
 }
 
-/** What `load` gives; undefined for a damaged file where `skip` says that such a one is as good as none. */
+/** Calls `load`. With `skip`, returns undefined instead of throwing `SEGMENT_CORRUPT`. */
 export function unlessDamaged<Loaded>(skip: boolean, load: () => Loaded): Loaded | undefined {
   try {
     return load()

@@ -12,7 +12,7 @@ import { INDEX_ENTRY_NUMBERS, type IndexEntries, type SegmentIndex } from '../fo
 import type { Region } from '../format/region.js'
 import { INDEX_INTERVAL_BYTES } from '../limits.js'
 
-/** What of a segment its batches do not say. */
+/** The index fields that cannot be derived from the batches. */
 export interface SealedSegment {
   segmentId: number
   baseOffset: number
@@ -22,10 +22,10 @@ export interface SealedSegment {
 }
 
 /**
- * Grows a segment's index batch by batch, as they are stamped or scanned. Pure.
+ * Builds a segment's index incrementally, as batches are stamped or scanned. Pure.
  *
- * Invariants: `entries` is ascending in offset and position; two neighbours are at least `INDEX_INTERVAL_BYTES` apart,
- * the first is the first batch.
+ * Invariants: `entries` ascends in offset and position; adjacent entries are at least `INDEX_INTERVAL_BYTES` apart; the first entry
+ * is the first batch.
  */
 export class IndexBuilder {
   recordCount = 0
@@ -38,7 +38,7 @@ export class IndexBuilder {
   #entryNumbers = 0
   #entryPositionNext = 0
 
-  /** Takes the batch at `at` of `region`, which begins at `position` of the segment's file. */
+  /** Adds the batch at `at` in `region`. `position` is its position in the segment file. */
   add(region: Region, at: number, position: number): void {
     if (position >= this.#entryPositionNext) this.#addEntry(batchBaseOffset(region, at), position)
     const first = batchTimestampFirst(region, at)
@@ -69,12 +69,12 @@ export class IndexBuilder {
     return this.#entryNumbers / INDEX_ENTRY_NUMBERS
   }
 
-  /** The entries behind the first `count`, as a view. */
+  /** A view of the entries after the first `count`. */
   entriesBehind(count: number): IndexEntries {
     return this.#entries.subarray(count * INDEX_ENTRY_NUMBERS, this.#entryNumbers)
   }
 
-  /** The index of all that was added; the entries are a copy. */
+  /** Returns the index, with a copy of the entries. */
   finish({ generation, ...segment }: SealedSegment): SegmentIndex {
     return {
       ...segment,
@@ -90,13 +90,12 @@ export class IndexBuilder {
   }
 }
 
-/** A batch that an index names. */
 export interface IndexedBatch {
   offset: number
   position: number
 }
 
-/** The last indexed batch whose base offset is at most `offset`; undefined where there is none. */
+/** The last indexed batch whose base offset is at most `offset`, if any. */
 export function findOffset(entries: IndexEntries, offset: number): IndexedBatch | undefined {
   let low = 0
   let high = entries.length / INDEX_ENTRY_NUMBERS

@@ -14,7 +14,7 @@ import { growingIndexFileName, segmentFileName } from './segment-name.js'
 const roomFor = (bytes: number): number => Math.min(Math.max(bytes, PREALLOCATE_BYTES_MIN), PREALLOCATE_BYTES_MAX)
 
 /**
- * The segment that takes writes, owned by one thread.
+ * The segment that is being appended to. Owned by one thread.
  *
  * Invariants: `SEGMENT_HEADER_BYTES <= positionWritten <= positionStaged`; `positionStaged <= sizeBytes` after a write;
  * `offsetStaged - header.baseOffset` records were stamped, in order, without a gap.
@@ -25,15 +25,15 @@ export class OpenSegment {
   offsetStaged: number
   positionStaged: number
   positionWritten: number
-  /** Undefined: the segment was taken over in its middle and its index has to be read from the file. */
+  /** Undefined if the segment was resumed without a full scan. Its index must then be rebuilt from the file. */
   readonly #builder: IndexBuilder | undefined
-  /** Of the index, what its file has, and when it gets more. */
+  /** How much of the index has been written, and the position at which the next part is due. */
   readonly #indexed = { entryCount: 0, bytes: 0, positionNext: INDEX_PART_INTERVAL_BYTES }
   readonly #fs: FileSystem
   readonly #file: OpenFile
   readonly #bytesMax: number
   #sizeBytes: number
-  /** Up to here the file is known to have blocks; there may be more. */
+  /** The file is known to have allocated blocks up to at least this position. */
   #blocksEnd = 0
 
   private constructor(
@@ -56,8 +56,8 @@ export class OpenSegment {
   }
 
   /**
-   * Makes the file with its header. Its directory entry is durable after the caller's `syncDirectory`. `bytesExpected` are reserved at
-   * once, within the usual bounds.
+   * Creates the file, writes its header, and preallocates `bytesExpected` within the usual bounds. The caller must call `syncDirectory`
+   * to make the directory entry durable.
    */
   static create(
     fs: FileSystem,
@@ -77,7 +77,7 @@ export class OpenSegment {
       const state = { position: SEGMENT_HEADER_BYTES, offset: header.baseOffset, sizeBytes, bytesMax }
       return new OpenSegment(fs, file, name, header, { ...state, builder: new IndexBuilder() })
     } catch (error) {
-      // What is there of the file holds nothing; left behind, it would be in the next attempt's way.
+      // The partial file holds no records, and would make the next attempt fail.
       file.close()
       try {
         fs.remove(name)
@@ -88,7 +88,7 @@ export class OpenSegment {
     }
   }
 
-  /** Goes on in a file that recovery found whole up to `position`. The file handle becomes the segment's. */
+  /** Resumes appending to a file that recovery found intact up to `position`. Takes ownership of the file handle. */
   static resume(
     fs: FileSystem,
     file: OpenFile,
@@ -105,7 +105,7 @@ export class OpenSegment {
     return this.offsetStaged - this.header.baseOffset
   }
 
-  /** Gives the batch at `at` its offset and counts it in; its bytes have to be written by the next `writeStaged`. */
+  /** Stamps and indexes the batch at `at`. The next `writeStaged` must write its bytes. */
   stage(region: Region, at: number, acknowledgedOffset: number, leaseEpoch: number): void {
     assert(batchRecordCount(region, at) > 0, 'a staged batch has a record')
     assert(acknowledgedOffset <= this.offsetStaged, 'acknowledgedOffset <= offsetStaged')
@@ -119,7 +119,7 @@ export class OpenSegment {
     this.positionStaged += batchLength(region, at)
   }
 
-  /** Writes what was staged since the last time: `views` are those batches' bytes, in the order they were staged. */
+  /** Writes the staged batches. `views` must hold their bytes in staging order. */
   writeStaged(views: Uint8Array[]): void {
     this.#reserve()
     if (views.length === 1) this.#file.write(views[0], 0, views[0].length, this.positionWritten)
@@ -127,7 +127,7 @@ export class OpenSegment {
     this.#endWrite()
   }
 
-  /** The same, where those bytes lie in one piece: without a view of them. */
+  /** Like `writeStaged` for contiguous bytes, without allocating a view. */
   writeStagedSpan(source: Uint8Array, from: number, length: number): void {
     this.#reserve()
     this.#file.write(source, from, length, this.positionWritten)
@@ -139,7 +139,7 @@ export class OpenSegment {
     if (this.positionWritten >= this.#indexed.positionNext) this.#growIndex()
   }
 
-  /** Writes down what the index has grown by, so that readers find their place here as in a sealed segment. */
+  /** Appends the new index entries to the partial index file, so that readers can seek as in a sealed segment. */
   #growIndex(): void {
     const indexed = this.#indexed
     indexed.positionNext = this.positionWritten + INDEX_PART_INTERVAL_BYTES
@@ -147,7 +147,7 @@ export class OpenSegment {
     const name = path.join(path.dirname(this.path), growingIndexFileName(this.header.baseOffset))
     const part = encodeIndexPart(this.header.segmentId, this.#builder.entriesBehind(indexed.entryCount))
     try {
-      // What is there is of an earlier segment of this name.
+      // An existing file belongs to an earlier segment with the same name.
       if (indexed.bytes === 0 && this.#fs.exists(name)) this.#fs.remove(name)
       const file = this.#fs.open(name, indexed.bytes === 0 ? 'create' : 'write')
       try {
@@ -158,11 +158,11 @@ export class OpenSegment {
       indexed.bytes += part.length
       indexed.entryCount = this.#builder.entryCount
     } catch {
-      // Readers go through more of the segment, and the next part has this one's entries too.
+      // Readers just scan more of the segment, and the next part includes these entries.
     }
   }
 
-  /** Makes the file longer, some way ahead of what is about to be written. */
+  /** Extends the file ahead of the staged data. */
   #reserve(): void {
     if (this.positionStaged > this.#sizeBytes) {
       const ahead = Math.min(this.positionStaged + roomFor(this.positionStaged), this.#bytesMax)
@@ -172,22 +172,22 @@ export class OpenSegment {
   }
 
   /**
-   * For small batches that are synced one by one: writes zeros after the staged data, if the file has no blocks there
-   * yet. Otherwise each sync would also write down new blocks, which is a quarter of a small sync's time. Never
-   * writes more than the segment has already, so that many topics with few records stay small.
+   * Writes zeros after the staged data, to allocate blocks for small batches that are synced one by one. Otherwise each sync would also
+   * have to record new blocks, which accounts for a quarter of its time. Never writes more than the segment's current size, so that
+   * sparsely used topics stay small.
    */
   fillAhead(): void {
     if (this.positionStaged <= this.#blocksEnd) return
     const end = Math.min(2 * this.positionStaged, this.positionStaged + AHEAD_BYTES, this.#sizeBytes)
     try {
-      // Each by itself: what is written at once Linux keeps in one piece, all of which it looks through at each sync of a part.
+      // Write each block separately. Linux caches a large write as one folio, and scans all of it whenever any part is synced.
       for (let at = this.positionStaged; at < end; at = this.#blocksEnd) {
         const blockEnd = (Math.floor(at / ZEROS.length) + 1) * ZEROS.length
         this.#file.write(ZEROS, 0, Math.min(blockEnd, this.#sizeBytes) - at, at)
         this.#blocksEnd = blockEnd
       }
     } catch {
-      // On a disk that is full or fails, what is staged may still find its place; if not, its own write says so.
+      // The staged write may still succeed on a full or failing disk, and reports its own error if it does not.
     }
   }
 
@@ -206,10 +206,10 @@ export class OpenSegment {
     done()
   }
 
-  /** What `sealSegment` needs to seal it; nothing may be staged afterwards. */
+  /** Returns the input for `sealSegment`. Nothing may be staged afterwards. */
   rolled(sealedMs: number): RolledSegment {
     assert(this.positionWritten === this.positionStaged, 'positionWritten === positionStaged before a roll')
-    // Of a compacted segment, which takes writes again where all behind it was cut.
+    // `generation` is set if a compacted segment was reopened after all later ones were truncated.
     const { baseOffset, segmentId, generation } = this.header
     const dataBytes = this.positionWritten
     const offsetEnd = this.offsetStaged
@@ -221,7 +221,7 @@ export class OpenSegment {
     }
   }
 
-  /** Gives back what was reserved ahead of the data and closes the file. */
+  /** Releases the preallocated space and closes the file. */
   close(): void {
     try {
       if (this.#sizeBytes !== this.positionWritten) this.#file.truncate(this.positionWritten)
@@ -230,13 +230,13 @@ export class OpenSegment {
     }
   }
 
-  /** Closes the descriptor of a full segment, which may wait for its seal. Its reserve goes now where it is most of the file. */
+  /** Closes a full segment, whose seal may be delayed. Releases the preallocated space now if it is more than half of the file. */
   end(): void {
     try {
-      // The next open would read all of it, if the process ended before the seal.
+      // If the process exited before the seal, the next open would have to read all of that space.
       if (this.#sizeBytes > 2 * this.positionWritten) this.#file.truncate(this.positionWritten)
     } catch {
-      // It goes with the seal.
+      // The seal truncates the file anyway.
     } finally {
       this.#file.close()
     }
@@ -248,10 +248,10 @@ export class OpenSegment {
   }
 }
 
-/** More at a time would hold up the sync that comes first. */
+/** How far `fillAhead` writes. More would delay the next sync. */
 const AHEAD_BYTES = 128 * 1024
-/** A block of most file systems. */
+/** The block size of most file systems. */
 const ZEROS = new Uint8Array(4096)
 
-// One object for all stamps: a writer thread stamps one batch at a time.
+// Reused for all stamps, since a writer thread stamps one batch at a time.
 const stamp = { baseOffset: 0, acknowledgedOffset: 0, leaseEpoch: 0, segmentId: 0 }

@@ -4,7 +4,7 @@ import type { OpenFile } from '../storage/file-system.js'
 import { IndexBuilder, type SealedSegment } from './index-builder.js'
 import { type ScanResult, scanSegment } from './scan.js'
 
-/** Reads all of a segment without gaps, and says what its index is up to where its batches are whole. */
+/** Scans a segment that has no gaps, and builds the index of its intact prefix. */
 export function rebuildIndex(
   file: OpenFile,
   segment: Omit<SealedSegment, 'dataBytes'>,

@@ -1,43 +1,43 @@
-/** The user's word for what may be given up. */
+/** How much data loss the user accepts during recovery. */
 export type RecoveryMode = 'strict' | 'tail' | 'skip'
 
 /**
- * What follows the first damage of a segment:
+ * What follows the first damage in a segment:
  *
- * - `nothing`: no whole batch of the segment;
- * - `unacknowledged`: whole batches, but none proves that the damaged one was acknowledged. The disk wrote later
- *   pages first, and then lost its power. The missing records were never promised;
+ * - `nothing`: no intact batch of the segment.
+ * - `unacknowledged`: intact batches, but none proves that the damaged one was acknowledged. The disk wrote later pages first and
+ *   then lost power.
  * - `acknowledged`: a later batch proves that the damaged one had been acknowledged. This is corruption.
  */
 export type Behind = 'nothing' | 'unacknowledged' | 'acknowledged'
 
 export type RecoveryAction =
-  /** Keep all up to the end of the run, cut what is behind. */
+  /** Truncate at the damage. */
   | 'cut'
-  /** Keep the file as it is and the whole batches behind the damage; readers are shown the gap. */
+  /** Keep the file, including the intact batches after the damage. Readers see a gap. */
   | 'keep-and-skip'
-  /** Refuse to open, naming file and byte. */
+  /** Refuse to open, and report the file and position. */
   | 'refuse'
 
-/** Every combination has its row; `recovery.test.ts` walks the table. */
+/** Covers every combination, as does `recovery.test.ts`. */
 const DECISIONS: Record<RecoveryMode, Record<Behind, RecoveryAction>> = {
   strict: { nothing: 'cut', unacknowledged: 'cut', acknowledged: 'refuse' },
   tail: { nothing: 'cut', unacknowledged: 'cut', acknowledged: 'cut' },
   skip: { nothing: 'cut', unacknowledged: 'keep-and-skip', acknowledged: 'keep-and-skip' },
 }
 
-/** What speaks, behind a damaged place, of what had stood there. */
+/** Evidence from the data that follows a damaged position. */
 export interface Witness {
   batchCount: number
   acknowledgedOffset: number
 }
 
-/** `offset`: the first that is damaged or missing. */
+/** `offset` is the first damaged or missing offset. */
 export function classifyDamage(offset: number, ...witnesses: Witness[]): Behind {
   if (witnesses.some(({ acknowledgedOffset }) => acknowledgedOffset > offset)) return 'acknowledged'
   return witnesses.some(({ batchCount }) => batchCount > 0) ? 'unacknowledged' : 'nothing'
 }
 
-export function decideRecovery(mode: RecoveryMode, behind: Behind): RecoveryAction {
-  return DECISIONS[mode][behind]
+export function decideRecovery(mode: RecoveryMode, after: Behind): RecoveryAction {
+  return DECISIONS[mode][after]
 }

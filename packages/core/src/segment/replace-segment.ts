@@ -8,9 +8,9 @@ import { loadSegmentHeader } from './seal.js'
 import { indexFileName, indexToComeFileName, segmentFileName, TEMPORARY_SUFFIX } from './segment-name.js'
 
 /**
- * Replaces a sealed segment and its index by new ones, of which the segment is in `<offset>.log.tmp`, synced. Both
- * have to change together, so the new index is written first, under a name of its own. If a crash or a failure comes
- * in between, `finishReplacement` finds it there and finishes the work. The segment has an index at every moment.
+ * Replaces a sealed segment and its index. The new segment must be in `<offset>.log.tmp`, and synced. The two must change together,
+ * so the new index is first written as `<offset>.next-index`. After a crash or failure, `finishReplacement` finds it and completes
+ * the swap. The segment has an index at all times.
  */
 export function replaceSegment(fs: FileSystem, directory: string, index: SegmentIndex): void {
   const name = path.join(directory, segmentFileName(index.baseOffset))
@@ -18,38 +18,38 @@ export function replaceSegment(fs: FileSystem, directory: string, index: Segment
     publishFile(fs, directory, indexToComeFileName(index.baseOffset), encodeIndex(index))
     fs.rename(name + TEMPORARY_SUFFIX, name)
   } catch (error) {
-    // On a disk that has no room for the index, a whole segment that is never read would keep it full.
+    // If the disk has no room for the index, the unused segment would keep it full.
     removeAgain(fs, name + TEMPORARY_SUFFIX)
     throw error
   }
   fs.syncDirectory(directory)
-  takeIndex(fs, directory, index.baseOffset)
+  installIndex(fs, directory, index.baseOffset)
 }
 
-function takeIndex(fs: FileSystem, directory: string, baseOffset: number): void {
+function installIndex(fs: FileSystem, directory: string, baseOffset: number): void {
   const [from, to] = [indexToComeFileName(baseOffset), indexFileName(baseOffset)]
   fs.rename(path.join(directory, from), path.join(directory, to))
   fs.syncDirectory(directory)
 }
 
-/** Gives a segment the index that lies ready for it, if it is the segment's by now, or takes that away. */
+/** Installs a pending index if it matches the current segment, and removes it otherwise. */
 export function finishReplacement(fs: FileSystem, directory: string, baseOffset: number): void {
   const index = loadIndexToCome(fs, directory, baseOffset)
-  if (index !== undefined && isSegmentOf(fs, directory, index)) takeIndex(fs, directory, baseOffset)
+  if (index !== undefined && isSegmentOf(fs, directory, index)) installIndex(fs, directory, baseOffset)
   else if (fs.exists(path.join(directory, indexToComeFileName(baseOffset)))) {
     fs.remove(path.join(directory, indexToComeFileName(baseOffset)))
     fs.syncDirectory(directory)
   }
 }
 
-/** The index that lies ready for a segment; undefined where there is none, or none that is sound. */
+/** Reads a segment's pending index. Returns undefined if it is missing or damaged. */
 export function loadIndexToCome(fs: FileSystem, directory: string, baseOffset: number): SegmentIndex | undefined {
   const name = path.join(directory, indexToComeFileName(baseOffset))
   if (!fs.exists(name)) return undefined
   return unlessDamaged(true, () => decodeIndex(readWholeFile(fs, name, INDEX_BYTES_MAX), name))
 }
 
-/** Whether the segment is the one, and the generation of it, that its index speaks of. */
+/** Whether the segment's id and generation match the index. */
 export function isSegmentOf(
   fs: FileSystem,
   directory: string,
@@ -58,6 +58,6 @@ export function isSegmentOf(
   if (!fs.exists(path.join(directory, segmentFileName(baseOffset)))) return false
   const header = loadSegmentHeader(fs, directory, baseOffset)
   if (header !== undefined) return header.segmentId === segmentId && header.generation === generation
-  // Where it was given up, the gaps file says whose it was.
+  // If the header is lost, the gaps file has the segment id.
   return generation === undefined && unlessDamaged(true, () => loadSegmentId(fs, directory, baseOffset)) === segmentId
 }

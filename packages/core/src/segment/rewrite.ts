@@ -3,17 +3,14 @@ import type { Region } from '../format/region.js'
 import { READ_CHUNK_BYTES } from '../limits.js'
 import type { OpenFile } from '../storage/file-system.js'
 
-/**
- * Finds out, batch by batch, from where on nothing says that a segment's bytes were ever synced: no later batch knew them
- * as acknowledged.
- */
+/** Tracks the trailing batches that may never have been synced, because no later batch's stamp shows them as acknowledged. */
 export class UnprovenTail {
   #acknowledged = 0
-  /** Batches that are not known to be acknowledged, ascending: offset and position by turns. */
+  /** The unproven batches in ascending order, flattened as offset and position pairs. */
   #waiting: number[] = []
   readonly #isAllInDoubt: boolean
 
-  /** `isAllInDoubt`: what was acknowledged need not have been synced either. */
+  /** With `isAllInDoubt`, even acknowledged batches may be unsynced. */
   constructor(isAllInDoubt = false) {
     this.#isAllInDoubt = isAllInDoubt
   }
@@ -27,16 +24,15 @@ export class UnprovenTail {
     this.#waiting.push(batchBaseOffset(region, at), position)
   }
 
-  /** Where the first such batch begins; undefined where there is none. */
+  /** The position of the first unproven batch, if any. */
   get position(): number | undefined {
     return this.#waiting[1]
   }
 }
 
 /**
- * Writes the bytes [from, to) of a file once more, so that the next sync has to write them. After a failed sync,
- * perhaps in an earlier process, the system takes pages for clean that the disk has never seen. To sync them again
- * succeeds, and does nothing.
+ * Rewrites the bytes [from, to), so that the next sync must flush them. After a failed sync, possibly in an earlier process, the OS
+ * marks pages as clean that never reached the disk. Another sync would succeed without writing them.
  */
 export function rewrite(file: OpenFile, from: number, to: number): void {
   const chunk = new Uint8Array(Math.min(to - from, READ_CHUNK_BYTES))

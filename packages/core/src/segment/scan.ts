@@ -16,28 +16,28 @@ import { Region } from '../format/region.js'
 import { READ_CHUNK_BYTES } from '../limits.js'
 import type { OpenFile } from '../storage/file-system.js'
 
-/** Why a scan could not continue at a byte. `wrong-offset` and `foreign`: a sound batch that does not belong there. */
+/** Why a scan stopped. `wrong-offset` and `foreign` mean a valid batch that does not belong at that position. */
 export type DamageReason = Exclude<BatchCheck, 'sound' | 'zeros'> | 'wrong-offset' | 'foreign' | 'after-zeros'
 
 export interface Damage {
   position: number
   reason: DamageReason
-  /** Offset that the damaged batch would have begun with. */
+  /** The expected base offset of the damaged batch. */
   offset: number
 }
 
 export interface ScanResult {
-  /** Where the unbroken run of whole batches ends, as a byte and as an offset. */
+  /** The end of the contiguous intact batches, as a position and as an offset. */
   position: number
   offsetNext: number
-  /** Undefined: behind the run there is nothing but the file's end or zeros. */
+  /** Undefined if only zeros or the end of the file follow. */
   damage?: Damage
   later: LaterBatches
-  /** Stretches that were leapt over: those given up before, and with `skip` those found. */
+  /** The skipped ranges: the known gaps and, with `skip`, newly found ones. */
   gaps: SegmentGap[]
 }
 
-/** Whole batches of a segment behind damage, and the highest offset that any of them knew as acknowledged. */
+/** The intact batches after the damage, and the highest acknowledged offset in their stamps. */
 export interface LaterBatches {
   batchCount: number
   positionFirst: number
@@ -48,28 +48,22 @@ export interface LaterBatches {
 export interface ScanOptions {
   file: OpenFile
   segmentId: number
-  /** Byte of the first batch to look at, and the offset that it must begin with. */
+  /** The position of the first batch to scan, and its expected base offset. */
   position: number
   offset: number
-  /** Stretches that were given up before, ascending; the run continues after them. */
+  /** Known gaps to skip, in ascending order. */
   gaps?: readonly SegmentGap[]
-  /** Go on behind damage wherever a whole batch follows it, and note the gap. */
+  /** Continue past damage that is followed by an intact batch, and record the gap. */
   skip?: boolean
-  /**
-   * Called for each batch of the unbroken run, in order; the region is valid during the call only. False ends the scan
-   * before that batch.
-   */
+  /** Called for each intact batch, in order. The region is valid only during the call. Return false to stop before that batch. */
   onBatch?: (region: Region, at: number, position: number) => unknown
-  /** Called for each stretch that is leapt over, in order; without a reason where it was given up before. */
+  /** Called for each skipped range, in order. `reason` is undefined for a known gap. */
   onGap?: (gap: SegmentGap, reason: DamageReason | undefined) => void
-  /** Called for whole batches behind damage. */
+  /** Called for each intact batch after the damage that ended the scan. */
   onLaterBatch?: (region: Region, at: number, position: number) => void
 }
 
-/**
- * Reads a segment from a known-good point to its end and says how far it is whole. Changes nothing: what to do about
- * damage is `recovery.ts`' decision.
- */
+/** Scans a segment from a known-good point, and reports how far it is intact. Read-only: `recovery.ts` decides what to do about damage. */
 export function scanSegment(options: ScanOptions): ScanResult {
   const { file, segmentId } = options
   const window = new ScanWindow(file)
@@ -80,7 +74,7 @@ export function scanSegment(options: ScanOptions): ScanResult {
     later: { batchCount: 0, positionFirst: -1, offsetFirst: -1, acknowledgedOffset: 0 },
     gaps: [],
   }
-  const leap = (gap: SegmentGap, reason?: DamageReason): void => {
+  const skipGap = (gap: SegmentGap, reason?: DamageReason): void => {
     options.onGap?.(gap, reason)
     result.gaps.push(gap)
     result.position = gap.positionTo
@@ -90,7 +84,7 @@ export function scanSegment(options: ScanOptions): ScanResult {
     const gap = known[0]
     if (gap !== undefined && gap.positionFrom <= result.position) {
       known.shift()
-      if (gap.positionFrom === result.position && gap.offsetFrom === result.offsetNext) leap(gap)
+      if (gap.positionFrom === result.position && gap.offsetFrom === result.offsetNext) skipGap(gap)
       continue
     }
     const reason = damageAt(window, result.position, segmentId, result.offsetNext)
@@ -103,13 +97,13 @@ export function scanSegment(options: ScanOptions): ScanResult {
       continue
     }
     const { position, offsetNext } = result
-    // A sound batch with a later offset than expected is itself the first of those behind the damage.
+    // A valid batch with an unexpected offset may itself be the first batch after the damage.
     const from = reason === 'wrong-offset' ? position : position + ALIGNMENT_BYTES
     if (options.skip === true) {
       const next = findNext(window, from, segmentId, offsetNext)
       if (next !== undefined) {
         const [positionTo, offsetTo] = [next, batchBaseOffset(window.region, window.at)]
-        leap({ offsetFrom: offsetNext, offsetTo, positionFrom: position, positionTo }, reason)
+        skipGap({ offsetFrom: offsetNext, offsetTo, positionFrom: position, positionTo }, reason)
         continue
       }
     }
@@ -119,7 +113,7 @@ export function scanSegment(options: ScanOptions): ScanResult {
   }
 }
 
-/** Why no batch of the run stands at `position`; `end`: nothing but zeros does; undefined: one does. */
+/** Returns undefined if the expected batch is at `position`, `end` if only zeros remain, and otherwise the kind of damage. */
 function damageAt(
   window: ScanWindow,
   position: number,
@@ -134,7 +128,7 @@ function damageAt(
   return batchBaseOffset(region, at) === offset ? undefined : 'wrong-offset'
 }
 
-/** Where the first whole batch of the segment stands, at or behind `position`, that begins at `offset` or later. */
+/** Finds the segment's first intact batch at or after `position` whose base offset is at least `offset`. */
 export function findNextBatch(
   file: OpenFile,
   segmentId: number,
@@ -147,8 +141,8 @@ export function findNextBatch(
 }
 
 /**
- * The segment id to which most bytes of whole batches belong, in a file whose header is lost. A record may contain
- * bytes that look like a batch of another segment, so the majority decides.
+ * Infers the id of a segment whose header is lost. A record's payload may look like a batch of another segment, so the id with the
+ * most bytes of intact batches wins.
  */
 export function findSegmentId(file: OpenFile, offset: number): number | undefined {
   const bytes = new Map<number, number>()
@@ -161,7 +155,7 @@ export function findSegmentId(file: OpenFile, offset: number): number | undefine
   return most
 }
 
-/** Where the last byte of the file that is not zero ends. */
+/** The position after the file's last non-zero byte. */
 export function contentEnd(file: OpenFile): number {
   const region = Region.allocate(READ_CHUNK_BYTES)
   for (let end = file.size(); end > 0; end -= READ_CHUNK_BYTES) {
@@ -173,15 +167,14 @@ export function contentEnd(file: OpenFile): number {
 }
 
 /**
- * Looks for whole batches from `offset` on, in a file that cannot be read from its beginning, or that only serves as
- * a proof. Finds batches of the segment, or of any segment if the header is lost.
+ * Searches a file for intact batches from `offset` on, without requiring them to be contiguous. Accepts batches of any segment
+ * if `segmentId` is undefined.
  */
 export function findBatches(file: OpenFile, segmentId: number | undefined, offset: number): LaterBatches {
   return findLater(new ScanWindow(file), SEGMENT_HEADER_BYTES, segmentId, offset, undefined)
 }
 
-/** Tries every aligned byte from `from` on. The segment's id comes before the checksum of a body, so that bytes that
- *  merely look like batches cost little. */
+/** Tries every aligned position from `from` on. Checks the segment id before the body's checksum, so that false matches are cheap. */
 function findLater(
   window: ScanWindow,
   from: number,
@@ -206,7 +199,7 @@ function findLater(
   }
 }
 
-/** The first of them; `window` looks at it then. */
+/** Finds the next matching batch, and leaves `window` pointing at it. */
 function findNext(window: ScanWindow, from: number, segmentId: number | undefined, offset: number): number | undefined {
   for (let position = from; ; position += ALIGNMENT_BYTES) {
     const found = window.findMagic(position)
@@ -216,7 +209,7 @@ function findNext(window: ScanWindow, from: number, segmentId: number | undefine
   }
 }
 
-/** A part of the file in memory, moved and widened as the scan asks. `region` and `at` are where `checkAt` looked. */
+/** A sliding read buffer over the file, which grows as needed. `region` and `at` locate the batch last checked by `checkAt`. */
 class ScanWindow {
   region: Region
   at = 0
@@ -229,20 +222,20 @@ class ScanWindow {
     this.region = Region.allocate(Math.min(Math.max(file.size(), BATCH_HEADER_BYTES), READ_CHUNK_BYTES))
   }
 
-  /** Checks what stands at `position`, having made sure that all of it is in memory. */
+  /** Loads and validates the batch at `position`. */
   checkAt(position: number): BatchCheck {
-    this.#need(position, BATCH_HEADER_BYTES)
+    this.#load(position, BATCH_HEADER_BYTES)
     let check = checkBatch(this.region, this.at, this.#available)
     if (check === 'torn' && this.#available >= BATCH_HEADER_BYTES) {
-      this.#need(position, batchLength(this.region, this.at))
+      this.#load(position, batchLength(this.region, this.at))
       check = checkBatch(this.region, this.at, this.#available)
     }
     return check
   }
 
-  /** Whether a batch of that segment, at or behind that offset, seems to begin at `position`, by its header alone. */
+  /** Whether `position` has a valid batch header of this segment, with a base offset of at least `offset`. */
   mayBegin(position: number, segmentId: number | undefined, offset: number): boolean {
-    this.#need(position, BATCH_HEADER_BYTES)
+    this.#load(position, BATCH_HEADER_BYTES)
     if (checkBatchHeader(this.region, this.at, this.#available) !== 'sound') return false
     if (segmentId !== undefined && batchSegmentId(this.region, this.at) !== segmentId) return false
     return batchBaseOffset(this.region, this.at) >= offset
@@ -251,20 +244,20 @@ class ScanWindow {
   /** First aligned position from `from` on where a batch may begin. */
   findMagic(from: number): number | undefined {
     for (let position = from; ; ) {
-      this.#need(position, BATCH_HEADER_BYTES)
+      this.#load(position, BATCH_HEADER_BYTES)
       if (this.#available < BATCH_HEADER_BYTES) return undefined
       const last = this.at + this.#available - BATCH_HEADER_BYTES
       for (let at = this.at; at <= last; at += ALIGNMENT_BYTES) {
         if (batchMagic(this.region, at) === BATCH_MAGIC) return position + (at - this.at)
       }
-      // The last whole header that is in memory has been looked at: continue one aligned step behind it.
+      // Continue one aligned step after the last position that had a complete header in memory.
       position += last - this.at + ALIGNMENT_BYTES - ((last - this.at) % ALIGNMENT_BYTES)
     }
   }
 
   firstNonZeroAfter(from: number): number | undefined {
     for (let position = from; ; position += this.#available) {
-      this.#need(position, 1)
+      this.#load(position, 1)
       if (this.#available === 0) return undefined
       if (isZero(this.region, this.at, this.#available)) continue
       const { u8 } = this.region
@@ -278,8 +271,8 @@ class ScanWindow {
     return Math.max(this.#bytes - this.at, 0)
   }
 
-  /** Brings [position, position + bytes) into memory, as far as the file has it, and points `at` there. */
-  #need(position: number, bytes: number): void {
+  /** Loads [position, position + bytes), or up to the end of the file, and points `at` to its start. */
+  #load(position: number, bytes: number): void {
     if (position >= this.#position && position + bytes <= this.#position + this.#bytes) {
       this.at = position - this.#position
       return

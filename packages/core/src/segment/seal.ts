@@ -12,22 +12,22 @@ import { isImmutable, openSegmentFile } from './segment-file.js'
 import { growingIndexFileName, indexFileName, producersFileName, segmentFileName } from './segment-name.js'
 import { damagedObject } from './stub-file.js'
 
-/** A segment that takes no more writes and is not sealed yet. */
+/** A segment that accepts no more writes but is not sealed yet. */
 export interface RolledSegment {
   baseOffset: number
   /** One past its last record. */
   offsetEnd: number
-  /** Length of header and batches; what the file has behind it is cut off. */
+  /** The length of the header and batches. Sealing truncates the file to this length. */
   dataBytes: number
-  /** Undefined where the writer did not see the whole segment (it took it over): then the file is read once more. */
+  /** Undefined if the writer resumed the segment without a full scan. Sealing then rescans the file. */
   index: SegmentIndex | undefined
-  /** Bytes of the `.producers` file; left out where there is nothing to keep, or it is unknown: then it is created at open. */
+  /** The content of the `.producers` file. If it is omitted but needed, the next open creates the file. */
   producers?: Uint8Array
 }
 
 /**
- * Seals a segment: its bytes become durable, then its index does, then the index gets its name. A crash at any point
- * leaves a segment without an index, which the next open scans and seals. May run in another thread than the writer's.
+ * Seals a segment: syncs its data, then syncs its index and renames it into place. A crash before the rename leaves a segment without
+ * an index, which the next open scans and seals. May run on a thread other than the writer's.
  */
 export function sealSegment(fs: FileSystem, directory: string, rolled: RolledSegment, nowMs: number): SegmentIndex {
   return withFile(fs, directory, rolled, (file) => {
@@ -37,9 +37,8 @@ export function sealSegment(fs: FileSystem, directory: string, rolled: RolledSeg
 }
 
 /**
- * The same, but if the disk has no room for the index, only the segment's bytes become durable. Later segments need
- * no more than that, and readers find the batches without an index. Returns whether the segment is sealed; if not,
- * the next call or the next open seals it.
+ * Like `sealSegment`, but only syncs the data if the disk has no room for the index. That is all that later segments require, and
+ * readers can do without an index. Returns whether the segment is sealed. If not, the next call or the next open seals it.
  */
 export function sealIfRoom(fs: FileSystem, directory: string, rolled: RolledSegment, nowMs: number): boolean {
   return withFile(fs, directory, rolled, (file) => {
@@ -68,15 +67,14 @@ function withFile<Result>(
   }
 }
 
-/** Makes the segment durable as it is. */
+/** Truncates the segment to its data, and makes it durable. */
 function end(fs: FileSystem, directory: string, rolled: RolledSegment, file: OpenFile): void {
   const size = file.size()
   if (size < rolled.dataBytes) throw shorter(directory, rolled, size)
-  // Also if the file seems to have this length already, because an earlier failed sync, of a seal or a cut, has left
-  // the length in doubt.
+  // Truncate even if the length looks right, because an earlier failed sync means that it may not be durable.
   if (size > rolled.dataBytes || !isImmutable(file)) file.truncate(rolled.dataBytes)
   file.sync()
-  // Or a system that orders a directory's changes as it likes could keep the index and lose the segment.
+  // Otherwise a file system that reorders directory updates could keep the index and lose the segment.
   fs.syncDirectory(directory)
 }
 
@@ -87,7 +85,7 @@ function publishSeal(
   file: OpenFile,
   nowMs: number,
 ): SegmentIndex {
-  // Before the index, which says that all of the seal is there.
+  // Written before the index, whose existence marks the seal as complete.
   if (rolled.producers !== undefined) {
     publishFile(fs, directory, producersFileName(rolled.baseOffset), rolled.producers)
   }
@@ -97,8 +95,8 @@ function publishSeal(
 }
 
 /**
- * Reads a sealed segment's index; undefined where the segment has none. If the index is a stub, its `entries` are fetched
- * when they are first used, and that may throw.
+ * Reads a sealed segment's index, or returns undefined if there is none. If the index is a stub, its `entries` are fetched
+ * on first use, which may throw.
  */
 export function loadIndex(fs: FileSystem, directory: string, baseOffset: number): SegmentIndex | undefined {
   const name = path.join(directory, indexFileName(baseOffset))
@@ -117,14 +115,14 @@ function lazyIndex(fs: FileSystem, file: OpenFile, name: string): SegmentIndex {
   const region = Region.allocate(INDEX_HEADER_BYTES)
   file.read(region.u8, 0, INDEX_HEADER_BYTES, 0)
   const header = decodeIndexHeader(region, name)
-  let whole: SegmentIndex | undefined
+  let fetched: SegmentIndex | undefined
   return {
     ...header,
     get entries() {
-      whole ??= fetchIndex(fs, name)
-      // The segment may have been rewritten since, and then these are not its positions.
-      const isSame = whole.segmentId === header.segmentId && whole.generation === header.generation
-      return isSame ? whole.entries : new Float64Array(0)
+      fetched ??= fetchIndex(fs, name)
+      // The segment may have been rewritten since the header was read, in which case these positions do not apply.
+      const isSame = fetched.segmentId === header.segmentId && fetched.generation === header.generation
+      return isSame ? fetched.entries : new Float64Array(0)
     },
   }
 }
@@ -144,24 +142,24 @@ function fetchIndex(fs: FileSystem, name: string): SegmentIndex {
   }
 }
 
-/** The bytes of an open segment's index, as far as it is written down; maybe none. */
+/** Reads an open segment's partial index. The result may be empty. */
 export function loadIndexParts(fs: FileSystem, directory: string, baseOffset: number): Uint8Array {
   const name = path.join(directory, growingIndexFileName(baseOffset))
   try {
     if (fs.exists(name)) return readWholeFile(fs, name, INDEX_BYTES_MAX)
   } catch {
-    // It is being sealed, or cannot be read: then readers go through more of the segment.
+    // The file is unreadable or is being replaced by a seal. Readers just scan more of the segment.
   }
   return new Uint8Array(0)
 }
 
-/** Reads the header of a segment's file; undefined where there is no sound one. */
+/** Returns undefined if the header is invalid. */
 export function readSegmentHeader(file: OpenFile, name: string): SegmentHeader | undefined {
   const region = Region.allocate(SEGMENT_HEADER_BYTES)
   return decodeSegmentHeader(region, 0, file.read(region.u8, 0, SEGMENT_HEADER_BYTES, 0), name)
 }
 
-/** The same of the segment that begins with `baseOffset`. */
+/** Like `readSegmentHeader`, but opens the segment by its base offset. */
 export function loadSegmentHeader(fs: FileSystem, directory: string, baseOffset: number): SegmentHeader | undefined {
   const name = path.join(directory, segmentFileName(baseOffset))
   const file = openSegmentFile(fs, name, 'read')

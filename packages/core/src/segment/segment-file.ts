@@ -2,8 +2,8 @@ import { CompressedFile } from '../compression/compressed-file.js'
 import type { FileSystem, OpenFile } from '../storage/file-system.js'
 
 /**
- * Opens a segment's file, compressed or not. Reads give the raw segment's bytes at their positions. With `write`, a
- * raw file can be changed; see `isCompressed`. Throws `FORMAT_VERSION` for an unknown codec.
+ * Opens a segment file, compressed or not. Reads always return raw bytes at raw positions. Only a raw file can be modified in mode
+ * `write`: see `isImmutable`. Throws `FORMAT_VERSION` for an unknown codec.
  */
 export function openSegmentFile(fs: FileSystem, name: string, mode: 'read' | 'write'): OpenFile {
   const file = fs.open(name, mode)
@@ -17,5 +17,5 @@ export function openSegmentFile(fs: FileSystem, name: string, mode: 'read' | 'wr
 
 export const isCompressed = (file: OpenFile): file is CompressedFile => file instanceof CompressedFile
 
-/** Whether the file takes no writes, because it is compressed or a stub. It was whole and durable before it had its name. */
+/** Whether the file is compressed or a stub. Such a file was complete and durable before it was renamed into place. */
 export const isImmutable = (file: OpenFile): boolean => isCompressed(file) || file.stub !== undefined

@@ -2,18 +2,17 @@ import { OFFSET_MAX } from '../limits.js'
 
 export const SEGMENT_SUFFIX = '.log'
 export const INDEX_SUFFIX = '.index'
-/** What of the segment is given up; there is none for a segment that is whole. */
+/** Lists a segment's lost ranges. An intact segment has no such file. */
 export const GAPS_SUFFIX = '.gaps'
 export const PRODUCERS_SUFFIX = '.producers'
-/** The index of a segment that is about to be replaced: see `replaceSegment`. */
+/** The pending index of a segment that is being replaced. See `replaceSegment`. */
 export const INDEX_TO_COME_SUFFIX = '.next-index'
-/** An index being written: an open segment's, which grows with the segment, or one that takes its name in a moment. The next
- *  open removes it. */
+/** Marks a file that is still being written, such as an open segment's partial index. The next open removes it. */
 export const TEMPORARY_SUFFIX = '.tmp'
 
 const DIGITS = 20
 
-/** File name without suffix: the base offset in 20 digits, so that names sort as offsets do. */
+/** The file name without its suffix. Zero-padding to 20 digits makes names sort by offset. */
 export function segmentStem(baseOffset: number): string {
   return String(baseOffset).padStart(DIGITS, '0')
 }
@@ -26,7 +25,7 @@ export const gapsFileName = (baseOffset: number): string => segmentStem(baseOffs
 
 export const producersFileName = (baseOffset: number): string => segmentStem(baseOffset) + PRODUCERS_SUFFIX
 
-/** The base offset that a file name states, or undefined where it is not a name of that kind. */
+/** Returns undefined unless `name` is a base offset followed by `suffix`. */
 export function parseBaseOffset(name: string, suffix: string): number | undefined {
   if (name.length !== DIGITS + suffix.length || !name.endsWith(suffix)) return undefined
   const digits = name.slice(0, DIGITS)
@@ -40,7 +39,7 @@ export function segmentBases(names: readonly string[]): number[] {
   return basesWithSuffix(names, SEGMENT_SUFFIX)
 }
 
-/** Base offsets of the files of one kind among `names`, ascending. */
+/** Base offsets of the files with this suffix among `names`, ascending. */
 export function basesWithSuffix(names: readonly string[], suffix: string): number[] {
   const bases: number[] = []
   for (const name of names) {

@@ -24,36 +24,36 @@ import { segmentBases, segmentFileName } from './segment-name.js'
 import { damagedObject, STUB_REPLACED } from './stub-file.js'
 import { walkHeaders } from './walk.js'
 
-/** Where a reader stands: the segment, the byte of the batch to read next, and the offset of that batch's first record. */
+/** A reader's position: the segment, and the byte position and base offset of the next batch. */
 export interface ReadPosition {
   baseOffset: number
   position: number
   offset: number
-  /** The generation of the segment's file that the position is in: see `SegmentHeader`. */
+  /** The segment generation that `position` refers to. See `SegmentHeader`. */
   generation?: number
 }
 
-/** Where what is acknowledged ends in the open segment's file. */
+/** The end of the acknowledged data in the open segment. */
 export interface WrittenEnd {
   baseOffset: number
   position: number
 }
 
-/** What `fill` put into the region: whole batches, one behind the other, from byte 0 up to `bytes`. */
+/** The result of `fill`. The first `bytes` of the region hold consecutive, complete batches. */
 export interface ReadFill {
   bytes: number
   /** Where to continue. */
   next: ReadPosition
-  /** A batch longer than the region is here: retry with one of at least this size. */
+  /** Set if the next batch does not fit in the region. Retry with a region of at least this size. */
   bytesNeeded?: number
-  /** With no bytes: what is missing between where the call began and `next`. */
+  /** The offsets missing between the start position and `next`. Set only if `bytes` is 0. */
   gap?: ReadGap
 }
 
 /** Why records are missing: they were damaged or lost, or were removed on purpose. */
 export type GapReason = 'data-loss' | 'trimmed'
 
-/** Offsets that a reader asked for and that are not there; `to` is exclusive. */
+/** A range of requested offsets that no longer exist. `to` is exclusive. */
 export interface ReadGap {
   reason: GapReason
   from: number
@@ -61,15 +61,15 @@ export interface ReadGap {
 }
 
 export interface SegmentReaderOptions {
-  /** Show a gap in place of what is damaged, instead of throwing `SEGMENT_CORRUPT`. */
+  /** Report damage as a gap, instead of throwing `SEGMENT_CORRUPT`. */
   skip?: boolean
-  /** Asked at damage: the partition's writes that are durable elsewhere, and may be missing from its segments. */
+  /** Called when damage is found. Returns the partition's writes that are durable elsewhere but may be missing from its segments. */
   unsyncedWrites?: () => readonly WalEntry[]
 }
 
 /**
- * Reads a partition's files from any thread, beside the thread that writes them. Reads only what the caller says is
- * acknowledged, and keeps one descriptor open.
+ * Reads a partition's files from any thread, concurrently with the writer. Reads only up to the high watermark that the caller
+ * passes, and keeps one descriptor open.
  */
 export class SegmentReader {
   readonly #fs: FileSystem
@@ -80,9 +80,9 @@ export class SegmentReader {
   #fileBase = -1
   #segmentId = 0
   #generation: number | undefined
-  /** Where in that file the last fill ended. */
+  /** The position in that file at which the last fill ended. */
   #positionNext = SEGMENT_HEADER_BYTES
-  /** What of the open file's segment was given up. */
+  /** The lost ranges of the current file. */
   #gaps: readonly SegmentGap[] = []
 
   constructor(fs: FileSystem, directory: string, { skip = false, unsyncedWrites }: SegmentReaderOptions = {}) {
@@ -93,8 +93,8 @@ export class SegmentReader {
   }
 
   /**
-   * Finds where to begin to read so that `offset` is met: the indexed batch at or before it.
-   * Throws `OFFSET_OUT_OF_RANGE` where no segment has it any more; with `skip`, reading then begins with a gap.
+   * Returns the position of the last indexed batch at or before `offset`. Throws `OFFSET_OUT_OF_RANGE` if the offset precedes the first
+   * segment. With `skip`, reading begins with a gap instead.
    */
   locate(offset: number): ReadPosition {
     const bases = segmentBases(this.#fs.list(this.#directory))
@@ -105,7 +105,7 @@ export class SegmentReader {
       const first = bases[0] ?? 0
       throw new WalrusError(
         'OFFSET_OUT_OF_RANGE',
-        `${this.#directory} begins with offset ${first}, but ${offset} was asked for; read from ${first}`,
+        `${this.#directory} begins with offset ${first}, but ${offset} was requested; read from ${first}`,
         { first, offset },
       )
     }
@@ -123,7 +123,7 @@ export class SegmentReader {
       const known = index ?? this.#growingIndex(baseOffset)
       const [entries, generation] = [this.#entriesOf(known), known.generation]
       const found = findTimestamp(entries, timestampMs)
-      // What is not acknowledged may be cut off, and another batch may come to stand there.
+      // An unacknowledged batch may be truncated and replaced by another.
       const isBelow = found === undefined || found.offset < highWatermark
       return readPosition(baseOffset, isBelow ? found : findOffset(entries, highWatermark - 1), generation)
     }
@@ -134,19 +134,19 @@ export class SegmentReader {
     return unlessDamaged(this.#skip, () => loadIndex(this.#fs, this.#directory, baseOffset))
   }
 
-  /** Those of a stub are fetched, and checked, only now. */
+  /** A stub's entries are fetched and verified only here. */
   #entriesOf(index: Pick<SegmentIndex, 'entries'>): IndexEntries {
     return unlessDamaged(this.#skip, () => index.entries) ?? new Float64Array(0)
   }
 
-  /** Of a segment that is not sealed: the index as far as it is written down. */
+  /** Loads the partial index of an unsealed segment. */
   #growingIndex(baseOffset: number): Pick<SegmentIndex, 'entries' | 'generation'> {
     const parts = loadIndexParts(this.#fs, this.#directory, baseOffset)
     if (parts.length === 0) return { entries: new Float64Array(0) }
-    // Another file may have the segment's name since it was opened.
+    // The segment file may have been replaced since it was opened.
     this.close()
     this.#open(baseOffset)
-    // Where it was sealed meanwhile, it may be compacted too, and then has its batches at other places.
+    // If the segment was sealed meanwhile, it may also have been compacted, which moves its batches.
     const sealed = this.#index(baseOffset)
     if (sealed !== undefined) return sealed
     const entries = decodeIndexParts(parts, { segmentId: this.#segmentId, baseOffset })
@@ -154,13 +154,13 @@ export class SegmentReader {
   }
 
   /**
-   * Fills `region` with whole batches from `from` on, none at or beyond `highWatermark`, which was read before the
-   * call. With `verify`, each batch's checksum is checked here. If nothing is filled and `next` is the same,
-   * everything below the watermark has been read. An accepted loss is a `gap`, and with `skip` damage is one too.
-   * Otherwise damage throws `SEGMENT_CORRUPT` with file and byte, after the whole batches before it were handed out.
+   * Fills `region` with complete batches from `from` up to `highWatermark`, which the caller must load before the call. With `verify`,
+   * checks each batch's checksum. If no bytes are returned and `next` is unchanged, the reader has reached the watermark.
+   * An accepted loss is returned as a `gap`, and with `skip` so is new damage. Otherwise damage throws `SEGMENT_CORRUPT`, once
+   * the intact batches before it have been returned.
    *
-   * `written`, read after the watermark, bounds the reads to written data. The kernel would otherwise fill megabytes
-   * of its cache with reserved zeros at each look at the log's end.
+   * `written`, loaded after the watermark, limits reads to written data. Without it, each read at the end of the log would fill megabytes
+   * of the page cache with preallocated zeros.
    */
   fill(
     from: ReadPosition,
@@ -196,15 +196,15 @@ export class SegmentReader {
       try {
         file = this.#openGeneration({ baseOffset, position, offset, generation })
       } catch (error) {
-        // What was read to its end may be forgotten before the reader asks for what comes next.
+        // A fully read segment may be removed before the reader asks for the next one.
         if (systemErrorCode(error) !== 'ENOENT' || !this.#isNext(offset, baseOffset)) throw error
         ;({ baseOffset, position, generation } = readPosition(offset, undefined))
         continue
       }
       if (file === undefined) {
-        const leap = this.#leapMissing({ baseOffset, position, offset, generation }, highWatermark)
-        if (leap.gap !== undefined) return leap
-        ;({ baseOffset, position, offset, generation } = leap.next)
+        const skipped = this.#skipMissing({ baseOffset, position, offset, generation }, highWatermark)
+        if (skipped.gap !== undefined) return skipped
+        ;({ baseOffset, position, offset, generation } = skipped.next)
         continue
       }
       const { stub } = file
@@ -235,7 +235,7 @@ export class SegmentReader {
         return { bytes: at, next: { baseOffset, position: position + at, offset, generation } }
       }
       if (damage === undefined && bytesWanted < region.byteLength) {
-        // The batch continues in the next block; or it is damaged, which is judged by all that is there.
+        // The batch either continues in the next block or is damaged. Retry with a full read to find out.
         this.#positionNext = position
         end = undefined
         continue
@@ -245,7 +245,7 @@ export class SegmentReader {
         if (needed > region.byteLength) {
           return { bytes: 0, next: { baseOffset, position, offset, generation }, bytesNeeded: needed }
         }
-        // Below the watermark there is more, but not in this file: it was rolled, and the next one is named by the offset.
+        // The file ends below the watermark, so it was rolled. The next segment is named after this offset.
         if (this.#isNext(offset, baseOffset)) {
           ;({ baseOffset, position, generation } = readPosition(offset, undefined))
           continue
@@ -255,7 +255,7 @@ export class SegmentReader {
       const here = { baseOffset, position, offset, generation }
       if (stub !== undefined && this.#knownGap(here) === undefined) {
         const keys = stub.distrust(position, Math.max(batchBytesNeeded(region, available), BATCH_HEADER_BYTES))
-        // The bytes may have been damaged on their way here.
+        // The bytes may have been corrupted in transit.
         if (!hasRefetched) {
           hasRefetched = true
           continue
@@ -264,16 +264,16 @@ export class SegmentReader {
       }
       if (stub === undefined && unsynced === undefined && this.#knownGap(here) === undefined) {
         unsynced = this.#unsyncedWrites?.()
-        // Also without any: they may have been written back just now.
+        // Retry even if the list is empty, because the writes may have just been replayed.
         if (unsynced !== undefined) continue
       }
-      const leap = this.#leapDamage(here, highWatermark, damage)
-      if (leap.gap !== undefined) return leap
-      ;({ baseOffset, position, offset, generation } = leap.next)
+      const skipped = this.#skipDamage(here, highWatermark, damage)
+      if (skipped.gap !== undefined) return skipped
+      ;({ baseOffset, position, offset, generation } = skipped.next)
     }
   }
 
-  /** Copies the writes to the open segment over the `length` bytes that were read from `from`. */
+  /** Overlays the WAL's writes to the current file on the `length` bytes that were read from `from`. */
   #overlay(writes: readonly WalEntry[], region: Region, from: number, length: number): void {
     for (const { baseOffset, segmentId, generation, position, bytes } of writes) {
       if (baseOffset !== this.#fileBase || segmentId !== this.#segmentId || generation !== (this.#generation ?? 0))
@@ -283,18 +283,18 @@ export class SegmentReader {
     }
   }
 
-  /** Whether a segment begins at `offset`, behind that of `baseOffset`. */
+  /** Whether a later segment begins at `offset`. */
   #isNext(offset: number, baseOffset: number): boolean {
     return offset !== baseOffset && this.#fs.exists(this.#path(offset))
   }
 
-  /** A sequential read takes as much as there is room for; a seek in a compressed segment reads one block. */
+  /** A sequential read fills the buffer. A seek in a compressed segment reads only one block. */
   #bytesWanted(file: OpenFile, room: number, position: number): number {
     if (position === this.#positionNext || !isCompressed(file)) return room
     return Math.min(file.blockEnd(position) - position, room)
   }
 
-  /** What is wrong with the batch at `at`; undefined where nothing is, as far as it is there. */
+  /** Describes what is wrong with the batch at `at`, or returns undefined if its available bytes are valid. */
   #damageOf(
     region: Region,
     at: number,
@@ -303,7 +303,7 @@ export class SegmentReader {
     offset: number,
     verify: boolean,
   ): string | undefined {
-    if (check !== 'sound') return 'no sound header'
+    if (check !== 'sound') return 'no valid header'
     if (batchBaseOffset(region, at) !== offset || batchSegmentId(region, at) !== this.#segmentId) {
       return 'a batch that does not belong there'
     }
@@ -315,40 +315,40 @@ export class SegmentReader {
   }
 
   #knownGap({ position, offset }: ReadPosition): SegmentGap | undefined {
-    // A gap that a watermark lay in is met again in its middle.
+    // If an earlier watermark fell inside a gap, the reader resumes in the middle of that gap.
     return this.#gaps.find((gap) => {
       const isAhead = offset < gap.offsetTo || gap.offsetFrom === gap.offsetTo
       return gap.positionFrom === position && gap.offsetFrom <= offset && isAhead
     })
   }
 
-  /** Where to continue after damage: by what was given up before or, with `skip`, by what can be found. */
-  #leapDamage(from: ReadPosition, highWatermark: number, found: string): ReadFill {
+  /** Moves past damage, using a known gap or, with `skip`, a search for the next intact batch. */
+  #skipDamage(from: ReadPosition, highWatermark: number, found: string): ReadFill {
     const { baseOffset, position, offset, generation } = from
     const known = this.#knownGap(from)
     if (known !== undefined) {
       const next = { baseOffset, position: known.positionTo, offset: known.offsetTo, generation }
-      return leapTo(from, next, highWatermark, 'data-loss')
+      return skipTo(from, next, highWatermark, 'data-loss')
     }
     if (!this.#skip) throw this.#corrupt(baseOffset, position, offset, found)
     const batch = findNextBatch(this.#file!, this.#segmentId, position, offset)
-    // The search has fetched the damaged bytes again.
+    // The search has cached the damaged bytes again.
     if (this.isCold) this.#file!.stub!.distrust(position, (batch?.position ?? this.#file!.size()) - position)
     if (batch !== undefined && batch.offset < highWatermark) {
-      return leapTo(from, { baseOffset, ...batch, generation }, highWatermark, 'data-loss')
+      return skipTo(from, { baseOffset, ...batch, generation }, highWatermark, 'data-loss')
     }
     const base = segmentBases(this.#fs.list(this.#directory)).find((base) => base > baseOffset && base >= offset)
     const next = base === undefined ? from : readPosition(base, undefined)
-    return leapTo(from, { ...next, offset: base ?? highWatermark }, highWatermark, 'data-loss')
+    return skipTo(from, { ...next, offset: base ?? highWatermark }, highWatermark, 'data-loss')
   }
 
-  /** Where to continue where the segment's file is not there. */
-  #leapMissing(from: ReadPosition, highWatermark: number): ReadFill {
+  /** Moves past a missing segment file. */
+  #skipMissing(from: ReadPosition, highWatermark: number): ReadFill {
     const bases = segmentBases(this.#fs.list(this.#directory))
     const base = bases.find((base) => base >= from.offset)
     const isTrimmed = base !== undefined && base === bases[0]
     const next = base === undefined ? { ...from, offset: highWatermark } : readPosition(base, undefined)
-    return leapTo(from, next, highWatermark, isTrimmed ? 'trimmed' : 'data-loss')
+    return skipTo(from, next, highWatermark, isTrimmed ? 'trimmed' : 'data-loss')
   }
 
   close(): void {
@@ -358,9 +358,9 @@ export class SegmentReader {
   }
 
   /**
-   * The segment's file, in the position's generation if possible. If another generation is open, the name may already
-   * stand for a newer file. A reader at a segment's beginning gets the newest file, because records in an older one
-   * may have been deleted since, and their tombstones removed from a later segment.
+   * Opens the segment, in the position's generation if possible. If another generation is open, the file may have been replaced since.
+   * A reader at the start of a segment always gets the newest file, because an older one may hold deleted records whose tombstones
+   * have since been removed from a later segment.
    */
   #openGeneration({ baseOffset, position, generation }: ReadPosition): OpenFile | undefined {
     if (position === SEGMENT_HEADER_BYTES) this.close()
@@ -370,7 +370,7 @@ export class SegmentReader {
     return this.#open(baseOffset)
   }
 
-  /** Where the batch is, in the open file, that a position in another generation of it was of. */
+  /** Translates a position from another generation of the segment into one in the current file. */
   #relocate(file: OpenFile, { baseOffset, position, offset }: ReadPosition): { position: number; offset: number } {
     if (position === SEGMENT_HEADER_BYTES) return { position, offset }
     const index = this.#index(baseOffset)
@@ -387,11 +387,11 @@ export class SegmentReader {
       found.position,
     )
     if (reached > offset) return found
-    // Something is damaged before it.
+    // Damage precedes the batch, so search for it.
     return { offset, position: findNextBatch(file, this.#segmentId, found.position, offset)?.position ?? file.size() }
   }
 
-  /** The segment's file; undefined, with `skip`, where it is not there. */
+  /** With `skip`, returns undefined if the file is missing. */
   #open(baseOffset: number): OpenFile | undefined {
     if (this.#file !== undefined && this.#fileBase === baseOffset) return this.#file
     this.close()
@@ -434,10 +434,10 @@ function readPosition(baseOffset: number, batch: IndexedBatch | undefined, gener
   return { baseOffset, position: SEGMENT_HEADER_BYTES, offset: baseOffset, ...batch, generation }
 }
 
-/** As far as the watermark; the rest of the gap is shown when there is more behind it. */
-function leapTo(from: ReadPosition, next: ReadPosition, highWatermark: number, reason: GapReason): ReadFill {
+/** Reports a gap only up to the watermark. The rest is reported once the watermark advances. */
+function skipTo(from: ReadPosition, next: ReadPosition, highWatermark: number, reason: GapReason): ReadFill {
   const to = Math.min(next.offset, highWatermark)
-  // A gap that reaches beyond is looked at again from its beginning: what stands there now need not stay.
+  // A gap that extends past the watermark is re-examined from its start, because unacknowledged data may still change.
   const reached = next.offset <= highWatermark ? next : { ...from, offset: to }
   return to > from.offset ? { bytes: 0, next: reached, gap: { reason, from: from.offset, to } } : { bytes: 0, next }
 }

@@ -8,16 +8,16 @@ import { INDEX_SUFFIX, SEGMENT_SUFFIX } from './segment-name.js'
 /** The code of the error that `FileSystem.local` throws for a read that needs the object store. */
 export const COLD_READ = 'ECOLD'
 
-/** The code of the error that an open stub throws once its name stands for another file. Open it again. */
+/** The code of the error that an open stub throws once its file has been replaced. Reopen the file. */
 export const STUB_REPLACED = 'ESTUBREPLACED'
 
-/** How much of a file its stub keeps, so that opening, sizes and retention need no request. */
+/** How many leading bytes of a file its stub keeps, so that opening it, measuring it and applying retention need no request. */
 export function stubHeadBytes(name: string): number {
   if (name.endsWith(SEGMENT_SUFFIX)) return COMPRESSED_HEAD_BYTES
   return name.endsWith(INDEX_SUFFIX) ? INDEX_HEADER_BYTES : 0
 }
 
-/** The stub in a file of the real file system, or undefined if the file is not one. */
+/** Decodes a file of the underlying file system as a stub. Returns undefined if it is not one. */
 export function stubIn(file: OpenFile, name: string): Stub | undefined {
   const prefix = Region.allocate(STUB_PREFIX_BYTES)
   if (!isStub(prefix, file.read(prefix.u8, 0, STUB_PREFIX_BYTES, 0))) return undefined
@@ -26,7 +26,7 @@ export function stubIn(file: OpenFile, name: string): Stub | undefined {
   return decodeStub(bytes, name)
 }
 
-/** The same by name. */
+/** Like `stubIn`, but opens the file by name. */
 export function readStub(fs: FileSystem, name: string): Stub | undefined {
   const file = fs.open(name, 'read')
   try {
@@ -36,7 +36,7 @@ export function readStub(fs: FileSystem, name: string): Stub | undefined {
   }
 }
 
-/** Whether a file is a stub, on a file system that reads stubs. */
+/** Requires a file system that can read stubs. */
 export function isStubFile(fs: FileSystem, name: string): boolean {
   const file = fs.open(name, 'read')
   try {
@@ -46,7 +46,7 @@ export function isStubFile(fs: FileSystem, name: string): boolean {
   }
 }
 
-/** For bytes of a stub that fail their checks. `keys` are from `OpenStub.distrust`. */
+/** The error for object bytes that fail validation. `keys` come from `OpenStub.distrust`. */
 export function damagedObject(file: string, keys: readonly string[], position: number, offset?: number): WalrusError {
   const where = offset === undefined ? '' : ` at byte ${position} (offset ${offset})`
   return new WalrusError(

@@ -3,19 +3,19 @@ import { BATCH_HEADER_BYTES, SEGMENT_HEADER_BYTES } from '../format/layout.js'
 import { Region } from '../format/region.js'
 import type { OpenFile } from '../storage/file-system.js'
 
-/** Small batches stand in it by the dozen, of large ones little but the header is read. */
+/** Large enough for dozens of small batches, and small enough that little of a large batch is read besides its header. */
 const WALK_BYTES = 16 * 1024
 
 /**
- * Goes from header to header of a segment whose batches are known to be whole, without reading the records. Returns
- * the offset that it reached: `offsetEnd`, or less if a header is damaged.
+ * Walks the batch headers of a segment that is believed to be intact, without verifying the records. Returns the offset reached,
+ * which is less than `offsetEnd` if a header is damaged.
  */
 export function walkHeaders(
   file: OpenFile,
   offsetFirst: number,
   offsetEnd: number,
   onBatch: (region: Region, at: number, position: number) => void,
-  /** Where the batch stands that begins with `offsetFirst`. */
+  /** The position of the batch that begins at `offsetFirst`. */
   positionFirst = SEGMENT_HEADER_BYTES,
 ): number {
   const region = Region.allocate(WALK_BYTES)

@@ -1,22 +1,21 @@
 import { readFileSync } from 'node:fs'
 import type { FileSystem, OpenFile, OpenStub } from './file-system.js'
 
-/** Where the system does not tell. */
+/** The fallback if the limit cannot be determined. */
 const PROCESS_FILES_USUAL = 1024
 /** The C runtime's limit. */
 const PROCESS_FILES_WINDOWS = 8192
-/** Each open file costs memory in the kernel, whatever the limit allows. */
+/** A cap even for higher limits, because each open file costs kernel memory. */
 const PROCESS_FILES_MAX = 128 * 1024
 
 /**
- * A file system with a limit of open descriptors. It closes the file that was idle longest, and opens it again when
- * it is needed; the file's user does not notice. Used by one thread. Calls that need a further descriptor (to sync a
- * directory) give it back before they return.
+ * A file system that limits the number of open descriptors. It closes the least recently used file, and transparently reopens it
+ * on demand. Used by one thread. Calls that need an extra descriptor, such as `syncDirectory`, close it before they return.
  *
- * A file may be closed before it was synced, because a sync through another descriptor covers its writes too. If a
+ * A file may be closed before it is synced, because a sync through another descriptor covers its writes too. If the
  * file was removed or renamed meanwhile, its next use fails with `ENOENT`.
  *
- * Invariant: `#open.size <= #filesMax`; the map is in the order of use, the idlest first.
+ * Invariant: `#open.size <= #filesMax`; the map is ordered from least to most recently used.
  */
 export class BoundedFileSystem implements FileSystem {
   readonly #fs: FileSystem
@@ -24,7 +23,7 @@ export class BoundedFileSystem implements FileSystem {
   /** Descriptors in use. */
   readonly #open = new Map<BoundedFile, OpenFile>()
   /**
-   * Names files that keep their descriptors if they are open for writing, because a write error may go unreported once one is closed.
+   * Selects the files that are never evicted while open for writing, because closing one could lose a write error.
    * Pin fewer than `filesMax`.
    */
   isPinned: ((path: string) => boolean) | undefined
@@ -43,13 +42,13 @@ export class BoundedFileSystem implements FileSystem {
   open(path: string, mode: 'read' | 'write' | 'create'): OpenFile {
     this.#makeRoom()
     const inner = this.#fs.open(path, mode)
-    // A file is created once: a later request finds it there.
+    // Reopening must not try to create the file again.
     const file = new BoundedFile(this, path, mode === 'read' ? 'read' : 'write')
     this.#open.set(file, inner)
     return file
   }
 
-  /** The descriptor of a file that is asked for now. */
+  /** Returns the file's descriptor, reopening it if necessary, and marks it as most recently used. */
   use(file: BoundedFile): OpenFile {
     let inner = this.#open.get(file)
     if (inner === undefined) {
@@ -68,7 +67,7 @@ export class BoundedFileSystem implements FileSystem {
     inner?.close()
   }
 
-  /** Closes all descriptors, and throws the last error of it. A later request for a file reopens it. */
+  /** Closes all descriptors, and throws the last error, if any. Files are reopened on their next use. */
   close(): void {
     let failure: { error: unknown } | undefined
     for (const file of [...this.#open.keys()]) {
@@ -84,7 +83,7 @@ export class BoundedFileSystem implements FileSystem {
   #makeRoom(): void {
     for (let left = this.#open.size; left > 0 && this.#open.size >= this.#filesMax; left--) {
       const file = this.#open.keys().next().value!
-      // A pinned file goes to the end, so that the next search does not meet it first.
+      // Move a pinned file to the end, so that the next search does not start with it.
       if (file.mode === 'write' && this.isPinned?.(file.path)) this.use(file)
       else this.release(file)
     }
@@ -177,7 +176,7 @@ class BoundedFile implements OpenFile {
 
 let processFilesMax: number | undefined
 
-/** Node raises the soft limit to the hard one when it starts, so this is usually far more than a shell shows. */
+/** Node raises the soft limit to the hard limit at startup, so this is usually far more than a shell shows. */
 function readProcessFilesMax(): number {
   if (process.platform === 'win32') return PROCESS_FILES_WINDOWS
   try {
@@ -194,7 +193,7 @@ function readProcessFilesMax(): number {
 function reportedFilesMax(): number | string | undefined {
   const report = process.report as typeof process.report & { excludeNetwork: boolean }
   const { excludeNetwork } = report
-  // Otherwise the report looks up the name of each socket's address.
+  // Otherwise the report does a reverse DNS lookup for each socket.
   report.excludeNetwork = true
   try {
     const { userLimits } = report.getReport() as { userLimits?: { open_files?: { soft: number | string } } }

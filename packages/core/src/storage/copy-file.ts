@@ -1,7 +1,7 @@
 import { READ_CHUNK_BYTES } from '../limits.js'
 import type { FileSystem, OpenFile } from './file-system.js'
 
-/** Copies a file's first `bytesMax` bytes into a new one, durably but for its name. Yields the bytes of each piece. */
+/** Copies up to `bytesMax` bytes into a new file, and syncs the file but not its directory. Yields the size of each chunk. */
 export function* copyInPieces(
   fs: FileSystem,
   source: OpenFile,
@@ -24,7 +24,7 @@ export function* copyInPieces(
   }
 }
 
-/** The same at once, with all of a file. */
+/** Copies an entire file without yielding. */
 export function copyFile(fs: FileSystem, from: string, to: string): void {
   const source = fs.open(from, 'read')
   try {

@@ -6,15 +6,14 @@ import { tryLockFile } from './file-lock.js'
 
 export const LOCK_FILE = 'LOCK'
 
-/** Holds every other opener off a directory, in this process and in others, until `release` or the end of the process. */
+/** An exclusive lock on a directory, within and across processes. It lasts until `release` or the end of the process. */
 export interface DirectoryLock {
   release(): void
 }
 
 /**
- * Takes the directory's lock. The kernel holds it for the open file, so it ends with the process, however that ends,
- * and a file that is left behind locks nothing. The file names the holder for people and for the error. Throws
- * `LOCKED`, and `INVALID_ARGUMENT` if the directory cannot be locked.
+ * Locks the directory with a kernel file lock, which is released however the process ends. A leftover lock file is therefore harmless.
+ * The file names the holder only for diagnostics. Throws `LOCKED`, or `INVALID_ARGUMENT` if the directory cannot be locked.
  */
 export function lockDirectory(directory: string): DirectoryLock {
   const descriptor = openLockFile(directory)
@@ -58,7 +57,7 @@ function lock(descriptor: number, directory: string): boolean {
     const { message } = error as Error
     if (code === 'MODULE_NOT_FOUND') {
       const remedy =
-        'install fs-native-extensions with all of its files; it has them for Linux, macOS and Windows on x64 and arm64'
+        'install fs-native-extensions with all of its files; it supports Linux, macOS and Windows on x64 and arm64'
       throw unlockable(
         directory,
         `there are no file locks for Node on ${process.platform}-${process.arch}; ${remedy}`,
@@ -68,11 +67,11 @@ function lock(descriptor: number, directory: string): boolean {
     if (code.startsWith('ERR_')) {
       throw unlockable(
         directory,
-        `Node may not load the native code of file locks (${message}); start it without --no-addons, and with --allow-addons if with --permission`,
+        `Node is not allowed to load the native addon for file locks (${message}); start it without --no-addons, and add --allow-addons if you use --permission`,
         error,
       )
     }
-    const remedy = 'keep the log on a local disk, or mount a file system that has locks, as NFS has in version 4'
+    const remedy = 'keep the log on a local disk, or mount a file system that supports locks, such as NFSv4'
     throw unlockable(directory, `its file system has no file locks (${message}); ${remedy}`, error)
   }
 }
@@ -82,7 +81,7 @@ function unlockable(directory: string, reason: string, cause: unknown): WalrusEr
   return new WalrusError('INVALID_ARGUMENT', message, { field: 'directory', cause })
 }
 
-/** In place, for which a full disk has room; where the file is new there, it names no process. */
+/** Overwrites in place, which works on a full disk. If the file is new and the disk is full, it stays empty. */
 function writeHolder(descriptor: number): void {
   try {
     const text = Buffer.from(`${process.pid}\n${processSpace()}`)
@@ -94,8 +93,8 @@ function writeHolder(descriptor: number): void {
 }
 
 /**
- * Names the space in which a process id is unique. Containers each count their processes from 1, and may all have
- * their host's name. Empty if the system has no such spaces.
+ * Identifies the PID namespace, or returns '' if the system has none. Each container numbers its processes from 1, and several may
+ * share their host's name.
  */
 function processSpace(): string {
   try {
@@ -129,7 +128,7 @@ function lockedBy(descriptor: number, directory: string): WalrusError {
 }
 
 function describeHolder(pid: number, space: string): { holder: string; isHere: boolean } {
-  if (Number.isNaN(pid)) return { holder: 'another opener', isHere: false }
+  if (Number.isNaN(pid)) return { holder: 'an unknown process', isHere: false }
   if (space !== '' && space !== processSpace()) {
     const host = space.split(' ')[0]
     return { holder: `process ${pid} of another container or host (${host})`, isHere: false }

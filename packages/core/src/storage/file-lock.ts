@@ -1,18 +1,18 @@
 import { createRequire } from 'node:module'
 import { getSystemErrorName } from 'node:util'
 
-/** The part of the library's native half that is used here. */
+/** The subset of the library's native addon that we use. */
 interface NativeLocks {
-  /** A length of 0 means to the end of the file. Throws `EAGAIN` where another open file has the lock. */
+  /** A length of 0 means to the end of the file. Throws `EAGAIN` if another open file holds the lock. */
   tryLock(descriptor: number, offset: number, length: number, isExclusive: boolean): void
 }
 
 /**
- * Takes the kernel's lock of an open file; false if it is already held. The lock belongs to the descriptor: it ends when that is
- * closed, and so with the process.
+ * Takes a kernel lock on an open file, or returns false if it is already held. The lock is released when the descriptor is closed,
+ * including at process exit.
  */
 export function tryLockFile(descriptor: number): boolean {
-  // The library calls functions of libuv that Bun lacks, which would end the process.
+  // The library calls libuv functions that Bun lacks, which would crash the process.
   if ('bun' in process.versions) return tryLockInBun(descriptor)
   try {
     loadLocks().tryLock(descriptor, 0, 0, true)
@@ -50,10 +50,10 @@ function tryLockInBun(descriptor: number): boolean {
 }
 
 /**
- * Loaded by its file's path. On Alpine Linux the library looks for a build that does not exist. The build for other
- * Linux systems works there, because it needs only common functions of the C library.
+ * Loads the addon by path, because on Alpine Linux the library looks for a build that does not exist. The generic Linux build works
+ * there, since it needs only common C library functions.
  *
- * Loaded only by the thread that opens a log, because it would be a large part of the other threads' start.
+ * Only the thread that opens a log loads it, because it would add considerably to the other threads' startup time.
  */
 function loadLocks(): NativeLocks {
   const build = `${process.platform}-${process.arch}`

@@ -1,28 +1,28 @@
 /**
- * The only access to the disk: all that the engine asks of a file system. Calls are synchronous and take effect in order.
+ * The engine's only access to the disk. Calls are synchronous and take effect in order.
  * An implementation throws errors with the system's `code` (`ENOENT`, `ENOSPC`, `EIO` …) and never retries a sync.
  */
 export interface FileSystem {
-  /** Opens an existing file, or with `create` makes it, which fails with `EEXIST` where it exists. */
+  /** Opens an existing file. Mode `create` makes a new one instead, and fails with `EEXIST` if it exists. */
   open(path: string, mode: 'read' | 'write' | 'create'): OpenFile
-  /** Names in the directory, in no order. `ENOENT` where there is none. */
+  /** Returns the names in no particular order. Throws `ENOENT` if the directory does not exist. */
   list(directory: string): string[]
-  /** Makes the directory and its missing parents, and makes their entries durable. */
+  /** Durably creates the directory and any missing parents. */
   makeDirectory(directory: string): void
   /** Makes created, renamed and removed entries of the directory durable. */
   syncDirectory(directory: string): void
-  /** Close `to` and all files below `from` first: Windows refuses otherwise. Other threads' reads are waited for briefly. */
+  /** Close `to` and all files below `from` first, or Windows refuses. Retries briefly while other threads are reading them. */
   rename(from: string, to: string): void
   remove(path: string): void
-  /** Removes what is there with all that is in it. Where that is a link to a directory, everything in that directory goes too. */
+  /** Removes a path recursively. If it is a link to a directory, that directory's contents are removed too. */
   removeTree(directory: string): void
-  /** Throws where the system cannot tell. */
+  /** Throws if the OS cannot determine the answer. */
   exists(path: string): boolean
-  /** Set if it reads stubs: the same files, but a read that would wait for the object store throws `COLD_READ`. */
+  /** Set if this file system reads stubs. It offers the same files, but a read that needs the object store throws `COLD_READ`. */
   readonly local?: FileSystem | undefined
 }
 
-/** What an open file offers if it is a stub. Such a file shows the original's bytes and size, and takes no writes. */
+/** The extra members of an open stub. A stub presents the original file's bytes and size, and is read-only. */
 export interface OpenStub {
   /** Set by the reader: segments from this offset on are not read ahead. */
   offsetEnd: number
@@ -30,23 +30,23 @@ export interface OpenStub {
   distrust(position: number, length: number): string[]
 }
 
-/** An open file. Positions and lengths are bytes; buffers stay the caller's and are not kept. */
+/** An open file. Positions and lengths are in bytes. Buffers are not retained after a call. */
 export interface OpenFile {
   readonly stub?: OpenStub | undefined
   /** Reads up to `length` bytes; fewer only at the file's end. */
   read(target: Uint8Array, offset: number, length: number, position: number): number
-  /** Writes all of `length` bytes, or throws; what was written by then is unknown. */
+  /** Writes all `length` bytes, or throws. After an error, it is unknown how much was written. */
   write(source: Uint8Array, offset: number, length: number, position: number): void
-  /** Writes the views one behind the other, all of them, or throws. */
+  /** Writes all views consecutively, or throws. */
   writeMany(views: Uint8Array[], position: number): void
   /**
-   * Makes the file's bytes and size durable. After it threw, nothing is known of what was written since the last one.
-   * `ENOENT` where the file was removed meanwhile.
+   * Makes the file's data and size durable. If it throws, the state of all writes since the last sync is unknown.
+   * Throws `ENOENT` if the file has been removed.
    */
   sync(): void
   /**
-   * The same without waiting: `done` is called in a later turn, with the error if it failed. Covers what was written before the
-   * call. `close` and `sync` may come meanwhile. Only the host's own file system has it.
+   * Like `sync`, but asynchronous. Covers the writes made before the call, and calls `done` in a later turn, with the error if it failed.
+   * `close` and `sync` may be called meanwhile. Only the real file system implements it.
    */
   startSync?(done: (error?: Error) => void): void
   truncate(length: number): void

@@ -3,29 +3,26 @@ import path from 'node:path'
 import { LOCK_FILE } from './directory-lock.js'
 
 /**
- * Whether a process holds the directory's lock, found in Linux' list of locks without taking the lock. False if that
- * cannot be told.
+ * Whether any process holds the directory's lock, according to Linux's `/proc/locks`. Does not take the lock. Returns false if it
+ * cannot be determined.
  */
 export function isLockHeld(directory: string): boolean {
   try {
     const file = path.join(directory, LOCK_FILE)
     const { dev, ino } = fs.statSync(file, { bigint: true })
     const locks = fs.readFileSync('/proc/locks', 'latin1')
-    const places = locks.split(/\s+/).filter((word) => word.endsWith(`:${ino}`))
-    if (places.length === 0) return false
+    const lockedFiles = locks.split(/\s+/).filter((word) => word.endsWith(`:${ino}`))
+    if (lockedFiles.length === 0) return false
     const major = Number((dev >> 8n) & 0xfffn) | Number((dev >> 32n) & ~0xfffn)
     const minor = Number(dev & 0xffn) | Number((dev >> 12n) & 0xffff_ff00n)
-    const isListed = (device: number[]): boolean => places.includes(`${device.map(hex).join(':')}:${ino}`)
+    const isListed = (device: number[]): boolean => lockedFiles.includes(`${device.map(hex).join(':')}:${ino}`)
     return isListed([major, minor]) || isListed(mountedDevice(file))
   } catch {
     return false
   }
 }
 
-/**
- * The device of the file's file system, as the kernel's lists have it: `stat` tells another one on btrfs, where each subvolume
- * has its own.
- */
+/** The device of the file's mount, as `/proc/locks` lists it. On btrfs, `stat` reports a different device for each subvolume. */
 function mountedDevice(file: string): number[] {
   const descriptor = fs.openSync(file, 'r')
   try {
@@ -38,7 +35,7 @@ function mountedDevice(file: string): number[] {
   }
 }
 
-/** Process id of the lock's holder, as the file says; undefined if there is none, or that cannot be told. */
+/** The process id in the lock file. Undefined if the lock is free or its holder is unknown. */
 export function lockHolder(directory: string): number | undefined {
   if (!isLockHeld(directory)) return undefined
   try {

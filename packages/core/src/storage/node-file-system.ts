@@ -4,22 +4,22 @@ import type { FileSystem, OpenFile } from './file-system.js'
 
 const FLAGS = { read: 'r', write: 'r+', create: 'wx+' } as const
 
-/** What the system says where nothing is, or nothing that this process may look at or make. */
+/** The error codes for a path that does not exist, or that this process cannot access. */
 const NOT_THERE = ['ENOENT', 'ENOTDIR', 'EACCES', 'EPERM', 'ELOOP', 'ENAMETOOLONG']
 
-/** How Windows refuses to replace an open file, or to rename a directory with one. Elsewhere `EACCES` is always about rights. */
+/** The codes with which Windows refuses to replace an open file, or to rename its directory. Elsewhere, `EACCES` always means permissions. */
 const IN_USE = ['EPERM', 'EBUSY', ...(process.platform === 'win32' ? ['EACCES'] : [])]
 
-/** Pauses between the attempts of a rename, about a second in all: long enough for a read, or a virus scanner's look. */
+/** Delays between rename attempts. They total about a second, which is enough for a read or a virus scan to finish. */
 const RENAME_PAUSES_MS = [1, 2, 4, 8, 16, 32, 64, 128, 256, 512]
 
-/** More views a call than this, and Linux refuses (`IOV_MAX`). */
+/** Linux's limit on buffers per call (`IOV_MAX`). */
 const WRITE_VIEWS_MAX = 1024
 
 class NodeFile implements OpenFile {
   readonly #path: string
   readonly #descriptor: number
-  /** Syncs under way in the system's hands, which need the descriptor. */
+  /** The number of syncs in flight. The descriptor must stay open until they finish. */
   #syncs = 0
   #isClosed = false
 
@@ -55,7 +55,7 @@ class NodeFile implements OpenFile {
       for (const view of group) bytes += view.length
       let written = fs.writevSync(this.#descriptor, group, at)
       if (written < bytes) {
-        // The system took a part only: the rest goes view by view, where `write` repeats until all is taken.
+        // After a short write, write the rest view by view, since `write` retries until it is done.
         let start = 0
         for (const view of group) {
           const skip = Math.min(Math.max(written - start, 0), view.length)
@@ -82,16 +82,16 @@ class NodeFile implements OpenFile {
       } catch (removed) {
         error = removed as Error
       }
-      // Its number could be another file's before the sync had begun.
+      // The close was deferred, because another file could have reused the descriptor before the sync began.
       if (--this.#syncs === 0 && this.#isClosed) fs.closeSync(this.#descriptor)
       done(error)
     })
   }
 
   #requireName(): void {
-    // The system also syncs a file that has lost its name, which could never be found again. So the name is looked at
-    // first. `fstat` is avoided, because Linux (6.13 on) then journals the file's times with the next write, whose
-    // sync takes a third longer. The links are for a directory that was moved.
+    // Syncing an unlinked file succeeds, although its data is unreachable. Check the path first, and avoid `fstat` if possible: it makes
+    // Linux 6.13 and later journal the file's times with the next write, whose sync then takes a third longer. The link count
+    // allows for a directory that was moved.
     if (!fs.existsSync(this.#path) && fs.fstatSync(this.#descriptor).nlink === 0) throw removed(this.#path)
   }
 
@@ -110,28 +110,28 @@ class NodeFile implements OpenFile {
   }
 }
 
-/** Makes it in its parent, unless it is there. */
+/** Creates the directory unless it exists. Its parent must exist. */
 function makeOneDirectory(directory: string): void {
   try {
     fs.mkdirSync(directory)
   } catch (error) {
-    // Some file systems refuse before they look: whether it is there is what counts.
+    // Some file systems report another error before they check for existence.
     if (!fs.existsSync(directory) || !fs.statSync(directory).isDirectory()) throw error
   }
 }
 
 function shortWrite(): Error {
-  return Object.assign(new Error('the system wrote nothing and named no error'), { code: 'EIO' })
+  return Object.assign(new Error('a write returned 0 bytes without an error'), { code: 'EIO' })
 }
 
-/** Stands at the top of a disk, and is the system's own. */
+/** A system directory at the root of a mounted disk. */
 const LOST_AND_FOUND = 'lost+found'
 
 function removed(path: string): Error {
   return Object.assign(new Error(`'${path}' was removed while it was open`), { code: 'ENOENT' })
 }
 
-/** The host's own file system through `node:fs`. */
+/** The real file system, through `node:fs`. */
 export class NodeFileSystem implements FileSystem {
   open(file: string, mode: 'read' | 'write' | 'create'): OpenFile {
     return new NodeFile(file, fs.openSync(file, FLAGS[mode]))
@@ -145,20 +145,20 @@ export class NodeFileSystem implements FileSystem {
     const missing: string[] = []
     let at = path.resolve(directory)
     for (; !fs.existsSync(at) && at !== path.dirname(at); at = path.dirname(at)) missing.unshift(at)
-    // Refuses what is there and no directory.
+    // Throws if the path exists but is not a directory.
     if (missing.length === 0) makeOneDirectory(at)
-    // What is there already may come from a process that died before it could sync the parent.
+    // The existing directory may have been created by a process that crashed before it synced the parent.
     this.#syncIfReadable(path.dirname(at))
     for (const name of missing) {
-      // Node's recursive `mkdir` is avoided, because some versions loop forever if the system says that an existing
-      // parent is missing, as it does below /proc.
+      // Avoid Node's recursive `mkdir`, because some versions loop forever if the OS reports an existing parent as missing, as it does
+      // below /proc.
       makeOneDirectory(name)
-      // Each is durable before there is anything in it, so that the next attempt has to look at the last one alone.
+      // Sync each level before creating the next, so that a retry has to sync only the deepest existing one.
       this.syncDirectory(path.dirname(name))
     }
   }
 
-  /** Who may not read a directory did not make what is in it. */
+  /** If this process cannot read the directory, it did not create its entries, and need not sync it. */
   #syncIfReadable(directory: string): void {
     try {
       this.syncDirectory(directory)
@@ -172,7 +172,7 @@ export class NodeFileSystem implements FileSystem {
     try {
       fs.fsyncSync(descriptor)
     } catch (error) {
-      // Windows and some network file systems cannot sync a directory; there is nothing to be done there.
+      // Windows and some network file systems cannot sync a directory.
       if (!['EPERM', 'EINVAL', 'EISDIR', 'ENOTSUP'].includes((error as NodeJS.ErrnoException).code ?? '')) throw error
     } finally {
       fs.closeSync(descriptor)
@@ -197,7 +197,7 @@ export class NodeFileSystem implements FileSystem {
 
   removeTree(directory: string): void {
     if (fs.lstatSync(directory, { throwIfNoEntry: false })?.isSymbolicLink() && fs.existsSync(directory)) {
-      // The directory behind a link stays, because another disk may be mounted there.
+      // Keep the link's target directory, because it may be a mount point.
       for (const name of fs.readdirSync(directory)) {
         if (name !== LOST_AND_FOUND) fs.rmSync(path.join(directory, name), { recursive: true, force: true })
       }
@@ -207,8 +207,8 @@ export class NodeFileSystem implements FileSystem {
 
   exists(file: string): boolean {
     if (fs.existsSync(file)) return true
-    // Node gives the same answer if the system could not look, for lack of memory or because a server did not answer.
-    // But a file that counts as missing is replaced by a new one.
+    // `existsSync` also returns false if the lookup failed, such as from lack of memory or an unresponsive server. Check again, because
+    // a file that is considered missing gets replaced.
     try {
       return fs.statSync(file, { throwIfNoEntry: false }) !== undefined
     } catch (error) {

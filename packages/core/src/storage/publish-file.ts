@@ -2,10 +2,10 @@ import path from 'node:path'
 import { systemErrorCode } from '../errors.js'
 import type { FileSystem, OpenFile } from './file-system.js'
 
-/** A file is written under its name and this, before it takes its name. */
+/** Appended to a file's name while it is being written. */
 export const TEMPORARY_SUFFIX = '.tmp'
 
-/** Puts a small file in its place whole and durably: after a crash it holds either all of `bytes`, or what it held. */
+/** Atomically and durably writes a small file. After a crash it holds either all of `bytes` or its previous content. */
 export function publishFile(fs: FileSystem, directory: string, name: string, bytes: Uint8Array): void {
   const file = path.join(directory, name)
   const temporary = file + TEMPORARY_SUFFIX
@@ -25,8 +25,8 @@ export function publishFile(fs: FileSystem, directory: string, name: string, byt
 }
 
 /**
- * Makes a file that will replace another one; `write` fills and syncs it. If `write` gives nothing, or throws, the
- * file is removed. If that fails too, the next open removes it.
+ * Creates a temporary file for `write` to fill and sync. The file is removed if `write` returns undefined or throws. If the removal
+ * fails, the next open removes it.
  */
 export function writeBeside<Result>(
   fs: FileSystem,
@@ -48,12 +48,12 @@ export function writeBeside<Result>(
   }
 }
 
-/** On a full disk, what is there of the file would be in the way of those that could still be written. */
+/** Removes a partial file, ignoring errors, so that it does not use up a nearly full disk. */
 export function removeAgain(fs: FileSystem, temporary: string): void {
   try {
     fs.remove(temporary)
   } catch {
-    // The next one of its name begins by removing it.
+    // The next write under this name removes it first.
   }
 }
 
@@ -65,10 +65,10 @@ export function removeIfThere(fs: FileSystem, name: string): void {
   }
 }
 
-/** No file that is read as a whole is longer: ten thousand names of producers take some 60 MB. */
+/** Enough for the largest such file. A registry of 10,000 producers takes up to about 60 MB. */
 const WHOLE_FILE_BYTES_MAX = 256 * 1024 * 1024
 
-/** A small file's bytes; of one that is longer, one byte more than `bytesMax`, which is enough for its decoder to refuse it. */
+/** Reads a small file. Of a file above the limit, reads `bytesMax + 1` bytes, which is enough for its decoder to reject it. */
 export function readWholeFile(fs: FileSystem, file: string, bytesMax = WHOLE_FILE_BYTES_MAX): Uint8Array {
   const handle = fs.open(file, 'read')
   try {
@@ -78,20 +78,19 @@ export function readWholeFile(fs: FileSystem, file: string, bytesMax = WHOLE_FIL
   }
 }
 
-/** The same of an open file. */
+/** Like `readWholeFile`, for a file that is already open. */
 export function readWhole(handle: OpenFile, file: string, bytesMax: number): Uint8Array {
   try {
     const bytes = new Uint8Array(Math.min(handle.size(), bytesMax + 1))
     handle.read(bytes, 0, bytes.length, 0)
     return bytes
   } catch (error) {
-    // Of what was opened as a file and is a directory, the system does not say the name.
+    // The OS omits the path when a read fails because the file is a directory.
     if (systemErrorCode(error) === 'EISDIR') Object.assign(error as Error, { path: file })
     throw error
   }
 }
 
-/** A file's length. */
 export function fileBytes(fs: FileSystem, file: string): number {
   const handle = fs.open(file, 'read')
   try {

@@ -12,7 +12,7 @@ import { isKafkaProducer, isRecentKafkaProducer, KAFKA_PRODUCERS_MAX, kafkaSeque
 interface ProducerEntry {
   epoch: number
   sequenceNext: number
-  /** Batches accepted last, oldest first, `RECENT_NUMBERS` numbers each: first sequence, records, base offset. */
+  /** The most recently accepted batches, oldest first, flattened as: first sequence, record count, base offset. */
   recent: number[]
 }
 
@@ -20,27 +20,26 @@ interface ProducerEntry {
 export const RECENT_BATCHES = 16
 
 const RECENT_NUMBERS = 3
-/** Half of the sequences of a Kafka producer, so that a gap ahead is never taken for a repeat. */
+/** Half of a Kafka producer's sequence space, so that a sequence gap is never mistaken for a duplicate. */
 const MERGED_RECORDS_MAX = 2 ** 30
 
 /**
- * The answer of `check` for a batch. From 0 on, the batch is a duplicate. A whole number is its offset. A number
- * and a half means that its records are not together, and the last of them are in the batch at that offset.
+ * The results of `check`. A non-negative result marks a duplicate, and an integer is its original offset. A result of
+ * `offset + 0.5` means that the records are not contiguous, and that the last of them are in the batch at `offset`.
  */
 export const ADMIT = -1
 /** The batch is an acknowledged duplicate whose offset is no longer known. */
 export const DUPLICATE = 0.5
-/** A newer epoch of the producer is known. */
+/** The producer has a newer epoch. */
 export const FENCED = -3
-/** It does not begin where the last one ended. */
+/** The batch does not start at the producer's next sequence. */
 export const OUT_OF_SEQUENCE = -4
 /** The first batch of a Kafka producer is missing. */
 export const UNKNOWN_PRODUCER = -5
 
 /**
- * The idempotent producers of one partition. A batch is rejected if a newer epoch of its producer is known or its
- * sequence leaves a gap. A duplicate is not written again. Pure; owned by the partition's writer, which asks once for
- * each batch.
+ * The idempotent producers of one partition. A batch is rejected if its producer has a newer epoch or its sequence leaves a gap.
+ * Duplicates are not written again. Pure; owned by the partition's writer, which calls `check` once per batch.
  *
  * Invariants: an entry's epoch and sequence only grow; its recent batches ascend without a gap and end at
  * `sequenceNext`; they include every unacknowledged batch. The sequence of a Kafka producer wraps, and begins at 0 in each epoch.
@@ -48,15 +47,14 @@ export const UNKNOWN_PRODUCER = -5
 export class ProducerTable {
   readonly #entries = new Map<number, ProducerEntry>()
   readonly #hasBeenUsed: boolean
-  /** How many entries are of Kafka producers. */
   #kafkaCount = 0
 
-  /** `hasBeenUsed`: a `producerId` was opened here at some time, even if it never wrote. */
+  /** Pass `hasBeenUsed` if a `producerId` was ever opened for this partition, even if it never wrote. */
   constructor(hasBeenUsed = false) {
     this.#hasBeenUsed = hasBeenUsed
   }
 
-  /** Batches of an older epoch than this are refused from now on. */
+  /** Rejects the producer's batches from older epochs from now on. */
   fence(id: number, epoch: number): void {
     const entry = this.#entry(id)
     if (epoch > entry.epoch) entry.epoch = epoch
@@ -66,22 +64,22 @@ export class ProducerTable {
     return this.#entries.get(id)?.epoch ?? 0
   }
 
-  /** Last sequence that was accepted of the producer; -1 where none was. */
+  /** The producer's last accepted sequence, or -1 if there is none. */
   lastSequence(id: number): number {
     return (this.#entries.get(id)?.sequenceNext ?? 0) - 1
   }
 
   /**
-   * Classifies a batch. Changes nothing: call `add` once an admitted batch is staged. Without `dateMs`, no Kafka producer is
-   * taken for a forgotten one.
+   * Classifies a batch without changing the table. Call `add` once an admitted batch is staged. Without `dateMs`, an unknown Kafka
+   * producer is never assumed to have expired.
    */
   check(id: number, epoch: number, sequenceFirst: number, recordCount: number, dateMs?: number): number {
     const entry = this.#entries.get(id)
     if (isKafkaProducer(id, epoch)) {
       if (entry !== undefined) return checkKafka(entry, epoch, sequenceFirst, recordCount)
-      // A recent producer's first batch has been overtaken. An older one may have been forgotten, and continues, as in Kafka.
-      const mayBeForgotten = dateMs !== undefined && !isRecentKafkaProducer(id, dateMs)
-      return sequenceFirst === 0 || mayBeForgotten ? ADMIT : UNKNOWN_PRODUCER
+      // For a recent producer, this batch has overtaken its first one. An older producer may have expired, and may continue, as in Kafka.
+      const mayHaveExpired = dateMs !== undefined && !isRecentKafkaProducer(id, dateMs)
+      return sequenceFirst === 0 || mayHaveExpired ? ADMIT : UNKNOWN_PRODUCER
     }
     if (entry === undefined) return sequenceFirst === 0 ? ADMIT : OUT_OF_SEQUENCE
     if (epoch < entry.epoch) return FENCED
@@ -91,8 +89,8 @@ export class ProducerTable {
   }
 
   /**
-   * Notes a batch that was staged, or found in a file. Of batches below `acknowledgedOffset` only the latest are
-   * remembered. All later ones are, so that no duplicate is acknowledged before the batch that it repeats.
+   * Records a staged or recovered batch. Only the latest batches below `acknowledgedOffset` are retained. All unacknowledged batches are
+   * retained, so that a duplicate is never acknowledged before its original.
    */
   add(
     id: number,
@@ -114,18 +112,18 @@ export class ProducerTable {
     if (isKafka) entry.sequenceNext = kafkaSequenceAfter(sequenceFirst, recordCount)
     else entry.sequenceNext = Math.max(entry.sequenceNext, sequenceFirst + recordCount)
     if (recent.length <= 2 * RECENT_BATCHES * RECENT_NUMBERS) return
-    // Cut back now and then, not with each batch.
-    let gone = 0
+    // Prune in bulk instead of after every batch.
+    let pruned = 0
     while (
-      recent.length - gone > RECENT_BATCHES * RECENT_NUMBERS &&
-      recent[gone + 2] + recent[gone + 1] <= acknowledgedOffset
+      recent.length - pruned > RECENT_BATCHES * RECENT_NUMBERS &&
+      recent[pruned + 2] + recent[pruned + 1] <= acknowledgedOffset
     ) {
-      gone += RECENT_NUMBERS
+      pruned += RECENT_NUMBERS
     }
-    dropOldest(recent, gone, isKafka)
+    dropOldest(recent, pruned, isKafka)
   }
 
-  /** Forgets the producers without a name (Kafka's, and those whose epoch is 0) that have no batch from `offset` on. */
+  /** Evicts unnamed producers (Kafka's, and those with epoch 0) that have no batch at or after `offset`. */
   forgetNameless(offset: number): void {
     this.#forgetKafka(offset)
     for (const [id, { epoch, recent }] of this.#entries) {
@@ -141,7 +139,7 @@ export class ProducerTable {
     }
   }
 
-  /** Counts a new Kafka producer. At the limit, first forgets the quarter that has been idle longest. */
+  /** Counts a new Kafka producer. At the limit, first evicts the quarter that has been idle longest. */
   #makeRoomForKafka(acknowledgedOffset: number): void {
     if (this.#kafkaCount >= KAFKA_PRODUCERS_MAX) {
       const kafka = [...this.#entries].filter(([id, { epoch }]) => isKafkaProducer(id, epoch))
@@ -175,7 +173,7 @@ export class ProducerTable {
   /** Restores the table from a snapshot. */
   restore(states: readonly StoredProducer[]): void {
     for (const { id, epoch, sequenceNext, recent } of states) {
-      assert(!this.#entries.has(id), 'a snapshot is taken over before anything else')
+      assert(!this.#entries.has(id), 'a snapshot is restored before any batch is added')
       const numbers = recent.flatMap((batch) => [batch.sequenceFirst, batch.recordCount, batch.baseOffset])
       this.#entries.set(id, { epoch, sequenceNext, recent: numbers })
       if (isKafkaProducer(id, epoch)) this.#kafkaCount++
@@ -193,8 +191,8 @@ export class ProducerTable {
 }
 
 /**
- * Removes that many numbers. A Kafka producer's are merged into one entry instead, which says only that these sequences are stored: the
- * listener may split one of its batches into any number of ours, and it repeats them all.
+ * Removes the first `numbers` elements. For a Kafka producer, merges them into one entry that only marks their sequences as stored,
+ * because the listener may split one Kafka batch into any number of ours, and a retry repeats them all.
  */
 function dropOldest(recent: number[], numbers: number, isKafka: boolean): void {
   if (numbers <= 0) return
@@ -221,18 +219,18 @@ function checkKafka(entry: ProducerEntry, epoch: number, sequenceFirst: number, 
     : OUT_OF_SEQUENCE
 }
 
-/** Where the records of these sequences are, as `check` says it. */
+/** Locates the records with these sequences, in the result format of `check`. */
 function offsetOf(recent: readonly number[], sequenceFirst: number, recordCount: number): number {
   let at = recent.length - RECENT_NUMBERS
   while (at >= 0 && recent[at] > sequenceFirst) at -= RECENT_NUMBERS
   if (at < 0) return DUPLICATE
   const offset = recent[at + 2] + sequenceFirst - recent[at]
-  let isTogether = true
+  let isContiguous = true
   for (let covered = recent[at] + recent[at + 1] - sequenceFirst; covered < recordCount; ) {
     const next = at + RECENT_NUMBERS
-    if (recent[next + 2] !== recent[at + 2] + recent[at + 1]) isTogether = false
+    if (recent[next + 2] !== recent[at + 2] + recent[at + 1]) isContiguous = false
     at = next
     covered += recent[at + 1]
   }
-  return isTogether ? offset : recent[at + 2] + 0.5
+  return isContiguous ? offset : recent[at + 2] + 0.5
 }

@@ -11,12 +11,12 @@ const RANDOM_IDS = 2 ** 42
 const EPOCH_MIN = 2 ** 31
 const SEQUENCES = 2 ** 31
 
-/** A producer may be forgotten so long after its last batch. */
+/** A producer may be evicted after being idle for this long. */
 export const KAFKA_PRODUCER_IDLE_MS = 3 * HOUR_MS
-/** A partition remembers at most so many, beside those with unacknowledged batches. */
+/** Per partition. Producers with unacknowledged batches may exceed the limit. */
 export const KAFKA_PRODUCERS_MAX = 10_000
 
-/** `random` has 6 bytes. */
+/** `random` must have at least 6 bytes. */
 export function newKafkaProducerId(dateMs: number, random: Buffer): number {
   const hour = Math.floor(dateMs / HOUR_MS) % HOURS
   return UNNAMED_PRODUCER_ID_MIN + hour * RANDOM_IDS + (random.readUIntBE(0, 6) % RANDOM_IDS)
@@ -24,17 +24,17 @@ export function newKafkaProducerId(dateMs: number, random: Buffer): number {
 
 export const isKafkaProducerId = (id: number): boolean => Number.isSafeInteger(id) && id >= UNNAMED_PRODUCER_ID_MIN
 
-/** The epoch of a batch header, for the epoch that a Kafka client has sent. */
+/** Converts a Kafka client's epoch to the epoch stored in batch headers. */
 export const kafkaEpoch = (epoch: number): number => EPOCH_MIN + epoch
 
-/** `epoch` is that of a batch header. */
+/** Takes the epoch as stored in a batch header. */
 export const isKafkaProducer = (id: number, epoch: number): boolean =>
   epoch >= EPOCH_MIN && id >= UNNAMED_PRODUCER_ID_MIN
 
 export const kafkaSequenceAfter = (sequenceFirst: number, recordCount: number): number =>
   (sequenceFirst + recordCount) % SEQUENCES
 
-/** Whether the id was issued too recently for its producer to have been forgotten as idle. The issuer's clock may be an hour ahead. */
+/** Whether the id was issued too recently for its producer to have expired. Allows the issuer's clock to be an hour ahead. */
 export function isRecentKafkaProducer(id: number, dateMs: number): boolean {
   const issuedHour = Math.floor((id - UNNAMED_PRODUCER_ID_MIN) / RANDOM_IDS)
   const ageHours = (Math.floor(dateMs / HOUR_MS) - issuedHour + HOURS) % HOURS

@@ -6,16 +6,16 @@ import { basesWithSuffix, indexFileName, PRODUCERS_SUFFIX, producersFileName } f
 import type { FileSystem } from '../../storage/file-system.js'
 import { readWholeFile } from '../../storage/publish-file.js'
 
-// A segment's `.producers` file tells how far idempotent producers had come where the segment ends. The file of the last segment
-// that was trimmed away stays. It tells the same of the log's beginning, and the batches tell the rest. So the names are known
-// wherever the log is cut, and whichever other file is damaged.
+// A `.producers` file is a snapshot of the idempotent producers' state at the end of its segment. The file of the last trimmed segment
+// is kept, as the snapshot for the start of the log. The state can therefore be rebuilt from the batches wherever the log is
+// truncated, and even if any other snapshot is damaged.
 
-/** Stands for the id of a segment whose header is lost; no segment has it. */
+/** Replaces the id of a segment whose header is lost. No real segment has this id. */
 export const ID_LOST = 0
 
 /**
- * How far idempotent producers had come at `offset`, where a segment ends or the log begins. Undefined if no file tells it, or
- * none that can be believed. `base`: of the segment that ends there, by default the last one below that has such a file.
+ * Loads the producers' state at `offset`, which is a segment's end or the log's start. Returns undefined if there is no valid snapshot.
+ * `base` is the base offset of the segment that ends at `offset`, and defaults to that of the last snapshot below it.
  */
 export function loadProducers(
   fs: FileSystem,
@@ -28,7 +28,7 @@ export function loadProducers(
   if (!fs.exists(name)) return undefined
   try {
     const file = decodeProducers(readWholeFile(fs, name), name)
-    // A file that a later life of the segment has overtaken says something else.
+    // The snapshot is stale if the segment was since truncated, extended or replaced.
     return file.offsetEnd === offset && isOfSegment(fs, directory, base, file.segmentId) ? file.producers : undefined
   } catch (error) {
     if (error instanceof WalrusError && error.code === 'SEGMENT_CORRUPT') return undefined
@@ -40,29 +40,29 @@ function isOfSegment(fs: FileSystem, directory: string, base: number, segmentId:
   try {
     return segmentId === (loadSegmentId(fs, directory, base) ?? ID_LOST)
   } catch (error) {
-    // Only a trim takes a segment and leaves this file.
+    // Only a trim removes a segment and keeps its snapshot.
     if (systemErrorCode(error) === 'ENOENT') return true
     throw error
   }
 }
 
 /**
- * How many of the first `forgotten` segments may be removed without losing how far idempotent producers came. `bases` are
- * ascending, with at least one more segment. No idempotent producer has written below `since`; undefined if none was ever opened.
+ * How many of the first `trimmed` segments can be removed without losing the producers' state. `bases` is ascending, and includes at
+ * least one more segment. No idempotent producer has written below `since`, which is undefined if none was ever opened.
  */
 export function countDispensable(
   fs: FileSystem,
   directory: string,
   bases: readonly number[],
-  forgotten: number,
+  trimmed: number,
   since: number | undefined,
 ): number {
-  if (since === undefined) return forgotten
-  for (let count = forgotten; count > 0; count--) {
+  if (since === undefined) return trimmed
+  for (let count = trimmed; count > 0; count--) {
     const begin = bases[count]
     if (begin <= since) return count
     if (loadProducers(fs, directory, begin) === undefined) continue
-    // Of a log that is not synced, a loss of power may take all that is not sealed, and then it would begin elsewhere.
+    // Keep one more if the next segment is unsealed: in an unsynced log, a power failure could lose it and change the log's start.
     return fs.exists(path.join(directory, indexFileName(begin))) ? count : count - 1
   }
   return 0

@@ -26,59 +26,58 @@ export interface ProducerRecoveryOptions {
   fs: FileSystem
   directory: string
   mode: RecoveryMode
-  /** All segments in the directory, ascending, forgotten ones as well; all but `openBase` take no writes. */
+  /** The base offsets of all segments in ascending order, including trimmed ones. Only `openBase` accepts writes. */
   bases: readonly number[]
   openBase: number | undefined
   offsetNext: number
   /** Set if records are acknowledged before they are synced: the partition's first offset. */
   unsyncedFirst?: number | undefined
-  /** Batches from here on may have to be named to who sent them: all of them are remembered. */
+  /** All batches from this offset on are retained in the table, because their senders may still need their offsets. */
   offsetRemembered: number
-  /** No idempotent producer has written below this offset; undefined: none has ever been opened. */
+  /** No idempotent producer has written below this offset. Undefined if none has ever been opened. */
   since: number | undefined
 }
 
 export interface RecoveredProducers {
   table: ProducerTable
-  /** What names wrote before the first segment is not known: a repeat of it may be taken for something new. */
+  /** Whether the producers' state before the first segment is unknown, so that a retry may be stored twice. */
   isIncomplete: boolean
 }
 
-/** A segment, by its base offset, and where it ends. */
 interface SegmentSpan {
   base: number
   offsetEnd: number
 }
 
 /**
- * Finds out how far each idempotent producer came: from the last `.producers` file that can be believed, and the headers of all
- * later batches. Normally that is the file of the last sealed segment, so no sealed data is read.
+ * Rebuilds the idempotent producers' state from the last valid `.producers` file and the headers of all later batches.
+ * That file normally belongs to the last sealed segment, so no sealed data is read.
  */
 export function recoverProducers(options: ProducerRecoveryOptions): RecoveredProducers {
   const { fs, directory, bases, openBase, offsetNext, since } = options
   const table = new ProducerTable(since !== undefined)
   const sealedCount = openBase === undefined ? bases.length : bases.length - 1
-  const beginOf = (place: number): number => bases[place] ?? offsetNext
-  let place = sealedCount
-  let producers = loadProducers(fs, directory, beginOf(place))
+  const beginOf = (index: number): number => bases[index] ?? offsetNext
+  let index = sealedCount
+  let producers = loadProducers(fs, directory, beginOf(index))
   if (producers === undefined && since === undefined) return { table, isIncomplete: false }
-  while (producers === undefined && place > 0 && beginOf(place) > since!) {
-    place--
-    producers = loadProducers(fs, directory, beginOf(place))
+  while (producers === undefined && index > 0 && beginOf(index) > since!) {
+    index--
+    producers = loadProducers(fs, directory, beginOf(index))
   }
   if (producers !== undefined) table.restore(producers)
-  // What was trimmed away cannot be read again, and only a file of producers still knew of it.
-  const isIncomplete = producers === undefined && beginOf(place) > since!
+  // Trimmed records cannot be rescanned, so without a snapshot their producers' state is lost.
+  const isIncomplete = producers === undefined && beginOf(index) > since!
   if (isIncomplete && bases.length > 0) refuseIncomplete(options)
-  for (; place < bases.length; place++) {
-    const segment = { base: bases[place], offsetEnd: beginOf(place + 1) }
+  for (; index < bases.length; index++) {
+    const segment = { base: bases[index], offsetEnd: beginOf(index + 1) }
     addBatches(mayHaveLostPages(options, segment) ? { ...options, mode: 'tail' } : options, segment, table)
-    if (place < sealedCount) keep(options, segment, table)
+    if (index < sealedCount) saveSnapshot(options, segment, table)
   }
   return { table, isIncomplete }
 }
 
-/** A segment that was trimmed before it was sealed has never been synced, so a power failure may have taken any part of it. */
+/** A segment that was trimmed before it was sealed has never been synced, so a power failure may have lost any part of it. */
 function mayHaveLostPages(
   { fs, directory, unsyncedFirst = -1 }: ProducerRecoveryOptions,
   segment: SegmentSpan,
@@ -86,7 +85,7 @@ function mayHaveLostPages(
   return segment.offsetEnd <= unsyncedFirst && !fs.exists(path.join(directory, indexFileName(segment.base)))
 }
 
-/** Notes a batch that is staged or found; batches without an idempotent producer are nothing to it. */
+/** Adds a staged or recovered batch of an idempotent producer to the table. */
 export function noteBatch(table: ProducerTable, region: Region, at: number, acknowledgedOffset: number): void {
   table.add(
     batchProducerId(region, at),
@@ -98,7 +97,7 @@ export function noteBatch(table: ProducerTable, region: Region, at: number, ackn
   )
 }
 
-/** The `.producers` file of a segment that ends here; undefined if there is nothing to keep. */
+/** Encodes a segment's `.producers` file. Returns undefined if no idempotent producer was ever opened. */
 export function snapshotProducers(
   table: ProducerTable,
   segment: { segmentId: number; baseOffset: number; offsetEnd: number },
@@ -114,8 +113,8 @@ function addBatches(
   const name = path.join(directory, segmentFileName(segment.base))
   const file = openSegmentFile(fs, name, 'read')
   try {
-    // Records after a gap were sent too, and would otherwise be accepted a second time. In mode `strict`, only
-    // accepted gaps are passed over, because other missing records may have been the last ones of a name.
+    // Batches after a gap must be recorded too, or their retries would be stored twice. Mode `strict` skips only accepted gaps,
+    // because other missing records may have been a producer's last ones.
     const identity = identifySegment(fs, directory, segment.base, file, { name, skip: mode !== 'strict' })
     const reached = walkBetween(file, segment, identity?.gaps ?? [], (region, at) => {
       if (isBatchOfNamed(region, at)) noteBatch(table, region, at, offsetRemembered)
@@ -131,7 +130,7 @@ function addBatches(
   }
 }
 
-/** Walks over a segment's headers, leaping its gaps. Returns the offset that it came to, as `walkHeaders` does. */
+/** Walks a segment's batch headers, skipping its gaps. Returns the offset reached, like `walkHeaders`. */
 function walkBetween(
   file: OpenFile,
   { base, offsetEnd }: SegmentSpan,
@@ -148,8 +147,8 @@ function walkBetween(
   return walkHeaders(file, offset, offsetEnd, onBatch, position)
 }
 
-/** Spares the next open the reading. A disk that has no room for it is no reason not to open. */
-function keep(
+/** Saves the next open from rescanning the segment. A full disk is ignored. */
+function saveSnapshot(
   { fs, directory }: ProducerRecoveryOptions,
   { base, offsetEnd }: SegmentSpan,
   table: ProducerTable,

@@ -1,47 +1,46 @@
 import { createHash } from 'node:crypto'
 import path from 'node:path'
 import { crc32 } from 'node:zlib'
+import { invalidOption } from '../../check-options.js'
 import { WalrusError } from '../../errors.js'
 import { FORMAT_VERSION, NAMED_PRODUCER_ID_MIN } from '../../format/layout.js'
 import { NAMED_PRODUCERS_MAX, PRODUCER_NAME_BYTES_MAX } from '../../limits.js'
-import { shown } from '../../shown.js'
 import type { FileSystem } from '../../storage/file-system.js'
 import { publishFile, readWholeFile } from '../../storage/publish-file.js'
 
 export const REGISTRY_FILE = 'producers.json'
 const EPOCH_MAX = 0xffff_ffff
-/** No producer can have this name. Its entry has the highest epoch of producers that have written here, and whose names are not known. */
+/** A reserved name. Its entry holds the highest epoch of any producer that has written to the topic under an unknown name. */
 const UNKNOWN_NAMES = ''
 
-/** An idempotent producer as its topic knows it. */
 export interface RegisteredProducer {
-  /** Stands in the batches' headers; no two names of a topic have the same. */
+  /** Stored in batch headers. Unique within the topic. */
   id: number
-  /** How often it was opened. Batches of an earlier opening are refused. */
+  /** How many times the producer has been opened. Batches from earlier epochs are rejected. */
   epoch: number
 }
 
-/** What is in a topic's `producers.json`. */
+/** The content of a topic's `producers.json`. */
 export interface ProducerRegistry {
-  /** By partition: no idempotent producer has written below this offset; null: none was ever opened there. */
+  /** Per partition, the offset below which no idempotent producer has written. Null if none was ever opened for it. */
   since: (number | null)[]
   producers: Record<string, RegisteredProducer>
 }
 
-/** The idempotent producers of the topic in `directory`; undefined where none was ever opened. */
+/** Reads the registry of the topic in `directory`. Returns undefined if no idempotent producer was ever opened. */
 export function loadRegistry(fs: FileSystem, directory: string): ProducerRegistry | undefined {
   const file = path.join(directory, REGISTRY_FILE)
   return fs.exists(file) ? parseRegistry(file, readWholeFile(fs, file)) : undefined
 }
 
-/** A name to be opened. */
+/** A request to open a named producer. */
 export interface ProducerOpening {
   name: string
-  /** What the partitions' next records will have at least; null where it is not opened for that partition. */
+  /** Per partition, a lower bound on the next offset. Null if the producer is not being opened for that partition. */
   offsets: readonly (number | null)[]
 }
 
-/** Opens one idempotent producer: see `registerProducers`. Throws its refusal. */
+/** Like `registerProducers` for a single producer, but throws if it is rejected. */
 export function registerProducer(
   fs: FileSystem,
   directory: string,
@@ -54,10 +53,7 @@ export function registerProducer(
   return { producer, registry }
 }
 
-/**
- * Opens idempotent producers again. When this returns, the epoch of each is higher than ever before, durably. For a name
- * that cannot be opened, the refusal stands in its place.
- */
+/** Opens idempotent producers and durably increments their epochs. A producer that cannot be opened has an error in its slot of `opened`. */
 export function registerProducers(
   fs: FileSystem,
   directory: string,
@@ -97,7 +93,7 @@ function register({ since, producers }: ProducerRegistry, { name, offsets }: Pro
   const epoch = ((before ?? producers[UNKNOWN_NAMES])?.epoch ?? 0) + 1
   const producer = { id: before?.id ?? newId(name, producers), epoch }
   producers[name] = producer
-  // A partition that had to be cut continues at a lower offset than it began with.
+  // Take the minimum, because a truncated partition continues at a lower offset.
   offsets.forEach((offset, partition) => {
     const earlier = since[partition] ?? null
     since[partition] = offset === null || earlier === null ? (offset ?? earlier) : Math.min(offset, earlier)
@@ -105,7 +101,7 @@ function register({ since, producers }: ProducerRegistry, { name, offsets }: Pro
   return producer
 }
 
-/** Notes that the registered producers may write anywhere in the partitions that are about to be added. */
+/** Records that the registered producers may write anywhere in the partitions that are about to be added. */
 export function extendRegistry(fs: FileSystem, directory: string, before: number, after: number): void {
   const known = loadRegistry(fs, directory)
   if (known === undefined) return
@@ -113,14 +109,14 @@ export function extendRegistry(fs: FileSystem, directory: string, before: number
   publishFile(fs, directory, REGISTRY_FILE, encodeRegistry({ since, producers: known.producers }))
 }
 
-/** The file of a copy that has each partition up to `ends`: what is written to it from there on, a name may have written. */
+/** Encodes the registry for a copy whose partitions end at `ends`. Named producers may write to the copy from there on. */
 export function clampRegistry({ since, producers }: ProducerRegistry, ends: readonly number[]): Uint8Array {
   const clamp = (end: number, offset: number | null): number | null => (offset === null ? null : Math.min(end, offset))
   return encodeRegistry({ since: ends.map((end, partition) => clamp(end, since[partition] ?? null)), producers })
 }
 
 /**
- * The file for a topic that was copied from a cluster, which knows producers only by their ids. Any name may have written anywhere, with
+ * Encodes the registry for a topic copied from a cluster, which knows producers only by id. Any producer may have written anywhere, with
  * an epoch up to `epochMax`.
  */
 export function registryOfUnknownNames(partitions: number, epochMax: number): Uint8Array {
@@ -128,24 +124,20 @@ export function registryOfUnknownNames(partitions: number, epochMax: number): Ui
   return encodeRegistry({ since, producers: { [UNKNOWN_NAMES]: { id: 0, epoch: epochMax } } })
 }
 
-/** Throws `INVALID_ARGUMENT` unless it can name a producer. */
+/** Throws `INVALID_ARGUMENT` unless `name` is a valid `producerId`. */
 export function checkProducerName(name: unknown): asserts name is string {
   const bytes = typeof name === 'string' ? Buffer.from(name) : Buffer.alloc(0)
   if (bytes.length >= 1 && bytes.length <= PRODUCER_NAME_BYTES_MAX && bytes.toString() === name) return
-  throw new WalrusError(
-    'INVALID_ARGUMENT',
-    `a producerId has 1 to ${PRODUCER_NAME_BYTES_MAX} bytes of UTF-8, but ${shown(name)} was given; choose another one`,
-    { field: 'producerId' },
-  )
+  throw invalidOption('producerId', `a string of 1 to ${PRODUCER_NAME_BYTES_MAX} bytes of UTF-8`, name)
 }
 
-/** 52 bits of the name's digest. */
+/** Derives an id from 52 bits of the name's SHA-256. */
 export function producerIdOf(name: string): number {
   const digest = createHash('sha256').update(name).digest()
   return NAMED_PRODUCER_ID_MIN + digest.readUIntBE(0, 6) * 16 + (digest[6] & 15)
 }
 
-/** The next number that is free, where another name has that of this one. */
+/** Resolves id collisions by linear probing. */
 function newId(name: string, producers: Record<string, RegisteredProducer>): number {
   const taken = new Set(Object.values(producers).map(({ id }) => id))
   let low = producerIdOf(name) - NAMED_PRODUCER_ID_MIN

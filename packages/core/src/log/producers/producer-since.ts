@@ -10,11 +10,11 @@ import { loadState, writeState } from '../state-file.js'
 import { loadProducers } from './producer-file.js'
 import { loadRegistry } from './producer-registry.js'
 
-// The offset from which idempotent producers may have written in a partition. To know how far they came, all batches from
-// there on must be known. `producers.json` has it for a topic's partitions, as names are opened. `partition.state`
-// has an offset before which everything is gone for good. The higher one counts.
+// Tracks the offset from which idempotent producers may have written to a partition. Rebuilding their state needs every batch from there
+// on. `producers.json` records this offset when a producer is opened, and `partition.state` records an offset below which the batches are
+// permanently lost. The higher of the two applies.
 
-/** `registered` is the registry's word; undefined: no name was ever opened for the partition. */
+/** `registered` comes from the registry, and is undefined if no producer was ever opened for the partition. */
 export function producersSince(
   registered: number | undefined,
   state: Pick<PartitionState, 'producersSince'>,
@@ -22,22 +22,21 @@ export function producersSince(
   return registered === undefined ? undefined : Math.max(registered, state.producersSince)
 }
 
-/** By the partition's files: no idempotent producer has written in it below that offset; undefined: none was opened there. */
+/** Reads the offset from the partition's files. Returns undefined if no idempotent producer was ever opened for it. */
 export function loadProducersSince(fs: FileSystem, directory: string): number | undefined {
   try {
     const registered = loadRegistry(fs, path.dirname(directory))?.since[Number(path.basename(directory))] ?? undefined
     return registered === undefined ? undefined : producersSince(registered, loadState(fs, directory))
   } catch (error) {
-    // What cannot be read may say that everything is needed.
+    // If a file is unreadable, assume that every batch is needed.
     if (error instanceof WalrusError) return 0
     throw error
   }
 }
 
 /**
- * If only the first offset is left of a partition, or the mode continues without lost records, the next open must not
- * ask for them again. So names count as having written from here on only. That is durable before anything is
- * appended. Returns the offset that holds now.
+ * If recovery continued without the producers' state, durably advances `producersSince` to the first remaining segment, so that the next
+ * open does not require the lost records. Call it before any append. Returns the resulting offset.
  */
 export function settleProducersSince(
   fs: FileSystem,
@@ -47,16 +46,15 @@ export function settleProducersSince(
   isIncomplete: boolean,
 ): number | undefined {
   if (since === undefined || !isIncomplete) return since
-  const begin = recovered.forgotten[0] ?? recovered.bases[0] ?? recovered.offsetNext
+  const begin = recovered.trimmed[0] ?? recovered.bases[0] ?? recovered.offsetNext
   recovered.offsetFirst = Math.max(recovered.offsetFirst, begin)
   writeState(fs, directory, { offsetFirst: recovered.offsetFirst, producersSince: begin })
   return begin
 }
 
 /**
- * If nothing tells any more how far idempotent producers came, as after a repair, the next open does not ask for it: names
- * count as having written from the first segment on only. The partition must not be open. The segments from `baseLost`
- * on are about to be removed.
+ * If no producer snapshot survives, as after a repair, advances `producersSince` to the first segment, so that the next open does not
+ * require one. Segments from `baseLost` on are about to be removed. The partition must not be open.
  */
 export function giveUpProducers(fs: FileSystem, directory: string, baseLost = Number.POSITIVE_INFINITY): void {
   const since = loadProducersSince(fs, directory)

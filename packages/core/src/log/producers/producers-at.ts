@@ -12,8 +12,8 @@ import { loadProducers } from './producer-file.js'
 import { noteBatch } from './producer-recovery.js'
 
 /**
- * The epochs and sequences of a partition's producers after all batches that begin below `offset`, which are acknowledged. Undefined if
- * the files no longer reach back that far. Changes nothing, so it works beside a writer; throws `ENOENT` if that removes a segment meanwhile.
+ * The producers' epochs and sequences after all batches that begin below `offset`, which must be acknowledged. Returns undefined if the
+ * files no longer reach back that far. Read-only, so it is safe alongside a writer, but throws `ENOENT` if a segment is removed meanwhile.
  */
 export function producersAt(fs: FileSystem, directory: string, offset: number): StoredProducer[] | undefined {
   const { producersSince } = loadState(fs, directory)

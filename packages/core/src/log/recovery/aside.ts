@@ -3,7 +3,7 @@ import { copyFile } from '../../storage/copy-file.js'
 import type { FileSystem } from '../../storage/file-system.js'
 import { removeAgain } from '../../storage/publish-file.js'
 
-/** Keeps files beside, under a name that ends in `.damaged-<time>`, and knows which. */
+/** Preserves damaged files under the suffix `.damaged-<time>`, and lists them in `files`. */
 export class Aside {
   readonly files: string[] = []
   readonly #fs: FileSystem
@@ -16,7 +16,7 @@ export class Aside {
     this.#suffix = freeSuffix(fs.list(directory), nowMs)
   }
 
-  /** Copies the file, if it is there and was not copied yet, and makes the copy durable. */
+  /** Makes a durable copy of the file, unless it is missing or was already copied. */
   copy(fileName: string): void {
     const from = path.join(this.#directory, fileName)
     const to = from + this.#suffix
@@ -24,7 +24,7 @@ export class Aside {
     try {
       copyFile(this.#fs, from, to)
     } catch (error) {
-      // A part of a file is useless, and may have taken the last room.
+      // A partial copy is useless, and may have used the last free space.
       removeAgain(this.#fs, to)
       throw error
     }
@@ -41,7 +41,7 @@ export class Aside {
   }
 }
 
-/** Nothing that was kept before is written over, whatever the clock says. */
+/** Picks an unused suffix, so that an earlier copy is never overwritten, even if the clock is wrong. */
 function freeSuffix(names: readonly string[], nowMs: number): string {
   for (let ms = nowMs; ; ms++) {
     const suffix = `.damaged-${ms}`

@@ -7,15 +7,15 @@ import { segmentFileName } from '../../segment/segment-name.js'
 import { Aside } from './aside.js'
 import { corrupt, dropFrom, type SegmentInHand, witnessBehind } from './recovered-segment.js'
 
-/** Cuts the segment at its damage, with all that follows it, or throws where the mode forbids it. */
+/** Truncates the segment at the damage and drops all later segments. Throws if the recovery mode forbids that. */
 export function cutTornTail(segment: SegmentInHand, scan: ScanResult): void {
-  const { mode, result, place, name, file } = segment
+  const { mode, result, ordinal, name, file } = segment
   const { position, offsetNext, damage, later } = scan
-  const behind = classifyDamage(offsetNext, later, witnessBehind(segment))
-  if (decideRecovery(mode, behind) !== 'cut') {
+  const kind = classifyDamage(offsetNext, later, witnessBehind(segment))
+  if (decideRecovery(mode, kind) !== 'cut') {
     const lost =
-      later.batchCount > 0 ? `, ${later.batchCount} whole batches follow from byte ${later.positionFirst}` : ''
-    const proof = behind === 'acknowledged' ? ', and the damaged records had been acknowledged' : ''
+      later.batchCount > 0 ? `, ${later.batchCount} intact batches follow from byte ${later.positionFirst}` : ''
+    const proof = kind === 'acknowledged' ? ', and the damaged records had been acknowledged' : ''
     throw corrupt(
       name,
       position,
@@ -23,17 +23,17 @@ export function cutTornTail(segment: SegmentInHand, scan: ScanResult): void {
       `is damaged at byte ${position} of ${file.size()} (offset ${offsetNext}, ${damage?.reason})${lost}${proof}`,
     )
   }
-  keepIfPrecious(segment, behind)
-  dropFrom(segment, place + 1)
+  preserveIfAcknowledged(segment, kind)
+  dropFrom(segment, ordinal + 1)
   result.cutBytes += Math.max(file.size() - position, 0)
   makeRaw(segment, position)
   segment.file.truncate(position)
 }
 
-/** Before mode `tail` cuts off what had been acknowledged. On a full disk there is no copy: the user's word counts more. */
-function keepIfPrecious(segment: SegmentInHand, behind: Behind): void {
+/** Copies the segment before mode `tail` truncates acknowledged records. A full disk skips the copy, since the user asked to truncate. */
+function preserveIfAcknowledged(segment: SegmentInHand, kind: Behind): void {
   const { options, result, base } = segment
-  segment.isPrecious ||= behind === 'acknowledged'
+  segment.isPrecious ||= kind === 'acknowledged'
   if (!segment.isPrecious || options.isKept) return
   const aside = new Aside(options.fs, options.directory, options.nowMs)
   try {
@@ -44,11 +44,11 @@ function keepIfPrecious(segment: SegmentInHand, behind: Behind): void {
   result.kept.push(...aside.files)
 }
 
-/** A compressed file or a stub is read as it is, but cannot be cut or gone on with: the raw one takes its place. */
+/** Replaces a compressed file or a stub with the raw segment, so that it can be truncated or appended to. */
 export function makeRaw(segment: SegmentInHand, rawBytes?: number): void {
   const { options, base, name, file } = segment
   if (!isImmutable(file)) return
-  // Windows replaces no open file. If the next steps fail, the caller closes it again, which does nothing.
+  // Windows cannot replace an open file. If a later step fails, the caller's second `close` is a no-op.
   file.close()
   inflateSegment(options.fs, options.directory, base, rawBytes)
   segment.file = options.fs.open(name, 'write')

@@ -6,19 +6,19 @@ import { contentEnd, findBatches, findSegmentId } from '../../segment/scan.js'
 import { loadIndex } from '../../segment/seal.js'
 import { corrupt, offsetBehind, type SegmentInHand, type SegmentToRead, witnessBehind } from './recovered-segment.js'
 
-/** What a disk writes whole or not at all. */
+/** The unit that a disk writes atomically. */
 const SECTOR_BYTES = 512
 
 /**
- * Decides about a segment without a sound header: undefined if its creation was torn, and it is to be removed; with
- * mode `skip`, how to read it without a header. Throws if the mode forbids both.
+ * Handles a segment without a valid header. Returns undefined if the segment should be removed, as after a torn creation. In mode
+ * `skip`, returns how to read it without the header. Throws if the mode allows neither.
  */
 export function decideHeaderless(segment: SegmentInHand): SegmentToRead | undefined {
   const { options, base, name, file } = segment
   const own = findBatches(file, undefined, base)
-  const behind = witnessBehind(segment)
+  const later = witnessBehind(segment)
   const isProven = hasFirstBatch(segment) || segment.offsetEnd > base
-  const kind: Behind = isProven ? 'acknowledged' : classifyDamage(base, own, behind)
+  const kind: Behind = isProven ? 'acknowledged' : classifyDamage(base, own, later)
   segment.isPrecious ||= kind === 'acknowledged'
   switch (decideRecovery(segment.mode, kind)) {
     case 'cut':
@@ -29,7 +29,7 @@ export function decideHeaderless(segment: SegmentInHand): SegmentToRead | undefi
       const { fs, directory } = options
       const index = unlessDamaged(true, () => loadIndex(fs, directory, base))
       const segmentId = index?.segmentId ?? findSegmentId(file, base)
-      // Nothing is whole and nothing says how much there was: no offset that it may have had comes a second time.
+      // With no intact batch and no known end, skip every offset that the file could have held, so that none is reused.
       if (segmentId === undefined && offsetBehind(segment) === undefined)
         segment.offsetEnd = base + recordsAtMost(segment)
       return withoutHeader(segment, segmentId ?? NO_SEGMENT_ID)
@@ -37,10 +37,10 @@ export function decideHeaderless(segment: SegmentInHand): SegmentToRead | undefi
   }
 }
 
-/** No segment has it. */
+/** No real segment has this id. */
 const NO_SEGMENT_ID = 0
 
-/** The segment as it is read where its header was given up. */
+/** Synthesizes a header, and a gap that covers it, for a segment whose own header is lost. */
 export function withoutHeader({ options, base }: SegmentInHand, segmentId: number): SegmentToRead {
   const header: SegmentHeader = {
     segmentId,
@@ -53,10 +53,7 @@ export function withoutHeader({ options, base }: SegmentInHand, segmentId: numbe
   return { header, gaps: [headerGap(base)] }
 }
 
-/**
- * A file without a header was being created when the power failed, unless there are signs of more, such as bytes in
- * the sector that the header shares with the first batch.
- */
+/** Whether the header's sector holds any bytes of a first batch. If so, the missing header is not just a torn creation. */
 function hasFirstBatch({ file }: SegmentInHand): boolean {
   const sector = new Uint8Array(SECTOR_BYTES)
   const length = file.read(sector, 0, sector.length, 0)

@@ -1,5 +1,5 @@
-// A topic that acknowledges without a sync may lose any unsynced page in a power failure, and keep later ones. Their stamps then
-// prove that the lost records were acknowledged, although the topic never promised to keep them.
+// On a topic that acknowledges without syncing, a power failure may lose any unsynced page and keep later ones. The later stamps then
+// show that the lost records were acknowledged, although the topic never guaranteed their durability.
 
 import path from 'node:path'
 import { isWalrusError } from '../../errors.js'
@@ -9,13 +9,13 @@ import { segmentFileName } from '../../segment/segment-name.js'
 import type { OpenFile } from '../../storage/file-system.js'
 import { type SegmentInHand, soundHeader } from './recovered-segment.js'
 
-/** What a disk writes whole or not at all. */
+/** The unit that a disk writes atomically. */
 const SECTOR_BYTES = 512
 
 /**
- * Whether `error`, with which mode `strict` has refused a segment without an index, is what a power failure leaves: the log was not
- * closed, nothing shows that the place was synced, and the damage is zeros up to the end of a sector, or the file's end.
- * After recovery `hasDropped` later segments, the last one is full, which only looks like a closed log.
+ * Whether a power failure explains `error`, with which mode `strict` rejected an unsealed segment. It does if the log was not closed,
+ * nothing shows that the position was synced, and the damage is zeros up to a sector boundary or the end of the file.
+ * If recovery `hasDropped` later segments, the last remaining one is full, which only looks like a clean close.
  */
 export function isLostPage(
   segment: SegmentInHand,
@@ -23,13 +23,13 @@ export function isLostPage(
   sealed: ReadonlySet<number>,
   hasDropped: boolean,
 ): boolean {
-  const { options, result, place, name, file } = segment
+  const { options, result, ordinal, name, file } = segment
   if (!options.mayBeUnsynced || segment.mode !== 'strict') return false
   if (!isWalrusError(error) || error.code !== 'SEGMENT_CORRUPT') return false
   const { offset = -1, position = 0 } = error
   if (offset < (options.acknowledged ?? 0)) return false
-  if (result.bases.slice(place).some((base) => sealed.has(base)) || (!hasDropped && wasClosed(segment))) return false
-  // The segment is whole, but ends before the next one begins.
+  if (result.bases.slice(ordinal).some((base) => sealed.has(base)) || (!hasDropped && wasClosed(segment))) return false
+  // The segment is intact, but ends before the next one begins.
   if (error.file !== name) return true
   const segmentId = soundHeader(segment)?.segmentId
   if (segmentId === undefined) return hasZerosToSectorEnd(file, 0, 1)
@@ -41,7 +41,7 @@ export function isLostPage(
   )
 }
 
-/** Closing gives back the zeros that the last segment has reserved, and a backup has none. */
+/** Closing releases the last segment's preallocated zeros. A backup has none either. */
 function wasClosed({ options: { fs, directory }, result: { bases } }: SegmentInHand): boolean {
   const file = fs.open(path.join(directory, segmentFileName(bases[bases.length - 1])), 'read')
   try {

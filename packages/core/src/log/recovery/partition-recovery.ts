@@ -56,9 +56,9 @@ import { forgetBefore, requireFirst, settleFirst } from './trimmed-segments.js'
 export type { RecoveredPartition, RecoveryOptions } from './recovered-segment.js'
 
 /**
- * Prepares a partition's directory for appending, and returns its state. Sealed segments are trusted by their index
- * (mode `strict` looks at the last one only). Segments without an index are read; the older ones are sealed, and the
- * last one stays open. Running it again, also after a crash in the middle, gives the same.
+ * Prepares a partition's directory for appending, and returns its state. Sealed segments are trusted based on their index
+ * (mode `strict` checks only the last one). Segments without an index are scanned; the older ones are then sealed, and the
+ * last one stays open. Idempotent, even after a crash partway through.
  */
 export function recoverPartition(options: RecoveryOptions): RecoveredPartition {
   settleTicket(options.fs, options.directory, options.mode)
@@ -74,12 +74,12 @@ export function recoverPartition(options: RecoveryOptions): RecoveredPartition {
       settleFirst(options, result)
       return result
     }
-    // Without what is dropped, another segment is the last, and less may be forgotten. As the next open does, so does this one.
+    // Dropping segments changes which one is last, and which count as trimmed. Run again, to get the same result as the next open would.
     result.open?.abandon()
   }
 }
 
-/** With mode `strict`, a log that ends before what is known to have been acknowledged is damaged, however whole it looks. */
+/** In mode `strict`, a log that ends before the known acknowledged offset is corrupt, even if it looks intact. */
 function requireEnd(options: RecoveryOptions, { bases, offsetNext, open }: RecoveredPartition): void {
   const { directory, mode, acknowledged = 0, acknowledgedFile } = options
   if (mode !== 'strict' || offsetNext >= acknowledged) return
@@ -88,7 +88,7 @@ function requireEnd(options: RecoveryOptions, { bases, offsetNext, open }: Recov
   throw corrupt(name, 0, offsetNext, endsEarly(offsetNext, acknowledged, acknowledgedFile))
 }
 
-/** Recovers what the directory holds, by the segments that are there at first. `hasDropped`: an earlier pass has removed later ones. */
+/** Runs one recovery pass. `hasDropped` is set if an earlier pass removed segments. */
 function recoverOnce(options: RecoveryOptions, hasDropped: boolean): RecoveredPartition {
   const { fs, directory } = options
   fs.makeDirectory(directory)
@@ -99,7 +99,7 @@ function recoverOnce(options: RecoveryOptions, hasDropped: boolean): RecoveredPa
   for (const base of basesWithSuffix(names, PRODUCERS_SUFFIX + TEMPORARY_SUFFIX)) {
     fs.remove(path.join(directory, producersFileName(base) + TEMPORARY_SUFFIX))
   }
-  // Of a partition in use, the reader pool may be writing it at this moment.
+  // If the partition is in use, the reader pool may be writing these files right now.
   for (const base of options.tidy ? basesWithSuffix(names, SEGMENT_SUFFIX + TEMPORARY_SUFFIX) : []) {
     fs.remove(path.join(directory, segmentFileName(base) + TEMPORARY_SUFFIX))
   }
@@ -112,26 +112,26 @@ function recoverOnce(options: RecoveryOptions, hasDropped: boolean): RecoveredPa
   if (options.tidy && names.includes(compaction)) fs.remove(path.join(directory, compaction))
   const bases = segmentBases(names)
   const sealed = new Set(basesWithSuffix(names, INDEX_SUFFIX))
-  const { offsetFirst, producersSince, forgotten } = forgetBefore(options, bases, sealed)
-  if (options.tidy !== false) requireFirst(options, forgotten[0] ?? bases[0], offsetFirst)
-  const isSegment = new Set([...forgotten, ...bases])
-  // What has no segment any more: an interrupted removal left it, and it is never read.
+  const { offsetFirst, producersSince, trimmed } = forgetBefore(options, bases, sealed)
+  if (options.tidy !== false) requireFirst(options, trimmed[0] ?? bases[0], offsetFirst)
+  const isSegment = new Set([...trimmed, ...bases])
+  // Remove the files that an interrupted removal left without a segment.
   for (const base of basesWithSuffix(names, GAPS_SUFFIX)) {
-    // Below the first segment, it is on its way out, maybe in another thread's hands at this moment.
-    const isMine = options.tidy || base >= (bases[0] ?? 0)
-    if (!isSegment.has(base) && isMine) removeIfThere(fs, path.join(directory, gapsFileName(base)))
+    // Another thread may be removing the files below the first segment right now.
+    const mayRemove = options.tidy || base >= (bases[0] ?? 0)
+    if (!isSegment.has(base) && mayRemove) removeIfThere(fs, path.join(directory, gapsFileName(base)))
   }
   for (const base of basesWithSuffix(names, PRODUCERS_SUFFIX)) {
-    // Below the first segment, it tells how far idempotent producers had come there.
-    const isLeft = base < (bases[0] ?? offsetFirst)
-    if (!isSegment.has(base) && !isLeft) removeIfThere(fs, path.join(directory, producersFileName(base)))
+    // A snapshot below the first segment holds the producers' state at the start of the log.
+    const isBeforeStart = base < (bases[0] ?? offsetFirst)
+    if (!isSegment.has(base) && !isBeforeStart) removeIfThere(fs, path.join(directory, producersFileName(base)))
   }
   const orphans = [...sealed].filter((base) => !isSegment.has(base))
   if (options.mode !== 'skip') dropOrphans(options, bases, orphans)
   const offsetEnd = options.mode === 'skip' ? Math.max(endOfOrphans(options, orphans), options.acknowledged ?? 0) : 0
   const result: RecoveredPartition = {
     bases,
-    forgotten,
+    trimmed,
     open: undefined,
     offsetFirst: Math.max(offsetFirst, bases[0] ?? 0),
     producersSince,
@@ -141,26 +141,26 @@ function recoverOnce(options: RecoveryOptions, hasDropped: boolean): RecoveredPa
     isShorter: false,
     kept: [],
   }
-  // Of a partition in use, what is sealed was looked at as it was opened, and may be rewritten at this moment.
+  // If the partition is in use, its sealed segments were checked at the first open, and may be being rewritten now.
   const mode = options.tidy === false ? 'strict' : options.mode
-  for (let place = firstToSee({ ...options, mode }, bases, sealed); place < bases.length; place++) {
-    const base = bases[place]
+  for (let ordinal = firstToCheck({ ...options, mode }, bases, sealed); ordinal < bases.length; ordinal++) {
+    const base = bases[ordinal]
     const name = path.join(directory, segmentFileName(base))
     const segment: SegmentInHand = {
       options,
-      mode: bases[place + 1] <= offsetFirst ? 'skip' : options.mode,
+      mode: bases[ordinal + 1] <= offsetFirst ? 'skip' : options.mode,
       result,
-      place,
+      ordinal,
       base,
       name,
       file: openSegmentFile(fs, name, 'write'),
       offsetEnd: 0,
       isPrecious: false,
     }
-    if (place === bases.length - 1) segment.offsetEnd = offsetEnd
+    if (ordinal === bases.length - 1) segment.offsetEnd = offsetEnd
     result.offsetNext = base
     try {
-      if (!sealed.has(base) || !takeSealed(segment)) recoverSegment(segment)
+      if (!sealed.has(base) || !acceptSealed(segment)) recoverSegment(segment)
     } catch (error) {
       if (!isLostPage(segment, error, sealed, hasDropped)) throw error
       segment.mode = 'tail'
@@ -169,11 +169,11 @@ function recoverOnce(options: RecoveryOptions, hasDropped: boolean): RecoveredPa
       if (result.open === undefined) segment.file.close()
     }
   }
-  // What an orphan says is written down in a gap by now, unless there is no segment that could have one.
+  // The orphans' offsets are now recorded as gaps, provided that a segment exists to hold them.
   if (options.mode === 'skip' && bases.length > 0) dropOrphans(options, bases, orphans)
-  // Without any segment there is none to have a gap either: the log begins where it continues.
+  // With no segment to hold a gap, move the first offset up to the next offset.
   if (bases.length === 0 && result.offsetNext > result.offsetFirst) beginAt(options, result)
-  // Also without any segment: an earlier process may have removed the last ones, and died before that was durable.
+  // Sync even with no segments: an earlier process may have removed the last ones and crashed before the removal was durable.
   if (result.open === undefined) fs.syncDirectory(directory)
   return result
 }
@@ -186,29 +186,29 @@ function beginAt({ fs, directory, tidy }: RecoveryOptions, result: RecoveredPart
 const COMPANION_BEING_WRITTEN = new RegExp(`^\\d{20}(\\${INDEX_SUFFIX}|\\${GAPS_SUFFIX})\\${TEMPORARY_SUFFIX}$`)
 
 /**
- * The last sealed segment before the first unsealed one, or an earlier one if the known-good point lies there. Modes
- * that mend look at all segments, because a later strict open may look at an earlier one.
+ * Starts at the sealed segment before the first unsealed one, or at the known-good point if that is earlier. The repairing modes
+ * check all segments, because a later strict open may check an earlier one.
  */
-function firstToSee({ mode, knownGood }: RecoveryOptions, bases: number[], sealed: Set<number>): number {
+function firstToCheck({ mode, knownGood }: RecoveryOptions, bases: number[], sealed: Set<number>): number {
   if (mode !== 'strict' && knownGood === undefined) return 0
   const unsealed = bases.findIndex((base) => !sealed.has(base))
-  const place = (unsealed === -1 ? bases.length : unsealed) - 1
+  const ordinal = (unsealed === -1 ? bases.length : unsealed) - 1
   const known = knownGood ? bases.findIndex((base) => base >= knownGood.baseOffset) : -1
-  return Math.max(known === -1 ? place : Math.min(place, known), 0)
+  return Math.max(known === -1 ? ordinal : Math.min(ordinal, known), 0)
 }
 
-/** An index without its segment must not speak for a later segment of that name. */
+/** Removes indexes that have no segment, so that they cannot be applied to a later segment with the same name. */
 function dropOrphans({ fs, directory, mode }: RecoveryOptions, bases: number[], orphans: number[]): void {
   for (const base of orphans) {
     const name = path.join(directory, segmentFileName(base))
-    // Below the first segment, it is what an interrupted trim left.
+    // An orphan below the first segment was left by an interrupted trim.
     const isTrimmed = bases.length > 0 && base < bases[0]
     if (mode === 'strict' && !isTrimmed) throw corrupt(name, 0, base, 'is missing, but its index exists')
     fs.remove(path.join(directory, indexFileName(base)))
   }
 }
 
-/** Where the records end that the indexes of missing segments tell of. */
+/** The highest end offset in the indexes of missing segments. */
 function endOfOrphans({ fs, directory }: RecoveryOptions, orphans: number[]): number {
   const ends = orphans.map((base) => {
     const index = unlessDamaged(true, () => loadIndex(fs, directory, base))
@@ -217,31 +217,31 @@ function endOfOrphans({ fs, directory }: RecoveryOptions, orphans: number[]): nu
   return Math.max(0, ...ends)
 }
 
-/** Takes a segment by its index. Returns false where that is damaged and the mode lets it be rebuilt. */
-function takeSealed(segment: SegmentInHand): boolean {
+/** Validates a sealed segment against its index. Returns false if it must be rescanned and the mode allows that. */
+function acceptSealed(segment: SegmentInHand): boolean {
   const { options, mode, result, base, name } = segment
   const { fs, directory, knownGood } = options
-  const sound = soundHeader(segment)
+  const validHeader = soundHeader(segment)
   let index: SegmentIndex | undefined
   try {
     index = loadIndex(fs, directory, base)!
-    const read = toRead(segment, sound, false)
+    const read = toRead(segment, validHeader, false)
     if (read === undefined) throw corrupt(name, 0, base, 'has no valid segment header')
     checkSealed(segment, index, read.header)
     if (knownGood !== undefined && knownGood.baseOffset <= base) visitSealed(segment, index, read.gaps)
     result.offsetNext = base + index.recordCount
     result.epochLast = Math.max(result.epochLast, index.epochLast)
-    if (options.suspects?.has(base)) throw corrupt(name, 0, base, 'is to be read')
-    // What is missing behind it goes down in its gaps.
-    const behind = offsetBehind(segment)
-    if (mode === 'skip' && behind !== undefined && behind > result.offsetNext) return false
+    if (options.suspects?.has(base)) throw corrupt(name, 0, base, 'must be rescanned')
+    // Rescan the segment, to record the offsets missing after it as a gap.
+    const knownEnd = offsetBehind(segment)
+    if (mode === 'skip' && knownEnd !== undefined && knownEnd > result.offsetNext) return false
   } catch (error) {
     if (mode === 'strict' || !(isWalrusError(error) && error.code === 'SEGMENT_CORRUPT')) throw error
     if (mode === 'tail') {
       segment.isPrecious = true
       fs.remove(path.join(directory, indexFileName(base)))
       fs.syncDirectory(directory)
-    } else if (index?.baseOffset === base && (sound === undefined || sound.segmentId === index.segmentId)) {
+    } else if (index?.baseOffset === base && (validHeader === undefined || validHeader.segmentId === index.segmentId)) {
       segment.offsetEnd = Math.max(segment.offsetEnd, base + index.recordCount)
     }
     return false
@@ -250,7 +250,7 @@ function takeSealed(segment: SegmentInHand): boolean {
   return true
 }
 
-/** How the segment is read; undefined where its header is neither sound nor given up. */
+/** Returns the segment's header and gaps, or undefined if its header is invalid and not recorded as lost. */
 function toRead(
   segment: SegmentInHand,
   header: SegmentHeader | undefined,
@@ -262,11 +262,11 @@ function toRead(
     if (known === undefined || !isHeaderGivenUp(known.gaps)) return undefined
     return { ...withoutHeader(segment, known.segmentId), gaps: known.gaps }
   }
-  // Gaps of another segment of that name are not this one's.
+  // Ignore the gaps of an earlier segment with the same name.
   return { header, gaps: known?.segmentId === header.segmentId ? known.gaps : [] }
 }
 
-/** That index and segment speak of the same bytes. The bytes themselves are checked when they are read. */
+/** Checks that the index matches the segment. The batches themselves are verified when they are read. */
 function checkSealed({ name, base, file }: SegmentInHand, index: SegmentIndex, header: SegmentHeader): void {
   const { segmentId, baseOffset, dataBytes, recordCount } = index
   if (segmentId !== header.segmentId || baseOffset !== base || index.generation !== header.generation)
@@ -275,15 +275,15 @@ function checkSealed({ name, base, file }: SegmentInHand, index: SegmentIndex, h
   const offset = base + recordCount
   if (size < dataBytes) throw corrupt(name, size, offset, `ends at byte ${size}, its index says ${dataBytes}`)
   if (size === dataBytes) return
-  // The seal's truncation may not have reached the disk; then what is behind is the reserve, which is zeros.
-  const behind = scanSegment({ file, segmentId, position: dataBytes, offset })
-  if (behind.position !== dataBytes || behind.damage !== undefined || isImmutable(file)) {
+  // The seal's truncation may not have reached the disk, in which case only preallocated zeros follow.
+  const excess = scanSegment({ file, segmentId, position: dataBytes, offset })
+  if (excess.position !== dataBytes || excess.damage !== undefined || isImmutable(file)) {
     throw corrupt(name, dataBytes, offset, `continues past byte ${dataBytes}, where its index says it ends`)
   }
   file.truncate(dataBytes)
 }
 
-/** Shows the caller what lies behind the known-good point in a segment that was sealed since. */
+/** Calls `onBatch` for the batches after the known-good point, in a segment that has since been sealed. */
 function visitSealed(
   { options, name, base, file }: SegmentInHand,
   index: SegmentIndex,
@@ -296,12 +296,12 @@ function visitSealed(
   if (scan.position !== dataBytes) throw corrupt(name, scan.position, scan.offsetNext, 'is damaged after it was sealed')
 }
 
-/** Reads a segment without index, and seals it or continues in it. */
+/** Scans a segment that has no usable index, then seals it or reopens it for appending. */
 function recoverSegment(segment: SegmentInHand): void {
-  const { options, mode, result, place, base, name, file } = segment
+  const { options, mode, result, ordinal, base, name, file } = segment
   const read = toRead(segment, soundHeader(segment), mode !== 'strict') ?? decideHeaderless(segment)
   if (read === undefined) {
-    dropFrom(segment, place)
+    dropFrom(segment, ordinal)
     return
   }
   const { header } = read
@@ -327,7 +327,7 @@ function recoverSegment(segment: SegmentInHand): void {
       options.onBatch?.(region, at, position)
     },
   })
-  requireStubWhole(segment, scan, read.gaps)
+  requireStubIntact(segment, scan, read.gaps)
   result.offsetNext = scan.offsetNext
   const gaps = [...read.gaps.filter(({ positionFrom }) => positionFrom < from), ...scan.gaps]
   const lost = mode === 'skip' ? gapAtEnd(segment, scan) : undefined
@@ -337,13 +337,13 @@ function recoverSegment(segment: SegmentInHand): void {
   const dataBytes = lost?.positionTo ?? scan.position
   const isFull = joinNext(segment) || hasProducers(segment)
   if (gaps.length > 0 && result.offsetNext === base && !isFull) {
-    // Nothing is left of it but what is given up, without a record among it.
-    dropFrom(segment, place)
+    // The segment has only lost bytes, and spans no offsets.
+    dropFrom(segment, ordinal)
     return
   }
   if (gaps.length === 0 && !isFull) makeRaw(segment)
   rewriteUnproven(segment, unproven.position ?? dataBytes, dataBytes)
-  writeDownGaps(segment, { segmentId: header.segmentId, baseOffset: base, gaps })
+  saveGaps(segment, { segmentId: header.segmentId, baseOffset: base, gaps })
   segment.file.sync()
   const { segmentId, generation } = header
   const rolled = {
@@ -356,13 +356,13 @@ function recoverSegment(segment: SegmentInHand): void {
   }
   const { fs, directory, nowMs } = options
   if (gaps.length > 0) sealSegment(fs, directory, { ...rolled, index: indexOverGaps(segment, rolled, gaps) }, nowMs)
-  // Without room for its index it is read again at the next open.
+  // If the disk has no room for the index, the next open scans the segment again.
   else if (isFull) sealIfRoom(fs, directory, { ...rolled, index: builder?.finish(rolled) }, nowMs)
   else resume(segment, header, builder, scan)
 }
 
-/** Damage in an object is no torn write, and the object can be restored: no mode cuts a stub or gives up its records. */
-function requireStubWhole({ file, name }: SegmentInHand, scan: ScanResult, known: readonly SegmentGap[]): void {
+/** Damage in an object is never a torn write, and the object can be restored, so no mode truncates a stub or skips its records. */
+function requireStubIntact({ file, name }: SegmentInHand, scan: ScanResult, known: readonly SegmentGap[]): void {
   if (file.stub === undefined) return
   const lost = scan.gaps.find((gap) => !known.some(({ positionFrom }) => positionFrom === gap.positionFrom))
   if (lost === undefined && scan.damage === undefined) return
@@ -372,24 +372,24 @@ function requireStubWhole({ file, name }: SegmentInHand, scan: ScanResult, known
 }
 
 /**
- * Whether the segment has its file of producers. Then it was full, and its seal was interrupted or its index lost. It is
- * sealed again, because that file would say nothing of it any more once it had taken writes.
+ * Whether the segment has a producer snapshot. If so, it was full, and its seal was interrupted or its index lost. It must be
+ * sealed again, because further writes would invalidate the snapshot.
  */
 function hasProducers({ options: { fs, directory }, base, result: { offsetNext } }: SegmentInHand): boolean {
   return loadProducers(fs, directory, offsetNext, base) !== undefined
 }
 
-/** What nothing proves to have been synced is written once more, the header with it: see `rewrite`. */
+/** Rewrites the header and all bytes that are not known to be synced. See `rewrite`. */
 function rewriteUnproven({ file }: SegmentInHand, position: number, dataBytes: number): void {
-  // It was synced and read back before it had its name.
+  // An immutable file was synced and verified before it was renamed into place.
   if (isImmutable(file)) return
   rewrite(file, 0, Math.min(SEGMENT_HEADER_BYTES, dataBytes))
   rewrite(file, position, dataBytes)
-  // So with its length: where a truncation was not synced, what was cut off could come back. A header that is given up counts.
+  // Set the length again too, since an unsynced truncation could be undone. The length includes the header, even if that is lost.
   file.truncate(Math.max(file.size(), dataBytes))
 }
 
-/** With mode `skip`: what the segment has lost at its end, by what comes behind it. Undefined: nothing. */
+/** In mode `skip`, returns the range lost at the segment's end, if any, judging by what follows it. */
 function gapAtEnd(segment: SegmentInHand, { position, offsetNext, damage }: ScanResult): SegmentGap | undefined {
   const { file } = segment
   const offsetTo = offsetBehind(segment) ?? offsetNext
@@ -401,19 +401,19 @@ function gapAtEnd(segment: SegmentInHand, { position, offsetNext, damage }: Scan
   return { positionFrom: position, positionTo, offsetFrom: offsetNext, offsetTo: Math.max(offsetTo, offsetNext) }
 }
 
-/** Before the seal, so that a reader that finds the segment sealed finds its gaps as well. */
-function writeDownGaps({ options: { fs, directory }, base }: SegmentInHand, gaps: SegmentGaps): void {
-  const isThere = fs.exists(path.join(directory, gapsFileName(base)))
+/** Runs before the seal, so that a reader that finds the segment sealed also finds its gaps. */
+function saveGaps({ options: { fs, directory }, base }: SegmentInHand, gaps: SegmentGaps): void {
+  const exists = fs.exists(path.join(directory, gapsFileName(base)))
   if (gaps.gaps.length > 0) {
-    const known = isThere ? unlessDamaged(true, () => loadGaps(fs, directory, base)) : undefined
+    const known = exists ? unlessDamaged(true, () => loadGaps(fs, directory, base)) : undefined
     if (JSON.stringify(known) !== JSON.stringify(gaps)) publishGaps(fs, directory, gaps)
-  } else if (isThere) {
+  } else if (exists) {
     fs.remove(path.join(directory, gapsFileName(base)))
     fs.syncDirectory(directory)
   }
 }
 
-/** The index of a segment with gaps counts the offsets that it spans; batches and digest are those that are there. */
+/** Builds the index of a segment with gaps. Its record count spans the gaps, but its batch count and digest cover only surviving batches. */
 function indexOverGaps(
   { file, base, result }: SegmentInHand,
   rolled: SealedSegment,
@@ -435,7 +435,7 @@ function resume(
   const { fs, directory } = options
   const index = path.join(directory, indexFileName(base))
   if (fs.exists(index)) fs.remove(index)
-  // Where its end was cut, what is written now may come to the same end, of which the file would then speak again.
+  // After a truncation, new writes could reach the same end offset, and the stale snapshot would then look valid.
   const producers = path.join(directory, producersFileName(base))
   if (fs.exists(producers)) fs.remove(producers)
   fs.syncDirectory(directory)
@@ -444,22 +444,22 @@ function resume(
 }
 
 /**
- * Whether the next segment begins where this one ends. If the end of this one was lost, the later segments are
- * dropped, or this throws if the mode forbids it. Also false for the last segment.
+ * Whether a next segment exists and begins where this one ends. If this segment's end was lost, drops the later segments, or throws
+ * if the mode forbids that.
  */
 function joinNext(segment: SegmentInHand): boolean {
-  const { options, mode, result, place } = segment
+  const { options, mode, result, ordinal } = segment
   const { offsetNext } = result
-  const next = result.bases[place + 1]
+  const next = result.bases[ordinal + 1]
   if (next === undefined) return false
   if (next === offsetNext) return true
   const name = path.join(options.directory, segmentFileName(next))
   if (next < offsetNext) throw misplaced(name, next, `begins inside the segment before it, which ends at ${offsetNext}`)
-  const behind = classifyDamage(offsetNext, witnessBehind(segment))
-  if (decideRecovery(mode, behind) !== 'cut') {
+  const kind = classifyDamage(offsetNext, witnessBehind(segment))
+  if (decideRecovery(mode, kind) !== 'cut') {
     throw corrupt(name, 0, offsetNext, `begins with offset ${next}, ${offsetNext} expected`)
   }
-  segment.isPrecious ||= behind === 'acknowledged'
-  dropFrom(segment, place + 1)
+  segment.isPrecious ||= kind === 'acknowledged'
+  dropFrom(segment, ordinal + 1)
   return false
 }

@@ -6,17 +6,17 @@ import { ticketIfReadable } from '../wal/wal-replay.js'
 import { Aside } from './aside.js'
 
 /**
- * Takes a partition's damaged files out of the way, because another copy has their records: they stay beside, each under a name that
- * ends in `.damaged-<time>`, and the partition begins without a record, at offset 0. No open log may hold the directory.
+ * Renames a damaged partition's files with the suffix `.damaged-<time>`, and restarts it empty at offset 0. Use it when another replica
+ * has the records. The partition must not be open.
  *
- * `epochFenced` is durable before any of them goes. The last one goes first: what is left after a failure is the beginning of the log, or
- * still damaged, and then this can be run again. The directory is synced with the first records that come.
+ * `epochFenced` is made durable first. Files are moved from last to first, so a failure leaves either a prefix of the log, or a log
+ * that is still damaged and can be put aside again. The directory is synced with the first new records.
  */
 export function putAside(fs: FileSystem, directory: string, epochFenced: number, nowMs: number): void {
-  const state = soundState(fs, directory)
+  const state = loadStateOrDefault(fs, directory)
   const fenced = Math.max(epochFenced, state.epochFenced)
   const held = ticketIfReadable(fs, directory)
-  // The ticket stays as long as the segments do: it may be the only sign that they are incomplete.
+  // Keep the ticket as long as the segments remain, since it may be the only sign that they are incomplete.
   const ticket = held?.isCurrent ? held.ticket : 0
   publishState(fs, directory, { ...state, offsetFirst: 0, producersSince: 0, epochFenced: fenced, ticket })
   const aside = new Aside(fs, directory, nowMs)
@@ -27,7 +27,7 @@ export function putAside(fs: FileSystem, directory: string, epochFenced: number,
   clearTicket(fs, directory)
 }
 
-function soundState(fs: FileSystem, directory: string): PartitionState {
+function loadStateOrDefault(fs: FileSystem, directory: string): PartitionState {
   try {
     return loadState(fs, directory)
   } catch (error) {

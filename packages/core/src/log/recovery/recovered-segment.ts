@@ -22,7 +22,7 @@ import { removeSegments } from '../cut-partition.js'
 import type { KnownGood } from '../known-good.js'
 import { Aside } from './aside.js'
 
-// What the parts of a partition's recovery hand to one another.
+// Types and helpers shared by the steps of partition recovery.
 
 export interface RecoveryOptions {
   fs: FileSystem
@@ -32,76 +32,76 @@ export interface RecoveryOptions {
   segmentBytes: number
   nowMs: number
   knownGood?: KnownGood
-  /** Nothing else works on the directory: of what an interrupted forgetting left, all but segments is taken away. */
+  /** Whether recovery has exclusive access to the directory. If so, it also removes the leftovers of an interrupted trim, except segments. */
   tidy?: boolean
-  /** A sync of the partition has failed in this process: what stamps know as acknowledged may be in the system's memory alone. */
+  /** Whether a sync has failed in this process. Records stamped as acknowledged may then exist only in the page cache. */
   hasSyncFailed?: boolean
-  /** Records below it are known to have been acknowledged and synced: where they are missing, that is damage. */
+  /** Records below this offset are known to be acknowledged and synced, so their absence is corruption. */
   acknowledged?: number
-  /** The topic acknowledges without a sync, so mode `strict` cuts at pages that a power failure has lost: see `lost-pages.ts`. */
+  /** Whether the topic acknowledges without syncing. Mode `strict` then truncates at pages lost in a power failure: see `lost-pages.ts`. */
   mayBeUnsynced?: boolean
-  /** The file that says so: the namespace's, if it is left out. */
+  /** The source of `acknowledged`, for error messages. Defaults to the namespace's watermarks file. */
   acknowledgedFile?: string
-  /** What mode `tail` will cut off is kept beside already. */
+  /** Whether the data that mode `tail` will truncate has already been preserved. */
   isKept?: boolean
-  /** Base offsets of sealed segments that are read in spite of their index, which is then rebuilt. */
+  /** The base offsets of sealed segments to rescan and reindex, even though they have an index. */
   suspects?: ReadonlySet<number>
-  /** Called for each whole batch found behind the known-good point, in order; where segments had to be dropped, once more from the first one on. */
+  /** Called in order for each intact batch after the known-good point. If segments are dropped, the calls restart from the first batch. */
   onBatch?: (region: Region, at: number, position: number) => void
 }
 
 export interface RecoveredPartition {
   /** Base offsets of all segments, ascending, the open one included. */
   bases: number[]
-  /** Those of sealed segments before them that are forgotten and still in the directory. */
-  forgotten: number[]
-  /** Undefined: there is none to continue with, the next segment begins at `offsetNext`. */
+  /** The base offsets of earlier segments that are trimmed but not yet removed. */
+  trimmed: number[]
+  /** Undefined if no segment can be appended to. The next one then begins at `offsetNext`. */
   open: OpenSegment | undefined
   /** First offset that exists. */
   offsetFirst: number
-  /** By `partition.state`: no idempotent producer has written below it. */
+  /** From `partition.state`. No idempotent producer has written below this offset. */
   producersSince: number
   offsetNext: number
   /** Lease epoch of the last batch or segment; a new leader's is higher. */
   epochLast: number
   /** Bytes that were cut from torn tails. */
   cutBytes: number
-  /** Whole segments were dropped from its end. */
+  /** Whether entire segments were dropped from the end. */
   isShorter: boolean
-  /** Files that were kept beside, since mode `tail` cut off what had been acknowledged. */
+  /** The files preserved because mode `tail` truncated acknowledged records. */
   kept: string[]
 }
 
-/** One segment in recovery's hands. `place` is its index in `result.bases`. */
+/** A segment under recovery. `ordinal` is its index in `result.bases`. */
 export interface SegmentInHand {
   options: RecoveryOptions
-  /** The user's word on what may be given up of it; `skip` where all of it is forgotten, because nothing is lost then. */
+  /** The user's recovery mode, or `skip` if the segment is entirely trimmed, since nothing can be lost then. */
   mode: RecoveryMode
   result: RecoveredPartition
-  place: number
+  ordinal: number
   base: number
   name: string
   file: OpenFile
-  /** With mode `skip`: something says that the segment's records went on up to here. */
+  /** In mode `skip`, the offset that the segment is known to have reached. */
   offsetEnd: number
-  /** What is cut off here had been acknowledged, or sealed: it is kept beside. */
+  /** Whether the data to be truncated was acknowledged or sealed, and must therefore be preserved in a copy. */
   isPrecious: boolean
 }
 
-/** Whose batches the segment's file is read for, and what is leapt over. */
+/** The header that the segment's batches must match, and the gaps to skip. */
 export interface SegmentToRead {
   header: SegmentHeader
   gaps: readonly SegmentGap[]
 }
 
-/** Where the next segment begins, or an index says that it would. Undefined: nothing is known to follow. */
-export function offsetBehind({ result, place, offsetEnd, base }: SegmentInHand): number | undefined {
-  return result.bases[place + 1] ?? (offsetEnd > base ? offsetEnd : undefined)
+/** The segment's end offset, according to the next segment or an index. Undefined if it is unknown. */
+export function offsetBehind({ result, ordinal, offsetEnd, base }: SegmentInHand): number | undefined {
+  return result.bases[ordinal + 1] ?? (offsetEnd > base ? offsetEnd : undefined)
 }
 
 /**
- * The segment's header; undefined where there is none. A file that is another segment's by its header is refused in every
- * mode: no recovery may remove it.
+ * Returns the segment's header, or undefined if it is invalid. Throws in every mode if the header belongs to another segment,
+ * because recovery must never remove such a file.
  */
 export function soundHeader({
   options,
@@ -117,17 +117,16 @@ export function soundHeader({
   return header
 }
 
-/** A segment among its partition's. */
 export interface InRow {
   options: Pick<RecoveryOptions, 'fs' | 'directory' | 'partition' | 'acknowledged'>
   result: Pick<RecoveredPartition, 'bases'>
-  place: number
+  ordinal: number
 }
 
-/** What the segments behind this one say: their whole batches, and what any of those or their headers knew. */
-export function witnessBehind({ options, result, place }: InRow): Witness {
+/** Scans the later segments for their number of intact batches, and the highest acknowledged offset in their stamps and headers. */
+export function witnessBehind({ options, result, ordinal }: InRow): Witness {
   const witness = { batchCount: 0, acknowledgedOffset: options.acknowledged ?? 0 }
-  for (const base of result.bases.slice(place + 1)) {
+  for (const base of result.bases.slice(ordinal + 1)) {
     const name = path.join(options.directory, segmentFileName(base))
     const file = openSegmentFile(options.fs, name, 'read')
     try {
@@ -144,13 +143,12 @@ export function witnessBehind({ options, result, place }: InRow): Witness {
 }
 
 /**
- * Segments after a cut were never acknowledged, or the user gave them up. They are removed, because their offsets
- * would otherwise come twice. Acknowledged ones are kept under another name. The last segment goes first, so that the
- * log stays a prefix.
+ * Drops the segments from `ordinal` on, whose offsets would otherwise occur twice. Either they were never acknowledged, or the user
+ * accepted their loss. Acknowledged ones are renamed instead of removed. Works from last to first, so that the log stays a prefix.
  */
-export function dropFrom({ options, result, isPrecious }: SegmentInHand, place: number): void {
+export function dropFrom({ options, result, isPrecious }: SegmentInHand, ordinal: number): void {
   const { fs, directory, nowMs, isKept = false } = options
-  const dropped = result.bases.splice(place)
+  const dropped = result.bases.splice(ordinal)
   if (dropped.length > 0) result.isShorter = true
   if (!isPrecious || isKept) return removeSegments(fs, directory, dropped)
   const aside = new Aside(fs, directory, nowMs)

@@ -11,7 +11,7 @@ import { removeOldest } from '../retention/trim.js'
 import { loadState, STATE_FILE, writeState } from '../state-file.js'
 import { corrupt, type RecoveredPartition } from './recovered-segment.js'
 
-interface Place {
+interface Context {
   fs: FileSystem
   directory: string
   mode: 'strict' | 'tail' | 'skip'
@@ -21,29 +21,29 @@ interface Place {
 
 /** Removes trimmed segments from `bases` and `sealed`. Which files may be deleted is decided when producers are recovered. */
 export function forgetBefore(
-  place: Place,
+  context: Context,
   bases: number[],
   sealed: Set<number>,
-): PartitionBegin & { forgotten: number[] } {
-  const { offsetFirst, producersSince } = soundState(place)
+): PartitionBegin & { trimmed: number[] } {
+  const { offsetFirst, producersSince } = loadOrResetState(context)
   const last = bases.at(-1)
   const isLastOpen = last !== undefined && !sealed.has(last)
   const forgettable = countForgettable(bases, isLastOpen ? last : Number.POSITIVE_INFINITY)
   // A segment that needs repair is read even if its records are trimmed.
-  const suspect = bases.findIndex((base) => place.suspects?.has(base))
+  const suspect = bases.findIndex((base) => context.suspects?.has(base))
   const count = countForgotten(bases, suspect === -1 ? forgettable : Math.min(forgettable, suspect), offsetFirst)
-  const forgotten = bases.splice(0, count)
+  const trimmed = bases.splice(0, count)
   // An index below the first segment is being removed, perhaps by another thread right now.
   for (const base of sealed)
-    if (forgotten.includes(base) || (!place.tidy && base < (bases[0] ?? 0))) sealed.delete(base)
-  return { offsetFirst, producersSince, forgotten }
+    if (trimmed.includes(base) || (!context.tidy && base < (bases[0] ?? 0))) sealed.delete(base)
+  return { offsetFirst, producersSince, trimmed }
 }
 
 /**
- * The new first offset is in the state file before earlier segments are removed. So a log that begins later has lost
- * its first segments. If it is opened anyway, its actual start becomes the first offset.
+ * A trim records the new first offset before it removes segments, so a log that begins later has lost segments. Mode `strict` throws.
+ * The other modes make the actual start the first offset.
  */
-export function requireFirst({ fs, directory, mode }: Place, base: number | undefined, offsetFirst: number): void {
+export function requireFirst({ fs, directory, mode }: Context, base: number | undefined, offsetFirst: number): void {
   if (base === undefined || base <= offsetFirst || !fs.exists(path.join(directory, STATE_FILE))) return
   if (mode !== 'strict') return writeState(fs, directory, { offsetFirst: base })
   const name = path.join(directory, segmentFileName(base))
@@ -56,30 +56,30 @@ export function requireFirst({ fs, directory, mode }: Place, base: number | unde
 }
 
 /**
- * After a loss of power, a log that was not synced may end before its first offset. Then the first offset moves back,
- * durably, because the next open would otherwise trim the records that are appended now.
+ * After a power failure, an unsynced log may end before its first offset. This durably moves the first offset back,
+ * because the next open would otherwise trim the records that are appended now.
  */
-export function settleFirst(place: Place, result: PartitionBegin & { offsetNext: number }): void {
+export function settleFirst(context: Context, result: PartitionBegin & { offsetNext: number }): void {
   if (result.offsetFirst <= result.offsetNext) return
   result.offsetFirst = result.offsetNext
   result.producersSince = Math.min(result.producersSince, result.offsetFirst)
-  if (!place.tidy) return
-  writeState(place.fs, place.directory, { offsetFirst: result.offsetFirst })
+  if (!context.tidy) return
+  writeState(context.fs, context.directory, { offsetFirst: result.offsetFirst })
 }
 
 /** Removes segments trimmed before this open, unless they are the only source of the idempotent producers' sequences. */
 export function finishForgetting(
   fs: FileSystem,
   directory: string,
-  { bases, forgotten }: RecoveredPartition,
+  { bases, trimmed }: RecoveredPartition,
   producersSince: number | undefined,
 ): void {
-  if (forgotten.length === 0) return
-  const count = countDispensable(fs, directory, [...forgotten, ...bases], forgotten.length, producersSince)
-  removeOldest(fs, directory, forgotten.slice(0, count))
+  if (trimmed.length === 0) return
+  const count = countDispensable(fs, directory, [...trimmed, ...bases], trimmed.length, producersSince)
+  removeOldest(fs, directory, trimmed.slice(0, count))
 }
 
-function soundState({ fs, directory, mode, tidy }: Place): PartitionBegin {
+function loadOrResetState({ fs, directory, mode, tidy }: Context): PartitionBegin {
   try {
     return loadState(fs, directory)
   } catch (error) {

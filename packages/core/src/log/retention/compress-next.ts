@@ -5,18 +5,18 @@ import type { FileSystem } from '../../storage/file-system.js'
 import { rewritableBases } from './trim.js'
 
 export interface CompressStep {
-  /** All segments below this base offset have been looked at: they are compressed, or never will be. */
+  /** All segments below this base offset are either compressed or permanently skipped. */
   done: number
-  /** Whether there may be more to do now, and not only after the next seal. */
+  /** Whether more work may remain before the next seal. */
   isMore: boolean
-  /** Why the segment before `done` was left as it was. */
+  /** Why the last segment before `done` could not be compressed. */
   error?: WalrusError
 }
 
 /**
- * Compresses the first raw segment from `done` on that the writer no longer needs (see `countRemovable`). One segment
- * in each call, so that other work comes in between. Nothing else may remove segments meanwhile. If the system fails,
- * it throws, and nothing has changed.
+ * Compresses the first raw segment at or after `done` that the writer no longer needs (see `countRemovable`). Handles one segment
+ * per call, so that other work can interleave. Nothing else may remove segments meanwhile. A system error is rethrown, and
+ * leaves the segment unchanged.
  */
 export function compressNext(
   fs: FileSystem,

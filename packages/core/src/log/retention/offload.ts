@@ -1,6 +1,6 @@
-// Replaces sealed segments by stubs once the object store has them, and brings them back. As with compression, a file is
-// written beside the segment, synced and renamed, so a crash leaves the segment or its stub. The index stays on the disk.
-// All of it needs the file system that reads stubs, and nothing else may change the segments meanwhile.
+// Replaces sealed segments with stubs once they are in the object store, and recalls them. As with compression, a temporary file is
+// written, synced and renamed, so a crash leaves either the segment or its stub. The index stays on the local disk.
+// These functions need a file system that can read stubs, and nothing else may change the segments meanwhile.
 
 import path from 'node:path'
 import { isDiskFull, WalrusError } from '../../errors.js'
@@ -20,7 +20,7 @@ import { planRetention } from './retention.js'
 import { type KnownTimes, SegmentTimes } from './segment-times.js'
 import { lastMsOf, look, type OpenPlace } from './trim.js'
 
-/** A sealed segment whose extents a commit names, and which never move again. */
+/** A sealed segment whose extents are committed and final. */
 export interface SettledSegment {
   baseOffset: number
   segmentId: number
@@ -30,19 +30,19 @@ export interface SettledSegment {
 }
 
 export interface OffloadPlan {
-  /** Base offsets of the segments that may leave the disk, ascending. */
+  /** The base offsets of the segments to offload, in ascending order. */
   bases: number[]
   /** All segments below this offset are stubs. */
   localFrom: number
-  /** When the next segment comes of age. */
+  /** When the next segment reaches the age limit. */
   dueMs: number | undefined
 }
 
-/** In the log's directory: room for stubs on a full disk, which only stubs can empty. */
+/** A file in the log's directory that reserves space for stubs, since freeing a full disk requires writing a stub first. */
 export const RESERVE_FILE = '.reserve'
 const RESERVE_BYTES = 1024 * 1024
 
-/** Decides which segments `retention` lets leave the disk. Those below `localFrom` are known to be stubs. Changes nothing. */
+/** Decides which segments `retention` allows to be offloaded. Those below `localFrom` are known to be stubs. Read-only. */
 export function planOffload(
   fs: FileSystem,
   directory: string,
@@ -61,9 +61,9 @@ export function planOffload(
       bases,
       removable: bases.filter((base) => base < all[removable]).length,
       offsetNext: open.offset,
-      bytesOf: (place) => bytesOf(bases[place]),
+      bytesOf: (index) => bytesOf(bases[index]),
       bytesTotal: () => bases.reduce((sum, base) => sum + bytesOf(base), open.position),
-      lastMsOf: (place) => lastMsOf(fs, directory, bases[place], times),
+      lastMsOf: (index) => lastMsOf(fs, directory, bases[index], times),
     },
     { ms: retention.ms, bytes: retention.bytes },
     known.nowMs,
@@ -81,7 +81,7 @@ export function ensureReserve(fs: FileSystem, logDirectory: string): void {
   }
 }
 
-/** A file system that compresses would reserve nothing for zeros. */
+/** Incompressible bytes, because a compressing file system would reserve no space for zeros. */
 function noise(bytes: number): Uint8Array {
   const words = new Int32Array(bytes / 4)
   for (let at = 0, word = 1; at < words.length; at++) {
@@ -94,8 +94,8 @@ function noise(bytes: number): Uint8Array {
 }
 
 /**
- * Replaces a segment by its stub. Returns false, and changes nothing, unless the file is sealed and is the very one that
- * the store has. Readers that have the file open continue reading it. On a full disk this uses up the reserve file.
+ * Replaces a segment with its stub. Returns false, and changes nothing, unless the file is sealed and matches the uploaded one.
+ * Readers that have the file open are unaffected. On a full disk, this removes the reserve file to make room.
  */
 export function stubSegment(fs: FileSystem, logDirectory: string, directory: string, settled: SettledSegment): boolean {
   const fileName = segmentFileName(settled.baseOffset)
@@ -108,7 +108,7 @@ export function stubSegment(fs: FileSystem, logDirectory: string, directory: str
     removeAgain(fs, name + TEMPORARY_SUFFIX)
     if (!isDiskFull(error)) throw error
     removeIfThere(fs, path.join(logDirectory, RESERVE_FILE))
-    // Some file systems free the blocks only with the commit of their journal.
+    // Some file systems free the blocks only when their journal commits.
     fs.syncDirectory(logDirectory)
     publishFile(fs, directory, fileName, stub)
   }
@@ -120,7 +120,7 @@ function isSameSegment(fs: FileSystem, directory: string, name: string, settled:
   return withFile(openSegmentFile(fs, name, 'read'), (file) => {
     const header = readSegmentHeader(file, name)
     if (index === undefined || header === undefined || file.stub !== undefined) return false
-    // Behind the data of a raw file there may be zeros, if the seal's truncation did not reach the disk.
+    // A raw file may have trailing zeros, if the seal's truncation did not reach the disk.
     const bytes = isCompressed(file) ? file.storedBytes() : index.dataBytes
     return (
       [header, index].every(
@@ -141,8 +141,8 @@ function headOf(fs: FileSystem, name: string): Uint8Array {
 }
 
 /**
- * Brings the first stub from `done` on back to the disk, byte for byte, for a topic that is now compacted. Returns the
- * offset to continue from, or undefined if no stub is left. Waits for the store.
+ * Replaces the first stub at or after `done` with the downloaded segment, for a topic that is now compacted. Returns the
+ * offset to continue from, or undefined if no stub is left. Blocks on the object store.
  */
 export function recallNext(
   fs: FileSystem,
@@ -163,7 +163,7 @@ export function recallNext(
         target.write(chunk, 0, source.read(chunk, 0, chunk.length, position), position)
       }
       target.sync()
-      requireWhole(fs, directory, base, source)
+      verifyDownload(fs, directory, base, source)
       return true
     }),
   )
@@ -173,8 +173,8 @@ export function recallNext(
   return base + 1
 }
 
-/** Checks the copy beside a stub, so that a damaged download does not take the place of an intact object. */
-function requireWhole(fs: FileSystem, directory: string, base: number, source: OpenFile): void {
+/** Verifies the downloaded file, so that a corrupt download never replaces the stub of an intact object. */
+function verifyDownload(fs: FileSystem, directory: string, base: number, source: OpenFile): void {
   const name = path.join(directory, segmentFileName(base))
   const index = loadIndex(fs, directory, base)
   if (index === undefined) throw new WalrusError('SEGMENT_CORRUPT', `${name} has no index; open the log again`)

@@ -1,7 +1,6 @@
 /**
- * Decides which segments of a partition may be forgotten. Pure: without a file or a clock. Only whole sealed segments
- * are removed, the oldest first. The last sealed one stays, because offsets and lease epoch would begin at 0 if the
- * segment after it were lost.
+ * Decides which of a partition's segments may be removed. Pure. Only entire sealed segments are removed, oldest first. The last sealed
+ * segment stays, because offsets and the lease epoch would restart at 0 if the segment after it were lost.
  */
 
 /** The minimum to retain. A record is removed once any limit allows it. Without limits, all records are kept. */
@@ -20,20 +19,20 @@ export interface Retention {
 export interface RetentionState {
   /** Base offsets of all segments, ascending. */
   bases: readonly number[]
-  /** How many of the first may go: see `countRemovable`. */
+  /** How many leading segments may be removed. See `countRemovable`. */
   removable: number
   offsetNext: number
-  /** Length of all segments' data. Asked for only where there is a limit by bytes. */
+  /** The total size of the segments' data. Called only if there is a size limit. */
   bytesTotal: () => number
-  bytesOf: (place: number) => number
-  /** Time of a segment's latest record; undefined where that cannot be told. Asked for only where there is a limit by age. */
-  lastMsOf: (place: number) => number | undefined
+  bytesOf: (index: number) => number
+  /** The time of a segment's latest record, or undefined if it is unknown. Called only if there is an age limit. */
+  lastMsOf: (index: number) => number | undefined
 }
 
 export interface RetentionPlan {
-  /** Offset before which everything may go: a segment's base. */
+  /** The new first offset, which is a segment's base offset. */
   offsetFirst: number
-  /** When the next segment comes of age; undefined where that follows from the next seal only. */
+  /** When the next segment reaches the age limit. Undefined if nothing can expire before the next seal. */
   dueMs: number | undefined
 }
 
@@ -41,15 +40,15 @@ export function planRetention(state: RetentionState, retention: Retention, nowMs
   const { bases, removable, offsetNext } = state
   const { ms, bytes, records } = retention
   let bytesLeft = bytes === undefined ? 0 : state.bytesTotal()
-  for (let place = 0; ; place++) {
-    const offsetFirst = bases[place] ?? offsetNext
-    if (place >= removable) return { offsetFirst, dueMs: undefined }
-    const lastMs = ms === undefined ? undefined : state.lastMsOf(place)
-    const bytesWithout = bytes === undefined ? 0 : bytesLeft - state.bytesOf(place)
+  for (let index = 0; ; index++) {
+    const offsetFirst = bases[index] ?? offsetNext
+    if (index >= removable) return { offsetFirst, dueMs: undefined }
+    const lastMs = ms === undefined ? undefined : state.lastMsOf(index)
+    const bytesWithout = bytes === undefined ? 0 : bytesLeft - state.bytesOf(index)
     const isOld = ms !== undefined && lastMs !== undefined && lastMs + ms <= nowMs
     const isSurplus =
       (bytes !== undefined && bytesWithout >= bytes) ||
-      (records !== undefined && offsetNext - bases[place + 1] >= records)
+      (records !== undefined && offsetNext - bases[index + 1] >= records)
     if (!isOld && !isSurplus) {
       return { offsetFirst, dueMs: ms === undefined || lastMs === undefined ? undefined : lastMs + ms }
     }
@@ -58,9 +57,8 @@ export function planRetention(state: RetentionState, retention: Retention, nowMs
 }
 
 /**
- * How many of the first segments may be removed or rewritten while the partition is in use: the unbroken run of
- * sealed segments below the one with the acknowledged point, without the last of them. The writer reads the others
- * again after a failure.
+ * How many leading segments may be removed or rewritten while the partition is in use. These are the consecutive sealed segments
+ * below `openBase`, except the last one. The writer rereads the remaining segments after a failure.
  */
 export function countRemovable(
   bases: readonly number[],
@@ -73,17 +71,16 @@ export function countRemovable(
 }
 
 /**
- * How many of the first segments may be forgotten, sealed or not: all below the segment that takes writes, except for
- * the last, which has offset and lease epoch. Unsealed ones count too, because a full disk has no room for their
- * index, and must still be freed.
+ * How many leading segments may be trimmed: all below the open segment except the last, which preserves the offset and lease epoch.
+ * Unsealed segments count too, because a full disk has no room for their index but must still be freed.
  */
 export function countForgettable(bases: readonly number[], openBase: number): number {
   return Math.max(bases.filter((base) => base < openBase).length - 1, 0)
 }
 
-/** How many of the segments that may be forgotten lie wholly below `offsetFirst`. */
-export function countForgotten(bases: readonly number[], forgettable: number, offsetFirst: number): number {
+/** How many of the trimmable segments are entirely below `offsetFirst`. */
+export function countForgotten(bases: readonly number[], trimmable: number, offsetFirst: number): number {
   let count = 0
-  while (count < forgettable && bases[count + 1] <= offsetFirst) count++
+  while (count < trimmable && bases[count + 1] <= offsetFirst) count++
   return count
 }

@@ -1,6 +1,6 @@
 // Removes a partition's oldest segments, for a trim or for retention. A crash may come between any two steps: `writeState`
-// makes the new first offset durable, readers are notified, and `removeForgotten` removes the files. The next open ignores
-// and removes any that remain. While a writer runs, `countRemovable` says which segments only the writer may touch.
+// makes the new first offset durable, readers are notified, and `removeTrimmed` removes the files. The next open ignores
+// and removes any that remain. While a writer runs, `countRemovable` determines which segments other threads may touch.
 
 import path from 'node:path'
 import { systemErrorCode, WalrusError } from '../../errors.js'
@@ -41,13 +41,13 @@ export function removeOldest(fs: FileSystem, directory: string, bases: readonly 
   for (const base of bases) {
     removeIfThere(fs, path.join(directory, segmentFileName(base)))
     removeIfThere(fs, path.join(directory, indexFileName(base)))
-    // Of one that is not sealed yet.
+    // Exists only if the segment is unsealed.
     removeIfThere(fs, path.join(directory, growingIndexFileName(base)))
     removeIfThere(fs, path.join(directory, gapsFileName(base)))
     removeIfThere(fs, path.join(directory, indexToComeFileName(base)))
   }
   fs.syncDirectory(directory)
-  // Only now: before the sync, a power loss may bring back segments that need an earlier `.producers` file.
+  // This must follow the sync. Until then, a power failure may bring back segments that need an earlier `.producers` file.
   for (const base of basesWithSuffix(fs.list(directory), PRODUCERS_SUFFIX)) {
     if (base < bases[bases.length - 1]) removeIfThere(fs, path.join(directory, producersFileName(base)))
   }
@@ -61,9 +61,9 @@ export function removeOldest(fs: FileSystem, directory: string, bases: readonly 
 export function removeForgotten(fs: FileSystem, directory: string, openBase: number, since?: number): number {
   const { offsetFirst } = loadState(fs, directory)
   const bases = segmentBases(fs.list(directory))
-  const forgotten = countForgotten(bases, countForgettable(bases, openBase), offsetFirst)
-  if (forgotten === 0) return 0
-  const count = countDispensable(fs, directory, bases, forgotten, since ?? loadProducersSince(fs, directory))
+  const trimmed = countForgotten(bases, countForgettable(bases, openBase), offsetFirst)
+  if (trimmed === 0) return 0
+  const count = countDispensable(fs, directory, bases, trimmed, since ?? loadProducersSince(fs, directory))
   removeOldest(fs, directory, bases.slice(0, count))
   return count
 }
@@ -87,7 +87,7 @@ export function decideRetention(
 ): RetentionPlan {
   const { bases, removable, isSealed } = look(fs, directory, open.baseOffset)
   const times = new SegmentTimes(fs, directory, bases, known)
-  const bytesOf = (place: number): number => fileBytes(fs, path.join(directory, segmentFileName(bases[place])))
+  const bytesOf = (index: number): number => fileBytes(fs, path.join(directory, segmentFileName(bases[index])))
   return planRetention(
     {
       bases,
@@ -97,10 +97,10 @@ export function decideRetention(
       bytesTotal: () => {
         let bytes = open.position
         // An unsealed segment still has preallocated space after its data, so it is counted only once it is sealed.
-        for (const [place, base] of bases.entries()) if (isSealed(base)) bytes += bytesOf(place)
+        for (const [index, base] of bases.entries()) if (isSealed(base)) bytes += bytesOf(index)
         return bytes
       },
-      lastMsOf: (place) => lastMsOf(fs, directory, bases[place], times),
+      lastMsOf: (index) => lastMsOf(fs, directory, bases[index], times),
     },
     retention,
     known.nowMs,
@@ -112,7 +112,7 @@ export function lastMsOf(fs: FileSystem, directory: string, base: number, times:
     const index = loadIndex(fs, directory, base)
     return index && times.latestMs(index)
   } catch (error) {
-    // A segment of unknown age is not expired; the other limits, and `verify`, still deal with the segment.
+    // A segment of unknown age never expires. The other limits still apply, and `verify` reports the damage.
     if (error instanceof WalrusError) return undefined
     throw error
   }
@@ -132,10 +132,7 @@ export function look(fs: FileSystem, directory: string, openBase: number) {
   return { bases, isSealed, removable: countRemovable(bases, isSealed, openBase) }
 }
 
-/**
- * Seals a segment that may be trimmed meanwhile, because `removeForgotten` removes segments wholly below
- * `offsetFirst`. Returns whether nothing is left to do for it.
- */
+/** Seals a segment that `removeTrimmed` may remove concurrently. Returns true if the segment is now sealed or removed. */
 export function sealUnlessForgotten(
   fs: FileSystem,
   directory: string,
@@ -143,15 +140,15 @@ export function sealUnlessForgotten(
   nowMs: number,
   offsetFirst: () => number,
 ): boolean {
-  const isForgotten = (): boolean => rolled.offsetEnd <= offsetFirst()
+  const isTrimmed = (): boolean => rolled.offsetEnd <= offsetFirst()
   let isSealed = false
   try {
     isSealed = sealIfRoom(fs, directory, rolled, nowMs)
   } catch (error) {
-    if (systemErrorCode(error) !== 'ENOENT' || !isForgotten()) throw error
+    if (systemErrorCode(error) !== 'ENOENT' || !isTrimmed()) throw error
   }
-  if (!isForgotten() || fs.exists(path.join(directory, segmentFileName(rolled.baseOffset)))) return isSealed
-  // It may have been removed before its index was written.
+  if (!isTrimmed() || fs.exists(path.join(directory, segmentFileName(rolled.baseOffset)))) return isSealed
+  // The segment may have been removed before its index was written, leaving an orphan.
   removeOldest(fs, directory, [rolled.baseOffset])
   return true
 }

@@ -68,7 +68,7 @@ export function wrongKeepingField({
 }
 
 function isRetention(retention: unknown, names: readonly string[]): boolean {
-  // What else has no fields, such as a date, would be something else in the file.
+  // Other objects without enumerable fields, such as a `Date`, would be serialized as something else.
   if (typeof retention !== 'object' || retention === null || !isPlainObject(retention)) {
     return false
   }

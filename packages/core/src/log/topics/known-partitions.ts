@@ -1,8 +1,8 @@
-// Tells a partition whose disk is not mounted, or whose folder was moved away, from one that was deleted or never existed.
+// Distinguishes a partition whose disk is unmounted, or whose folder was moved, from one that was deleted or never existed.
 //
-// `.partitions` has an empty file `<topic>.<partition>` for each partition that has had a folder, and only a deletion removes it.
-// Earlier releases delete topics without knowing that. So the files count only if `.partitions` also has `.opening-<number>` for the
-// log's last opening, which the header of `watermarks` names.
+// `.partitions` holds an empty marker file `<topic>.<partition>` for each partition that has ever had a folder. Only deleting the topic
+// removes it, but earlier releases delete topics without doing so. The markers are therefore trusted only if `.partitions` also holds
+// `.opening-<number>` for the log's last open, as recorded in the header of `watermarks`.
 
 import path from 'node:path'
 import { isDiskFull, systemErrorCode, WalrusError } from '../../errors.js'
@@ -20,7 +20,7 @@ const ENTRY = /^([^.].*)\.(\d+)$/
 
 const openingFile = (opening: number): string => `.opening-${opening}`
 
-/** Names in a directory, but for what an empty file system has. None if it is not there, or is a link that leads nowhere. */
+/** Lists a directory, ignoring `lost+found`. Returns nothing if the directory is missing or is a dangling link. */
 function namesIn(fs: FileSystem, directory: string): string[] {
   return (listIfDirectory(fs, directory) ?? []).filter((name) => name !== 'lost+found')
 }
@@ -31,7 +31,7 @@ function lastOpeningFile(fs: FileSystem, namespace: string): string | undefined 
   return header && openingFile(header.opening)
 }
 
-/** A full disk must still open, so that it can be trimmed. Returns whether the file was created. */
+/** Tolerates a full disk, because the log must still open so that it can be trimmed. Returns whether the file was created. */
 function createIfRoom(fs: FileSystem, file: string): boolean {
   try {
     fs.open(file, 'create').close()
@@ -44,11 +44,11 @@ function createIfRoom(fs: FileSystem, file: string): boolean {
 
 export interface MissingPartition {
   directory: string
-  /** Its file in `.partitions`. */
+  /** The partition's marker file in `.partitions`. */
   entry: string
 }
 
-/** The known partitions whose folders are absent or empty. It may run beside a writer. */
+/** Finds the known partitions whose folders are missing or empty. Safe to run alongside a writer. */
 export function findMissingPartitions(fs: FileSystem, namespace: string): MissingPartition[] {
   const folder = path.join(namespace, FOLDER)
   const names = namesIn(fs, folder)
@@ -59,15 +59,15 @@ export function findMissingPartitions(fs: FileSystem, namespace: string): Missin
     const [, topic, partition] = ENTRY.exec(name) ?? []
     if (topic === undefined) continue
     const [directory, entry] = [path.join(namespace, topic, partition), path.join(folder, name)]
-    if (isThere(fs, directory) || !fs.exists(entry)) continue
+    if (isPresent(fs, directory) || !fs.exists(entry)) continue
     renamed ??= formerNames(fs, namespace, names)
     if (!renamed.has(topic)) missing.push({ directory, entry })
   }
   return missing
 }
 
-/** A folder that may not be read is reported by the code that needs it. */
-function isThere(fs: FileSystem, directory: string): boolean {
+/** An unreadable folder counts as present. The code that needs it reports the error. */
+function isPresent(fs: FileSystem, directory: string): boolean {
   try {
     return fs.exists(path.join(directory, STATE_FILE)) || namesIn(fs, directory).length > 0
   } catch (error) {
@@ -76,7 +76,7 @@ function isThere(fs: FileSystem, directory: string): boolean {
   }
 }
 
-/** A topic's folder may be renamed while the log is closed. Then it has no entries yet, and its settings have the old name. */
+/** A topic's folder may be renamed while the log is closed. It then has no markers yet, and its settings still hold the old name. */
 function formerNames(fs: FileSystem, namespace: string, entries: readonly string[]): Set<unknown> {
   const known = new Set(entries.map((name) => ENTRY.exec(name)?.[1]))
   const names = new Set<unknown>()
@@ -89,9 +89,9 @@ function formerNames(fs: FileSystem, namespace: string, entries: readonly string
 }
 
 /**
- * Throws `SEGMENT_CORRUPT` if a known partition is missing, whatever the recovery mode. Call it before anything is written.
- * `hasOtherCopies`: a bucket or other nodes can refill a folder that is gone, unless a write-ahead log may have records that they lack.
- * An empty folder is refused even then, because a later mount would hide what is written to it.
+ * Throws `SEGMENT_CORRUPT` if a known partition is missing, in every recovery mode. Call it before anything is written.
+ * With `hasOtherCopies`, a missing folder is accepted, since a bucket or other nodes can restore it, unless a write-ahead log may hold
+ * records that they lack. An empty folder is always rejected, because a later mount would hide anything written to it.
  */
 export function requireKnownPartitions(fs: FileSystem, namespace: string, hasOtherCopies = false): void {
   let missing = findMissingPartitions(fs, namespace)
@@ -116,7 +116,7 @@ export function missingError([{ directory, entry }, ...others]: readonly Missing
   )
 }
 
-/** Makes the entries those of the folders that exist. Call it after `requireKnownPartitions`, and before `openWatermarks`. */
+/** Updates the markers to match the existing folders. Call it after `requireKnownPartitions`, and before `openWatermarks`. */
 export function openKnownPartitions(fs: FileSystem, namespace: string, opening: number): void {
   const folder = path.join(namespace, FOLDER)
   try {
@@ -128,10 +128,10 @@ export function openKnownPartitions(fs: FileSystem, namespace: string, opening: 
   const names = new Set(fs.list(folder))
   const wanted = new Set<string>()
   for (const topic of fs.list(namespace).filter(isName)) {
-    const place = path.join(namespace, topic)
-    if (!fs.exists(path.join(place, CONFIG_FILE))) continue
-    for (const name of fs.list(place))
-      if (/^\d+$/.test(name) && isThere(fs, path.join(place, name))) wanted.add(`${topic}.${name}`)
+    const topicDirectory = path.join(namespace, topic)
+    if (!fs.exists(path.join(topicDirectory, CONFIG_FILE))) continue
+    for (const name of fs.list(topicDirectory))
+      if (/^\d+$/.test(name) && isPresent(fs, path.join(topicDirectory, name))) wanted.add(`${topic}.${name}`)
   }
   // The new header is not synced, so a power failure may bring back the previous one.
   const previous = lastOpeningFile(fs, namespace)
@@ -144,16 +144,16 @@ export function openKnownPartitions(fs: FileSystem, namespace: string, opening: 
   fs.syncDirectory(folder)
 }
 
-/** Call it once the partition's folder durably has a file. The entry is not synced unless `isDurable`. */
+/** Creates the partition's marker, and syncs it if `isDurable`. Call it once the partition's folder durably contains a file. */
 export function notePartition(fs: FileSystem, directory: string, isDurable = false): void {
   const folder = path.join(namespaceOf(directory), FOLDER)
   if (!fs.exists(folder)) return
   const entry = path.join(folder, `${path.basename(path.dirname(directory))}.${path.basename(directory)}`)
-  if (!fs.exists(entry) && isThere(fs, directory)) createIfRoom(fs, entry)
+  if (!fs.exists(entry) && isPresent(fs, directory)) createIfRoom(fs, entry)
   if (isDurable) fs.syncDirectory(folder)
 }
 
-/** Records that a topic is deleted. Call it before its folder goes. */
+/** Removes a deleted topic's markers. Call it before removing the topic's folder. */
 export function forgetPartitions(fs: FileSystem, namespace: string, topic: string, partitions: number): void {
   const folder = path.join(namespace, FOLDER)
   if (!fs.exists(folder)) return

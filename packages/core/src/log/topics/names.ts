@@ -8,10 +8,7 @@ export function isName(name: unknown): name is string {
   return typeof name === 'string' && NAME.test(name) && name.length <= NAME_LENGTH_MAX && !name.endsWith('.')
 }
 
-/**
- * Refuses a topic's, namespace's or group's name that is not safe as the name of a directory; names are never cleaned, so that
- * two of them cannot become one.
- */
+/** Rejects a topic, namespace or group name that is unsafe as a directory name. Names are never sanitized, since two could then collide. */
 export function checkName(kind: 'topic' | 'namespace' | 'group', name: unknown): asserts name is string {
   if (isName(name)) return
   throw new WalrusError(
@@ -21,21 +18,21 @@ export function checkName(kind: 'topic' | 'namespace' | 'group', name: unknown):
   )
 }
 
-/** Files beside the topics of a log or a node. Each is written under a temporary name first. */
-const FILES_BESIDE = ['LOCK', 'watermarks', 'stats.json', 'log.id', 'node.json'].flatMap((name) => [
+/** Files that share a directory with the topics of a log or a node, and their temporary names. */
+const SIBLING_FILES = ['LOCK', 'watermarks', 'stats.json', 'log.id', 'node.json'].flatMap((name) => [
   name,
   `${name}.tmp`,
 ])
-/** Also the folder of a node's metadata. */
-const RESERVED = new Set([...FILES_BESIDE, 'raft'].map((name) => name.toLowerCase()))
+/** `raft` is the folder of a node's metadata. */
+const RESERVED = new Set([...SIBLING_FILES, 'raft'].map((name) => name.toLowerCase()))
 const INTERNAL_TOPICS = ['__cursors', '__walrus_scheduled']
 
-/** Whether a node has a file of exactly this name, so that no system can store the topic. Earlier versions registered such topics. */
-export const isNodeFileName = (name: string): boolean => FILES_BESIDE.includes(name)
+/** Whether the name exactly matches one of a node's files, so that no file system can store the topic. Earlier versions registered such topics. */
+export const isNodeFileName = (name: string): boolean => SIBLING_FILES.includes(name)
 
 /**
- * Why a new topic cannot have this name, if it cannot. The rule is the same for every file system, and for one host and a cluster,
- * so that a log can move between them. `topics` are the existing names.
+ * Returns the reason why a new topic cannot have this name, if any, given the existing `topics`. The rule is the same on every file
+ * system, and for a single host and a cluster, so that a log can move between them.
  */
 export function nameConflict(name: string, topics: Iterable<string>): string | undefined {
   const lower = name.toLowerCase()
@@ -46,7 +43,7 @@ export function nameConflict(name: string, topics: Iterable<string>): string | u
   return undefined
 }
 
-/** The one check for the name of a topic that is about to be created. Existing topics keep their names. */
+/** Validates the name of a new topic. Existing topics are exempt. */
 export function checkNewTopicName(name: unknown, topics: Iterable<string>): asserts name is string {
   checkName('topic', name)
   const conflict = nameConflict(name, topics)

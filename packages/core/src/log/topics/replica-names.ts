@@ -1,4 +1,4 @@
-// Users say `replicas` and `leader`. Files and messages keep the keys `copies` and `holder`, so options and results are translated.
+// The API uses `replicas` and `leader`, while files and messages keep the keys `copies` and `holder`. These functions translate.
 
 import { WalrusError } from '../../errors.js'
 import type { TopicConfig } from './topic-store.js'
@@ -15,7 +15,7 @@ export function replicasAsCopies<Options extends { replicas?: number; copies?: n
   throw new WalrusError('INVALID_ARGUMENT', message, { field: 'replicas' })
 }
 
-/** `replicas` is not enumerable, so that a program can still spread a config into options and override `copies`. */
+/** `replicas` is not enumerable, so that an application can still spread a config into options and override `copies`. */
 export const configWithReplicas = (config: TopicConfig): TopicConfig =>
   config.copies === undefined
     ? config
@@ -30,7 +30,7 @@ export function placementWithReplicas<Given extends Placement>(placement: Given)
   return { ...placement, leader: placement.holder, replicas: placement.copies }
 }
 
-/** For a topic in a cluster's status. */
+/** Translates a topic in a cluster's status. */
 export function statusWithReplicas<Partition extends Placement>(topic: {
   name: string
   copiesWanted: number

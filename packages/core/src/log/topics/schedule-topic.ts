@@ -1,9 +1,9 @@
 import type { TopicRequest } from './topic-store.js'
 
-/** The topic that stores the scheduled records of all others until they are due. Applications may not use it. */
+/** The internal topic that holds all scheduled records until they are due. Applications may not use it. */
 export const SCHEDULE_TOPIC = '__walrus_scheduled'
 
-/** Small segments, because it is trimmed by whole ones. */
+/** Uses small segments, because trimming frees only entire segments. */
 export const SCHEDULE_TOPIC_REQUEST: TopicRequest = {
   partitions: 1,
   codec: 'bytes',
@@ -11,12 +11,12 @@ export const SCHEDULE_TOPIC_REQUEST: TopicRequest = {
   segmentBytes: 8 * 1024 * 1024,
 }
 
-/** Value, key and headers of one scheduled record. A node passes it through a replica's mailbox, which has twice as much. */
+/** The combined size of a scheduled record's value, key and headers. On a node, it passes through a replica mailbox of twice this size. */
 export const SCHEDULED_BYTES_MAX = 8 * 1024 * 1024
 
-/** The most items, and the most cancellations, in one request to the scheduler. */
+/** Limits on the items and cancellations in one request to the scheduler. */
 export const SCHEDULE_ITEMS_MAX = 4096
 export const SCHEDULE_CANCELS_MAX = 256
 
-/** The most pending records in one list. */
+/** The limit on pending records in one listing. */
 export const SCHEDULE_LISTED_MAX = 10_000

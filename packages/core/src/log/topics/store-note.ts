@@ -1,7 +1,7 @@
-/** The file in which a namespace's directory notes its object store. No topic can have this name. */
+/** The file in a namespace's directory that records its object store. No topic can have this name. */
 export const STORE_NOTE = '.store'
 
 export const DELETION_MARK_PREFIX = '.removed-'
 
-/** An empty file in such a directory. Only with it does a missing folder delete the topic in the store; otherwise the topic is restored. */
+/** Names an empty file that marks a topic as deleted. Without it, a topic whose folder is missing is restored from the store. */
 export const deletionMark = (topic: string, createdMs: number): string => `${DELETION_MARK_PREFIX}${topic}.${createdMs}`

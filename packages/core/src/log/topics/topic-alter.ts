@@ -1,4 +1,4 @@
-// What `topic.alter` may change. Only here can a topic get more partitions.
+// The rules of `topic.alter`, which is the only way to add partitions.
 
 import path from 'node:path'
 import { WalrusError } from '../../errors.js'
@@ -10,7 +10,7 @@ import { described, findOwner } from './topic-owner.js'
 import { checkTopicRequest } from './topic-rules.js'
 import { changedTopicConfig, type TopicConfig, type TopicOwner, type TopicRequest, TopicStore } from './topic-store.js'
 
-/** The settings after the change. `owner` is the topic's present one. Throws `INVALID_ARGUMENT`, and `TOPIC_MISMATCH` for a codec. */
+/** Returns the altered settings. `owner` is the topic's current owner. Throws `INVALID_ARGUMENT`, or `TOPIC_MISMATCH` for a different codec. */
 export function alteredTopicConfig(
   existing: TopicConfig,
   { partitions = existing.partitions, ...settings }: TopicRequest,
@@ -22,7 +22,7 @@ export function alteredTopicConfig(
   if (partitions === existing.partitions) return config
   const topic = `topic ${JSON.stringify(name)}`
   if (!Number.isSafeInteger(partitions) || partitions > PARTITIONS_MAX)
-    throw refused(`${topic} cannot have ${shown(partitions)} partitions; choose a whole number up to ${PARTITIONS_MAX}`)
+    throw refused(`${topic} cannot have ${shown(partitions)} partitions; use an integer up to ${PARTITIONS_MAX}`)
   if (partitions < existing.partitions)
     throw refused(
       `${topic} has ${existing.partitions} partitions, and none can be removed; to have ${partitions}, copy its records into a new topic`,
@@ -41,14 +41,14 @@ export function alteredTopicConfig(
 }
 
 /**
- * Changes a topic in the log of one host. `directory` is the namespace's. Replacing `topic.json` commits the change, and a partition's
- * folder is created when it is opened. So after a crash the topic has all of the new partitions or none.
+ * Alters a topic of the single-host log in `directory`. Replacing `topic.json` commits the change, and each partition's folder is
+ * created when it is opened. After a crash, the topic therefore has either all of the new partitions or none.
  */
 export function alterTopic(fs: FileSystem, directory: string, name: string, request: TopicRequest): TopicConfig {
   const store = new TopicStore(fs, directory)
   const existing = store.get(name)
   const config = alteredTopicConfig(existing, request, findOwner(fs, directory, existing))
-  // First, because running idempotent producers write to the new partitions without being opened again.
+  // This comes first, because running idempotent producers write to the new partitions without being reopened.
   if (config.partitions > existing.partitions)
     extendRegistry(fs, path.join(directory, name), existing.partitions, config.partitions)
   if (JSON.stringify(config) !== JSON.stringify(existing)) store.replace(config)

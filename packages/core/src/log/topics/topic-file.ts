@@ -5,22 +5,22 @@ import { Region } from '../../format/region.js'
 
 export const CONFIG_FILE = 'topic.json'
 
-/** Some hundred bytes are written; a longer file is none, and is not read into memory. */
+/** A settings file is normally a few hundred bytes. A file above this limit is invalid, and is not read into memory. */
 export const SETTINGS_BYTES_MAX = 64 * 1024
 
-/** `unchecked`: written by a version that put no checksum there. */
+/** `unchecked` means that the file was written by a version without checksums. */
 export type SettingsCheck = 'sound' | 'unchecked' | 'damaged'
 
-/** Settings with `durability: 'store'` have the next version, so that older releases refuse them as such, and not as damage. */
+/** `durability: 'store'` raises the version, so that older releases report an unsupported version instead of corruption. */
 export const settingsVersion = (config: object): number =>
   'durability' in config && config.durability === 'store' ? FORMAT_VERSION + 1 : FORMAT_VERSION
 
-/** A topic's settings as the bytes of its file: JSON for people, with a checksum over itself. */
+/** Encodes a topic's settings as human-readable JSON with an embedded checksum. */
 export function encodeSettings(config: object): Uint8Array {
   return new TextEncoder().encode(withCheck({ version: settingsVersion(config), ...config }))
 }
 
-/** Whether the file's bytes are exactly those that Walrus writes for what they say. Not whether that can be. */
+/** Checks that the bytes are exactly what Walrus would write for their content. Does not validate the values. */
 export function checkSettings(bytes: Uint8Array): SettingsCheck {
   try {
     const text = new TextDecoder('utf-8', { fatal: true }).decode(bytes)
@@ -34,16 +34,15 @@ export function checkSettings(bytes: Uint8Array): SettingsCheck {
   }
 }
 
-/** Longer files than any that Walrus writes are not searched. */
-const MENDED_BYTES_MAX = 4096
+/** Larger files are not worth a brute-force search. */
+const REPAIRABLE_BYTES_MAX = 4096
 
 /**
- * The file as it was before one of its bytes was damaged, found by trying every other byte in every place. Undefined
- * if none makes the checksum hold. At most one does, because CRC-32 detects all differences of up to four bytes in a
- * row.
+ * Repairs a single corrupt byte by trying every value at every position. Returns undefined if no change satisfies the checksum.
+ * At most one does, because CRC-32 detects every error burst of up to four bytes.
  */
 export function mendSettings(bytes: Uint8Array): Uint8Array | undefined {
-  if (bytes.length > MENDED_BYTES_MAX) return undefined
+  if (bytes.length > REPAIRABLE_BYTES_MAX) return undefined
   const tried = bytes.slice()
   for (let at = 0; at < tried.length; at++) {
     for (let change = 1; change < 256; change++) {
@@ -55,7 +54,7 @@ export function mendSettings(bytes: Uint8Array): Uint8Array | undefined {
   return undefined
 }
 
-/** What a file without checksum may hold: all that there was before it. A checksum under a damaged name is not among it. */
+/** The keys that existed before checksums. Any other key in a file without a checksum may be a corrupted `check`. */
 const UNCHECKED: ReadonlySet<string> = new Set([
   'version',
   'name',

@@ -12,23 +12,23 @@ import { isKept } from './cleanup-config.js'
 import { isName } from './names.js'
 import { type TopicConfig, type TopicOwner, type TopicRequest, TopicStore } from './topic-store.js'
 
-// Journals and entities keep their state in topics, which only they may shorten. An owner writes `owner` into the settings of each
-// topic that it opens. Earlier versions did not, so their topics are recognized by shape: a kind of entities by its four topics, and a
+// Journals and entities keep their state in topics that only they may trim. An owner writes `owner` into the settings of each
+// topic that it opens. Earlier versions did not, so their topics are recognized heuristically: an entity kind by its four topics, and a
 // journal by its records.
 
-/** What follows the kind's name in the names of its topics. */
+/** The suffixes of an entity kind's topic names. */
 const KIND_SUFFIXES = { events: '', states: '.states', answers: '.answers', inbox: '.inbox' } as const
 const JOURNAL_PREFIX = 'journal.'
-/** The end of the headers `{ kind: 'snapshot' }` in msgpack. */
+/** The trailing bytes of the headers `{ kind: 'snapshot' }` in msgpack. */
 const SNAPSHOT_HEADERS = Buffer.from('\xa4kind\xa8snapshot', 'latin1')
 
-/** How much of a topic is searched for a snapshot. By default a journal has one after each 1,000 events. */
+/** Limits the search for a snapshot. By default, a journal writes one every 1,000 events. */
 export const JOURNAL_SEARCH_BYTES = 8 * 1024 * 1024
 
 export const isTopicOwner = (value: unknown): value is TopicOwner =>
   value === 'journal' || (typeof value === 'string' && Object.hasOwn(KIND_SUFFIXES, value))
 
-/** The owner as far as the settings of the log's topics show it. `configOf` returns another topic's settings. */
+/** Infers the owner from topic settings alone. `configOf` returns another topic's settings. */
 export function ownerBySettings(
   config: TopicConfig,
   configOf: (name: string) => TopicConfig | undefined,
@@ -45,20 +45,20 @@ export function ownerBySettings(
   return undefined
 }
 
-/** Whether it could be a journal that an earlier version made. Only its records can confirm that. */
+/** Whether the topic could be a journal from an earlier version. Only its records can confirm that. */
 export const mayBeJournal = ({ owner, codec, partitions }: TopicConfig): boolean =>
   owner === undefined && codec === 'msgpack' && partitions === 1
 
 export const hasJournalName = (name: string): boolean => name.startsWith(JOURNAL_PREFIX)
 
 /**
- * Whether these batches are a journal's; undefined if they leave it open. A journal's producer is named like its topic. An application
- * may name its producer so too, so the topic must also have a journal's default name, or a snapshot.
+ * Whether these batches belong to a journal, or undefined if they are inconclusive. A journal's producer is named after its topic. An
+ * application's producer might be too, so the topic must also have a journal's default name or contain a snapshot.
  */
 export function areJournalBatches(name: string, region: Region, bytes: number): boolean | undefined {
   const producer = producerIdOf(name)
   for (let at = 0; at < bytes; at += batchLength(region, at)) {
-    // In a cluster, a batch without records marks where a producer's name was opened.
+    // In a cluster, an empty batch marks the point at which a named producer was opened.
     if (batchKeptCount(region, at) === 0) continue
     if (batchProducerId(region, at) !== producer) return false
     if (hasJournalName(name) || decodeRecords(region, at).some(({ headers }) => isSnapshot(headers))) return true
@@ -66,7 +66,7 @@ export function areJournalBatches(name: string, region: Region, bytes: number): 
   return undefined
 }
 
-/** True if one of these batches of a journal has a snapshot at `before` or later, which makes a trim before that offset safe. */
+/** True if these journal batches contain a snapshot at or after `before`, which makes it safe to trim up to that offset. */
 export function hasSnapshotFrom(before: number, region: Region, bytes: number): true | undefined {
   for (let at = 0; at < bytes; at += batchLength(region, at)) {
     const last = decodeRecords(region, at).findLastIndex(({ headers }) => isSnapshot(headers))
@@ -79,22 +79,22 @@ function isSnapshot(headers: Uint8Array | null): boolean {
   return headers !== null && SNAPSHOT_HEADERS.equals(headers.subarray(-SNAPSHOT_HEADERS.length))
 }
 
-/** The owner of a topic in a log, a backup or a node's folder. `directory` is the namespace's. Changes nothing, and needs no lock. */
+/** Finds the owner of a topic in a log, a backup or a node's folder, given the namespace's directory. Read-only, and needs no lock. */
 export function findOwner(fs: FileSystem, directory: string, config: TopicConfig): TopicOwner | undefined {
   const store = new TopicStore(fs, directory)
-  const owner = ownerBySettings(config, (name) => (isName(name) ? unlessRefused(() => store.get(name)) : undefined))
+  const owner = ownerBySettings(config, (name) => (isName(name) ? unlessUnreadable(() => store.get(name)) : undefined))
   if (owner !== undefined || !mayBeJournal(config)) return owner
   const partition = store.partitionDirectory(config.name, 0)
   if (!fs.exists(partition)) return undefined
-  // The end is not known without the writer: the reader throws when it gets there.
+  // Only the writer knows the end offset. The reader throws when it reaches the end.
   const range = { from: 0, end: Number.MAX_SAFE_INTEGER }
   const judge: BatchJudge = (region, bytes) => areJournalBatches(config.name, region, bytes)
-  return unlessRefused(() => search(fs, partition, range, judge)) ? 'journal' : undefined
+  return unlessUnreadable(() => search(fs, partition, range, judge)) ? 'journal' : undefined
 }
 
 /**
- * Throws `INVALID_ARGUMENT` if a trim by a caller other than the topic's owner could destroy state. `range`: the offset before which
- * the first partition is to be trimmed, if the trim names one, and its high watermark.
+ * Throws `INVALID_ARGUMENT` if a trim by anyone but the topic's owner could destroy state. If the trim specifies an offset, `range`
+ * runs from that offset to the first partition's high watermark.
  */
 export function requireSafeTrim(fs: FileSystem, directory: string, config: TopicConfig, range?: OffsetRange): void {
   const owner = findOwner(fs, directory, config)
@@ -102,7 +102,7 @@ export function requireSafeTrim(fs: FileSystem, directory: string, config: Topic
   if (owner === 'journal' && range !== undefined) {
     const partition = new TopicStore(fs, directory).partitionDirectory(config.name, 0)
     const judge: BatchJudge = (region, bytes) => hasSnapshotFrom(range.from, region, bytes)
-    if (unlessRefused(() => search(fs, partition, range, judge))) return
+    if (unlessUnreadable(() => search(fs, partition, range, judge))) return
   }
   throw ownedTopicError(config.name, owner, 'this trim')
 }
@@ -112,7 +112,7 @@ export interface OffsetRange {
   end: number
 }
 
-/** Looks at whole batches. Undefined: the next ones are wanted. */
+/** Inspects complete batches. Returns undefined to ask for more. */
 export type BatchJudge = (region: Region, bytes: number) => boolean | undefined
 
 function search(fs: FileSystem, directory: string, range: OffsetRange, judge: BatchJudge): boolean {
@@ -135,8 +135,8 @@ function search(fs: FileSystem, directory: string, range: OffsetRange, judge: Ba
   }
 }
 
-/** A topic or record that is missing or damaged is no evidence. Errors of the system are thrown. */
-function unlessRefused<Result>(read: () => Result): Result | undefined {
+/** Treats a missing or damaged topic or record as no evidence. System errors are rethrown. */
+function unlessUnreadable<Result>(read: () => Result): Result | undefined {
   try {
     return read()
   } catch (error) {
@@ -145,7 +145,7 @@ function unlessRefused<Result>(read: () => Result): Result | undefined {
   }
 }
 
-/** The settings among these that would remove records that the owner needs. */
+/** Lists the requested settings that would remove records that the owner needs. */
 export function removingSettings(owner: TopicOwner, { retention, cleanup }: TopicRequest): ('retention' | 'cleanup')[] {
   const fields: ('retention' | 'cleanup')[] = []
   if (!isKept({ retention })) fields.push('retention')
@@ -163,7 +163,7 @@ export function requireSafeSettings(name: string, owner: TopicOwner, request: To
   if (field !== undefined)
     throw ownedTopicError(name, owner, field === 'cleanup' ? "cleanup: 'compact'" : 'a retention', field)
   const { durability } = request
-  // An owner passes the log's default on. Events are trimmed for what a state says, so no power failure may take a state.
+  // Owners pass on the log's default. Events are trimmed once a stored state covers them, so states must survive a power failure.
   if (request.owner !== undefined || durability === undefined || isSynced(durability)) return
   if (durability !== 'none' && owner !== 'states') return
   throw new WalrusError(
@@ -173,7 +173,7 @@ export function requireSafeSettings(name: string, owner: TopicOwner, request: To
   )
 }
 
-/** `what` would destroy state. */
+/** The error for an operation, named by `what`, that could destroy the owner's state. */
 export function ownedTopicError(name: string, owner: TopicOwner, what: string, field = 'topic'): WalrusError {
   const remedy =
     owner === 'journal' || owner === 'events'

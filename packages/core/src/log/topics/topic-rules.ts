@@ -6,8 +6,8 @@ import { checkNewTopicName } from './names.js'
 import { described, findOwner, isSynced, isTopicOwner, requireSafeSettings } from './topic-owner.js'
 import { changedTopicConfig, type TopicConfig, type TopicOwner, type TopicRequest, TopicStore } from './topic-store.js'
 
-// What a caller may ask of a topic, on one host and in a cluster. `TopicStore` does not apply these rules, because it also writes what a
-// cluster has already decided, possibly under an earlier version.
+// Validates topic requests, on a single host and in a cluster. `TopicStore` does not apply these rules, because it also stores settings
+// that a cluster has already committed, possibly under an earlier version.
 
 const SETTINGS: Record<keyof TopicRequest, true> = {
   partitions: true,
@@ -26,17 +26,17 @@ const SETTINGS: Record<keyof TopicRequest, true> = {
   kafka: true,
 }
 
-/** The settings that this version knows, of a request that came from a socket. */
+/** Drops unknown settings from a request received over the network. */
 export function knownSettings(request: object): TopicRequest {
   return Object.fromEntries(Object.entries(request).filter(([name]) => Object.hasOwn(SETTINGS, name)))
 }
 
-/** Whether `checkTopicRequest` needs the topic's owner, which may take a read of its records. */
+/** Whether `checkTopicRequest` needs the topic's owner. Finding it may require reading records. */
 export function dependsOnOwner({ owner, retention, cleanup, durability = 'disk' }: TopicRequest): boolean {
   return owner === undefined && (!isKept({ retention }) || cleanup === 'compact' || !isSynced(durability))
 }
 
-/** Refuses settings that would destroy state. `owner` is the topic's present one. */
+/** Rejects settings that would destroy state. `owner` is the topic's current owner. */
 export function checkTopicRequest(name: string, request: TopicRequest, owner: TopicOwner | undefined): void {
   const claimed = request.owner
   if (claimed === null) return
@@ -50,7 +50,7 @@ export function checkTopicRequest(name: string, request: TopicRequest, owner: To
   if (next !== undefined) requireSafeSettings(name, next, request)
 }
 
-/** Throws unless a caller may open or create the topic so, in the log of one host. `directory` is the namespace's. */
+/** Throws unless the request may open or create the topic in the single-host log in `directory`. */
 export function admitTopic(fs: FileSystem, directory: string, name: string, request: TopicRequest): void {
   const store = new TopicStore(fs, directory)
   const config: TopicConfig | undefined = store.has(name) ? store.get(name) : undefined

@@ -37,7 +37,7 @@ interface DurableEvery {
 /** What an acknowledgement guarantees, weakest first. See `docs/guide/durability.md`. */
 export type Durability = 'none' | 'os' | 'disk' | 'store' | DurableEvery
 
-/** What keeps its state in a topic: a journaled actor, or a kind of entities, with one of its four topics. */
+/** The component that keeps its state in a topic: a journaled actor, or an entity kind, in one of its four topics. */
 export type TopicOwner = 'journal' | 'events' | 'states' | 'answers' | 'inbox'
 
 /** A topic's settings, as stored in its `topic.json`. */
@@ -64,15 +64,15 @@ export interface TopicConfig extends CleanupConfig {
    * @deprecated Use `replicas`.
    */
   copies?: number
-  /** Set by a journal or by entities, which alone may remove its records. `null`: it was declared an ordinary topic. */
+  /** Set by a journal or by entities, which alone may remove the topic's records. `null` declares it an ordinary topic. */
   owner?: TopicOwner | null
-  /** The settings that Kafka's clients have given the topic, by Kafka's names. Where one has an equivalent here, that equivalent applies. */
+  /** The topic configs set by Kafka clients, under Kafka's names. If one has a native equivalent, the native setting applies. */
   kafka?: Record<string, string>
   /** When the topic was created, in milliseconds since 1970. */
   createdMs: number
 }
 
-/** What a caller asks of a topic; what it leaves out is kept, or the default for a new topic. */
+/** Requested settings. Omitted ones keep their current value, or get the default in a new topic. */
 export type TopicRequest = Partial<Omit<TopicConfig, 'name' | 'createdMs' | 'initialPartitions' | 'replicas'>>
 
 /** The defaults that depend on how the log was opened. */
@@ -81,15 +81,15 @@ type TopicDefaults = Pick<TopicConfig, 'durability'> & Pick<TopicRequest, 'segme
 export { CONFIG_FILE }
 export const DELETED_PREFIX = '.deleted-'
 
-/** What the process that writes has counted, for others to look at. */
+/** The writing process publishes its statistics in this file, for other processes to read. */
 export const STATS_FILE = 'stats.json'
 
-/** The topics of one namespace: a directory each, with its settings. Synchronous; owned by the holder of the lock. */
+/** The topics of one namespace, each a directory with a settings file. Synchronous; owned by the holder of the lock. */
 export class TopicStore {
   readonly #fs: FileSystem
   readonly #directory: string
 
-  /** `directory` is the namespace's. */
+  /** Takes the namespace's directory. */
   constructor(fs: FileSystem, directory: string) {
     this.#fs = fs
     this.#directory = directory
@@ -99,7 +99,7 @@ export class TopicStore {
     if (!this.#fs.exists(this.#directory)) return []
     const topics: TopicConfig[] = []
     for (const name of this.#fs.list(this.#directory).sort()) {
-      // What no topic can be called, such as the rest of a deletion, is none.
+      // Skips entries that are not topics, such as the leftovers of a deletion.
       if (this.has(name)) topics.push(this.get(name))
     }
     return topics
@@ -109,20 +109,20 @@ export class TopicStore {
     return isName(name) && this.#fs.exists(path.join(this.#directory, name, CONFIG_FILE))
   }
 
-  /** Throws `UNKNOWN_TOPIC` where there is none of that name. */
+  /** Throws `UNKNOWN_TOPIC` if the topic does not exist. */
   get(name: string): TopicConfig {
     return this.#read(name, false)
   }
 
   /**
-   * Mends settings whose checksum does not hold, if one byte is wrong. Otherwise it accepts them with a new checksum,
-   * if they can be a topic's.
+   * Repairs a settings file that fails its checksum. A single corrupt byte is corrected. Otherwise, if the settings are valid, they
+   * are rewritten with a new checksum.
    */
   accept(name: string): void {
     const directory = path.join(this.#directory, name)
-    const mended = mendSettings(readWholeFile(this.#fs, path.join(directory, CONFIG_FILE), SETTINGS_BYTES_MAX))
-    if (mended === undefined) this.#write(directory, this.#read(name, true))
-    else publishFile(this.#fs, directory, CONFIG_FILE, mended)
+    const repaired = mendSettings(readWholeFile(this.#fs, path.join(directory, CONFIG_FILE), SETTINGS_BYTES_MAX))
+    if (repaired === undefined) this.#write(directory, this.#read(name, true))
+    else publishFile(this.#fs, directory, CONFIG_FILE, repaired)
   }
 
   #read(name: string, isAccepted: boolean): TopicConfig {
@@ -140,8 +140,8 @@ export class TopicStore {
   }
 
   /**
-   * If a topic's directory was renamed, the topic has the new name. But on file systems that ignore the case of
-   * letters, as most Macs do, one directory answers to several names, and two writers would have the same files.
+   * Renaming a topic's directory renames the topic. But on a case-insensitive file system, as on most Macs, several names lead to the
+   * same directory, and two writers would share its files.
    */
   #requireOwn(name: string, other: string): void {
     if (this.#fs.list(this.#directory).includes(name)) return
@@ -152,7 +152,10 @@ export class TopicStore {
     )
   }
 
-  /** Opens or creates. Throws `INVALID_ARGUMENT` for settings that cannot be. A different partition count or codec is `TOPIC_MISMATCH`; other settings that are given are kept. */
+  /**
+   * Opens or creates a topic. Throws `INVALID_ARGUMENT` for invalid settings, and `TOPIC_MISMATCH` for a different partition count or
+   * codec. Other given settings are stored.
+   */
   open(name: string, request: TopicRequest, defaults: TopicDefaults, nowMs: number): TopicConfig {
     checkName('topic', name)
     const directory = path.join(this.#directory, name)
@@ -169,12 +172,12 @@ export class TopicStore {
     return config
   }
 
-  /** Replaces the settings of a topic that exists. */
+  /** Replaces the settings of an existing topic. */
   replace(config: TopicConfig): void {
     this.#write(path.join(this.#directory, config.name), config)
   }
 
-  /** Creates or changes the topic as a cluster has decided. A replica that is behind never takes partitions away. */
+  /** Creates or updates the topic to match the cluster's metadata. A lagging replica never removes partitions. */
   follow(config: TopicConfig): TopicConfig {
     const { name, createdMs, ...request } = config
     const known = this.has(name) ? this.get(name) : undefined
@@ -184,15 +187,15 @@ export class TopicStore {
   }
 
   /**
-   * Removes the topic with all its records. Returns its `createdMs`, by which cursors know it: the next topic of that name
-   * has to have a later one.
+   * Deletes the topic and its records. Returns its `createdMs`, by which cursors identify it. A new topic with the same name must have a
+   * later `createdMs`.
    */
   delete(name: string, nowMs: number): number {
     const { createdMs, partitions } = this.get(name)
     const doomed = path.join(this.#directory, `${DELETED_PREFIX}${name}.${nowMs}`)
     if (this.#fs.exists(path.join(this.#directory, STORE_NOTE))) this.#markDeleted(name, createdMs)
     forgetPartitions(this.#fs, this.#directory, name, partitions)
-    // Under its new name, which no topic can have, it is gone at once and whole; the space follows.
+    // Renaming to an invalid topic name deletes the topic atomically. The space is freed afterwards.
     this.#fs.rename(path.join(this.#directory, name), doomed)
     this.#fs.syncDirectory(this.#directory)
     removeTopic(this.#fs, doomed)
@@ -204,7 +207,7 @@ export class TopicStore {
     try {
       if (!this.#fs.exists(mark)) this.#fs.open(mark, 'create').close()
     } catch (error) {
-      // Deleting a topic must be able to empty a full disk.
+      // Deleting a topic must work on a full disk.
       if (!isDiskFull(error)) throw error
     }
   }
@@ -213,7 +216,7 @@ export class TopicStore {
   finishDeletions(): void {
     if (!this.#fs.exists(this.#directory)) return
     const deleted = this.#fs.list(this.#directory).filter((name) => name.startsWith(DELETED_PREFIX))
-    // Or a loss of power could bring a topic back under its own name, without its files.
+    // Otherwise a power failure could undo the rename, and bring back a topic without its files.
     if (deleted.length > 0) this.#fs.syncDirectory(this.#directory)
     for (const name of deleted) removeTopic(this.#fs, path.join(this.#directory, name))
   }
@@ -227,11 +230,11 @@ export class TopicStore {
   }
 }
 
-/** Frees the space of a topic that has no topic's name any more. */
+/** Removes the files of a topic that has already been renamed for deletion. */
 export function removeTopic(fs: FileSystem, directory: string): void {
-  // A link to a disk that is not there now: the next open tries again.
+  // A link to an unmounted disk. The next open tries again.
   if (!fs.exists(directory)) return
-  // Each partition's directory may be a link to another disk, as the topic's own may.
+  // Each partition's directory may be a link to another disk, and so may the topic's.
   for (const name of fs.list(directory)) if (/^\d+$/.test(name)) fs.removeTree(path.join(directory, name))
   fs.removeTree(directory)
 }
@@ -260,7 +263,7 @@ function parseConfig(file: string, bytes: Uint8Array, isAccepted: boolean): Topi
   if (typeof parsed !== 'object' || parsed === null) throw corrupt()
   const { version, check: _check, ...config } = parsed
   if (version !== settingsVersion(config)) {
-    // It may be the version's own byte that went bad.
+    // The version field itself may be corrupt.
     if (version === undefined || mendSettings(bytes) !== undefined) throw corrupt()
     throw new WalrusError(
       'FORMAT_VERSION',
@@ -268,14 +271,14 @@ function parseConfig(file: string, bytes: Uint8Array, isAccepted: boolean): Topi
       { file },
     )
   }
-  if (wrongField(config) !== undefined || (!isAccepted && checkSettings(bytes) === 'damaged')) throw corrupt()
+  if (invalidField(config) !== undefined || (!isAccepted && checkSettings(bytes) === 'damaged')) throw corrupt()
   return config as TopicConfig
 }
 
 const CODECS: readonly unknown[] = ['bytes', 'utf8', 'json', 'msgpack'] satisfies Codec[]
 
-/** Name of the first setting that no topic can have. */
-function wrongField(config: Partial<TopicConfig>): keyof TopicConfig | undefined {
+/** The name of the first invalid setting, if any. */
+function invalidField(config: Partial<TopicConfig>): keyof TopicConfig | undefined {
   const { partitions, codec, durability, segmentBytes, segmentEntries } = config
   if (!isWithin(partitions, 1, PARTITIONS_MAX)) return 'partitions'
   if (!isWithin(config.initialPartitions ?? 1, 1, partitions!)) return 'initialPartitions'
@@ -311,7 +314,7 @@ function isDurability(value: unknown): boolean {
   return typeof everyMs === 'number' && everyMs > 0 && Number.isFinite(everyMs)
 }
 
-/** Settings of a topic that is made. Throws `INVALID_ARGUMENT` for those that cannot be. Does not check the name. */
+/** Builds a new topic's settings. Throws `INVALID_ARGUMENT` for invalid ones. Does not check the name. */
 export function newTopicConfig(
   name: string,
   request: TopicRequest,
@@ -331,7 +334,7 @@ export function newTopicConfig(
   return config
 }
 
-/** The settings after a caller's request. See `TopicStore.open`. */
+/** Applies a caller's request to existing settings. See `TopicStore.open`. */
 export function changedTopicConfig(existing: TopicConfig, request: TopicRequest): TopicConfig {
   const config = mergedTopicConfig(existing, request)
   const { name, partitions, initialPartitions = partitions } = existing
@@ -354,7 +357,7 @@ function mergedTopicConfig(existing: TopicConfig, request: TopicRequest): TopicC
     if (asked === undefined || asked === existing[field]) continue
     throw new WalrusError(
       'TOPIC_MISMATCH',
-      `topic ${JSON.stringify(existing.name)} has ${field} ${JSON.stringify(existing[field])}, but ${JSON.stringify(asked)} was asked for; open it without ${field}, ${field === 'partitions' ? 'add partitions with alter(), ' : ''}choose another name, or delete it first if nothing in it is needed`,
+      `topic ${JSON.stringify(existing.name)} has ${field} ${JSON.stringify(existing[field])}, but ${JSON.stringify(asked)} was requested; open it without ${field}, ${field === 'partitions' ? 'add partitions with alter(), ' : ''}choose another name, or delete it first if nothing in it is needed`,
       { field },
     )
   }
@@ -363,7 +366,7 @@ function mergedTopicConfig(existing: TopicConfig, request: TopicRequest): TopicC
   return config
 }
 
-/** A program that was written before partitions were added still names an earlier number, and must keep starting. */
+/** An application written before partitions were added still requests the earlier count, and must keep working. */
 export function acceptsPartitions({ partitions, initialPartitions = partitions }: TopicConfig, asked: number): boolean {
   return isWithin(asked, initialPartitions, partitions)
 }
@@ -372,7 +375,7 @@ function givenOf(request: TopicRequest): TopicRequest {
   return Object.fromEntries(Object.entries(copyOf(request)).filter(([, value]) => value !== undefined))
 }
 
-/** The request as plain values, which are the same whenever they are looked at. Only such can be written into the file. */
+/** Copies the request into plain values, so that no getter can change them between validation and writing. */
 function copyOf(request: TopicRequest): TopicRequest {
   let cause: unknown
   try {
@@ -382,13 +385,13 @@ function copyOf(request: TopicRequest): TopicRequest {
   }
   throw new WalrusError(
     'INVALID_ARGUMENT',
-    `a topic's settings must be an object of plain values, but ${shown(request)} was given; see TopicConfig for the allowed values`,
+    `a topic's settings must be an object of plain values (see TopicConfig); got ${shown(request)}`,
     { field: 'options', cause },
   )
 }
 
 function checkConfig(config: TopicConfig): void {
-  const field = wrongField(config)
+  const field = invalidField(config)
   if (field === undefined) return
   throw new WalrusError(
     'INVALID_ARGUMENT',

@@ -14,10 +14,10 @@ import { WalCheck } from '../wal/wal-check.js'
 import { loadWatermarks } from '../watermarks/watermarks.js'
 import { type TopicConfig, TopicStore } from './topic-store.js'
 
-/** The `pid` of watermarks that were copied from a store's commit. They hold without a writer. */
+/** The `pid` of watermarks copied from an object store's commit. They are authoritative even without a running writer. */
 export const PID_OF_STORE = 0
 
-/** How much of a partition may be read, and by which word of its writer. */
+/** A partition's readable range, and the watermark that it was derived from. */
 export interface PartitionView {
   partition: number
   directory: string
@@ -31,8 +31,8 @@ export interface TopicView {
 }
 
 /**
- * How much of a topic may be read without the lock, beside its writer or without one. Changes nothing. `directory` is
- * the namespace's. Throws `UNKNOWN_TOPIC`, `SEGMENT_CORRUPT`.
+ * Determines how much of a topic may be read without the lock, with or without a running writer. Read-only. `directory` is the
+ * namespace's directory. Throws `UNKNOWN_TOPIC` or `SEGMENT_CORRUPT`.
  */
 export function viewTopic(fs: FileSystem, directory: string, name: string, skip = false): TopicView {
   const config = new TopicStore(fs, directory).get(name)
@@ -48,13 +48,12 @@ export function viewTopic(fs: FileSystem, directory: string, name: string, skip 
   return { config, partitions }
 }
 
-/** What the writers of a log have said of their partitions. */
 export interface PublishedWatermarks {
-  /** `isLive`: the writer that said so still runs. */
+  /** `isLive` is true if the writer that published the watermark is still running. */
   of(config: TopicConfig, partition: number): { watermark: Watermark | undefined; isLive: boolean }
 }
 
-/** `holder` of the lock is read before the watermarks: a writer that comes later has said nothing yet of what it is going to change. */
+/** Read the lock's `holder` before the watermarks, because a writer that starts later has not yet published the changes it will make. */
 export function publishedWatermarks(holder: number | undefined, region: Region | undefined): PublishedWatermarks {
   const header = region && decodeWatermarksHeader(region)
   // The lock may be held by a process that does not write, such as `walrus verify`.

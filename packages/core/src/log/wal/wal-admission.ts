@@ -1,12 +1,12 @@
-// Decides which partitions use the WAL. It pays only while several wait for a sync at the same time: one alone would write
-// everything twice and save nothing.
+// Decides which partitions use the WAL. It pays off only while several wait for a sync at the same time. A single partition would
+// write everything twice and save nothing.
 
 import type { Member } from './wal-member.js'
 
-/** A partition leaves at a checkpoint if it has not waited together with others for this long. */
+/** A partition leaves at a checkpoint if it has had no shared request for this long. */
 const IDLE_MS = 5000
 
-/** A request is *shared* if its partition and two others wait at the same time. Costs the same for any number of partitions. */
+/** A request is *shared* if its partition and two others wait at the same time. Takes constant time per request. */
 export class Admission {
   readonly #scoreToEnter: number
   /** The last two partitions that made a request. */
@@ -17,7 +17,7 @@ export class Admission {
     this.#scoreToEnter = scoreToEnter
   }
 
-  /** Counts a request for a sync: one up if the previous one was shared, otherwise one down. Returns whether the partition should be in the WAL. */
+  /** Scores a sync request: +1 if the previous one was shared, and -1 otherwise. Returns whether the partition should be in the WAL. */
   note(member: Member, now: () => number): boolean {
     const { demand } = member
     demand.score = Math.min(Math.max(demand.score + (demand.isShared ? 1 : -1), 0), this.#scoreToEnter)
@@ -40,7 +40,7 @@ export class Admission {
     return nowMs - demand.sharedMs >= IDLE_MS
   }
 
-  /** A partition that has left earns its place again. */
+  /** A partition that has left must qualify again. */
   reset({ demand }: Member): void {
     demand.score = 0
   }

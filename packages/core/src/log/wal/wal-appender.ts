@@ -5,13 +5,13 @@ import type { FileSystem, OpenFile } from '../../storage/file-system.js'
 import { removeIfThere } from '../../storage/publish-file.js'
 import { WAL_FOLDER, walFilePath } from './wal-folder.js'
 
-/** Replay reads all of a writer's files into memory. */
+/** Bounded because replay reads all of a writer's files into memory. */
 const KEPT_FILES_MAX = 8
 
 /**
- * One writer's WAL files: the current one, which takes frames, and retired ones, which wait for their checkpoint.
+ * One writer's WAL files: the current one, to which frames are appended, and retired ones that await their checkpoint.
  *
- * Invariant: a frame is written only after the previous one in its file was synced. So retire the file after any failure.
+ * Invariant: a frame is written only after the previous one in its file was synced. Retire the file after any failure to preserve this.
  */
 export class WalAppender {
   frame = new FrameBuilder()
@@ -21,9 +21,9 @@ export class WalAppender {
   readonly #namespace: string
   readonly #writer: number
   readonly #retired: string[] = []
-  /** By partition that cannot leave: the files that may have its entries. */
+  /** For each partition that cannot leave, the files that may hold its entries. */
   readonly #pins = new Map<object, string[]>()
-  /** Retired files that only those need. */
+  /** Retired files that are kept only because they are pinned. */
   readonly #kept = new Set<string>()
   #current: { file: OpenFile; name: string } | undefined
   /** Random, so that no record can contain a valid frame of its own file. */
@@ -43,7 +43,7 @@ export class WalAppender {
     return this.#retired.length > 0
   }
 
-  /** Writes the frame and syncs it. Calls `done` once, at once if `isBlocking`, with the error if it failed. */
+  /** Writes and syncs the frame, then calls `done` once, with the error if it failed. The call is synchronous if `isBlocking`. */
   commit(isBlocking: boolean, done: (error?: unknown) => void): void {
     try {
       const file = this.#current?.file ?? this.#create()
@@ -69,7 +69,7 @@ export class WalAppender {
     return file
   }
 
-  /** Drops the entries that are not written, and frees their memory. */
+  /** Drops the unwritten entries, and frees their memory. */
   discardFrame(): void {
     this.frame = new FrameBuilder()
   }
@@ -84,11 +84,11 @@ export class WalAppender {
     try {
       current.file.close()
     } catch {
-      // Every frame that anything relies on was synced.
+      // Safe to ignore, because every frame that matters has been synced.
     }
   }
 
-  /** Keeps the present files until `unpin`, so that no checkpoint has to wait for `owner`. Returns false if too many are kept. */
+  /** Keeps the existing files until `unpin`, so that checkpoints need not wait for `owner`. Returns false if too many files are kept. */
   pin(owner: object): boolean {
     if (this.#pins.has(owner)) return true
     if (this.#kept.size >= KEPT_FILES_MAX) return false
@@ -102,7 +102,7 @@ export class WalAppender {
     this.#kept.clear()
   }
 
-  /** The removal is not synced: a file that comes back has only void entries, and bytes that their segments have too. */
+  /** The removal is not synced. A file that reappears holds only obsolete entries, and bytes that the segments already have. */
   removeRetired(): void {
     while (this.hasRetired) {
       const [name] = this.#retired

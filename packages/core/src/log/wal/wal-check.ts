@@ -1,4 +1,4 @@
-// Tells a process that only reads whether a partition's segments have everything that its write-ahead log has. Changes nothing.
+// Lets a read-only process check whether a partition's segments contain everything in its write-ahead log.
 
 import { WalrusError } from '../../errors.js'
 import type { WalEntry } from '../../format/wal-file.js'
@@ -15,11 +15,11 @@ export class WalCheck {
     this.#fs = fs
   }
 
-  /** `isLost`: the WAL is missing or damaged. Otherwise a replay is all that is needed. */
+  /** `isLost` means that the WAL is missing or damaged. Any other problem is fixed by a replay. */
   problemOf(directory: string): (WalProblem & { isLost: boolean }) | undefined {
     const held = ticketIfReadable(this.#fs, directory)
     if (!held?.isCurrent || this.#compare(directory, held.ticket) === undefined) return undefined
-    // Not every system shows that a writer is alive. It may have given the ticket after its files were read, or ended it since.
+    // A live writer is not detectable on every system, and may have issued or cleared the ticket since its files were read. Check again.
     this.#contents.delete(writerOf(held.ticket))
     const problem = this.#compare(directory, held.ticket)
     const after = ticketIfReadable(this.#fs, directory)

@@ -1,4 +1,4 @@
-// Where the WAL's files are, which writer a ticket belongs to, and what a writer's files contain.
+// Locates and reads the WAL's files, and maps tickets to writers.
 
 import path from 'node:path'
 import { systemErrorCode } from '../../errors.js'
@@ -6,16 +6,15 @@ import { Region } from '../../format/region.js'
 import { decodeWalFile, WAL_FILE_BYTES_MAX, type WalEntry } from '../../format/wal-file.js'
 import type { FileSystem } from '../../storage/file-system.js'
 
-/** In the namespace's directory. No topic's name begins with a dot, in any version. */
+/** A folder in the namespace's directory. No version has allowed a topic name to begin with a dot. */
 export const WAL_FOLDER = '.wal'
 
-/** A ticket is `writer * TICKETS_PER_WRITER + serial`, so it names the files that have its entries. */
+/** A ticket is `writer * TICKETS_PER_WRITER + serial`, so it identifies the files that hold its entries. */
 export const TICKETS_PER_WRITER = 2 ** 40
 export const WAL_WRITERS_MAX = 2 ** 12
 
 export const writerOf = (ticket: number): number => Math.floor(ticket / TICKETS_PER_WRITER)
 
-/** The namespace's directory, given a partition's. */
 export const namespaceOf = (partitionDirectory: string): string => path.join(partitionDirectory, '..', '..')
 
 export interface WalFileName {
@@ -39,7 +38,7 @@ export function listWalFiles(fs: FileSystem, namespace: string): WalFileName[] {
   return files
 }
 
-/** What one writer's files contain. */
+/** The contents of one writer's files. */
 export interface WalContents {
   files: string[]
   /** The writes of each listed ticket. Their order does not matter: under one ticket, no byte of a segment is written twice. */

@@ -2,40 +2,40 @@ import { SEGMENT_HEADER_BYTES } from '../../format/layout.js'
 import { WAL_WRITE_BYTES_MAX, type WalSegment } from '../../format/wal-file.js'
 import type { KnownGood } from '../known-good.js'
 
-/** What the WAL needs from the code that writes a partition. It is called in the WAL's thread, and must not throw. */
+/** Callbacks to the partition's writer. They run on the WAL's thread, and must not throw. */
 export interface WalOwner {
   /** Whether the partition is waiting for a sync now, its own or the WAL's. */
   isWaiting(): boolean
-  /** After `requestSync` returned true: everything before `point` is durable, and may be acknowledged. */
+  /** Completes a `requestSync` that returned true. Everything before `point` is durable, and may be acknowledged. */
   onDurable(point: KnownGood): void
   /**
-   * Sync everything written so far the usual way, now or in the background, and report it with `WalMember.synced`. Called
-   * for a checkpoint, and instead of `onDurable` if the WAL cannot serve a request. It may be repeated until the report comes.
+   * Asks the owner to sync its segments, inline or in the background, and then call `WalMember.synced`. Called for a checkpoint,
+   * and instead of `onDurable` if the WAL cannot serve a request. It may be called repeatedly until the sync is reported.
    */
   syncSegments(): void
 }
 
-/** What the code that writes a partition calls. */
+/** A partition writer's interface to the WAL. */
 export interface WalMember {
   /** Whether the partition has a ticket, or is about to get one. */
   readonly hasTicket: boolean
-  /** Everything below it is synced in the segments themselves. */
+  /** Everything below this offset is synced in the segments themselves. */
   readonly offsetSynced: number
   /**
-   * Call it whenever the partition needs a sync. True: the WAL's next round covers what is written, and answers through the
-   * `WalOwner`. False: sync the segments as usual, and report that with `synced`.
+   * Call this whenever the partition needs a sync. If it returns true, the WAL's next round covers all writes so far, and responds
+   * through the `WalOwner`. Otherwise, sync the segments as usual and call `synced`.
    */
   requestSync(): boolean
-  /** Reports a real sync: everything below `offset` is durable in the segments, full ones and directory entries included. */
+  /** Reports a segment sync: everything below `offset` is durable, including rolled segments and directory entries. */
   synced(offset: number): void
-  /** Makes the segments durable and clears the ticket, blocking. If it throws, treat that as a failed sync. */
+  /** Synchronously makes the segments durable and clears the ticket. Treat an exception as a failed sync. */
   leave(): void
 }
 
 /** The part of a `PartitionLog` that its member uses. */
 export interface MemberLog {
   readonly directory: string
-  /** Syncs everything written, unless a success would not prove that all from `offsetSynced` on is durable. Returns whether it did. */
+  /** Syncs all writes, unless a success would not prove that everything from `offsetSynced` on is durable. Returns whether it synced. */
   maybeSyncFrom(offsetSynced: number): boolean
 }
 
@@ -49,8 +49,8 @@ export interface MemberWal {
 }
 
 /**
- * - `out`: no ticket.
- * - `listing`: its ticket is on its way into a WAL file. Only then may the partition have it, or a crash would look like a lost WAL.
+ * - `out`: the partition has no ticket.
+ * - `listing`: the ticket is being written to a WAL file. This must come first, or a crash would look like a lost WAL.
  * - `listed`: the ticket is about to be written to `partition.state`.
  * - `in`: the ticket is durable, and writes are copied.
  * - `leaving`: nothing more is copied; the ticket is cleared once the segments are synced.
@@ -58,7 +58,7 @@ export interface MemberWal {
 export type Phase = 'out' | 'listing' | 'listed' | 'in' | 'leaving'
 
 /**
- * One open partition's standing in the WAL: which of its writes are synced, copied, or neither.
+ * One open partition's state in the WAL: which of its writes are synced, copied, or neither.
  *
  * Invariants: `offsetSynced`, `offsetCopied` and `#offsetBypassed` are at most `end.offset`; every write from
  * `#offsetBypassed` on was copied; `ticket === 0` exactly in phase `out`.
@@ -75,12 +75,12 @@ export class Member implements WalMember {
   offsetSynced: number
   /** The end of the last write that was copied. */
   offsetCopied = 0
-  /** The files that a checkpoint retires have none of its writes from here on. */
+  /** The retired files hold none of the partition's writes from this offset on. */
   offsetRetired = 0
-  /** When a checkpoint may ask the owner for a sync again, and when it may try again to end the ticket. */
+  /** The earliest times at which a checkpoint may retry the sync request, and retry clearing the ticket. */
   askAgainMs = Number.NEGATIVE_INFINITY
   clearAgainMs = Number.NEGATIVE_INFINITY
-  /** It is in the WAL's next round. */
+  /** Whether the partition is queued for the WAL's next round. */
   isRequesting = false
   /** Whether the last write was small enough for the WAL. */
   isSmall = false
@@ -110,7 +110,7 @@ export class Member implements WalMember {
     return this.phase === 'in' && this.offsetSynced >= this.#offsetBypassed
   }
 
-  /** Whether a checkpoint has to wait for its owner to sync the segments. */
+  /** Whether a checkpoint must wait for the owner to sync the segments. */
   get isBehind(): boolean {
     const needed = this.phase === 'leaving' ? this.offsetCopied : this.offsetRetired
     return this.owner !== undefined && this.offsetSynced < needed
@@ -130,12 +130,12 @@ export class Member implements WalMember {
     if (this.hasTicket) this.#wal.leave(this)
   }
 
-  /** Whether `wrote` needs the bytes of such a write. A segment's first write needs a real sync, for its header and its name. */
+  /** Whether `wrote` needs the bytes of this write. A segment's first write needs a segment sync, for its header and directory entry. */
   wants(position: number, length: number): boolean {
     return this.phase === 'in' && length <= WAL_WRITE_BYTES_MAX && position > SEGMENT_HEADER_BYTES
   }
 
-  /** The log has written `length` bytes at `position`, which end at `offset`. */
+  /** Records a write of `length` bytes at `position`, whose records end at `offset`. */
   wrote(segment: WalSegment, position: number, length: number, offset: number, views: Uint8Array[] | undefined): void {
     this.end.baseOffset = segment.baseOffset
     this.end.position = position + length
@@ -145,7 +145,7 @@ export class Member implements WalMember {
     else this.#offsetBypassed = offset
   }
 
-  /** The log is closed or abandoned. A ticket that is left keeps its WAL files until `settleTicket` has cleared it. */
+  /** Called when the log is closed or abandoned. A remaining ticket keeps its WAL files until `settleTicket` clears it. */
   detach(): void {
     this.owner = undefined
     if (this.hasTicket) this.phase = 'leaving'

@@ -4,8 +4,8 @@ import { namespaceOf, readWal, writerOf } from './wal-folder.js'
 import { ticketIfReadable } from './wal-replay.js'
 
 /**
- * Reads a partition that may be in a write-ahead log. After a write error the system may drop pages of a segment that only the WAL has
- * synced. Until a checkpoint writes them again, this takes them from the WAL, instead of reporting damage or a gap.
+ * Reads a partition that may use a write-ahead log. After a write error, the OS may drop segment pages that are durable only in the WAL.
+ * Until a checkpoint rewrites them, this reader takes them from the WAL instead of reporting damage or a gap.
  */
 export class WalSegmentReader extends SegmentReader {
   constructor(fs: FileSystem, directory: string, options: SegmentReaderOptions = {}) {

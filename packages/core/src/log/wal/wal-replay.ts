@@ -1,5 +1,5 @@
-// Writes what the WAL has back into segments. It needs nothing but the files, so it serves after a power loss, after a thread's
-// death and after a failed sync alike. The order is always: write, sync, clear the ticket, and only then remove WAL files.
+// Replays the WAL into segments. It needs only the files, so it works equally after a power failure, a thread crash or a failed sync.
+// The order is always: write, sync, clear the ticket, and only then remove the WAL files.
 
 import path from 'node:path'
 import { isWalrusError, systemErrorCode, WalrusError } from '../../errors.js'
@@ -18,17 +18,17 @@ import { isName } from '../topics/names.js'
 import { listWalFiles, namespaceOf, readWal, WAL_FOLDER, type WalContents, writerOf } from './wal-folder.js'
 
 export interface WalReplay {
-  /** Partitions that were brought up to date. */
+  /** The number of partitions brought up to date. */
   partitions: number
-  /** Damaged WAL files, under their new names. Their partitions keep their tickets, and the recovery mode decides. */
+  /** The new names of damaged WAL files. Their partitions keep their tickets, and are handled according to the recovery mode. */
   kept: string[]
-  /** Partitions, or topics, that could not be replayed. Their WAL files stay, and each tries again when it is opened. */
+  /** Partitions or topics that could not be replayed. Their WAL files stay, and each retries when it is opened. */
   failures: { directory: string; error: unknown }[]
 }
 
 /**
- * Replays and removes the WAL files in a namespace's directory: those of `writer`, or all. Call it before their partitions
- * are opened. Other writers may be running. It can be interrupted and run again.
+ * Replays and removes a namespace's WAL files, or only those of `writer`. Call it before their partitions are opened. Other writers
+ * may be running. It is safe to interrupt and run again.
  */
 export function replayWal(fs: FileSystem, namespace: string, nowMs: number, writer?: number): WalReplay {
   const replay: WalReplay = { partitions: 0, kept: [], failures: [] }
@@ -46,7 +46,7 @@ function replayWriter(fs: FileSystem, namespace: string, writer: number, nowMs: 
   for (const directory of partitionDirectories(fs, namespace, replay)) {
     try {
       const held = ticketIfReadable(fs, directory)
-      // A state file that is out of reach looks like none.
+      // An inaccessible state file looks like a missing one. Listing the directory throws in that case.
       if (held === undefined && !fs.exists(path.join(directory, STATE_FILE))) listIfDirectory(fs, directory)
       if (held === undefined || writerOf(held.ticket) !== writer) continue
       if (held.isCurrent && !restore(fs, directory, held.ticket, contents)) continue
@@ -62,7 +62,7 @@ function replayWriter(fs: FileSystem, namespace: string, writer: number, nowMs: 
   const folder = path.join(namespace, WAL_FOLDER)
   const damaged = contents.damage.map(({ file }) => file)
   for (const file of contents.files) if (!damaged.includes(file)) removeIfThere(fs, file)
-  // The damaged files go last: without them, the others would look complete.
+  // Move the damaged files last, because the others would look complete without them.
   fs.syncDirectory(folder)
   if (damaged.length === 0) return
   const aside = new Aside(fs, folder, nowMs)
@@ -71,7 +71,7 @@ function replayWriter(fs: FileSystem, namespace: string, writer: number, nowMs: 
   replay.kept.push(...aside.files)
 }
 
-/** Partitions are found by their tickets, so a topic's folder may have been renamed, and the WAL contains no path. */
+/** The WAL contains no paths. Partitions are matched by their tickets, so a topic's folder may have been renamed. */
 function* partitionDirectories(fs: FileSystem, namespace: string, { failures }: WalReplay): Generator<string> {
   for (const topic of fs.list(namespace)) {
     if (topic.startsWith('.')) continue
@@ -79,15 +79,15 @@ function* partitionDirectories(fs: FileSystem, namespace: string, { failures }: 
     try {
       for (const name of listIfDirectory(fs, directory)) if (/^\d+$/.test(name)) yield path.join(directory, name)
     } catch (error) {
-      // Not for a folder of the system's, such as `lost+found`.
+      // Ignore system folders such as `lost+found`.
       if (isName(topic)) failures.push({ directory, error })
     }
   }
 }
 
 /**
- * Empty for a file, and for what has just been deleted. Throws for a directory that may not be read, and for a link to a disk
- * that is not mounted: their partitions may have tickets.
+ * Returns nothing for a file or a path that was just deleted. Throws for an unreadable directory or a link to an unmounted disk,
+ * because their partitions may have tickets.
  */
 function listIfDirectory(fs: FileSystem, directory: string): string[] {
   try {
@@ -101,8 +101,8 @@ function listIfDirectory(fs: FileSystem, directory: string): string[] {
 }
 
 /**
- * Takes a partition out of the WAL, if it has a ticket: replays its entries and clears the ticket, which voids them.
- * If the WAL is missing or damaged, acknowledged records may be lost, and `mode` decides: `strict` throws `SEGMENT_CORRUPT`.
+ * Takes a partition out of the WAL, if it has a ticket: replays its entries and clears the ticket, which invalidates them.
+ * If the WAL is missing or damaged, acknowledged records may be lost, and mode `strict` throws `SEGMENT_CORRUPT`.
  */
 export function settleTicket(fs: FileSystem, directory: string, mode: RecoveryMode): void {
   const held = ticketIfReadable(fs, directory)
@@ -117,7 +117,7 @@ export function settleTicket(fs: FileSystem, directory: string, mode: RecoveryMo
   clearTicket(fs, directory)
 }
 
-/** A damaged state file is reported by the code that needs the rest of it. */
+/** Ignores a damaged state file. The code that needs the rest of the state reports it. */
 export function ticketIfReadable(fs: FileSystem, directory: string): ReturnType<typeof loadTicket> {
   try {
     return loadTicket(fs, directory)
@@ -131,7 +131,7 @@ export function ticketIfReadable(fs: FileSystem, directory: string): ReturnType<
 export const isCompleteFor = (ticket: number, { writes, damage }: WalContents): boolean =>
   writes.has(ticket) && damage.length === 0
 
-/** Writes even bytes that seem to be there: after a failed sync they can be read, but will never reach the disk. */
+/** Rewrites even bytes that appear to be present. After a failed sync they can be read, but will never reach the disk. */
 function restore(fs: FileSystem, directory: string, ticket: number, contents: WalContents): boolean {
   visitSegments(fs, directory, contents.writes.get(ticket) ?? [], 'write', (file, writes) => {
     for (let first = 0, next = 1; first < writes.length; first = next++) {
@@ -144,7 +144,7 @@ function restore(fs: FileSystem, directory: string, ticket: number, contents: Wa
   return isCompleteFor(ticket, contents)
 }
 
-/** Calls `visit` for each segment that still needs some of the writes: not for one that is gone, sealed or replaced. */
+/** Calls `visit` for each segment that still needs some of the writes. Skips segments that were removed, sealed or replaced. */
 export function visitSegments(
   fs: FileSystem,
   directory: string,
@@ -159,7 +159,7 @@ export function visitSegments(
     try {
       const region = Region.allocate(SEGMENT_HEADER_BYTES)
       const available = file.read(region.u8, 0, SEGMENT_HEADER_BYTES, 0)
-      // Without a header it was never synced, so nothing in it was acknowledged. With another version it is compressed.
+      // A segment without a header was never synced, so nothing in it was acknowledged. One with another version is compressed.
       if (segmentVersion(region, 0, available) !== FORMAT_VERSION) continue
       const { segmentId, generation = 0 } = decodeSegmentHeader(region, 0, available, name)!
       const own = writes.filter(
@@ -172,14 +172,14 @@ export function visitSegments(
   }
 }
 
-/** `what` continues a sentence that begins with the file. */
+/** `what` is the predicate of a sentence whose subject is `file`. */
 export interface WalProblem {
   file: string
   position: number
   what: string
 }
 
-/** Why the files are not complete for a partition's ticket. */
+/** Explains why the WAL is incomplete for a partition's ticket. */
 export function lossOf(directory: string, { damage: [first] }: WalContents): WalProblem {
   if (first !== undefined) return { ...first, what: `is damaged at byte ${first.position}` }
   const folder = path.join(namespaceOf(directory), WAL_FOLDER)

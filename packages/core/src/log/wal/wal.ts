@@ -21,22 +21,22 @@ export interface WalOptions {
   fs: FileSystem
   /** The namespace's directory. Partitions are in `<directory>/<topic>/<partition>`. */
   directory: string
-  /** The number of the writer or data thread. Its earlier files have been replayed. */
+  /** The number of the segment writer or data thread. Its earlier files must have been replayed. */
   writer: number
-  /** A clock in milliseconds that never goes back. */
+  /** A monotonic clock, in milliseconds. */
   now: () => number
-  /** Whether `turn` waits for the WAL's sync. Otherwise it uses `startSync`, where the file system has that. */
+  /** Whether `turn` waits for the WAL's sync. Otherwise it uses `startSync`, if the file system supports it. */
   isBlocking: boolean
-  /** Asks for a `turn` after `delayMs`, instead of the one asked for before. Must not call it directly. Without it, use `dueInMs`. */
+  /** Schedules a `turn` after `delayMs`, replacing any earlier request. Must not call `turn` synchronously. If omitted, poll `dueInMs`. */
   wake?: (delayMs: number) => void
-  /** The WAL or a ticket could not be written. Nothing is lost: partitions sync their own segments. */
+  /** Called if the WAL or a ticket cannot be written. Nothing is lost, because partitions fall back to syncing their own segments. */
   onError?: (error: unknown) => void
-  /** A checkpoint begins when the current file has this length, or this age. */
+  /** A checkpoint begins when the current file reaches this size or age. */
   checkpointBytes?: number
   checkpointMs?: number
   /** How many segment syncs a checkpoint has in flight. */
   checkpointSyncs?: number
-  /** How many shared requests a partition needs to enter: see `Admission`. With 0, each enters at its first request. */
+  /** The score that a partition needs to enter: see `Admission`. With 0, it enters at its first request. */
   scoreToEnter?: number
 }
 
@@ -50,29 +50,29 @@ export interface WalCounts {
 
 const CHECKPOINT_BYTES = WAL_FILE_BYTES_MAX / 2
 const CHECKPOINT_MS = 10_000
-/** Leaves one of libuv's four threads to the WAL's own sync. */
+/** Leaves one of libuv's four threads for the WAL's own sync. */
 const CHECKPOINT_SYNCS = 3
-/** Entering and leaving cost four syncs, which a short burst would not earn back. */
+/** Entering and leaving cost four syncs, which is not worthwhile for a short burst. */
 const SCORE_TO_ENTER = 8
-/** Tickets are written in the WAL's thread, so a turn ends after this many blocking steps, or after this time. */
+/** Writing tickets blocks the WAL's thread, so a turn is limited in both steps and time. */
 const TURN_STEPS_MAX = 16
 const TURN_MS_MAX = 2
-/** Delay before a failed step, or an unanswered request for a sync, is repeated. */
+/** The delay before retrying a failed step or an unanswered sync request. */
 const RETRY_MS = 1000
 /** After a failure, no partition enters for this long. */
 const PAUSE_MS = 10_000
-/** Writes leave room in each frame and file to list this many tickets twice: as they enter, and at a checkpoint. */
+/** Each frame and file reserves room to list this many tickets twice: on entry, and at a checkpoint. */
 const TICKETS_MAX = 10_000
 const LISTING_BYTES_MAX = 2 * (TICKETS_MAX + 1) * WAL_ENTRY_HEADER_BYTES
 const NEVER = Number.POSITIVE_INFINITY
 const AT_ONCE = Number.NEGATIVE_INFINITY
 
 /**
- * The write-ahead log of one thread: lets many partitions share one sync. Segments are written as ever, and the WAL only
- * bridges the time until they are synced. That thread must be the only one that writes its partitions' `partition.state`.
+ * One thread's write-ahead log, which lets many partitions share one sync. Segments are written as usual, and the WAL only covers
+ * the time until they are synced. No other thread may write the `partition.state` of its partitions.
  *
- * Invariants: at most one frame is being synced. The ticket of each of `#holders` that may be on the disk is listed in a
- * file that exists. Retired files are removed only when `#checkpointing` is empty.
+ * Invariants: at most one frame is being synced. Every ticket of `#holders` that may be on disk is listed in an existing
+ * file. Retired files are removed only when `#checkpointing` is empty.
  */
 export class Wal {
   readonly counts: WalCounts = { syncs: 0, bytes: 0, checkpoints: 0, failures: 0 }
@@ -82,16 +82,16 @@ export class Wal {
   readonly #forMembers: MemberWal
   /** Members that have a ticket. */
   readonly #holders = new Set<Member>()
-  /** Those whose ticket the next frame lists, and those that wait for that frame. */
+  /** Members whose ticket the next frame lists, and members that are waiting for that frame. */
   #listing: Member[] = []
   #requesting: Member[] = []
-  /** Those in phase `listed`. */
+  /** Members in phase `listed`. */
   readonly #entering = new Set<Member>()
-  /** Those that need the retired files. */
+  /** Members that still need the retired files. */
   readonly #checkpointing = new Set<Member>()
-  /** Those whose tickets cannot be ended for now. Their files are pinned, and checkpoints go on without them. */
+  /** Members whose tickets cannot be cleared yet. Their files are pinned, and checkpoints proceed without them. */
   readonly #stuck = new Set<Member>()
-  /** Whether the tickets that stay have yet to be synced in the current file. */
+  /** Whether the remaining tickets have yet to be listed and synced in the current file. */
   #isRelisting = false
   #isCommitting = false
   #isClosed = false
@@ -127,7 +127,7 @@ export class Wal {
     return dueMs === NEVER ? NEVER : Math.max(dueMs - this.#options.now(), 0)
   }
 
-  /** For `PartitionLog`, which has just recovered everything before `end`. */
+  /** Registers a `PartitionLog` that has just recovered everything before `end`. */
   attach(log: MemberLog, owner: WalOwner, end: KnownGood): Member {
     const isInside = path.resolve(namespaceOf(log.directory)) === path.resolve(this.#options.directory)
     assert(isInside, 'replay can find the partition')
@@ -145,8 +145,8 @@ export class Wal {
   }
 
   /**
-   * Removes the files, after replaying them for partitions that could not leave. Close the logs first: while one with a ticket
-   * is open, the files stay. So they do if this throws.
+   * Removes the files, after replaying them for partitions that could not leave. Close the logs first. The files are kept if a log with
+   * a ticket is still open, or if this throws.
    */
   close(): void {
     if (this.#isClosed) return
@@ -158,7 +158,7 @@ export class Wal {
     if (failure !== undefined) throw failure.error
   }
 
-  /** Stops, and leaves files and tickets for `replayWal`. Open requests are not answered. */
+  /** Stops, and leaves the files and tickets for `replayWal`. Pending requests are never answered. */
   abandon(): void {
     this.#isClosed = true
     this.#files.retire()
@@ -168,7 +168,7 @@ export class Wal {
     return !this.#isCommitting && (this.#requesting.length > 0 || this.#listing.length > 0)
   }
 
-  /** There are two files at most, beside pinned ones. */
+  /** Allows at most two files, not counting pinned ones. */
   #isCheckpointPossible(): boolean {
     return !this.#isCommitting && this.#files.hasCurrent && !this.#files.hasRetired
   }
@@ -274,7 +274,7 @@ export class Wal {
     }
   }
 
-  /** The segments have all that the failed frame had, so no record is refused: every partition syncs by itself and leaves. */
+  /** The segments hold everything that was in the failed frame, so no append fails. Every partition syncs its own segments and leaves. */
   #fail(error: unknown): void {
     this.#report(error)
     this.#files.discardFrame()
@@ -379,13 +379,13 @@ export class Wal {
     const { fs } = this.#options
     member.clearAgainMs = nowMs + RETRY_MS
     yield () => {
-      // Until `#release`, which a failure here does not reach.
+      // Mark the member as stuck first, in case the next step throws. `#release` undoes this.
       if (this.#files.pin(member)) {
         this.#stuck.add(member)
         this.#checkpointing.delete(member)
       }
       if (member.owner !== undefined) clearTicket(fs, member.directory)
-      // Without its log the partition may belong to another thread, so its state is only read.
+      // Once its log is closed, the partition may belong to another thread, so only read its state.
       else if (loadTicket(fs, member.directory)?.ticket === member.ticket) return this.#retryAt(member.clearAgainMs)
       this.#release(member)
     }
@@ -394,9 +394,9 @@ export class Wal {
   #enter(member: Member): void {
     this.#entering.delete(member)
     if (member.phase !== 'listed') return
-    // If the write fails, the ticket may be on the disk all the same.
+    // Even if the write fails, the ticket may be on disk.
     member.phase = 'leaving'
-    // Replay must miss the partition if its folder is not there.
+    // The marker lets replay detect that the partition's folder is missing.
     notePartition(this.#options.fs, member.directory, true)
     writeTicket(this.#options.fs, member.directory, member.ticket)
     member.phase = 'in'

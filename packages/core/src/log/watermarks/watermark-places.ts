@@ -3,61 +3,61 @@ import { WATERMARK_BYTES, WATERMARKS_FILE, watermarkKey } from '../../format/wat
 import type { TopicConfig } from '../topics/topic-store.js'
 import type { WatermarkEntry } from './watermarks.js'
 
-/** Where a partition's entry stands in the namespace's file of watermarks. */
+/** The location of a partition's entry in the namespace's watermarks file. */
 export interface WatermarkPlace {
   file: string
-  /** Byte of the entry. */
+  /** The entry's byte position. */
   at: number
-  /** Records below it were synced in an earlier opening, as the entry says. */
+  /** According to the entry, records below this offset were synced before this open. */
   synced: number
-  /** Names the partition in it. */
+  /** The partition's `watermarkKey`. */
   key: string
-  /** This opening of the log. */
+  /** The id of the current open of the log. */
   opening: number
 }
 
-/** Which partition has which place in the namespace's file of watermarks. Owned by the thread that holds the log's lock. */
+/** Allocates the partitions' entries in the namespace's watermarks file. Owned by the thread that holds the log's lock. */
 export class WatermarkPlaces {
   readonly #file: string
   readonly #opening: number
-  readonly #places: Map<string, WatermarkEntry>
+  readonly #entries: Map<string, WatermarkEntry>
   readonly #free: number[] = []
   #end = WATERMARK_BYTES
 
-  /** `places`: the entries that the file has by now. */
-  constructor(directory: string, opening: number, places: Map<string, WatermarkEntry>) {
+  /** `entries` are the file's existing entries. */
+  constructor(directory: string, opening: number, entries: Map<string, WatermarkEntry>) {
     this.#file = path.join(directory, WATERMARKS_FILE)
     this.#opening = opening
-    this.#places = places
-    for (const { at } of places.values()) this.#end = Math.max(this.#end, at + WATERMARK_BYTES)
+    this.#entries = entries
+    for (const { at } of entries.values()) this.#end = Math.max(this.#end, at + WATERMARK_BYTES)
   }
 
   take(topic: string, createdMs: number, partition: number): WatermarkPlace {
     const key = watermarkKey(topic, createdMs, partition)
-    let entry = this.#places.get(key)
+    let entry = this.#entries.get(key)
     if (entry === undefined) {
       entry = { at: this.#free.pop() ?? this.#end, synced: 0 }
       this.#end = Math.max(this.#end, entry.at + WATERMARK_BYTES)
-      this.#places.set(key, entry)
+      this.#entries.set(key, entry)
     }
     return { file: this.#file, ...entry, key, opening: this.#opening }
   }
 
-  /** Whether an earlier opening has acknowledged records past these ends of the topic's partitions. */
+  /** Whether records past these partition ends were acknowledged before this open. */
   isPastEnd({ name, createdMs }: TopicConfig, ends: readonly number[]): boolean {
     return ends.some((end, partition) => {
-      const entry = this.#places.get(watermarkKey(name, createdMs, partition))
+      const entry = this.#entries.get(watermarkKey(name, createdMs, partition))
       return (entry?.acknowledged ?? entry?.synced ?? 0) > end
     })
   }
 
-  /** The topic is gone for good: other partitions may have the places of its own. */
+  /** Releases a deleted topic's entries for reuse. */
   free({ name, createdMs, partitions }: TopicConfig): void {
     for (let partition = 0; partition < partitions; partition++) {
       const key = watermarkKey(name, createdMs, partition)
-      const entry = this.#places.get(key)
+      const entry = this.#entries.get(key)
       if (entry === undefined) continue
-      this.#places.delete(key)
+      this.#entries.delete(key)
       this.#free.push(entry.at)
     }
   }

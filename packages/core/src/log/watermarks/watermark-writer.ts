@@ -1,8 +1,8 @@
-// Writes entries of the `watermarks` file, many with one call. The entries of different threads alternate in the file, so a
-// write also covers entries that are not the caller's. It takes those from an image of the file that all threads share.
+// Writes entries of the `watermarks` file in bulk. The entries of different threads are interleaved, so a write also covers other
+// threads' entries. It takes those from an image of the file that all threads share.
 //
-// The image is a row of blocks: a lock, a flag, and the bytes of one part of the file. A block is read from the file when it is
-// first used, and is only touched under its lock. See `docs/internals/memory-model.md`.
+// The image is an array of blocks, each with a lock, a flag, and the bytes of one part of the file. A block is loaded on first use,
+// and is accessed only under its lock. See `docs/internals/memory-model.md`.
 
 import { Region } from '../../format/region.js'
 import { encodeWatermark, encodeWatermarkKey, WATERMARK_BYTES, type Watermark } from '../../format/watermarks-file.js'
@@ -40,19 +40,19 @@ export class WatermarkSlot {
 
 /** One thread's writer of the file. Invariant: the first `#pendingCount` of `#pending` are the slots with `isPending`. */
 export class WatermarkWriter {
-  /** Why the last `flush` that returned false has failed. */
+  /** The error of the last failed `flush`. */
   failure: unknown
   readonly #fs: Pick<FileSystem, 'open'>
   readonly #path: string
   readonly #image: Uint8Array
   readonly #words: Int32Array
   readonly #blockCount: number
-  /** Never emptied, because that would free its memory. */
+  /** Never truncated, because that would free its backing store. */
   readonly #pending: WatermarkSlot[] = []
   #pendingCount = 0
   #file: OpenFile | undefined
 
-  /** `image`: shared memory, aligned to 4 bytes and all zeros when the log is opened. Every writer of the file gets the same. */
+  /** `image` is shared by all writers of the file. It must be 4-byte aligned, and zeroed when the log is opened. */
   constructor(fs: Pick<FileSystem, 'open'>, path: string, image: Uint8Array) {
     this.#fs = fs
     this.#path = path
@@ -61,7 +61,7 @@ export class WatermarkWriter {
     this.#blockCount = Math.floor(image.length / BLOCK_BYTES)
   }
 
-  /** Notes a watermark for the next `flush`. */
+  /** Queues a watermark for the next `flush`. */
   set(slot: WatermarkSlot, watermark: Watermark): void {
     encodeWatermark(slot.region, watermark)
     if (slot.isPending) return
@@ -69,7 +69,7 @@ export class WatermarkWriter {
     this.#pending[this.#pendingCount++] = slot
   }
 
-  /** Writes what was set, with one call for each block. If a write fails, returns false and drops what is not written: set it again. */
+  /** Writes the pending entries, with one call per block. On failure, returns false and drops the unwritten ones, which must be set again. */
   flush(): boolean {
     try {
       while (this.#pendingCount > 0) {
@@ -86,7 +86,7 @@ export class WatermarkWriter {
     }
   }
 
-  /** Makes what was flushed durable. */
+  /** Makes the flushed entries durable. */
   sync(): void {
     this.#file?.sync()
   }

@@ -12,10 +12,10 @@ import {
 import type { FileSystem } from '../../storage/file-system.js'
 import { publishFile, readWholeFile } from '../../storage/publish-file.js'
 
-/** A new file has this much at once, so that a disk that has filled up since still takes what is said of its partitions. */
+/** A new file is preallocated to this size, so that watermarks can still be written after the disk fills up. */
 const FILE_BYTES_MIN = 4096
 
-/** The bytes of a namespace's watermarks; undefined where there is no such file. */
+/** Reads a namespace's watermarks file. Returns undefined if it does not exist. */
 export function loadWatermarks(fs: FileSystem, directory: string): Region | undefined {
   const file = path.join(directory, WATERMARKS_FILE)
   if (!fs.exists(file)) return undefined
@@ -25,7 +25,7 @@ export function loadWatermarks(fs: FileSystem, directory: string): Region | unde
   return region
 }
 
-/** Where a partition's entry stands, and below which offset its records are known to have been synced. */
+/** The position of a partition's entry, and the offset below which its records are known to be synced. */
 export interface WatermarkEntry {
   at: number
   synced: number
@@ -44,7 +44,7 @@ export function watermarkEntries(region: Region): Map<string, WatermarkEntry> {
   return entries
 }
 
-/** Takes a partition's entry away, durably: what it says of the partition is not so any more. */
+/** Durably erases a partition's entry that no longer applies. */
 export function forgetWatermark(fs: FileSystem, directory: string, { at }: WatermarkEntry): void {
   const file = fs.open(path.join(directory, WATERMARKS_FILE), 'write')
   try {
@@ -56,8 +56,8 @@ export function forgetWatermark(fs: FileSystem, directory: string, { at }: Water
 }
 
 /**
- * Notes in the file that the log is open for writing, before anything is written. Makes the file if there is no sound
- * one. Returns its partitions' entries. Entries of partitions that are not opened stay as they are.
+ * Records that the log is open for writing. Call it before any other write. Creates the file if it is missing or its header is invalid.
+ * Returns the existing entries, which stay unchanged until their partitions are opened.
  */
 export function openWatermarks(
   fs: FileSystem,
