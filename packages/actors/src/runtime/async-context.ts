@@ -3,25 +3,25 @@ import { simulation } from './simulation.js'
 import { queueMicrotask } from './timers.js'
 
 /**
- * A new resource takes over the stores of all `AsyncLocalStorage`s, perhaps while a request is served. Node keeps
- * them under symbols of its own. Without these, the resource stands for no context at all.
+ * A new resource inherits the current store of every `AsyncLocalStorage`, which may belong to a request. Node keeps the stores under
+ * private symbols, so deleting those leaves an empty context.
  */
-const nowhere = new AsyncResource('WALRUS')
-// It stays usable, and Jest no longer takes it for an open handle.
-nowhere.emitDestroy()
-for (const symbol of Object.getOwnPropertySymbols(nowhere)) {
-  if (/store|frame/i.test(symbol.description ?? '')) Reflect.deleteProperty(nowhere, symbol)
+const emptyContext = new AsyncResource('WALRUS')
+// The resource stays usable, but Jest no longer reports it as an open handle.
+emptyContext.emitDestroy()
+for (const symbol of Object.getOwnPropertySymbols(emptyContext)) {
+  if (/store|frame/i.test(symbol.description ?? '')) Reflect.deleteProperty(emptyContext, symbol)
 }
 
 /**
- * Calls what serves many, in no async context: else it would run in that of the code that happened to wake it, and a handler would find
- * another request's user in an `AsyncLocalStorage`.
+ * Runs shared code in an empty async context. It would otherwise inherit the context of the code that woke it, and a handler could see
+ * another request's data in an `AsyncLocalStorage`.
  */
 export function inNoContext<Result>(call: () => Result): Result {
-  return nowhere.runInAsyncScope(simulation.bind(call))
+  return emptyContext.runInAsyncScope(simulation.bind(call))
 }
 
-/** Calls the user's listener. An error that it throws is rethrown later, where it interrupts nothing. */
+/** Calls the user's listener. If it throws, the error is rethrown in a microtask so that the caller is not interrupted. */
 export function tellUser<Event>(onEvent: (event: Event) => void, event: Event): void {
   try {
     inNoContext(() => onEvent(event))

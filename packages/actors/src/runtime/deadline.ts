@@ -1,6 +1,6 @@
 import { clearTimeout, setTimeout } from './timers.js'
 
-/** Whether the promise was resolved in that time. Rejects as it does. Keeps the process alive meanwhile. */
+/** Returns whether the promise resolved before the deadline, and propagates its rejection. Keeps the process alive while it waits. */
 export async function withinDeadline(promise: Promise<unknown>, deadlineMs: number): Promise<boolean> {
   let timer: NodeJS.Timeout | undefined
   const late = new Promise<false>((resolve) => {

@@ -12,31 +12,32 @@ export const RECHECK_MS = 500
 export const thisClock: DueClock = { dateMs: () => Date.now(), after }
 
 /**
- * Rings once when the wall clock has reached a time: never before, and never inside `set`. It has no timer while it is not set.
+ * Rings once when the wall clock reaches a given time: never early, and never inside `set`. An alarm that is not set has no timer.
  *
- * Its owner calls `set(index.nextMs)` after each change of a `DueIndex`. When it rings, the owner takes what is due and sets it again.
+ * The owner calls `set(index.nextMs)` after each change to a `DueIndex`. When the alarm rings, the owner takes the due items and sets it
+ * again.
  */
 export class DueAlarm {
   readonly #clock: DueClock
   readonly #ring: (nowMs: number) => void
   readonly #onSetBack: ((byMs: number) => void) | undefined
   #dueMs = Number.POSITIVE_INFINITY
-  /** The latest date that it has seen since the last check. */
+  /** The latest date observed since the last check. */
   #latestMs = Number.NEGATIVE_INFINITY
   #timer: Timer | undefined
 
-  /** `onSetBack` is called, like `ring`, when the alarm is set and finds that the clock has gone back. */
+  /** `onSetBack` is called from the timer if the clock has moved backwards while the alarm was set. */
   constructor(clock: DueClock, ring: (nowMs: number) => void, onSetBack?: (byMs: number) => void) {
     this.#onSetBack = onSetBack
     this.#clock = clock
     this.#ring = ring
   }
 
-  /** Replaces the time. An infinite one turns the alarm off. */
+  /** Replaces the due time. `Infinity` turns the alarm off. */
   set(dueMs: number): void {
     const previousMs = this.#dueMs
     this.#dueMs = dueMs
-    // The running timer ends early enough for a later time.
+    // The running timer already fires before the new time.
     if (dueMs >= previousMs && dueMs !== Number.POSITIVE_INFINITY) return
     this.#timer?.cancel()
     this.#timer = undefined

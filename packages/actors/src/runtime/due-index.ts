@@ -11,14 +11,14 @@ const CAPACITY_MIN = 16
 const HASH_FACTOR = 0x9e37_79b1
 
 /**
- * The pending items of scheduled records or of reminders, by due time, and those of one time by id. Pure.
+ * Pending scheduled records or reminders, ordered by due time and then by id. Pure.
  *
- * An id is a whole number below 2^53, normally the offset of the record that stores the item, so that ties keep the order of storing.
- * The index holds nothing else of an item. It needs 28 bytes for each place, and has fewer than four places an item.
+ * An id is an integer below 2^53, normally the offset of the item's record, so ties keep their storage order. The index stores only ids and
+ * times. It uses 28 bytes per slot, and fewer than four slots per item.
  *
  * The first three arrays are a binary heap. `#table` is a hash table with linear probing, at most half full.
  *
- * Invariants: `#table[#buckets[at]] === at + 1` for `at < #size`; all other buckets are 0; no item is before its parent.
+ * Invariants: `#table[#buckets[at]] === at + 1` for `at < #size`; all other buckets are 0; no item sorts before its parent.
  */
 export class DueIndex {
   #ids = new Float64Array(CAPACITY_MIN)
@@ -31,7 +31,6 @@ export class DueIndex {
     return this.#size
   }
 
-  /** The memory of its arrays. */
   get bytes(): number {
     return this.#ids.byteLength + this.#dueMs.byteLength + this.#buckets.byteLength + this.#table.byteLength
   }
@@ -49,21 +48,21 @@ export class DueIndex {
 
   /** Adds the item, or changes its time. */
   set(id: number, dueMs: number): void {
-    assert(Number.isSafeInteger(id) && id >= 0 && Number.isFinite(dueMs), 'an item has a whole id and a finite time')
+    assert(Number.isSafeInteger(id) && id >= 0 && Number.isFinite(dueMs), 'an item has an integer id and a finite time')
     if (this.#size === this.#ids.length) this.#resize(2 * this.#size)
     const bucket = this.#bucketOf(id)
     const entry = this.#table[bucket]
     this.#sift(entry === 0 ? this.#size++ : entry - 1, id, dueMs, bucket)
   }
 
-  /** Makes room for so many items in all. */
+  /** Grows the capacity to at least `count` items. */
   reserve(count: number): void {
     let capacity = this.#ids.length
     while (capacity < count) capacity *= 2
     if (capacity > this.#ids.length) this.#resize(capacity)
   }
 
-  /** Sets many items, and grows only once. */
+  /** Sets many items with at most one resize. */
   load({ ids, dueMs }: DueItems): void {
     this.reserve(this.#size + ids.length)
     for (let at = 0; at < ids.length; at++) this.set(ids[at], dueMs[at])
@@ -82,30 +81,30 @@ export class DueIndex {
     return true
   }
 
-  /** The id of the first item, if that is due by `nowMs`. It stays pending. */
+  /** The id of the first item, if it is due by `nowMs`. The item stays pending. */
   peek(nowMs: number): number | undefined {
     return this.#size > 0 && this.#dueMs[0] <= nowMs ? this.#ids[0] : undefined
   }
 
-  /** Removes the first item and returns its id, if that is due by `nowMs`. */
+  /** Removes the first item and returns its id, if it is due by `nowMs`. */
   take(nowMs: number): number | undefined {
     const id = this.peek(nowMs)
     if (id !== undefined) this.delete(id)
     return id
   }
 
-  /** How many items are due before that time. Visits only those. */
+  /** Counts the items due before `timeMs`, without visiting later ones. */
   countBefore(timeMs: number, at = 0): number {
     if (at >= this.#size || this.#dueMs[at] >= timeMs) return 0
     return 1 + this.countBefore(timeMs, 2 * at + 1) + this.countBefore(timeMs, 2 * at + 2)
   }
 
-  /** A copy of all items. `load` is fastest with them in this order. */
+  /** A copy of all items, in the order that `load` handles fastest. */
   items(): DueItems {
     return { ids: this.#ids.slice(0, this.#size), dueMs: this.#dueMs.slice(0, this.#size) }
   }
 
-  /** The bucket that has the id, or the empty one where it belongs. */
+  /** The bucket that holds the id, or the empty bucket where it belongs. */
   #bucketOf(id: number): number {
     const table = this.#table
     let bucket = this.#homeOf(id)

@@ -1,23 +1,23 @@
 import { existsSync } from 'node:fs'
 import { WalrusError } from '@walrus-log/core'
 
-/** What webpack calls the modules of a bundle by. There the URL of a module is that of the file from which it was taken. */
+/** Defined only in a webpack bundle. There, a module's URL is that of its source file, so finding files beside it proves nothing. */
 declare const __webpack_require__: unknown
 
-function areHere(): boolean {
+function hasOwnFiles(): boolean {
   try {
     return (
       typeof __webpack_require__ === 'undefined' && existsSync(new URL('../walrus/system-thread.js', import.meta.url))
     )
   } catch {
-    // A bundle of CommonJS knows no URL of its own.
+    // A CommonJS bundle has no `import.meta.url`.
     return false
   }
 }
 
-/** Each thread of a log and of actors begins with a file of this package. A bundler takes the code, and leaves these files behind. */
+/** Every thread starts from a file of this package, and bundlers leave those files out. */
 function requireOwnFiles(): void {
-  if (areHere()) return
+  if (hasOwnFiles()) return
   throw new WalrusError(
     'BUNDLED',
     'walrus-log starts threads from files of its own, which this bundle lacks; keep the package external: ' +
@@ -28,13 +28,10 @@ function requireOwnFiles(): void {
 
 let last: Promise<unknown> = Promise.resolve()
 
-/** Resolves when the parts that were asked for so far are loaded. It is the same promise until another one is asked for. */
+/** Resolves once all parts requested so far are loaded. Returns the same promise until another part is requested. */
 export const partsLoaded = (): Promise<unknown> => last
 
-/**
- * Imports a part of the package that is needed only now. Parts are loaded one after the other, because Jest fails where two imports that run
- * at once have modules in common.
- */
+/** Imports a part of the package lazily. Parts load one at a time, because Jest fails if two concurrent imports share modules. */
 export function loadPart<Part>(load: () => Promise<Part>): Promise<Part> {
   const loading = last.then(() => {
     requireOwnFiles()

@@ -1,5 +1,5 @@
-// What the checks of options need of zod. The build puts it into this module's own file (scripts/build/bundle.mjs): each thread that takes part in
-// a log loads it, and of zod as it is published it would load twelve times as much.
+// The parts of zod that option checks need. The build inlines them into this module (scripts/build/bundle.mjs), because every thread of a
+// log loads it, and zod as published is twelve times larger.
 
 import { types } from 'node:util'
 import { custom, int, maximum, minimum, type output, pipe, strictObject, transform, type ZodMiniType } from 'zod/mini'
@@ -26,41 +26,38 @@ export {
   type ZodMiniType,
 } from 'zod/mini'
 
-/** A value that `isIt` knows. `wanted` names it in the error for any other value. */
-export const known = <Value>(isIt: (value: unknown) => boolean, wanted: string) =>
-  custom<Value>(isIt, { params: { wanted } })
+/** A value that satisfies `isValid`. `wanted` describes such values in the error message. */
+export const known = <Value>(isValid: (value: unknown) => boolean, wanted: string) =>
+  custom<Value>(isValid, { params: { wanted } })
 
 export const callback = <Callback>() => known<Callback>((value) => typeof value === 'function', 'a function')
 
-/** A date, whichever realm made it; it becomes one of this. */
+/** A valid date from any realm, converted to this realm's `Date`. */
 export const date = () =>
   pipe(
     known<Date>((value) => types.isDate(value) && !Number.isNaN(Date.prototype.getTime.call(value)), 'a date'),
     transform((value) => new Date(value)),
   )
 
-/** A whole number from `least` to `most`. */
-export const whole = (least: number, most = Number.MAX_SAFE_INTEGER) => int().check(minimum(least), maximum(most))
+/** An integer from `min` to `max`. */
+export const whole = (min: number, max = Number.MAX_SAFE_INTEGER) => int().check(minimum(min), maximum(max))
 
-/** A schema that is made when it is first asked for: all together take a thread some milliseconds, and most threads name few options. */
+/** Builds a schema on first use. Building all of them takes a few milliseconds, and most threads need only a few. */
 export function later<Schema extends ZodMiniType>(make: () => Schema): () => Schema {
-  let made: Schema | undefined
+  let schema: Schema | undefined
   return () => {
-    made ??= make()
-    return made
+    schema ??= make()
+    return schema
   }
 }
 
 type ShapeOf<Options> = { [Name in keyof Options]-?: ZodMiniType<unknown, Options[Name]> }
 
-/**
- * The schema of options that callers know as the type `Options`, which has the sentence for each. It has to have every one of them,
- * and no other.
- */
+/** A schema for the public, documented type `Options`. The compiler checks that both have exactly the same keys. */
 export const optionsOf =
   <Options extends object>() =>
   <Shape extends ShapeOf<Options>>(shape: Shape & Record<Exclude<keyof Shape, keyof Options>, never>) =>
     strictObject(shape as Shape)
 
-/** What the check makes of options. */
+/** The options after validation, with their defaults. */
 export type Filled<Later extends () => ZodMiniType> = output<ReturnType<Later>>

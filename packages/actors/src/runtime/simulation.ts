@@ -1,7 +1,7 @@
-/** What the test kit replaces in order to run a whole process inside the test's thread. Without the kit, neither does anything. */
+/** Hooks that the test kit replaces to simulate a process inside the test's thread. They do nothing otherwise. */
 export const simulation = {
-  /** Makes `call` run in the caller's simulated process, in whichever async context it is called. */
+  /** Binds `call` to the caller's simulated process, regardless of the async context it is later called in. */
   bind: <Result>(call: () => Result): (() => Result) => call,
-  /** `release` undoes something that the end of a real process would undo, such as an entry in a module's table. */
+  /** Registers cleanup that a real process exit would make unnecessary, such as removing an entry from a module's table. */
   onKill(_release: () => void): void {},
 }

@@ -55,23 +55,22 @@ export type Verdict =
 
 export interface Failure {
   readonly options: FilledSupervision
-  /** When it was restarted before, oldest first. */
+  /** The times of earlier restarts, oldest first. */
   readonly history: readonly number[]
   readonly nowMs: number
-  /** From 0 up to 1. */
+  /** In [0, 1). */
   readonly random: number
-  /** Whether there is a state to go on with: not where the actor had not started, or its thread has ended. */
+  /** Whether there is state to resume with. False if the actor had not started, or its thread has ended. */
   readonly hasState: boolean
-  /** It has waited for a cluster in vain, which is no fault of its own, and takes too long to be repeated often. */
+  /** The actor timed out waiting for a cluster. That is not its fault, and is too slow to cause a restart loop. */
   readonly isOutage?: boolean
-  /** It has only refused a message. Bad input must not slow it down, or end it. */
+  /** The actor only rejected a message. Bad input must not delay or stop it. */
   readonly isRefusal?: boolean
 }
 
 /**
- * The rules: do what the options say, but restart instead of resuming if there is no state left, and stop instead of
- * restarting more than `restartsMax` times within the last `windowMs`. The verdict of a restart has the history with
- * this restart in it, unless an outage or a refusal has caused it.
+ * Applies `onFailure`, with two exceptions: an actor without state restarts instead of resuming, and one that has had `restartsMax`
+ * restarts within `windowMs` stops. A restart is added to the returned history, unless an outage or a rejected message caused it.
  */
 export function judge({ options, history, nowMs, random, hasState, isOutage, isRefusal }: Failure): Verdict {
   if (options.onFailure === 'stop' || options.onFailure === 'escalate') return { action: options.onFailure }
@@ -83,13 +82,13 @@ export function judge({ options, history, nowMs, random, hasState, isOutage, isR
   return { action: 'restart', pauseMs, history: isOutage ? within : [...within, nowMs] }
 }
 
-/** The first restart of a window waits for half of `pauseMs` and up to as much again, each further one for twice as long. */
+/** Exponential backoff from `pauseMs`, jittered to between 50 % and 100 %. */
 function pauseBefore(restarts: number, options: FilledSupervision, random: number): number {
   const fullMs = backoffMs(restarts, options.pauseMs, options.pauseMsMax)
   return fullMs / 2 + (fullMs / 2) * random
 }
 
-/** The children that share the verdict of a failed one, in the order of their spawning, which is that of `children`. */
+/** The children affected by the verdict on `failed`. Both `children` and the result are in spawn order. */
 export function sharingFate<Child>(strategy: ChildrenStrategy, children: Iterable<Child>, failed: Child): Child[] {
   if (strategy === 'one-for-one') return [failed]
   const all = [...children]

@@ -1,4 +1,4 @@
-/** Something to do at a time. One that is cancelled stays in the queue until its time, and does nothing then. */
+/** A scheduled call. A cancelled alarm stays in the queue until it is dropped, and does nothing. */
 export class Alarm {
   readonly timeMs: number
   readonly order: number
@@ -15,13 +15,13 @@ export class Alarm {
   }
 }
 
-/** Alarms by time, those of one time in the order of their setting: a binary heap. Times are of the caller's clock. */
+/** A binary heap of alarms, ordered by time and then by insertion. The caller supplies the times. */
 export class TimerQueue {
   #heap: Alarm[] = []
   #order = 0
   #cancelledMax = 64
 
-  /** Those included that were cancelled and are not forgotten yet. */
+  /** Includes cancelled alarms that have not been dropped yet. */
   get count(): number {
     return this.#heap.length
   }
@@ -38,12 +38,12 @@ export class TimerQueue {
     return alarm
   }
 
-  /** Calls what is due. What that sets for now is called as well. */
+  /** Fires all due alarms, including those that they set in turn. */
   fire(nowMs: number): void {
     while (this.fireFirst(nowMs)) {}
   }
 
-  /** Calls the first one, if it is due. Returns whether it was. */
+  /** Fires the first alarm if it is due, and returns whether it did. */
   fireFirst(nowMs: number): boolean {
     if (this.nextMs > nowMs) return false
     const { call } = this.#heap[0]
@@ -56,7 +56,7 @@ export class TimerQueue {
     while (this.#heap.length > 0 && this.#heap[0].call === undefined) this.#removeFirst()
   }
 
-  /** Cancelled alarms with distant times would pile up: all are dropped each time that the queue has doubled. */
+  /** Drops all cancelled alarms whenever the queue has doubled, so that those with distant times do not pile up. */
   #sweep(): void {
     const kept = this.#heap.filter((alarm) => alarm.call !== undefined)
     this.#heap = []

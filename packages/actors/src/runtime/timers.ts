@@ -2,8 +2,8 @@ import { performance as clock } from 'node:perf_hooks'
 import * as timers from 'node:timers'
 import { mainRealm, type Timer } from '@walrus-log/core'
 
-// The thread's timers as they were when the package was imported. Tests replace the global ones by timers that stand
-// still, and the log would then never answer. But dates are the application's: records have the time of `Date.now()`.
+// The thread's timers, captured at import. Applications' tests install fake timers, under which the log would never answer. Dates are not
+// captured: records are stamped with the application's `Date.now()`.
 
 export let { clearImmediate, clearInterval, clearTimeout, setImmediate, setInterval, setTimeout } = timers
 export const { queueMicrotask } = mainRealm
@@ -20,7 +20,7 @@ export function after(ms: number, action: () => void): Timer {
   return { cancel: () => clearTimeout(timer) }
 }
 
-/** Keeps the process alive meanwhile. */
+/** Keeps the process alive while it waits. */
 export const sleep = (ms: number): Promise<void> => new Promise((resolve) => void setTimeout(resolve, ms))
 
 const currentTimers = () => ({
@@ -42,7 +42,7 @@ export function replaceTimers(next: Timers): Timers {
   return previous
 }
 
-// `node:test` and Sinon also replace the members of `node:timers`, and the real ones are then out of reach.
+// `node:test` and Sinon also replace the exports of `node:timers`, which makes the real timers unreachable.
 if ('clock' in setImmediate || setImmediate.name.startsWith('bound #')) {
   const words =
     'walrus-log was imported under fake timers, so its calls may never settle; import it before you fake them'

@@ -9,7 +9,7 @@ import { SystemMember } from './system-member.js'
 import type { ActorSystemOptions, CloseOptions } from './system-options.js'
 import { type SystemPart, systemClosed } from './system-part.js'
 
-/** What differs between the thread that started a system, one that is attached to it, and one of the system's own. */
+/** The behaviour that differs between the thread that started a system, an attached thread, and the system's own threads. */
 export interface Role {
   readonly part: SystemPart
   readonly handle: ActorSystemHandle
@@ -19,10 +19,10 @@ export interface Role {
 }
 
 /**
- * The actors of one process, as one thread uses them. That is either the thread that started the system, whose end also ends
- * the system's threads, or an attached thread. Call its methods only in the thread that created the object.
+ * One thread's access to the actors of a process. The thread has either started the system or attached to it. When the starting thread
+ * ends, the system's threads end too. Call the methods only in the thread that created the object.
  *
- * Only an unanswered ask, a pending promise of one of these methods, or `ref` keeps the process alive.
+ * Only an unanswered ask, a pending promise from one of these methods, or `ref` keeps the process alive.
  */
 export class ActorSystem {
   readonly #role: Role
@@ -167,5 +167,5 @@ export class ActorSystem {
   }
 }
 
-/** Threads of actors import this package too, and start no system. */
+/** Loaded lazily, because actor threads also import this package but never start a system. */
 const loadStart = () => loadPart(() => import('./start-system.js'))

@@ -6,26 +6,26 @@ import { HEADER_THREADS_AT, THREAD_LETTERS_AT, threadAt } from './transport/layo
 export interface SystemLetters {
   /** How many messages were not handled. */
   total: number
-  /** How many for each reason. */
+  /** The number for each reason. */
   byReason: Record<DeadLetterReason, number>
 }
 
-/** Counts a dead letter where it outlives the thread: in the thread's own words of shared memory. */
+/** Counts dead letters in the thread's words of shared memory, which outlive the thread. */
 export function countLetters(memory: ActorMemory, thread: number, reason: DeadLetterReason, count: number): void {
   memory.words[threadAt(thread) + THREAD_LETTERS_AT + DEAD_LETTER_REASONS.indexOf(reason)] += count
 }
 
-/** Thread 0's sum of what all threads have counted, those that have ended too, however they did. */
+/** Sums the dead letters of all threads, including those that have ended or crashed. Runs in thread 0. */
 export class LetterCounts {
   readonly #memory: ActorMemory
-  /** Of threads that have ended. */
+  /** The counts of threads that have ended. */
   readonly #ended = DEAD_LETTER_REASONS.map(() => 0)
 
   constructor(memory: ActorMemory) {
     this.#memory = memory
   }
 
-  /** The thread has ended, and its number is not reused yet. */
+  /** Collects an ended thread's counts. Call it before the thread's number is reused. */
   takeOver(thread: number): void {
     const { words } = this.#memory
     const at = threadAt(thread) + THREAD_LETTERS_AT

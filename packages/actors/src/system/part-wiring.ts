@@ -4,8 +4,8 @@ import { kernelMaker, type PartOptions, SystemPart } from './system-part.js'
 import type { MakeKernel, ThreadRuntime } from './threads/actor-thread.js'
 
 /**
- * Makes this thread's part of a system: `wire` puts the kernel, made as it is told, between a transport and a loop. With
- * `tellsEvents`, thread 0 is told what the kernel reports.
+ * Creates this thread's part of a system. `wire` creates the kernel with `makeKernel`, and connects it to a transport and a loop. With
+ * `tellsEvents`, the kernel's events are sent to thread 0.
  */
 export function makePart<Runtime extends ThreadRuntime>(
   system: number,
@@ -14,11 +14,11 @@ export function makePart<Runtime extends ThreadRuntime>(
 ): { part: SystemPart; runtime: Runtime } {
   let kernel!: Kernel
   let part: SystemPart | undefined
-  const tellThreadZero = (event: ActorEvent): void => {
+  const sendToThreadZero = (event: ActorEvent): void => {
     part?.transport.sendSystem(0, ['event', event])
   }
   const makeKernel = kernelMaker({
-    onEvent: options.tellsEvents ? tellThreadZero : options.onEvent,
+    onEvent: options.tellsEvents ? sendToThreadZero : options.onEvent,
     onMade(made) {
       kernel = made
     },

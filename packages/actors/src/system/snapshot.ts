@@ -62,7 +62,7 @@ export interface SubscriptionSnapshot extends SubscriptionStats {
   ref: ActorRef<object>
 }
 
-/** One thread's share of what a system shows. */
+/** One thread's part of the system snapshot. */
 export interface PartSnapshot extends KernelSnapshot {
   subscriptions: SubscriptionSnapshot[]
 }
@@ -91,7 +91,7 @@ export interface ActorSystemSnapshot {
   log?: LogSnapshot | undefined
 }
 
-/** A thread, and what it answered; undefined: it did not. */
+/** A thread and its snapshot. `answer` is undefined if the thread did not reply. */
 export interface ThreadAnswer {
   thread: number
   name: string
@@ -100,7 +100,7 @@ export interface ThreadAnswer {
   answer: PartSnapshot | undefined
 }
 
-/** Puts together what the threads have said. */
+/** Merges the threads' snapshots. */
 export function systemSnapshot(
   answers: readonly ThreadAnswer[],
   deadLetters: SystemLetters,
@@ -180,7 +180,7 @@ export function actorNodeOf({ path, thread = -1, children = [], ...counters }: L
   }
 }
 
-/** Each actor of a tree, parents before their children. */
+/** Iterates over a tree of actors, parents before their children. */
 export function* everyActor(actors: readonly ActorNode[]): Generator<ActorNode> {
   for (const actor of actors) {
     yield actor

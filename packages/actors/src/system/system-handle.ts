@@ -21,7 +21,7 @@ export interface ActorSystemHandle {
   tellsEvents: boolean
 }
 
-/** The handle's parts, each read once. Throws `INVALID_ARGUMENT` unless it is one. */
+/** Copies the handle, reading each field once. Throws `INVALID_ARGUMENT` if it is invalid. */
 export function takeSystemHandle(handle: ActorSystemHandle): ActorSystemHandle {
   let cause: unknown
   try {
@@ -49,7 +49,7 @@ export function takeSystemHandle(handle: ActorSystemHandle): ActorSystemHandle {
   )
 }
 
-/** Throws `INVALID_ARGUMENT` where another version has laid it out. */
+/** Throws `INVALID_ARGUMENT` if the memory has another version's layout. */
 export function systemMemory(buffers: ActorBuffers): ActorMemory {
   const memory = new ActorMemory(buffers)
   if (memory.words[HEADER_MAGIC_AT] === ACTOR_MEMORY_MAGIC) return memory
@@ -60,14 +60,14 @@ export function systemMemory(buffers: ActorBuffers): ActorMemory {
   )
 }
 
-/** What every thread of a system is given as it starts, beside its place in the memory. */
+/** The data that every thread of a system receives at startup, in addition to its slot in shared memory. */
 export interface SystemThreadData {
   system: ActorSystemHandle
-  /** The handle of the log that the system stands beside. */
+  /** The handle of the system's log. */
   log: unknown
 }
 
-/** A thread's `context.walrus`: its end waits for what actors have sent, and rejects where that was refused. */
+/** A thread's `context.walrus`. `end` waits for the actors' appends, and rejects if any was refused. */
 export interface ThreadsLog {
   end(): Promise<void>
 }

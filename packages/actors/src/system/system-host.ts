@@ -27,29 +27,27 @@ import type { ThreadEvent } from './threads/thread-events.js'
 import { ThreadHost } from './threads/thread-host.js'
 import { ActorMemory } from './transport/actor-memory.js'
 
-/** How long a thread has to answer what is in it, before it is shown as silent. */
+/** How long a thread has to return its snapshot before it is shown as silent. */
 const INSPECT_MS = 1_000
-/** The same, where the system is being closed and some did not stop. */
+/** The same limit during a close in which some actors did not stop. */
 const INSPECT_LATE_MS = 200
-/** How long threads without actors have to end by themselves, at least. */
+/** The minimum time that threads without actors get to exit cleanly. */
 const THREAD_END_MS = 1_000
 
 const THREAD_ENTRY = new URL('../walrus/system-thread.js', import.meta.url)
 
-/**
- * What the thread that starts a system has beside its own part: the memory, the other threads, and the event listener.
- */
+/** The system as its starting thread sees it. Owns that thread's part, the shared memory, the other threads and the event listener. */
 export class SystemHost {
   readonly part: SystemPart
   readonly handle: ActorSystemHandle
-  /** What a log beside the system says of its own threads. */
+  /** Describes the threads of the system's log, if it has one. */
   inspectLog: (() => Promise<InspectedLog>) | undefined
   readonly #threads: ThreadHost
   readonly #attached = new Map<number, MessagePort>()
   readonly #letters: LetterCounts
   readonly #stopTaking: () => void
   #log: unknown
-  /** What actors in the opener's own thread get: theirs stays open while they stop. */
+  /** `context.walrus` for actors in the opener's thread. It stays open while they stop. */
   #walrus: ThreadsLog | undefined
   readonly #onEvent: ((event: ActorSystemEvent) => void) | undefined
   #closing: Promise<void> | undefined
@@ -111,7 +109,7 @@ export class SystemHost {
     this.#stopTaking = takePorts(system, (offer, port) => this.#attach(offer, port))
   }
 
-  /** The log that actors get as `context.walrus`; `walrus`: those of this thread. Before any is spawned. */
+  /** Sets the log for `context.walrus`: `log` is the handle for other threads, and `walrus` is for this one. Call it before any spawn. */
   setLog(log: unknown, walrus: ThreadsLog): void {
     this.#log = log
     this.#walrus = walrus
@@ -121,7 +119,7 @@ export class SystemHost {
     return this.#closing !== undefined
   }
 
-  /** A thread of the user's own takes part; its end is the port's. */
+  /** Attaches one of the application's threads. The port closes when that thread ends. */
   #attach({ thread, life }: PortOffer, port: MessagePort): void {
     if (this.isClosing) return port.close()
     this.#attached.set(thread, port)
@@ -138,7 +136,6 @@ export class SystemHost {
     return { ...snapshot, actors: [...snapshot.actors, actorNodeOf(inspected.root)], log: inspected.log }
   }
 
-  /** Without the log. */
   async #inspectThreads(timeoutMs: number): Promise<ActorSystemSnapshot> {
     const opener: ThreadAnswer = {
       thread: 0,
@@ -156,8 +153,8 @@ export class SystemHost {
   }
 
   /**
-   * Stops all actors, children first, then ends all threads. Rejects with `STOP_TIMEOUT` where some did not stop in time, and
-   * where the log has refused what actors of this thread had sent: all is closed nevertheless.
+   * Stops all actors, children first, and then ends all threads. Rejects with `STOP_TIMEOUT` if some did not stop in time, or with the
+   * log's error if it refused appends from this thread's actors. Everything is closed in either case.
    */
   async close(options: CloseOptions): Promise<void> {
     const deadlineMs = deadlineOf(options)
@@ -169,7 +166,7 @@ export class SystemHost {
     const untilMs = performance.now() + deadlineMs
     const hasStopped = await withinDeadline(this.part.kernel.stopAll(), deadlineMs)
     const late = hasStopped ? [] : await this.#living()
-    // What actors of this thread have sent may have been refused: all is ended nevertheless.
+    // If the log refused appends from this thread's actors, finish closing before throwing.
     let refusal: unknown
     if (hasStopped) {
       await this.#walrus?.end().catch((error) => {
@@ -194,7 +191,7 @@ export class SystemHost {
   /** Paths of actors that have not ended. */
   async #living(): Promise<string[]> {
     const { actors } = await this.#inspectThreads(INSPECT_LATE_MS)
-    // Those in threads that do not answer are known by their parents here.
+    // Actors in unresponsive threads are still known to their parents here.
     const paths = [...everyActor(actors)].map(({ path }) => path)
     return [...new Set([...paths, ...this.part.kernel.livingPaths()])].sort()
   }

@@ -9,7 +9,7 @@ import type { CloseOptions } from './system-options.js'
 import { SystemPart, stopTimeout, systemClosed } from './system-part.js'
 import { attachThread } from './threads/actor-thread.js'
 
-/** A thread that attached itself, once for all its users. */
+/** A thread's attachment to a system, shared by all its users in that thread. */
 interface Attachment {
   part: SystemPart
   port: MessagePort
@@ -19,10 +19,10 @@ interface Attachment {
 
 const attachments = new Map<number, Promise<Attachment>>()
 
-/** What actors of a thread that attached itself get as `context.walrus`, by system. */
+/** The `context.walrus` of an attached thread's actors, by system. */
 const walruses = new Map<number, ThreadsLog>()
 
-/** The thread has attached itself to the log that the system stands beside. */
+/** Called when this thread has attached to the system's log. */
 export function setMembersWalrus(system: number, walrus: ThreadsLog): void {
   if (attachments.has(system) && !walruses.has(system)) walruses.set(system, walrus)
 }
@@ -31,7 +31,7 @@ export function setMembersWalrus(system: number, walrus: ThreadsLog): void {
 export class SystemMember {
   readonly handle: ActorSystemHandle
   readonly part: SystemPart
-  /** Undefined: the thread is one of the system's own, and lives as long as its actors need it. */
+  /** Undefined in the system's own threads, which run as long as their actors need them. */
   readonly #attachment: Attachment | undefined
   #closing: Promise<void> | undefined
 
@@ -42,7 +42,7 @@ export class SystemMember {
     if (attachment !== undefined) attachment.users++
   }
 
-  /** For a user's thread that takes part from now on, or does already, or is one of the system's own. */
+  /** Attaches this thread, unless it is already attached or is one of the system's own. */
   static async join(handle: ActorSystemHandle): Promise<SystemMember> {
     const attaching = attachments.get(handle.system)
     if (attaching === undefined) {
@@ -62,9 +62,9 @@ export class SystemMember {
     return this.part.transport.calls.ask(0, 'inspect')
   }
 
-  /** The last one of a thread that attached itself stops the thread's actors. */
+  /** In an attached thread, the last member to close stops the thread's actors. */
   async close(options: CloseOptions): Promise<void> {
-    // Loads what checks options, which threads of actors do without.
+    // Loaded lazily, so that actor threads need not load the option schemas.
     const { deadlineOf } = await loadPart(() => import('./close-deadline.js'))
     const deadlineMs = deadlineOf(options)
     this.#closing ??= this.#close(deadlineMs)
@@ -78,11 +78,11 @@ export class SystemMember {
     const { kernel } = this.part
     const stopped = this.part.held(kernel.stopAll()).catch(() => {})
     const hasStopped = await withinDeadline(stopped, deadlineMs)
-    // The opener has closed the system meanwhile: this thread has left it, and its actors get no more turns.
+    // The opener closed the system in the meantime, so this thread has already left it.
     if (this.part.isClosed) return
     const late = hasStopped ? [] : kernel.livingPaths()
     try {
-      // Rejects where the log has refused what the thread's actors had sent.
+      // Rejects if the log refused appends from this thread's actors.
       if (hasStopped) await walruses.get(this.handle.system)?.end()
     } finally {
       leave(this.handle.system, attachment, hasStopped)
@@ -126,7 +126,7 @@ async function makeAttachment(handle: ActorSystemHandle): Promise<Attachment> {
 
 function leave(system: number, { part, port, detach }: Attachment, hasStopped: boolean): void {
   walruses.delete(system)
-  // Counted here, and not once more by the first thread.
+  // Count the queued messages as dead letters here, so that thread 0 does not count them again.
   part.kernel.lifecycle.abandonAll()
   detach(hasStopped)
   part.close()

@@ -13,39 +13,36 @@ import type { SystemCalls } from './transport/system-messages.js'
 
 declare module './transport/system-messages.js' {
   interface SystemCalls {
-    /** Of thread 0. */
+    /** Answered by thread 0. */
     inspect(): Promise<ActorSystemSnapshot>
-    /** Of any thread. */
+    /** Answered by any thread. */
     inspectThread(): PartSnapshot
   }
 }
 
-/** What thread 0's part adds to that of every thread. */
+/** Options that only thread 0 uses. */
 export interface PartOptions {
   methods?: Partial<SystemCalls>
-  /** Undefined: there is no listener. */
   onEvent: ((event: ActorEvent) => void) | undefined
 }
 
-/** What a part shows of itself, beside its actors. */
+/** A subscription, as listed in the part's snapshot. */
 export interface Shown {
   snapshot(): SubscriptionSnapshot
   readonly ended: Promise<unknown>
 }
 
-/** Parts of this thread, by the number of their system: a thread takes part in a system once, however often it attaches. */
+/** This thread's parts, by system. A thread has one part per system, however often it attaches. */
 const parts = new Map<number, SystemPart>()
 
-/**
- * One thread's part in an actor system: its kernel, between its transport and its loop. Used by its thread alone.
- */
+/** One thread's part of an actor system: its kernel, transport and loop. Used only by that thread. */
 export class SystemPart {
   readonly system: number
   readonly kernel: Kernel
   readonly transport: LaneTransport
   readonly loop: Loop
   readonly #subscriptions = new Set<Shown>()
-  /** What rejects the promises that a caller waits for. */
+  /** The reject functions of the promises in `held`. */
   readonly #waiting = new Set<(error: Error) => void>()
   #isClosed = false
 
@@ -80,16 +77,13 @@ export class SystemPart {
     return { ...this.kernel.snapshot(), subscriptions }
   }
 
-  /** Shows a subscription among this thread's, until its end. */
+  /** Lists a subscription in this thread's snapshots until it ends. */
   show(subscription: Shown): void {
     this.#subscriptions.add(subscription)
     void subscription.ended.finally(() => this.#subscriptions.delete(subscription))
   }
 
-  /**
-   * Keeps the process alive until the promise is settled: a caller waits for it. Rejects with `CLOSED` when this part is
-   * closed before.
-   */
+  /** Keeps the process alive until the promise settles. Rejects with `CLOSED` if this part closes first. */
   held<Value>(promise: Promise<Value>): Promise<Value> {
     return this.kept(
       new Promise<Value>((resolve, reject) => {
@@ -100,7 +94,7 @@ export class SystemPart {
     )
   }
 
-  /** The same, for what goes on beyond the closing. */
+  /** Like `held`, for work that continues after the part closes. */
   async kept<Value>(promise: Promise<Value>): Promise<Value> {
     this.loop.ref()
     try {
@@ -110,7 +104,7 @@ export class SystemPart {
     }
   }
 
-  /** Nothing is sent or received any more; who still waits for an answer is told. */
+  /** Stops sending and receiving, and rejects all pending asks and calls. */
   close(): void {
     if (this.#isClosed) return
     this.#isClosed = true
@@ -118,7 +112,7 @@ export class SystemPart {
     this.kernel.lifecycle.abandonAll()
     this.loop.close()
     this.transport.close()
-    // Its words may be another thread's soon.
+    // Another thread may soon reuse this thread's counters.
     this.kernel.deadLetters.onCount = undefined
     const error = systemClosed()
     this.kernel.asks.close(error)
@@ -131,7 +125,7 @@ export function systemClosed(): WalrusError {
   return new WalrusError('CLOSED', 'the actor system is closed; start another one')
 }
 
-/** Makes a thread's kernel as `wireThread` wants it; `hooks.onMade` is given it. */
+/** Returns a kernel factory for `wireThread`. The new kernel is also passed to `hooks.onMade`. */
 export function kernelMaker(hooks: {
   onEvent: ((event: ActorEvent) => void) | undefined
   onMade: (kernel: Kernel) => void
@@ -161,13 +155,13 @@ export function kernelMaker(hooks: {
 
 const SHOWN_MAX = 10
 
-/** What `close` rejects with where actors did not stop in time. */
+/** The error with which `close` rejects if actors did not stop in time. */
 export function stopTimeout(actors: readonly string[], deadlineMs: number): WalrusError {
   const shown = actors.slice(0, SHOWN_MAX).join(', ')
   const more = actors.length > SHOWN_MAX ? ` and ${actors.length - SHOWN_MAX} more` : ''
   return new WalrusError(
     'STOP_TIMEOUT',
-    `after ${deadlineMs} ms these actors had not stopped, and were ended with their threads: ${shown}${more}; give close() a longer deadlineMs, or check what they are waiting for`,
+    `after ${deadlineMs} ms these actors had not stopped, and were ended with their threads: ${shown}${more}; pass close() a longer deadlineMs, or check what they are waiting for`,
     { actors },
   )
 }

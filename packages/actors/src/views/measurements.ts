@@ -2,7 +2,7 @@ import { WalrusError } from '@walrus-log/core'
 import { LOG_PATH } from '../log/shared/stats.js'
 import { type ActorSystemSnapshot, everyActor } from '../system/snapshot.js'
 
-/** What can be inspected: an `ActorSystem`, or a `Walrus` with its actors. */
+/** An `ActorSystem`, or a `Walrus` with its actors. */
 export interface Inspectable {
   /** Returns a snapshot of its actors and threads. */
   inspect(): Promise<ActorSystemSnapshot>
@@ -24,7 +24,7 @@ export interface Measurement {
 /** The names follow Prometheus' conventions: the unit comes last, and counters end in `_total`. */
 export const METRICS: readonly Metric[] = [
   { name: 'walrus_actors', help: 'Running actors, by thread', isCounter: false },
-  { name: 'walrus_actor_mailbox_messages', help: 'Messages that wait in mailboxes, by actor', isCounter: false },
+  { name: 'walrus_actor_mailbox_messages', help: 'Messages waiting in mailboxes, by actor', isCounter: false },
   {
     name: 'walrus_actor_handled_total',
     help: 'Messages that actors have started to handle, by actor',
@@ -33,14 +33,14 @@ export const METRICS: readonly Metric[] = [
   { name: 'walrus_actor_restarts_total', help: 'Restarts, by actor', isCounter: true },
   { name: 'walrus_actor_busy_seconds_total', help: 'Seconds that actors have run, by actor', isCounter: true },
   { name: 'walrus_actor_thread_busy_seconds_total', help: 'Seconds that actors have run, by thread', isCounter: true },
-  { name: 'walrus_actor_thread_asks', help: 'Asks that are not answered, by asking thread', isCounter: false },
+  { name: 'walrus_actor_thread_asks', help: 'Unanswered asks, by asking thread', isCounter: false },
   { name: 'walrus_actor_thread_silent', help: '1 for a thread that did not answer in time', isCounter: false },
   { name: 'walrus_subscription_lag_records', help: 'Records that no actor has handled', isCounter: false },
   { name: 'walrus_subscription_handled_total', help: 'Records that actors have handled', isCounter: true },
   { name: 'walrus_actor_dead_letters_total', help: 'Messages that no actor has handled, by reason', isCounter: true },
   { name: 'walrus_reminders_failing', help: 'Reminders whose last try has failed, by entity type', isCounter: false },
   { name: 'walrus_reminders_overdue', help: 'Reminders that are over a minute late, by entity type', isCounter: false },
-  // A node of a cluster shows its log by these names too, each partition for itself.
+  // A cluster node reports its log under the same names, per partition.
   { name: 'walrus_log_records_total', help: 'Records that were written', isCounter: true },
   { name: 'walrus_log_bytes_total', help: 'Bytes that were written to segment files', isCounter: true },
   { name: 'walrus_log_syncs_total', help: 'Syncs of segment files', isCounter: true },
@@ -79,8 +79,8 @@ export async function measure(system: Inspectable): Promise<ReadonlyMap<string, 
 }
 
 /**
- * Each metric's measurements. Actors are told apart where they have a name; the others of a parent are summed up, so that a
- * million of them are no million series.
+ * The measurements of each metric. Named actors get their own series. A parent's unnamed children are summed, so that a million actors do
+ * not create a million series.
  */
 export function measurementsOf(snapshot: ActorSystemSnapshot): Map<string, Measurement[]> {
   const measured = new Map<string, Measurement[]>(METRICS.map(({ name }) => [name, []]))
@@ -96,7 +96,7 @@ export function measurementsOf(snapshot: ActorSystemSnapshot): Map<string, Measu
   for (const { thread, name, actors, busyMs, asksInFlight, isSilent } of snapshot.threads) {
     const labels = { thread, name }
     add('walrus_actor_thread_silent', isSilent ? 1 : 0, labels)
-    // A counter that fell to 0 and came back would count all of it again.
+    // Omit the rest: a counter that dropped to 0 and recovered would be counted twice.
     if (isSilent) continue
     add('walrus_actors', actors, labels)
     add('walrus_actor_thread_busy_seconds_total', busyMs / 1000, labels)
@@ -138,7 +138,7 @@ export function measurementsOf(snapshot: ActorSystemSnapshot): Map<string, Measu
   return measured
 }
 
-/** Several subscriptions of a group share its partitions: each record is one's. */
+/** A group's subscriptions split its partitions, so summing counts each record once. */
 function sumsByGroup({ subscriptions }: ActorSystemSnapshot): Map<string, { lag: number; handled: number }> {
   const sums = new Map<string, { lag: number; handled: number }>()
   for (const { topic, group, lag, handled } of subscriptions) {
@@ -170,7 +170,7 @@ function sumsByName({ actors }: ActorSystemSnapshot): Map<string, Sums> {
   const sums = new Map<string, Sums>()
   const users = actors.filter(({ path }) => path !== LOG_PATH)
   for (const { path, mailbox, handled, restarts, busyMs } of everyActor(users)) {
-    // A name of the runtime's own begins with a dollar sign: it says nothing, and there may be many.
+    // Generated names start with a dollar sign. They carry no meaning, and there may be many.
     const known = path.replace(/\/\$[^/]*/g, '/*')
     const sum = sums.get(known) ?? { mailbox: 0, handled: 0, restarts: 0, busyMs: 0 }
     sum.mailbox += mailbox

@@ -18,7 +18,7 @@ export interface OpenTelemetryMeter {
   removeBatchObservableCallback(callback: BatchCallback, instruments: never[]): void
 }
 
-// biome-ignore lint/suspicious/noExplicitAny: the library's own type, of which nothing is used here
+// biome-ignore lint/suspicious/noExplicitAny: the library's type is opaque here
 type OpenTelemetryInstrument = any
 
 interface BatchResult {

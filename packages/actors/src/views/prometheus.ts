@@ -30,7 +30,7 @@ export function actorMetrics(system: Inspectable, options: MetricsOptions): () =
   }
 }
 
-/** Metrics that are read together have one snapshot. */
+/** Metrics that are scraped together share one snapshot. */
 class SharedSnapshot {
   readonly #system: Inspectable
   #taken: Promise<ReadonlyMap<string, Measurement[]>> | undefined
@@ -48,7 +48,7 @@ class SharedSnapshot {
     try {
       return await measure(this.#system)
     } finally {
-      // A later scrape needs a fresh one.
+      // The next scrape needs a fresh snapshot.
       setImmediate(() => {
         this.#taken = undefined
       })
@@ -56,9 +56,9 @@ class SharedSnapshot {
   }
 }
 
-/** A metric as prom-client reads it: no class of its own is needed, nor its module. */
+/** Implements the interface that prom-client reads, without importing prom-client. */
 class PrometheusMetric {
-  /** A registry of OpenMetrics' takes the `_total` of a counter off, and puts it behind each value instead. */
+  /** Mutable, because an OpenMetrics registry strips `_total` from a counter's name and appends it to each sample instead. */
   name: string
   readonly help: string
   readonly type: 'gauge' | 'counter' | 'summary'

@@ -4,16 +4,15 @@ import { DOORBELL_AWAKE, DOORBELL_SLEEPING } from '../memory/layout.js'
 import { clearInterval, setInterval } from '../timers.js'
 
 /**
- * The one file that waits. A doorbell is a word that says whether its owner sleeps; it is an eventcount: announce, look
- * again, sleep.
+ * All waiting on shared memory is in this file. A doorbell is an eventcount: a word that shows whether its owner is asleep.
  *
- *   owner                                  sender
- *   1. store SLEEPING                      a. publish (store the tail, set the ready bit)
- *   2. look for work; if any: store AWAKE  b. load the word; if SLEEPING: exchange it for AWAKE
- *   3. wait while the word is SLEEPING     c. the one whose exchange succeeded notifies
+ *   owner                                    sender
+ *   1. store SLEEPING                        a. publish (store the tail, set the ready bit)
+ *   2. check for work; if any, store AWAKE   b. load the word; if SLEEPING, exchange it for AWAKE
+ *   3. wait while the word is SLEEPING       c. notify if the exchange succeeded
  *
- * All four accesses are sequentially consistent. If (2) did not see (a), then (2) came before (a), thus (1) before (b),
- * and (b) sees SLEEPING: no wake-up is lost. In the common case, an owner that is awake, ringing is one load.
+ * All four accesses are sequentially consistent. If (2) did not see (a), then (2) preceded (a), so (1) preceded (b), and (b) sees SLEEPING.
+ * No wake-up is lost. If the owner is awake, which is the common case, ringing costs one load.
  */
 export function ring(words: Int32Array, at: number): void {
   if (Atomics.load(words, at) !== DOORBELL_SLEEPING) return
@@ -25,12 +24,13 @@ export function ring(words: Int32Array, at: number): void {
   }
 }
 
-/** Bells that this thread is to ring at `releaseRings`; undefined: it rings at once. */
+/** The doorbells to ring at `releaseRings`. Undefined while this thread rings immediately. */
 let held: { words: Int32Array; at: number }[] | undefined
 
 /**
- * For a thread that is about to publish in many lanes: it rings no bell until `releaseRings`, and must not wait for another thread before that.
- * A sleeper that is rung for the first lane often takes the ringer's core, and deals with that lane alone. Returns false if rings are held already.
+ * Defers this thread's rings until `releaseRings`, while it publishes to many lanes. A thread woken for the first lane would often preempt
+ * the sender and process only that lane. The caller must not wait for another thread in between. Returns false if rings are already
+ * deferred.
  */
 export function holdRings(): boolean {
   if (held !== undefined) return false
@@ -45,9 +45,9 @@ export function releaseRings(): void {
 }
 
 /**
- * Rings an owner that may be blocked for one thing. Before the owner announces its sleep, it names that thing in the
- * word at `wantedAt` (0: anything); after that, it looks for it once more. So a ringer that reads another thing there
- * need not ring: if the word has changed since, the owner's look comes after the ringer's publication.
+ * Rings the owner unless it is blocked on something other than `what`. The owner stores what it waits for at `wantedAt` (0 for anything),
+ * announces that it sleeps, and checks once more. A sender that reads a different value can therefore skip the ring: if the word changes
+ * later, the owner's check follows the sender's publication.
  */
 export function ringIfWanted(words: Int32Array, at: number, wantedAt: number, what: number): void {
   if (Atomics.load(words, at) !== DOORBELL_SLEEPING) return
@@ -55,26 +55,25 @@ export function ringIfWanted(words: Int32Array, at: number, wantedAt: number, wh
   if (wanted === 0 || wanted === what) ring(words, at)
 }
 
-/** Whether the owner has announced that it sleeps: a sender may then send early what it would have gathered. */
+/** Whether the owner has announced that it is asleep. If so, a sender may flush early instead of batching. */
 export function isSleeping(words: Int32Array, at: number): boolean {
   return Atomics.load(words, at) === DOORBELL_SLEEPING
 }
 
 /**
- * Looks for work for some 125 µs before it sleeps. A thread that has just answered may be asked again at once, and
- * waking it would cost the asker 30 to 75 µs. Half as long is worse than not at all, because it ends before the asker
- * has got the answer (30 to 50 µs) and asked again (as long), and is in the asker's way if both have one core. For
- * threads that may block.
+ * Spins for about 125 µs, checking for work. A thread that has just replied often gets the next request at once, and waking it would cost
+ * the caller 30 to 75 µs. Spinning half as long is worse than not spinning: it ends before the caller has received the reply (30 to 50 µs)
+ * and sent again (the same), and it delays a caller on the same core. Only for threads that may block.
  */
 export function findsSoon(hasWork: () => boolean): boolean {
   assert(!isMainThread, 'the main thread never blocks')
-  for (let look = 0; look < LOOKS_MAX; look++) if (hasWork()) return true
+  for (let spin = 0; spin < SPINS_MAX; spin++) if (hasWork()) return true
   return false
 }
 
-const LOOKS_MAX = 5000
+const SPINS_MAX = 5000
 
-/** Sleeps until the bell rings, unless `hasWork()` finds something first. For threads that may block. */
+/** Sleeps until the doorbell rings, unless `hasWork()` is already true. Only for threads that may block. */
 export function sleepUntilRung(words: Int32Array, at: number, hasWork: () => boolean, timeoutMs?: number): void {
   assert(!isMainThread, 'the main thread never blocks')
   Atomics.store(words, at, DOORBELL_SLEEPING)
@@ -87,8 +86,8 @@ export function sleepUntilRung(words: Int32Array, at: number, hasWork: () => boo
 }
 
 /**
- * The same on a bell whose owner is an event loop that may have armed it: afterwards the loop is told that the bell is
- * no longer announced, and arms it again. On the main thread as `blockWhile`.
+ * Like `sleepUntilRung`, for a doorbell that this thread's event loop may have armed. Afterwards it notifies the loop, which re-arms the
+ * doorbell. See `blockWhile` for use on the main thread.
  */
 export function blockUntilRung(words: Int32Array, at: number, hasWork: () => boolean, timeoutMs?: number): void {
   Atomics.store(words, at, DOORBELL_SLEEPING)
@@ -98,20 +97,20 @@ export function blockUntilRung(words: Int32Array, at: number, hasWork: () => boo
 }
 
 /**
- * Blocks until the word is no longer `value`. Returns false when `timeoutMs` ran out. For threads that may block, which the main
- * thread does only where its application wants the log written there: then it waits for the disk anyway.
+ * Blocks until the word differs from `value`. Returns false on timeout. The main thread may call this only if the application has chosen to
+ * write the log there, in which case it blocks on the disk anyway.
  */
 export function blockWhile(words: Int32Array, at: number, value: number, timeoutMs?: number): boolean {
   return Atomics.wait(words, at, value, timeoutMs) !== 'timed-out'
 }
 
-/** Resolves when the word is no longer `value` and that was notified. Does not keep the process alive. */
+/** Resolves once the word differs from `value` and has been notified. Does not keep the process alive. */
 export function waitWhile(words: Int32Array, at: number, value: number): Promise<unknown> {
   const wait = Atomics.waitAsync(words, at, value)
   return wait.async ? wait.value : Promise.resolve()
 }
 
-/** Wakes everybody who waits on the word, in any of these ways. */
+/** Wakes all blocking and asynchronous waiters on the word. */
 export function notifyAll(words: Int32Array, at: number): void {
   Atomics.notify(words, at)
 }
@@ -140,16 +139,13 @@ export class KeepAlive {
   }
 }
 
-/** Something that waits for other threads and can say whether it still does. */
+/** An operation that waits for other threads. */
 export interface Waiter {
-  /** Looks at shared memory, settles what can be settled, and returns whether it still waits. */
+  /** Checks shared memory, settles whatever has completed, and returns whether it is still waiting. */
   poll(): boolean
 }
 
-/**
- * A doorbell whose owner is an event loop. Waiters are polled whenever it rings; the bell is armed, and the loop
- * kept alive, only while there are any.
- */
+/** A doorbell owned by an event loop. Each ring polls the waiters. The doorbell is armed, and the loop kept alive, only while there are waiters. */
 export class EventedDoorbell {
   readonly #words: Int32Array
   readonly #at: number
@@ -168,18 +164,18 @@ export class EventedDoorbell {
     this.#waitWhile = wait
   }
 
-  /** Polls `waiter` now and at each ring until it says that it waits no more. */
+  /** Polls `waiter` now and at each ring, until `poll` returns false. */
   add(waiter: Waiter): void {
-    // No thread rings any more: what can be settled is settled now or never.
+    // No more rings will come, so this is the last chance to settle.
     if (this.#isClosed) return void waiter.poll()
     this.#waiters.add(waiter)
     if (!this.#isArmed) return this.#arm()
-    // The bell has been announced, so that a change after this look will ring.
+    // The doorbell is armed, so any change after this poll will ring it.
     if (!waiter.poll()) this.#waiters.delete(waiter)
     this.#hold(this.#waiters.size > 0)
   }
 
-  /** The same, without an end and without keeping the process alive. */
+  /** Like `add`, but the waiter is never removed and does not keep the process alive. */
   listen(waiter: Waiter): void {
     if (this.#isClosed) return void waiter.poll()
     this.#listeners.add(waiter)
@@ -192,8 +188,8 @@ export class EventedDoorbell {
   }
 
   /**
-   * Runs what this thread itself does for those who wait on the bell, without being rung for it, and polls them. An armed bell is
-   * announced again after that: a thread that found its owner awake meanwhile has published before this look.
+   * Runs work that this thread does for its own waiters, with ringing suppressed, and then polls them. An armed doorbell is set back to
+   * SLEEPING before the poll, so the poll sees the data of any sender that found it awake.
    */
   serve(work: () => boolean): boolean {
     if (!this.#isArmed || this.#isClosed) {
@@ -211,7 +207,7 @@ export class EventedDoorbell {
     }
   }
 
-  /** Polls all waiters once more and waits no more. */
+  /** Polls all waiters one last time and stops waiting. */
   close(): void {
     if (this.#isClosed) return
     this.#isClosed = true
@@ -221,7 +217,7 @@ export class EventedDoorbell {
   }
 
   #poll(): void {
-    // First those who may end what the others wait for.
+    // Listeners go first, because they may complete what the waiters wait for.
     for (const listener of this.#listeners) listener.poll()
     for (const waiter of this.#waiters) if (!waiter.poll()) this.#waiters.delete(waiter)
   }
@@ -244,7 +240,7 @@ export class EventedDoorbell {
   }
 
   #hold(isNeeded: boolean): void {
-    // A waiter may close the bell while it is polled; the timer must not come back then.
+    // A waiter may close the doorbell while it is polled. The timer must not be recreated after that.
     if (isNeeded === this.#isHeld || this.#isClosed) return
     this.#isHeld = isNeeded
     if (isNeeded) this.#keepAlive.hold()

@@ -2,10 +2,10 @@ import type { Region } from '@walrus-log/core'
 import { KIND_PADDING, type LaneFraming, type LanePlace, POSITION_SHIFT, type SharedWords } from './layout.js'
 
 /**
- * The receiving end of a lane; one thread owns it.
+ * The receiving end of a lane, owned by one thread.
  *
- * `look` takes notice of what is published, `next` walks over it, `release` gives the bytes that were walked over back
- * to the sender. Between `next` and `release` the entry's bytes are the receiver's, to read and to write.
+ * `refresh` loads the published tail, `next` iterates over the entries, and `release` returns their bytes to the sender. Between `next` and
+ * `release`, the receiver may read and write the entry's bytes.
  *
  * Invariants, in 8-byte units modulo 2^32: `0 <= cursor - head <= tailSeen - head <= ringBytes / 8`.
  */
@@ -15,31 +15,31 @@ export class LaneReader {
   readonly #region: Region
   readonly #words: SharedWords
   readonly #framing: LaneFraming
-  readonly #place: LanePlace
+  readonly #location: LanePlace
   readonly #ringMask: number
 
-  constructor(region: Region, words: SharedWords, place: LanePlace, framing: LaneFraming) {
+  constructor(region: Region, words: SharedWords, location: LanePlace, framing: LaneFraming) {
     this.#region = region
     this.#words = words
-    this.#place = place
+    this.#location = location
     this.#framing = framing
-    this.#ringMask = place.ringBytes - 1
-    this.#cursor = words.loadAcquire(place.headAt)
+    this.#ringMask = location.ringBytes - 1
+    this.#cursor = words.loadAcquire(location.headAt)
     this.#tailSeen = this.#cursor
   }
 
-  /** Takes notice of all that is published by now. Returns whether there is something that `next` has not walked over. */
+  /** Loads the published tail. Returns whether there are entries that `next` has not returned yet. */
   look(): boolean {
-    this.#tailSeen = this.#words.loadAcquire(this.#place.tailAt)
+    this.#tailSeen = this.#words.loadAcquire(this.#location.tailAt)
     return this.#tailSeen !== this.#cursor
   }
 
-  /** The byte where the next entry begins, or -1 where there is none of what `look` saw. */
+  /** The byte position of the next entry, or -1 if there is none before the tail that `refresh` loaded. */
   next(): number {
     while (this.#cursor !== this.#tailSeen) {
       const offset = (this.#cursor << POSITION_SHIFT) & this.#ringMask
-      const toEnd = this.#place.ringBytes - offset
-      const at = this.#place.ringAt + offset
+      const toEnd = this.#location.ringBytes - offset
+      const at = this.#location.ringAt + offset
       if (toEnd < this.#framing.entryBytesMin) {
         this.#advance(toEnd)
         continue
@@ -51,7 +51,7 @@ export class LaneReader {
         continue
       }
       if (length < this.#framing.entryBytesMin || length > toEnd || (length & 7) !== 0) {
-        throw new Error(`lane: an entry of ${length} bytes stands ${toEnd} bytes before the ring's end`)
+        throw new Error(`lane: an entry of ${length} bytes is invalid ${toEnd} bytes before the end of the ring`)
       }
       this.#advance(length)
       return at
@@ -59,9 +59,9 @@ export class LaneReader {
     return -1
   }
 
-  /** Gives everything walked over back to the sender. */
+  /** Returns the bytes of all consumed entries to the sender. */
   release(): void {
-    this.#words.storeRelease(this.#place.headAt, this.#cursor)
+    this.#words.storeRelease(this.#location.headAt, this.#cursor)
   }
 
   /** Where `release` will put the head. */

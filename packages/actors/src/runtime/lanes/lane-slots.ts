@@ -25,12 +25,12 @@ import {
 } from '../memory/layout.js'
 import type { SharedMemory } from '../memory/shared-memory.js'
 
-// The life of a lane's slot, as its producer's thread begins and ends it: see `docs/internals/memory-model.md`.
+// Claims and releases lane slots, on the producer's thread. See `docs/internals/memory-model.md`.
 
-/** Who a lane's slot is taken for, and where it leads. */
+/** The two ends of a lane. */
 export interface LaneOwner {
   writer: number
-  /** The partition's. */
+  /** The partition's slot. */
   slot: number
   client: number
   producerId: number
@@ -38,9 +38,9 @@ export interface LaneOwner {
 
 const KIB = 1024
 /**
- * Ring sizes by how many lanes there are already. Larger rings than the first ones fall out of the cache that both cores
- * share (4 MiB measured 12 % slower). Of a thousand lanes that are written in turn, each needs a ring that gives the writer
- * some tens of KiB at once: with 32 KiB rings a record cost it twice as much as with 128 KiB.
+ * Ring sizes by the number of existing lanes. Rings above 1 MiB overflow the cache that both cores share (4 MiB measured 12 % slower). Even
+ * with a thousand lanes written in turn, each ring must give the writer tens of KiB at a time: a record cost the writer twice as much with
+ * 32 KiB rings as with 128 KiB.
  */
 const RING_BYTES_BELOW_LANE = [
   { lane: 32, ringBytes: 1024 * KIB },
@@ -48,20 +48,16 @@ const RING_BYTES_BELOW_LANE = [
   { lane: 224, ringBytes: 256 * KIB },
   { lane: 1024, ringBytes: 128 * KIB },
 ]
-/** With its acknowledgement slots, such a lane takes one chunk of the arena: thousands fit. */
+/** A ring of this size and its acknowledgement slots fit in one arena chunk, which allows thousands of lanes. */
 const RING_BYTES_MIN = ARENA_CHUNK_BYTES / 2
-/** A new lane's ring is at most this share of what is free, so that many fit where a few would have been large. */
+/** A new ring uses at most 1/128 of the free memory, so that a few large rings cannot exhaust it. */
 const LANE_FREE_SHARE = 128
 
-/**
- * Takes a lane's slot for the calling thread, with a ring, and has its writer know of it. Throws `MAILBOX_FULL`. `lanesMax`: how
- * many slots there are.
- */
+/** Claims one of `lanesMax` lane slots, allocates its ring and notifies the writer. Throws `MAILBOX_FULL`. */
 export function takeLaneSlot(memory: SharedMemory, owner: LaneOwner, lanesMax = LANES_MAX): number {
   const { words } = memory
   const lane = claimLane(words, owner.writer, lanesMax)
-  if (lane < 0)
-    throw new WalrusError('MAILBOX_FULL', `all ${lanesMax} lanes are taken; close producers that are not used`)
+  if (lane < 0) throw new WalrusError('MAILBOX_FULL', `all ${lanesMax} lanes are taken; close unused producers`)
   const at = laneAt(lane)
   words[at + LANE_WRITER_AT] = owner.writer
   words[at + LANE_PARTITION_AT] = owner.slot
@@ -74,11 +70,11 @@ export function takeLaneSlot(memory: SharedMemory, owner: LaneOwner, lanesMax = 
     Atomics.store(words, at + LANE_STATE_AT, LANE_FREE)
     throw new WalrusError(
       'MAILBOX_FULL',
-      'the memory for lanes is used up; close producers that are not used, or open the log with a larger laneBytesMax',
+      'the memory for lanes is used up; close unused producers, or open the log with a larger laneBytesMax',
     )
   }
-  // Positions and counts go on from the slot's former life, in which all was settled: a thread that still holds a count of
-  // it finds nothing to do.
+  // Positions and counts continue from the slot's previous use, which was fully settled. A thread that still holds an old count therefore
+  // finds nothing to do.
   words[at + LANE_CLIENT_AT] = owner.client
   words[at + LANE_RING_AT] = ringAt
   words[at + LANE_RING_BYTES_AT] = ringBytes
@@ -86,46 +82,43 @@ export function takeLaneSlot(memory: SharedMemory, owner: LaneOwner, lanesMax = 
   words[at + LANE_ACKS_COUNT_AT] = acksCount
   memory.doubles[(at + LANE_PRODUCER_ID_AT) >>> 1] = owner.producerId
   Atomics.store(words, at + LANE_STATE_AT, LANE_OPEN)
-  tellChanged(words, lane, owner.writer)
+  notifyChanged(words, lane, owner.writer)
   return lane
 }
 
-/** Gives a lane's slot and ring back, if its batches are all settled. */
+/** Releases a lane's slot and ring, if all its batches are settled. */
 export function giveLaneSlot({ words, chunks }: SharedMemory, lane: number, writer: number): void {
   const at = laneAt(lane)
-  // What a writer that was given up never took keeps its lane, or its bytes would be another lane's.
+  // If a permanently failed writer left batches behind, the lane stays allocated so that no other lane reuses their bytes.
   if (Atomics.load(words, at + LANE_SETTLED_AT) !== Atomics.load(words, at + LANE_PUBLISHED_AT)) return
   const bytes = words[at + LANE_RING_BYTES_AT] + words[at + LANE_ACKS_COUNT_AT] * ACK_NUMBERS * 8
   const ringAt = words[at + LANE_RING_AT]
   Atomics.store(words, at + LANE_STATE_AT, LANE_CLAIMED)
-  tellChanged(words, lane, writer)
+  notifyChanged(words, lane, writer)
   chunks.give(ringAt, bytes)
   Atomics.store(words, at + LANE_STATE_AT, LANE_FREE)
 }
 
-/** Lower numbers are taken first, so that a lane's says how many others there are. */
+/** Lower numbers are claimed first, so a lane's number approximates how many lanes exist. */
 function ringBytesOf(lane: number, freeBytes: number): number {
   let ringBytes = RING_BYTES_BELOW_LANE.find((row) => lane < row.lane)?.ringBytes ?? RING_BYTES_MIN
   while (ringBytes > RING_BYTES_MIN && ringBytes > freeBytes / LANE_FREE_SHARE) ringBytes /= 2
   return ringBytes
 }
 
-/** Has the writer and its sync thread look at the lane's slot again. */
-function tellChanged(words: Int32Array, lane: number, writer: number): void {
+/** Makes the writer and its sync thread reread the lane's slot. */
+function notifyChanged(words: Int32Array, lane: number, writer: number): void {
   Atomics.add(words, writerAt(writer) + WRITER_LANE_GROUPS_AT + (lane >>> 5), 1)
   Atomics.add(words, writerAt(writer) + WRITER_LANES_CHANGED_AT, 1)
 }
 
-/**
- * Takes a lane's slot: a new one, or one that last led to this writer, so that each writer has few words of ready bits to look at.
- * If there is none, any free one.
- */
+/** Prefers a slot that is unused or last belonged to this writer, so that each writer scans few words of ready bits. Falls back to any free slot. */
 function claimLane(words: Int32Array, writer: number, lanesMax: number): number {
   for (let lane = 0; lane < lanesMax; lane++) {
     const at = laneAt(lane)
     if (Atomics.load(words, at + LANE_STATE_AT) !== LANE_FREE || !isLaneOf(words, at, writer)) continue
     if (Atomics.compareExchange(words, at + LANE_STATE_AT, LANE_FREE, LANE_CLAIMED) !== LANE_FREE) continue
-    // Another thread may have taken it for the first time, and given it back, since it was looked at.
+    // Another thread may have claimed and released the unused slot since the first check.
     if (isLaneOf(words, at, writer)) return lane
     Atomics.store(words, at + LANE_STATE_AT, LANE_FREE)
   }

@@ -1,18 +1,16 @@
 /**
- * The framing of a lane's entries. A lane is a ring of bytes with one sending and one receiving thread; positions are
- * free-running 32-bit counters of 8-byte units, so that a full ring and an empty one differ.
+ * The framing of a lane's entries. A lane is a ring of bytes with one sending and one receiving thread. Positions are free-running 32-bit
+ * counters of 8-byte units, so a full ring differs from an empty one.
  *
- * An entry never straddles the ring's end. Where the bytes up to the end do not hold the next entry, the sender leaves
- * them: with a padding entry where an entry's smallest form fits, silently where it does not; the receiver skips both.
+ * An entry never wraps. If it does not fit before the end of the ring, the sender skips the remaining bytes, and marks them with a padding
+ * entry if there is space for one. The receiver skips them in both cases.
  *
- * Every entry has two words, its length in bytes (a multiple of 8) and its kind, at a place that is the lane's choice:
- * a record lane's entries are batches, whose own length and magic words they are, so that what lies in the lane is what
- * goes to the disk.
+ * Every entry has a length word (bytes, a multiple of 8) and a kind word, at an offset that the lane chooses. In a record lane these are
+ * the batch's own length and magic words, so the lane's bytes go to disk unchanged.
  */
 export interface LaneFraming {
-  /** Byte of the length word within an entry; the kind follows it. */
+  /** Byte offset of the length word within an entry. The kind word follows it. */
   frameAt: number
-  /** Smallest entry. */
   entryBytesMin: number
 }
 
@@ -20,7 +18,7 @@ export const POSITION_SHIFT = 3
 
 export const KIND_PADDING = 0x5041_4421
 
-/** What the two sides of a lane ask of the words that they share. */
+/** Access to the words that both ends of a lane share. */
 export interface SharedWords {
   /** Everything the other side did before its `storeRelease` of this word is visible after this. */
   loadAcquire(at: number): number
@@ -28,7 +26,7 @@ export interface SharedWords {
   storeRelease(at: number, value: number): void
 }
 
-/** Sequentially consistent, as JavaScript's atomics are; the doorbell's protocol needs that much. */
+/** Sequentially consistent, like all JavaScript atomics. The doorbell protocol depends on that. */
 export class AtomicWords implements SharedWords {
   readonly #words: Int32Array
 
@@ -45,13 +43,13 @@ export class AtomicWords implements SharedWords {
   }
 }
 
-/** Where a lane lies: its ring in the arena, its two positions in the shared words. */
+/** The location of a lane's ring in the arena, and of its head and tail in the shared words. */
 export interface LanePlace {
   ringAt: number
-  /** A power of two, at least four times the largest entry's need; see `LaneWriter.entryBytesMax`. */
+  /** A power of two. It limits the entry size; see `LaneWriter.entryBytesMax`. */
   ringBytes: number
-  /** Word that the sender writes. */
+  /** Written by the sender. */
   tailAt: number
-  /** Word that the receiver writes. */
+  /** Written by the receiver. */
   headAt: number
 }

@@ -1,12 +1,11 @@
 import { waitWhile } from './doorbell.js'
 
 /**
- * One thread's waits for words that others move. It has one pending wait for each word, however many callers wait for
- * it, because a pending wait cannot be taken back: each caller that gives up would leave one behind until the word
- * moves, perhaps forever.
+ * One thread's waits on words that other threads change. All callers that wait on a word share one `waitAsync`, because it cannot be
+ * cancelled: each caller that gave up would otherwise leak a wait until the word changes.
  *
- * A caller may join a wait that was armed with an older value. It still ends at the next notification. So a thread that
- * moves a word has to notify as long as any thread waits for it.
+ * A caller may join a wait that was armed with an older value, which only a notification ends. A thread that changes a word must therefore
+ * notify as long as any thread waits on it.
  */
 export class SharedWaits {
   readonly #words: Int32Array
@@ -18,7 +17,7 @@ export class SharedWaits {
     this.#waitWhile = wait
   }
 
-  /** Calls `wake` when the word is no longer `value`, perhaps at once, and perhaps too early; unless `drop` comes before. */
+  /** Calls `wake` once the word differs from `value`, unless `drop` is called first. The call may be immediate or spurious. */
   add(at: number, value: number, wake: () => void): void {
     if (Atomics.load(this.#words, at) !== value) return wake()
     const known = this.#wakes.get(at)
@@ -31,7 +30,7 @@ export class SharedWaits {
     })
   }
 
-  /** Wakes everybody, as if all words had moved. */
+  /** Wakes all waiters, as if every word had changed. */
   wakeAll(): void {
     for (const wakes of this.#wakes.values()) for (const wake of wakes) wake()
   }

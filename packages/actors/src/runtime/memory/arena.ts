@@ -3,31 +3,31 @@ import { ARENA_BITS_AT, ARENA_CHUNK_BYTES } from './layout.js'
 const WORD_BITS = 32
 
 /**
- * Hands out runs of chunks of the shared arena, to any thread, without a lock: a bit a chunk, taken and given back by
- * compare-and-exchange. A run of up to 32 chunks lies within one word of bits, so that one exchange takes it; a longer
- * one takes whole words. A thread that dies in between leaves at most its own run taken.
+ * A lock-free allocator of runs of chunks in the shared arena, for any thread. Each chunk has one bit, set by compare-and-exchange. A run
+ * of up to 32 chunks stays within one word of bits, so one exchange claims it. Longer runs claim whole words. A thread that dies midway
+ * leaks at most its own run.
  */
 export class Arena {
   readonly #words: Int32Array
   readonly #bitsAt: number
   readonly #chunks: number
 
-  /** `words` is the control memory; `bytes` the arena's size; `bitsAt` the first word of its bits. */
+  /** `words` is the control memory, `bytes` the arena's size, and `bitsAt` the first word of its bitmap. */
   constructor(words: Int32Array, bytes: number, bitsAt = ARENA_BITS_AT) {
     this.#words = words
     this.#bitsAt = bitsAt
-    // Runs are looked for in whole words of bits: what is behind the last whole one is never handed out, nor counted.
+    // The bitmap is searched in whole words, so any chunks after the last whole word are unused.
     this.#chunks = Math.floor(bytes / (ARENA_CHUNK_BYTES * WORD_BITS)) * WORD_BITS
   }
 
-  /** Byte position of a zero-or-stale run of at least `bytes`, or -1 where there is none. */
+  /** Allocates at least `bytes` and returns their position, or -1 if there is no space. The memory is not cleared. */
   take(bytes: number): number {
     const count = Math.ceil(bytes / ARENA_CHUNK_BYTES)
     const first = count <= WORD_BITS ? this.#takeWithinWord(count) : this.#takeWords(Math.ceil(count / WORD_BITS))
     return first < 0 ? -1 : first * ARENA_CHUNK_BYTES
   }
 
-  /** Gives back a run; `at` and `bytes` as they were taken. */
+  /** Frees a run. `at` and `bytes` must match the allocation. */
   give(at: number, bytes: number): void {
     const count = Math.ceil(bytes / ARENA_CHUNK_BYTES)
     const first = at / ARENA_CHUNK_BYTES
@@ -39,12 +39,12 @@ export class Arena {
     for (let index = 0; index < Math.ceil(count / WORD_BITS); index++) Atomics.store(this.#words, word + index, 0)
   }
 
-  /** Bytes that it hands out at most. */
+  /** The usable size. */
   get bytes(): number {
     return this.#chunks * ARENA_CHUNK_BYTES
   }
 
-  /** Bytes that no lane has. */
+  /** The number of unallocated bytes. */
   free(): number {
     let taken = 0
     for (let word = 0; word < this.#chunks / WORD_BITS; word++) {

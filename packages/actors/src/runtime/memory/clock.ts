@@ -1,6 +1,6 @@
 import { performance } from '../timers.js'
 
-/** Milliseconds of a monotonic clock that all threads of the process share. `performance.now()` counts from each thread's own start. */
+/** Milliseconds on a monotonic clock that all threads share. `performance.now()` alone counts from each thread's start. */
 export function sharedNowMs(): number {
   return performance.startMs + performance.now()
 }

@@ -1,17 +1,17 @@
 import { type Alarm, TimerQueue } from '../timer-queue.js'
 
-/** When which partition is to be looked at: the earliest first, each once. Pure; times are of the caller's clock. */
+/** Partition slots ordered by due time, each queued at most once. Pure: the caller supplies the times. */
 export class DueQueue {
   readonly #timers = new TimerQueue()
   readonly #alarms = new Map<number, Alarm>()
   #slotDue = 0
 
-  /** When something is due next; infinite where nothing is. */
+  /** The earliest due time; infinite if the queue is empty. */
   get nextMs(): number {
     return this.#timers.nextMs
   }
 
-  /** A slot that is queued for an earlier time stays there. */
+  /** A slot that is already queued keeps the earlier of the two times. */
   add(slot: number, dueMs: number): void {
     const queued = this.#alarms.get(slot)
     if (dueMs >= (queued?.timeMs ?? Number.POSITIVE_INFINITY)) return
@@ -22,7 +22,7 @@ export class DueQueue {
     this.#alarms.set(slot, this.#timers.set(dueMs, call))
   }
 
-  /** Takes the slot that is due first, if it is due by now. */
+  /** Removes and returns the first slot, if it is due by `nowMs`. */
   take(nowMs: number): number | undefined {
     if (!this.#timers.fireFirst(nowMs)) return undefined
     this.#alarms.delete(this.#slotDue)

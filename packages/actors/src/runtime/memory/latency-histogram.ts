@@ -1,13 +1,13 @@
 import { LATENCY_WORDS } from './layout.js'
 
 /**
- * A histogram of durations in shared words: buckets grow with the value (32 to each doubling, thus at most 3 % wide),
- * from 1 microsecond to over an hour. The layout is HdrHistogram's idea of a log-linear table, with one digit.
+ * A log-linear histogram of durations in shared memory, like HdrHistogram. It has 32 buckets per doubling, each at most 3 % wide, from 1
+ * microsecond to over an hour.
  */
 const SUB_BUCKETS = 32
 const SUB_BITS = 5
 
-/** Adds `count` samples of `ms`. Any thread: a writer and its sync thread settle different partitions at the same time. */
+/** Adds `count` samples of `ms`. Thread-safe, because a writer and its sync thread settle different partitions concurrently. */
 export function recordLatency(words: Int32Array, at: number, ms: number, count: number): void {
   Atomics.add(words, at + bucketOf(Math.max(Math.round(ms * 1000), 0)), count)
 }
@@ -25,7 +25,7 @@ function bucketStartMicroseconds(bucket: number): number {
   return ((bucket % SUB_BUCKETS) + SUB_BUCKETS) * 2 ** exponent
 }
 
-/** A copy of a histogram's counts, to be added to others and asked for percentiles. */
+/** The sum of one or more histograms, for computing percentiles. */
 export class LatencySummary {
   readonly counts: Float64Array = new Float64Array(LATENCY_WORDS)
 
@@ -37,7 +37,7 @@ export class LatencySummary {
     return this.counts.reduce((sum, count) => sum + count, 0)
   }
 
-  /** The value in milliseconds that the share `quantile` (0 to 1) of samples does not exceed; 0 without samples. */
+  /** The latency in milliseconds at `quantile` (0 to 1), or 0 if there are no samples. */
   percentile(quantile: number): number {
     let left = Math.ceil(this.total * quantile)
     if (left === 0) return 0

@@ -18,7 +18,7 @@ import {
   STORE_NONE,
 } from './layout.js'
 
-/** A place up to which a partition's bytes are written, or acknowledged. */
+/** The position up to which a partition is written or acknowledged. */
 export interface Point {
   /** The segment's base offset. */
   baseOffset: number
@@ -28,13 +28,13 @@ export interface Point {
   offset: number
 }
 
-/** The two memories as they travel between threads. */
+/** The two buffers, in the form that is passed between threads. */
 export interface SharedBuffers {
   control: SharedArrayBuffer
   arena: WasmMemory | SharedArrayBuffer
 }
 
-/** One thread's views over the memory that all threads of an open log share. Holds no state of its own. */
+/** One thread's views of the memory that all threads of an open log share. Has no state of its own. */
 export class SharedMemory {
   readonly buffers: SharedBuffers
   readonly words: Int32Array
@@ -60,7 +60,7 @@ export class SharedMemory {
     return memory
   }
 
-  /** Names the log among those of the process. */
+  /** Identifies the log within the process. */
   get token(): string {
     return this.words.subarray(HEADER_TOKEN_AT, HEADER_TOKEN_AT + 2).join('.')
   }
@@ -83,7 +83,7 @@ export class SharedMemory {
     return Atomics.load(this.words, HEADER_SCRATCH_AT) === 1
   }
 
-  /** Whether another host has taken the log's store over. */
+  /** Whether another host has taken over the log's store. */
   get isFenced(): boolean {
     return Atomics.load(this.words, HEADER_STORE_AT) === STORE_FENCED
   }
@@ -94,8 +94,8 @@ export class SharedMemory {
   }
 
   /**
-   * Reads a point that its owner may be moving: the copy that is selected is never the one being written. Into `into`, which
-   * is returned. Its numbers are read and written by halves, since each access of 64 bits would make an object.
+   * Reads a point into `into` while its owner may be updating it: the selected copy is never the one being written. Values are accessed as
+   * 32-bit halves, because every 64-bit access would allocate a BigInt.
    */
   readPoint(selectAt: number, copiesAt: number, into: Point = { baseOffset: 0, position: 0, offset: 0 }): Point {
     const { words } = this
@@ -109,7 +109,7 @@ export class SharedMemory {
     }
   }
 
-  /** Moves a point. One thread at a time: its owner. */
+  /** Updates a point. Only its current owner may call this. */
   writePoint(selectAt: number, copiesAt: number, baseOffset: number, position: number, offset: number): void {
     const { words } = this
     const select = Atomics.load(words, selectAt) + 1
@@ -120,7 +120,7 @@ export class SharedMemory {
     Atomics.store(words, selectAt, select)
   }
 
-  /** The offset of a partition's point, without making an object. */
+  /** Reads only the offset of a partition's point, without allocating. */
   readPointOffset(slot: number, selectAt: number, copiesAt: number): number {
     const base = partitionAt(slot)
     for (;;) {
@@ -131,7 +131,7 @@ export class SharedMemory {
   }
 }
 
-/** A whole number from 0 to 2^53, the low half first. What keeps the halves together is the select word. */
+/** Reads an integer from 0 to 2^53, low half first. The select word guards against torn reads. */
 function loadHalves(words: Int32Array, at: number): number {
   return (Atomics.load(words, at) >>> 0) + Atomics.load(words, at + 1) * 2 ** 32
 }

@@ -1,31 +1,29 @@
 import { PARTITIONS_OPEN_MAX } from './layout.js'
 
-/** Slots that share their words share their bit. */
+/** Slots that use the same control words also use the same bit. */
 const INDEX_MASK = PARTITIONS_OPEN_MAX - 1
 
 /**
- * A bit for each partition's slot that says "look at this one". So a thread that cares for thousands of partitions
- * looks only at those with news. Any thread sets a bit after it has stored the news. One thread takes the bit, and
- * then looks.
+ * One dirty bit per partition slot, so that a thread with thousands of partitions checks only those that changed. Any thread may set a bit,
+ * after it has stored the change. One consumer clears the bit, and then reads.
  *
- * If a bit is already set, it was not taken yet, and the thread that takes it looks after that. See
- * `docs/internals/memory-model.md`.
+ * If the bit is already set, the consumer has yet to clear it, and will see the change. See `docs/internals/memory-model.md`.
  */
 export class SlotBits {
   readonly #words: Int32Array
   readonly #at: number
-  /** Words that a partition of the taker's ever stood in. */
+  /** The number of words to scan, which covers every slot ever included. */
   #count = 0
-  /** By bit: the slot that it stands for, if that is not its own number. */
+  /** Maps a bit to its slot, if their numbers differ. */
   #reused: Map<number, number> | undefined
 
-  /** `at`: the first word of the bits. */
+  /** `at` is the first word of the bitmap. */
   constructor(words: Int32Array, at: number) {
     this.#words = words
     this.#at = at
   }
 
-  /** The taker looks after this partition from now on. Bits that were set before are still there. */
+  /** Includes the slot in future scans. Bits that were set earlier are preserved. */
   include(slot: number): void {
     const index = slot & INDEX_MASK
     this.#count = Math.max(this.#count, (index >>> 5) + 1)
@@ -37,7 +35,7 @@ export class SlotBits {
     return false
   }
 
-  /** Takes all bits that are set, and says which slots they stand for. */
+  /** Clears all set bits and calls `onSlot` for each. Returns whether any was set. */
   take(onSlot: (slot: number) => void): boolean {
     let hasAny = false
     for (let word = 0; word < this.#count; word++) {
@@ -52,7 +50,7 @@ export class SlotBits {
   }
 }
 
-/** Sets one bit of those that begin at `at`. */
+/** Sets one bit of the bitmap that starts at `at`. */
 export function setBit(words: Int32Array, at: number, index: number): void {
   const word = at + ((index & INDEX_MASK) >>> 5)
   const bit = 1 << (index & 31)

@@ -1,6 +1,6 @@
 import { builtInClass } from './kinds.js'
 
-/** Classes of binary values by number: as msgpackr counts them, since these numbers stand in records. */
+/** Typed array classes in msgpackr's numbering. The numbers are stored in records. */
 const BODY_CLASSES = [
   Int8Array,
   Uint8Array,
@@ -16,10 +16,10 @@ const BODY_CLASSES = [
 ] as const
 export const BODY_ARRAY_BUFFER = 16
 const BODY_DATA_VIEW = 17
-/** In messages only. */
+/** Used only in messages. */
 const BODY_BUFFER = 100
 
-/** The binary value of a kind that has this memory. Of a class that has no number, the bytes are there. */
+/** Wraps the buffer in the class numbered `kind`, or in a `Uint8Array` if the number is unknown. */
 export function bodyOf(buffer: ArrayBuffer, kind: number): unknown {
   if (kind === BODY_ARRAY_BUFFER) return buffer
   if (kind === BODY_DATA_VIEW) return new DataView(buffer)
@@ -27,7 +27,7 @@ export function bodyOf(buffer: ArrayBuffer, kind: number): unknown {
   return new (BODY_CLASSES[kind] ?? Uint8Array)(buffer)
 }
 
-/** The number of what a view is; -1 for one of a class that has none, as those that extend another have. */
+/** The class number of a view, or -1 if its class has none, such as a subclass. */
 export function bodyKindOf(value: object): number {
   if (Object.getPrototypeOf(value) === Buffer.prototype) return BODY_BUFFER
   const name = builtInClass(value)

@@ -24,7 +24,7 @@ import {
 import type { SharedMemory } from '../memory/shared-memory.js'
 import { MessageReceiver, MessageSender } from './message-lane.js'
 
-/** One direction's ring; the two lie one behind the other in one run of the arena. */
+/** The ring size per direction. The two rings are adjacent in one arena run. */
 export const CONTROL_RING_BYTES = ARENA_CHUNK_BYTES / 2
 
 /** The host's end of a client's control lanes: answers calls of `methods` whenever it is polled. */
@@ -39,15 +39,15 @@ export function answerClient(memory: SharedMemory, client: number, methods: obje
 }
 
 export interface ControlConnection<Table extends CallTable<Table>> {
-  /** The host's methods. They reject with its own errors. */
+  /** The host's methods. They reject with the host's errors. */
   calls: Remote<Table>
-  /** Whether all calls are answered: before that, the host may still write into the lanes. */
+  /** Whether all calls have been answered. Until then, the host may still write to the lanes. */
   isIdle(): boolean
-  /** Waits until it is so, or the log is closed, and calls no more. The doorbell has to be open still. */
+  /** Waits until the connection is idle or the log is closed, then rejects further calls. The doorbell must still be open. */
   close(): Promise<void>
 }
 
-/** A client's end. */
+/** The client's end of the control lanes. */
 export function callHost<Table extends CallTable<Table>>(
   memory: SharedMemory,
   client: number,
@@ -56,43 +56,43 @@ export function callHost<Table extends CallTable<Table>>(
 ): ControlConnection<Table> {
   const { sender, receiver } = lanesOf(memory, client, 'client')
   const calls = new Calls<Table>((_to, call) => sender.send(call))
-  /** The log was closed under calls that its host may still be answering. */
-  let isCut = false
-  let isOver = false
-  let tellIdle = (): void => {}
+  /** The log closed during calls that the host may still be answering. */
+  let wasInterrupted = false
+  let isClosed = false
+  let notifyIdle = (): void => {}
   const waiter = {
     poll(): boolean {
-      if (!isOver) {
+      if (!isClosed) {
         sender.flush()
         for (const answer of receiver.receive()) calls.receive(answer as AnswerMessage)
       }
       if (memory.isClosed && calls.count > 0) {
-        isCut = true
+        wasInterrupted = true
         calls.rejectAll(onClosed())
       }
-      if (calls.count === 0) tellIdle()
+      if (calls.count === 0) notifyIdle()
       return calls.count > 0
     },
   }
   const closeWhenIdle = async (): Promise<void> => {
     while (calls.count > 0) {
       await new Promise<void>((resolve) => {
-        tellIdle = resolve
+        notifyIdle = resolve
       })
     }
     // From here on the lanes' memory may belong to another thread.
-    isOver = true
+    isClosed = true
   }
   let closing: Promise<void> | undefined
   return {
     calls: remoteOf<Table>((name, args) => {
       // No thread would receive the answer.
-      if (isOver) return Promise.reject(onClosed())
+      if (isClosed) return Promise.reject(onClosed())
       const answer = calls.ask(undefined, name, ...args)
       doorbell().add(waiter)
       return answer
     }),
-    isIdle: () => calls.count === 0 && !isCut,
+    isIdle: () => calls.count === 0 && !wasInterrupted,
     close() {
       closing ??= closeWhenIdle()
       return closing

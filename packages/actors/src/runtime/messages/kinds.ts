@@ -1,11 +1,11 @@
 import { types } from 'node:util'
 import { tagOf } from '@walrus-log/core'
 
-// Classifies the values of messages, whichever realm made them. See `realms.ts` in core.
+// Classifies the values in messages, regardless of the realm that created them. See `realms.ts` in core.
 
 /**
- * The name of the built-in class that a value is an instance of: of lists, times, patterns and binary data. Undefined for any other, and
- * for what extends one of these, since that has more to it. Node's `Buffer` is none here.
+ * The name of the value's built-in class, if it is a collection, date, regular expression or binary type. Undefined for all other values,
+ * including `Buffer` and subclasses, which may carry more state.
  */
 export function builtInClass(value: object): string | undefined {
   switch (prototypesOf(value)) {
@@ -30,18 +30,18 @@ function isBareSubclass(value: object): boolean {
   return Object.keys(value).length === 0 && Reflect.ownKeys(Object.getPrototypeOf(value)).length <= 1
 }
 
-/** How many there are, one above the other. The uppermost is `Object.prototype` of some realm. */
+/** The length of the prototype chain, which ends at some realm's `Object.prototype`. */
 function prototypesOf(value: object): number {
   let count = 0
   for (let above = Object.getPrototypeOf(value); above !== null; above = Object.getPrototypeOf(above)) count++
   return count
 }
 
-/** Whether the memory of a binary value was transferred to another thread: it has no bytes then, like an empty one. */
+/** Whether the buffer was transferred to another thread. A detached buffer has length 0, like an empty one. */
 export function isDetached(memory: ArrayBufferLike): boolean {
   if (memory.byteLength > 0) return false
   try {
-    // Throws where the memory is gone.
+    // Throws if the buffer is detached.
     new Uint8Array(memory, 0, 0)
     return false
   } catch {

@@ -4,19 +4,19 @@ import { LaneWriter } from '../lanes/lane-writer.js'
 import { AtomicWords, type LaneFraming, type LanePlace } from '../lanes/layout.js'
 import { Packr } from './packr.js'
 
-/** A message entry: length, kind, length of the payload, 0; then a part of a msgpack message. */
+/** An entry has four header words (length, kind, payload length, 0), followed by part of a msgpack message. */
 export const MESSAGE_FRAMING: LaneFraming = { frameAt: 0, entryBytesMin: 16 }
 const HEADER_BYTES = 16
 const KIND_PART = 0x4d50_4152
 const KIND_LAST = 0x4d4c_5354
 
-/** Longer messages travel in parts of at most this size, so that any message fits any lane. */
+/** Longer messages are split into parts, so that any message fits in any lane. */
 const PART_BYTES_MAX = 8 * 1024
 
-// Records, because without them a `Map` arrives as an object. Each message brings its own: nothing is shared.
+// Without `useRecords`, a `Map` would arrive as an object. Each message carries its own record definitions.
 const packr = new Packr({ useRecords: true, moreTypes: true, copyBuffers: true })
 
-/** Sends msgpack messages over a lane, in order; what has no room waits in this thread. */
+/** Sends msgpack messages over a lane, in order. Messages that do not fit yet are queued in this thread. */
 export class MessageSender {
   readonly #region: Region
   readonly #lane: LaneWriter
@@ -37,7 +37,7 @@ export class MessageSender {
     this.flush()
   }
 
-  /** Sends what waits, as far as there is room. Returns whether something still waits. */
+  /** Sends as much of the queue as fits. Returns whether anything is left. */
   flush(): boolean {
     let sent = false
     while (this.#waiting.length > 0) {
@@ -65,7 +65,7 @@ export class MessageSender {
   }
 }
 
-/** Receives msgpack messages from a lane. Every message is in memory of its own. */
+/** Receives msgpack messages from a lane, and copies each out of shared memory. */
 export class MessageReceiver {
   readonly #region: Region
   readonly #lane: LaneReader
@@ -78,7 +78,7 @@ export class MessageReceiver {
     this.#onRoom = onRoom
   }
 
-  /** All messages that are complete by now. */
+  /** Returns all messages that have arrived completely. */
   receive(): unknown[] {
     if (!this.#lane.look()) return []
     const messages: unknown[] = []

@@ -1,8 +1,8 @@
 import { types } from 'node:util'
 
-// How messages of errors name a part of what a caller gave.
+// Describes a caller's values in error messages.
 
-/** A function or an instance, by its name where it has one. */
+/** Describes a function or a class instance, by name if it has one. */
 export function described(value: object): string {
   if (typeof value === 'function') return `a function${isName(value.name) ? ` (${value.name})` : ''}`
   if (types.isPromise(value)) return 'a promise'
@@ -15,7 +15,7 @@ function isName(name: unknown): name is string {
   return typeof name === 'string' && name !== ''
 }
 
-/** From an object to its member. */
+/** The accessor for a key, such as `.name` or `["a b"]`. */
 export function stepTo(key: string): string {
   return /^[a-zA-Z_$][\w$]*$/.test(key) ? `.${key}` : `[${JSON.stringify(key)}]`
 }

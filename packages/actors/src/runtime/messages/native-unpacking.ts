@@ -2,14 +2,14 @@ import { existsSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { setExtractor } from './packr.js'
 
-/** Node 20 copies memory that threads share before a native part may read it. */
+/** Node 20 copies shared memory before a native addon may read it. */
 const NODE_MIN = 22
 
 let isWanted = true
 
 /**
- * msgpackr has a native part that reads texts in two thirds of the time, and takes each thread 1 MB: it is loaded by threads that read. It is in
- * a package for each platform. They are asked for without `msgpackr-extract`, which would choose one, because npm warns of its install script.
+ * Loads msgpackr's native addon, which decodes strings in two thirds of the time. It costs 1 MB per thread, so only reading threads load
+ * it. The platform's package is required directly, because npm warns about the install script of `msgpackr-extract`.
  */
 export function unpackNatively(): void {
   if (!isWanted) return
@@ -21,6 +21,6 @@ export function unpackNatively(): void {
     const file = `@msgpackr-extract/msgpackr-extract-${platform}-${arch}/node.napi${library}.node`
     setExtractor(createRequire(import.meta.url)(file).extractStrings)
   } catch {
-    // There is none for this machine, or the permission model forbids it.
+    // There is no addon for this platform, or the permission model forbids it.
   }
 }

@@ -2,8 +2,8 @@ import type * as msgpackr from 'msgpackr'
 import * as packing from 'msgpackr/pack'
 import * as unpacking from 'msgpackr/unpack'
 
-// A copy of msgpackr that is the log's own: the build puts it into this module's file (scripts/build/bundle.mjs). msgpackr has one list of
-// extensions for the process, and an application that uses it too would lose the types of ours.
+// A private copy of msgpackr, which the build inlines into this module (scripts/build/bundle.mjs). msgpackr has one global list of
+// extensions, so a shared copy would let ours override the application's.
 
 type Extractor = (from: number, to: number, memory: ArrayBufferLike) => unknown
 

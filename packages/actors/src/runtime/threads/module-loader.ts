@@ -6,8 +6,8 @@ import { hasPreloads } from './thread-flags.js'
 import { findTypeScriptTool, isTypeScript, sourceOf } from './typescript-tools.js'
 
 /**
- * The default export of a user's module, in this thread. TypeScript is loaded by the process's own hooks if they reach this thread, and
- * else by `typescript-hooks.ts`. Rejects with `SPAWN_FAILED`, which names the file.
+ * Imports the default export of a user's module. TypeScript is loaded by the process's own hooks if they apply to this thread, and
+ * otherwise by `typescript-hooks.ts`. Rejects with `SPAWN_FAILED`, which names the file.
  */
 export async function loadModule(url: string): Promise<unknown> {
   const known = defaults.get(url)
@@ -25,18 +25,18 @@ export async function loadModule(url: string): Promise<unknown> {
   return exported
 }
 
-/** What a compiler has made CommonJS of has its default export among the members of Node's. */
+/** A module compiled to CommonJS has its default export nested at `default.default`. */
 function defaultOf({ default: exported }: { default?: unknown }): unknown {
   const members = exported as { __esModule?: unknown; default?: unknown } | null | undefined
   return members?.__esModule === true ? members.default : exported
 }
 
-/** Default exports by URL: Node would give the same one again, after a look at the disk and some turns of its loader. */
+/** Caches default exports by URL, which saves a disk access and several turns of Node's loader. */
 const defaults = new Map<string, unknown>()
 
 /** Like `loadModule`, but rejects with the module's own error. */
 export async function importDefault(url: string): Promise<unknown> {
-  // An application names the file that its build makes; without a build there is the source.
+  // Applications name the built file. Without a build, use its source.
   const file = sourceOf(url, existsSync) ?? url
   await prepareFor(file)
   return defaultOf(await import(file))
@@ -60,7 +60,7 @@ function prepareFor(file: string): Promise<void> | undefined {
 
 /** Bun and Deno load TypeScript by themselves. */
 const IS_NODE = !('bun' in process.versions || 'deno' in process.versions)
-/** Since Node 22.18. */
+/** True by default since Node 22.18. */
 const STRIPS_TYPES = Boolean((process.features as { typescript?: unknown }).typescript)
 
 let hooked: Promise<void> | undefined
@@ -72,7 +72,7 @@ async function addHooks(file: string): Promise<void> {
   const tool = mayUseTool ? findTypeScriptTool(file) : undefined
   const hooks = new URL('./typescript-hooks.js', import.meta.url).href
   const { registerHooks } = module as { registerHooks?(hooks: object): void }
-  // Hooks in this thread need no further one. But before Node 25 they can break the asynchronous hooks of a preload.
+  // In-thread hooks need no extra thread, but before Node 25 they can break a preload's asynchronous hooks.
   if (registerHooks === undefined || (hasPreloads() && Number.parseInt(process.versions.node, 10) < 25))
     module.register(hooks, { data: tool })
   else registerHooks(await ((await import(hooks)) as typeof import('./typescript-hooks.js')).hooksInThread(tool))
@@ -92,10 +92,10 @@ function reasonOf(cause: unknown): string {
     return "this is not a file URL; pass new URL('./actor.js', import.meta.url)"
   }
   if (isErrorOf('SyntaxError', cause)) {
-    // Node tells only the terminal in which file it was.
+    // Node prints the file's name only to the terminal.
     return `it, or something that it imports, cannot be parsed: ${cause.message}; run the file with node to see where`
   }
-  return `it threw as it was loaded: ${isError(cause) ? cause.message : String(cause)}`
+  return `it threw while loading: ${isError(cause) ? cause.message : String(cause)}`
 }
 
 export function spawnFailed(url: string, reason: string, cause?: unknown): WalrusError {

@@ -4,11 +4,11 @@ import { mainRealm, ownWords } from '@walrus-log/core'
 import { KeepAlive } from '../lanes/doorbell.js'
 import { simulation } from '../simulation.js'
 
-/** What a thread says that will take part in a log or a system of another one: which thread's end the port's closing is. */
+/** Sent with a port by a thread that joins another thread's log or system. It identifies the thread that has ended when the port closes. */
 export interface PortOffer {
-  /** See `takePorts`. */
+  /** The name that was passed to `takePorts`. */
   to: number
-  /** The thread's number there, and which of those that have had it. */
+  /** The thread's number in that log or system. `life` is the incarnation of that number. */
   thread: number
   life: number
 }
@@ -21,15 +21,18 @@ interface Takers {
 }
 
 const KIND = 'walrus-port'
-/** Above these a number is no safe integer once it is added to. */
+/** Leaves headroom, so that adding to a name still gives a safe integer. */
 const NAMES_MAX = 2 ** 47
 
-/** A process may have this package more than once: all that are in a thread share what they take, because none knows what is another one's. */
-const PLACE = Symbol.for('walrus-log.offered-ports')
-const shared = mainRealm as { [PLACE]?: Takers }
+/**
+ * A thread may load several copies of this package. They share one registry, because no copy could otherwise tell whether an offer is meant
+ * for another.
+ */
+const REGISTRY = Symbol.for('walrus-log.offered-ports')
+const shared = mainRealm as { [REGISTRY]?: Takers }
 
 function takers(): Takers {
-  if (shared[PLACE] !== undefined) return shared[PLACE]
+  if (shared[REGISTRY] !== undefined) return shared[REGISTRY]
   const byName = new Map<number, Take>()
   const made: Takers = {
     byName,
@@ -44,16 +47,16 @@ function takers(): Takers {
       offer.port.unref()
     },
   }
-  shared[PLACE] = made
-  // For good: who comes too late is told so, and it keeps no thread alive.
+  shared[REGISTRY] = made
+  // Never removed, so that late offers are still refused. The listener does not keep the thread alive.
   mainRealm.process.on('workerMessage', made.receive)
   return made
 }
 
-/** Names something among all of the process that may be offered ports. */
+/** A process-wide name under which to receive ports. */
 export const newPortName = (): number => randomInt(1, NAMES_MAX)
 
-/** Takes what other threads offer to `name`, until the function is called that this returns. */
+/** Accepts ports that other threads offer to `name`. Returns a function that stops accepting them. */
 export function takePorts(name: number, take: Take): () => void {
   const { byName } = takers()
   byName.set(name, take)
@@ -63,8 +66,8 @@ export function takePorts(name: number, take: Take): () => void {
 }
 
 /**
- * Offers the opener's thread a port; resolves to this end of it when the opener has taken it. It is closed when this
- * thread ends, however it does, and by the opener when the log or the system is closed. Keeps nothing alive.
+ * Offers a port to the opener's thread, and resolves to the local end once it is accepted. The port closes when this thread ends for any
+ * reason, or when the opener closes the log or system. It does not keep the process alive.
  */
 export async function offerPort(opener: number, offer: PortOffer): Promise<MessagePort> {
   const { port1, port2 } = new MessageChannel()
@@ -76,9 +79,9 @@ export async function offerPort(opener: number, offer: PortOffer): Promise<Messa
       port1.once('message', resolve)
       port1.once('close', () => reject(new Error('no thread accepted the port')))
     })
-    // Another copy of this package may have the log or system in this very thread.
-    const told = opener === threadId ? takers().receive(offered) : postMessageToThread(opener, offered, [port2])
-    await Promise.all([taken, told])
+    // The log or system may belong to another copy of this package in the same thread.
+    const sent = opener === threadId ? takers().receive(offered) : postMessageToThread(opener, offered, [port2])
+    await Promise.all([taken, sent])
   } catch (error) {
     port1.close()
     throw error

@@ -1,6 +1,6 @@
-// Starts the package's threads, except those of piscina's pools. Other packages import this file by itself, so it keeps no state.
+// Starts the package's threads, except those of piscina's pools. Other packages import this file directly, so it keeps no state.
 //
-// A thread talks to its starter over a port of its own. `parentPort` also carries the messages of preloads, and of `node --watch`.
+// A thread talks to its parent over a dedicated port, because `parentPort` also carries messages from preloads and `node --watch`.
 
 import {
   MessageChannel,
@@ -14,13 +14,10 @@ import {
 import { isError } from '@walrus-log/core'
 import { type ThreadCode, threadFlags } from './thread-flags.js'
 
-/**
- * The last message of a thread that ends because it was told to. The exit code cannot say so, because `process.exit()`
- * in the thread gives 0 as well.
- */
+/** The last message of a thread that stops on request. The exit code is ambiguous, because `process.exit()` also gives 0. */
 export const THREAD_STOPPED = 'walrus-thread-stopped'
 
-/** How a thread ended, as seen from outside: a kill cannot be seen from there. */
+/** How a thread ended, as its parent observes it. A kill is not distinguishable here. */
 export interface ThreadEnd {
   reason: 'stopped' | 'failed' | 'exited' | 'out-of-memory'
   error?: Error | undefined
@@ -28,7 +25,7 @@ export interface ThreadEnd {
 
 export interface ThreadOptions {
   name: string
-  /** The thread gets it from `threadData`. */
+  /** Available in the thread as `threadData()`. */
   data?: unknown
   transferList?: NonNullable<WorkerOptions['transferList']>
   resourceLimits?: ResourceLimits | undefined
@@ -52,13 +49,13 @@ interface WorkerData {
   data: unknown
 }
 
-/** In a thread that `startThread` has started: its port to the starter. */
+/** The port to the parent, in a thread started by `startThread`. */
 export const threadPort = (): MessagePort => (workerData as WorkerData).port
 
-/** In a thread that `startThread` has started: its option `data`. */
+/** The `data` option, in a thread started by `startThread`. */
 export const threadData = <Data>(): Data => (workerData as WorkerData).data as Data
 
-/** Starts a thread that does not keep the process alive, unless its caller refs it. Throws if the system refuses the thread. */
+/** Starts a thread, which does not keep the process alive until `ref` is called. Throws if the thread cannot be created. */
 export function startThread(entry: URL, options: ThreadOptions): StartedThread {
   const { name, data, transferList = [], resourceLimits, code = 'package' } = options
   const { port1: port, port2 } = new MessageChannel()
@@ -99,7 +96,7 @@ export function startThread(entry: URL, options: ThreadOptions): StartedThread {
   })
   worker.on('error', fail)
   port.on('message', deliver).on('messageerror', (cause) => {
-    // Its sender may be waiting for an answer that would never come.
+    // The sender may be waiting for a reply that will never come.
     fail(cause)
     void worker.terminate()
   })

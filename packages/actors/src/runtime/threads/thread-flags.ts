@@ -4,16 +4,16 @@ import { resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'
 
 /**
- * What a thread runs.
+ * The kind of code that a thread runs.
  *
- * - `package`: this package's code, and at most a `fileSystem` module. It gets no preloads, because one that opens a port would fail there. It also gets no limits of
- *   the permission model, which disables `fdatasync`.
- * - `actors`: the application's actors. Their modules load as in the main thread, within the same permissions.
- * - `scans`: the same, but without the preloads of the command line.
+ * - `package`: this package's code, and at most a `fileSystem` module. It gets no preloads, because one that opens a port would fail.
+ *   It also runs without the permission model, which disables `fdatasync`.
+ * - `actors`: the application's actors. Their modules load as in the main thread, with the same permissions.
+ * - `scans`: like `actors`, but without the command line's preloads.
  */
 export type ThreadCode = 'package' | 'actors' | 'scans'
 
-/** Options of a `Worker`, or of a pool of piscina. */
+/** Options for a `Worker` or a piscina pool. */
 export interface ThreadFlags {
   execArgv: string[]
   env?: Record<string, string>
@@ -28,10 +28,10 @@ const PRELOAD = /^(--import|--require|-r|--(experimental[-_])?loader)(=|$)/
 const PERMISSION = /^--((experimental-)?permission$|allow-(fs|child|worker|addons|wasi|net|inspector|ffi))/
 const LOADING =
   /^(-C|--conditions|--(no-)?(experimental-)?(strip|transform)-types|--enable-source-maps|--preserve-symlinks|--no-warnings)(=|$)/
-/** `Worker` throws if its own `NODE_OPTIONS` has a flag of the whole process. These are the others that affect the package's threads. */
+/** The per-thread flags that affect the package's threads. `Worker` throws if its `NODE_OPTIONS` has a process-wide flag. */
 const PER_THREAD =
   /^--((no-)?network-family-autoselection|dns-result-order|tls-m(in|ax)-v|use-env-proxy|disable-warning|no-deprecation)/
-/** Without these preloads, a project that uses Yarn's Plug'n'Play finds no dependency. */
+/** Without these preloads, a project that uses Yarn's Plug'n'Play cannot resolve dependencies. */
 const YARN_PNP = /\.pnp\.(c?js|loader\.mjs)"?$/
 /** One argument in `NODE_OPTIONS`, where double quotes protect spaces. */
 const ARGUMENT = /(?:"(?:\\.|[^"\\])*"|[^ "])+/g
@@ -62,14 +62,14 @@ export function hasPreloads(): boolean {
   return [...flagsOf(process.execArgv), ...nodeOptionsOf(process.env)].some((flag) => isAny(flag, [PRELOAD]))
 }
 
-/** The process may change its directory later. A relative preload would then not be found. */
+/** Relative preloads are resolved against this, because the process may change its directory later. */
 const startDirectory = cwdOrNone()
 
 function cwdOrNone(): string | undefined {
   try {
     return process.cwd()
   } catch {
-    // It was deleted.
+    // The directory was deleted.
     return undefined
   }
 }

@@ -1,5 +1,5 @@
-// A worker's warnings reach no listener of the main thread, and are lost if the worker ends first. So a thread of the system can leave
-// them to the thread that started it.
+// A worker's warnings do not reach the main thread's listeners, and are lost if the worker exits first. The system's threads therefore
+// relay them to their parent.
 
 import { type StartedThread, threadPort } from './start-thread.js'
 
@@ -14,10 +14,10 @@ type WarningMessage =
 
 let isRelayed = false
 
-/** Errors that a warning has named already. An actor that fails with one needs no second warning. */
+/** Errors that a warning has already reported. An actor that fails with one of them causes no second warning. */
 export const reportedErrors = new WeakSet<object>()
 
-/** For a thread that a `ThreadHost` has started. */
+/** Call this in a thread started by a `ThreadHost`. */
 export function relayWarnings(): void {
   isRelayed = true
 }
@@ -27,7 +27,7 @@ export function emitWarning(warning: Warning): void {
   else process.emitWarning(warning.words, { code: warning.code })
 }
 
-/** Emitted, with the error, if this thread fails in any way. Undefined takes it back. */
+/** Sets a warning to emit, with the error, if this thread fails. Pass undefined to clear it. */
 export function warnAtFailure(warning: Warning | undefined): void {
   if (isRelayed) post({ kind: 'walrus-warning-at-failure', warning })
 }
@@ -36,7 +36,7 @@ function post(message: WarningMessage): void {
   threadPort().postMessage(message)
 }
 
-/** In the thread that started the worker. The result is to be called with the worker's end. */
+/** Receives a worker's warnings in its parent. Call the returned function when the worker ends. */
 export function takeWarnings(thread: StartedThread): (end: { reason: string; error?: Error | undefined }) => void {
   let atFailure: Warning | undefined
   thread.onMessage((message: WarningMessage) => {

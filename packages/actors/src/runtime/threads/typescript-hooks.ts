@@ -1,6 +1,6 @@
-// Module hooks that load an actor's TypeScript as the application's tools do. They act only where Node and other hooks give up.
+// Module hooks that load an actor's TypeScript as the application's tools do. They act only if Node and other hooks fail.
 //
-// `module.register` runs the exported hooks in a thread of its own. `module.registerHooks` takes those of `hooksInThread`.
+// `module.register` runs the exported hooks in a separate thread. `module.registerHooks` uses the result of `hooksInThread`.
 
 import { existsSync, readFileSync, statSync } from 'node:fs'
 import { dirname } from 'node:path'
@@ -70,7 +70,7 @@ export async function hooksInThread(found: TypeScriptTool | undefined): Promise<
   return tool === undefined ? { resolve: hooks.resolve } : hooks
 }
 
-/** The URL of the file that TypeScript means by an import that Node cannot resolve. Throws `error` if there is none. */
+/** Resolves an import that Node could not, by TypeScript's rules. Rethrows `error` if that fails too. */
 function sourceInstead(specifier: string, { parentURL }: Context, error: unknown): string {
   if (!NOT_FOUND.includes(codeOf(error)) || !parentURL?.startsWith('file:') || !isTypeScript(parentURL)) throw error
   const targets = /^(\.{1,2}(\/|$)|\/|file:)/.test(specifier)
@@ -86,7 +86,7 @@ function sourceInstead(specifier: string, { parentURL }: Context, error: unknown
 
 const tsconfigs = new Map<string, unknown>()
 
-/** By `paths` and `baseUrl` of the nearest `tsconfig.json`. */
+/** Candidate URLs from `paths` and `baseUrl` in the nearest `tsconfig.json`. */
 function pathsOf(specifier: string, folder: string): string[] {
   const tsconfig = getTsconfig(folder, 'tsconfig.json', tsconfigs)
   const files = (tsconfig && createPathsMatcher(tsconfig)?.(specifier)) ?? []
@@ -113,15 +113,15 @@ function unlessDone(url: string, loaded: Loaded | undefined): Loaded {
   if (loaded !== undefined && !loaded.format?.endsWith('typescript')) return loaded
   const file = fileURLToPath(url)
   const source = readFileSync(file, 'utf8')
-  // Node runs real CommonJS. A tool also accepts imports in a package of that type.
+  // Leave real CommonJS to Node. Tools also accept ES module syntax in a CommonJS package.
   if (loaded?.format === 'commonjs-typescript' && !/^export default /m.test(source) && /\bexports\b/.test(source))
     return loaded
   return { format: 'module', source: transform(tool!, file, withRequire(source)), shortCircuit: true }
 }
 
-/** tsx in a CommonJS package, and Vitest everywhere, give a module these names. A module's own declarations of them stay. */
+/** Globals that Vitest always provides, and tsx provides in CommonJS packages. A module's own declarations take precedence. */
 const define = { __dirname: 'import.meta.dirname', __filename: 'import.meta.filename', require: 'import.meta.require' }
-/** On one line, so that line numbers stay. */
+/** Has no newline, to preserve line numbers. */
 const REQUIRE = "import.meta.require = process.getBuiltinModule('node:module').createRequire(import.meta.url);"
 
 const withRequire = (source: string): string =>

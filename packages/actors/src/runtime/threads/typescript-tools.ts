@@ -1,7 +1,7 @@
 import { createRequire } from 'node:module'
 import { fileURLToPath, pathToFileURL } from 'node:url'
 
-/** What makes JavaScript of TypeScript where Node itself does not: `entry` is its module. */
+/** A TypeScript transpiler for when Node cannot load the file itself. `entry` is the URL of its module. */
 export interface TypeScriptTool {
   kind: 'rolldown' | 'esbuild'
   entry: string
@@ -13,7 +13,7 @@ export function isTypeScript(url: string): boolean {
   return TYPESCRIPT.test(new URL(url).pathname)
 }
 
-/** The TypeScript file that stands in the place of a JavaScript one that is not there; undefined where none does. */
+/** The TypeScript source of a JavaScript file that does not exist. Undefined if the file exists or has no source. */
 export function sourceOf(url: string, exists: (file: string) => boolean): string | undefined {
   if (!/\.[cm]?js$/.test(url) || !url.startsWith('file:') || exists(fileURLToPath(url))) return undefined
   const source = `${url.slice(0, -2)}ts`
@@ -21,8 +21,8 @@ export function sourceOf(url: string, exists: (file: string) => boolean): string
 }
 
 /**
- * The tool that the user has anyway, itself or below tsx, vite or vitest. Looked for from the module, then from where the
- * process runs, and from what it was started with, as by `--import tsx`.
+ * Finds a transpiler that the user has installed, directly or through tsx, vite or vitest. Searches from the module, then from the working
+ * directory, then from preloads such as `--import tsx`.
  */
 export function findTypeScriptTool(url: string): TypeScriptTool | undefined {
   const started = process.execArgv.map((flag) => flag.replace(/^--[a-z-]+=/, '')).filter((flag) => /^file:/.test(flag))
@@ -40,7 +40,7 @@ export function findTypeScriptTool(url: string): TypeScriptTool | undefined {
   return undefined
 }
 
-/** What the package that `require` finds could itself require. */
+/** A `require` that resolves from within the package `name`. */
 function within(require: NodeJS.Require | undefined, name: string): NodeJS.Require | undefined {
   const manifest = require && find(require, `${name}/package.json`)
   return manifest === undefined ? undefined : createRequire(manifest)

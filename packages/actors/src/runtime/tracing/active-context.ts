@@ -1,18 +1,18 @@
-// The context in which code runs. The application's context manager holds it. A thread without an SDK holds it in a storage of its
-// own, so that a trace passes through. That slows the thread's promises, so the storage is created only when a trace arrives.
+// The active trace context. Normally the application's context manager holds it. A thread without an SDK uses its own storage, so that
+// traces pass through. That storage slows down the thread's promises, so it is created only when a trace arrives.
 
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { type Context, EMPTY_CONTEXT, findSdk, traceOf } from './open-telemetry.js'
 import type { TraceHeaders } from './trace-headers.js'
 
-/** Whether this thread has seen an SDK or a trace. It never goes off. */
+/** Whether this thread has seen an SDK or a trace. Never reset. */
 export const propagation = { isOn: false }
 
 let storage: AsyncLocalStorage<Context> | undefined
 
 /**
- * Whether code may be running in a trace. Notices an SDK that was registered since the last call. That takes 10 ns, so only calls that
- * make a promise anyway, and each run of the kernel, ask this. The others read `propagation`.
+ * Whether code may be running in a trace. Detects a newly registered SDK, which takes 10 ns, so it is called only once per kernel run and
+ * by calls that create a promise anyway. Other code reads `propagation`.
  */
 export function isTracing(): boolean {
   if (!propagation.isOn && findSdk() !== undefined) propagation.isOn = true
@@ -28,7 +28,7 @@ export function activeTrace(): TraceHeaders | undefined {
   return propagation.isOn ? traceOf(activeContext()) : undefined
 }
 
-/** Runs code in `context`, and in nothing of the caller's. */
+/** Runs code in `context`, inheriting nothing from the caller's context. */
 export function inContext<Result>(context: Context, run: () => Result): Result {
   const sdk = findSdk()
   if (sdk === undefined && storage === undefined && context === EMPTY_CONTEXT) return run()

@@ -1,11 +1,11 @@
-// Traces of the messages of actors and entities.
+// Tracing for actor and entity messages.
 
 import { activeContext, activeTrace } from './active-context.js'
 import { type Attributes, contextOf, spanContextOf } from './open-telemetry.js'
 import { CONSUMER, Operation, PRODUCER } from './operation.js'
 import type { TraceHeaders } from './trace-headers.js'
 
-/** Calls `ask` at once: in a span, if the caller is in a trace. */
+/** Calls `ask` synchronously, inside a span if the caller is in a trace. */
 export function traceAsk(method: string, ask: () => Promise<unknown>, attributes?: Attributes): Promise<unknown> {
   if (activeTrace() === undefined) return ask()
   return new Operation({ name: 'ask', destination: method, kind: PRODUCER, parent: activeContext(), attributes }).run(
@@ -30,7 +30,7 @@ export function beginHandling(method: string, trace: TraceHeaders, attributes?: 
   })
 }
 
-/** Between threads, a traced message has this before its name, and its trace as one more argument. Transports know nothing of it. */
+/** Between threads, a traced message has this prefix on its name and its trace as an extra argument. Transports are unaware of it. */
 const TRACED = '\0traced '
 
 export function markAsTraced(method: string): string {

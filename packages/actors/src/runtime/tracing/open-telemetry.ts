@@ -76,7 +76,7 @@ export function withSpan(context: Context, span: Span): Context {
   return context.setValue(SPAN, span)
 }
 
-/** A context that has nothing but the trace. */
+/** A context that contains only the trace. */
 export function contextOf(trace: TraceHeaders | undefined): Context {
   return trace === undefined ? EMPTY_CONTEXT : withSpan(EMPTY_CONTEXT, new RemoteSpan(trace))
 }
@@ -121,7 +121,7 @@ class TraceState {
   }
 }
 
-/** A span of another thread or process. It records nothing, but has every method: applications can get it as the active span. */
+/** A span from another thread or process. It records nothing, but implements every method because applications may get it as the active span. */
 class RemoteSpan implements Span {
   readonly trace: TraceHeaders
 

@@ -1,4 +1,4 @@
-// Spans, as OpenTelemetry's semantic conventions for messaging name them.
+// Spans that follow OpenTelemetry's semantic conventions for messaging.
 
 import { isError } from '@walrus-log/core'
 import { inContext } from './active-context.js'
@@ -8,11 +8,11 @@ import { type Attributes, type Context, findSdk, type Link, type Span, withSpan 
 export const CLIENT = 2
 export const PRODUCER = 3
 export const CONSUMER = 4
-/** Its `SpanStatusCode.ERROR`. */
+/** OpenTelemetry's `SpanStatusCode.ERROR`. */
 const ERROR = 2
 
 export interface OperationOptions {
-  /** `process`, or the name of the call that sends. */
+  /** `process`, or the name of the sending call. */
   name: string
   /** A topic, or the name of an actor's message. */
   destination: string
@@ -25,7 +25,7 @@ export interface OperationOptions {
 /** The sending or processing of a message. In a thread without an SDK it has no span, and passes its parent on. */
 export class Operation {
   readonly context: Context
-  /** Undefined once it has ended. */
+  /** Undefined once the span has ended. */
   #span: Span | undefined
 
   constructor({ name, destination, kind, parent, attributes: own, links = [] }: OperationOptions) {
@@ -41,7 +41,7 @@ export class Operation {
     this.context = this.#span === undefined ? parent : withSpan(parent, this.#span)
   }
 
-  /** Runs `work` at once in the span, which ends with it. */
+  /** Runs `work` synchronously in the span, and ends the span when the work settles. */
   run<Result>(work: () => Result): Promise<Awaited<Result>> {
     try {
       // A thenable may begin its work only when it is awaited.
@@ -52,7 +52,7 @@ export class Operation {
     }
   }
 
-  /** Ends the span when `promise` settles. `describe` gives the attributes that only the result tells. */
+  /** Ends the span when `promise` settles. `describe` derives further attributes from the result. */
   follow<Result>(promise: Promise<Result>, describe?: (result: Result) => Attributes | undefined): Promise<Result> {
     return promise.then(
       (result) => {

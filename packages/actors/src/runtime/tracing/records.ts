@@ -1,6 +1,6 @@
-// Traces of the records of topics.
+// Tracing for records.
 
-import { isPlainObject, shown, systemErrorCode, WalrusError } from '@walrus-log/core'
+import { invalidOption, isPlainObject, systemErrorCode } from '@walrus-log/core'
 import { activeContext, activeTrace, inContext, isTracing, outsideTrace, propagation } from './active-context.js'
 import { type Attributes, contextOf, EMPTY_CONTEXT, type Link, spanContextOf, traceOf } from './open-telemetry.js'
 import { CLIENT, CONSUMER, Operation, PRODUCER } from './operation.js'
@@ -36,11 +36,7 @@ export function inTraceOf<Result>(
   },
   run: () => Result,
 ): Result {
-  if (typeof run !== 'function') {
-    throw new WalrusError('INVALID_ARGUMENT', `inTraceOf takes a function, but ${shown(run)} was given; pass () => …`, {
-      field: 'run',
-    })
-  }
+  if (typeof run !== 'function') throw invalidOption('run', 'a function', run, 'inTraceOf')
   return inContext(contextOf(traceOfRecord(record)), run)
 }
 
@@ -48,15 +44,12 @@ function traceOfRecord(record: Pick<TracedRecord, 'headers'>): TraceHeaders | un
   try {
     return traceInHeaders(record.headers)
   } catch {
-    // Headers that cannot be decoded fail the code that needs them.
+    // Undecodable headers should fail only the code that reads them.
     return undefined
   }
 }
 
-/**
- * Makes each call of a record's handler run in that record's trace. Without tracing, no headers are decoded. `signalOf` is for calls
- * with a time limit.
- */
+/** Wraps a handler so that each call runs in its record's trace. No headers are decoded without tracing. Pass `signalOf` if calls have a timeout. */
 export function tracedHandler<Item extends TracedRecord & { headersContain(bytes: Uint8Array): boolean }, Second>(
   source: Source,
   handle: (record: Item, second: Second) => unknown,
@@ -64,16 +57,15 @@ export function tracedHandler<Item extends TracedRecord & { headersContain(bytes
 ): (record: Item, second: Second) => unknown {
   const inTrace = (record: Item, second: Second): unknown =>
     traceProcessing(source, [record], () => handle(record, second), signalOf && (() => signalOf(second)))
-  // Looks for an SDK once. One that is registered later is noticed with the first traced record.
+  // Checks for an SDK once. An SDK registered later is detected at the first traced record.
   isTracing()
   return (record, second) =>
     propagation.isOn || record.headersContain(TRACEPARENT_BYTES) ? inTrace(record, second) : handle(record, second)
 }
 
 /**
- * Calls the handler of some records at once, in a span that links to each record's trace. The span continues that trace if all
- * records have the same. Otherwise it begins a new one, so that no record's work appears in the trace of another. If the signal
- * aborts because the call has timed out, the span ends with that error.
+ * Calls `handle` synchronously, in a span that links to each record's trace. If all records share a trace, the span continues it. Otherwise
+ * it starts a new trace, so that no record's work appears in another's. If the signal aborts with a timeout, the span ends with that error.
  */
 export function traceProcessing<Result>(
   { topic, group }: Source,
@@ -107,7 +99,7 @@ export function positionOf({ partition, offset }: Position): Attributes {
 
 export interface Sending<Options> {
   operation: Operation
-  /** The caller's, with the span among the headers. */
+  /** The caller's options, with the span added to the headers. */
   options: Options
 }
 
@@ -127,7 +119,7 @@ export function beginSending<Options extends object>(
   return { operation, options: taken?.with(traceOf(operation.context)) ?? given }
 }
 
-/** Calls `send` at once: if the caller is in a trace, in a span, and with options that carry the span. */
+/** Calls `send` synchronously. If the caller is in a trace, the call gets a span, and the options carry it. */
 export function traceSending<Options extends object, Result>(
   name: string,
   topic: string,
@@ -138,25 +130,25 @@ export function traceSending<Options extends object, Result>(
   return sending === undefined ? send(options) : sending.operation.follow(send(sending.options))
 }
 
-/** A record's options, with the caller's trace among the headers. */
+/** A record's options, with the caller's trace added to the headers. */
 export function withActiveTrace<Options extends object>(options: Options): Options {
   const trace = activeTrace()
   return trace === undefined ? options : (take(options)?.with(trace) ?? options)
 }
 
 interface TakenOptions<Options> {
-  /** The application has set `traceparent`, which stays as it is, valid or not. */
+  /** The application has set `traceparent`, which is kept even if it is invalid. */
   hasOwnTrace: boolean
   ownTrace: TraceHeaders | undefined
   with(trace: TraceHeaders | undefined): Options
 }
 
-/** Undefined for options that the call will refuse with its own error, and for headers that a copy would change. */
+/** Returns undefined for options that the call will reject anyway, and for headers that copying would change. */
 function take<Options extends object>(given: Options): TakenOptions<Options> | undefined {
   try {
     if (typeof given !== 'object' || ArrayBuffer.isView(given)) return undefined
     const options = { ...given } as Headers
-    // A record that was read may serve as the options, and has getters.
+    // The options may be a record that was read, whose fields are inherited getters.
     for (const name of INHERITED) if (!(name in options) && name in given) options[name] = (given as Headers)[name]
     const headers = copyOfPlain(options['headers'] ?? {})
     if (headers === undefined) return undefined
@@ -176,7 +168,7 @@ function take<Options extends object>(given: Options): TakenOptions<Options> | u
 
 const INHERITED = ['key', 'headers', 'timestamp', 'durability', 'sequence', 'signal']
 
-/** Undefined unless it is a plain object, of any realm. */
+/** Copies a plain object from any realm. Returns undefined for other values. */
 function copyOfPlain(headers: unknown): Headers | undefined {
   if (typeof headers !== 'object') return undefined
   return isPlainObject(headers as object) ? { ...headers } : undefined

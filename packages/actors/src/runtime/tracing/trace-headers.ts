@@ -1,4 +1,4 @@
-// The two headers of W3C Trace Context (https://www.w3.org/TR/trace-context/), in which a trace crosses threads and the log.
+// The two headers of W3C Trace Context (https://www.w3.org/TR/trace-context/), which carry a trace across threads and through the log.
 
 /** Valid headers. `tracestate` is absent if it is empty. */
 export interface TraceHeaders {
@@ -10,7 +10,7 @@ export interface TraceHeaders {
 const TRACEPARENT = /^(?!ff|00.{54})[\da-f]{2}-(?!0{32})[\da-f]{32}-(?!0{16})[\da-f]{16}-[\da-f]{2}(?:-|$)/
 const TRACEPARENT_LENGTH = 55
 const TRACESTATE_MEMBER = /^[a-z\d][\w\-*/@]*=[\x20-\x2b\x2d-\x3c\x3e-\x7e]+$/
-/** What the standard asks every vendor to pass on. */
+/** The length that the standard asks every vendor to propagate. */
 const TRACESTATE_LENGTH_MAX = 512
 
 /** Undefined if `traceparent` is missing or malformed. A malformed or overlong `tracestate` is dropped. */
@@ -23,12 +23,11 @@ export function parseTrace(traceparent: unknown, tracestate: unknown): TraceHead
   return isValid ? { traceparent: parent, tracestate: members.join(',') } : { traceparent: parent }
 }
 
-/** The trace in a record's headers. */
 export function traceInHeaders(headers: Record<string, unknown> | null | undefined): TraceHeaders | undefined {
   return parseTrace(textOf(headers?.['traceparent']), textOf(headers?.['tracestate']))
 }
 
-/** Kafka clients give headers as bytes, and a bridge passes them on as they are. */
+/** Kafka clients send headers as bytes, and bridges forward them unchanged. */
 function textOf(header: unknown): unknown {
   if (!ArrayBuffer.isView(header) || header.byteLength > TRACESTATE_LENGTH_MAX) return header
   return Buffer.from(header.buffer, header.byteOffset, header.byteLength).toString('latin1')

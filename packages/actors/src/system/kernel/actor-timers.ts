@@ -6,7 +6,7 @@ import { type Due, Envelope, TIMER } from './envelope.js'
 import type { KernelParts } from './parts.js'
 
 class ActorTimer {
-  /** Its turn waits in the mailbox. */
+  /** The timer's call is queued in the mailbox. */
   isWaiting = false
   alarm: Alarm | undefined
   readonly due: Due = { call: undefined }
@@ -17,7 +17,7 @@ class ActorTimer {
   }
 }
 
-/** `context.timers` of one life. */
+/** `context.timers` of one incarnation. */
 export class ActorTimers implements Timers {
   readonly #kernel: KernelParts
   readonly #cell: Cell
@@ -81,7 +81,7 @@ export class ActorTimers implements Timers {
   #put(timer: ActorTimer): void {
     timer.isWaiting = true
     if (this.#cell.isClosed) {
-      // Nothing is put behind its stop, which may wait for a handler that waits for this.
+      // Nothing may be queued after the stop, which may be waiting for a handler that waits for this timer.
       this.#kernel.runInTurn(this.#cell, () => timer.due.call?.())
       return
     }
@@ -90,7 +90,7 @@ export class ActorTimers implements Timers {
   }
 }
 
-/** `onReceiveTimeout` comes in the actor's turn. The alarm is set again only when it rings, not for each message. */
+/** `onReceiveTimeout` runs in the actor's turn. The alarm is reset only when it fires, not for each message. */
 export function setReceiveTimeout(kernel: KernelParts, cell: Cell, timeoutMs: number | undefined): void {
   const { more } = cell
   more.receiveTimeoutMs = timeoutMs
@@ -99,20 +99,20 @@ export function setReceiveTimeout(kernel: KernelParts, cell: Cell, timeoutMs: nu
   if (timeoutMs === undefined) return
   more.lastMessageMs = kernel.services.nowMs()
   let isWaiting = false
-  const look = () => {
+  const check = () => {
     const idleMs = kernel.services.nowMs() - more.lastMessageMs
-    const isOver = idleMs >= timeoutMs
-    more.receiveTimeoutAlarm = kernel.setAlarm(isOver ? timeoutMs : timeoutMs - idleMs, look)
-    if (!isOver) return
+    const hasExpired = idleMs >= timeoutMs
+    more.receiveTimeoutAlarm = kernel.setAlarm(hasExpired ? timeoutMs : timeoutMs - idleMs, check)
+    if (!hasExpired) return
     more.lastMessageMs = kernel.services.nowMs()
-    // It has not come to the last one yet.
+    // The previous timeout has not been handled yet.
     if (isWaiting) return
     isWaiting = true
     kernel.runInTurn(cell, () => {
       isWaiting = false
-      // One may have come that it has not come to: it was busy, or its thread.
+      // A message may have arrived while the actor or its thread was busy.
       return cell.hasMessage ? undefined : cell.behaviour?.onReceiveTimeout?.()
     })
   }
-  more.receiveTimeoutAlarm = kernel.setAlarm(timeoutMs, look)
+  more.receiveTimeoutAlarm = kernel.setAlarm(timeoutMs, check)
 }

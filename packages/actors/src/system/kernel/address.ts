@@ -1,29 +1,27 @@
 /**
- * Names one life of one actor, in whichever thread of the system it lives. A plain value: it travels in messages.
- * An actor that is restarted keeps its address, also where its thread died and another one has taken that thread's place;
- * an actor that is stopped gives its slot back, and the next actor in that slot has another life.
+ * Identifies an actor in any thread of the system. It is a plain value that can be sent in messages. A restarted actor keeps its address,
+ * even if its thread died and was replaced. A stopped actor releases its slot, and the slot's next actor gets a different `life`.
  */
 export interface Address {
-  /** Number of the thread in the system; the thread that started the system is 0. */
+  /** The thread's number in the system. The thread that started the system is 0. */
   readonly thread: number
-  /** Place in that thread's table. */
+  /** The index in that thread's table of actors. */
   readonly slot: number
-  /** 32 bits; differs from every earlier actor's in that slot. */
+  /** A 32-bit number that distinguishes this actor from earlier ones in the slot. */
   readonly life: number
-  /** Bound of the mailbox in bytes, for each sending thread. */
+  /** The mailbox limit in bytes, per sending thread. */
   readonly mailboxBytes: number
-  /** Thread of its parent, whose kernel decides on its end: the only one that knows of it while its own thread is replaced. */
+  /** The parent's thread. Its kernel decides when the actor ends, and alone keeps track of it while the actor's thread is replaced. */
   readonly parentThread: number
 }
 
-/** What tells an actor from all others. */
+/** The fields that identify an actor. */
 export type ActorPlace = Pick<Address, 'thread' | 'slot' | 'life'>
 
 export function isSameAddress(a: ActorPlace, b: ActorPlace): boolean {
   return a.thread === b.thread && a.slot === b.slot && a.life === b.life
 }
 
-/** For maps. */
 export function addressKey(thread: number, slot: number, life: number): string {
   return `${thread}.${slot}.${life}`
 }

@@ -2,11 +2,11 @@ import { WalrusError, whenAborted } from '@walrus-log/core'
 import type { Address } from './address.js'
 import { NumberTable } from './number-table.js'
 
-/** What is done with an answer. */
+/** Receives the answer to an ask. */
 export interface Asker {
-  /** An actor of its thread need not copy the answer, because `resolve` does so. */
+  /** `resolve` copies the answer, so an actor in the same thread need not. */
   readonly takesOriginal?: boolean
-  /** Its ask may be answered again and again, until it is dropped or refused. */
+  /** The ask may be answered repeatedly, until it is dropped or rejected. */
   readonly takesMany?: boolean
   resolve(value: unknown): void
   reject(error: unknown): void
@@ -15,9 +15,9 @@ export interface Asker {
 /**
  * An asker that settles a promise.
  *
- * What lives as long as an ask is an instance of a class, and not a literal. If a collection finds most objects of a literal
- * alive, as it does in a burst of asks, V8 allocates that literal in the old generation from then on. There each dead one keeps
- * all that it refers to until the next full collection, and asks stay a third slower for the life of the process.
+ * Objects that live as long as an ask are class instances, not literals. If a collection finds most objects of a literal alive, as in a
+ * burst of asks, V8 allocates that literal in the old generation from then on. Dead objects there retain their references until the next
+ * full collection, and asks stay a third slower for the rest of the process.
  */
 export class PromiseAsker implements Asker {
   readonly resolve: (value: unknown) => void
@@ -57,7 +57,7 @@ class PendingAsk {
   }
 }
 
-/** Asks of one timeout, which come due in the order of asking: no heap, and nothing left of one that is answered. */
+/** Asks with the same timeout. They expire in order, so a linked list replaces a heap, and answered asks are removed immediately. */
 class DeadlineQueue {
   readonly timeoutMs: number
   first: PendingAsk | null = null
@@ -79,7 +79,7 @@ class DeadlineQueue {
     else ask.earlier.later = ask.later
     if (ask.later === null) this.last = ask.earlier
     else ask.later.earlier = ask.earlier
-    // Else one that has grown old would keep all that came behind it from a young collection.
+    // Otherwise an ask in the old generation would keep all later asks alive through young collections.
     ask.earlier = null
     ask.later = null
   }
@@ -87,21 +87,21 @@ class DeadlineQueue {
 
 const NUMBER_MAX = 0x7fff_ffff
 
-/** The asks of this thread that are not answered yet. */
+/** This thread's unanswered asks. */
 export class Asks {
   readonly #pending: NumberTable<PendingAsk>
   readonly #queues = new Map<number, DeadlineQueue>()
-  /** That of the last ask, whose timeout most have in common. It stays while it is empty. */
+  /** The queue of the latest ask, since most asks share a timeout. It is kept even when empty. */
   #lastQueue: DeadlineQueue | undefined
   readonly #onPending: (isPending: boolean) => void
-  /** What asks are refused with, once no answer can come. */
+  /** The error that rejects all asks once no answers can arrive. */
   closedBy: Error | undefined
-  /** Why an actor has not started, where this thread can know that. */
+  /** The error that prevents an actor from starting, if this thread knows it. */
   startErrorOf: (to: Address) => Error | undefined = () => undefined
 
   /**
-   * Numbers grow from a random one, so that an answer to an earlier thread of the same number answers nothing here.
-   * `onPending` is called with the first ask that waits, and when none is left.
+   * Ask numbers start at a random value, so that answers meant for an earlier thread with this number match nothing. `onPending` is called
+   * when the count of pending asks leaves or returns to zero.
    */
   constructor(random: number, onPending: (isPending: boolean) => void) {
     this.#onPending = onPending
@@ -116,7 +116,7 @@ export class Asks {
     return this.#pending.all().map(({ asker }) => asker)
   }
 
-  /** When the first one is due to time out; infinite where none is. */
+  /** The earliest deadline; infinite if there is none. */
   get nextMs(): number {
     let nextMs = Number.POSITIVE_INFINITY
     for (const queue of this.#queues.values()) {
@@ -125,7 +125,7 @@ export class Asks {
     return nextMs
   }
 
-  /** Returns the number that the answer is to name. An infinite timeout sets no deadline. */
+  /** Returns the ask's number, which the answer must carry. An infinite timeout sets no deadline. */
   add(to: Address, method: string, asker: Asker, nowMs: number, timeoutMs: number, signal?: AbortSignal): number {
     const queue = timeoutMs === Number.POSITIVE_INFINITY ? null : this.#queueOf(timeoutMs)
     const ask = new PendingAsk(this.#pending.next(), to, method, nowMs + timeoutMs, asker, queue)
@@ -136,7 +136,7 @@ export class Asks {
     return ask.number
   }
 
-  /** Apart from `add`, because its closure would make every ask allocate. */
+  /** Separate from `add`, where the closure would make every ask allocate. */
   #rejectOnAbort(ask: PendingAsk, signal: AbortSignal): void {
     ask.onSettled = whenAborted(signal, () => this.reject(ask.number, signal.reason))
   }
@@ -160,13 +160,13 @@ export class Asks {
     this.#take(number)?.asker.reject(error)
   }
 
-  /** With what there is to say of that actor and method. */
+  /** Rejects the ask with an error built from its target and method. */
   refuse(number: number, errorOf: (to: Address, method: string) => Error): void {
     const ask = this.#take(number)
     ask?.asker.reject(errorOf(ask.to, ask.method))
   }
 
-  /** It was never sent, or has all its answers. */
+  /** Forgets an ask that was never sent, or has received all its answers. */
   drop(number: number): void {
     this.#take(number)
   }
@@ -185,7 +185,7 @@ export class Asks {
     for (const ask of this.#pending.all()) if (ask.to.thread === thread) this.reject(ask.number, error)
   }
 
-  /** No more answers can come: rejects all that wait, and whatever is asked from now on. */
+  /** Rejects all pending and future asks. */
   close(error: Error): void {
     this.closedBy = error
     for (const { number } of this.#pending.all()) this.reject(number, error)
@@ -214,6 +214,6 @@ export class Asks {
 
 function timeoutError(method: string, timeoutMs: number, cause: Error | undefined): WalrusError {
   const words = `'${method}' was not answered within ${timeoutMs} ms, but may still be handled`
-  if (cause === undefined) return new WalrusError('ASK_TIMEOUT', `${words}; ask.with({ timeout }) waits longer`)
+  if (cause === undefined) return new WalrusError('ASK_TIMEOUT', `${words}; use ask.with({ timeout }) to wait longer`)
   return new WalrusError('ASK_TIMEOUT', `${words}; the actor fails to start: ${cause.message}`, { cause })
 }

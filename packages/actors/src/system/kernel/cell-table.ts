@@ -3,14 +3,14 @@ import type { Cell } from './cell.js'
 const SLOTS_MAX = 0x7fff_ffff
 
 /**
- * The actors of one thread by slot and life. A slot whose actor has ended is given to the next one. Lives grow with each
- * actor from a random start, so that an address of an earlier thread of the same number names no actor here.
+ * One thread's actors, by slot and `life`. Slots are reused. `life` increments with each actor from a random start, so that an address from
+ * an earlier thread with this number matches no actor.
  */
 export class CellTable {
   #cells: (Cell | undefined)[] = []
   #free: number[] = []
   #life: number
-  /** Actors that were restarted here at the address they had in a thread that has ended, and whose slots are others'. */
+  /** Actors restarted here with their address from a thread that ended. Their slots may be in use by other actors. */
   readonly #adopted = new Map<string, Cell>()
   count = 0
 
@@ -18,7 +18,7 @@ export class CellTable {
     this.#life = Math.floor(random * SLOTS_MAX)
   }
 
-  /** Slot and life for a new actor. */
+  /** Allocates the slot and `life` for a new actor. */
   place(): { slot: number; life: number } {
     this.#life = this.#life === SLOTS_MAX ? 1 : this.#life + 1
     const slot = this.#free.pop() ?? this.#cells.length

@@ -5,20 +5,20 @@ import { Envelope, STOP, TIMER } from './envelope.js'
 import type { FilledOptions } from './options.js'
 import type { ActorRef, Ref } from './ref.js'
 
-/** Not set up yet, in its first life or again. */
+/** Not set up yet, either after the spawn or after a restart. */
 export const NEW = 0
 /** Its `onStart` has not settled. */
 export const STARTING = 1
 export const RUNNING = 2
-/** Failed, or shares the fate of one that did; waits for what its parent decides. */
+/** Failed, or affected by a sibling's failure. Waits for the parent's decision. */
 export const SUSPENDED = 3
-/** To be restarted: `onRestart` comes next. */
+/** About to be restarted. `onRestart` runs next. */
 export const GIVING_UP = 4
-/** Waits for the end of its children, to be set up again. */
+/** Waits for its children to end, and is then set up again. */
 export const RESTARTING = 5
-/** Waits for the end of its children; `onStop` comes next. */
+/** Waits for its children to end. `onStop` runs next. */
 export const STOPPING = 6
-/** `onStop` runs. */
+/** `onStop` is running. */
 export const CLOSING = 7
 export const ENDED = 8
 
@@ -27,60 +27,60 @@ export type AnyDefinition = ActorDefinition<any, any>
 export type Table = Record<string, unknown>
 export type Child = Cell | RemoteChild
 
-/** One for all: it is the last of every mailbox that it is in, so that its `next` is null in each. */
+/** Shared by all mailboxes. It is always last, so its `next` stays null. */
 const END_OF_MAILBOX = new Envelope('', [], 0, 0, STOP, 0)
 
-/** Who is to be told of an end. */
+/** A watch to notify when the actor ends. */
 export interface Watcher {
   readonly thread: number
-  /** Number of the watch in that thread's kernel. */
+  /** The watch's number in that thread's kernel. */
   readonly watch: number
 }
 
-/** A message whose handler overlaps with others, in a list of them. */
+/** A node in the list of a reentrant actor's messages in flight. */
 export interface Overlap {
   readonly envelope: Envelope
   earlier: Overlap | null
   later: Overlap | null
 }
 
-/** What few actors have. */
+/** State that few actors need, allocated on demand. */
 export class Extras {
   remoteParent: Address | undefined
-  /** That parent's kernel has its address: from its first start on. */
+  /** The remote parent's kernel knows this actor's address. True from the first start. */
   isKnownToParent = false
-  /** It did not come to its restart here: thread of that parent, whose kernel decides, and tells, whether it has ended. */
+  /** Set if the restart here did not complete: the parent's thread, whose kernel decides and reports whether the actor has ended. */
   leftTo: number | undefined
-  /** Path of that parent. */
+  /** The remote parent's path. */
   parentPath = ''
-  /** Names of children that were given one. */
+  /** The names of its named children. */
   names: Set<string> | undefined
-  /** Turns of the actor that go before its messages. */
+  /** System turns, which run before any messages. */
   system: (() => unknown)[] | undefined
   stash: Envelope[] | undefined
-  /** Tables below the one that `become` has put on top. */
+  /** The handler tables that `become` has replaced, as a stack. */
   tables: Table[] | undefined
   watchers: Watcher[] | undefined
-  /** Watches by this actor: numbers of this kernel, by the address. */
+  /** This actor's watches: watch numbers by the address key of the watched actor. */
   watching: Map<string, number> | undefined
   timers: Map<string, { cancel(): void }> | undefined
   subscriptions: Set<() => void> | undefined
   receiveTimeoutMs: number | undefined
   receiveTimeoutAlarm: Alarm | undefined
   lastMessageMs = 0
-  /** It takes no messages until it says so. */
+  /** Set by `context.pause`. */
   isPaused = false
   abort: AbortController | undefined
   roomWaiters: (() => void)[] | undefined
-  /** Why it is to be restarted. */
+  /** The error that caused the pending restart. */
   restartError: Error | undefined
-  /** Its next failure only refuses a message, and a restart costs it little: it restarts at once, and that is not counted. */
+  /** Its next failure only rejects a message, and restarting is cheap. The restart is immediate and is not counted. */
   isRefusing = false
-  /** Awaited when it is told to stop, while it and its children still work as usual. Does not reject. */
+  /** Awaited on a stop request, while the actor and its children still run normally. Never rejects. */
   beforeStop: (() => Promise<void>) | undefined
-  /** Why it last failed to start, until it has started. */
+  /** The error of the last failed start. Cleared once the actor starts. */
   startError: Error | undefined
-  /** Sends its messages on, see router.ts. */
+  /** Set if the actor routes its messages; see router.ts. */
   router: MessageRouter | undefined
 }
 
@@ -94,32 +94,31 @@ export interface ShardReminders {
   overdue: number
 }
 
-/** What an actor that sends its messages on does with them. */
+/** Forwards an actor's messages instead of handling them. */
 export interface MessageRouter {
-  /** Hands the first message of the mailbox on, or keeps it. False: there is no room for it yet. */
+  /** Forwards or buffers the first message in the mailbox. Returns false if there is no room for it yet. */
   route(cell: Cell, envelope: Envelope): boolean
-  /** A watched actor takes messages, also again after the end of its thread. */
+  /** Called when a watched actor accepts messages, and again after its thread has been replaced. */
   onThere(ref: ActorRef<object>): void
   onThreadEnded(thread: number): void
-  /** What a shard adds to its snapshot. */
+  /** A shard's contribution to its snapshot. */
   countReminders?(): ShardReminders | undefined
   /** Attributes for the spans of a child's handlers. */
   describeChild?(child: Cell): Record<string, string | number | undefined>
 }
 
 /**
- * One actor of this thread. Small, since there may be 100,000: what few have lies in `extras`.
+ * One actor of this thread. There may be 100,000 cells, so rarely used state is in `extras`.
  *
- * Invariants: `depth` counts the list from `head` to `tail`; `localBytes` sums `bytes` of those of it whose receipt is
- * LOCAL; `isBusy` or `current` is set only while a handler or hook has not settled; nothing is put into a cell that
- * `isClosed`.
+ * Invariants: `depth` is the length of the list from `head` to `tail`; `localBytes` is the sum of `bytes` over its LOCAL envelopes;
+ * `isBusy` and `current` are set only while a handler or hook is unsettled; nothing is added to a cell that `isClosed`.
  */
 export class Cell {
   readonly isLocal = true
   readonly slot: number
   readonly life: number
   readonly definition: AnyDefinition
-  /** Null: the parent is in another thread, `extras.remoteParent`, or there is none. */
+  /** Null if there is no parent, or if it is in another thread (`extras.remoteParent`). */
   readonly parent: Cell | null
   readonly name: string | undefined
   readonly args: unknown
@@ -127,11 +126,11 @@ export class Cell {
   state = NEW
   isQueued = false
   isClosed = false
-  /** A handler or hook has not settled, and nothing may run beside it. */
+  /** A handler or hook is unsettled, and nothing else may run concurrently. */
   isBusy = false
   isEscalated = false
   isRestartDue = false
-  /** Grows when what is in flight is given up: whatever settles later is of an old one. */
+  /** Incremented when work in flight is abandoned, so that its late results are ignored. */
   generation = 0
   /** How many async handlers of this generation have not settled. */
   inFlight = 0
@@ -140,18 +139,18 @@ export class Cell {
   tail: Envelope | null = null
   depth = 0
   localBytes = 0
-  /** The current message, until it is answered, or taken by `stash` or `forward`. */
+  /** The current message, until it is answered, stashed or forwarded. */
   current: Envelope | null = null
-  /** The same in a reentrant actor, which may have many: the newest one. */
+  /** The newest of a reentrant actor's messages in flight. */
   overlap: Overlap | null = null
   behaviour: (Hooks & Table) | null = null
   table: Table | null = null
   children: Set<Child> | null = null
   history: readonly number[] | null = null
   ref: Ref | null = null
-  /** Told once, when the actor has started, or could not; `isEnded`: because its end was requested. */
+  /** Called once, when the actor has started or failed to. `isEnded` means that it was asked to end first. */
   started: ((error: Error | undefined, isEnded: boolean) => void) | undefined
-  /** Told at its end. */
+  /** Called when the actor ends. */
   finished: (() => void) | undefined
   extras: Extras | null = null
   handled = 0
@@ -182,14 +181,14 @@ export class Cell {
     return this.extras
   }
 
-  /** Whether anything but timers' turns and its stop waits for it. */
+  /** Whether the mailbox holds a message, other than timers and the stop marker. */
   get hasMessage(): boolean {
     let envelope = this.head
     while (envelope !== null && (envelope.receipt === TIMER || envelope.receipt === STOP)) envelope = envelope.next
     return envelope !== null
   }
 
-  /** Behind all others. */
+  /** Appends to the mailbox. */
   put(envelope: Envelope): void {
     if (this.tail === null) this.head = envelope
     else this.tail.next = envelope
@@ -207,7 +206,7 @@ export class Cell {
     return envelope
   }
 
-  /** Before all others, in their order. */
+  /** Prepends to the mailbox, preserving order. */
   putBack(envelopes: readonly Envelope[]): void {
     for (let index = envelopes.length - 1; index >= 0; index--) {
       envelopes[index].next = this.head
@@ -223,7 +222,7 @@ export class Cell {
     this.overlap = overlap
   }
 
-  /** False: it was not in the list. */
+  /** Returns false if it was not in the list. */
   removeOverlap(overlap: Overlap): boolean {
     const { earlier, later } = overlap
     if (later !== null) later.earlier = earlier
@@ -235,14 +234,14 @@ export class Cell {
     return true
   }
 
-  /** The messages whose handlers overlap, in their order. */
+  /** The messages in flight, oldest first. */
   get overlapping(): Envelope[] {
     const envelopes: Envelope[] = []
     for (let overlap = this.overlap; overlap !== null; overlap = overlap.earlier) envelopes.push(overlap.envelope)
     return envelopes.reverse()
   }
 
-  /** Takes no more messages; stops behind those that it has. */
+  /** Accepts no more messages. The actor stops after those already queued. */
   close(): void {
     this.put(END_OF_MAILBOX)
     this.isClosed = true
@@ -253,7 +252,7 @@ export class Cell {
   }
 }
 
-/** What a parent's kernel knows of a child that lives in another thread, or is on its way there. */
+/** A parent kernel's record of a child that runs, or is being spawned, in another thread. */
 export class RemoteChild {
   readonly isLocal = false
   readonly parent: Cell
@@ -261,22 +260,22 @@ export class RemoteChild {
   readonly url: string
   readonly args: unknown
   readonly options: FilledOptions
-  /** Known once it is spawned. */
+  /** Set once the child is spawned. */
   address: Address | undefined
-  /** The thread it lives in, or is on its way to. */
+  /** The thread in which it runs or is being spawned. */
   thread: number | undefined
   isEscalated = false
   isRestartDue = false
-  /** Its thread has ended, and no other one has taken its place yet. */
+  /** Its thread has ended and has not been replaced yet. */
   isLost = false
-  /** What ended its thread. */
+  /** How its thread ended. */
   lostBy: End | undefined
-  /** On its way to the thread, for the first time or again. */
+  /** A spawn or respawn is in flight. */
   isArriving = false
-  /** Its end was requested: to be ended as soon as it is there, and not to be restarted where its thread ends. */
+  /** It was asked to end. It is ended as soon as it arrives, and is not restarted if its thread ends. */
   isUnwanted = false
   history: readonly number[] | null = null
-  /** In all threads that it has lived in. */
+  /** The total across all its threads. */
   restarts = 0
   watchers: Watcher[] | undefined
 

@@ -1,7 +1,6 @@
 import { invalidOption, isAbortSignal, shown, unknownOption } from '@walrus-log/core'
 
-// What users give, looked at before anything is done with it. All throw `INVALID_ARGUMENT`, whose `field` names what it was;
-// `what` is the call that it was given to.
+// Argument checks. All throw `INVALID_ARGUMENT` with the argument's name in `field`. `what` names the public call.
 
 const NAME_MAX = 200
 
@@ -17,13 +16,13 @@ export function checkText(what: string, field: string, value: unknown): asserts 
   if (typeof value !== 'string' || value === '') throw invalidOption(field, 'a non-empty string', value, what)
 }
 
-/** Of a bulkhead, or any other thing that has one. */
+/** Checks a name, such as a bulkhead's. */
 export function checkShortText(what: string, field: string, value: unknown): void {
   if (typeof value === 'string' && value !== '' && value.length <= NAME_MAX) return
   throw invalidOption(field, `a string of 1 to ${NAME_MAX} characters`, value, what)
 }
 
-/** A name that may stand in a path. */
+/** Checks that a name is valid as a path segment. */
 export function checkActorName(what: string, name: unknown): asserts name is string {
   if (typeof name === 'string' && name !== '' && name.length <= NAME_MAX && !/[/$\p{Cc}]/u.test(name)) return
   throw invalidOption(
@@ -38,18 +37,18 @@ export function checkBoolean(what: string, field: string, value: unknown): void 
   if (typeof value !== 'boolean') throw invalidOption(field, 'true or false', value, what)
 }
 
-/** Whole, or infinite. */
+/** Accepts an integer of at least `min`, or `Infinity`. */
 export function checkCount(what: string, field: string, value: unknown, min = 1): void {
   const isCount = value === Number.POSITIVE_INFINITY || Number.isSafeInteger(value)
   if (!isCount || (value as number) < min) throw invalidOption(field, `an integer of at least ${min}`, value, what)
 }
 
-/** Milliseconds from 0 on. */
+/** Accepts zero. */
 export function checkMs(what: string, field: string, value: unknown): void {
   if (!(typeof value === 'number' && value >= 0)) throw invalidOption(field, 'a number of milliseconds', value, what)
 }
 
-/** A time to wait: to `max` milliseconds. */
+/** Accepts more than zero and at most `max` milliseconds. */
 export function checkDelay(what: string, field: string, value: unknown, max = Number.MAX_VALUE): void {
   const isDelay = typeof value === 'number' && value > 0 && value <= max
   if (!isDelay) throw invalidOption(field, 'a number of milliseconds above 0', value, what)
@@ -63,10 +62,10 @@ export function checkChoice(what: string, field: string, value: unknown, choices
   if (!choices.includes(value)) throw invalidOption(field, `one of ${choices.map(shown).join(', ')}`, value, what)
 }
 
-/** That an object of options has no others. `within`: the option that it is itself, and a dot. */
+/** Rejects unknown options. For nested options, `within` is the outer option's name followed by a dot. */
 export function checkNames(what: string, options: unknown, known: readonly string[], within = ''): void {
   checkObject(what, within.slice(0, -1) || 'options', options)
-  // Inherited options count too, except names that an application has added to all objects. No array is made: this may be called for each message.
+  // Inherited options count too, except names added to `Object.prototype`. This may run for each message, so it allocates no array.
   for (const name in options) {
     if (known.includes(name) || (name in Object.prototype && !Object.hasOwn(options, name))) continue
     throw unknownOption(within + name, known, what)

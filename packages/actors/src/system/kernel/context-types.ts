@@ -69,7 +69,7 @@ interface OwnRegistry extends Registry {
   register(name: string, ref?: ActorRef<object>): Promise<void>
 }
 
-/** What higher layers add to an actor's context. The log adds itself in `walrus/walrus.ts`. */
+/** Members that higher layers add to an actor's context. The log adds itself in `walrus/walrus.ts`. */
 // biome-ignore lint/suspicious/noEmptyInterface: another file adds to it
 export interface ContextParts {}
 

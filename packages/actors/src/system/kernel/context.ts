@@ -11,11 +11,11 @@ import { NO_LOG } from './no-log.js'
 import type { KernelParts } from './parts.js'
 import { type ActorRef, checkRef, type Ref } from './ref.js'
 
-/** `ActorContext` of one life. Its members are made when they are first taken: most actors take few. */
+/** The `ActorContext` of one incarnation. Members are created on access, because most actors use only a few. */
 export class IncarnationContext {
   readonly #kernel: KernelParts
   readonly #cell: Cell
-  /** What is called of an earlier life does nothing to this one. */
+  /** Identifies the incarnation, so that calls on a stale context do not affect a later one. */
   readonly #restarts: number
   #timers: Timers | undefined
 
@@ -25,7 +25,7 @@ export class IncarnationContext {
     this.#restarts = cell.restarts
   }
 
-  /** From now on the actor hands its messages on, as in router.ts. */
+  /** Turns the actor into a router; see router.ts. */
   static routeBy<Router extends MessageRouter>(
     context: object,
     make: (kernel: KernelParts, cell: Cell) => Router,
@@ -36,7 +36,7 @@ export class IncarnationContext {
     return router
   }
 
-  /** For the project's own actors that work with their kernel directly. */
+  /** For built-in actors that use their kernel directly. */
   static partsOf(context: object): { kernel: KernelParts; cell: Cell } {
     if (!(#cell in context)) throw new Error('invariant broken: a context is made by its kernel')
     return { kernel: context.#kernel, cell: context.#cell }
@@ -118,7 +118,7 @@ export class IncarnationContext {
   get forward() {
     return (to: ActorRef<object>): boolean => {
       checkRef('forward', to)
-      const envelope = this.#inHand('forward')
+      const envelope = this.#currentMessage('forward')
       if (!this.#kernel.post.forward(envelope, to)) return false
       this.#cell.current = null
       return true
@@ -148,16 +148,16 @@ export class IncarnationContext {
   get stash() {
     return (): void => {
       const cell = this.#cell
-      const envelope = this.#inHand('stash')
+      const envelope = this.#currentMessage('stash')
       const { more, options } = cell
       more.stash ??= []
       if (more.stash.length >= options.stashMax) {
         throw new WalrusError(
           'MAILBOX_FULL',
-          `${options.stashMax} messages are stashed already; unstash them, or spawn the actor with a larger stashMax`,
+          `${options.stashMax} messages are already stashed; unstash them, or spawn the actor with a larger stashMax`,
         )
       }
-      // It was begun with: its bytes are not the sender's any more.
+      // The message has begun, so its bytes no longer count against the sender.
       envelope.receipt = UNCOUNTED
       more.stash.push(envelope)
       cell.current = null
@@ -230,7 +230,7 @@ export class IncarnationContext {
     }
   }
 
-  /** Not after a restart, nor after the end. */
+  /** False once the actor has restarted or ended. */
   get #isAlive(): boolean {
     return this.#cell.restarts === this.#restarts && this.#cell.state !== ENDED
   }
@@ -243,7 +243,7 @@ export class IncarnationContext {
     )
   }
 
-  #inHand(what: string): Envelope {
+  #currentMessage(what: string): Envelope {
     const { current } = this.#cell
     if (current !== null && this.#isAlive) return current
     throw new WalrusError(
@@ -280,14 +280,14 @@ export class IncarnationContext {
     const { more } = this.#cell
     more.subscriptions ??= new Set()
     const { subscriptions } = more
-    let isOver = false
+    let isUnsubscribed = false
     const end = this.#kernel.registry.subscribe(name, (ref) =>
       this.#kernel.runInTurn(this.#cell, () => {
-        if (!isOver) onChange(ref)
+        if (!isUnsubscribed) onChange(ref)
       }),
     )
     const unsubscribe = () => {
-      isOver = true
+      isUnsubscribed = true
       subscriptions.delete(unsubscribe)
       end()
     }

@@ -13,7 +13,7 @@ import type { Spawner, SpawnSpec } from './spawner.js'
 import type { Supervisor } from './supervisor.js'
 import type { Watches } from './watches.js'
 
-/** The parts that control messages are for. */
+/** The kernel parts that handle control messages. */
 interface Receivers extends KernelParts {
   readonly endings: Endings
   readonly lifecycle: Lifecycle
@@ -23,9 +23,9 @@ interface Receivers extends KernelParts {
   readonly watches: Watches
 }
 
-/** What each control message does. Those for an actor that is gone do nothing. */
+/** Dispatches a control message. Messages for an actor that has ended are ignored. */
 export function onControl(kernel: Receivers, from: number, message: ControlMessage): void {
-  // By far the most frequent one.
+  // By far the most frequent kind.
   if (message[0] === kinds.ANSWER) return kernel.asks.resolve(message[1] as number, message[2])
   const [kind, a, b, c, d, e] = message as readonly [number, ...never[]]
   switch (kind) {
@@ -96,10 +96,10 @@ export function onControl(kernel: Receivers, from: number, message: ControlMessa
       kernel.watches.onEnded(a, endFrom(b))
       break
     case kinds.UNWATCH:
-      kernel.watches.letGo(b, c, { watch: a, thread: d }, e)
+      kernel.watches.release(b, c, { watch: a, thread: d }, e)
       break
     case kinds.UNWATCH_CHILD:
-      kernel.watches.letGoOfChild(b, c, d, { watch: a, thread: e })
+      kernel.watches.releaseOfChild(b, c, d, { watch: a, thread: e })
       break
     case kinds.REGISTER:
     case kinds.FIND:

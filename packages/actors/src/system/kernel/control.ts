@@ -1,9 +1,9 @@
 import type { ControlMessage } from './contract.js'
 
-// What kernels say to each other. The first member is the kind, the others follow; `Slot` is a slot and its life.
-// Every one but those of spawning may come for an actor that is gone: that is no error.
+// The control messages between kernels. Each is an array: the kind, followed by the members listed below. Except for spawns, any of them
+// may arrive after its actor has ended, which is not an error.
 
-/** [request, parent's address, url, spec, address | undefined]: at that address, or any. Answer: SPAWNED or SPAWN_FAILED. */
+/** [request, parent's address, url, spec, address | undefined]: spawn, at that address if given. Answer: SPAWNED or SPAWN_FAILED. */
 export const SPAWN = 1
 /** [request, slot, life] */
 export const SPAWNED = 2
@@ -11,27 +11,30 @@ export const SPAWNED = 2
 export const SPAWN_FAILED = 3
 /** [ask, value] */
 export const ANSWER = 4
-/** [ask, error | undefined]: undefined where there is no such actor. */
+/** [ask, error | undefined]: the error is undefined if there is no such actor. */
 export const REFUSAL = 5
-/** [slot, life, undefined, parentThread | undefined]: stop behind the mailbox. One that is not there may be about to come: its parent knows. */
+/**
+ * [slot, life, undefined, parentThread | undefined]: stop after the queued messages. If the actor is absent, its parent is asked, since it
+ * may be restarting.
+ */
 export const STOP_ACTOR = 6
-/** [slot, life, error | undefined, parentThread | undefined]: end now; with an error, as one that failed. */
+/** [slot, life, error | undefined, parentThread | undefined]: end immediately. With an error, the actor ends as failed. */
 export const KILL_ACTOR = 7
-/** [slot, life]: wait for what the parent decides. */
+/** [slot, life]: wait for the parent's decision. */
 export const SUSPEND_ACTOR = 8
 /** [slot, life, error] */
 export const RESTART_ACTOR = 9
 /** [slot, life] */
 export const RESUME_ACTOR = 10
-/** [slot, life, error, hasState]: of a child, whose parent is there. */
+/** [slot, life, error, hasState]: sent to the parent's kernel. */
 export const CHILD_FAILED = 11
 /** [slot, life, end] */
 export const CHILD_ENDED = 12
-/** [watch, slot, life, thread, parentThread]: tell that thread's kernel of the end. Answer: WATCHED or WATCHED_ENDED. */
+/** [watch, slot, life, thread, parentThread]: notify the kernel of `thread` when the actor ends. Answer: WATCHED or WATCHED_ENDED. */
 export const WATCH = 13
-/** [watch, childThread, slot, life, thread]: the same, for the parent's kernel, which decides on the end. */
+/** [watch, childThread, slot, life, thread]: like WATCH, but sent to the parent's kernel, which decides whether the actor has ended. */
 export const WATCH_CHILD = 14
-/** [watch, holder, isThere]: that thread's kernel will tell of the end. Told again when the actor has come back in another thread. */
+/** [watch, holder, isAvailable]: the kernel of thread `holder` will report the end. Sent again when the actor restarts in a new thread. */
 export const WATCHED = 15
 /** [watch, end] */
 export const WATCHED_ENDED = 16
@@ -54,16 +57,16 @@ export const UNSUBSCRIBE = 24
 /** [subscription, address | undefined] */
 export const NAME_CHANGED = 25
 
-/** [slot, life]: a message has come for an actor that is gone. */
+/** [slot, life]: a message arrived for an actor that has ended. */
 export const ACTOR_GONE = 26
-/** [request, url, options]: an actor of the whole system, a child of thread 0's root. Answer: SPAWNED_FOR. */
+/** [request, url, options]: spawn a top-level actor, as a child of thread 0's root. Answer: SPAWNED_FOR. */
 export const SPAWN_FOR = 27
 /** [request, address | undefined, error | undefined] */
 export const SPAWNED_FOR = 28
-/** [childThread, slot, life, isNow]: stop or kill an actor whose thread has ended, and which may be restarted; to its parent's kernel. */
+/** [childThread, slot, life, isNow, isBlocked]: asks the parent's kernel to stop or kill an actor whose thread has ended or is blocked. */
 export const END_CHILD = 29
 
-/** [slot, life]: a child was told to end, and it will. */
+/** [slot, life]: a child has been asked to end. */
 export const CHILD_ENDING = 30
 
 export function control(...message: readonly [kind: number, ...members: unknown[]]): ControlMessage {

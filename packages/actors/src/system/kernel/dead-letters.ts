@@ -5,22 +5,21 @@ import { stoppedError } from './errors.js'
 import type { ActorEvent, DeadLetterReason } from './events.js'
 import type { KernelParts } from './parts.js'
 
-/** Events of dead letters come no faster than this. */
+/** The minimum interval between dead-letter events. */
 export const DEAD_LETTER_EVENT_MS = 1_000
 
-/** Why no actor will handle a message that is for this one; undefined: its mailbox takes the message. */
+/** Why a message for this cell is a dead letter, or undefined if the mailbox accepts it. */
 export function deadLetterReason(cell: Cell | null | undefined): DeadLetterReason | undefined {
   if (cell === null || cell === undefined) return 'no-actor'
   return cell.isClosed ? 'stopped' : undefined
 }
 
 /**
- * The messages that no actor has handled: tells the asker, counts by reason, and has an event made at once, but at
- * most once a second. Only the kernel's own thread calls it.
+ * Handles messages that no actor processed: rejects their asks, counts them by reason, and emits an event at most once a second. Called
+ * only from the kernel's own thread.
  *
- * Where a message turns out to be one: `no-actor` and `stopped` as it arrives (`deadLetterReason`), `stopped` also as an
- * actor ends with a full mailbox, `unknown-message` as its turn comes, `no-routee` in a router, and `thread-ended` in the
- * transport.
+ * The reasons are detected in different places: `no-actor` and `stopped` on arrival (`deadLetterReason`), `stopped` also when an actor ends
+ * with queued messages, `unknown-message` at dispatch, `no-routee` in a router, and `thread-ended` in the transport.
  *
  * Invariant: `total` is the sum of `counts`.
  */
@@ -33,54 +32,54 @@ export class DeadLetters {
     'no-routee': 0,
   }
   total = 0
-  /** Called with each count, for a counter that outlives this thread. */
+  /** Called on each increment, to update a counter that outlives this thread. */
   onCount: ((reason: DeadLetterReason, count: number) => void) | undefined
   readonly #kernel: KernelParts
   readonly #onEvent: (event: ActorEvent) => void
-  #told = 0
-  #isQuiet = false
+  #reported = 0
+  #isThrottled = false
 
   constructor(kernel: KernelParts, onEvent: (event: ActorEvent) => void) {
     this.#kernel = kernel
     this.#onEvent = onEvent
   }
 
-  /** A message that no mailbox has taken. */
+  /** Records a message that no mailbox accepted. */
   refuse(reason: DeadLetterReason, envelope: Envelope, cell: Cell | undefined): void {
     this.add(reason, envelope.method, cell && (() => this.#kernel.pathOf(cell)))
     if (envelope.ask !== 0) this.#kernel.post.refuse(envelope, stoppedError(envelope.method, cell?.end?.error))
   }
 
-  /** A message out of an actor's mailbox, which the actor will not begin with. */
-  bury(reason: DeadLetterReason, envelope: Envelope, cell: Cell): void {
+  /** Records a message that was removed from a mailbox unhandled. */
+  discard(reason: DeadLetterReason, envelope: Envelope, cell: Cell): void {
     if (envelope.receipt === STOP || envelope.receipt === TIMER) return
     this.#kernel.post.begin(cell, envelope)
     this.refuse(reason, envelope, cell)
   }
 
-  /** A message that the actor has begun with, and has no handler for. */
+  /** Records a message for which the actor has no handler. */
   unknownMessage(envelope: Envelope, cell: Cell): void {
     this.add('unknown-message', envelope.method, () => this.#kernel.pathOf(cell))
     this.#kernel.post.refuse(envelope, unknownMessageError(envelope.method))
   }
 
-  /** Counts. `pathOf` says which actor it was for; it is called only if there is a listener. */
+  /** Counts dead letters. `pathOf` returns the intended receiver's path, and is called only if an event is emitted. */
   add(reason: DeadLetterReason, method: string, pathOf?: () => string, count = 1): void {
     if (count === 0) return
     this.counts[reason] += count
     this.total += count
     this.onCount?.(reason, count)
-    if (this.#isQuiet) return
-    this.#tell(reason, method, pathOf?.())
+    if (this.#isThrottled) return
+    this.#report(reason, method, pathOf?.())
   }
 
-  #tell(reason: DeadLetterReason, method: string, path: string | undefined): void {
-    const count = this.total - this.#told
-    this.#told = this.total
-    this.#isQuiet = true
+  #report(reason: DeadLetterReason, method: string, path: string | undefined): void {
+    const count = this.total - this.#reported
+    this.#reported = this.total
+    this.#isThrottled = true
     this.#kernel.setAlarm(DEAD_LETTER_EVENT_MS, () => {
-      this.#isQuiet = false
-      if (this.total > this.#told) this.#tell(reason, method, path)
+      this.#isThrottled = false
+      if (this.total > this.#reported) this.#report(reason, method, path)
     })
     this.#onEvent({ type: 'dead-letters', count, total: this.total, reason, method, path })
   }

@@ -24,7 +24,7 @@ type ProtocolOr<P, Given> = object extends P ? Omit<Given, keyof Hooks> : P
  * restart, and returns an object whose own methods are the handlers and hooks. `defineActor<Protocol, Args>` checks the
  * handlers against an interface; otherwise the protocol is inferred from them.
  */
-// All three types are wanted, so that this signature is not taken where one or two are given.
+// All three type parameters are required, so that this overload is skipped if only one or two are given.
 export function defineActor<P extends object, Args, Given extends Handlers<P> & Hooks>(
   setUp: (context: ActorContext<P, Args>) => Given,
   options?: ActorOptions,

@@ -1,10 +1,7 @@
 import type { ChildrenStrategy, SupervisionOptions } from '../../runtime/supervision.js'
 import type { ActorRef } from './ref.js'
 
-/**
- * A protocol is an interface whose members are methods: a message is the name of a method and its arguments. Whatever a
- * method returns, or the value of the promise it returns, is what `ask` resolves to.
- */
+/** A protocol is an interface of methods. A message is a method's name and arguments, and `ask` resolves to the method's awaited result. */
 // biome-ignore lint/suspicious/noExplicitAny: a bound for interfaces, which have no index signature
 export type Protocol = Record<string, (...args: any[]) => unknown> | object
 
@@ -86,7 +83,7 @@ export interface ActorDefinition<P, Args> {
   /** Distinguishes it from other exports. */
   readonly kind: 'walrus-actor'
   /**
-   * What `defineActor` was given.
+   * The function that was passed to `defineActor`.
    *
    * @internal
    */

@@ -10,26 +10,26 @@ import { LaterAnswer } from './later-answer.js'
 import { isThenable } from './lifecycle.js'
 import type { KernelParts } from './parts.js'
 
-/** Messages of one actor in its turn, before the next actor has one. */
+/** The maximum number of messages in one actor's turn. */
 const TURN_MESSAGES = 64
 
-/** First turns of new actors in a row, before one of another actor. */
+/** The maximum number of consecutive first turns of new actors, before another actor gets a turn. */
 const FIRST_TURNS = 16
-/** Where more others wait than this, first turns and theirs alternate: else what is to be summed up would pile up. */
+/** If more actors than this are waiting, first turns alternate with theirs. Otherwise the results of new actors would pile up unprocessed. */
 const WAITING_FEW = 16
 
 const HOOKS: ReadonlySet<string> = new Set(['onStart', 'onRestart', 'onStop', 'onEnded', 'onReceiveTimeout'])
 
 type Handler = (...args: unknown[]) => unknown
 
-/** Which actor has its turn, and what it does in it. */
+/** Schedules actors and runs their turns. */
 export class Dispatcher {
   readonly #kernel: KernelParts
   #first: Cell | null = null
   #last: Cell | null = null
-  /** How many there are from `#first` to `#last`. */
+  /** The length of the queue from `#first` to `#last`. */
   #waiting = 0
-  /** The handler that was looked up last, and for what: a run of equal messages looks it up once. */
+  /** Caches the last handler lookup, for runs of messages with the same method. */
   #lastTable: object | null = null
   #lastMethod = ''
   #lastHandler: Handler | null = null
@@ -40,18 +40,18 @@ export class Dispatcher {
 
   /** Actors that wait for their first turn. */
   #firstNew: Cell | null = null
-  /** The one that was spawned last in this turn. */
+  /** The last actor spawned in this turn. */
   #lastNew: Cell | null = null
-  /** How many first turns there were in a row. */
+  /** The number of consecutive first turns so far. */
   #firstTurns = 0
-  /** The actor has more to do than one turn is long. */
-  #isMore = false
+  /** The current actor still had work when its turn ended. */
+  #hasMore = false
 
   get hasWork(): boolean {
     return this.#first !== null || this.#firstNew !== null
   }
 
-  /** The actor gets a turn behind those that wait for theirs. */
+  /** Queues the actor for a turn. */
   schedule(cell: Cell): void {
     if (cell.isQueued) return
     cell.isQueued = true
@@ -62,8 +62,8 @@ export class Dispatcher {
   }
 
   /**
-   * New actors get their first turn before all others, the youngest first, and those of one parent in the order of
-   * spawning. So trees of short-lived actors grow in depth and not in breadth, and few of them are alive at a time.
+   * New actors get their first turn ahead of other actors: the newest first, but siblings in spawn order. Trees of short-lived actors
+   * therefore grow depth-first, and few are alive at a time.
    */
   scheduleNew(cell: Cell): void {
     cell.isQueued = true
@@ -97,13 +97,13 @@ export class Dispatcher {
     return cell
   }
 
-  /** One turn of the actor that `next` gave, up to that time. Returns how many messages were handled. */
+  /** Runs one turn of the actor that `next` returned, until `untilMs` at most. Returns the number of messages handled. */
   turn(cell: Cell, messagesMax: number, untilMs: number): number {
-    this.#isMore = false
+    this.#hasMore = false
     const handled = this.#work(cell, Math.min(messagesMax, TURN_MESSAGES), untilMs)
-    // Until now it counts as queued: what it has scheduled for itself meanwhile it has come to.
+    // The actor counts as queued during its turn, because the turn also covers any work that it schedules for itself.
     cell.isQueued = false
-    if (this.#isMore) this.schedule(cell)
+    if (this.#hasMore) this.schedule(cell)
     return handled
   }
 
@@ -111,8 +111,8 @@ export class Dispatcher {
     const { lifecycle, services } = this.#kernel
     const handledBefore = cell.handled
     let handled = 0
-    // The clock is looked at behind the first message, the second, the fourth …: seldom where they are quick, soon where they are slow.
-    let looksAt = 1
+    // Check the clock after 1, 2, 4, … messages: rarely if they are fast, and early if they are slow.
+    let checkAt = 1
     this.#lastTable = null
     while (!cell.isBusy) {
       if (cell.state !== RUNNING) {
@@ -129,13 +129,13 @@ export class Dispatcher {
         if (extras.isPaused) break
       }
       if (cell.head === null) break
-      if (handled >= looksAt) {
-        // A router counts each message of a batch. Its children then handle those while they are still in the processor's cache.
+      if (handled >= checkAt) {
+        // A router counts each message of a batch, so its children handle them while they are still in the CPU cache.
         if (Math.max(handled, cell.handled - handledBefore) >= messagesMax || services.nowMs() >= untilMs) {
-          this.#isMore = true
+          this.#hasMore = true
           break
         }
-        looksAt = Math.min(2 * looksAt, messagesMax)
+        checkAt = Math.min(2 * checkAt, messagesMax)
       }
       if (!this.#handleNext(cell)) break
       handled++
@@ -149,7 +149,7 @@ export class Dispatcher {
     })
   }
 
-  /** False: the next one has to wait. */
+  /** Returns false if the next message has to wait. */
   #handleNext(cell: Cell): boolean {
     const envelope = cell.head!
     if (envelope.receipt === STOP) {
@@ -173,9 +173,9 @@ export class Dispatcher {
     try {
       return router.route(cell, envelope)
     } catch (error) {
-      // A user's function for the key.
+      // The user's key function threw.
       cell.take()
-      deadLetters.bury('no-routee', envelope, cell)
+      deadLetters.discard('no-routee', envelope, cell)
       lifecycle.fail(cell, toError(error))
       return true
     }
@@ -224,7 +224,7 @@ export class Dispatcher {
       return
     }
     operation?.end()
-    // Taken by `stash` or `forward`, or given up with the life that it was handled in.
+    // The message was stashed or forwarded, or its incarnation has ended.
     if (cell.current !== envelope) return
     cell.current = null
     if (envelope.ask !== 0) kernel.post.answer(envelope, result)
@@ -233,10 +233,10 @@ export class Dispatcher {
   #onThrown(cell: Cell, generation: number, envelope: Envelope, thrown: unknown): void {
     if (cell.generation !== generation) return
     const error = toError(thrown)
-    const isInHand = cell.current === envelope
+    const isCurrent = cell.current === envelope
     cell.current = null
-    if (isInHand) this.#kernel.post.refuse(envelope, failedError(envelope.method, error))
-    this.#kernel.lifecycle.fail(cell, error, undefined, isInHand && envelope.ask !== 0)
+    if (isCurrent) this.#kernel.post.refuse(envelope, failedError(envelope.method, error))
+    this.#kernel.lifecycle.fail(cell, error, undefined, isCurrent && envelope.ask !== 0)
   }
 
   #handleAsync(
@@ -261,7 +261,7 @@ export class Dispatcher {
     LaterAnswer.tell(result, open)
   }
 
-  /** Handlers are own properties; what the prototypes have, and the hooks, are no messages. */
+  /** Only own properties are handlers. Inherited methods and hooks cannot be called by a message. */
   #handlerOf(table: object, method: string): Handler | null {
     if (table === this.#lastTable && method === this.#lastMethod) return this.#lastHandler
     const own = Object.hasOwn(table, method) && !HOOKS.has(method) ? (table as Record<string, unknown>)[method] : null
@@ -308,19 +308,19 @@ class OpenHandler implements Asker, Overlap {
     const { envelope } = this
     const { isReentrant } = cell.definition
     cell.inFlight--
-    let isInHand: boolean
-    if (isReentrant) isInHand = cell.removeOverlap(this)
+    let isCurrent: boolean
+    if (isReentrant) isCurrent = cell.removeOverlap(this)
     else {
-      isInHand = cell.current === envelope
+      isCurrent = cell.current === envelope
       cell.current = null
       cell.isBusy = false
     }
-    if (isInHand && envelope.ask !== 0) {
+    if (isCurrent && envelope.ask !== 0) {
       if (error === undefined) kernel.post.answer(envelope, value)
       else kernel.post.refuse(envelope, failedError(envelope.method, error))
     }
-    if (error !== undefined) kernel.lifecycle.fail(cell, error, undefined, isInHand && envelope.ask !== 0)
-    // In a reentrant actor that runs, only messages wait for a handler.
+    if (error !== undefined) kernel.lifecycle.fail(cell, error, undefined, isCurrent && envelope.ask !== 0)
+    // A running reentrant actor needs another turn only if messages are waiting.
     if (isReentrant && cell.state === RUNNING && cell.head === null) return
     if (cell.state !== SUSPENDED) kernel.schedule(cell)
   }

@@ -7,7 +7,7 @@ import type { End, WatchOptions } from './definition.js'
 import type { KernelParts } from './parts.js'
 import { type ActorRef, checkRef } from './ref.js'
 
-/** How long an actor in another thread has to end, once killed, before its thread is asked for. */
+/** How long a killed actor in another thread has to end before its thread is terminated. */
 const KILL_GRACE_MS = 2_000
 
 /** Ends an actor on request, in whichever thread it runs, and notifies the callers that wait for it. */
@@ -18,7 +18,7 @@ export class Endings {
     this.#kernel = kernel
   }
 
-  /** Behind its mailbox. Resolves when it has ended. */
+  /** Stops the actor after its queued messages. Resolves when it has ended. */
   stop(ref: ActorRef<object>): Promise<End> {
     checkRef('stop', ref)
     const ended = this.watch(ref)
@@ -26,30 +26,30 @@ export class Endings {
     return ended
   }
 
-  /** Now, without its mailbox. Resolves when it has ended. */
+  /** Ends the actor immediately, discarding its mailbox. Resolves when it has ended. */
   kill(ref: ActorRef<object>): Promise<End> {
     checkRef('kill', ref)
     const { thread, parentThread } = ref.address
     let alarm: Alarm | undefined
-    let isOver = false
+    let hasEnded = false
     const ended = new Promise<End>((resolve) => {
       this.#kernel.watches.add(ref.address, (end) => {
-        isOver = true
+        hasEnded = true
         alarm?.cancel()
         resolve(end)
       })
     })
-    if (isOver) return ended
-    // One that lives where its parent does has no thread of its own: that one's would go with it.
+    if (hasEnded) return ended
+    // An actor in its parent's thread cannot be forced to end, because terminating the thread would end the parent too.
     if (thread !== this.#kernel.thread && thread !== parentThread) {
-      // Its parent knows whether the thread is still its own: the number of one that has ended may be another's.
+      // Only the parent knows whether the thread still belongs to this actor, since thread numbers are reused.
       alarm = this.#kernel.setAlarm(KILL_GRACE_MS, () => this.endAtParent(ref.address, true, true))
     }
     this.#end(ref.address, true)
     return ended
   }
 
-  /** Resolves when the actor has ended, at once where it has already. An aborted wait rejects with the signal's reason. */
+  /** Resolves when the actor has ended, or immediately if it already has. Rejects with the signal's reason if aborted. */
   watch(ref: ActorRef<object>, options: WatchOptions = {}): Promise<End> {
     checkRef('watch', ref)
     checkNames('watch', options, ['signal'])
@@ -60,22 +60,22 @@ export class Endings {
         reject(signal.reason)
         return
       }
-      let letGo: (() => void) | undefined
-      let isOver = false
+      let removeListener: (() => void) | undefined
+      let hasEnded = false
       const watch = this.#kernel.watches.add(ref.address, (end) => {
-        isOver = true
-        letGo?.()
+        hasEnded = true
+        removeListener?.()
         resolve(end)
       })
-      if (signal === undefined || isOver) return
-      letGo = whenAborted(signal, () => {
+      if (signal === undefined || hasEnded) return
+      removeListener = whenAborted(signal, () => {
         this.#kernel.watches.remove(watch)
         reject(signal.reason)
       })
     })
   }
 
-  /** A request to end an actor that is not in its thread: its thread is being replaced, or it has ended. */
+  /** Asks the parent's kernel to end an actor that is unreachable, because its thread is blocked, has ended or is being replaced. */
   endAtParent(
     { thread, slot, life, parentThread }: Omit<Address, 'mailboxBytes'>,
     isNow: boolean,

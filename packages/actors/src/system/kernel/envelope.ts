@@ -1,27 +1,27 @@
 import type { TraceHeaders } from '../../runtime/tracing/trace-headers.js'
 
-/** Marks in place of a receipt: who counts the bytes of a message, or that it is no user's message. */
+/** Negative receipts mark special envelopes. `LOCAL` is a message from this thread, counted in `Cell.localBytes`. */
 export const LOCAL = -1
-/** It is no longer counted: it was begun with before, and put back. */
+/** A message that was begun and then put back, so its bytes are no longer counted. */
 export const UNCOUNTED = -2
-/** Runs a callback in the actor's turn: `args` is a `Due`. */
+/** Runs a callback in the actor's turn. `args[0]` is a `Due`. */
 export const TIMER = -3
-/** What lies behind it is not handled: the actor stops. */
+/** The end of the mailbox, at which the actor stops. */
 export const STOP = -4
 
-/** A timer's turn. */
+/** A timer's pending call. */
 export interface Due {
   call: (() => unknown) | undefined
 }
 
-/** A message in a mailbox, which is a list of them; a mailbox allocates nothing beside. */
+/** A message. A mailbox is a linked list of envelopes, and allocates nothing else. */
 export class Envelope {
   next: Envelope | null = null
   readonly method: string
   readonly args: unknown[]
-  /** Thread that gets the answer. */
+  /** The thread that receives the answer. */
   readonly from: number
-  /** What the answer is to name there; 0: none is wanted. */
+  /** The ask's number in that thread, or 0 if no answer is expected. */
   readonly ask: number
   receipt: number
   readonly bytes: number
@@ -38,14 +38,11 @@ export class Envelope {
   }
 }
 
-/** What a message of this thread counts beside its arguments, about as much as its object takes. */
+/** The overhead counted for each same-thread message, roughly the size of its envelope. */
 const MESSAGE_BYTES = 64
 const ARGUMENT_BYTES = 8
 
-/**
- * Bytes of a message whose arguments cannot change, so that the actor may have them as they are; -1 where one has to be
- * copied. `isValue` says so of objects.
- */
+/** The size of a message whose arguments are all immutable, or -1 if they must be copied. `isValue` identifies immutable objects. */
 export function bytesUnlessCopied(args: readonly unknown[], isValue: (argument: unknown) => boolean): number {
   let bytes = MESSAGE_BYTES
   for (let index = 0; index < args.length; index++) {
@@ -68,7 +65,6 @@ export function bytesUnlessCopied(args: readonly unknown[], isValue: (argument: 
   return bytes
 }
 
-/** Bytes of a message whose arguments were copied. */
 export function bytesOfCopied(bytes: number): number {
   return MESSAGE_BYTES + bytes
 }

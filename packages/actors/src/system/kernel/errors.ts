@@ -1,19 +1,19 @@
 import { decodeError, encodeError, isError, ownWords, WalrusError } from '@walrus-log/core'
 import type { End } from './definition.js'
 
-/** What was thrown or rejected with, as an error. */
+/** Converts any thrown value to an `Error`. */
 export function toError(thrown: unknown): Error {
   try {
     return isError(thrown) ? thrown : new Error(String(thrown), { cause: thrown })
   } catch {
-    // Not even its text is to be had.
+    // The value cannot be converted to a string.
     return new Error('a value was thrown that is not an error and cannot be converted to a string')
   }
 }
 
 type SentError = ReturnType<typeof encodeError>
 
-/** An end as it goes to another kernel. */
+/** Encodes an `End` for another kernel. */
 export function endToSend(end: End): unknown {
   return [end.reason, errorToSend(end.error)]
 }
@@ -33,7 +33,7 @@ export function errorFrom(sent: unknown): Error {
   return decodeError(sent as SentError)
 }
 
-/** With what it failed by, where that is known. */
+/** `cause` is the error that the actor failed with, if known. */
 export function stoppedError(method: string, cause?: Error): WalrusError {
   const why = cause === undefined ? '' : ` (${cause.message})`
   return new WalrusError(
@@ -44,7 +44,7 @@ export function stoppedError(method: string, cause?: Error): WalrusError {
 }
 
 export function failedError(method: string, cause: unknown): WalrusError {
-  return new WalrusError('ACTOR_FAILED', `the actor failed before it had answered '${method}'; see the cause`, {
+  return new WalrusError('ACTOR_FAILED', `the actor failed before it answered '${method}'; see the cause`, {
     cause,
   })
 }

@@ -31,7 +31,7 @@ interface Ended extends OfActor<'ended'> {
 }
 
 /** Emitted at most once a second. */
-interface LettersBuried {
+interface DeadLettersEvent {
   /** Messages were not handled. */
   type: 'dead-letters'
   /** The number of dead letters since the previous event of this type. */
@@ -47,6 +47,6 @@ interface LettersBuried {
 }
 
 /** A lifecycle event of an actor, or a report of dead letters. */
-export type ActorEvent = OfActor<'spawned'> | Failed | Restarted | Ended | LettersBuried
+export type ActorEvent = OfActor<'spawned'> | Failed | Restarted | Ended | DeadLettersEvent
 
 export type OnActorEvent = (event: ActorEvent) => void

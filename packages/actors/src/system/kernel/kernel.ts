@@ -29,25 +29,25 @@ import { Watches } from './watches.js'
 
 export interface KernelOptions {
   onEvent?: OnActorEvent
-  /** Without `onEvent`, it is told of the failures that no caller has learned of. */
+  /** Called, if there is no `onEvent`, for failures that no caller has seen. */
   onUnnoticed?: (what: 'failed' | 'ended', path: string, error: Error | undefined) => void
 }
 
-/** A `run` gives way to what else its thread has to do. */
+/** Limits on one `run`, after which it yields to the thread's other work. */
 const RUN_MESSAGES = 4_096
 const RUN_MS = 8
-/** Timers of a real clock may fire so much too early; what is not due then has to be asked for again. */
+/** Real timers may fire this much too early. The wake-up must then be requested again. */
 const TIMER_EARLY_MS = 2
 
 const ROOT = defineActor<object, unknown>(() => ({}))
 
 /**
- * One thread's actors. Pure: thread, clock and randomness come in by `services`. Only its own thread calls it, and it works
- * in `run` and in the calls of `Inbox`.
+ * Runs one thread's actors. Pure: the thread, clock and randomness are injected through `services`. Only its own thread calls it, and all
+ * work happens in `run` and the `Inbox` methods.
  *
- * Its parts: `cells` has the actors, `post` their messages, `deadLetters` those that no actor handles. `dispatcher` chooses
- * whose turn it is, and calls the handlers. `lifecycle` has an actor's states, `supervisor` decides about failed children,
- * `spawner` starts actors, `watches` and `endings` have who waits for whose end, and `registry` has the names.
+ * `cells` holds the actors, `post` delivers their messages, and `deadLetters` counts unhandled ones. `dispatcher` schedules turns and calls
+ * handlers. `lifecycle` is an actor's state machine, `supervisor` handles failed children, and `spawner` starts actors. `watches` and
+ * `endings` track and request actors' ends, and `registry` holds the names.
  */
 export class Kernel implements Inbox, KernelParts {
   readonly thread: number
@@ -67,13 +67,13 @@ export class Kernel implements Inbox, KernelParts {
   readonly endings: Endings
   readonly registry: NameRegistry
   readonly refs: RefTable
-  /** Children in other threads of parents in this one, by address. */
+  /** The remote children of this thread's actors, by address key. */
   readonly remoteChildren = new Map<string, RemoteChild>()
   handled = 0
   busyMs = 0
   readonly #onEvent: OnActorEvent | undefined
   readonly #onUnnoticed: KernelOptions['onUnnoticed']
-  /** Of a pinned actor that could not start again here: the thread of its parent, which may have it try once more. */
+  /** Set if this thread's pinned actor failed to restart: the thread of its parent, which may retry. */
   #leftTo: number | undefined
   #isRunning = false
   #isRunWanted = false
@@ -90,7 +90,7 @@ export class Kernel implements Inbox, KernelParts {
     this.asks.startErrorOf = (to) => (to.thread === this.thread ? this.startErrorOf(to) : undefined)
     this.post = new PostOffice(this)
     this.refs = new RefTable(this.post)
-    this.deadLetters = new DeadLetters(this, (event) => this.#tell(event))
+    this.deadLetters = new DeadLetters(this, (event) => this.#emit(event))
     this.dispatcher = new Dispatcher(this)
     this.lifecycle = new Lifecycle(this)
     this.supervisor = new Supervisor(this)
@@ -108,7 +108,7 @@ export class Kernel implements Inbox, KernelParts {
 
   // For callers that are not actors.
 
-  /** An actor in this thread, as a child of the thread's root. */
+  /** Spawns an actor in this thread, as a child of the thread's root. */
   spawnHere<P extends object, Args>(
     definition: ActorDefinition<P, Args>,
     ...options: SpawnArguments<Args>
@@ -117,7 +117,7 @@ export class Kernel implements Inbox, KernelParts {
     return this.refOf(cell) as unknown as ActorRef<P>
   }
 
-  /** The same, but one with a name is found by it; it ends where the name is another actor's. */
+  /** Like `spawnHere`, but also registers the actor's name, if it has one. The actor ends if the name is taken. */
   spawnNamedHere<P extends object, Args>(
     definition: ActorDefinition<P, Args>,
     ...options: SpawnArguments<Args>
@@ -128,7 +128,7 @@ export class Kernel implements Inbox, KernelParts {
     if (name === undefined) return ref
     const { slot, life } = ref.address
     const named = this.cells.find(slot, life)!
-    // It begins when the name is its own: what it does by that name, as with a journal, is the other one's until then.
+    // The actor starts only once it owns the name. Until then, resources under that name, such as a journal, may belong to another actor.
     const isWaiting = this.thread !== 0
     if (isWaiting) named.isBusy = true
     this.registry.register(name, ref.address).then(
@@ -144,7 +144,7 @@ export class Kernel implements Inbox, KernelParts {
     return ref
   }
 
-  /** An actor of the system, by the URL of its module: a child of thread 0's root. See `Spawn`. */
+  /** Spawns a top-level actor from a module, as a child of thread 0's root. See `Spawn`. */
   async spawn<Module extends ActorModule>(
     url: string | URL,
     ...options: SpawnArguments<ArgsOf<Module>>
@@ -178,7 +178,7 @@ export class Kernel implements Inbox, KernelParts {
     await ended
   }
 
-  // What the transport tells.
+  // Calls from the transport.
 
   onMessage(message: Envelope, slot: number, life: number): void {
     this.post.receive(message, slot, life)
@@ -192,10 +192,10 @@ export class Kernel implements Inbox, KernelParts {
     this.deadLetters.add('thread-ended', '', undefined, deadLetters)
     const error = end.error ?? new Error(`its thread has ended: ${end.reason}`)
     this.spawner.onThreadEnded(thread)
-    // In order, after its actors; or on request, as where an actor is killed that gives way.
-    const isWanted = end.reason === 'stopped' || end.reason === 'killed'
-    const words = 'the thread of the actor has ended before it had answered'
-    const refusal = isWanted
+    // The thread stopped after its actors did, or was terminated on request.
+    const wasRequested = end.reason === 'stopped' || end.reason === 'killed'
+    const words = "the actor's thread ended before the actor answered"
+    const refusal = wasRequested
       ? new WalrusError('ACTOR_STOPPED', `${words}; spawn it again, or find another`)
       : new WalrusError('ACTOR_FAILED', `${words}; see the cause`, { cause: error })
     this.asks.rejectThread(thread, refusal)
@@ -211,19 +211,19 @@ export class Kernel implements Inbox, KernelParts {
       cell.extras.remoteParent = undefined
       this.lifecycle.kill(cell)
     }
-    // The thread's root alone is left, for which no actor will come back.
+    // Only the root is left, and the parent that could have retried the actor is gone.
     if (this.#leftTo === thread && this.cells.count === 1) this.leaveThread(undefined)
   }
 
   // Turns and time.
 
-  /** Lets actors work, at most for some milliseconds, and a number of messages. Asks to be run again where work remains. */
+  /** Runs actors for at most `RUN_MS` and `messagesMax` messages. Requests another run if work remains. */
   run(messagesMax = RUN_MESSAGES): void {
     if (isTracing()) this.#runOutsideTrace(messagesMax)
     else this.#run(messagesMax)
   }
 
-  /** A run inherits the context of the code that asked for it, which has nothing to do with other messages, hooks and timers. */
+  /** A run would otherwise inherit the trace of the code that requested it, which is unrelated to other messages, hooks and timers. */
   #runOutsideTrace(messagesMax: number): void {
     outsideTrace(() => this.#run(messagesMax))
   }
@@ -241,13 +241,13 @@ export class Kernel implements Inbox, KernelParts {
       if (cell === null) break
       const messagesBefore = cell.handled
       const handled = dispatcher.turn(cell, left, untilMs)
-      // A turn counts as one message at least, so that a run is bounded where actors only start and end.
+      // Each turn counts as at least one message, which bounds a run in which actors only start and end.
       left -= handled === 0 ? 1 : handled
       const thenMs = services.nowMs()
       cell.busyMs += thenMs - nowMs
       this.busyMs += thenMs - nowMs
       this.handled += handled
-      // Timers have their turns too, and are no messages.
+      // Turns that only ran timers do not reset the receive timeout.
       if (cell.handled !== messagesBefore && cell.extras !== null) cell.extras.lastMessageMs = thenMs
       nowMs = thenMs
     }
@@ -256,12 +256,12 @@ export class Kernel implements Inbox, KernelParts {
     this.wantRunAt(Math.min(this.timers.nextMs, this.asks.nextMs))
   }
 
-  /** Why an actor of this thread has failed to start, while it is tried again. */
+  /** The error with which a local actor failed to start, while it is being retried. */
   startErrorOf({ slot, life }: Address): Error | undefined {
     return this.cells.find(slot, life)?.extras?.startError
   }
 
-  /** `actorsMax` bounds how many are listed. */
+  /** Lists at most `actorsMax` actors. */
   snapshot(actorsMax?: number): KernelSnapshot {
     return snapshotOf(this, actorsMax)
   }
@@ -271,7 +271,7 @@ export class Kernel implements Inbox, KernelParts {
     if (!this.#isRunning) this.#wantRun()
   }
 
-  /** The first turn of a new actor. */
+  /** Schedules the first turn of a new actor. */
   scheduleNew(cell: Cell): void {
     if (this.#isRunning) this.dispatcher.scheduleNew(cell)
     else this.schedule(cell)
@@ -283,7 +283,7 @@ export class Kernel implements Inbox, KernelParts {
     return alarm
   }
 
-  /** Before the actor's messages, in its turn. */
+  /** Runs `work` in the actor's turn, ahead of its messages. */
   runInTurn(cell: Cell, work: () => unknown): void {
     if (cell.state === ENDED) return
     cell.more.system ??= []
@@ -291,9 +291,9 @@ export class Kernel implements Inbox, KernelParts {
     this.schedule(cell)
   }
 
-  // For the parts.
+  // For the kernel's parts.
 
-  /** Where the numbers of requests begin: an answer to an earlier thread of the same number is to name none of them. */
+  /** A random start for request numbers, so that answers meant for an earlier thread with this number match no request. */
   firstNumber(): number {
     return Math.floor(this.services.random() * 0x3fff_ffff)
   }
@@ -305,23 +305,23 @@ export class Kernel implements Inbox, KernelParts {
 
   report<Type extends ActorEvent['type']>(type: Type, cell: Cell, details: object): void {
     if (this.#onEvent === undefined) return
-    this.#tell({ type, path: this.pathOf(cell), address: this.addressOf(cell), ...details } as ActorEvent)
+    this.#emit({ type, path: this.pathOf(cell), address: this.addressOf(cell), ...details } as ActorEvent)
   }
 
-  /** `actor`: its cell, or its path. */
+  /** `actor` is a cell or a path. */
   reportUnnoticed(what: 'failed' | 'ended', actor: Cell | string, error: Error | undefined): void {
     if (this.#onEvent === undefined)
       this.#onUnnoticed?.(what, typeof actor === 'string' ? actor : this.pathOf(actor), error)
   }
 
-  /** Of a child whose thread has ended. */
+  /** Reports the end of a child whose thread has ended. */
   reportEndOf(child: RemoteChild, end: End): void {
     const { address } = child
-    if (address !== undefined) this.#tell({ type: 'ended', path: this.pathOfChild(child), address, end })
+    if (address !== undefined) this.#emit({ type: 'ended', path: this.pathOfChild(child), address, end })
   }
 
-  /** What the looker-on throws is no actor's: it is an unhandled rejection of the thread. */
-  #tell(event: ActorEvent): void {
+  /** An error from the listener becomes an unhandled rejection, and fails no actor. */
+  #emit(event: ActorEvent): void {
     try {
       this.#onEvent?.(event)
     } catch (error) {
@@ -336,8 +336,8 @@ export class Kernel implements Inbox, KernelParts {
   }
 
   /**
-   * Nothing lives any more in a pinned actor's thread, which ends when what the actor had forwarded is answered; unless a
-   * parent, in thread `to`, may try again.
+   * Called when a pinned actor's thread has no actors left. The thread is released once its forwarded asks are answered, unless the parent
+   * in thread `to` may retry the actor.
    */
   leaveThread(to: number | undefined): void {
     this.#leftTo = to
@@ -353,7 +353,7 @@ export class Kernel implements Inbox, KernelParts {
     return cell.ref
   }
 
-  /** The one ref of this thread for that address. */
+  /** This thread's unique ref for the address. */
   refTo(address: Address): Ref {
     const cell = address.thread === this.thread ? this.cells.find(address.slot, address.life) : undefined
     return cell === undefined ? this.refs.get(address) : this.refOf(cell)
@@ -384,12 +384,11 @@ export class Kernel implements Inbox, KernelParts {
     return `${above}/${this.nameOf(cell)}`
   }
 
-  /** Of a child in another thread. */
   pathOfChild({ parent, name, address, thread = 0 }: RemoteChild): string {
     return `${this.pathOf(parent)}/${name ?? `$${thread}.${address?.slot}.${address?.life}`}`
   }
 
-  /** Of this thread's actors, and of their children in other threads. */
+  /** The paths of this thread's actors and their remote children. */
   livingPaths(): string[] {
     const paths = [...this.cells].filter((cell) => cell !== this.root).map((cell) => this.pathOf(cell))
     return [...paths, ...[...this.remoteChildren.values()].map((child) => this.pathOfChild(child))].sort()
@@ -404,8 +403,6 @@ export class Kernel implements Inbox, KernelParts {
     return this.spawner.spawn(parent, String(what), options ?? {})
   }
 
-  // What stays here.
-
   #fireDue(nowMs: number): void {
     if (this.#wantedAtMs <= nowMs + TIMER_EARLY_MS) this.#wantedAtMs = Number.POSITIVE_INFINITY
     this.timers.fire(nowMs)
@@ -418,7 +415,7 @@ export class Kernel implements Inbox, KernelParts {
     this.services.wantRun()
   }
 
-  /** A later time is not told: the run at the earlier one finds nothing to do, and tells it then. */
+  /** Only an earlier time is passed on. A later one is requested at the end of the earlier run. */
   wantRunAt(timeMs: number): void {
     if (timeMs >= this.#wantedAtMs) return
     this.#wantedAtMs = timeMs

@@ -9,9 +9,9 @@ function noteSettlers(resolve: (value: unknown) => void, reject: (error: unknown
 }
 
 /**
- * A promise of a handler's answer. If the handler returns it and nothing else waits for it, the value goes straight to the dispatcher,
- * without a further promise or a turn of their queue. Errors always take the way of promises. The static methods are its maker's, who
- * calls `give` or `follow` or `refuse` once; they are static because users get the object.
+ * A promise of a handler's answer. If the handler returns it and nothing else awaits it, the value goes straight to the dispatcher, which
+ * saves a promise and a microtask. Errors always take the normal promise path. Its creator calls one of `fulfill`, `follow` and `refuse`,
+ * once. These methods are static because users receive the object.
  */
 export class LaterAnswer extends Promise<unknown> {
   readonly #resolve = resolveMade
@@ -28,7 +28,7 @@ export class LaterAnswer extends Promise<unknown> {
     return Promise
   }
 
-  // biome-ignore lint/suspicious/noThenProperty: a promise has one
+  // biome-ignore lint/suspicious/noThenProperty: this is a promise
   override then<Value = unknown, Caught = never>(
     onValue?: ((value: unknown) => Value | PromiseLike<Value>) | null,
     onError?: ((error: unknown) => Caught | PromiseLike<Caught>) | null,
@@ -37,22 +37,22 @@ export class LaterAnswer extends Promise<unknown> {
     return super.then(onValue, onError)
   }
 
-  /** Tells the asker how any promise settles, and never within this call. */
+  /** Passes the outcome of any promise to the asker, never synchronously. */
   static tell(promise: PromiseLike<unknown>, asker: Asker): void {
     if (#asker in promise && !promise.#isTaken && !promise.#isDecided) {
       promise.#isTaken = true
       promise.#asker = asker
-    } else tellLater(promise, asker)
+    } else notifyLater(promise, asker)
   }
 
-  /** `value` is no promise. */
+  /** `value` must not be a promise. */
   static give(answer: LaterAnswer, value: unknown): void {
     answer.#isDecided = true
     answer.#resolve(value)
     answer.#asker?.resolve(value)
   }
 
-  /** `onLost` is called if it rejects and nothing waits for it. */
+  /** Calls `onLost` if the promise rejects and nothing awaits it. */
   static follow(answer: LaterAnswer, value: PromiseLike<unknown>, onLost: (error: unknown) => void): void {
     answer.#resolve(value)
     answer.#handOver(onLost)
@@ -65,16 +65,16 @@ export class LaterAnswer extends Promise<unknown> {
 
   #handOver(onLost: (error: unknown) => void): void {
     this.#isDecided = true
-    if (this.#asker !== undefined) return tellLater(this, this.#asker)
+    if (this.#asker !== undefined) return notifyLater(this, this.#asker)
     void super.then(undefined, async (error) => {
-      // An `await` says so a turn of promises later.
+      // An `await` calls `then` one microtask later.
       await undefined
       if (!this.#isTaken) onLost(error)
     })
   }
 }
 
-function tellLater(promise: PromiseLike<unknown>, asker: Asker): void {
+function notifyLater(promise: PromiseLike<unknown>, asker: Asker): void {
   promise.then(
     (value) => asker.resolve(value),
     (error) => asker.reject(error),

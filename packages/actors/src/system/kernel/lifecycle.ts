@@ -19,15 +19,15 @@ import { endToSend, errorToSend, failedError, stoppedError, toError } from './er
 import type { KernelParts } from './parts.js'
 
 /**
- * The states of an actor, and what leads from one to the next. What is asked for by others (`stop`, `kill`, `restart`,
- * `resume`) only sets the state; the actor's own code runs in its turn (`advance`), never within another actor's.
+ * An actor's state machine. External requests (`stop`, `kill`, `restart`, `resume`) only set the state. The actor's code runs in its own
+ * turn (`advance`), never inside another actor's.
  *
  *     NEW → STARTING → RUNNING → SUSPENDED → RUNNING           resumed
- *                                          → GIVING_UP → RESTARTING → NEW
+ *                                          → PRE_RESTART → RESTARTING → NEW
  *     any → STOPPING → CLOSING → ENDED
  */
 export class Lifecycle {
-  /** The thread has left its system without ending its actors, so their cells have no `end` that says so. */
+  /** The thread left its system without ending its actors, so their cells have no `end`. */
   isAbandoned = false
   readonly #kernel: KernelParts
 
@@ -35,14 +35,14 @@ export class Lifecycle {
     this.#kernel = kernel
   }
 
-  /** Does what comes next for an actor that is not running; false: it waits for others. */
+  /** Takes the next step for an actor that is not running. Returns false if it has to wait for other actors. */
   advance(cell: Cell): boolean {
     switch (cell.state) {
       case NEW:
         this.#start(cell)
         return true
       case GIVING_UP:
-        this.#giveUp(cell)
+        this.#beginRestart(cell)
         return true
       case RESTARTING:
         if (hasChildren(cell)) return false
@@ -57,7 +57,7 @@ export class Lifecycle {
     }
   }
 
-  /** `hasState`: it can go on with the state that it has. `isAnswered`: an ask has been rejected with the error. */
+  /** `hasState` means that the actor could resume. `isAnswered` means that an ask has already been rejected with the error. */
   fail(cell: Cell, error: Error, hasState = cell.state === RUNNING, isAnswered = false): void {
     if (cell.state >= STOPPING) {
       if (cell.end?.reason === 'stopped') cell.end = { reason: 'failed', error }
@@ -69,7 +69,7 @@ export class Lifecycle {
     if (this.#settleStart(cell, error)) return
     if (!isAnswered) kernel.reportUnnoticed('failed', cell, error)
     if (cell.state === STARTING && cell.isClosed) {
-      // It was told to stop, and would start over and over before it came to that.
+      // It was asked to stop, but would keep restarting without ever reaching the stop.
       this.kill(cell, error)
       return
     }
@@ -85,7 +85,7 @@ export class Lifecycle {
   resume(cell: Cell): void {
     if (cell.state !== SUSPENDED) return
     if (cell.behaviour === null) {
-      this.restart(cell, new Error('it had not started'))
+      this.restart(cell, new Error('the actor had not started'))
       return
     }
     cell.state = RUNNING
@@ -113,25 +113,25 @@ export class Lifecycle {
     else if (!cell.isClosed) {
       cell.close()
       this.#kernel.schedule(cell)
-      this.#tellEnding(cell)
+      this.#notifyEnding(cell)
     }
   }
 
   #stopLater(cell: Cell, beforeStop: () => Promise<void>): void {
-    this.#tellEnding(cell)
+    this.#notifyEnding(cell)
     void beforeStop().then(() => {
       cell.more.beforeStop = undefined
       this.stop(cell)
     })
   }
 
-  /** Whatever becomes of its thread from now on, it is not to be restarted. */
-  #tellEnding(cell: Cell): void {
+  /** Tells a remote parent not to restart the actor, even if its thread dies. */
+  #notifyEnding(cell: Cell): void {
     const parent = cell.extras?.remoteParent
     if (parent !== undefined) this.#kernel.sendControl(parent.thread, control(CHILD_ENDING, cell.slot, cell.life))
   }
 
-  /** Ends it without its mailbox; with an error, as one that failed. */
+  /** Ends the actor and discards its mailbox. With an error, it ends as failed. */
   kill(cell: Cell, error?: Error): void {
     if (cell.state === ENDED) return
     const end: End = error === undefined ? { reason: 'killed' } : { reason: 'failed', error }
@@ -142,7 +142,7 @@ export class Lifecycle {
     }
   }
 
-  /** The actor has come to the end of its mailbox. */
+  /** Called when the actor reaches the stop marker in its mailbox. */
   onStopReached(cell: Cell): void {
     this.#beginEnd(cell, { reason: 'stopped' })
   }
@@ -151,7 +151,7 @@ export class Lifecycle {
     if (parent.state === STOPPING || parent.state === RESTARTING) this.#kernel.schedule(parent)
   }
 
-  /** Runs an actor's own code; what it leads to comes when it has settled, unless the actor has moved on meanwhile. */
+  /** Runs user code and calls `then` once it settles, unless the actor's generation has changed. */
   runHook(cell: Cell, hook: () => unknown, then: (error: Error | undefined) => void): void {
     const { generation } = cell
     let result: unknown
@@ -216,7 +216,7 @@ export class Lifecycle {
     if (cell.restarts > 0) this.#kernel.report('restarted', cell, { restarts: cell.restarts })
   }
 
-  /** The caller that waits for the first start learns how it went; one that failed is over, and has ended before that is told. */
+  /** Reports the outcome of the first start to the spawner. An actor that fails its first start ends before the failure is reported. */
   #settleStart(cell: Cell, error: Error | undefined): boolean {
     const { started } = cell
     if (started === undefined) return false
@@ -231,8 +231,8 @@ export class Lifecycle {
     return true
   }
 
-  /** It ends before it has started. */
-  #giveUpStart(cell: Cell, error: Error | undefined): void {
+  /** Rejects the spawn of an actor that ends before it has started. */
+  #abortStart(cell: Cell, error: Error | undefined): void {
     const { started } = cell
     if (started === undefined) return
     cell.started = undefined
@@ -240,7 +240,7 @@ export class Lifecycle {
     started(error ?? stoppedError('onStart'), true)
   }
 
-  /** The parent in another thread learns by the answer to its spawn how that went. Of one that is there again, it decides what comes next. */
+  /** A remote parent learns the outcome from the reply to its spawn. After a failed respawn, that parent decides what happens next. */
   #leaveToParent(cell: Cell): void {
     const { extras } = cell
     if (extras === null) return
@@ -248,7 +248,7 @@ export class Lifecycle {
     extras.remoteParent = undefined
   }
 
-  #giveUp(cell: Cell): void {
+  #beginRestart(cell: Cell): void {
     const onRestart = cell.behaviour?.onRestart
     const next = (error: Error | undefined) => {
       if (error !== undefined) this.#kernel.report('failed', cell, { error })
@@ -260,7 +260,7 @@ export class Lifecycle {
   }
 
   #finishRestart(cell: Cell): void {
-    this.#endLife(cell, cell.extras?.restartError)
+    this.#endIncarnation(cell, cell.extras?.restartError)
     const stash = cell.extras?.stash
     if (stash !== undefined) {
       cell.extras!.stash = undefined
@@ -273,14 +273,14 @@ export class Lifecycle {
   #beginEnd(cell: Cell, end: End): void {
     const isGraceful = end.reason === 'stopped'
     const { error } = end
-    if (!cell.isClosed) this.#tellEnding(cell)
+    if (!cell.isClosed) this.#notifyEnding(cell)
     cell.end = end
     cell.state = STOPPING
     cell.isClosed = true
-    // A plain stop finds something in flight only where the actor has failed: that may wait for turns that it gets no more.
+    // On a plain stop, work is in flight only if the actor has failed. That work may be waiting for turns that will never come.
     this.#abandon(cell, (method) => (error === undefined ? stoppedError(method) : failedError(method, error)))
     this.#dropMailbox(cell)
-    this.#giveUpStart(cell, error)
+    this.#abortStart(cell, error)
     if (!isGraceful) this.#endChildren(cell)
     else if (cell.children !== null) for (const child of [...cell.children]) this.#kernel.supervisor.stop(child)
     this.#kernel.schedule(cell)
@@ -311,14 +311,14 @@ export class Lifecycle {
     const end = cell.end!
     cell.state = ENDED
     this.#abandon(cell, (method) => stoppedError(method, end.error))
-    this.#endLife(cell, end.error)
+    this.#endIncarnation(cell, end.error)
     this.#dropMailbox(cell)
     kernel.cells.remove(cell)
     if (cell.ref !== null) cell.ref.cell = null
     const { extras, parent } = cell
     if (extras?.roomWaiters !== undefined) for (const wake of extras.roomWaiters) wake()
     kernel.watches.remember(kernel.addressOf(cell), end)
-    kernel.watches.tellEnd(extras?.watchers, end)
+    kernel.watches.notifyEnd(extras?.watchers, end)
     if (extras?.leftTo === undefined) kernel.report('ended', cell, { end })
     if (end.reason === 'failed' && cell.finished === undefined) kernel.reportUnnoticed('ended', cell, end.error)
     const remote = extras?.remoteParent
@@ -334,8 +334,8 @@ export class Lifecycle {
     kernel.onEnded(cell)
   }
 
-  /** What belongs to one life, and not to the next. */
-  #endLife(cell: Cell, error: Error | undefined): void {
+  /** Releases everything that belongs to the current incarnation. */
+  #endIncarnation(cell: Cell, error: Error | undefined): void {
     cell.behaviour = null
     cell.table = null
     const { extras } = cell
@@ -365,7 +365,7 @@ export class Lifecycle {
     extras.restartError = undefined
   }
 
-  /** What is in flight is answered by its end; what it comes to is looked at no more. */
+  /** Rejects the asks in flight, and ignores their eventual results. */
   #abandon(cell: Cell, errorOf: (method: string) => Error): void {
     cell.generation++
     cell.isBusy = false
@@ -379,7 +379,7 @@ export class Lifecycle {
     for (const envelope of overlapping) this.#kernel.post.refuse(envelope, errorOf(envelope.method))
   }
 
-  /** The thread takes part no more, and its actors have no more turns: what waits for them is counted, who waits for room is woken. */
+  /** Called when the thread leaves the system. Queued messages become dead letters, and senders that wait for room are woken. */
   abandonAll(): void {
     this.isAbandoned = true
     for (const cell of this.#kernel.cells) {
@@ -400,7 +400,7 @@ export class Lifecycle {
     }
     const { deadLetters } = this.#kernel
     for (let envelope = cell.take(); envelope !== null; envelope = cell.take())
-      deadLetters.bury('stopped', envelope, cell)
+      deadLetters.discard('stopped', envelope, cell)
   }
 }
 
@@ -411,7 +411,7 @@ export function isThenable(value: unknown): value is PromiseLike<unknown> {
   try {
     return typeof (value as { then?: unknown }).then === 'function'
   } catch {
-    // A getter of the user's, or a proxy that was revoked: the sender of the value is told.
+    // A user's getter threw, or a proxy was revoked. Sending the value will report the error.
     return false
   }
 }
@@ -424,7 +424,7 @@ function checkBehaviour(behaviour: unknown): void {
   if (typeof behaviour === 'object' && behaviour !== null && !isThenable(behaviour)) return
   throw new WalrusError(
     'INVALID_ARGUMENT',
-    'the function given to defineActor returned no object of handlers; return one at once, and do slow work in onStart',
+    'the function passed to defineActor must return an object of handlers synchronously; do asynchronous work in onStart',
     { field: 'handlers' },
   )
 }

@@ -44,13 +44,13 @@ const members: { [Name in keyof Walrus]: unknown } = {
   settle: doNothing,
 }
 
-/** `context.walrus` in a system that has none: an actor that takes it and does not use it works there too. */
+/** `context.walrus` in a system without a log. Actors that destructure it but never use it still work. */
 export const NO_LOG = Object.freeze(members) as Walrus
 
 function noLog(): WalrusError {
   return new WalrusError(
     'INVALID_ARGUMENT',
-    'this actor system has no log; open one, and spawn the actor by walrus.spawn (a TestSystem takes a TestLog)',
+    'this actor system has no log; open one, and spawn the actor with walrus.spawn (in tests, pass a TestLog to the TestSystem)',
     { field: 'walrus' },
   )
 }

@@ -2,11 +2,10 @@ const SLOTS_FIRST = 64
 const NUMBER_MAX = 0x7fff_ffff
 
 /**
- * Values by growing numbers, which it gives out. A `Map` would make a new table every few changes. Its tables
- * point to their successors, so an old one would keep all later ones, with their content, from the garbage
- * collector's quick passes.
+ * A table of values keyed by increasing numbers, which it assigns. A `Map` would reallocate its table every few changes. Each old table
+ * points to its successor, so one in the old generation would keep all later tables and their values alive through young collections.
  *
- * Invariants: a value lies at its number modulo the slots; `count` is at most half of them.
+ * Invariants: a value's index is its number modulo the slot count; at most half the slots are used.
  */
 export class NumberTable<Value extends { readonly number: number }> {
   #slots: (Value | null)[] = new Array(SLOTS_FIRST).fill(null)
@@ -17,7 +16,7 @@ export class NumberTable<Value extends { readonly number: number }> {
     this.#number = number
   }
 
-  /** A number whose slot is free: `put` follows. */
+  /** Returns a number whose slot is free. Call `put` next. */
   next(): number {
     if (2 * this.count >= this.#slots.length) this.#grow()
     do this.#number = this.#number === NUMBER_MAX ? 1 : this.#number + 1
@@ -51,7 +50,7 @@ export class NumberTable<Value extends { readonly number: number }> {
     return number & (this.#slots.length - 1)
   }
 
-  /** Numbers that differ modulo the slots do so modulo twice as many. */
+  /** Numbers that differ modulo n also differ modulo 2n, so growing causes no collisions. */
   #grow(): void {
     const values = this.all()
     this.#slots = new Array(2 * this.#slots.length).fill(null)

@@ -8,7 +8,7 @@ import {
 import { checkActorName, checkBoolean, checkChoice, checkCount, checkMs, checkNames, checkShortText } from './checks.js'
 import type { SpawnOptions } from './definition.js'
 
-/** An actor's options once they are filled; one object for all actors that gave none. Packed as it is for other threads. */
+/** An actor's options with their defaults. Actors without options share one object. It is packed as is for other threads. */
 export interface FilledOptions {
   readonly loop: 'evented' | 'blocking'
   readonly placement: 'pinned' | 'shared'
@@ -31,7 +31,7 @@ export const OPTIONS_OF_MODULES: FilledOptions = Object.freeze({
   supervision: SUPERVISION_DEFAULTS,
 })
 
-/** Actors whose definition is given directly live where their parent does. */
+/** Actors spawned from a definition run in their parent's thread. */
 export const OPTIONS_OF_DEFINITIONS: FilledOptions = Object.freeze({ ...OPTIONS_OF_MODULES, placement: 'shared' })
 
 const KNOWN = ['name', 'args', 'loop', 'placement', 'spread', 'bulkhead', 'mailbox', 'stashMax', 'supervision']
@@ -39,7 +39,7 @@ const LOOPS = ['evented', 'blocking']
 const PLACEMENTS = ['pinned', 'shared']
 const ON_FAILURE = ['restart', 'resume', 'stop', 'escalate']
 
-/** Fills and checks. Throws `INVALID_ARGUMENT`. */
+/** Validates the options and applies the defaults. Throws `INVALID_ARGUMENT`. */
 export function fillOptions(options: SpawnOptions<unknown>, defaults: FilledOptions): FilledOptions {
   checkNames('spawn', options, KNOWN)
   if (options.name !== undefined) checkActorName('spawn', options.name)

@@ -11,8 +11,8 @@ import type { FilledOptions } from './options.js'
 import type { ActorRef, Ref } from './ref.js'
 
 /**
- * The kernel as its parts see it: all that they ask of it, and of each other. What each member does is said where it is
- * implemented. Control messages lead to more of the parts' methods, see control-in.ts.
+ * The interface through which the kernel's parts use the kernel and each other. Members are documented where they are implemented. Control
+ * messages reach further methods; see control-in.ts.
  */
 export interface KernelParts {
   readonly thread: number
@@ -41,7 +41,7 @@ export interface KernelParts {
     readonly total: number
     add(reason: DeadLetterReason, method: string): void
     refuse(reason: DeadLetterReason, envelope: Envelope, cell: Cell | undefined): void
-    bury(reason: DeadLetterReason, envelope: Envelope, cell: Cell): void
+    discard(reason: DeadLetterReason, envelope: Envelope, cell: Cell): void
     unknownMessage(envelope: Envelope, cell: Cell): void
   }
   readonly lifecycle: {
@@ -69,11 +69,11 @@ export interface KernelParts {
     spawnKeyed(parent: Cell, definition: AnyDefinition, key: string, args: unknown, options: FilledOptions): Cell
   }
   readonly watches: {
-    add(target: Address, onEnd: (end: End) => void, onThere?: () => void): number
+    add(target: Address, onEnd: (end: End) => void, onAvailable?: () => void): number
     remove(watch: number): void
     handOver(cell: Cell): void
-    tellReturn(child: RemoteChild): void
-    tellEnd(watchers: readonly Watcher[] | undefined, end: End): void
+    notifyRestarted(child: RemoteChild): void
+    notifyEnd(watchers: readonly Watcher[] | undefined, end: End): void
     remember(place: ActorPlace, end: End): void
     endOf(thread: number, slot: number, life: number): End
   }

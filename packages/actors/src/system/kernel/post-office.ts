@@ -16,23 +16,22 @@ import type { KernelParts } from './parts.js'
 import { type AskOptions, isActorRef, type Post, type Ref, type TellOptions } from './ref.js'
 
 export const ASK_TIMEOUT_MS = 5_000
-const TOLD_GONE_MAX = 1_024
+const NOTIFIED_GONE_MAX = 1_024
 
 type Trace = TraceHeaders | undefined
 
 /**
- * The roads of messages: out of this thread's refs, into its actors' mailboxes or to the outbox; in from other threads; and
- * the answers back. Every message ends here in one of three ways: an actor begins with it, it is counted as a dead letter,
- * or it was not taken.
+ * Routes messages from this thread's refs to local mailboxes or the outbox, delivers messages from other threads, and returns answers.
+ * Every message has one of three outcomes: an actor begins it, it is counted as a dead letter, or it is not accepted.
  */
 export class PostOffice implements Post {
   readonly #kernel: KernelParts
   readonly #thread: number
   readonly #outbox: Outbox
   readonly #asks: Asks
-  /** Who was told that which actor is gone. */
-  readonly #toldGone = new Set<string>()
-  /** Asks that went on to others, and whose answers come by way of this thread. */
+  /** The pairs of thread and actor for which `ACTOR_GONE` has been sent. */
+  readonly #notifiedGone = new Set<string>()
+  /** The number of forwarded asks whose answers are relayed through this thread. */
   #relays = 0
   #onRelayed: (() => void) | undefined
 
@@ -41,12 +40,12 @@ export class PostOffice implements Post {
     this.#thread = kernel.thread
     this.#outbox = kernel.outbox
     this.#asks = kernel.asks
-    // `tell` does not look for an SDK itself.
+    // Detect an SDK now, because `tell` does not check for one.
     isTracing()
   }
 
   tell(to: Ref, method: string, args: unknown[]): boolean {
-    // What waits for room goes first.
+    // Messages that wait for room go first.
     return to.waiting === undefined && this.#send(to, method, args)
   }
 
@@ -55,7 +54,7 @@ export class PostOffice implements Post {
     if (onFull === 'wait') return this.#tellWaiting(to, method, args)
     if (this.tell(to, method, args)) return undefined
     const mayBlock = onFull === 'block' && to.address.thread !== this.#thread && to.waiting === undefined
-    if (!mayBlock) throw mailboxFull(method, "await ready() of its ref, or tell it with onFull: 'wait'")
+    if (!mayBlock) throw mailboxFull(method, "await ref.ready(), or use tell.with({ onFull: 'wait' })")
     do this.#outbox.blockUntilRoom(to.address)
     while (!this.#send(to, method, args))
     return undefined
@@ -80,7 +79,7 @@ export class PostOffice implements Post {
       const ask = this.#asks.add(to.address, method, new PromiseAsker(resolve, reject), nowMs, timeout, signal)
       try {
         if (to.waiting !== undefined || !this.#sendAsk(to, method, args, ask, trace))
-          this.#asks.reject(ask, mailboxFull(method, 'await ready() of its ref, and ask again'))
+          this.#asks.reject(ask, mailboxFull(method, 'await ref.ready(), and ask again'))
         else this.#kernel.wantRunAt(nowMs + timeout)
       } catch (error) {
         this.#asks.reject(ask, error)
@@ -89,24 +88,24 @@ export class PostOffice implements Post {
   }
 
   /**
-   * An ask without a promise and without a deadline, of arguments that are never modified: an actor of this thread gets the arguments
-   * themselves, which count as `bytes`. Returns the number of the ask, or 0 where the mailbox is full.
+   * An ask without a promise or deadline. The arguments must never be modified: a local actor gets them uncopied, and they count as
+   * `bytes`. Returns the ask's number, or 0 if the mailbox is full.
    */
   request(to: Ref, method: string, args: unknown[], bytes: number, asker: Asker): number {
     const ask = this.#asks.add(to.address, method, asker, 0, Number.POSITIVE_INFINITY)
-    let isTaken = false
+    let isAccepted = false
     try {
-      isTaken =
+      isAccepted =
         to.address.thread === this.#thread
           ? this.#put(to.cell as Cell | null, method, args, bytes, this.#thread, ask, undefined)
           : this.#sendAsk(to, method, args, ask, undefined)
     } finally {
-      if (!isTaken) this.#asks.drop(ask)
+      if (!isAccepted) this.#asks.drop(ask)
     }
-    return isTaken ? ask : 0
+    return isAccepted ? ask : 0
   }
 
-  /** The same from a parent to its child, which so needs no ref. */
+  /** Like `request`, from a parent to its child, without creating a ref for the child. */
   requestOfChild(
     child: Cell,
     method: string,
@@ -121,11 +120,11 @@ export class PostOffice implements Post {
   }
 
   ready(to: Ref): Promise<void> {
-    // What waits for room goes first: until it has gone, nothing else is taken, whatever room there is.
+    // Messages that wait for room go first. Until they are sent, no other message is accepted, even if there is room.
     return to.waiting === undefined ? this.#ready(to) : to.waiting.then(() => this.ready(to))
   }
 
-  /** Resolves when a message may be taken again, or the actor has ended. Keeps the process alive until then. */
+  /** Resolves when a message can be accepted again, or the actor has ended. Keeps the process alive until then. */
   #ready(to: Ref): Promise<void> {
     const { services } = this.#kernel
     return new Promise((resolve) => {
@@ -137,7 +136,7 @@ export class PostOffice implements Post {
     })
   }
 
-  /** The same, without keeping the process alive. `wake` is never called within the call. */
+  /** Like `#ready`, but does not keep the process alive. `wake` is never called synchronously. */
   whenReady(to: Ref, wake: () => void): void {
     if (to.address.thread !== this.#thread) return this.#outbox.whenRoom(to.address, wake)
     const cell = to.cell as Cell | null
@@ -146,9 +145,9 @@ export class PostOffice implements Post {
     cell.more.roomWaiters.push(wake)
   }
 
-  /** Forwards the current message to another actor, which answers its sender. False: that one's mailbox is full. */
+  /** Forwards the current message to another actor, which answers the original sender. Returns false if its mailbox is full. */
   forward(envelope: Envelope, to: Ref): boolean {
-    // What waits for room goes first.
+    // Messages that wait for room go first.
     if (to.waiting !== undefined) return false
     if (to.address.thread !== this.#thread) return this.pass(envelope, to)
     const { method, args, from, ask, trace } = envelope
@@ -156,8 +155,8 @@ export class PostOffice implements Post {
   }
 
   /**
-   * The same for a message that the sender does not keep: an actor of this thread gets the arguments themselves. With `onAnswered` the
-   * answer to an ask comes by way of this kernel, and that is called with it.
+   * Like `forward`, but a local actor gets the arguments uncopied, so the caller must not keep them. With `onAnswered`, the answer to an
+   * ask is relayed through this kernel, and the callback runs when it arrives.
    */
   pass(envelope: Envelope, to: Ref, onAnswered?: () => void): boolean {
     const { method, args, from, ask, trace } = envelope
@@ -179,23 +178,23 @@ export class PostOffice implements Post {
       },
     }
     this.#relays++
-    // It has no other deadline than the sender's own.
+    // Only the original sender's deadline applies.
     const relayed = this.#asks.add(to.address, method, relay, 0, Number.POSITIVE_INFINITY)
-    let isTaken = false
+    let isAccepted = false
     try {
-      isTaken = isHere
+      isAccepted = isHere
         ? this.#put(to.cell as Cell | null, method, args, envelope.bytes, this.#thread, relayed, trace)
         : this.#sendAsk(to, method, args, relayed, trace)
     } finally {
-      if (!isTaken) {
+      if (!isAccepted) {
         this.#asks.drop(relayed)
         this.#endRelay()
       }
     }
-    return isTaken
+    return isAccepted
   }
 
-  /** Calls `then` when no asker waits any more for an answer that comes by way of this thread. */
+  /** Calls `then` once no answer remains to be relayed through this thread. */
   whenRelayed(then: () => void): void {
     if (this.#relays === 0) then()
     else this.#onRelayed = then
@@ -216,7 +215,7 @@ export class PostOffice implements Post {
     return (to.cell as Cell | null)?.localBytes ?? 0
   }
 
-  /** A message has come from another thread. */
+  /** Delivers a message from another thread. */
   receive(received: Envelope, slot: number, life: number): void {
     const envelope = isMarkedAsTraced(received.method) ? takeTrace(received) : received
     const kernel = this.#kernel
@@ -231,17 +230,17 @@ export class PostOffice implements Post {
     this.#outbox.begun(from, receipt, bytes)
     if (cell !== undefined) return kernel.deadLetters.refuse(reason, envelope, cell)
     kernel.deadLetters.add(reason, method)
-    // The kernel that asked knows better whether the actor is only being restarted: see `absentError`.
+    // The asking kernel may know that the actor is only restarting; see `absentError`.
     if (ask !== 0) kernel.sendControl(from, control(REFUSAL, ask, undefined))
-    this.#tellGone(from, slot, life)
+    this.#notifyGone(from, slot, life)
   }
 
-  /** A thread that takes its number knows nothing of what was told. */
+  /** A thread that reuses the number must be notified again. */
   onThreadEnded(): void {
-    this.#toldGone.clear()
+    this.#notifiedGone.clear()
   }
 
-  /** The actor begins with a message: its sender has room for as many bytes more. */
+  /** Marks a message as begun, which returns its bytes to the sender's mailbox allowance. */
   begin(cell: Cell, envelope: Envelope): void {
     const { receipt, bytes } = envelope
     if (receipt >= 0) this.#outbox.begun(envelope.from, receipt, bytes)
@@ -274,12 +273,12 @@ export class PostOffice implements Post {
     else this.#outbox.control(from, control(REFUSAL, ask, errorToSend(error)))
   }
 
-  /** Once is enough for each thread and actor; what is forgotten of that is said again. */
-  #tellGone(thread: number, slot: number, life: number): void {
+  /** Notifies each thread once per actor. A repeat after the set is cleared is harmless. */
+  #notifyGone(thread: number, slot: number, life: number): void {
     const key = addressKey(thread, slot, life)
-    if (this.#toldGone.has(key)) return
-    if (this.#toldGone.size >= TOLD_GONE_MAX) this.#toldGone.clear()
-    this.#toldGone.add(key)
+    if (this.#notifiedGone.has(key)) return
+    if (this.#notifiedGone.size >= NOTIFIED_GONE_MAX) this.#notifiedGone.clear()
+    this.#notifiedGone.add(key)
     this.#kernel.sendControl(thread, control(ACTOR_GONE, slot, life))
   }
 
@@ -295,7 +294,7 @@ export class PostOffice implements Post {
     return this.#put(cell, method, taken, bytes, from, ask, trace)
   }
 
-  /** The actor's own from now on. */
+  /** Queues a message for a local actor, which takes ownership of the arguments. */
   #put(
     cell: Cell | null,
     method: string,
@@ -320,7 +319,7 @@ export class PostOffice implements Post {
     return true
   }
 
-  /** A message has come; one that waits for something else is scheduled when that comes. */
+  /** Schedules an actor for a new message. A busy or suspended actor is scheduled when that state ends. */
   #wakeFor(cell: Cell): void {
     if (!cell.isQueued && !cell.isBusy && cell.state !== SUSPENDED) this.#kernel.schedule(cell)
   }
@@ -333,7 +332,7 @@ export class PostOffice implements Post {
   }
 
   #sendOut(to: Address, method: string, args: unknown[], ask: number, trace: Trace): boolean {
-    // A dead letter is counted under its own name.
+    // A dead letter must be counted under its unmarked method name.
     if (trace === undefined || this.#outbox.isGone(to.thread)) return this.#outbox.tell(to, method, args, ask)
     return this.#outbox.tell(to, markAsTraced(method), [...args, trace], ask)
   }
@@ -350,7 +349,7 @@ export class PostOffice implements Post {
 
   async #tellWaiting(to: Ref, method: string, args: unknown[]): Promise<void> {
     if (this.tell(to, method, args)) return
-    // Arguments are as they were at the call, and messages that wait keep their order.
+    // Copy the arguments now, because the caller may modify them. Waiting messages keep their order.
     const { args: kept } = this.#outbox.copy(args)
     const earlier = to.waiting ?? Promise.resolve()
     const waiting = earlier.then(async () => {
@@ -365,14 +364,14 @@ export class PostOffice implements Post {
   }
 }
 
-/** The message as it was before `#sendOut` added its trace. */
+/** Reverses the trace marking of `#sendOut`. */
 function takeTrace({ method, args, from, ask, receipt, bytes }: Envelope): Envelope {
   const envelope = new Envelope(withoutMark(method), args.slice(0, -1), from, ask, receipt, bytes)
   envelope.trace = args.at(-1) as TraceHeaders
   return envelope
 }
 
-/** Whether it cannot change, so that it need not be copied. */
+/** Whether the value is immutable, and so needs no copy. */
 function isValue(value: unknown): boolean {
   return bytesUnlessCopied([value], isActorRef) >= 0
 }

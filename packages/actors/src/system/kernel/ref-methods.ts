@@ -3,9 +3,9 @@
 type Method = (...args: unknown[]) => unknown
 
 /**
- * The first use of a name goes through a proxy, which creates an accessor for that name. The first use of the name on one
- * object goes through the accessor, which creates a method there. Later calls find the method. It needs no `this`.
- * Objects that are created for one call are faster without `keepsMethods`.
+ * The first use of a name goes through a proxy, which defines an accessor for it. The first use on each object goes through that accessor,
+ * which defines a bound method on the object. Later calls find the method directly. Objects created for a single call are faster without
+ * `keepsMethods`.
  */
 export function defineFace<Target, Options>(
   makeMethod: (target: Target, options: Options, method: string) => Method,
@@ -14,7 +14,7 @@ export function defineFace<Target, Options>(
 ): (target: Target, options: Options) => object {
   const accessors: object = Object.create(new Proxy(Object.create(null), { get: addAccessor }))
 
-  class Face {
+  class MethodProxy {
     readonly #target: Target
     readonly #options: Options
 
@@ -27,25 +27,25 @@ export function defineFace<Target, Options>(
       return makeOther(this.#target, options)
     }
 
-    static method(face: Face, name: string): Method {
-      const method = makeMethod(face.#target, face.#options, name)
-      if (keepsMethods) Object.defineProperty(face, name, { value: method })
+    static method(methods: MethodProxy, name: string): Method {
+      const method = makeMethod(methods.#target, methods.#options, name)
+      if (keepsMethods) Object.defineProperty(methods, name, { value: method })
       return method
     }
   }
 
   function addAccessor(_nothing: object, name: string | symbol, receiver: object): unknown {
-    // A `then` would make a promise's resolution send it as a message.
+    // With a `then` method, resolving a promise with this object would send a `then` message.
     if (typeof name !== 'string' || name === 'then') return undefined
     Object.defineProperty(accessors, name, {
-      get(this: Face) {
-        return Face.method(this, name)
+      get(this: MethodProxy) {
+        return MethodProxy.method(this, name)
       },
     })
-    return receiver instanceof Face ? Face.method(receiver, name) : undefined
+    return receiver instanceof MethodProxy ? MethodProxy.method(receiver, name) : undefined
   }
 
-  Object.setPrototypeOf(Face.prototype, accessors)
-  Reflect.deleteProperty(Face.prototype, 'constructor')
-  return (target, options) => new Face(target, options)
+  Object.setPrototypeOf(MethodProxy.prototype, accessors)
+  Reflect.deleteProperty(MethodProxy.prototype, 'constructor')
+  return (target, options) => new MethodProxy(target, options)
 }

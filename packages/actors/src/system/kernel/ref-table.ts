@@ -1,7 +1,7 @@
 import { type Address, addressKey } from './address.js'
 import { type Post, Ref } from './ref.js'
 
-/** The refs of actors that do not live in this thread, one each, for as long as they are referenced. */
+/** Interns refs to actors that do not run in this thread. Refs are held weakly. */
 export class RefTable {
   readonly #post: Post
   readonly #refs = new Map<string, WeakRef<Ref>>()

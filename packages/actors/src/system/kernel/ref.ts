@@ -4,15 +4,15 @@ import { isSameAddress } from './address.js'
 import { checkChoice, checkDelay, checkNames, checkSignal } from './checks.js'
 import { defineFace } from './ref-methods.js'
 
-/** The names of a protocol that are messages: its methods. `with` and `then` cannot be sent by `tell` and `ask`. */
+/** The names of a protocol's methods, except `with` and `then`, which `tell` and `ask` cannot send. */
 export type MessageName<P> = {
-  // biome-ignore lint/suspicious/noExplicitAny: any method is one
+  // biome-ignore lint/suspicious/noExplicitAny: must match every method
   [Name in keyof P]: P[Name] extends (...args: any[]) => unknown ? Name : never
 }[Exclude<keyof P, 'with' | 'then'>]
 
-// biome-ignore lint/suspicious/noExplicitAny: any method is one
+// biome-ignore lint/suspicious/noExplicitAny: must match every method
 type Arguments<Method> = Method extends (...args: infer Args extends any[]) => unknown ? Args : never
-// biome-ignore lint/suspicious/noExplicitAny: any method is one
+// biome-ignore lint/suspicious/noExplicitAny: must match every method
 type Answer<Method> = Method extends (...args: any[]) => infer Result ? Awaited<Result> : never
 
 interface OnFull<How> {
@@ -80,7 +80,7 @@ export interface ActorRef<P> {
   readonly address: Address
 }
 
-/** What a ref asks of the kernel of its thread. */
+/** The kernel methods that a ref calls. */
 export interface Post {
   tell(to: Ref, method: string, args: unknown[]): boolean
   tellWith(to: Ref, method: string, args: unknown[], options: TellOptions): Promise<void> | undefined
@@ -129,7 +129,7 @@ function checkAskOptions(options: unknown): AskOptions {
   return { timeout, signal }
 }
 
-/** The one class behind `ActorRef`. Made by the kernel, one for each actor that its thread knows. */
+/** The only implementation of `ActorRef`. The kernel creates one for each actor that its thread knows. */
 export class Ref implements ActorRef<object> {
   readonly address: Address
   readonly #post: Post
@@ -144,12 +144,11 @@ export class Ref implements ActorRef<object> {
     this.#cell = cell
   }
 
-  /** The kernel of this thread. */
   get post(): Post {
     return this.#post
   }
 
-  /** The actor, while it lives in this thread; the kernel's own. */
+  /** The actor's cell, while it runs in this thread. For the kernel's use only. */
   get cell(): object | null {
     return this.#cell
   }
@@ -158,7 +157,7 @@ export class Ref implements ActorRef<object> {
     this.#cell = cell
   }
 
-  /** The last message that waits for room with `onFull: 'wait'`; later ones stay behind it. */
+  /** The last message that is waiting for room with `onFull: 'wait'`. Later messages queue after it. */
   get waiting(): Promise<void> | undefined {
     return this.#waiting
   }

@@ -7,14 +7,14 @@ import type { KernelParts } from './parts.js'
 import type { Ref } from './ref.js'
 
 /** The thread whose kernel holds the names. */
-const HOLDER = 0
+const REGISTRY_THREAD = 0
 
 interface Subscriber {
   readonly thread: number
   readonly subscription: number
 }
 
-/** Actors by name. Thread 0 holds the names; the kernels of the others ask it. */
+/** Actors by name. Thread 0 holds the names, and other kernels query it. */
 export class NameRegistry {
   readonly #kernel: KernelParts
   readonly #requests: OpenRequests<unknown>
@@ -31,12 +31,12 @@ export class NameRegistry {
     this.#subscriptionLast = kernel.firstNumber()
   }
 
-  /** Names, subscriptions, and requests that are not answered. */
+  /** The total of names, subscriptions and unanswered requests. */
   get count(): number {
     return this.#names.size + this.#subscriptions.size + this.#subscribers.size + this.#requests.count
   }
 
-  /** Thread 0 only. Throws `INVALID_ARGUMENT` where an actor has the name. */
+  /** Thread 0 only. Throws `INVALID_ARGUMENT` if the name is taken. */
   checkFree(name: string): void {
     if (this.#names.has(name)) throw nameTaken(name)
   }
@@ -57,10 +57,10 @@ export class NameRegistry {
     checkFunction('subscribe', 'onChange', onChange)
     const subscription = ++this.#subscriptionLast
     this.#subscriptions.set(subscription, onChange)
-    this.#kernel.sendControl(HOLDER, control(SUBSCRIBE, subscription, name))
+    this.#kernel.sendControl(REGISTRY_THREAD, control(SUBSCRIBE, subscription, name))
     return () => {
       if (!this.#subscriptions.delete(subscription)) return
-      this.#kernel.sendControl(HOLDER, control(UNSUBSCRIBE, subscription))
+      this.#kernel.sendControl(REGISTRY_THREAD, control(UNSUBSCRIBE, subscription))
     }
   }
 
@@ -83,7 +83,7 @@ export class NameRegistry {
   onAnswer(kind: number, members: readonly unknown[]): void {
     if (kind === NAME_CHANGED) {
       const address = members[1] as Address | undefined
-      this.#tellSubscriber(members[0] as number, address == null ? undefined : this.#kernel.refTo(address))
+      this.#callSubscriber(members[0] as number, address == null ? undefined : this.#kernel.refTo(address))
       return
     }
     const request = members[0] as number
@@ -91,8 +91,8 @@ export class NameRegistry {
     else this.#requests.resolve(request, members[1] ?? undefined)
   }
 
-  /** What it throws does not reach the code that changed the name: it is an unhandled rejection of the thread. */
-  #tellSubscriber(subscription: number, ref: Ref | undefined): void {
+  /** An error from the subscriber becomes an unhandled rejection, and does not reach the code that changed the name. */
+  #callSubscriber(subscription: number, ref: Ref | undefined): void {
     try {
       this.#subscriptions.get(subscription)?.(ref)
     } catch (error) {
@@ -110,24 +110,24 @@ export class NameRegistry {
     this.#namesOf.delete(key)
     for (const name of names) {
       this.#names.delete(name)
-      this.#tell(name, undefined)
+      this.#publish(name, undefined)
     }
   }
 
   #onRegister(from: number, request: number, sentName: string, address: Address): void {
     const name = ownWords(sentName)
-    const holder = this.#names.get(name)
-    if (holder !== undefined && !isSameAddress(holder, address)) {
+    const owner = this.#names.get(name)
+    if (owner !== undefined && !isSameAddress(owner, address)) {
       this.#kernel.sendControl(from, control(REGISTERED, request, errorToSend(nameTaken(name))))
       return
     }
     this.#names.set(name, address)
-    this.#tell(name, address)
+    this.#publish(name, address)
     const key = addressKey(address.thread, address.slot, address.life)
     const names = this.#namesOf.get(key)
     if (names === undefined) {
       this.#namesOf.set(key, new Set([name]))
-      // Its end, wherever it is decided, ends the name; a dead one has lost it at once.
+      // Release the name when the actor ends, or immediately if it already has.
       this.#kernel.watches.add(address, () => this.#onEnded(key))
     } else names.add(name)
     this.#kernel.sendControl(from, control(REGISTERED, request, undefined))
@@ -140,7 +140,7 @@ export class NameRegistry {
     this.#send(subscriber, this.#names.get(name))
   }
 
-  #tell(name: string, address: Address | undefined): void {
+  #publish(name: string, address: Address | undefined): void {
     for (const subscriber of this.#subscribers.get(name) ?? []) this.#send(subscriber, address)
   }
 
@@ -157,12 +157,14 @@ export class NameRegistry {
   }
 
   #request(kind: number, ...members: unknown[]): Promise<unknown> {
-    return this.#requests.ask((request) => this.#kernel.sendControl(HOLDER, control(kind, request, ...members)))
+    return this.#requests.ask((request) =>
+      this.#kernel.sendControl(REGISTRY_THREAD, control(kind, request, ...members)),
+    )
   }
 }
 
 function nameTaken(name: string): WalrusError {
-  return new WalrusError('INVALID_ARGUMENT', `an actor has the name '${name}' already; choose another one`, {
+  return new WalrusError('INVALID_ARGUMENT', `an actor already has the name '${name}'; choose another one`, {
     field: 'name',
   })
 }

@@ -1,4 +1,4 @@
-import { shown, WalrusError } from '@walrus-log/core'
+import { invalidOption } from '@walrus-log/core'
 import type { Cell, MessageRouter } from './cell.js'
 import { checkCount, checkNames } from './checks.js'
 import { IncarnationContext } from './context.js'
@@ -34,7 +34,7 @@ export interface RouterArgs<P extends object> {
 
 interface RouterPool {
   /** The URL of their module, or their definition. */
-  // biome-ignore lint/suspicious/noExplicitAny: whatever arguments they take are in the options
+  // biome-ignore lint/suspicious/noExplicitAny: their arguments are passed in the options
   of: string | ActorDefinition<any, any>
   /** The number of actors. */
   size: number
@@ -50,11 +50,7 @@ interface RouterPool {
 export function defineRouter<P extends object>(options: RouterOptions): ActorDefinition<P, RouterArgs<P>> {
   const { by } = options ?? {}
   if (by !== 'round-robin' && by !== 'least-loaded' && typeof by?.key !== 'function') {
-    throw new WalrusError(
-      'INVALID_ARGUMENT',
-      `a router's by: expected 'round-robin', 'least-loaded' or { key }, got ${shown(by)}`,
-      { field: 'by' },
-    )
+    throw invalidOption('by', "'round-robin', 'least-loaded' or { key }", by, 'defineRouter')
   }
   const setUp = (context: ActorContext<object, RouterArgs<P>>) => {
     const { spawn, watch, unstashAll, fail } = context
@@ -62,7 +58,7 @@ export function defineRouter<P extends object>(options: RouterOptions): ActorDef
     try {
       args = checkArgs(context.args)
     } catch (error) {
-      // No restart would mend what it was given.
+      // A restart would not fix invalid arguments.
       fail(error as Error, 'stop')
       return {}
     }
@@ -80,7 +76,7 @@ export function defineRouter<P extends object>(options: RouterOptions): ActorDef
           const all = Array.from({ length: pool.size }, () => (spawn as unknown as PoolSpawn)(pool.of, pool.options))
           for (const ref of await Promise.all(all)) add(ref)
         } catch (error) {
-          // As a spawn whose actor cannot start is over: else who asks would wait for restart after restart.
+          // Fail for good, as a plain spawn does. Otherwise askers would wait through one restart after another.
           fail(error as Error, 'stop')
         }
       },
@@ -107,89 +103,89 @@ function checkArgs<P extends object>(
 
 type PoolSpawn = (of: unknown, options: SpawnOptions<unknown> | undefined) => Promise<ActorRef<object>>
 
-/** About the bytes of a small message. */
+/** The approximate size of a small message. */
 const MESSAGE_BYTES = 64
 
-/** A place for a routee, which stays empty after its end, so that the keys of the others stay with them. */
-interface Place {
+/** A routee's slot. It stays empty after the routee ends, so that other routees keep their keys. */
+interface RouteeSlot {
   ref: Ref | undefined
-  /** Its thread has ended, and it is not known to be there again, nor to have ended too. */
+  /** The routee's thread has ended, and it is not yet known whether the routee will restart. */
   isAway: boolean
-  /** Asks by way of this router that are not answered. */
+  /** Unanswered asks sent through this router. */
   asks: number
-  /** It is known to be full, and says when it is not. */
+  /** The routee is full, and a `whenReady` callback is registered. */
   isAwaited: boolean
 }
 
-/** Messages for a routee that is away are kept in the router's stash, so that those of others go past them. */
+/** Messages for an unavailable routee are kept in the router's stash, so that they do not block messages for other routees. */
 export class Router implements MessageRouter {
   readonly #kernel: KernelParts
   readonly #by: RouterOptions['by']
-  /** Puts what was kept back before all that waits. */
-  readonly #lookAgain: () => void
-  readonly #places: Place[] = []
+  /** Puts the stashed messages back at the front of the mailbox. */
+  readonly #unstashAll: () => void
+  readonly #slots: RouteeSlot[] = []
   #next = 0
-  /** While all are full: gives the router its next turn. */
+  /** Set while all candidates are full. Schedules the router's next turn. */
   #wake: (() => void) | undefined
 
-  constructor(kernel: KernelParts, by: RouterOptions['by'], lookAgain: () => void) {
+  constructor(kernel: KernelParts, by: RouterOptions['by'], unstashAll: () => void) {
     this.#kernel = kernel
     this.#by = by
-    this.#lookAgain = lookAgain
+    this.#unstashAll = unstashAll
   }
 
   add(ref: Ref): void {
-    const empty = this.#places.find((place) => place.ref === undefined)
-    if (empty === undefined) this.#places.push({ ref, isAway: false, asks: 0, isAwaited: false })
+    const empty = this.#slots.find((slot) => slot.ref === undefined)
+    if (empty === undefined) this.#slots.push({ ref, isAway: false, asks: 0, isAwaited: false })
     else Object.assign(empty, { ref, isAway: false, isAwaited: false })
   }
 
   remove(ref: Ref): void {
-    for (const place of this.#places) if (place.ref?.equals(ref)) place.ref = undefined
-    this.#lookAgain()
+    for (const slot of this.#slots) if (slot.ref?.equals(ref)) slot.ref = undefined
+    this.#unstashAll()
   }
 
   onThere(ref: ActorRef<object>): void {
-    for (const place of this.#places) if (place.ref?.equals(ref)) place.isAway = false
-    this.#lookAgain()
+    for (const slot of this.#slots) if (slot.ref?.equals(ref)) slot.isAway = false
+    this.#unstashAll()
     this.#wake?.()
   }
 
   onThreadEnded(thread: number): void {
-    for (const place of this.#places) if (place.ref?.address.thread === thread) place.isAway = true
+    for (const slot of this.#slots) if (slot.ref?.address.thread === thread) slot.isAway = true
   }
 
   route(cell: Cell, envelope: Envelope): boolean {
     const first = this.#choose(envelope)
     if (first === -1) {
       cell.take()
-      this.#kernel.deadLetters.bury('no-routee', envelope, cell)
+      this.#kernel.deadLetters.discard('no-routee', envelope, cell)
       return true
     }
-    if (this.#isAway(this.#places[first])) {
+    if (this.#isAway(this.#slots[first])) {
       cell.take()
       cell.more.stash ??= []
-      // Not begun with: its sender's room for more shrinks by what is kept.
+      // The message is not marked as begun, so it still counts against its sender's mailbox allowance.
       cell.more.stash.push(envelope)
       return true
     }
-    // Any other one will do, but for a key.
-    const tries = typeof this.#by === 'object' ? 1 : this.#places.length
-    for (let at = first, left = tries; left > 0; left--, at = (at + 1) % this.#places.length) {
-      const place = this.#places[at]
-      if (place.ref === undefined || this.#isAway(place) || !this.#send(place, envelope)) continue
+    // Unless routing is by key, any other routee will do.
+    const tries = typeof this.#by === 'object' ? 1 : this.#slots.length
+    for (let at = first, left = tries; left > 0; left--, at = (at + 1) % this.#slots.length) {
+      const slot = this.#slots[at]
+      if (slot.ref === undefined || this.#isAway(slot) || !this.#send(slot, envelope)) continue
       this.#next = at + 1
       cell.take()
       cell.handled++
       this.#kernel.post.begin(cell, envelope)
       return true
     }
-    this.#waitForRoom(cell, typeof this.#by === 'object' ? [this.#places[first]] : this.#places)
+    this.#waitForRoom(cell, typeof this.#by === 'object' ? [this.#slots[first]] : this.#slots)
     return false
   }
 
-  /** The first of them that takes messages again gives the router its next turn: another one may never do. */
-  #waitForRoom(cell: Cell, places: readonly Place[]): void {
+  /** Wakes the router as soon as any of the routees has room, since some may never have any. */
+  #waitForRoom(cell: Cell, slots: readonly RouteeSlot[]): void {
     const { generation } = cell
     cell.isBusy = true
     this.#kernel.services.keepAlive(true)
@@ -200,27 +196,27 @@ export class Router implements MessageRouter {
       cell.isBusy = false
       this.#kernel.schedule(cell)
     }
-    for (const place of places) {
-      const { ref } = place
-      if (ref === undefined || place.isAwaited || this.#isAway(place)) continue
-      place.isAwaited = true
+    for (const slot of slots) {
+      const { ref } = slot
+      if (ref === undefined || slot.isAwaited || this.#isAway(slot)) continue
+      slot.isAwaited = true
       this.#kernel.post.whenReady(ref, () => {
-        if (place.ref === ref) place.isAwaited = false
+        if (slot.ref === ref) slot.isAwaited = false
         this.#wake?.()
       })
     }
   }
 
-  #send(place: Place, envelope: Envelope): boolean {
-    if (this.#by !== 'least-loaded' || envelope.ask === 0) return this.#kernel.post.pass(envelope, place.ref!)
-    const isTaken = this.#kernel.post.pass(envelope, place.ref!, () => place.asks--)
-    if (isTaken) place.asks++
+  #send(slot: RouteeSlot, envelope: Envelope): boolean {
+    if (this.#by !== 'least-loaded' || envelope.ask === 0) return this.#kernel.post.pass(envelope, slot.ref!)
+    const isTaken = this.#kernel.post.pass(envelope, slot.ref!, () => slot.asks--)
+    if (isTaken) slot.asks++
     return isTaken
   }
 
-  /** Index of the place; -1 where there is no routee. */
+  /** Returns a slot's index, or -1 if there is no routee. */
   #choose(envelope: Envelope): number {
-    const count = this.#places.length
+    const count = this.#slots.length
     if (count === 0) return -1
     if (typeof this.#by === 'object') return this.#livingFrom(this.#slotOfKey(envelope))
     if (this.#by === 'round-robin') return this.#usableFrom(this.#next % count)
@@ -228,9 +224,9 @@ export class Router implements MessageRouter {
     let bestLoad = Number.POSITIVE_INFINITY
     for (let step = 0; step < count; step++) {
       const at = (this.#next + step) % count
-      const place = this.#places[at]
-      if (place.ref === undefined || this.#isAway(place)) continue
-      const load = place.asks + this.#kernel.post.bytesWaiting(place.ref) / MESSAGE_BYTES
+      const slot = this.#slots[at]
+      if (slot.ref === undefined || this.#isAway(slot)) continue
+      const load = slot.asks + this.#kernel.post.bytesWaiting(slot.ref) / MESSAGE_BYTES
       if (load >= bestLoad) continue
       best = at
       bestLoad = load
@@ -240,37 +236,37 @@ export class Router implements MessageRouter {
 
   #slotOfKey(envelope: Envelope): number {
     const { key } = this.#by as { key(method: string, args: readonly unknown[]): string | number }
-    return hash(String(key(envelope.method, envelope.args))) % this.#places.length
+    return hash(String(key(envelope.method, envelope.args))) % this.#slots.length
   }
 
-  /** The first one from there that has not ended. */
+  /** The first routee from `start` on that has not ended. */
   #livingFrom(start: number): number {
-    const count = this.#places.length
+    const count = this.#slots.length
     for (let step = 0; step < count; step++) {
       const at = (start + step) % count
-      if (this.#places[at].ref !== undefined) return at
+      if (this.#slots[at].ref !== undefined) return at
     }
     return -1
   }
 
-  /** The first one from there that takes messages, if there is such a one. */
+  /** The first available routee from `start` on, or else the first that has not ended. */
   #usableFrom(start: number): number {
-    const count = this.#places.length
+    const count = this.#slots.length
     for (let step = 0; step < count; step++) {
       const at = (start + step) % count
-      if (this.#places[at].ref !== undefined && !this.#isAway(this.#places[at])) return at
+      if (this.#slots[at].ref !== undefined && !this.#isAway(this.#slots[at])) return at
     }
     return this.#livingFrom(start)
   }
 
-  /** What is seen before it is told stays so until the actor is told to be there again. */
-  #isAway(place: Place): boolean {
-    if (!place.isAway && this.#kernel.post.isGone(place.ref!)) place.isAway = true
-    return place.isAway
+  /** The router may notice a thread's end before it is notified. The flag then stays set until `onAvailable`. */
+  #isAway(slot: RouteeSlot): boolean {
+    if (!slot.isAway && this.#kernel.post.isGone(slot.ref!)) slot.isAway = true
+    return slot.isAway
   }
 }
 
-/** FNV-1a, of UTF-16 units. */
+/** FNV-1a over UTF-16 code units. */
 function hash(text: string): number {
   let value = 0x811c_9dc5
   for (let index = 0; index < text.length; index++) {

@@ -64,7 +64,7 @@ const STATES: Readonly<Record<number, ActorSnapshot['state']>> = {
   [CLOSING]: 'stopping',
 }
 
-/** At most `actorsMax` actors are listed; those of other threads' parents come with their whole trees. */
+/** Lists at most `actorsMax` actors, including the subtrees of actors whose parents are in other threads. */
 export function snapshotOf(kernel: KernelParts, actorsMax = Number.POSITIVE_INFINITY): KernelSnapshot {
   const actors: ActorSnapshot[] = []
   const list = (cell: Cell) => {
@@ -87,7 +87,7 @@ export function snapshotOf(kernel: KernelParts, actorsMax = Number.POSITIVE_INFI
   }
 }
 
-/** Its thread has ended, and no other one can speak for it yet. */
+/** The child's thread has ended, and no replacement can report it yet. */
 function isReturning({ isLost, isArriving, address }: RemoteChild): boolean {
   return isLost || (isArriving && address !== undefined)
 }

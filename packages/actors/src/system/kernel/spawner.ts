@@ -9,12 +9,12 @@ import { type FilledOptions, fillOptions, OPTIONS_OF_DEFINITIONS, OPTIONS_OF_MOD
 import type { KernelParts } from './parts.js'
 import type { Ref } from './ref.js'
 
-/** Makes actors: here, or by way of the kernel of another thread. */
+/** Creates actors, in this thread or through another thread's kernel. */
 export class Spawner {
   readonly #kernel: KernelParts
   readonly #requests = new Map<number, { child: RemoteChild; settle: Settle }>()
   readonly #requestsToZero: OpenRequests<Ref>
-  /** How many threads of each number have ended. */
+  /** For each thread number, how many threads with that number have ended. */
   readonly #threadsEnded = new Map<number, number>()
   #request: number
 
@@ -24,7 +24,7 @@ export class Spawner {
     this.#requestsToZero = new OpenRequests(kernel.firstNumber())
   }
 
-  /** In this thread, at once: the actor is set up in its first turn. */
+  /** Spawns synchronously in this thread. The actor is set up in its first turn. */
   spawnHere(parent: Cell, definition: AnyDefinition, options: SpawnOptions<unknown> | undefined): Cell {
     if (!isActorDefinition(definition)) {
       throw new WalrusError(
@@ -35,27 +35,35 @@ export class Spawner {
     }
     const filled = options === undefined ? OPTIONS_OF_DEFINITIONS : fillOptions(options, OPTIONS_OF_DEFINITIONS)
     if (filled.placement === 'pinned') {
-      throw new WalrusError('INVALID_ARGUMENT', `a definition cannot go to another thread; spawn its module's URL`, {
-        field: 'placement',
-      })
+      throw new WalrusError(
+        'INVALID_ARGUMENT',
+        `a definition cannot be spawned in another thread; spawn its module's URL`,
+        {
+          field: 'placement',
+        },
+      )
     }
     if (filled.bulkhead !== undefined) {
-      throw new WalrusError('INVALID_ARGUMENT', `a definition stays in its thread; spawn its module's URL`, {
-        field: 'bulkhead',
-      })
+      throw new WalrusError(
+        'INVALID_ARGUMENT',
+        `a definition cannot be spawned in a bulkhead; spawn its module's URL`,
+        {
+          field: 'bulkhead',
+        },
+      )
     }
     checkParent(parent)
     if (options?.name !== undefined) takeName(parent, options.name)
     return this.#make(parent, definition, options?.name, options?.args, filled)
   }
 
-  /** The same for a parent that knows its children by keys, which are any text, and has checked the rest once for all of them. */
+  /** Like `spawnHere`, for a parent that names its children by arbitrary string keys and has already validated the other arguments. */
   spawnKeyed(parent: Cell, definition: AnyDefinition, key: string, args: unknown, options: FilledOptions): Cell {
     checkParent(parent)
     return this.#make(parent, definition, key, args, options)
   }
 
-  /** By the URL of a module, wherever its options place it. Resolves when it has started. */
+  /** Spawns from a module's URL, in the thread that the options select. Resolves when the actor has started. */
   async spawn(parent: Cell, url: string, options: SpawnOptions<unknown>): Promise<Ref> {
     const filled = fillOptions(options, OPTIONS_OF_MODULES)
     const { name } = options
@@ -71,9 +79,9 @@ export class Spawner {
     }
   }
 
-  /** For the whole system, in thread 0: one with a name is found by it. */
+  /** Spawns a top-level actor and registers its name, if it has one. Thread 0 only. */
   async spawnNamed(url: string, options: SpawnOptions<unknown>): Promise<Ref> {
-    // What it did by that name, as with a journal, would be the other one's.
+    // Check first, or the new actor could use resources under that name, such as the other actor's journal.
     if (options.name !== undefined) this.#kernel.registry.checkFree(options.name)
     const ref = await this.spawn(this.#kernel.root, url, options)
     if (options.name === undefined) return ref
@@ -103,7 +111,7 @@ export class Spawner {
     else this.#requestsToZero.resolve(request, this.#kernel.refTo(address!))
   }
 
-  /** Another thread in the place of one that has ended, and in it the child at the address it had. */
+  /** Replaces the child's ended thread, and spawns the child there at its old address. */
   respawn(child: RemoteChild): void {
     if (child.isArriving) return
     child.isArriving = true
@@ -112,7 +120,7 @@ export class Spawner {
       child.isArriving = false
       if (!child.parent.isParentOf(child)) return
       if (error === undefined) {
-        this.#kernel.watches.tellReturn(child)
+        this.#kernel.watches.notifyRestarted(child)
         return
       }
       child.isLost = true
@@ -141,13 +149,13 @@ export class Spawner {
     }
   }
 
-  /** Another kernel wants an actor here; `at` that address, which it had in an earlier thread. */
+  /** Handles another kernel's spawn request. For a respawn, `at` is the actor's address in the earlier thread. */
   onSpawn(from: number, request: number, parent: Address, url: string, spec: SpawnSpec, at: Address | undefined): void {
     const endedBefore = this.#endedBefore(from)
     const refuse = (error: unknown) => {
       this.#kernel.sendControl(from, control(SPAWN_FAILED, request, errorToSend(toError(error)), false))
       if (ownWords(spec.options.placement) !== 'pinned') return
-      // Nothing else would end the thread; but where the actor was there before, its parent may try again.
+      // Release the thread, since nothing else will. After a failed respawn, keep it for the parent's retry.
       const mayReturn = at !== undefined && this.#endedBefore(from) === endedBefore
       this.#kernel.leaveThread(mayReturn ? from : undefined)
     }
@@ -174,7 +182,7 @@ export class Spawner {
     }
     if (child.isUnwanted || !child.parent.isParentOf(child)) {
       kernel.sendControl(from, control(KILL_ACTOR, slot, life, undefined))
-      // It lives until it is killed: one that is there again is a child like before, whose end is still to be told.
+      // It runs until the kill arrives. A respawned actor remains a child, and its end will be reported as usual.
       pending.settle(isRespawned ? undefined : stoppedError('spawn'))
       return
     }
@@ -223,14 +231,14 @@ export class Spawner {
       }
       await new Promise<void>((resolve, reject) => {
         this.#send(child, (error) => {
-          // One that has never come is no child any more in a moment. Until then, there is no actor to be told to stop.
+          // A child that never arrived is about to be removed. Until then it counts as arriving, so no stop is sent to it.
           child.isArriving = child.address === undefined
           if (error === undefined) resolve()
           else reject(error)
         })
       })
     } catch (error) {
-      // One that is there, and not wanted, stays a child until it has ended.
+      // An unwanted child that has arrived remains a child until it ends.
       if (child.address === undefined && parent.children.delete(child)) {
         freeName(parent, child.name)
         kernel.lifecycle.onChildEnded(parent)
@@ -259,7 +267,7 @@ export class Spawner {
     }
   }
 
-  /** Its thread has no owner where it was never there; else its parent decides whether it is tried again, in the same place. */
+  /** After a failed first spawn, releases the pinned thread. After a failed respawn, keeps it in case the parent retries. */
   #notArrived({ address, options, thread }: RemoteChild, settle: Settle, error: Error): void {
     if (address === undefined && options.placement === 'pinned') {
       this.#kernel.services.releaseThread(thread!, false)
@@ -320,7 +328,7 @@ export class Spawner {
   }
 }
 
-/** `isEnded`: it did not start because its end was requested. */
+/** `isEnded` means that the actor did not start because it was asked to end. */
 type Settle = (error: Error | undefined, isEnded?: boolean) => void
 
 export interface SpawnSpec {
@@ -347,7 +355,7 @@ function takeName(parent: Cell, name: string): void {
   if (more.names.has(name)) {
     throw new WalrusError(
       'INVALID_ARGUMENT',
-      `there is a child '${name}' already; choose another name, or stop it first`,
+      `a child named '${name}' already exists; choose another name, or stop it first`,
       {
         field: 'name',
       },

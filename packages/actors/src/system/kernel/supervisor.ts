@@ -7,17 +7,17 @@ import type { End } from './definition.js'
 import { errorToSend } from './errors.js'
 import type { KernelParts } from './parts.js'
 
-/** Carries out, for the parents of this thread, what the rules of supervision.ts say of their children. */
+/** Applies the rules of supervision.ts to the children of this thread's actors. */
 export class Supervisor {
   readonly #kernel: KernelParts
-  /** Children whose failure was escalated, and that have no state to go on with: what they failed by. */
+  /** The errors of children that escalated a failure and have no state to resume with. */
   readonly #stateless = new WeakMap<Child, Error>()
 
   constructor(kernel: KernelParts) {
     this.#kernel = kernel
   }
 
-  /** A child is suspended, or its thread has ended, and it waits for what becomes of it. */
+  /** Decides what happens to a child that is suspended or has lost its thread. */
   onFailed(parent: Cell, child: Child, error: Error, hasState: boolean): void {
     if (!parent.isParentOf(child) || child.isRestartDue) return
     if (parent.state >= GIVING_UP) {
@@ -46,11 +46,11 @@ export class Supervisor {
         this.#escalate(parent, child, error)
         break
       case 'stop':
-        for (const each of this.#sharing(parent, child)) this.end(each, error)
+        for (const each of this.#affected(parent, child)) this.end(each, error)
         break
       case 'restart':
         child.history = verdict.history
-        this.#restartLater(this.#sharing(parent, child), verdict.pauseMs, error)
+        this.#restartLater(this.#affected(parent, child), verdict.pauseMs, error)
     }
   }
 
@@ -61,7 +61,7 @@ export class Supervisor {
     else this.#send(child, RESUME_ACTOR)
   }
 
-  /** Those whose failure has made their parent fail resume with it, or restart if they cannot resume. */
+  /** When a parent resumes, the children that escalated to it resume too, or restart if they cannot. */
   resumeEscalated(parent: Cell): void {
     for (const child of [...(parent.children ?? [])]) {
       if (!child.isEscalated) continue
@@ -76,7 +76,7 @@ export class Supervisor {
     }
   }
 
-  /** Behind its mailbox; at once where it is suspended. */
+  /** Stops the child after its queued messages, or immediately if it is suspended. */
   stop(child: Child): void {
     if (child.isLocal) this.#kernel.lifecycle.stop(child)
     else if (child.isLost && !child.isArriving) this.forget(child, { reason: 'stopped' })
@@ -86,7 +86,7 @@ export class Supervisor {
     }
   }
 
-  /** Now; with an error, as one that failed. */
+  /** Kills the child. With an error, it ends as failed. */
   end(child: Child, error?: Error): void {
     if (child.isLocal) this.#kernel.lifecycle.kill(child, error)
     else if (child.isLost && !child.isArriving) {
@@ -97,19 +97,19 @@ export class Supervisor {
     }
   }
 
-  /** It was killed, and has not ended: it blocks its thread, which is ended, unless others may live in it. */
+  /** The child was killed but has not ended, so it is blocking its thread. Terminates the thread unless it is shared. */
   endBlocked(child: RemoteChild): void {
     child.isUnwanted = true
     if (!child.isLost) this.#kernel.services.releaseThread(child.thread!, true)
   }
 
-  /** Another caller has asked to stop or kill it. */
+  /** Handles a stop or kill that another caller requested. */
   endAsAsked(child: RemoteChild, isNow: boolean): void {
     if (isNow) this.end(child)
     else this.stop(child)
   }
 
-  /** A child in another thread has ended: its parent is told, and its watchers. */
+  /** Removes a remote child that has ended, and notifies its parent and watchers. */
   forget(child: RemoteChild, end: End): void {
     const kernel = this.#kernel
     const { address, parent } = child
@@ -120,12 +120,12 @@ export class Supervisor {
       kernel.watches.remember(address, end)
     }
     if (child.isLost) {
-      // Where it lived no kernel is left to tell it.
+      // The child's own kernel is gone and cannot report the end.
       kernel.reportEndOf(child, end)
       if (child.options.placement === 'pinned') kernel.services.releaseThread(child.thread!, false)
     }
     if (child.name !== undefined) parent.extras?.names?.delete(child.name)
-    kernel.watches.tellEnd(child.watchers, end)
+    kernel.watches.notifyEnd(child.watchers, end)
     kernel.lifecycle.onChildEnded(parent)
   }
 
@@ -141,7 +141,7 @@ export class Supervisor {
     this.onFailed(child.parent, child, end.error ?? new Error(`its thread has ended: ${end.reason}`), false)
   }
 
-  #sharing(parent: Cell, child: Child): Child[] {
+  #affected(parent: Cell, child: Child): Child[] {
     return sharingFate(parent.definition.children, parent.children!, child)
   }
 

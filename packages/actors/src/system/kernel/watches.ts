@@ -8,24 +8,23 @@ import type { KernelParts } from './parts.js'
 interface Watch {
   readonly target: Address
   readonly onEnd: (end: End) => void
-  /** The actor takes messages, also again after the end of its thread. */
-  readonly onThere: (() => void) | undefined
-  /** The thread whose kernel will tell of the end: the actor's own, or its parent's. Unknown until that has answered. */
+  /** Called when the actor accepts messages, and again after its thread has been replaced. */
+  readonly onAvailable: (() => void) | undefined
+  /** The thread whose kernel will report the end: the actor's or its parent's. Undefined until that kernel has answered. */
   holder: number | undefined
 }
 
 const RECENT_MAX = 1_024
 
 /**
- * Who is told of whose end. The kernel that decides about an actor's end keeps its watches. If the parent lives in
- * another thread, that is the parent's kernel. So a watch survives the death of the actor's thread when the actor
- * restarts in the next one.
+ * Notifies watchers when actors end. An actor's watches are held by the kernel that decides its end, which is the parent's kernel if the
+ * parent is in another thread. A watch therefore survives the death of the actor's thread if the actor restarts in a new one.
  */
 export class Watches {
   readonly #kernel: KernelParts
   readonly #watches = new Map<number, Watch>()
   #number: number
-  /** Ends that were no plain stop, the last ones, for later watchers. */
+  /** The most recent ends other than plain stops, for watchers that arrive late. */
   readonly #recent = new Map<string, End>()
 
   constructor(kernel: KernelParts) {
@@ -33,15 +32,15 @@ export class Watches {
     this.#number = kernel.firstNumber()
   }
 
-  /** Watches of this thread that have not ended. */
+  /** The number of this thread's active watches. */
   get count(): number {
     return this.#watches.size
   }
 
-  /** Calls back once, soon where the actor has ended already. Returns the number to end the watch by. */
-  add(target: Address, onEnd: (end: End) => void, onThere?: () => void): number {
+  /** Calls `onEnd` once, promptly if the actor has already ended. Returns the number to pass to `remove`. */
+  add(target: Address, onEnd: (end: End) => void, onAvailable?: () => void): number {
     const number = this.#number++
-    this.#watches.set(number, { target, onEnd, onThere, holder: undefined })
+    this.#watches.set(number, { target, onEnd, onAvailable, holder: undefined })
     this.#send(number, target)
     return number
   }
@@ -54,20 +53,20 @@ export class Watches {
     const { slot, life, thread, parentThread } = target
     const kernel = this.#kernel
     const watcher = { thread: kernel.thread, watch: number }
-    if (kernel.remoteChildren.has(addressKey(thread, slot, life))) this.letGoOfChild(thread, slot, life, watcher)
+    if (kernel.remoteChildren.has(addressKey(thread, slot, life))) this.releaseOfChild(thread, slot, life, watcher)
     else if (
       (holder !== undefined && holder !== thread) ||
       (thread !== kernel.thread && kernel.outbox.isGone(thread))
     ) {
-      this.#letGoAt(holder ?? parentThread, thread, slot, life, watcher)
+      this.#releaseAt(holder ?? parentThread, thread, slot, life, watcher)
     } else kernel.sendControl(thread, control(UNWATCH, number, slot, life, kernel.thread, parentThread))
   }
 
-  onWatched(number: number, holder: number, isThere: boolean): void {
+  onWatched(number: number, holder: number, isAvailable: boolean): void {
     const watch = this.#watches.get(number)
     if (watch === undefined) return
     watch.holder = holder
-    if (isThere) watch.onThere?.()
+    if (isAvailable) watch.onAvailable?.()
   }
 
   onEnded(number: number, end: End): void {
@@ -81,12 +80,12 @@ export class Watches {
     for (const [number, watch] of [...this.#watches]) {
       const { holder, target } = watch
       if (holder === thread) this.onEnded(number, target.thread === thread ? end : { reason: 'killed' })
-      // No kernel has taken the watch yet, and the one that was handling it may have been there.
+      // No kernel has confirmed the watch, and the request may have been lost with that thread.
       else if (holder === undefined) this.#send(number, target)
     }
   }
 
-  /** To the kernel of the parent, where that is this one, else to the actor's own, else to that of the parent all the same. */
+  /** Holds the watch here if the parent is local. Otherwise sends it to the actor's kernel, or to the parent's if the actor's thread is gone. */
   #send(number: number, { thread, slot, life, parentThread }: Address): void {
     const kernel = this.#kernel
     const watcher = { thread: kernel.thread, watch: number }
@@ -96,29 +95,29 @@ export class Watches {
     } else kernel.sendControl(thread, control(WATCH, number, slot, life, kernel.thread, parentThread))
   }
 
-  /** A kernel wants to be told of the end of an actor of this thread. */
+  /** Handles a request to watch an actor of this thread. */
   hold(slot: number, life: number, watcher: Watcher, parentThread: number): void {
     const kernel = this.#kernel
     const cell = kernel.cells.find(slot, life)
     if (cell === undefined) {
-      // It may be about to come: its parent knows.
+      // The actor may be about to restart here, which only its parent knows.
       this.#passOn(parentThread, kernel.thread, slot, life, watcher)
       return
     }
     const { extras } = cell
-    // One that did not come to its restart here may be tried again.
+    // An actor whose restart here did not complete may be retried.
     const parent = extras?.remoteParent?.thread ?? extras?.leftTo
-    // Before it has started, its parent does not know it yet.
+    // The parent does not know the actor until it has started.
     if (parent !== undefined && extras!.isKnownToParent && !kernel.outbox.isGone(parent)) {
       this.#passOn(parent, kernel.thread, slot, life, watcher)
       return
     }
     cell.more.watchers ??= []
     cell.more.watchers.push(watcher)
-    this.#tellHolder(watcher, kernel.thread, true)
+    this.#confirm(watcher, kernel.thread, true)
   }
 
-  /** An actor has started, as its parent in another thread has just been told: the watches of it are that one's now. */
+  /** Transfers an actor's watches to its remote parent, which has just been told that the actor started. */
   handOver({ slot, life, extras }: Cell): void {
     const watchers = extras?.watchers
     const parent = extras?.remoteParent
@@ -126,12 +125,12 @@ export class Watches {
     extras!.watchers = undefined
     const kernel = this.#kernel
     for (const watcher of watchers) {
-      this.#tellHolder(watcher, parent.thread, true)
+      this.#confirm(watcher, parent.thread, true)
       this.#passOn(parent.thread, kernel.thread, slot, life, watcher)
     }
   }
 
-  /** To the kernel of the parent; where that is this one, or gone, there is nothing more to come. */
+  /** Passes the watch to the parent's kernel. If that is this kernel, or is gone, the watch is handled here. */
   #passOn(parentThread: number, thread: number, slot: number, life: number, watcher: Watcher): void {
     const kernel = this.#kernel
     if (parentThread === kernel.thread || kernel.outbox.isGone(parentThread)) {
@@ -144,59 +143,59 @@ export class Watches {
   holdOfChild(thread: number, slot: number, life: number, watcher: Watcher): void {
     const child = this.#kernel.remoteChildren.get(addressKey(thread, slot, life))
     if (child === undefined) {
-      this.#tell(watcher, this.endOf(thread, slot, life))
+      this.#notify(watcher, this.endOf(thread, slot, life))
       return
     }
     child.watchers ??= []
     child.watchers.push(watcher)
-    this.#tellHolder(watcher, this.#kernel.thread, !child.isLost && !child.isArriving)
+    this.#confirm(watcher, this.#kernel.thread, !child.isLost && !child.isArriving)
   }
 
-  /** A child is there again, in another thread. */
-  tellReturn({ watchers }: RemoteChild): void {
-    for (const watcher of watchers ?? []) this.#tellHolder(watcher, this.#kernel.thread, true)
+  /** Notifies watchers that a child has restarted in a new thread. */
+  notifyRestarted({ watchers }: RemoteChild): void {
+    for (const watcher of watchers ?? []) this.#confirm(watcher, this.#kernel.thread, true)
   }
 
-  #tellHolder({ thread, watch }: Watcher, holder: number, isThere: boolean): void {
-    this.#kernel.sendControl(thread, control(WATCHED, watch, holder, isThere))
+  #confirm({ thread, watch }: Watcher, holder: number, isAvailable: boolean): void {
+    this.#kernel.sendControl(thread, control(WATCHED, watch, holder, isAvailable))
   }
 
-  letGo(slot: number, life: number, watcher: Watcher, parentThread: number): void {
+  release(slot: number, life: number, watcher: Watcher, parentThread: number): void {
     const { thread, cells } = this.#kernel
     const cell = cells.find(slot, life)
     const extras = cell?.extras
     if (extras?.watchers !== undefined) extras.watchers = without(extras.watchers, watcher)
     const holder = cell === undefined ? parentThread : extras?.remoteParent?.thread
-    if (holder !== undefined && holder !== thread) this.#letGoAt(holder, thread, slot, life, watcher)
+    if (holder !== undefined && holder !== thread) this.#releaseAt(holder, thread, slot, life, watcher)
   }
 
-  #letGoAt(holder: number, thread: number, slot: number, life: number, watcher: Watcher): void {
+  #releaseAt(holder: number, thread: number, slot: number, life: number, watcher: Watcher): void {
     this.#kernel.sendControl(holder, control(UNWATCH_CHILD, watcher.watch, thread, slot, life, watcher.thread))
   }
 
-  letGoOfChild(thread: number, slot: number, life: number, watcher: Watcher): void {
+  releaseOfChild(thread: number, slot: number, life: number, watcher: Watcher): void {
     const child = this.#kernel.remoteChildren.get(addressKey(thread, slot, life))
     if (child?.watchers !== undefined) child.watchers = without(child.watchers, watcher)
   }
 
-  /** Tells those who watch an actor whose end this kernel decides on. */
-  tellEnd(watchers: readonly Watcher[] | undefined, end: End): void {
+  /** Notifies the watchers of an actor whose end this kernel decides. */
+  notifyEnd(watchers: readonly Watcher[] | undefined, end: End): void {
     if (watchers === undefined) return
-    for (const watcher of watchers) this.#tell(watcher, end)
+    for (const watcher of watchers) this.#notify(watcher, end)
   }
 
-  /** As far as it is remembered here. */
+  /** How the actor ended, or a plain stop if that is not remembered here. */
   endOf(thread: number, slot: number, life: number): End {
     return this.#recent.get(addressKey(thread, slot, life)) ?? { reason: 'stopped' }
   }
 
-  /** A watcher of this thread gets the error itself. */
-  #tell({ thread, watch }: Watcher, end: End): void {
+  /** A local watcher gets the original error instead of a copy. */
+  #notify({ thread, watch }: Watcher, end: End): void {
     if (thread === this.#kernel.thread) this.onEnded(watch, end)
     else this.#kernel.sendControl(thread, control(WATCHED_ENDED, watch, endToSend(end)))
   }
 
-  /** An actor whose end this kernel has decided on, or been told of as that of a child. */
+  /** Records the end of a local actor or a remote child. */
   remember({ thread, slot, life }: ActorPlace, end: End): void {
     if (end.reason === 'stopped') return
     this.#recent.set(addressKey(thread, slot, life), end)

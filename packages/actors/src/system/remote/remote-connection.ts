@@ -1,10 +1,9 @@
-import { WalrusError } from '@walrus-log/core'
-import { type Endpoint, expose, transferHandlers, wrap } from 'comlink'
+import { decodeError, type EncodedError, encodeError, isError, WalrusError } from '@walrus-log/core'
+import { type Endpoint, expose, type TransferHandler, transferHandlers, wrap } from 'comlink'
 import { isProxied, proxy } from './remote.js'
-import { decodeThrown, throwHandler } from './thrown-errors.js'
 import type { WireMessage, WireValue } from './wire-message.js'
 
-/** Sends a call of comlink's on a channel to the other side; resolves to what comlink there answers. */
+/** Sends a comlink request on a channel, and resolves to the other side's reply. */
 export type SendCall = (channel: number, message: WireMessage) => Promise<unknown>
 
 type Listener = (event: MessageEvent) => void
@@ -13,32 +12,55 @@ type ListenerLike = Listener | { handleEvent: Listener }
 const PROXY = 'walrus-proxy'
 const RELEASE = 'RELEASE'
 const CONSTRUCT = 'CONSTRUCT'
-/** Of the first number that a side gives. */
+/** The range of the random first channel number. */
 const FIRST_MAX = 2 ** 29
 
 transferHandlers.set(PROXY, {
   canHandle: (value): value is object =>
     (typeof value === 'object' || typeof value === 'function') && value !== null && isProxied(value),
-  // The connection that posts the message sees to it, and the one that receives it.
+  // The sending and receiving connections convert the value themselves.
   serialize: (value) => [value, []],
   deserialize: (value) => value,
 })
 
+/** A thrown value as comlink sends it. `whole` adds what comlink omits: an error's code, fields and causes. */
+interface Thrown {
+  isError: boolean
+  value: unknown
+  whole?: EncodedError | Error
+}
+
+type ThrowHandler = TransferHandler<{ value: unknown }, Thrown>
+
+const originalHandler = transferHandlers.get('throw') as ThrowHandler
+
+/** Replaces comlink's handler, and stays compatible with a peer that uses the original. */
+const throwHandler: ThrowHandler = {
+  canHandle: originalHandler.canHandle,
+  serialize(thrown) {
+    const [sent, transferables] = originalHandler.serialize(thrown)
+    return [isError(thrown.value) ? { ...sent, whole: encodeError(thrown.value) } : sent, transferables]
+  },
+  deserialize(sent) {
+    if (sent.whole !== undefined) throw isError(sent.whole) ? sent.whole : decodeError(sent.whole)
+    return originalHandler.deserialize(sent)
+  },
+}
+
 transferHandlers.set('throw', throwHandler)
 
 /**
- * Comlink channels between two actors. Channel 0 leads to the exposed object, and each further one to an object that
- * was passed in a call and stays in its thread. A request is an ask, so it keeps the process alive, and ends with the
- * other side.
+ * Comlink channels between two actors. Channel 0 leads to the exposed object, and each other channel to a proxied object that was passed in
+ * a call. A request is an ask, so it keeps the process alive and fails when the other side ends.
  */
 export class RemoteConnection {
   readonly #send: SendCall
   readonly #channels = new Map<number, ChannelEndpoint>()
-  /** What is used by the other side, by its channel. */
+  /** The objects exposed to the other side, by channel. */
   readonly #exposed = new Map<number, object>()
   /**
-   * The side that asked for the connection takes odd numbers, the other one even ones; from a random one on, so that what a
-   * user still has of an earlier life of the object leads to nothing of this one.
+   * The asker uses odd numbers and the answerer even ones. They start at a random value, so that proxies left from an earlier incarnation
+   * match no channel.
    */
   #channelNext: number
   #isClosed = false
@@ -56,13 +78,12 @@ export class RemoteConnection {
     return made
   }
 
-  /** Lets the other side use an object, by that channel. */
   expose(value: object, number: number): void {
     this.#exposed.set(number, value)
     expose(value, this.channel(number))
   }
 
-  /** A request of the other side; resolves to its answer. Never rejects: the actor that was asked would have failed. */
+  /** Answers a request from the other side. Never rejects, because that would fail the receiving actor. */
   async receive(number: number, message: WireMessage): Promise<WireMessage> {
     const exposed = this.#exposed.get(number)
     if (exposed === undefined) return thrown(closed())
@@ -88,7 +109,7 @@ export class RemoteConnection {
     if (this.#isClosed) throw closed()
     this.#exposeProxied(message)
     const answer = (await this.#send(number, message).catch((error) => {
-      throw inCallersWords(error, message)
+      throw toCallerError(error, message)
     })) as WireMessage
     if (message.type === RELEASE) this.#channels.delete(number)
     decodeThrown(answer)
@@ -113,13 +134,13 @@ export class RemoteConnection {
   }
 }
 
-/** One end of a channel, as comlink sees it: it wraps a remote object by it, or exposes one. */
+/** One end of a channel, as a comlink endpoint for `wrap` or `expose`. */
 export class ChannelEndpoint implements Endpoint {
   readonly #request: (message: WireMessage) => Promise<WireMessage>
   readonly #listeners = new Map<ListenerLike, Listener>()
-  /** Requests of the other side that comlink here has not answered. */
+  /** Incoming requests that the local comlink has not answered. */
   readonly #unanswered = new Map<string, (answer: WireMessage) => void>()
-  /** Requests of this side. */
+  /** Outgoing requests in flight. */
   readonly #asked = new Set<Promise<unknown>>()
 
   constructor(request: (message: WireMessage) => Promise<WireMessage>) {
@@ -138,7 +159,7 @@ export class ChannelEndpoint implements Endpoint {
   answer(message: WireMessage): Promise<WireMessage> {
     return new Promise((resolve) => {
       this.#unanswered.set(message.id!, resolve)
-      this.#hand(message)
+      this.#dispatch(message)
     })
   }
 
@@ -152,7 +173,7 @@ export class ChannelEndpoint implements Endpoint {
   }
 
   async #ask(message: WireMessage): Promise<void> {
-    // A remote object that is collected while its calls are under way lets go behind them.
+    // If a remote object is garbage-collected with calls in flight, release it only after they settle.
     if (message.type === RELEASE) await Promise.allSettled(this.#asked)
     let answer: WireMessage
     try {
@@ -163,20 +184,27 @@ export class ChannelEndpoint implements Endpoint {
     } catch (error) {
       answer = thrown(error as Error)
     }
-    this.#hand({ ...answer, id: message.id })
+    this.#dispatch({ ...answer, id: message.id })
   }
 
-  #hand(data: WireMessage): void {
+  #dispatch(data: WireMessage): void {
     for (const listener of [...this.#listeners.values()]) listener({ data } as unknown as MessageEvent)
   }
 }
 
-/** As comlink says that a call threw; the error is itself. */
+/** Makes a reply throw this package copy's error classes, even if another copy installed comlink's handler. */
+function decodeThrown({ name, value }: WireMessage): void {
+  const thrown = value as Thrown | undefined
+  if (name === 'throw' && thrown?.whole !== undefined && !isError(thrown.whole))
+    thrown.whole = decodeError(thrown.whole)
+}
+
+/** A comlink reply that throws the error unchanged. */
 function thrown(error: Error): WireMessage {
   return { type: 'HANDLER', name: 'throw', value: { isError: false, value: error } } as WireMessage
 }
 
-/** What comlink does for `new`, but for its own `proxy`, whose ports travel in no lane. */
+/** Handles `new` as comlink does, but with our `proxy`, because comlink's needs ports, which lanes cannot carry. */
 function construct(exposed: object, { path = [], argumentList = [] }: WireMessage): WireMessage {
   try {
     const Class = path.reduce((value, name) => value[name], exposed as Record<string, never>) as unknown as Constructor
@@ -193,19 +221,19 @@ function givenValue({ name, value }: WireValue): unknown {
   return name === undefined ? value : transferHandlers.get(name)!.deserialize(value)
 }
 
-/** An argument that cannot be sent is refused by its place in the message, which the caller knows nothing of. */
-function inCallersWords(error: unknown, { path = [] }: WireMessage): unknown {
+/** Rewrites the error for an unsendable argument in terms of the caller's arguments, instead of comlink's message. */
+function toCallerError(error: unknown, { path = [] }: WireMessage): unknown {
   const found = /^args\[1\]\.argumentList\[(\d+)\]\.value(.*)$/s.exec((error as WalrusError).field ?? '')
   if (found === null) return error
   const index = Number(found[1])
   const inside = found[2]
   const call = path.length === 0 ? 'the call' : `${path.join('.')}()`
-  const place = `argument ${index + 1} of ${call}`
+  const argument = `argument ${index + 1} of ${call}`
   return new WalrusError(
     'INVALID_ARGUMENT',
     inside === ''
-      ? `${place} cannot be sent to another thread; wrap a function or an object that must stay in this thread in proxy()`
-      : `${place} has a value at ${inside} that cannot be sent to another thread; pass a function or an object that must stay in this thread as a separate argument, wrapped in proxy()`,
+      ? `${argument} cannot be sent to another thread; wrap a function or an object that must stay in this thread in proxy()`
+      : `${argument} has a value at ${inside} that cannot be sent to another thread; pass a function or an object that must stay in this thread as a separate argument, wrapped in proxy()`,
     { field: `args[${index}]${inside}`, cause: error },
   )
 }

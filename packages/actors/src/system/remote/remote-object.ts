@@ -30,7 +30,7 @@ export interface RemoteProtocol<Target> extends Peer {
   readonly target?: Target
 }
 
-/** Calls have no deadline of ours: they end with the object's actor, or as the caller gives up. */
+/** Calls have no deadline. They fail when the object's actor ends. */
 const CALL = { timeout: Number.POSITIVE_INFINITY }
 
 /**
@@ -95,11 +95,11 @@ export interface Wrapped<Target> {
  */
 export function wrapRemote<Target>(spawner: Spawner, ref: ActorRef<RemoteProtocol<Target>>): Wrapped<Target> {
   checkRef('wrapRemote', ref)
-  // A log, whose `spawn` is a promise of an actor.
+  // The caller passed a log, whose `spawn` is asynchronous.
   if (typeof (spawner as { actors?: unknown } | undefined)?.actors === 'function') {
     throw new WalrusError(
       'INVALID_ARGUMENT',
-      'give wrapRemote the actors of the log: wrapRemote(await walrus.actors(), ref)',
+      'wrapRemote needs an actor system instead of a log; call wrapRemote(await walrus.actors(), ref)',
       {
         field: 'spawner',
       },

@@ -1,6 +1,6 @@
 import { checkObject } from '../kernel/checks.js'
 
-// What users see of remote objects. Theirs alone: comlink's own types want the DOM's, which Node's users have not.
+// The public types of remote objects. comlink's own types need the DOM's, which Node projects usually lack.
 
 declare const stays: unique symbol
 
@@ -9,12 +9,12 @@ export interface Proxied {
   readonly [stays]: true
 }
 
-// biome-ignore lint/suspicious/noExplicitAny: any function is one
+// biome-ignore lint/suspicious/noExplicitAny: must match every function
 type AnyFunction = (...args: any[]) => unknown
 
 type Received<Value> = Value extends AnyFunction | Proxied ? Remote<Value> : Value
 
-/** A parameter that the object calls from its thread may be a function that answers at once. */
+/** A callback parameter may be synchronous, although the remote object sees it as async. */
 type Given<Value> = Value extends (...args: infer Args) => infer Result
   ? (...args: Args) => Result | Awaited<Result>
   : Value
@@ -43,13 +43,13 @@ export type Remote<Target> = {
     : unknown)
 
 /**
- * Objects that stay where they are. Copies of this package in one process share one comlink, whose table has the handlers of the copy
- * that was loaded last: so they share this too.
+ * The set of proxied objects is global. All copies of this package in a process share one comlink, which uses the handlers of the copy
+ * loaded last.
  */
-const PLACE = Symbol.for('walrus-log.proxied')
-const shared = globalThis as { [PLACE]?: WeakSet<object> }
-shared[PLACE] ??= new WeakSet()
-const proxied = shared[PLACE]
+const PROXIED_KEY = Symbol.for('walrus-log.proxied')
+const shared = globalThis as { [PROXIED_KEY]?: WeakSet<object> }
+shared[PROXIED_KEY] ??= new WeakSet()
+const proxied = shared[PROXIED_KEY]
 
 /**
  * Marks an object or function that stays in its thread. When it is an argument or the result of a remote call, the other side

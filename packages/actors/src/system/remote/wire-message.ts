@@ -1,11 +1,11 @@
-/** What comlink posts. A request has an id, which its answer names. */
+/** A comlink message. A reply carries the id of its request. */
 export interface WireMessage {
   id?: string
   type: string
-  /** Of the handler in comlink's table that has made the value. */
+  /** The name of the transfer handler that serialized the value. */
   name?: string
   value?: unknown
-  /** From the object to what is meant of it. */
+  /** The property path from the exposed object to the target. */
   path?: string[]
   argumentList?: WireValue[]
 }

@@ -20,11 +20,11 @@ import type { Loop } from './loop.js'
 import { takeThreadNumber } from './thread-numbers.js'
 import { ThreadServices, type Threads } from './thread-services.js'
 
-/** What a thread of the system starts with. */
+/** The startup data of one of the system's threads. */
 export interface ActorThreadData {
   buffers: ActorBuffers
   thread: number
-  /** Whatever the system's opener gives to all of its threads. */
+  /** Data that the opener passes to all its threads. */
   data: unknown
 }
 
@@ -33,17 +33,16 @@ export interface ThreadKernel extends Inbox, RefCodec {
   run(): void
 }
 
-/** Makes the kernel of a thread. */
 export type MakeKernel = (services: KernelServices) => ThreadKernel
 
-/** One thread's share of a system: its kernel, between its transport and its loop. */
+/** One thread's kernel, transport and loop. */
 export interface ThreadRuntime {
   kernel: ThreadKernel
   transport: LaneTransport
   loop: Loop
 }
 
-/** Wires a thread together. `threads` is made of the transport, since all threads but 0 ask over it. */
+/** Connects a thread's kernel, transport and loop. `threads` takes the transport because all other threads use it to call thread 0. */
 export function wireThread(
   memory: ActorMemory,
   thread: number,
@@ -53,7 +52,7 @@ export function wireThread(
     walrus?: () => unknown
   },
 ): ThreadRuntime {
-  // Each knows the others; what is called before the kernel is there is nothing.
+  // The parts refer to each other. None of these callbacks runs before the kernel exists.
   let kernel: ThreadKernel | undefined
   const transport = new LaneTransport(
     memory,
@@ -71,7 +70,7 @@ export function wireThread(
   return { kernel, transport, loop }
 }
 
-/** Has thread 0 make and end threads, for any other thread. */
+/** Delegates starting and ending threads to thread 0. */
 function remoteThreads(transport: LaneTransport): Threads {
   transport.onSystemMessage = (_from, message) => transport.receiveSystem(message)
   return {
@@ -96,7 +95,7 @@ function exitAfterFlush(): void {
     .then(exit, exit)
 }
 
-/** Runs in each thread that a `ThreadHost` starts: the whole of its entry. */
+/** The entry point of each thread that a `ThreadHost` starts. */
 export function runActorThread(makeKernel: MakeKernel, walrus?: () => unknown): ThreadRuntime {
   const { buffers, thread } = threadData<ActorThreadData>()
   const memory = new ActorMemory(buffers)
@@ -105,7 +104,7 @@ export function runActorThread(makeKernel: MakeKernel, walrus?: () => unknown): 
   const others = transport.onSystemMessage
   transport.onSystemMessage = (from, message) => {
     if (message[0] !== 'stop') return others(from, message)
-    // What it has sent goes first.
+    // Finish sending before exiting.
     transport.whenSent(() => {
       transport.endTurn()
       loop.close()
@@ -120,8 +119,8 @@ export function runActorThread(makeKernel: MakeKernel, walrus?: () => unknown): 
 }
 
 /**
- * Makes a thread of the user's own one of the system's, until it ends or `detach` is called, which is told whether its
- * actors have ended. `buffers`: as another thread of the system has them.
+ * Joins one of the application's threads to the system, until the thread ends or calls `detach`. `hasStopped` says whether its actors have
+ * ended. `buffers` come from another thread of the system.
  */
 export function attachThread(
   buffers: ActorBuffers,
@@ -135,7 +134,7 @@ export function attachThread(
       memory.isClosed ? 'CLOSED' : 'SPAWN_FAILED',
       memory.isClosed
         ? 'the actor system was closed; start another one'
-        : 'the system has reached its limit on threads; end one',
+        : 'the system has reached its limit on threads; end another thread first',
     )
   }
   const runtime = wireThread(memory, thread, makeKernel, { threads: remoteThreads, walrus })

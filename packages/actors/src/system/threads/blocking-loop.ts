@@ -6,15 +6,14 @@ import type { LaneTransport } from '../transport/lane-transport.js'
 import { THREAD_DOORBELL_AT, THREAD_HEARTBEAT_AT, threadAt } from '../transport/layout.js'
 import type { Loop } from './loop.js'
 
-/** This many turns follow each other before the event loop is let in for once. */
+/** The number of consecutive turns before the event loop gets one iteration. */
 const TURNS_MAX = 256
-/** While the event loop has to go round, it is left for so long at a time, in milliseconds. */
+/** The interval between turns while `stayOpen` keeps the event loop running. */
 const OPEN_MS = 1
 
 /**
- * The turns of a thread that blocks while it has nothing to do, and so wakes sooner than an event loop. Before it
- * blocks, it lets all promises settle that can, and the event loop go round once. Node's timers and sockets get no
- * other turn.
+ * A loop that blocks while idle, and so wakes faster than an event loop. Before blocking, it drains the microtask queue and runs one
+ * iteration of the event loop. Node's timers and sockets run at no other time.
  */
 export class BlockingLoop implements Loop {
   readonly #memory: ActorMemory
@@ -33,7 +32,7 @@ export class BlockingLoop implements Loop {
   readonly #sleepBound = () => this.#sleep()
   readonly #hasWork = () => this.#isRunWanted || this.#transport.hasWork()
 
-  /** `run`: what the thread does with what it was handed, see `KernelServices.wantRun`. */
+  /** `run` processes received work; see `KernelServices.wantRun`. */
   constructor(memory: ActorMemory, transport: LaneTransport, run: () => void) {
     this.#memory = memory
     this.#transport = transport

@@ -9,16 +9,16 @@ import { THREAD_DOORBELL_AT, THREAD_HEARTBEAT_AT, threadAt } from '../transport/
 import type { Loop } from './loop.js'
 import { PollCredit } from './poll-credit.js'
 
-/** After so long, the event loop gets its turn: its timers, sockets and whatever else waits there. */
+/** After this long, turns yield to the event loop's timers and I/O. */
 const TURN_MS_MAX = 1
-/** Some 20 µs: then the event loop has its turn, before it polls on. */
+/** About 20 µs of polling, after which the event loop runs once. */
 const POLL_STEPS = 1500
-/** Node takes a longer timeout for one of a millisecond. */
+/** Node treats a longer timeout as 1 ms. */
 export const TIMER_MS_MAX = 2 ** 31 - 1
 
 /**
- * A thread's turns where its event loop goes on too: woken by the doorbell without blocking. Turns follow each other as
- * microtasks, so that handlers' promises settle in between, until there is nothing to do or the time is up.
+ * A loop that shares its thread with the event loop, and waits on the doorbell without blocking. Turns run as consecutive microtasks, so
+ * that handlers' promises settle in between, until the work is done or the time is up.
  */
 export class EventedLoop implements Loop {
   readonly #memory: ActorMemory
@@ -31,12 +31,12 @@ export class EventedLoop implements Loop {
   #isRunWanted = false
   #isTurnDue = false
   #isArmed = false
-  /** A wait on the bell is under way, which any ring ends. */
+  /** A wait on the doorbell is pending. Any ring ends it. */
   #isWaiting = false
   #isClosed = false
-  /** When turns began to follow each other; 0: they have not yet. */
+  /** When the current series of turns began, or 0 if there is none. */
   #turnsFromMs = 0
-  /** Undefined: it never polls. */
+  /** Undefined if polling is disabled. */
   readonly #credit: PollCredit | undefined
   #immediate: NodeJS.Immediate | undefined
   readonly #turnSoon = asMicrotask(() => this.#turn())
@@ -45,7 +45,7 @@ export class EventedLoop implements Loop {
   readonly #freshTurnBound = () => this.#freshTurn()
   readonly #pollBound = () => this.#poll()
 
-  /** `run`: what the thread does with what it was handed, see `KernelServices.wantRun`. */
+  /** `run` processes received work; see `KernelServices.wantRun`. */
   constructor(memory: ActorMemory, transport: LaneTransport, run: () => void) {
     this.#memory = memory
     this.#transport = transport
@@ -61,12 +61,11 @@ export class EventedLoop implements Loop {
     if (!this.#isTurnDue) this.#soon()
   }
 
-  /** `inMs`: from now; undefined: at no time. */
   wantRunIn(inMs: number | undefined): void {
     clearTimeout(this.#timer)
     if (inMs === undefined) return
     const restMs = inMs - TIMER_MS_MAX
-    // Node cuts off what is less than a millisecond.
+    // Round up, because Node truncates fractions of a millisecond.
     this.#timer =
       restMs > 0
         ? setTimeout(() => this.wantRunIn(restMs), TIMER_MS_MAX)
@@ -74,7 +73,6 @@ export class EventedLoop implements Loop {
     this.#timer.unref()
   }
 
-  /** Keeps the process alive, once more; until as many `unref`. */
   ref(): void {
     if (!this.#isClosed) this.#keepAlive.hold()
   }
@@ -99,7 +97,7 @@ export class EventedLoop implements Loop {
     this.#turnSoon()
   }
 
-  /** It was requested by a sender, and is for all. */
+  /** A turn serves all senders, so it must not inherit the async context of the one that requested it. */
   #turn(): void {
     inNoContext(this.#turnBound)
   }
@@ -115,7 +113,7 @@ export class EventedLoop implements Loop {
     }
     this.#memory.words[this.#heartbeatAt]++
     let isAgainDue = false
-    // Who wants a run meanwhile gets it by the turn behind this one, which may have to wait for the event loop's own.
+    // A run requested during this turn happens in the next one, which may have to wait for the event loop.
     this.#isTurnDue = true
     try {
       isAgainDue = this.#transport.receive()
@@ -133,10 +131,10 @@ export class EventedLoop implements Loop {
     else this.#idle()
   }
 
-  /** One more turn: at once, unless they have followed each other for so long that the event loop is to have its own. */
+  /** Schedules another turn: immediately, or after the event loop if turns have run for `TURN_MS_MAX`. */
   #again(): void {
     this.#isTurnDue = true
-    // The clock is looked at only where turns follow each other.
+    // The clock is read only between consecutive turns.
     const nowMs = performance.now()
     if (this.#turnsFromMs === 0) this.#turnsFromMs = nowMs
     if (nowMs - this.#turnsFromMs < TURN_MS_MAX) this.#turnSoon()
@@ -149,8 +147,8 @@ export class EventedLoop implements Loop {
   }
 
   /**
-   * There is nothing to do for now, but whoever was answered in this turn goes on behind it, and may ask again: nobody need
-   * ring a thread that is at that.
+   * Defers sleeping, because code that was answered in this turn continues after it and may ask again. Until then the thread counts as
+   * awake, and needs no ring.
    */
   #idle(): void {
     this.#isTurnDue = true

@@ -1,14 +1,13 @@
-/** How a thread comes to its turns. Times are in milliseconds. */
+/** Schedules a thread's turns. Times are in milliseconds. */
 export interface Loop {
-  /** The thread has something to do. */
+  /** Requests a run soon. */
   wantRun(): void
-  /** It will have something to do in so long; instead of what was said before. Undefined: it will not. */
+  /** Requests a run after `inMs`, replacing the previous request. Undefined cancels it. */
   wantRunIn(inMs: number | undefined): void
-  /** Keeps the process alive until as many `unref`. */
+  /** Keeps the process alive until the matching `unref`. */
   ref(): void
   unref(): void
-  /** The event loop has something to do that the thread's actors wait for, until as many calls with false: it never blocks. */
+  /** Prevents blocking while actors depend on the event loop. Calls with true and false are counted, and must balance. */
   stayOpen(isNeeded: boolean): void
-  /** No more turns. */
   close(): void
 }

@@ -1,28 +1,28 @@
-/** Steps of polling that take about a millisecond of a core. */
+/** The number of polling steps in about a millisecond of CPU time. */
 const STEPS_PER_MS = 75_000
 const CREDIT_STEPS_MAX = 2 * STEPS_PER_MS
-/** Polled in vain for so long, it sleeps. */
-const VAIN_STEPS_MAX = 0.5 * STEPS_PER_MS
-/** Steps that are earned by a millisecond of work, and of sleep: polling costs at most so much beside them. */
+/** The thread sleeps after this many steps without finding work. */
+const IDLE_STEPS_MAX = 0.5 * STEPS_PER_MS
+/** Steps earned per millisecond of work and of sleep, which bound the overhead of polling. */
 const WORK_SHARE = STEPS_PER_MS
 const SLEEP_SHARE = 0.05 * STEPS_PER_MS
-/** Who was woken sooner than this had better polled. */
+/** After a sleep shorter than this, polling would have been cheaper. */
 const SHORT_SLEEP_MS = 0.3
 
 /**
- * Decides whether a thread that has nothing to do polls for work before it sleeps, and for how long. Being woken costs some
- * 30 µs on both sides; and two threads that wake each other by turns are left by Linux on one core, beside an idle one,
- * where their messages take four times as long. Only when both want to run for a while is one of them moved.
+ * Decides whether an idle thread polls for work before it sleeps, and for how long. A wake-up costs both sides about 30 µs. Linux also
+ * keeps two threads that wake each other in turn on one core, even if another is idle, and their messages then take four times as long. It
+ * migrates one only if both stay runnable for a while.
  *
- * So it polls from the first short sleep on, as KVM does before it halts a processor (Linux, `halt_poll_ns`), until that
- * was in vain. It is counted in steps, not in time: a thread that shares its core with the one it waits for spends most of
- * that time not running. No clock is read here; all times are in milliseconds.
+ * So a thread starts polling after its first short sleep, like KVM's `halt_poll_ns`, and stops once polling finds nothing. The budget is in
+ * steps instead of time, because a thread that shares a core with its peer spends most of the time descheduled. The caller supplies all
+ * times, in milliseconds.
  */
 export class PollCredit {
   #steps = CREDIT_STEPS_MAX
   #isWorthIt = false
-  #vainSteps = 0
-  /** When the thread began to work, or to sleep. */
+  #idleSteps = 0
+  /** When the thread last started working or sleeping. */
   #fromMs = 0
 
   sleeps(nowMs: number): void {
@@ -36,23 +36,23 @@ export class PollCredit {
     this.#fromMs = nowMs
   }
 
-  /** The thread has nothing to do. Returns whether it is to poll. */
+  /** Called when the thread is idle. Returns whether it should poll. */
   mayPoll(nowMs: number): boolean {
     if (!this.#isWorthIt) return false
     this.#earn((nowMs - this.#fromMs) * WORK_SHARE)
-    this.#vainSteps = 0
+    this.#idleSteps = 0
     return this.#steps > 0
   }
 
-  /** This many steps found no work. Returns whether to continue. */
+  /** Called after `steps` found no work. Returns whether to keep polling. */
   mayGoOn(steps: number): boolean {
     this.#steps -= steps
-    this.#vainSteps += steps
-    this.#isWorthIt = this.#vainSteps < VAIN_STEPS_MAX && this.#steps > 0
+    this.#idleSteps += steps
+    this.#isWorthIt = this.#idleSteps < IDLE_STEPS_MAX && this.#steps > 0
     return this.#isWorthIt
   }
 
-  /** There is work, after this many steps. */
+  /** Called when polling found work after `steps`. */
   found(steps: number, nowMs: number): void {
     this.#steps -= steps
     this.#fromMs = nowMs

@@ -1,7 +1,7 @@
 import { usableCores } from '@walrus-log/core'
 import type { PlaceOptions } from '../transport/system-messages.js'
 
-/** Shared threads of one kind, whose turns go round. */
+/** Shared threads of one kind, assigned round-robin. */
 interface Pool {
   readonly max: number
   readonly threads: number[]
@@ -9,19 +9,19 @@ interface Pool {
 }
 
 /**
- * Chooses the shared thread of an actor: one of a limited number for each kind of loop, in turn, or the one of its
- * bulkhead, which starts with the first actor of that name. Shared threads stay until the system ends.
+ * Chooses an actor's shared thread: round-robin from a bounded pool per kind of loop, or the thread of its bulkhead, which starts with the
+ * bulkhead's first actor. Shared threads run until the system closes.
  */
 export class SharedThreads {
   readonly #threadsMax: number
   readonly #pools = new Map<string, Pool>()
 
-  /** `threadsMax`: one fewer than the cores, at least one, where it is undefined. */
+  /** `threadsMax` defaults to the number of cores minus one, and at least 1. */
   constructor(threadsMax: number | undefined) {
     this.#threadsMax = threadsMax ?? Math.max(usableCores() - 1, 1)
   }
 
-  /** `start` makes a thread and gives its number, where there are not enough yet. */
+  /** If the pool is not full, calls `start` to start a thread and get its number. */
   choose(options: PlaceOptions, start: (options: PlaceOptions) => number): number {
     const { loop, bulkhead } = options
     const name = nameOf(options)

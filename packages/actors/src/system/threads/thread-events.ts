@@ -1,36 +1,35 @@
 import type { End } from '../kernel/definition.js'
 
 interface OfThread<Type> {
-  /** What has become of the thread. */
+  /** What happened to the thread. */
   type: Type
   /** Its number in the system. */
   thread: number
-  /** What it is called in `inspect()` and in metrics. */
+  /** Its name in `inspect()` and in metrics. */
   name: string
 }
 
 interface ThreadEnded extends OfThread<'thread-ended'> {
-  /** How. */
+  /** How it ended. */
   end: End
 }
 
-/** An actor blocks it. */
+/** An actor is blocking the thread. */
 interface ThreadBlocked extends OfThread<'thread-blocked'> {
-  /** It has not come to a turn for at least this many milliseconds. */
+  /** The thread has not returned to its loop for at least this many milliseconds. */
   ms: number
 }
 
-/** What happens to threads, as reported to listeners. */
+/** A lifecycle event of a thread. */
 export type ThreadEvent =
   | OfThread<'thread-started'>
   | ThreadEnded
   | ThreadBlocked
-  /** It comes to its turns again. */
+  /** A blocked thread is running again. */
   | OfThread<'thread-unblocked'>
-  /** It was told to end whatever it does, but others live in it. */
+  /** A killed actor is blocking the thread, but the thread is shared and so was not terminated. */
   | OfThread<'thread-not-ended'>
 
-/** A thread, as listeners see it. */
 export interface ThreadPlace {
   thread: number
   name: string

@@ -30,48 +30,48 @@ import { BLOCKED_MS_DEFAULT, ThreadWatch } from './thread-watch.js'
 export interface ThreadHostOptions {
   /** A built module that calls `runActorThread`. */
   entry: URL
-  /** What every thread of the system gets, beside its own place in it: structured-cloneable. */
+  /** Passed to every thread of the system. Must be structured-cloneable. */
   data?: unknown
   /** Default: `actors`. */
   code?: ThreadCode | undefined
-  /** Bounds of a pinned thread's heap, as Node's workers have them; buffers do not count. */
+  /** Heap limits of a pinned thread, as in `worker_threads`. Buffers do not count. */
   resourceLimits?: ResourceLimits
-  /** Shared threads of each loop at most, bulkheads apart: one fewer than the cores by default, at least one. */
+  /** Limit on shared threads per kind of loop, excluding bulkheads. Default: the number of cores minus one, at least 1. */
   sharedThreadsMax?: number
-  /** A thread that has not come to a turn for so long is reported, in milliseconds: 5,000. */
+  /** A busy thread that takes no turn for this many milliseconds is reported as blocked. Default: 5,000. */
   blockedMs?: number
-  /** What thread 0's own kernel is told through its transport, for other listeners. */
+  /** Receives thread events. Thread 0's kernel learns of ended threads through its transport instead. */
   onEvent?: (event: ThreadEvent) => void
 }
 
-/** A thread with very many live actors spends most of its time collecting a small young generation over and over. */
+/** With a small young generation, a thread with very many actors spends most of its time in garbage collection. */
 const SHARED_LIMITS: ResourceLimits = { maxYoungGenerationSizeMb: 64 }
 
-/** A number that is in use. */
+/** The state of a thread number that is in use. */
 interface Entry {
   readonly thread: number
   readonly options: PlaceOptions
   life: number
-  /** It runs, or starts. */
+  /** The thread is running or starting. */
   isUp: boolean
-  /** Undefined: it has none yet, or the thread was attached. */
+  /** Undefined before the thread is started, and for an attached thread. */
   worker: StartedThread | undefined
   isKilled: boolean
-  /** What lived in it has ended: how the thread ends is nothing that happens to an actor. */
+  /** Its actors have already ended, so the way the thread ends does not affect them. */
   isEmpty: boolean
-  /** It is no longer needed: when it has ended, its number is free. */
+  /** The thread is no longer needed, and its number is freed when it ends. */
   isReleased: boolean
   ready: Promise<number>
   onReady: (thread: number) => void
-  /** Threads that are still to say that they use its lanes no more. */
+  /** The threads that have yet to confirm that they no longer use its lanes. */
   forgetting: Set<number> | undefined
 }
 
 /**
- * Thread 0's part: it starts, watches, replaces and ends the other threads, since a thread ends with the one that made it.
+ * Starts, watches, replaces and ends the other threads. It runs in thread 0, because a worker ends with the thread that created it.
  *
- * An ended thread's number stays its own until every other thread has said that it uses the lanes of that number no more;
- * a successor in its place does not wait for that, for it goes on with the same lanes.
+ * An ended thread's number is freed only after every other thread has confirmed that it no longer uses that number's lanes. A replacement
+ * thread need not wait for that, because it continues with the same lanes.
  */
 export class ThreadHost implements Threads {
   readonly #memory: ActorMemory
@@ -99,7 +99,7 @@ export class ThreadHost implements Threads {
       () => this.list().map(({ thread }) => thread),
       (thread, isBlocked) => {
         const { name } = this.#entries.get(thread)!.options
-        this.#tell(
+        this.#emit(
           isBlocked ? { type: 'thread-blocked', thread, name, ms } : { type: 'thread-unblocked', thread, name },
         )
       },
@@ -107,17 +107,17 @@ export class ThreadHost implements Threads {
     transport.onSending = () => this.#watch.start()
   }
 
-  /** Numbers of the threads that run or start, without 0. */
+  /** The numbers of running and starting threads, excluding 0. */
   get threads(): number[] {
     return [...this.#entries.values()].filter(({ isUp }) => isUp).map(({ thread }) => thread)
   }
 
-  /** A thread for a new actor. Rejects with `SPAWN_FAILED` where it does not start. */
+  /** Returns a thread for a new actor. Rejects with `SPAWN_FAILED` if the thread does not start. */
   async place(options: PlaceOptions): Promise<number> {
     if (this.#isClosing) throw closed()
     if (options.placement === 'pinned') {
       const { thread, ready } = this.#start(options)
-      // No thread learns of the number of one that does not start.
+      // No caller learns the number of a thread that fails to start, so release it here.
       ready.catch(() => this.release(thread, false))
       return ready
     }
@@ -126,12 +126,12 @@ export class ThreadHost implements Threads {
     return entry.isUp ? entry.ready : this.#restart(entry)
   }
 
-  /** `isNow`: it is ended whatever it does, unless others may live in it. */
+  /** With `isNow`, terminates the thread even if it is busy. Shared threads are never released. */
   release(thread: number, isNow: boolean): void {
     const entry = this.#entries.get(thread)
     if (entry === undefined) return
     if (entry.options.placement === 'shared') {
-      if (isNow) this.#tell({ type: 'thread-not-ended', thread, name: entry.options.name })
+      if (isNow) this.#emit({ type: 'thread-not-ended', thread, name: entry.options.name })
       return
     }
     entry.isReleased = true
@@ -141,7 +141,7 @@ export class ThreadHost implements Threads {
     else this.#send(thread, ['stop'])
   }
 
-  /** Ends a thread that was started here, whatever it does, with all that lives in it. It may be replaced after that. */
+  /** Terminates a thread that was started here, with all its actors. It can be replaced afterwards. */
   kill(thread: number): void {
     const entry = this.#entries.get(thread)
     if (entry?.worker === undefined || !entry.isUp) return
@@ -149,7 +149,7 @@ export class ThreadHost implements Threads {
     void entry.worker.terminate()
   }
 
-  /** Starts a thread in the place of one that has ended. */
+  /** Starts a replacement for a thread that has ended. */
   async replace(thread: number): Promise<void> {
     if (this.#isClosing) throw closed()
     const entry = this.#entries.get(thread)
@@ -158,7 +158,7 @@ export class ThreadHost implements Threads {
     else await this.#restart(entry)
   }
 
-  /** Ends all threads. Resolves to the names of those that did not end by themselves in time, and were ended. */
+  /** Ends all threads. Resolves to the names of those that missed the deadline and were terminated. */
   async close(deadlineMs: number): Promise<string[]> {
     this.#isClosing = true
     const late: string[] = []
@@ -229,12 +229,12 @@ export class ThreadHost implements Threads {
     entry.worker = worker
     entry.isUp = true
     const warnOfEnd = takeWarnings(worker)
-    // A caller waits for it to start.
+    // Keep the process alive while a caller waits for the start.
     worker.ref()
     entry.ready = new Promise<number>((resolve, reject) => {
       entry.onReady = resolve
       void worker.ended.then(({ error }) => {
-        const reason = `the thread of ${options.name} ended before it took messages; see the cause`
+        const reason = `the thread of ${options.name} ended during startup; see the cause`
         reject(new WalrusError('SPAWN_FAILED', reason, { cause: error }))
       })
     }).finally(() => worker.unref())
@@ -246,7 +246,7 @@ export class ThreadHost implements Threads {
     })
   }
 
-  /** Why it ended: what is known here, else what is seen from outside. */
+  /** Why the thread ended. A known stop or kill takes precedence over the worker's exit status. */
   #ended(entry: Entry, seen: End): End {
     if (Atomics.load(this.#memory.words, threadAt(entry.thread) + THREAD_STATE_AT) === THREAD_DONE) {
       return { reason: 'stopped' }
@@ -261,26 +261,26 @@ export class ThreadHost implements Threads {
     const actorsEnd: End = entry.isEmpty ? { reason: 'stopped' } : end
     const { reason, error } = actorsEnd
     for (const other of this.#running(thread)) this.#send(other, ['ended', thread, life, reason, error])
-    // Senders that are blocked look at the state.
+    // Wake blocked senders, so that they see the new state.
     for (const other of this.#running(thread)) this.#memory.ring(other)
     this.#transport.threadEnded(thread, life, actorsEnd)
-    // One that was to forget another's lanes has none any more.
+    // An ended thread uses no lanes, which counts as its confirmation.
     for (const other of this.#entries.values()) this.#forgotten(other, thread)
-    this.#tell({ type: 'thread-ended', thread, name: entry.options.name, end })
+    this.#emit({ type: 'thread-ended', thread, name: entry.options.name, end })
     if (entry.isReleased) this.#forget(entry)
     this.#transport.endTurn()
   }
 
-  /** The other threads, those among them that have just attached and are not known here yet. */
-  #running(but: number): number[] {
+  /** The other running threads, including newly attached ones that have no entry yet. */
+  #running(except: number): number[] {
     const running: number[] = []
     for (let thread = 1; thread < this.#memory.words[HEADER_THREADS_AT]; thread++) {
-      if (thread !== but && this.#memory.isThere(thread)) running.push(thread)
+      if (thread !== except && this.#memory.isThere(thread)) running.push(thread)
     }
     return running
   }
 
-  /** Has everybody let go of a number's lanes, and frees it then. */
+  /** Asks all threads to stop using this number's lanes, and then frees the number. */
   #forget(entry: Entry): void {
     if (entry.forgetting !== undefined) return
     entry.forgetting = new Set(this.#running(entry.thread))
@@ -303,7 +303,7 @@ export class ThreadHost implements Threads {
         const entry = this.#entries.get(from)
         if (entry === undefined || entry.life !== message[1]) return
         this.#watch.start()
-        this.#tell({ type: 'thread-started', thread: from, name: entry.options.name })
+        this.#emit({ type: 'thread-started', thread: from, name: entry.options.name })
         return entry.onReady(from)
       }
       case 'attached':
@@ -319,13 +319,13 @@ export class ThreadHost implements Threads {
     }
   }
 
-  /** A thread of the user's own takes part no more, or has ended: the first thread to notice says so. */
+  /** Called when an attached thread has detached or ended. Repeated calls are ignored. */
   detached(thread: number, life: number): void {
     const entry = this.#entries.get(thread)
     if (entry?.isUp && entry.life === life) this.#onEnd(entry, this.#ended(entry, { reason: 'exited' }))
   }
 
-  /** The threads beside the opener's that take messages. */
+  /** The running and starting threads, excluding the opener's. */
   list(): ThreadPlace[] {
     return [...this.#entries.values()]
       .filter(({ isUp }) => isUp)
@@ -337,7 +337,7 @@ export class ThreadHost implements Threads {
       }))
   }
 
-  /** A thread of the user's own has taken a number. */
+  /** Records an application thread that has claimed a number. */
   #attach(thread: number, life: number): void {
     this.#entries.set(thread, {
       thread,
@@ -352,14 +352,14 @@ export class ThreadHost implements Threads {
       onReady: () => {},
       forgetting: undefined,
     })
-    this.#tell({ type: 'thread-started', thread, name: `attached ${thread}` })
+    this.#emit({ type: 'thread-started', thread, name: `attached ${thread}` })
   }
 
   #send(thread: number, message: SystemMessage): void {
     this.#transport.sendSystem(thread, message)
   }
 
-  #tell(event: ThreadEvent): void {
+  #emit(event: ThreadEvent): void {
     this.#options.onEvent?.(event)
   }
 }

@@ -13,7 +13,7 @@ import {
   threadAt,
 } from '../transport/layout.js'
 
-/** Takes a free number for a new thread, or -1. Any thread may: one that is attached takes its own. */
+/** Claims a free thread number, or returns -1. Thread-safe, because an attaching thread claims its own. */
 export function takeThreadNumber(memory: ActorMemory): number {
   for (let thread = 1; thread < THREADS_MAX; thread++) {
     const stateAt = threadAt(thread) + THREAD_STATE_AT
@@ -24,7 +24,7 @@ export function takeThreadNumber(memory: ActorMemory): number {
   return -1
 }
 
-/** The next thread of a number begins. Its life comes before its state: see `LaneTransport`. */
+/** Begins a new incarnation of a thread number. The incarnation must be stored before the state; see `LaneTransport`. */
 export function enter(memory: ActorMemory, thread: number): void {
   const { words } = memory
   for (let seen = Atomics.load(words, HEADER_THREADS_AT); seen <= thread; ) {
@@ -35,7 +35,7 @@ export function enter(memory: ActorMemory, thread: number): void {
   Atomics.store(words, threadAt(thread) + THREAD_STATE_AT, THREAD_STARTING)
 }
 
-/** Gives back the number, and the rings of all lanes that led to it or from it. They are no longer in use. */
+/** Frees the number and the rings of all lanes to and from it, which must be out of use. */
 export function freeThreadNumber(memory: ActorMemory, thread: number): void {
   const { words } = memory
   for (let other = 0; other < words[HEADER_THREADS_AT]; other++) {

@@ -5,14 +5,14 @@ import type { LaneTransport } from '../transport/lane-transport.js'
 import type { PlaceOptions } from '../transport/system-messages.js'
 import type { Loop } from './loop.js'
 
-/** What does for threads what thread 0 alone can do; in other threads, by asking it. */
+/** Thread management. Thread 0 implements it, and other threads delegate to thread 0. */
 export interface Threads {
   place(options: PlaceOptions): Promise<number>
   release(thread: number, isNow: boolean): void
   replace(thread: number): Promise<void>
 }
 
-/** What a real thread does for its kernel. */
+/** `KernelServices` for a real thread. */
 export class ThreadServices implements KernelServices {
   readonly outbox: LaneTransport
   readonly #loop: Loop

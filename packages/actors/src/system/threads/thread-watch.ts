@@ -13,9 +13,9 @@ import {
 
 /** How long a thread may go without a turn before it is reported, in milliseconds. */
 export const BLOCKED_MS_DEFAULT = 5_000
-const LOOKS_PER_REPORT = 4
-const LOOK_MS_MAX = 1_000
-/** While nothing happens anywhere, looks become rarer, up to this many times as rare: an idle process stays asleep. */
+const CHECKS_PER_REPORT = 4
+const CHECK_MS_MAX = 1_000
+/** While all threads are idle, the check interval grows by up to this factor, so that an idle process rarely wakes. */
 const IDLE_FACTOR_MAX = 16
 
 interface Seen {
@@ -25,20 +25,20 @@ interface Seen {
 }
 
 /**
- * Sees which threads do not come round their loop though they have something to do: each counts its turns in shared
- * memory. Costs those threads nothing. Runs in thread 0, and keeps no process alive.
+ * Detects threads that have work but do not return to their loop, by sampling their turn counters in shared memory. Costs those threads
+ * nothing. Runs in thread 0, and does not keep the process alive.
  */
 export class ThreadWatch {
   readonly #memory: ActorMemory
   readonly #blockedMs: number
-  readonly #lookMs: number
+  readonly #checkMs: number
   readonly #onChange: (thread: number, isBlocked: boolean) => void
   readonly #threads: () => Iterable<number>
   readonly #seen = new Map<number, Seen>()
   #timer: NodeJS.Timeout | undefined
   #factor = 1
 
-  /** `threads`: those that are to be looked at. `onChange` is called once when a thread is blocked, and when it goes on. */
+  /** `threads` returns the threads to check. `onChange` is called once when a thread blocks, and once when it recovers. */
   constructor(
     memory: ActorMemory,
     blockedMs: number,
@@ -47,17 +47,17 @@ export class ThreadWatch {
   ) {
     this.#memory = memory
     this.#blockedMs = blockedMs
-    this.#lookMs = Math.min(blockedMs / LOOKS_PER_REPORT, LOOK_MS_MAX)
+    this.#checkMs = Math.min(blockedMs / CHECKS_PER_REPORT, CHECK_MS_MAX)
     this.#threads = threads
     this.#onChange = onChange
   }
 
-  /** Some thread has something to do. */
+  /** Called when some thread has work. Resumes checking at the full rate. */
   start(): void {
     if (this.#timer !== undefined && this.#factor === 1) return
     clearTimeout(this.#timer)
     this.#factor = 1
-    this.#lookLater()
+    this.#scheduleCheck()
   }
 
   close(): void {
@@ -66,24 +66,24 @@ export class ThreadWatch {
     this.#seen.clear()
   }
 
-  #lookLater(): void {
-    this.#timer = setTimeout(() => this.#look(), this.#lookMs * this.#factor)
+  #scheduleCheck(): void {
+    this.#timer = setTimeout(() => this.#checkAll(), this.#checkMs * this.#factor)
     this.#timer.unref()
   }
 
-  #look(): void {
+  #checkAll(): void {
     const nowMs = performance.now()
     const threads = new Set(this.#threads())
     for (const thread of this.#seen.keys()) if (!threads.has(thread)) this.#seen.delete(thread)
     let isIdle = true
-    for (const thread of threads) if (this.#lookAt(thread, nowMs)) isIdle = false
+    for (const thread of threads) if (this.#check(thread, nowMs)) isIdle = false
     this.#factor = isIdle ? Math.min(this.#factor * 2, IDLE_FACTOR_MAX) : 1
-    if (threads.size > 0) this.#lookLater()
+    if (threads.size > 0) this.#scheduleCheck()
     else this.#timer = undefined
   }
 
-  /** Returns whether it does something, or should. */
-  #lookAt(thread: number, nowMs: number): boolean {
+  /** Returns whether the thread is active or has pending work. */
+  #check(thread: number, nowMs: number): boolean {
     const at = threadAt(thread)
     const heartbeat = Atomics.load(this.#memory.words, at + THREAD_HEARTBEAT_AT)
     const seen = this.#seen.get(thread)
@@ -100,7 +100,7 @@ export class ThreadWatch {
     return true
   }
 
-  /** It is awake, or has been rung. */
+  /** Whether the thread is awake or has unread messages. */
   #isBusy(at: number): boolean {
     const { words } = this.#memory
     if (Atomics.load(words, at + THREAD_STATE_AT) !== THREAD_RUNNING) return false

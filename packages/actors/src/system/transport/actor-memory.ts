@@ -19,21 +19,21 @@ import {
   threadAt,
 } from './layout.js'
 
-/** The two memories as they travel between threads. */
+/** The two buffers, in the form that is passed between threads. */
 export interface ActorBuffers {
   control: SharedArrayBuffer
   arena: SharedArrayBuffer
 }
 
-/** Address space only: what no lane touches costs no memory. */
+/** Only reserves address space. Untouched pages cost no memory. */
 export const ARENA_BYTES_DEFAULT = 512 * 1024 * 1024
 
-/** One thread's views over the memory that all threads of an actor system share. Holds no state of its own. */
+/** One thread's views of the memory that all threads of an actor system share. Has no state of its own. */
 export class ActorMemory {
   readonly buffers: ActorBuffers
   readonly words: Int32Array
   readonly region: Region
-  /** The arena's words, signed: credit cells. */
+  /** The arena as signed words, for credit cells. */
   readonly cells: Int32Array
   readonly chunks: Arena
 
@@ -45,7 +45,7 @@ export class ActorMemory {
     this.chunks = new Arena(this.words, buffers.arena.byteLength, ACTOR_ARENA_BITS_AT)
   }
 
-  /** `polling`: whether its threads look for work for a moment before they sleep. */
+  /** With `polling`, threads poll briefly for work before they sleep. */
   static allocate(arenaBytes = ARENA_BYTES_DEFAULT, polling = true): ActorMemory {
     const memory = new ActorMemory({
       control: allocateMapped(ACTOR_CONTROL_WORDS * 4),
@@ -67,18 +67,18 @@ export class ActorMemory {
     return Atomics.load(this.words, HEADER_STATE_AT) === SYSTEM_CLOSED
   }
 
-  /** Which thread of that number it is: see `THREAD_LIFE_AT`. */
+  /** The current incarnation of a thread number; see `THREAD_LIFE_AT`. */
   lifeOf(thread: number): number {
     return Atomics.load(this.words, threadAt(thread) + THREAD_LIFE_AT)
   }
 
-  /** Whether the thread of that number takes messages, or will as soon as it has started. */
+  /** Whether the thread is running or starting. */
   isThere(thread: number): boolean {
     const state = Atomics.load(this.words, threadAt(thread) + THREAD_STATE_AT)
     return state === THREAD_RUNNING || state === THREAD_STARTING
   }
 
-  /** Sets a thread's bit among another thread's, and rings that one. */
+  /** Sets `bit` in one of the thread's bitmaps, and rings its doorbell. */
   show(thread: number, bitsAt: number, bit: number): void {
     const at = threadAt(thread)
     setBit(this.words, at + bitsAt, bit)

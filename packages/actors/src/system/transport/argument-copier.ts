@@ -6,10 +6,10 @@ import { MessageEncoder } from './message-encoder.js'
 import type { RefCodec } from './sendable.js'
 
 const REGION_BYTES = 4096
-/** More is not worth keeping once a copy is made. */
+/** A larger scratch region is dropped after use. */
 const REGION_BYTES_KEPT = 1024 * 1024
 
-/** Makes of arguments what an actor in another thread would get of them, for messages that stay in their thread. */
+/** Copies the arguments of same-thread messages exactly as if they had crossed threads. */
 export class ArgumentCopier {
   readonly #encoder: MessageEncoder
   readonly #decoder: MessageDecoder
@@ -20,7 +20,7 @@ export class ArgumentCopier {
     this.#decoder = new MessageDecoder(refs)
   }
 
-  /** `bytes`: what they would take in a lane. Throws `INVALID_ARGUMENT` for what cannot be sent. */
+  /** `bytes` is their size in a lane. Throws `INVALID_ARGUMENT` for an unsendable value. */
   copy(args: readonly unknown[]): { args: unknown[]; bytes: number } {
     this.#encoder.encode(args)
     if (this.#encoder.isFresh) {

@@ -2,19 +2,19 @@ import type { ActorMemory } from './actor-memory.js'
 import { LIFE_TAG_MASK, RECEIPT_CELL_BITS, THREAD_ROOM_AT } from './layout.js'
 import { addBegun, cellAt } from './mailbox-backpressure.js'
 
-/** Credit is given back at the latest when there is so much of it. */
+/** Credit is returned no later than when this much has accumulated. */
 const CREDIT_SHARE_BYTES = 8 * 1024
 
-/** Gives senders their credit back: what one of them sent to one actor in a row, with one atomic addition. */
+/** Returns credit to senders. Consecutive messages from one sender to one actor are credited with one atomic addition. */
 export class BegunLedger {
   readonly #memory: ActorMemory
   readonly #thread: number
-  /** Whose credit is gathered; -1: none. */
+  /** The sender whose credit is accumulating, or -1. */
   #from = -1
   #receipt = 0
   #bytes = 0
 
-  /** `thread`: that of the actors. */
+  /** `thread` is the receiving thread. */
   constructor(memory: ActorMemory, thread: number) {
     this.#memory = memory
     this.#thread = thread
@@ -36,7 +36,7 @@ export class BegunLedger {
     if (from < 0) return
     this.#from = -1
     const memory = this.#memory
-    // What an earlier thread of that number sent is credited to no thread.
+    // Messages from an earlier incarnation of the sender earn no credit.
     if ((memory.lifeOf(from) & LIFE_TAG_MASK) !== this.#receipt >>> RECEIPT_CELL_BITS) return
     if (addBegun(memory.cells, cellAt(memory, from, this.#receipt), this.#bytes)) {
       memory.show(from, THREAD_ROOM_AT, this.#thread)

@@ -11,7 +11,7 @@ import {
   ENTRY_SLOT,
 } from './layout.js'
 
-/** Everything in a lane stands at a multiple of 8 bytes. */
+/** Rounds up to a multiple of 8, the alignment of everything in a lane. */
 export function aligned(bytes: number): number {
   const end = bytes + 7
   return end - (end & 7)
@@ -40,7 +40,7 @@ export function writeHeader(
   u32[word + ENTRY_BIG_AT] = bigAt
 }
 
-/** A method's name as it stands before the arguments: its length, its text, and what is left up to 8 bytes. */
+/** Encodes the method name that precedes the arguments: its length, its UTF-8 bytes, and padding to 8 bytes. */
 export function nameBytes(method: string): Uint8Array {
   const text = Buffer.from(method, 'utf8')
   const bytes = new Uint8Array(nameSize(text.length))
@@ -53,7 +53,7 @@ export function nameSize(textBytes: number): number {
   return aligned(4 + textBytes)
 }
 
-/** The name at `at`, as this thread's own constant, and how many bytes it takes. */
+/** Decodes the name at `at` as an interned string, and returns its encoded size too. */
 export function readName(region: Region, at: number): { name: string; bytes: number } {
   const textBytes = region.u32[at >>> 2]
   const text = Buffer.from(region.u8.slice(at + 4, at + 4 + textBytes)).toString('utf8')

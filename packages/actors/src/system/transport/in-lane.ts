@@ -42,7 +42,7 @@ import { MessageDecoder } from './message-decoder.js'
 import { isHeadWanted } from './room.js'
 import type { RefCodec } from './sendable.js'
 
-/** What comes out of a lane. */
+/** Receives the messages read from a lane. */
 export interface LaneSink {
   onTell(message: Envelope, slot: number, life: number): void
   onAnswer(from: number, ask: number, value: unknown): void
@@ -53,7 +53,7 @@ export interface LaneSink {
 /** The receiving end of the lane from one thread. */
 export class InLane {
   readonly from: number
-  /** Which thread of that number sends; 0: none has yet. */
+  /** The sender's incarnation, or 0 before its first message. */
   senderLife = 0
   readonly #memory: ActorMemory
   readonly #at: number
@@ -64,9 +64,9 @@ export class InLane {
   #methods: string[] = []
   #parts: Uint8Array[] = []
   #begun = 0
-  /** Runs of large messages to be given back when the head has passed them. */
+  /** Arena runs of large messages, to free once the head has passed them. */
   #runs: { at: number; bytes: number }[] = []
-  /** The first entry of a sender whose predecessor's end is not known here yet; -1: there is none. */
+  /** The first entry of a new sender, held until its predecessor's end is reported here. -1 if there is none. */
   #heldAt = -1
   #endedLife = 0
 
@@ -80,7 +80,7 @@ export class InLane {
     this.#decoder = new MessageDecoder(refs)
   }
 
-  /** The lane, if its sender means this life of the receiving thread; a ready bit may have been another one's. */
+  /** Returns undefined unless the lane leads to this incarnation of the receiver. A ready bit may be left from an earlier one. */
   static open(
     memory: ActorMemory,
     from: number,
@@ -93,7 +93,7 @@ export class InLane {
     return new InLane(memory, from, to, sink, refs)
   }
 
-  /** Hands over what is there, up to about this many bytes. Returns whether there is more. */
+  /** Delivers about `bytesMax` of entries at most. Returns whether more may remain. */
   receive(bytesMax: number): boolean {
     const { u32 } = this.#memory.region
     if (!this.#lane.look() && this.#heldAt < 0) return false
@@ -101,17 +101,17 @@ export class InLane {
     let at = this.#heldAt < 0 ? this.#lane.next() : this.#heldAt
     for (; at >= 0; at = this.#lane.next()) {
       const word = at >>> 2
-      // Before it is taken: the last entry of a ring is the sender's again after that.
+      // Read the length first, because taking a ring's last entry returns it to the sender.
       left -= u32[word + ENTRY_LENGTH]
       if (!this.#take(at, word)) break
       if (left <= 0) break
     }
-    // One that is held stays in the lane: nothing is given back before it is taken.
+    // A held entry must stay in the lane, so nothing is released until it is taken.
     if (this.#heldAt < 0) this.#release()
     return left <= 0
   }
 
-  /** The next entries are in another ring; the sender gives this one back when it sees that the head has passed. */
+  /** Switches to the lane's new ring. The sender frees the old one once the head has passed it. */
   #move(ring: number): boolean {
     this.#release()
     this.#lane = this.#readerAt(movedPlace(this.#at, ring))
@@ -119,8 +119,8 @@ export class InLane {
     return true
   }
 
-  #readerAt(place: LanePlace): LaneReader {
-    return new LaneReader(this.#memory.region, new AtomicWords(this.#memory.words), place, MESSAGE_FRAMING)
+  #readerAt(location: LanePlace): LaneReader {
+    return new LaneReader(this.#memory.region, new AtomicWords(this.#memory.words), location, MESSAGE_FRAMING)
   }
 
   #release(): void {
@@ -131,18 +131,18 @@ export class InLane {
     if (isHeadWanted(words, this.#at, this.#lane.cursor)) this.#memory.show(this.from, THREAD_ROOM_AT, this.#to)
   }
 
-  /** Returns false where the entry has to wait. */
+  /** Returns false if the entry has to wait. */
   #take(at: number, word: number): boolean {
     const { u32, u8 } = this.#memory.region
     const kind = u32[word + ENTRY_KIND]
     let payloadBytes = u32[word + ENTRY_PAYLOAD]
     let payloadAt = at + ENTRY_HEADER_BYTES
     if (kind >>> KIND_SHIFT === KIND_TELL && (kind & FLAG_BIG) === 0 && this.#parts.length === 0) {
-      this.#tell(this.#memory.region, word, kind, payloadAt, payloadBytes)
+      this.#deliverTell(this.#memory.region, word, kind, payloadAt, payloadBytes)
       return true
     }
     if (kind >>> KIND_SHIFT === KIND_MOVED) return this.#move(u32[word + ENTRY_SLOT])
-    if (kind >>> KIND_SHIFT === KIND_FRESH) return this.#beginAnew(at, u32[word + ENTRY_LIFE])
+    if (kind >>> KIND_SHIFT === KIND_FRESH) return this.#restart(at, u32[word + ENTRY_LIFE])
     let region = this.#memory.region
     if (kind >>> KIND_SHIFT === KIND_PART) {
       this.#parts.push(u8.slice(payloadAt, payloadAt + payloadBytes))
@@ -158,14 +158,14 @@ export class InLane {
       payloadBytes = region.byteLength
       this.#parts = []
     }
-    this.#hand(region, word, kind, payloadAt, payloadBytes)
+    this.#deliver(region, word, kind, payloadAt, payloadBytes)
     return true
   }
 
-  #hand(region: Region, word: number, kind: number, payloadAt: number, payloadBytes: number): void {
+  #deliver(region: Region, word: number, kind: number, payloadAt: number, payloadBytes: number): void {
     switch (kind >>> KIND_SHIFT) {
       case KIND_TELL:
-        return this.#tell(region, word, kind, payloadAt, payloadBytes)
+        return this.#deliverTell(region, word, kind, payloadAt, payloadBytes)
       case KIND_ANSWER: {
         const ask = this.#memory.region.u32[word + ENTRY_ASK]
         return this.#sink.onAnswer(this.from, ask, this.#decoder.decode(region, payloadAt, payloadBytes, kind)[0])
@@ -178,11 +178,11 @@ export class InLane {
         this.#decoder.decode(region, payloadAt, payloadBytes, kind)
         return
       default:
-        throw new Error(`lane: there is no entry of kind ${kind >>> KIND_SHIFT}`)
+        throw new Error(`lane: unknown entry kind ${kind >>> KIND_SHIFT}`)
     }
   }
 
-  #tell(region: Region, word: number, kind: number, payloadAt: number, payloadBytes: number): void {
+  #deliverTell(region: Region, word: number, kind: number, payloadAt: number, payloadBytes: number): void {
     const { u32 } = this.#memory.region
     const number = kind & METHOD_MASK
     let argsAt = payloadAt
@@ -201,7 +201,7 @@ export class InLane {
     this.#sink.onTell(message, u32[word + ENTRY_SLOT], u32[word + ENTRY_LIFE])
   }
 
-  /** An actor has begun with a message of that receipt. */
+  /** Counts a message that an actor has begun. */
   begun(receipt: number): void {
     const tag = receipt >>> RECEIPT_CELL_BITS
     if (tag !== (this.senderLife & LIFE_TAG_MASK)) return
@@ -209,8 +209,8 @@ export class InLane {
     this.#memory.words[this.#at + LANE_BEGUN_AT] = (tag << LIFE_TAG_SHIFT) | this.#begun
   }
 
-  #beginAnew(at: number, life: number): boolean {
-    // A life between them may have ended without a word on this lane.
+  #restart(at: number, life: number): boolean {
+    // An incarnation in between may have ended without sending on this lane.
     const isEnded = ((this.#endedLife - this.senderLife) | 0) >= 0
     if (this.senderLife !== 0 && this.senderLife !== life && !isEnded) {
       this.#heldAt = at
@@ -225,7 +225,7 @@ export class InLane {
     return true
   }
 
-  /** Its sender has ended: hands over everything that it published, and then lets the next one's messages in. */
+  /** Delivers everything that an ended sender published, and then admits its successor's messages. */
   endSender(life: number): void {
     this.receive(Number.POSITIVE_INFINITY)
     this.#endedLife = life

@@ -3,10 +3,10 @@ import { InLane, type LaneSink } from './in-lane.js'
 import { HEADER_THREADS_AT, THREAD_READY_AT, THREAD_ROOM_AT, threadAt } from './layout.js'
 import type { RefCodec } from './sendable.js'
 
-/** Bytes that one lane is drained of before the next one's turn. */
+/** How many bytes are read from one lane before moving on to the next. */
 const LANE_SHARE_BYTES = 32 * 1024
 
-/** The receiving half of a thread's transport: the lanes that lead to it, and the bits by which others show what is there. */
+/** The receiving half of a thread's transport: its incoming lanes, and the bitmaps in which other threads signal it. */
 export class IncomingLanes {
   readonly #memory: ActorMemory
   readonly #thread: number
@@ -15,12 +15,12 @@ export class IncomingLanes {
   readonly #refs: RefCodec
   readonly #onRoom: (from: number) => void
   readonly #lanes: (InLane | undefined)[] = []
-  /** The last life of each number whose lanes this thread has let go of. */
+  /** For each thread number, the last incarnation whose lane this thread has released. */
   readonly #forgottenLives: number[] = []
-  /** Bits of lanes that were left before they were empty, as `THREAD_READY_AT` has them. */
+  /** Lanes that were not fully drained, in the layout of `THREAD_READY_AT`. */
   readonly #left = new Int32Array(8)
 
-  /** `onRoom`: that thread has taken something, for which this one has waited. */
+  /** `onRoom` is called when a receiver has freed room that this thread was waiting for. */
   constructor(
     memory: ActorMemory,
     thread: number,
@@ -37,7 +37,6 @@ export class IncomingLanes {
     this.#onRoom = onRoom
   }
 
-  /** Whether `receive` would find something. */
   hasWork(): boolean {
     const { words } = this.#memory
     const at = threadAt(this.#thread)
@@ -49,7 +48,7 @@ export class IncomingLanes {
     return false
   }
 
-  /** Hands over a share of what is in each lane. Returns whether there is more. */
+  /** Delivers a bounded number of bytes from each lane. Returns whether more remain. */
   receive(): boolean {
     const { words } = this.#memory
     const at = threadAt(this.#thread)
@@ -71,19 +70,19 @@ export class IncomingLanes {
     return hasMore
   }
 
-  /** An actor has begun with a message of that thread. */
+  /** Counts a message from that thread that an actor has begun. */
   begun(from: number, receipt: number): void {
     this.#lanes[from]?.begun(receipt)
   }
 
-  /** A thread has ended: what it sent is handed over. */
+  /** Delivers everything that an ended thread had sent. */
   endSender(thread: number, life: number): void {
     this.#lane(thread)?.endSender(life)
-    // What is left of the lane may be a successor's.
+    // The rest of the lane may hold a successor's messages.
     this.#left[thread >>> 5] |= 1 << (thread & 31)
   }
 
-  /** The lane of a thread that has ended for good is read no more. */
+  /** Stops reading the lane of a thread that will not be replaced. */
   forget(thread: number): void {
     this.#forgottenLives[thread] = this.#memory.lifeOf(thread)
     this.#lanes[thread] = undefined
@@ -98,7 +97,7 @@ export class IncomingLanes {
   #lane(from: number): InLane | undefined {
     const known = this.#lanes[from]
     if (known !== undefined) return known
-    // A bit that was taken, or set, before that life was forgotten. Its lane's memory is another one's from then on.
+    // A stale ready bit from a forgotten incarnation. The lane's memory may already be reused.
     if (this.#forgottenLives[from] === this.#memory.lifeOf(from)) return undefined
     const lane = InLane.open(this.#memory, from, this.#thread, this.#life, this.#sink, this.#refs)
     this.#lanes[from] = lane

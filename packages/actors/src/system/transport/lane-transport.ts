@@ -20,40 +20,40 @@ import { MESSAGE_BYTES_MAX } from './packing.js'
 import type { RefCodec } from './sendable.js'
 import type { SystemCalls, SystemMessage } from './system-messages.js'
 
-/** A sender that waits until an actor takes messages again. */
+/** A sender that waits for room in an actor's mailbox. */
 interface RoomWait {
   credit: Credit
   wake: () => void
 }
 
-/** One thread's lanes to one other thread, and what waits there. */
+/** The outgoing lane to another thread, with its credits and waiting senders. */
 interface Peer {
   lane: OutLane
   credits: Map<number, Credit>
   waits: RoomWait[]
-  /** It was written to in this turn. */
+  /** The lane was written to in this turn. */
   isTouched: boolean
 }
 
 /**
- * The way from one thread to all others, over lanes in shared memory. Used by its thread alone. Its owner has to call
- * `receive` when the thread's doorbell was rung, and `endTurn` when a turn of it is over: see the loops.
+ * Connects one thread to all others, over lanes in shared memory. Used only by that thread. Its loop must call `receive` when the doorbell
+ * rings, and `endTurn` after each turn.
  */
 export class LaneTransport implements Outbox, LaneSink {
   readonly thread: number
-  /** Which thread of that number this is. */
+  /** This thread's incarnation. */
   readonly life: number
-  /** Messages to threads that were gone already: those of `Inbox.onThreadEnded` are not among them. */
+  /** Counts messages sent to threads that had already ended. Excludes those reported through `Inbox.onThreadEnded`. */
   deadLetters = 0
-  /** Called for each of them. */
+  /** Called for each message counted in `deadLetters`. */
   onDeadLetter: (method: string) => void = () => {}
-  /** Calls of other threads' methods. */
+  /** Outgoing calls to other threads. */
   readonly calls = new Calls<SystemCalls, number>((thread, call) => this.sendSystem(thread, call))
-  /** What this thread answers. */
+  /** The methods that other threads can call. */
   readonly methods: Partial<SystemCalls> = {}
-  /** Called for messages from transport to transport that are neither calls nor answers. */
+  /** Called for system messages other than calls and their answers. */
   onSystemMessage: (from: number, message: SystemMessage) => void = () => {}
-  /** Called as the first message of a turn goes to a thread. */
+  /** Called for the first message to each thread in a turn. */
   onSending: (() => void) | undefined
   readonly memory: ActorMemory
   readonly #inbox: Inbox
@@ -70,7 +70,7 @@ export class LaneTransport implements Outbox, LaneSink {
     this.#isTurnEndDue = false
     this.endTurn()
   })
-  // The last message's receiver: most messages go where the last one went.
+  // Caches the last receiver, since most messages go to the same actor as the previous one.
   #lastTo: Address | undefined
   #lastPeer!: Peer
   #lastCredit!: Credit
@@ -93,7 +93,7 @@ export class LaneTransport implements Outbox, LaneSink {
   }
 
   tell(to: Address, method: string, args: readonly unknown[], ask: number): boolean {
-    if (to !== this.#lastTo && !this.#look(to)) {
+    if (to !== this.#lastTo && !this.#resolve(to)) {
       this.deadLetters++
       this.onDeadLetter(method)
       return true
@@ -101,14 +101,14 @@ export class LaneTransport implements Outbox, LaneSink {
     const peer = this.#lastPeer
     const credit = this.#lastCredit
     const { lane } = peer
-    // Where nothing at all has room, the arguments are not packed for nothing.
+    // If the mailbox is already full, skip packing the arguments.
     if (!credit.takes(1)) return this.#refuse(credit, ENTRY_HEADER_BYTES)
     const bytes = lane.encode(args)
     if (bytes > MESSAGE_BYTES_MAX) {
       lane.giveUp()
       throw tooLong(bytes)
     }
-    // A getter among the arguments may have sent too, and what it met may have ended meanwhile.
+    // Check again: a getter in the arguments may have sent messages too, and their receivers may have ended since.
     if (!credit.takes(bytes)) {
       lane.refuse()
       this.#touch(peer)
@@ -126,8 +126,8 @@ export class LaneTransport implements Outbox, LaneSink {
     return false
   }
 
-  /** Finds what leads to an actor. Returns false where its thread is gone. */
-  #look(to: Address): boolean {
+  /** Looks up and caches the peer and credit for an actor. Returns false if its thread is gone. */
+  #resolve(to: Address): boolean {
     const peer = this.#peerOf(to.thread)
     if (peer === undefined) return false
     this.#lastCredit = this.#creditOf(peer, to)
@@ -150,7 +150,8 @@ export class LaneTransport implements Outbox, LaneSink {
     const known = this.#peers[thread]
     if (known !== undefined) return known
     if (thread === this.thread || this.#isClosed || !this.memory.isThere(thread)) return undefined
-    // Behind the state, which the next one's life comes before: so no lane leads to a life whose end was told already.
+    // Read the incarnation after the state. `enter` stores them in the opposite order, so no lane can lead to an incarnation whose end was
+    // already reported.
     const life = this.memory.lifeOf(thread)
     const lane = new OutLane(this.memory, this.#ledger, this.thread, thread, life, this.#refs)
     const peer: Peer = { lane, credits: new Map(), waits: [], isTouched: false }
@@ -158,7 +159,7 @@ export class LaneTransport implements Outbox, LaneSink {
     return peer
   }
 
-  /** What is written in this turn is published at its end. */
+  /** Marks the lane to be published at the end of this turn. */
   #touch(peer: Peer): void {
     if (peer.isTouched) return
     peer.isTouched = true
@@ -209,30 +210,30 @@ export class LaneTransport implements Outbox, LaneSink {
     this.#waitForRoom(peer)
   }
 
-  /** Wakes who need wait no more, and sees to it that the receiver rings for the others. */
+  /** Wakes the senders that now have room, and asks the receiver to ring for the others. */
   #waitForRoom(peer: Peer): void {
     const { lane } = peer
     if (lane.isWaiting && lane.flush()) {
       lane.wantRoom()
       lane.flush()
     }
-    if (peer.waits.length > 0) this.#wakeWhoHasRoom(peer)
-    // The turn that wrote it is long over.
+    if (peer.waits.length > 0) this.#wakeSenders(peer)
+    // Publish now, because the turn that sent these messages has already ended.
     lane.publish()
     if (lane.isWaiting || peer.waits.length > 0) return
     lane.wantRoomNoMore()
-    this.#lookIfSent()
+    this.#checkSent()
   }
 
-  #wakeWhoHasRoom(peer: Peer): void {
+  #wakeSenders(peer: Peer): void {
     const { lane, waits } = peer
-    peer.waits = waits.filter((wait) => !this.#wakes(lane, wait))
-    // Several may wait for one actor: the last of them alone has its receiver ring no more.
+    peer.waits = waits.filter((wait) => !this.#maybeWake(lane, wait))
+    // Several senders may wait for one actor. Cancel the request for a ring only when none is left.
     const wanted = new Set(peer.waits.map(({ credit }) => credit))
     for (const { credit } of waits) if (!wanted.has(credit)) credit.wantNoMore()
   }
 
-  #wakes(lane: OutLane, { credit, wake }: RoomWait): boolean {
+  #maybeWake(lane: OutLane, { credit, wake }: RoomWait): boolean {
     if (!this.#hasRoom(lane, credit)) {
       lane.wantRoom()
       credit.want()
@@ -262,10 +263,10 @@ export class LaneTransport implements Outbox, LaneSink {
       return this.memory.lifeOf(to.thread) !== lane.life || !this.memory.isThere(to.thread) || this.memory.isClosed
     }
     this.#ledger.flush()
-    // Whatever this turn has written to others, they may have to see before there is room.
+    // Other threads may need to see this turn's messages before room becomes free.
     for (const touched of this.#touched) touched.lane.publish()
     while (!isOver()) {
-      // The room may depend on what waits for room elsewhere.
+      // Room may depend on messages that are queued for other lanes.
       for (const other of this.#peers) if (other?.lane.isWaiting && other.lane.flush()) other.lane.wantRoom()
       lane.wantRoom()
       credit.want()
@@ -298,18 +299,17 @@ export class LaneTransport implements Outbox, LaneSink {
     this.#cells.give(address.thread, credit)
   }
 
-  /** Whether `receive` would find something. */
   hasWork(): boolean {
     return this.#incoming.hasWork()
   }
 
-  /** Hands over a share of what is in each lane. Returns whether there is more. */
+  /** Delivers a bounded number of bytes from each lane. Returns whether more remain. */
   receive(): boolean {
     this.#isInTurn = true
     return this.#incoming.receive()
   }
 
-  /** A turn of the thread is over: lets the others see what it wrote, and what it has begun with. */
+  /** Publishes the messages written in this turn, and returns credit for those begun. */
   endTurn(): void {
     this.#isInTurn = false
     this.#ledger.flush()
@@ -341,7 +341,7 @@ export class LaneTransport implements Outbox, LaneSink {
     else this.onSystemMessage(from, received)
   }
 
-  /** What every thread does at thread 0's word. Returns false where the message is none of these. */
+  /** Handles thread 0's `ended` and `forget` broadcasts. Returns false for other messages. */
   receiveSystem(message: SystemMessage): boolean {
     if (message[0] === 'ended') {
       this.threadEnded(message[1], message[2], { reason: message[3], error: message[4] })
@@ -354,8 +354,8 @@ export class LaneTransport implements Outbox, LaneSink {
   }
 
   /**
-   * The thread takes part no more: its lanes may be another one's soon. For it, all others are gone; who waits for room is woken,
-   * and finds that.
+   * Leaves the system, after which this thread's lanes may be reused. All other threads then count as gone, and senders that wait for room
+   * are woken.
    */
   close(): void {
     this.#isClosed = true
@@ -364,30 +364,30 @@ export class LaneTransport implements Outbox, LaneSink {
     for (const peer of this.#peers.splice(0)) for (const { wake } of peer?.waits ?? []) queueMicrotask(wake)
   }
 
-  /** A thread has ended for good: its lanes are used no more. The number's life moves only after all have said so. */
+  /** Stops using the lanes of a thread that will not be replaced. Its number is reused only after all threads have confirmed this. */
   forgetThread(thread: number): void {
     this.#incoming.forget(thread)
   }
 
-  /** Calls `then` when nothing waits here for room any more. */
+  /** Calls `then` once no messages are queued for room. */
   whenSent(then: () => void): void {
     this.#onSent = then
-    this.#lookIfSent()
+    this.#checkSent()
   }
 
-  #lookIfSent(): void {
+  #checkSent(): void {
     if (this.#onSent === undefined || this.#peers.some((peer) => peer?.lane.isWaiting)) return
     queueMicrotask(this.#onSent)
     this.#onSent = undefined
   }
 
-  /** A thread has ended, as thread 0 says: what it sent is handed over first, then what was sent to it is counted. */
+  /** Handles a thread's end: first delivers what it sent, then counts unhandled messages to it as dead letters. */
   threadEnded(thread: number, life: number, end: End): void {
     this.#incoming.endSender(thread, life)
     const peer = this.#peers[thread]
     let deadLetters = 0
-    // Where it was the last one that something waited for, that is sent as far as it goes.
-    queueMicrotask(() => this.#lookIfSent())
+    // This may have been the last lane with queued messages, in which case `whenSent` is done.
+    queueMicrotask(() => this.#checkSent())
     if (peer !== undefined && peer.lane.life === life) {
       this.#peers[thread] = undefined
       if (this.#lastPeer === peer) this.#lastTo = undefined
@@ -404,7 +404,7 @@ export class LaneTransport implements Outbox, LaneSink {
 function tooLong(bytes: number): WalrusError {
   return new WalrusError(
     'INVALID_ARGUMENT',
-    `a message of ${bytes} bytes is longer than ${MESSAGE_BYTES_MAX}; send it in pieces, or a name under which the actor finds it`,
+    `a message of ${bytes} bytes exceeds the limit of ${MESSAGE_BYTES_MAX}; send it in pieces, or store it and send a reference`,
     { field: 'args' },
   )
 }

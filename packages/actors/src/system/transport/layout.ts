@@ -1,42 +1,42 @@
 import { ARENA_CHUNKS_MAX, LINE_WORDS } from '../../runtime/memory/layout.js'
 
 /**
- * The shared control memory of one actor system: who may write which word. Offsets are in 32-bit words; words that
- * different threads write stand on different pairs of cache lines. `docs/internals/memory-model.md` says why what is done here is
- * sound. Rings of lanes, credit cells and large messages lie in the arena.
+ * The layout of an actor system's shared control memory, and who may write each word. Offsets are in 32-bit words. Words written by
+ * different threads are on different pairs of cache lines. Lane rings, credit cells and large messages are in the arena.
+ * `docs/internals/memory-model.md` explains why each access is safe.
  */
 
-/** Numbers of threads; thread 0 opened the system and starts, watches and replaces all others. */
+/** Thread 0 opened the system, and starts, watches and replaces all others. */
 export const THREADS_MAX = 256
-/** Words of one bit a thread. */
+/** The size of a bitmap with one bit per thread. */
 export const THREAD_BIT_WORDS = THREADS_MAX / 32
 
 // Header: one line. Written by the opener.
 export const ACTOR_MEMORY_MAGIC = 0x4143_4c57
 export const HEADER_MAGIC_AT = 0
-/** 0 open, 1 closed: no thread sends any more. Written by the opener, before all bells are rung. */
+/** 0: open. 1: closed, so no thread sends any more. Written by the opener before it rings all doorbells. */
 export const HEADER_STATE_AT = 1
 export const SYSTEM_OPEN = 0
 export const SYSTEM_CLOSED = 1
-/** One past the highest number that a thread ever had: words of bits above it need no look. Written by thread 0. */
+/** One more than the highest thread number ever used, which bounds bitmap scans. Raised by compare-and-exchange. */
 export const HEADER_THREADS_AT = 2
-/** 1: threads look for work for a moment before they sleep. Written by the opener, before others start. */
+/** 1: threads poll briefly before they sleep. Written by the opener before other threads start. */
 export const HEADER_POLLING_AT = 3
 
 // A thread's record.
 export const THREADS_AT = LINE_WORDS
-/** Written by thread 0; by the thread itself from FREE to STARTING where it is attached, to RUNNING and to DONE. */
+/** Written by thread 0, except that a thread sets RUNNING and DONE itself, and an attaching thread also claims its own number. */
 export const THREAD_STATE_AT = 0
 export const THREAD_FREE = 0
 export const THREAD_STARTING = 1
 export const THREAD_RUNNING = 2
-/** Its code does not run any more; its number is not reused yet. */
+/** The thread no longer runs, and its number has not been reused yet. */
 export const THREAD_ENDED = 3
-/** It has ended itself as it was told to, and is about to exit. Written by the thread. */
+/** The thread has stopped on request and is about to exit. Written by the thread. */
 export const THREAD_DONE = 4
-/** It has the number, and not yet its life. */
+/** The number is claimed, but its incarnation is not incremented yet. */
 export const THREAD_TAKEN = 5
-/** Counts the threads that had this number, from 1. Moved by thread 0 before it starts the next one. */
+/** The incarnation: counts the threads that have had this number, from 1. Incremented before each one starts. */
 export const THREAD_LIFE_AT = 1
 /** 0 evented, 1 blocking. Written by thread 0. */
 export const THREAD_LOOP_AT = 2
@@ -44,40 +44,38 @@ export const LOOP_EVENTED = 0
 export const LOOP_BLOCKING = 1
 /** Written by: the thread (sleeping), any other (awake). See `lanes/doorbell.ts`. */
 export const THREAD_DOORBELL_AT = LINE_WORDS
-/** Turns of its loop. Written by the thread, plainly: thread 0 looks whether it moves. */
+/** Counts the loop's turns. Written non-atomically by the thread, and sampled by thread 0. */
 export const THREAD_HEARTBEAT_AT = 2 * LINE_WORDS
-/** Dead letters that it has counted, by reason: some words. Written by the thread, plainly; when it has ended, by thread 0. */
+/** The thread's dead letters, one word per reason. Written non-atomically by the thread, and by thread 0 after it has ended. */
 export const THREAD_LETTERS_AT = THREAD_HEARTBEAT_AT + 1
-/** A bit for each sending thread: set behind what it published in its lane to this one, taken by this one. */
+/** One bit per sending thread. Set by the sender after it publishes to this thread, and cleared by this thread. */
 export const THREAD_READY_AT = 3 * LINE_WORDS
-/** A bit for each receiving thread: set by it behind room or credit that this one waits for, taken by this one. */
+/** One bit per receiving thread. Set by the receiver after it frees room or credit that this thread waits for, and cleared by this thread. */
 export const THREAD_ROOM_AT = 4 * LINE_WORDS
-/** Arena positions of its chunks of credit cells, plus one; 0: none. Written by the thread before a cell is named. */
+/** The arena positions of its chunks of credit cells, plus one; 0 for none. Written by the thread before it sends a receipt for such a cell. */
 export const THREAD_CELLS_AT = 5 * LINE_WORDS
 export const CELL_CHUNKS_MAX = 4 * LINE_WORDS
 export const THREAD_WORDS = THREAD_CELLS_AT + CELL_CHUNKS_MAX
 
-// A lane's record, for each ordered pair of threads. The sender's line, then the receiver's.
+// A lane's record, one per ordered pair of threads: the sender's line, then the receiver's.
 export const LANES_AT = THREADS_AT + THREADS_MAX * THREAD_WORDS
-/** Position behind the last entry that is published. */
+/** The end of the last published entry. */
 export const LANE_TAIL_AT = 0
-/** The ring, see `lane-rings.ts`; 0: it has none. Written by the sender. */
+/** The current ring, or 0; see `lane-rings.ts`. Written by the sender. */
 export const LANE_RING_AT = 1
-/** The life of the receiving thread that the lane leads to: another one does not read it. Written by the sender, behind
- *  everything else, before the ready bit. */
+/** The receiver's incarnation. No other incarnation reads the lane. Written by the sender after all other words, and before the ready bit. */
 export const LANE_RECEIVER_LIFE_AT = 3
-/** 1: the sender waits until the head has come to the position behind this word. */
+/** 1: the sender is waiting for the head to reach the position in the next word. */
 export const LANE_WANTS_ROOM_AT = 4
 export const LANE_ROOM_TARGET_AT = 5
-/** The ring of before, 0: it was given back; and the position from which on entries lie in the present one. Written by the
- *  sender. */
+/** The previous ring (0 once freed), and the position at which the current ring begins. Written by the sender. */
 export const LANE_OLD_RING_AT = 6
 export const LANE_MOVED_AT = 7
-/** Position up to which the receiver has taken entries. */
+/** The position up to which the receiver has consumed entries. */
 export const LANE_HEAD_AT = LINE_WORDS
 /**
- * How many messages of the sending thread's present life actors have begun with: 24 bits, below 8 bits of that life.
- * Written by the receiver, plainly, as each message begins; read by the sender when the receiver has ended.
+ * The number of the current sender's messages that actors have begun. The count is in the low 24 bits, and the sender's incarnation in the
+ * high 8. Written non-atomically by the receiver as each message begins. Read by the sender after the receiver has ended.
  */
 export const LANE_BEGUN_AT = LINE_WORDS + 1
 export const BEGUN_COUNT_MASK = 0xff_ffff
@@ -85,73 +83,73 @@ export const LIFE_TAG_MASK = 0xff
 export const LIFE_TAG_SHIFT = 24
 export const LANE_WORDS = 2 * LINE_WORDS
 
-/** Which chunks of the arena are taken. Written by compare-and-exchange. */
+/** The arena's allocation bitmap. Written by compare-and-exchange. */
 export const ACTOR_ARENA_BITS_AT = LANES_AT + THREADS_MAX * THREADS_MAX * LANE_WORDS
 export const ACTOR_CONTROL_WORDS = ACTOR_ARENA_BITS_AT + ARENA_CHUNKS_MAX / 32
 
 export const threadAt = (thread: number): number => THREADS_AT + thread * THREAD_WORDS
 export const laneAt = (from: number, to: number): number => LANES_AT + (from * THREADS_MAX + to) * LANE_WORDS
 
-// A credit cell, two words in the arena: how much of what one thread sent to one actor was begun with.
+// A credit cell: two words in the arena that track how many bytes from one thread an actor has begun.
 export const CELL_WORDS = 2
-/** Bytes, modulo 2^32, all ever. Added to by the actor's thread. */
+/** The running total of bytes, modulo 2^32. Incremented by the actor's thread. */
 export const CELL_BEGUN_AT = 0
-/** 0, or a count of bytes with its lowest bit set: the sender waits until that many were begun with. Written by the sender. */
+/** 0, or the total that the sender is waiting for, with its lowest bit set. Written by the sender. */
 export const CELL_WANTED_AT = 1
-/** A receipt names a cell of its sender, below 8 bits of the sender's life. */
+/** A receipt holds the number of the sender's cell in its low bits, and 8 bits of the sender's incarnation above them. */
 export const RECEIPT_CELL_BITS = 20
 export const RECEIPT_CELL_MASK = 2 ** RECEIPT_CELL_BITS - 1
 
-// An entry of a lane, in words: length and kind as every lane's entries have them, then what is in it.
+// An entry's header, in words. It starts with the length and kind, like the entries of every lane.
 export const ENTRY_LENGTH = 0
-/** Kind, flags and method in one word: see below. */
+/** The kind, flags and method number; see below. */
 export const ENTRY_KIND = 1
-/** Bytes of the payload behind the header. */
+/** The size in bytes of the payload that follows the header. */
 export const ENTRY_PAYLOAD = 2
 export const ENTRY_SLOT = 3
 export const ENTRY_LIFE = 4
 export const ENTRY_RECEIPT = 5
 export const ENTRY_ASK = 6
-/** With `FLAG_BIG`: arena position of the payload. Else 0. */
+/** With `FLAG_BIG`, the payload's position in the arena; otherwise 0. */
 export const ENTRY_BIG_AT = 7
 export const ENTRY_HEADER_BYTES = 32
 
-/** Bits 24 to 31 of the kind word. None is that of a padding entry. */
+/** Bits 24 to 31 of the kind word. No value collides with `KIND_PADDING`. */
 export const KIND_SHIFT = 24
 export const KIND_TELL = 1
 export const KIND_CONTROL = 2
-/** A part of a payload whose last part comes with its own kind. */
+/** A part of a split payload. The last part carries the message's real kind. */
 export const KIND_PART = 3
-/** Only its structures are of interest: the message that brought them was refused. */
+/** A refused message, sent only for the structures that it defines. */
 export const KIND_STRUCTURES = 4
-/** From transport to transport. */
+/** A message between transports. */
 export const KIND_SYSTEM = 5
-/** The lane goes on in another ring: it stands in the slot's place. */
+/** The lane continues in another ring, which is given in the slot word. */
 export const KIND_MOVED = 6
-/** The sender starts over: structures, names and parts of before are forgotten. Its life stands in the life's place. */
+/** The sender starts over, so the receiver drops earlier structures, names and parts. The life word holds the sender's incarnation. */
 export const KIND_FRESH = 7
-/** The answer to an ask: the payload is the value alone. */
+/** The answer to an ask. The payload is just the value. */
 export const KIND_ANSWER = 8
 
 /** Bits 16 to 23. */
 export const ENCODING_MASK = 0x7_0000
 export const ENCODING_EMPTY = 0
 export const ENCODING_PACKED = 0x1_0000
-/** One Uint8Array, as it is. */
+/** A single Uint8Array, unencoded. */
 export const ENCODING_BYTES = 0x2_0000
-/** Packed, and behind it large bodies as they are. */
+/** Packed values, followed by large binary bodies, unencoded. */
 export const ENCODING_BODIES = 0x3_0000
 /** Numbers and other constants, 8 bytes each. */
 export const ENCODING_NUMBERS = 0x4_0000
-/** One small object of numbers, short texts and constants. */
+/** One small object of numbers, short strings and constants. */
 export const ENCODING_OBJECT = 0x5_0000
-/** The name of the method stands before the arguments; it is known by its number from now on. */
+/** The method's name precedes the arguments. Later messages use only its number. */
 export const FLAG_NAMED = 0x8_0000
-/** The payload lies elsewhere in the arena, in a run of its own. */
+/** The payload is in a separate run of the arena. */
 export const FLAG_BIG = 0x10_0000
-/** The bytes are a Buffer's. */
+/** The bytes decode to a Buffer. */
 export const FLAG_BUFFER = 0x20_0000
 
-/** Bits 0 to 15: number of the method on this lane; the last one is of those that have none. */
+/** Bits 0 to 15: the method's number on this lane. The highest value marks a method without a number. */
 export const METHOD_MASK = 0xffff
 export const METHOD_UNNUMBERED = 0xffff

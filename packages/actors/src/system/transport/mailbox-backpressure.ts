@@ -17,27 +17,27 @@ import {
 } from './layout.js'
 
 const CHUNK_CELLS = ARENA_CHUNK_BYTES / (CELL_WORDS * 4)
-/** Cells that are handed out together, to one receiving thread: a pair of cache lines. */
+/** Cells are assigned to a receiving thread in blocks that fill a pair of cache lines. */
 const BLOCK_CELLS = 128 / (CELL_WORDS * 4)
 
-/** Word of a cell in the arena, for any thread that was given its receipt. */
+/** The word index of a cell in the arena. Any thread that has the receipt may call this. */
 export function cellAt(memory: ActorMemory, thread: number, receipt: number): number {
   const cell = receipt & RECEIPT_CELL_MASK
   const chunk = Atomics.load(memory.words, threadAt(thread) + THREAD_CELLS_AT + Math.floor(cell / CHUNK_CELLS)) - 1
   return (chunk >>> 2) + (cell % CHUNK_CELLS) * CELL_WORDS
 }
 
-/** What one thread may still send to one actor. Bytes are counted modulo 2^32. */
+/** One thread's allowance for sending to one actor. Bytes are counted modulo 2^32. */
 export class Credit {
   readonly slot: number
   readonly life: number
   readonly bytesMax: number
   readonly receipt: number
-  /** Word of its cell. */
+  /** The word index of its cell. */
   readonly at: number
-  /** All bytes ever sent under this cell, including those of its earlier users. */
+  /** The total bytes sent under this cell, including by its earlier users. */
   sent: number
-  /** Bytes of the last message that it did not take, or that the lane had no room for. */
+  /** The size of the last message that did not fit in the mailbox or the lane. */
   refusedBytes = 0
   #begunSeen: number
   readonly #cells: Int32Array
@@ -62,17 +62,17 @@ export class Credit {
     return open <= 0 || open + bytes <= this.bytesMax
   }
 
-  /** Bytes that are on their way, or in the mailbox. */
+  /** The bytes in flight or in the mailbox. */
   get open(): number {
     return Math.max((this.sent - Atomics.load(this.#cells, this.at + CELL_BEGUN_AT)) | 0, 0)
   }
 
-  /** Nothing of what was sent is on its way or in the mailbox. */
+  /** Whether the actor has begun every message that was sent. */
   get isSettled(): boolean {
     return ((this.sent - Atomics.load(this.#cells, this.at + CELL_BEGUN_AT)) | 0) <= 0
   }
 
-  /** Asks for a ring when half of the mailbox is free, and what was refused has room. Look again after that. */
+  /** Requests a ring once the mailbox is half empty and the refused message fits. The caller must then check for room again. */
   want(): void {
     const openMax = Math.max(Math.min(this.bytesMax >>> 1, this.bytesMax - this.refusedBytes), 0)
     Atomics.store(this.#cells, this.at + CELL_WANTED_AT, (this.sent - openMax) | 0 | 1)
@@ -92,8 +92,8 @@ export function addBegun(cells: Int32Array, at: number, bytes: number): boolean 
 }
 
 /**
- * The cells of one sending thread. They are stored in chunks of the arena that belong to the thread's number: a thread that takes
- * the number later continues with them, since what an earlier one sent may still be counted there.
+ * The cells of one sending thread. Their arena chunks belong to the thread's number, and a later thread with that number reuses them,
+ * because receivers may still be counting the earlier thread's messages there.
  */
 export class CreditCells {
   readonly #memory: ActorMemory
@@ -102,8 +102,8 @@ export class CreditCells {
   #next = 0
   /** Free cells, by receiving thread. */
   readonly #free = new Map<number, number[]>()
-  /** Credits of actors that have ended, whose last messages are still to be counted. */
-  #leaving: { to: number; credit: Credit }[] = []
+  /** Credits of ended actors whose last messages have not been counted yet. */
+  #retired: { to: number; credit: Credit }[] = []
 
   constructor(memory: ActorMemory, thread: number, life: number) {
     this.#memory = memory
@@ -121,27 +121,27 @@ export class CreditCells {
     return new Credit(slot, life, bytesMax, this.#lifeTag | cell, at, this.#memory.cells)
   }
 
-  /** The actor has ended; the cell is used again when all that was sent is counted. */
+  /** Retires an ended actor's cell. It is reused once all its messages are counted. */
   give(to: number, credit: Credit): void {
-    this.#leaving.push({ to, credit })
+    this.#retired.push({ to, credit })
   }
 
-  /** The receiving thread has ended: its counts no longer change. */
+  /** Frees a cell immediately. Its count must no longer change, for example because the receiving thread has ended. */
   giveNow(to: number, credit: Credit): void {
     this.#free.get(to)?.push(credit.receipt & RECEIPT_CELL_MASK)
   }
 
-  /** The same, for those of its actors that had ended before. */
+  /** Frees all retired cells of a receiving thread that has ended. */
   giveAllLeaving(to: number): void {
-    this.#leaving = this.#leaving.filter((leaving) => {
-      if (leaving.to !== to) return true
-      this.giveNow(to, leaving.credit)
+    this.#retired = this.#retired.filter((retired) => {
+      if (retired.to !== to) return true
+      this.giveNow(to, retired.credit)
       return false
     })
   }
 
   #sweep(): void {
-    this.#leaving = this.#leaving.filter(({ to, credit }) => {
+    this.#retired = this.#retired.filter(({ to, credit }) => {
       if (!credit.isSettled) return true
       this.giveNow(to, credit)
       return false
@@ -163,7 +163,7 @@ export class CreditCells {
   }
 }
 
-/** The system's memory is taken. */
+/** The error for an exhausted arena. */
 export function noRoom(what: string): WalrusError {
   return new WalrusError(
     'MAILBOX_FULL',

@@ -28,11 +28,11 @@ import {
 
 const SCRATCH_BYTES = 64 * 1024
 
-/** One thread's private copy of what it decodes: short strings of short buffers are decoded without a call to the system. */
+/** Messages are copied here for decoding, because short strings in a small private buffer decode without a native call. */
 const scratch = Buffer.from(new ArrayBuffer(SCRATCH_BYTES))
 const scratchWords = new Uint32Array(scratch.buffer)
 
-/** The receiving end of a lane's messages. */
+/** Decodes the messages of one lane. */
 export class MessageDecoder {
   #unpackr = new Unpackr({ ...packingOptions(), structures: [] })
   readonly #objects = new ObjectDecoder()
@@ -45,7 +45,7 @@ export class MessageDecoder {
     this.#refs = refs
   }
 
-  /** Values of their own memory. `encoding`: the kind word. */
+  /** Returns values that share no memory with the lane. `encoding` is the entry's kind word. */
   decode(region: Region, at: number, bytes: number, encoding: number): unknown[] {
     switch (encoding & ENCODING_MASK) {
       case ENCODING_EMPTY:
@@ -98,7 +98,7 @@ export class MessageDecoder {
     }
   }
 
-  /** What a `Special` stands for. */
+  /** Restores the value that a `Special` encodes. */
   #revive(payload: unknown[]): unknown {
     switch (payload[0]) {
       case SPECIAL_REF: {
@@ -116,7 +116,7 @@ export class MessageDecoder {
       case SPECIAL_DATE:
         return new Date(payload[1] as number)
       default:
-        throw new Error(`message: there is no special value of kind ${payload[0]}`)
+        throw new Error(`message: unknown special value of kind ${payload[0]}`)
     }
   }
 

@@ -16,7 +16,7 @@ import { ObjectEncoder } from './object-codec.js'
 import { bodiesHeadBytes, LOOP_BYTES_MAX, packingOptions, STRUCTURES_FROM } from './packing.js'
 import { areAllPlain, bufferPrototype, Preparation, type RefCodec, uint8Prototype } from './sendable.js'
 
-/** msgpackr's options: give the buffer itself with `start` and `end`, and pack the next value in the same place. */
+/** msgpackr's flags: return the internal buffer with `start` and `end`, and pack the next value at the same position. */
 const REUSE_BUFFER = 512
 const RESET_BUFFER = 1024
 
@@ -28,9 +28,9 @@ interface PackedBuffer extends Buffer {
 const EMPTY = new Uint8Array(0)
 const EMPTY_WORDS = new Uint32Array(0)
 
-/** The sending end of a lane's messages. */
+/** Encodes the messages of one lane. */
 export class MessageEncoder {
-  /** What the last `encode` gave: bytes, and the bits of the kind word that say how to read them. */
+  /** The result of the last `encode`: its size, and the encoding bits for the kind word. */
   bytes = 0
   encoding = 0
   /** The last message defines structures that later ones refer to. */
@@ -38,12 +38,12 @@ export class MessageEncoder {
   #packr = new Packr(packingOptions())
   #nextStructure = STRUCTURES_FROM
   #lastStructure: unknown
-  /** The decoder has to start over before it sees the next message. Taken back by who tells it so. */
+  /** The decoder must reset before the next message. The caller clears this once it has arranged that. */
   isFresh = true
   readonly #refs: RefCodec
   readonly #root: string
   #isPacking = false
-  /** Where the packed values are. */
+  /** The buffer that holds the packed values. */
   #packed: Uint8Array = EMPTY
   #packedWords: Uint32Array = EMPTY_WORDS
   #start = 0
@@ -59,8 +59,8 @@ export class MessageEncoder {
   }
 
   /**
-   * Packs values; the bytes are there to be written until the next call. Throws `INVALID_ARGUMENT` for what cannot be
-   * sent. Runs what code the values have (getters), so never while room in a lane is reserved.
+   * Encodes values, which `write` can copy out until the next call. Throws `INVALID_ARGUMENT` for an unsendable value. Runs the values'
+   * getters, so never call it while space in a lane is reserved.
    */
   encode(values: readonly unknown[]): void {
     this.hasNewStructures = false
@@ -82,7 +82,7 @@ export class MessageEncoder {
       } else if (typeof value === 'object' && value !== null && this.#encodeObject(value)) return
     }
     if (areAllPlain(values)) {
-      // A getter may send what needs no packing meanwhile, by this same object.
+      // Set the result after packing, because a getter may reenter this encoder with a message that needs no packing.
       this.#pack(values)
       this.encoding = ENCODING_PACKED
       this.bytes = this.#packedBytes
@@ -92,12 +92,12 @@ export class MessageEncoder {
   }
 
   #encodeBytes(value: Uint8Array): boolean {
-    // Before the prototype, which is a constant where a member was read just before, and else a call into V8's runtime.
-    // Not `byteLength`: compiled code calls a function for that one, and takes five times as long here.
+    // Read a property first, so that V8 can constant-fold `getPrototypeOf` instead of calling its runtime.
+    // Use `length`, because `byteLength` is a function call in compiled code and takes five times as long.
     const { length } = value
     const prototype = Object.getPrototypeOf(value)
     const isBuffer = prototype === bufferPrototype
-    // One without bytes may be one whose memory is gone.
+    // An empty array may be detached, which the slow path checks.
     if ((!isBuffer && prototype !== uint8Prototype) || length === 0) return false
     this.encoding = isBuffer ? ENCODING_BYTES | FLAG_BUFFER : ENCODING_BYTES
     this.bytes = length
@@ -107,7 +107,7 @@ export class MessageEncoder {
 
   #encodeObject(value: object): boolean {
     if (this.#isPacking) return false
-    // A getter may send what needs no packing meanwhile, by this same object.
+    // A getter may reenter this encoder, but only with a message that needs no packing.
     this.#isPacking = true
     try {
       if (!this.#objects.encode(value)) return false
@@ -138,16 +138,20 @@ export class MessageEncoder {
 
   #pack(values: readonly unknown[]): void {
     if (this.#isPacking) {
-      throw new WalrusError('INVALID_ARGUMENT', 'a getter of an argument sends a message itself; pass plain data', {
-        field: this.#root,
-      })
+      throw new WalrusError(
+        'INVALID_ARGUMENT',
+        'a getter in the arguments sent a message while they were being packed; pass plain data',
+        {
+          field: this.#root,
+        },
+      )
     }
     this.#isPacking = true
     let packed: PackedBuffer
     try {
       packed = this.#packr.pack(values, REUSE_BUFFER | RESET_BUFFER) as PackedBuffer
     } catch (cause) {
-      // What it had defined by then is not known to the other side.
+      // The decoder will never see the structures that were defined before the error.
       this.reset()
       throw new WalrusError('INVALID_ARGUMENT', 'an argument cannot be packed; see the cause', {
         field: this.#root,
@@ -166,14 +170,14 @@ export class MessageEncoder {
     this.#start = packed.start
     this.#packedBytes = packed.end - packed.start
     const { structures } = this.#packr as unknown as { structures: unknown[] & { nextId: number } }
-    // Numbers go round: so many new ones that the next is the same again have replaced the last one.
+    // Structure ids wrap around, so an unchanged `nextId` proves nothing. After a full cycle, the last structure differs.
     const last = structures[structures.nextId - STRUCTURES_FROM - 1]
     this.hasNewStructures = structures.nextId !== this.#nextStructure || last !== this.#lastStructure
     this.#nextStructure = structures.nextId
     this.#lastStructure = last
   }
 
-  /** Writes what `encode` gave to [at, at + bytes) of a region; `at` is 8-aligned, and up to 7 bytes behind are free too. */
+  /** Writes the encoded message to [at, at + bytes). `at` must be 8-aligned, and up to 7 further bytes may be overwritten. */
   write(region: Region, at: number): void {
     switch (this.encoding & ENCODING_MASK) {
       case ENCODING_PACKED:
@@ -221,7 +225,7 @@ export class MessageEncoder {
     this.#bodies = []
   }
 
-  /** Starts over; the decoder has to, too, before the next message. */
+  /** Forgets all structures. The decoder must also reset before the next message. */
   reset(): void {
     this.#packr = new Packr(packingOptions())
     this.#nextStructure = STRUCTURES_FROM

@@ -1,11 +1,11 @@
 import type { Region } from '@walrus-log/core'
 
 /**
- * Messages of numbers, booleans, null and undefined only: 8 bytes each, without the general packer, whose code alone is
- * what a thread that was asleep waits for. A number is its double; the others are doubles that no number is.
+ * Encodes messages of only numbers, booleans, null and undefined, at 8 bytes each. This avoids the general packer, whose cold code alone
+ * slows a thread that has just woken. Numbers are stored as doubles, and the other values as tagged NaNs.
  */
 const VALUES_MAX = 16
-/** The high word of what is no number: a quiet NaN with a payload of ours. The low word says what it is. */
+/** The high word of a constant: a quiet NaN with our own payload. The low word is the constant's index. */
 const CONSTANT = 0x7ff9_5741
 const CONSTANTS = [undefined, null, false, true] as const
 const NAN_HIGH = 0x7ff8_0000
@@ -25,7 +25,7 @@ export function writeNumbers(region: Region, at: number, values: readonly unknow
   for (let index = 0; index < values.length; index++) {
     const to = (at >>> 3) + index
     const value = values[index]
-    // One that is not a number may have any payload, also ours.
+    // A NaN may have any payload, including ours, so it is canonicalized below.
     if (typeof value === 'number' && !Number.isNaN(value)) {
       f64[to] = value
       continue
@@ -37,18 +37,18 @@ export function writeNumbers(region: Region, at: number, values: readonly unknow
 
 export function readNumbers(region: Region, at: number, bytes: number): unknown[] {
   const first = at >>> 3
-  // Of its own size: a list that is pushed to has room for 17 at once.
+  // An array literal has the exact size, whereas `push` would allocate 17 slots.
   if (bytes === 8) return [readNumber(region, first)]
   const values: unknown[] = []
   for (let index = 0; index < bytes >>> 3; index++) values.push(readNumber(region, first + index))
   return values
 }
 
-/** The value in the double of that index. */
+/** Decodes the 8-byte value at that index. */
 function readNumber({ u32, f64 }: Region, index: number): unknown {
   if (u32[2 * index + 1] === CONSTANT) return CONSTANTS[u32[2 * index]]
   const value = f64[index]
-  const whole = value | 0
-  // A small whole number is what the other side has most likely had, and costs no memory of its own.
-  return whole === value && whole !== 0 ? whole : value
+  const integer = value | 0
+  // Return small integers as Smis, which need no allocation and are most likely what the sender had.
+  return integer === value && integer !== 0 ? integer : value
 }

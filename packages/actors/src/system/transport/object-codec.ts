@@ -3,41 +3,41 @@ import { aligned } from './entry.js'
 import { LOOP_BYTES_MAX } from './packing.js'
 
 /**
- * Messages of one small object whose members are numbers, short texts and constants, as most messages are. One walk over
- * the object both checks and writes it. Its keys, in their order, are its shape, which is told once a lane:
+ * Encodes the most common kind of message: one small object of numbers, short strings and constants. A single pass both checks and writes
+ * it. The object's ordered keys are its shape, which is sent once per lane:
  *
- *   word 0          number of the shape; above 16 bits the byte where its keys follow, 0: they were told
- *   word 1          kinds of the members, 4 bits each
- *   from byte 8 on  a number as its double, a text as its length and its characters, a byte each; every one begins at a
- *                   multiple of 8 bytes, and constants take none
- *   keys            bytes of their JSON, and that
+ *   word 0       low 16 bits: the shape's number; high 16 bits: the byte offset of its keys, or 0 if already sent
+ *   word 1       the members' kinds, 4 bits each
+ *   from byte 8  the members, each 8-aligned: a number as a double, a string as its length and characters (one byte each);
+ *                constants take no space
+ *   keys         the length of their JSON, then the JSON
  */
 const HEAD_BYTES = 8
 const KIND_BITS = 4
 const KINDS_BITS = 32
-/** The other kinds are the places of these. */
+/** A constant's kind is its index here. */
 const CONSTANTS = [undefined, null, false, true] as const
 const KIND_NUMBER = 4
 const KIND_TEXT = 5
-/** Longer texts are faster by a call into the system. */
+/** Longer strings are faster with a native call. */
 const TEXT_MAX = 63
 const OBJECT_BYTES_MAX = HEAD_BYTES + (KINDS_BITS / KIND_BITS) * (TEXT_MAX + 1)
 const KEYS_SHIFT = 16
-/** Keys that an encoder knows, by what comes before them. Then it forgets them all, and resends those that recur. */
+/** The maximum size of an encoder's trie of keys. When it is full, the encoder clears it and resends the shapes that recur. */
 const STEPS_MAX = 1024
 
 const objectPrototype = Object.prototype
 const isOwn = objectPrototype.hasOwnProperty
 
-/** Where the keys of an object lead, one after the other. */
+/** A node in the trie of object keys. */
 class Step {
   readonly from: Step | null
   readonly by: string
-  /** The key that came first behind these, and where it leads: most objects have no other. No object here has this one. */
+  /** The first key seen after this node, which leads to `next`. Most nodes have no other. The initial value matches no accepted key. */
   key = '__proto__'
   next: Step | null = null
   others: Map<string, Step> | null = null
-  /** Number of the shape that ends here; -1: it was not told. */
+  /** The number of the shape that ends here, or -1 if it has not been sent. */
   shape = -1
 
   constructor(from: Step | null, by: string) {
@@ -53,7 +53,7 @@ class Step {
 }
 
 export class ObjectEncoder {
-  /** Of the last object that `encode` took, and whether it tells a new shape. */
+  /** The size of the last encoded object. `isNew` says whether it defines a new shape. */
   bytes = 0
   isNew = false
   readonly #region = Region.allocate(OBJECT_BYTES_MAX)
@@ -63,9 +63,9 @@ export class ObjectEncoder {
   #steps = 0
   #shapes = 0
 
-  /** Returns false where the object is none of these. Runs its getters. */
+  /** Returns false if the object does not fit this encoding. Runs its getters. */
   encode(value: object): boolean {
-    // The prototype is a constant where a member was read just before, and else a call into V8's runtime.
+    // Read a property first, so that V8 can constant-fold `getPrototypeOf` instead of calling its runtime.
     if (value.constructor !== Object || Object.getPrototypeOf(value) !== objectPrototype) return false
     const { u8, u32, f64 } = this.#region
     let step = this.#root
@@ -104,7 +104,7 @@ export class ObjectEncoder {
     return true
   }
 
-  /** Where a key leads that is not the first one that came there; null: objects with it are packed. */
+  /** Finds or adds the child node for a key other than `step.key`. Returns null if the object must use the general packer. */
   #follow(step: Step, key: string): Step | null {
     const known = step.others?.get(key)
     if (known !== undefined) return known
@@ -131,7 +131,7 @@ export class ObjectEncoder {
     this.bytes = this.#end + 4 + this.#keys.length
   }
 
-  /** Writes what `encode` took to [at, at + bytes) of a region. */
+  /** Writes the encoded object to [at, at + bytes). */
   write(region: Region, at: number): void {
     const end = this.#end
     if (end <= LOOP_BYTES_MAX) {
@@ -146,7 +146,7 @@ export class ObjectEncoder {
     region.put(at + end + 4, keys)
   }
 
-  /** No shape was told. */
+  /** Forgets all shapes. */
   forget(): void {
     this.#root = new Step(null, '')
     this.#steps = 0
@@ -154,7 +154,7 @@ export class ObjectEncoder {
   }
 }
 
-/** Returns where the next member goes; -1 where the text is too long, or has characters that are no byte. */
+/** Returns the position of the next member, or -1 if the string is too long or not Latin-1. */
 function writeText(u8: Uint8Array, at: number, text: string): number {
   const { length } = text
   if (length > TEXT_MAX) return -1
@@ -183,7 +183,7 @@ function kindOfConstant(value: unknown): number {
   }
 }
 
-// What is read at the moment: where the next member is, and the kinds of those that are left.
+// The state of the current decode: the next member's position, and the kinds of the remaining members.
 let source: Region
 let position = 0
 let kindsLeft = 0
@@ -194,14 +194,14 @@ function readMember(): unknown {
   if (kind === KIND_NUMBER) {
     const value = source.f64[position >>> 3]
     position += 8
-    const whole = value | 0
-    // A small whole number costs no memory of its own.
-    return whole === value && whole !== 0 ? whole : value
+    const integer = value | 0
+    // Small integers need no allocation.
+    return integer === value && integer !== 0 ? integer : value
   }
   return kind === KIND_TEXT ? readText() : CONSTANTS[kind]
 }
 
-/** By length, one list for all texts of it. */
+/** One reusable array of character codes per string length. */
 const codeLists = Array.from({ length: TEXT_MAX + 1 }, (_, length) => new Array<number>(length).fill(0))
 
 function readText(): string {
@@ -214,10 +214,10 @@ function readText(): string {
   return String.fromCharCode.apply(null, codes)
 }
 
-/** This many objects of a shape are read before there is code for it, which takes as long as some hundred of them. */
+/** A shape is compiled after this many reads, because compiling costs as much as a few hundred of them. */
 const READS_BEFORE_CODE = 10
 
-/** What the members that `readMember` gives belong to. */
+/** Builds objects of one shape from the values that `readMember` returns. */
 class Shape {
   read: () => object
 
@@ -231,13 +231,13 @@ class Shape {
   }
 }
 
-/** An object literal, as msgpackr has them: several times as fast as one key after the other. */
+/** Compiles an object literal, as msgpackr does. It is several times faster than setting the keys one by one. */
 function codeFor(keys: readonly string[]): (() => object) | undefined {
   const members = keys.map((key) => `${JSON.stringify(key)}:read()`)
   try {
     return new Function('read', `return () => ({${members}})`)(readMember) as () => object
   } catch {
-    // The process was told to make no code of text.
+    // Code generation from strings is disabled.
     return undefined
   }
 }

@@ -55,38 +55,37 @@ import { MessageEncoder } from './message-encoder.js'
 import { wantHead, wantHeadNoMore } from './room.js'
 import type { RefCodec } from './sendable.js'
 
-/** A ring that was found full so often is replaced by a larger one. */
-const FULLS_MAX = 2
-/** Names that are told once a lane; further ones travel with each message. */
+/** A ring that is found full this many times is replaced by a larger one. */
+const FULL_COUNT_MAX = 2
+/** Limit on method names that are sent once per lane. Further names are sent with every message. */
 const METHODS_MAX = 4096
 /**
- * Entries are published at the latest when there are this many of them, or this many bytes. An ask or a tell takes up to a
- * microsecond to write, and a receiver that is faster looks for the next ones for some 20 µs: one that sleeps by then has
- * to be rung.
+ * Entries are published no later than at this count or size. Writing a message takes up to a microsecond, and a faster receiver polls for
+ * about 20 µs. Larger batches would let it fall asleep, and it would need a ring.
  */
 const PUBLISH_ENTRIES = 16
 const PUBLISH_BYTES = 2048
 
-/** What has no room yet. Its payload is a copy of its own. */
+/** A message that is queued until the lane has room. It owns a copy of its payload. */
 interface Waiting {
-  /** Of the whole, and of its last part. */
+  /** The message's header, which is sent with its last part. */
   header: Uint32Array
   payload: Uint8Array
   from: number
 }
 
 /**
- * The sending end of the lane to one life of one thread. Entries are written at once, and published in batches: the first
- * of a turn and whatever finds its receiver asleep go at once, the rest with `publish`, or when it is enough.
+ * The sending end of the lane to one incarnation of a thread. Entries are written immediately but published in batches. A turn's first
+ * entry is published at once, as is any entry while the receiver is asleep. The rest wait for `publish` or a full batch.
  *
- * Messages that are never refused wait in this thread while there is no room; users' messages are refused meanwhile, so
- * that all stay in order.
+ * Messages that must not be refused are queued in this thread while the lane is full. User messages are refused meanwhile, to preserve
+ * order.
  */
 export class OutLane {
   readonly to: number
-  /** Which thread of that number it leads to. */
+  /** The receiver's incarnation. */
   readonly life: number
-  /** Users' messages that were sent on it. */
+  /** The number of user messages sent. */
   sent = 0
   readonly #memory: ActorMemory
   readonly #ledger: BegunLedger
@@ -95,23 +94,23 @@ export class OutLane {
   readonly #bellAt: number
   readonly #readyAt: number
   #lane: LaneWriter
-  /** How often it was found full since it has this ring. */
-  #fulls = 0
+  /** How often the current ring was found full. */
+  #fullCount = 0
   #hasOldRing = false
   readonly #encoder: MessageEncoder
   readonly #methods = new Map<string, number>()
-  /** The method of the last message and its number, or -1: a run of equal messages looks it up once. */
+  /** Caches the last method and its number (-1 for none), for runs of messages with the same method. */
   #lastMethod = ''
   #lastNumber = -1
   readonly #waiting: Waiting[] = []
-  /** Where the last entry ends that is written and not published; 0: there is none. */
+  /** The end of the last unpublished entry, or 0 if there is none. */
   #end = 0
   #unpublishedEntries = 0
   #unpublishedBytes = 0
   #isFirst = true
   #name: Uint8Array | undefined
 
-  /** `ledger`: that of the sending thread. */
+  /** `ledger` belongs to the sending thread. */
   constructor(memory: ActorMemory, ledger: BegunLedger, from: number, to: number, life: number, refs: RefCodec) {
     this.#memory = memory
     this.#ledger = ledger
@@ -121,51 +120,50 @@ export class OutLane {
     this.#at = laneAt(from, to)
     this.#bellAt = threadAt(to) + THREAD_DOORBELL_AT
     this.#readyAt = threadAt(to) + THREAD_READY_AT
-    this.#lane = this.#writerAt(this.#takePlace())
+    this.#lane = this.#writerAt(this.#claimRing())
     this.#encoder = new MessageEncoder(refs, 'args')
   }
 
-  /** Takes over the ring that the lane has from an earlier thread, or gives it one. */
-  #takePlace(): LanePlace {
+  /** Takes over the lane's ring from an earlier thread, or allocates one. */
+  #claimRing(): LanePlace {
     const { words } = this.#memory
     const at = this.#at
     undoMove(this.#memory, at)
     if (words[at + LANE_RECEIVER_LIFE_AT] !== this.life) {
-      // The receiver of before has ended, and this one has not looked yet: what is there belongs to no receiver.
+      // The previous receiver has ended and the new one has not opened the lane, so its contents can be discarded.
       giveBackOldRing(this.#memory, at, true)
       Atomics.store(words, at + LANE_HEAD_AT, 0)
       Atomics.store(words, at + LANE_TAIL_AT, 0)
       words[at + LANE_BEGUN_AT] = 0
     }
-    const place = writingPlace(this.#memory, at)
+    const location = writingPlace(this.#memory, at)
     wantHeadNoMore(words, at)
     Atomics.store(words, at + LANE_RECEIVER_LIFE_AT, this.life)
-    return place
+    return location
   }
 
-  /** Something of what is never refused waits for room. */
+  /** Whether messages are queued for room. */
   get isWaiting(): boolean {
     return this.#waiting.length > 0
   }
 
-  /** Something is written and not published. */
   get isUnpublished(): boolean {
     return this.#end !== 0
   }
 
-  /** Encodes a user's message, and returns the bytes that it takes, which count against the mailbox. */
+  /** Encodes a user message. Returns its size, which counts against the mailbox. */
   encode(args: readonly unknown[]): number {
     this.#encoder.encode(args)
     return ENTRY_HEADER_BYTES + aligned(this.#encoder.bytes)
   }
 
-  /** Sends what `encode` made ready. Returns false where there is no room: nothing is taken then. */
+  /** Sends the encoded message. Returns false, and does not send it, if there is no room. */
   sendEncoded(method: string, slot: number, life: number, receipt: number, ask: number): boolean {
     if (this.#waiting.length > 0 && this.flush()) {
       this.refuse()
       return false
     }
-    if (this.#encoder.isFresh) this.#beginAnew()
+    if (this.#encoder.isFresh) this.#sendFresh()
     const isLast = method === this.#lastMethod && this.#lastNumber >= 0
     let number = isLast ? this.#lastNumber : this.#methods.get(method)
     let kind = (KIND_TELL << KIND_SHIFT) | this.#encoder.encoding
@@ -189,35 +187,35 @@ export class OutLane {
     return true
   }
 
-  /** What `encode` made ready is not sent. The structures that it defined have to reach the receiver all the same. */
+  /** Drops the encoded message, but still sends any structures that it defined. */
   refuse(): void {
     this.#name = undefined
     if (!this.#encoder.hasNewStructures) return
-    if (this.#encoder.isFresh) this.#beginAnew()
+    if (this.#encoder.isFresh) this.#sendFresh()
     this.#put((KIND_STRUCTURES << KIND_SHIFT) | this.#encoder.encoding, 0, 0, 0, 0, true)
   }
 
-  /** What `encode` made ready is too long to be sent, even for the structures that it defined: both ends start over. */
+  /** Drops an encoded message that is too large even to send for its structures. If it defined any, both ends reset. */
   giveUp(): void {
     if (this.#encoder.hasNewStructures) this.#encoder.reset()
   }
 
-  /** Sends a message that is never refused. Throws where a part of it cannot be sent. */
+  /** Sends a message that is never refused. Throws if it contains an unsendable value. */
   sendControl(message: readonly unknown[], kind = KIND_CONTROL): void {
     this.#encoder.encode(message)
-    if (this.#encoder.isFresh) this.#beginAnew()
+    if (this.#encoder.isFresh) this.#sendFresh()
     this.#put((kind << KIND_SHIFT) | this.#encoder.encoding, 0, 0, 0, 0, true)
   }
 
-  /** The same for an answer. Encoded by itself it is as short, and as fast, as what it answers. */
+  /** Like `sendControl`, for an answer. The value is encoded alone, so that it can use the same fast encodings as the ask. */
   sendAnswer(ask: number, value: unknown): void {
     this.#encoder.encode([value])
-    if (this.#encoder.isFresh) this.#beginAnew()
+    if (this.#encoder.isFresh) this.#sendFresh()
     this.#put((KIND_ANSWER << KIND_SHIFT) | this.#encoder.encoding, 0, 0, 0, ask, true)
   }
 
-  /** Tells the receiver that nothing of before counts, and which life of this thread begins. */
-  #beginAnew(): void {
+  /** Tells the receiver to reset its decoder, and announces this thread's incarnation. */
+  #sendFresh(): void {
     this.#encoder.isFresh = false
     this.#methods.clear()
     this.#lastNumber = -1
@@ -232,7 +230,7 @@ export class OutLane {
     this.#wait(KIND_FRESH << KIND_SHIFT, 0, life, 0, 0, EMPTY)
   }
 
-  /** Writes an entry with what is encoded. Where there is no room it waits, if it has to be kept. */
+  /** Writes the encoded message as an entry. If there is no room, queues it if `isKept`, and otherwise returns false. */
   #put(kind: number, slot: number, life: number, receipt: number, ask: number, isKept: boolean): boolean {
     const name = this.#name
     const payloadBytes = this.#encoder.bytes + (name === undefined ? 0 : name.length)
@@ -248,7 +246,7 @@ export class OutLane {
         }
       } else {
         if (this.#putBig(kind, payloadBytes, slot, life, receipt, ask)) return true
-        // Where it is the arena that has no room, the message goes in parts, whose rest waits here.
+        // The lane has room but the arena does not, so queue the message and send it in parts.
         if (this.#lane.freeBytes() > PUBLISH_BYTES) isKept = true
       }
     }
@@ -278,7 +276,7 @@ export class OutLane {
     this.#encoder.write(region, at + name.length)
   }
 
-  /** A message that is too long for the ring lies in a run of the arena, which the receiver gives back. */
+  /** Writes a message that is too large for the ring to a run of the arena, which the receiver frees. */
   #putBig(kind: number, payloadBytes: number, slot: number, life: number, receipt: number, ask: number): boolean {
     const at = this.#claim(ENTRY_HEADER_BYTES)
     if (at < 0) return false
@@ -302,7 +300,7 @@ export class OutLane {
     return true
   }
 
-  /** Sends what waits, as far as there is room. Returns whether something still waits. */
+  /** Sends as much of the queue as fits. Returns whether anything is left. */
   flush(): boolean {
     const partBytesMax = this.#lane.entryBytesMax - ENTRY_HEADER_BYTES
     while (this.#waiting.length > 0) {
@@ -327,35 +325,35 @@ export class OutLane {
     return false
   }
 
-  /** Where an entry of this many bytes may be written, after those that are not published yet; -1: there is no room. */
+  /** The position for the next entry, after any unpublished ones, or -1 if there is no room. */
   #claim(entryBytes: number): number {
     if (this.#end !== 0) {
       if (this.#end + entryBytes <= this.#lane.limit) return this.#end
       this.publish()
     }
-    if (this.#fulls >= FULLS_MAX) this.#grow()
+    if (this.#fullCount >= FULL_COUNT_MAX) this.#grow()
     const at = this.#lane.claim(entryBytes)
-    if (at < 0) this.#fulls++
+    if (at < 0) this.#fullCount++
     return at
   }
 
-  /** Goes on in a larger ring, where there is one, as soon as there is room to say so. */
+  /** Moves to a larger ring, if one is available and there is room for the `KIND_MOVED` entry. */
   #grow(): void {
     const at = this.#lane.claim(ENTRY_HEADER_BYTES)
     if (at < 0) return
-    this.#fulls = 0
+    this.#fullCount = 0
     const ring = takeLargerRing(this.#memory, this.#at)
     if (ring === 0) return
     writeHeader(this.#memory.region.u32, at, ENTRY_HEADER_BYTES, KIND_MOVED << KIND_SHIFT, 0, ring, 0, 0, 0, 0)
-    const place = moveRing(this.#memory, this.#at, ring, this.#lane.positionAt(at + ENTRY_HEADER_BYTES))
+    const location = moveRing(this.#memory, this.#at, ring, this.#lane.positionAt(at + ENTRY_HEADER_BYTES))
     this.#end = at + ENTRY_HEADER_BYTES
     this.publish()
-    this.#lane = this.#writerAt(place)
+    this.#lane = this.#writerAt(location)
     this.#hasOldRing = true
   }
 
-  #writerAt(place: LanePlace): LaneWriter {
-    return new LaneWriter(this.#memory.region, new AtomicWords(this.#memory.words), place, MESSAGE_FRAMING)
+  #writerAt(location: LanePlace): LaneWriter {
+    return new LaneWriter(this.#memory.region, new AtomicWords(this.#memory.words), location, MESSAGE_FRAMING)
   }
 
   #written(at: number, entryBytes: number): void {
@@ -363,17 +361,17 @@ export class OutLane {
     this.#unpublishedEntries++
     this.#unpublishedBytes += entryBytes
     const isEnough = this.#unpublishedEntries >= PUBLISH_ENTRIES || this.#unpublishedBytes >= PUBLISH_BYTES
-    // A plain look is enough to decide that, and `Atomics.load` is a call in compiled code too.
+    // A plain read suffices for this heuristic, and `Atomics.load` is a function call even in compiled code.
     if (this.#isFirst || isEnough || this.#memory.words[this.#bellAt] === DOORBELL_SLEEPING) {
       this.#isFirst = false
       this.publish()
     }
   }
 
-  /** Lets the receiver see all that is written. */
+  /** Makes all written entries visible to the receiver. */
   publish(): void {
     if (this.#end === 0) return
-    // Who sees an answer sees the room that its question has left, and may ask again at once.
+    // Return credit first, so that a thread that sees an answer also sees the room that its ask freed, and can ask again at once.
     this.#ledger.flush()
     this.#lane.publish(this.#end)
     this.#end = 0
@@ -383,23 +381,22 @@ export class OutLane {
     ring(this.#memory.words, this.#bellAt)
   }
 
-  /** A turn is over: what it wrote is published, and the next one's first entry goes at once. */
+  /** Publishes this turn's entries. The next turn's first entry will be published immediately. */
   endTurn(): void {
     this.publish()
     this.#isFirst = true
     if (this.#hasOldRing) this.#hasOldRing = !giveBackOldRing(this.#memory, this.#at)
   }
 
-  /** Whether an entry of this many bytes has room. */
   hasRoom(entryBytes: number): boolean {
     if (this.#waiting.length > 0 && this.flush()) return false
     this.publish()
     const { entryBytesMax } = this.#lane
-    // As `claim` may want it, with the padding before it. One that is too long has a run of the arena.
+    // Allow for the padding that `claim` may need. An oversized message goes to the arena instead.
     return this.#lane.freeBytes() >= (entryBytes <= entryBytesMax ? 2 * entryBytes : entryBytesMax)
   }
 
-  /** Asks for a ring when half of the lane is free. Look again after that. */
+  /** Asks to be rung once the lane is half empty. The caller must then check for room again. */
   wantRoom(): void {
     this.publish()
     const { words } = this.#memory
@@ -411,21 +408,21 @@ export class OutLane {
     wantHeadNoMore(this.#memory.words, this.#at)
   }
 
-  /** The receiver has ended. Gives back what only it would have, and returns how many messages no actor had begun with. */
+  /** Called when the receiver has ended. Frees the runs that it would have freed, and returns how many messages no actor began. */
   end(): number {
     this.publish()
     this.#waiting.length = 0
-    this.#giveBackRuns()
+    this.#freeRuns()
     const begun = this.#memory.words[this.#at + LANE_BEGUN_AT]
     const isOurs = begun >>> LIFE_TAG_SHIFT === (this.#memory.lifeOf(this.#from) & LIFE_TAG_MASK)
     return isOurs ? (this.sent - begun) & BEGUN_COUNT_MASK : this.sent
   }
 
-  /** Runs of large messages that the receiver did not take. */
-  #giveBackRuns(): void {
+  /** Frees the arena runs of large messages that the receiver did not consume. */
+  #freeRuns(): void {
     const { words, region, chunks } = this.#memory
-    const readerAt = (place: LanePlace): LaneReader => {
-      const reader = new LaneReader(region, new AtomicWords(words), place, MESSAGE_FRAMING)
+    const readerAt = (location: LanePlace): LaneReader => {
+      const reader = new LaneReader(region, new AtomicWords(words), location, MESSAGE_FRAMING)
       reader.look()
       return reader
     }

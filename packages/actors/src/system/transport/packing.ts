@@ -2,40 +2,39 @@ import { addExtension } from '../../runtime/messages/packr.js'
 import { aligned } from './entry.js'
 import { Special } from './sendable.js'
 
-// Things on which both ends of a lane have to agree. The shapes of objects are sent once for each lane (msgpackr's
-// `sequential` mode), so the encoder and the decoder have to see the same messages in the same order. If a message
-// was packed and is not sent after all, the decoder must still get its new shapes, if the encoder says so.
+// Settings that both ends of a lane share. Object shapes are sent once per lane (msgpackr's `sequential` mode), so the encoder and decoder
+// must see the same messages in the same order. If a packed message is not sent after all, the decoder must still receive any shapes that
+// it defined.
 
-/** More shapes than these on one lane at a time push the oldest out, which are then sent again. */
+/** Limit on shapes per lane. New ones evict the oldest, which are resent when needed. */
 const STRUCTURES_MAX = 1024
-/** Number of msgpackr's first structure. */
+/** The id of msgpackr's first structure. */
 export const STRUCTURES_FROM = 0x40
 
-/** A new one each time: msgpackr writes into it. */
+/** Returns a new object each time, because msgpackr modifies it. */
 export const packingOptions = (): object => ({
   sequential: true,
   useRecords: true,
   maxOwnStructures: STRUCTURES_MAX,
   moreTypes: true,
   copyBuffers: true,
-  // What an instance would say of itself is not what it is: instances are refused.
+  // Class instances are refused, instead of being converted by their `toJSON`.
   useToJSON: false,
 })
 
-/** A message is at most this long. */
 export const MESSAGE_BYTES_MAX = 256 * 1024 * 1024
 
-/** Up to this many bytes, a loop over words copies faster than the call that copies any number. */
+/** Up to this size, copying words in a loop is faster than a native copy. */
 export const LOOP_BYTES_MAX = 160
 
-/** Bytes before the packed values of a message with bodies: their length, how many bodies, and how long each is. */
+/** The header size of a message with bodies. The header holds the packed length, the number of bodies and each body's length. */
 export const bodiesHeadBytes = (count: number): number => aligned(8 + 4 * count)
 
 type Revive = (payload: unknown[]) => unknown
 
 let revive: Revive
 
-/** Code that unpacks in this thread says what specials become, before it does. */
+/** Sets the function that restores `Special` values. Call it before each unpack. */
 export function reviveWith(reviver: Revive): void {
   revive = reviver
 }

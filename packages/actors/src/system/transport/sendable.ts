@@ -4,15 +4,15 @@ import { builtInClass, isDetached } from '../../runtime/messages/kinds.js'
 import { described, stepTo } from '../../runtime/messages/naming.js'
 import type { Address } from '../kernel/address.js'
 
-/** How refs travel: the kernel knows what they are. */
+/** Converts between refs and addresses. Implemented by the kernel. */
 export interface RefCodec {
-  /** The address of a ref, or undefined where the value is none. */
+  /** The address of a ref, or undefined if the value is not a ref. */
   addressOf(value: object): Address | undefined
   /** A ref to that address, in this thread. */
   refTo(address: Address): unknown
 }
 
-/** What msgpack has no form for, as it is packed in a message. */
+/** Wraps a value that msgpack cannot represent. */
 export class Special {
   readonly payload: readonly unknown[]
 
@@ -23,28 +23,28 @@ export class Special {
 
 export const SPECIAL_REF = 0
 export const SPECIAL_ERROR = 1
-/** A body that follows the packed values: its number, and of which class it is. */
+/** A body that follows the packed values: its index and class number. */
 export const SPECIAL_BODY = 2
-/** An object with a key that an object literal cannot have: its entries. */
+/** An object with an own `__proto__` key, as a list of entries. */
 export const SPECIAL_ENTRIES = 3
 export const SPECIAL_NEGATIVE_ZERO = 4
 export const SPECIAL_DATE = 5
 
-/** Bodies of fewer bytes are packed with the rest: below it, the second copy costs less than to set it apart. */
+/** Smaller binary values are packed inline, because a second copy costs less than a separate body. */
 export const BODY_BYTES_MIN = 4096
 
-/** Of the way to what is refused. */
+/** Limit on the length of the path in an error. */
 const STEPS_SHOWN_MAX = 20
-/** Deeper, a value is taken for one that contains itself. */
+/** A value nested deeper than this is assumed to be cyclic. */
 const DEPTH_MAX = 500
 
 const objectPrototype = Object.prototype
 const arrayPrototype = Array.prototype
 export const uint8Prototype: Uint8Array = Uint8Array.prototype
-/** Node's `Buffer` is a getter of the global object. */
+/** Cached, because the global `Buffer` is a getter. */
 export const bufferPrototype = Buffer.prototype
 
-/** Whether msgpack takes the value as it is. Makes nothing; where it says no, `prepare` says what becomes of it. */
+/** Whether msgpack can pack the value as is. Allocates nothing. Other values need a `Preparation`. */
 export function isPlain(value: unknown, depth = 0): boolean {
   switch (typeof value) {
     case 'string':
@@ -82,8 +82,8 @@ export function areAllPlain(values: readonly unknown[], depth = 0): boolean {
 }
 
 /**
- * A copy of what a message is made of, in which everything is something that msgpack takes. Large binary values are put
- * into `bodies`, uncopied. Throws `INVALID_ARGUMENT`, whose `field` names the argument and the path in it.
+ * Copies a message's values into a form that msgpack can pack. Large binary values are collected in `bodies`, uncopied. Throws
+ * `INVALID_ARGUMENT`, with the argument and path in `field`.
  */
 export class Preparation {
   readonly bodies: Uint8Array[] = []
@@ -91,7 +91,7 @@ export class Preparation {
   readonly #root: string
   readonly #path: string[] = []
 
-  /** `root`: what the values are called in messages of errors. */
+  /** `root` names the values in error messages. */
   constructor(refs: RefCodec, root: string) {
     this.#refs = refs
     this.#root = root
@@ -155,7 +155,7 @@ export class Preparation {
       const { buffer, byteOffset, byteLength } = value as ArrayBufferView
       return this.#prepareBytes(kind, buffer, byteOffset, byteLength)
     }
-    // All that an actor throws is told on.
+    // Any error that an actor throws must be sendable.
     if (isError(value)) return new Special([SPECIAL_ERROR, encodeError(value)])
     throw this.#refuse(described(value))
   }
@@ -164,7 +164,7 @@ export class Preparation {
     if (length === 0 && isDetached(memory)) throw this.#refuse('binary data whose memory was transferred away')
     const bytes = new Uint8Array(memory, from, length)
     if (length >= BODY_BYTES_MIN) return this.#addBody(kind, bytes)
-    // Of this realm's classes, by which the packer tells them apart.
+    // Use this realm's classes, by which the packer recognizes binary values.
     return bodyOf(bytes.slice().buffer, kind)
   }
 

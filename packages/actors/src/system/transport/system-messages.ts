@@ -2,32 +2,30 @@ import type { AnswerMessage, CallMessage } from '@walrus-log/core'
 import type { End } from '../kernel/definition.js'
 import type { ActorEvent } from '../kernel/events.js'
 
-/** Where an actor's thread is to be. */
+/** Selects the thread for an actor. */
 export interface PlaceOptions {
   placement: 'pinned' | 'shared'
   loop: 'evented' | 'blocking'
   name: string
-  /** Of a shared one: the thread of that name, which only those share that name it. */
+  /** Names a shared thread that only actors with the same bulkhead use. */
   bulkhead?: string | undefined
 }
 
-/** What threads of a system ask of each other. `system/system-part.ts` adds the calls that return snapshots. */
+/** The calls between a system's threads. `system/system-part.ts` adds those that return snapshots. */
 export interface SystemCalls {
-  /** Of thread 0: the number of a thread for a new actor. */
+  /** Answered by thread 0: returns the number of a thread for a new actor. */
   place(options: PlaceOptions): number
-  /** Of thread 0: starts a thread in the place of one that has ended. */
+  /** Answered by thread 0: replaces a thread that has ended. */
   replace(thread: number): void
 }
 
 /**
- * What transports say to each other, over the lanes, beside calls and their answers. Thread 0 starts, watches and ends all
- * others:
+ * The messages between transports. Thread 0 starts, watches and ends all other threads. Besides calls and answers, there are:
  *
- *   a thread -> 0: `ready` once it takes messages; `release`; `attached` and `detached` by a thread that thread 0 did not
- *     start; `forgotten` in answer to `forget`; `event`, if there is a listener
- *   0 -> all: `ended`, when a thread is gone; `forget`, before its number is given to another one: the lanes that led to it
- *     and from it are used no more
- *   0 -> a thread: `stop`, upon which it ends itself
+ *   a thread -> 0: `ready` once it accepts messages; `release`; `attached` and `detached` from a thread that thread 0 did not
+ *     start; `forgotten` in reply to `forget`; `event` if there is a listener
+ *   0 -> all: `ended` when a thread is gone; `forget` before its number is reused, to stop using the lanes to and from it
+ *   0 -> a thread: `stop`, which asks it to exit
  */
 export type SystemMessage =
   | CallMessage
