@@ -27,23 +27,23 @@ import type { Ends } from '../replication/waiting-calls.js'
 import { idOf } from './cluster-cut.js'
 import { type BackupDisk, openPartition } from './partition-files.js'
 
-// A cluster's backup is a log of one host. It goes from one cut to the next in steps that a crash may interrupt:
+// A cluster's backup is an ordinary single-host log. It advances from one cut to the next in crash-safe steps:
 //
-// 1. New records are collected in `.incoming`. The backup is still the former cut.
-// 2. The plan is written there. From then on the new cut is safe, and `finishBackup` needs no cluster to complete it.
-// 3. The records move in, while the backup is marked as incomplete. Every step of that can be repeated.
+// 1. New records are staged in `.incoming`. The backup still holds the previous cut.
+// 2. The plan is written to `.incoming`. The new cut is now durable, and `finishBackup` can complete it without the cluster.
+// 3. The staged records are moved in while the backup is marked incomplete. This step is idempotent.
 // 4. The plan, the mark and `.incoming` are removed.
 
 const INCOMING = '.incoming'
 const PLAN_FILE = '.plan'
-/** Names the cluster whose backup this is. */
+/** Holds the id of the cluster that was backed up. */
 const CLUSTER_FILE = '.cluster'
 
-/** Says which records a backup of a node's folder lacks. */
+/** Describes the records that are missing from a backup of a node's folder. */
 const OMISSION_FILE = '.omitted'
 const OMISSION_BYTES_MAX = 1024 * 1024
 
-/** Of a backup whose source was a node's folder, and not its cluster. */
+/** The limitations of a backup that was taken from a node's folder instead of from the cluster. */
 export interface Caveat {
   isPartial: boolean
   isOfStoppedNode: boolean
@@ -51,16 +51,16 @@ export interface Caveat {
 }
 
 export interface PlannedPartition extends Ends {
-  /** What its stage does to the backup's folder; null: nothing is staged. */
+  /** Whether the staged records replace or extend the partition's folder in the backup; null if nothing is staged. */
   stage: 'replaces' | 'continues' | null
 }
 
 export interface PlannedTopic {
   config: TopicConfig
   partitions: PlannedPartition[]
-  /** Read after the cut, so they may have later epochs. Undefined: the cluster has not told them. */
+  /** Read after the cut, so they may include later epochs. Undefined if the cluster did not report them. */
   histories?: History[] | undefined
-  /** The same in all topics of a plan, which earlier releases read as a list. */
+  /** Repeated in every topic, because earlier releases expect the plan to be a list of topics. */
   caveat?: Caveat | undefined
 }
 
@@ -70,7 +70,7 @@ export const stageOf = (target: string, config: TopicConfig, partition: number):
 export const isClusterBackup = (fs: FileSystem, directory: string): boolean =>
   fs.exists(path.join(directory, CLUSTER_FILE))
 
-/** For those who use the backup: `warning`, and which records it is known to lack. */
+/** Returns `warning`, followed by a note on any records that the backup is known to lack. */
 export function warningOf(fs: FileSystem, directory: string, warning: string | undefined): string | undefined {
   const file = path.join(directory, OMISSION_FILE)
   if (!fs.exists(file)) return warning
@@ -80,7 +80,7 @@ export function warningOf(fs: FileSystem, directory: string, warning: string | u
   return warning === undefined ? omission : `${warning}; ${omission}`
 }
 
-/** Whether the backup has this very topic, and not an earlier one of its name. */
+/** Whether the backup contains this topic, as opposed to an earlier topic with the same name. */
 export function hasTopic(fs: FileSystem, target: string, { name, createdMs }: TopicConfig): boolean {
   return (
     fs.exists(path.join(target, name, 'topic.json')) && new TopicStore(fs, target).get(name).createdMs === createdMs
@@ -103,23 +103,23 @@ export function claimTarget(
   if (known !== undefined && cluster !== undefined) {
     if (known !== cluster) throw anotherLog(target, 'it is a backup of another cluster')
   } else {
-    // Such as the copy of a node's files that an earlier version has made.
-    const there = new TopicStore(fs, target).list()
-    const shared = topics.filter(({ name }) => there.some((other) => other.name === name))
+    // No cluster id to compare, as in a copy of a node's files made by an earlier version. Compare the topics instead.
+    const existing = new TopicStore(fs, target).list()
+    const shared = topics.filter(({ name }) => existing.some((other) => other.name === name))
     const other = shared.find((config) => !hasTopic(fs, target, config))
     if (other !== undefined)
       throw anotherLog(target, `its topic ${JSON.stringify(other.name)} is a different topic with the same name`)
-    if (there.length > 0 && shared.length === 0) throw anotherLog(target, "it has none of the cluster's topics")
-    if (there.length === 0) markIncomplete(fs, target)
+    if (existing.length > 0 && shared.length === 0) throw anotherLog(target, "it has none of the cluster's topics")
+    if (existing.length === 0) markIncomplete(fs, target)
     if (cluster !== undefined) publishFile(fs, target, CLUSTER_FILE, Buffer.from(`${cluster}\n`))
   }
 }
 
-/** Steps 2 to 4. The stages are durable. */
+/** Performs steps 2 to 4. The staged records must already be durable. */
 export function commitBackup(disk: BackupDisk, target: string, plan: readonly PlannedTopic[]): void {
   const { fs } = disk
   const incoming = path.join(target, INCOMING)
-  // Of a process that has opened the backup. They would hide what moves in now.
+  // Watermarks left by a process that opened the backup would hide the new records.
   if (wasOpened(fs, target)) fs.remove(path.join(target, WATERMARKS_FILE))
   fs.syncDirectory(target)
   fs.makeDirectory(incoming)
@@ -129,12 +129,12 @@ export function commitBackup(disk: BackupDisk, target: string, plan: readonly Pl
 
 const wasOpened = (fs: FileSystem, target: string): boolean => fs.exists(path.join(target, WATERMARKS_FILE))
 
-/** Steps 3 and 4, if a plan is there. The caller holds the target's lock. */
+/** Performs steps 3 and 4 if a plan exists. The caller must hold the target's lock. */
 export function finishBackup(disk: BackupDisk, target: string): void {
   const { fs } = disk
   const file = path.join(target, INCOMING, PLAN_FILE)
   if (!fs.exists(file)) return
-  // It has been used as a log since the plan was made, and what was written to it must stay.
+  // The backup was opened as a log after the plan was written, and any records appended to it must be preserved.
   if (wasOpened(fs, target)) return dropPlan(fs, target)
   const plan = JSON.parse(Buffer.from(readWholeFile(fs, file)).toString()) as PlannedTopic[]
   markIncomplete(fs, target)
@@ -153,7 +153,7 @@ function dropPlan(fs: FileSystem, target: string): void {
   dropIncoming(fs, target)
 }
 
-/** Removes what an interrupted backup has collected. */
+/** Removes the staged files, such as those of an interrupted backup. */
 export function dropIncoming(fs: FileSystem, target: string): void {
   fs.removeTree(path.join(target, INCOMING))
 }
@@ -177,7 +177,7 @@ function moveTopicIn(disk: BackupDisk, target: string, { config, partitions, his
       fs.syncDirectory(path.dirname(staged))
     }
     if (stage === 'continues') appendStaged(disk, staged, directory, config, partition)
-    // Opening makes the folder, and syncs what is in it.
+    // Opening creates the folder and syncs its contents.
     const log = openPartition(disk, directory, config, partition)
     log.close()
     const openBase = segmentBases(fs.list(directory)).at(-1) ?? log.next
@@ -199,7 +199,7 @@ function appendStaged(disk: BackupDisk, from: string, to: string, config: TopicC
       log.producers.forgetNameless(log.next)
       while (log.next < staged.next) {
         const { bytes, first } = staged.read(log.next, staged.next, PIECE_BYTES)!
-        assert(first === log.next, 'a stage continues where its backup ends')
+        assert(first === log.next, 'staged records start where the backup ends')
         log.append(checkBatches(bytes, first)!, bytes.length)
       }
     } finally {

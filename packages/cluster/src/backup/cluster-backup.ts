@@ -31,31 +31,32 @@ import { StagedPartition } from './staged-partition.js'
 import { HOLD_MS_MAX } from './write-hold.js'
 
 export interface ClusterBackupOptions {
-  /** Its disk is the backup's. */
+  /** `machine.fs` is the file system that the backup is written to. */
   machine: Machine
   cluster: BackupSource
   /** The namespace's directory in the backup; its lock is held by the caller. */
   target: string
-  /** Read what was copied once more, and check every batch. */
+  /** Reads the copied records back, and checks every batch. */
   verify: boolean
   caveat?: Caveat
   isStopped?: () => boolean
   onProgress?: (progress: BackupProgress) => void
 }
 
-/** After this many cuts were overtaken, little is left to copy, and writes are held until that is done. */
+/** After this many cuts have been invalidated by trims or compaction, little is left to copy, so writes are held during the copy. */
 const ROUNDS_UNHELD = 3
 const ROUNDS_MAX = 32
 const COPY_HOLD_MS_MIN = 500
-/** Partitions that are copied at once. */
+/** Limit on the partitions that are copied concurrently. */
 const COPIES_AT_ONCE = 8
 const FILES_MAX = 64
 
 const STOPPED = Symbol('stopped')
 
 /**
- * Brings the backup in `target` to one cut of a running cluster, by reading from the partitions' leaders. If a trim or a compaction removes part
- * of the cut before it is copied, the copy continues to a later cut. Until it ends, the target remains the former backup.
+ * Updates the backup in `target` to a consistent cut of a running cluster, reading from the partition leaders. If a trim or a compaction
+ * removes part of the cut before it is copied, the copy continues to a later cut. The previous backup stays valid until the copy is
+ * complete.
  */
 export async function backupCluster(options: ClusterBackupOptions): Promise<BackupReport | 'stopped'> {
   const backup = new ClusterBackup(options)
@@ -72,7 +73,7 @@ export async function backupCluster(options: ClusterBackupOptions): Promise<Back
 class ClusterBackup {
   readonly #options: ClusterBackupOptions
   readonly #disk: BackupDisk
-  /** By `idOf` their topics. */
+  /** Keyed by `idOf` the topic. */
   readonly #staged = new Map<string, StagedPartition[]>()
   #bytes = 0
   #records = 0
@@ -110,23 +111,23 @@ class ClusterBackup {
     throw changesTooFast('the cluster')
   }
 
-  /** Resolves to whether the backup and its stages have all of the cut. */
+  /** Resolves to true if the backup and the staged records together cover the whole cut. */
   async #copy(cut: readonly TopicCut[]): Promise<boolean> {
     const work = cut.flatMap((topic) =>
       this.#stagesOf(topic).map((staged, partition): [StagedPartition, Ends] => [staged, topic.ends[partition]]),
     )
-    let isWhole = true
+    let isComplete = true
     this.#recordsLeft = 0
     await this.#each(work, async (staged, ends) => {
       const records = await unlessDeleted(staged.prepare(ends))
       this.#recordsLeft += records ?? 0
-      if (records === undefined) isWhole = false
+      if (records === undefined) isComplete = false
     })
-    // The cursors are last in the cut, and shortened most often.
-    await this.#each(isWhole ? work.reverse() : [], async (staged, ends) => {
-      if (!(await unlessDeleted(staged.copy(ends)))) isWhole = false
+    // Copy the cursor log first: it is last in the cut, and is trimmed most often.
+    await this.#each(isComplete ? work.reverse() : [], async (staged, ends) => {
+      if (!(await unlessDeleted(staged.copy(ends)))) isComplete = false
     })
-    return isWhole
+    return isComplete
   }
 
   #stagesOf({ config, ends }: TopicCut): StagedPartition[] {
@@ -136,10 +137,10 @@ class ClusterBackup {
     this.#staged.set(idOf(config), stages)
     // A later cut may have more partitions.
     if (stages.length < ends.length) {
-      const isThere = hasTopic(disk.fs, target, config)
+      const isInBackup = hasTopic(disk.fs, target, config)
       const onCopied = (bytes: number, records: number): void => this.#copied(bytes, records)
       for (let partition = stages.length; partition < ends.length; partition++) {
-        const former = isThere ? path.join(target, config.name, String(partition)) : undefined
+        const former = isInBackup ? path.join(target, config.name, String(partition)) : undefined
         const stage = stageOf(target, config, partition)
         stages.push(new StagedPartition({ disk, cluster, config, partition, stage, former, onCopied }))
       }
@@ -149,13 +150,13 @@ class ClusterBackup {
     return stages
   }
 
-  /** Rejects only when all have ended, so that nothing is written after that. */
+  /** Waits for all running actions before it rejects, so that nothing is written afterwards. */
   async #each(
     work: readonly [StagedPartition, Ends][],
     action: (staged: StagedPartition, ends: Ends) => Promise<void>,
   ): Promise<void> {
     const queue = work.values()
-    const goOn = async (): Promise<void> => {
+    const drainQueue = async (): Promise<void> => {
       try {
         for (const [staged, ends] of queue) {
           this.#requireRunning()
@@ -165,7 +166,7 @@ class ClusterBackup {
         this.#failure ??= { error }
       }
     }
-    await Promise.all(Array.from({ length: COPIES_AT_ONCE }, goOn))
+    await Promise.all(Array.from({ length: COPIES_AT_ONCE }, drainQueue))
     this.#requireRunning()
   }
 
@@ -202,7 +203,7 @@ class ClusterBackup {
         const { first, next } = ends[partition]
         const stage = await staged.finish()
         const directory = stageOf(target, config, partition)
-        if (stage !== null && verify) this.#requireSound(config.name, partition, directory)
+        if (stage !== null && verify) this.#requireIntact(config.name, partition, directory)
         planned.partitions.push({ first, next, stage })
         report.partitions++
         report.records += next - first
@@ -217,13 +218,13 @@ class ClusterBackup {
     return report
   }
 
-  #requireSound(topic: string, partition: number, directory: string): void {
+  #requireIntact(topic: string, partition: number, directory: string): void {
     const { fs } = this.#options.machine
     const finding = verifyPartition(fs, { topic, partition, directory }).findings.find(isDamage)
     if (finding === undefined) return
     fs.removeTree(directory)
     const { file, what, position } = finding
-    const message = `${file} did not read back as it was written (${what}); the former backup is left as it is. Check the disk, and run the backup again`
+    const message = `${file} did not read back as it was written (${what}); the previous backup is unchanged. Check the disk, and run the backup again`
     throw new WalrusError('SEGMENT_CORRUPT', message, { file, position })
   }
 

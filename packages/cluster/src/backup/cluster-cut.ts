@@ -17,25 +17,25 @@ import type { Ends } from '../replication/waiting-calls.js'
 import { type BackupSource, unlessDeleted } from './source.js'
 import { HOLD_MS_MAX } from './write-hold.js'
 
-// A cut is the whole cluster at one moment: whatever was acknowledged before one of its records was written is in it too.
+// A cut is the state of the whole cluster at one instant: if it contains a record, it also contains every record that was acknowledged
+// before that record was written.
 //
-// The leaders are asked where their partitions begin and end until two readings agree. Each answer is true at some time during its
-// call, also through a failover, and ends only rise. So all of them held at once, between the two readings. That alone makes the cut
-// safe. A busy cluster never gives two equal readings, so the nodes are asked to hold writes meanwhile. If a hold is lost or runs out,
-// the readings differ, and it is tried again.
+// The leaders are polled for their partitions' first and next offsets until two consecutive readings agree. Each reply was true at some
+// point during its call, even across a failover, and offsets only increase. So all replies were true simultaneously, between the two
+// readings. Correctness depends on nothing else. A busy cluster would never produce two equal readings, so the nodes are asked to hold
+// writes meanwhile. If a hold is lost or expires, the readings differ and the cut is retried.
 
-/** A topic in a cut, with the ends of its partitions. */
 export interface TopicCut {
   config: TopicConfig
   ends: Ends[]
 }
 
-/** A hold ends as soon as the cut is made. This limit matters only where a leader is slow or gone; it doubles with each attempt. */
+/** A hold ends as soon as the cut is taken, so this limit matters only if a leader is slow or down. It doubles with each attempt. */
 const HOLD_MS_MIN = 250
 const ATTEMPTS_MAX = 16
-/** Readings in one hold: the first ones see the writes that were under way. */
+/** Limit on readings per hold. The first few differ while writes in flight complete. */
 const READINGS_MAX = 64
-/** So long the end of a hold waits for the nodes' answers. */
+/** How long to wait for the nodes to confirm the release of a hold. */
 const RELEASE_MS = 250
 
 /**
@@ -52,7 +52,7 @@ export async function requireBackupRights(cluster: BackupSource): Promise<void> 
 export const cutCluster = (machine: Machine, cluster: BackupSource): Promise<TopicCut[]> =>
   withCut(machine, cluster, async (cut) => cut)
 
-/** Calls `use` with a cut while writes are still held, for at least `holdMs` if it takes that long. */
+/** Calls `use` with a cut, and keeps holding writes until `use` settles or the hold expires. The hold's time limit starts at `holdMs`. */
 export async function withCut<Result>(
   machine: Machine,
   cluster: BackupSource,
@@ -60,12 +60,12 @@ export async function withCut<Result>(
   holdMs = HOLD_MS_MIN,
 ): Promise<Result> {
   for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
-    // Waits for failovers with nothing held.
+    // This first reading waits out any failovers before writes are held.
     let earlier = await read(cluster)
     const id = machine.randomBytes(6).readUIntBE(0, 6)
     const ms = backoffMs(attempt, holdMs, HOLD_MS_MAX)
     const untilMs = machine.nowMs() + ms
-    // Not waited for: a node that is gone must not prolong the others' hold.
+    // Not awaited: a node that is down must not prolong the hold on the others.
     void cluster.askEach((node) => node.holdWrites(id, ms))
     try {
       for (let reading = 0; reading < READINGS_MAX && (reading < 2 || machine.nowMs() < untilMs); reading++) {
@@ -76,12 +76,12 @@ export async function withCut<Result>(
     } finally {
       await Promise.race([cluster.askEach((node) => node.holdWrites(id, 0)), pause(machine, RELEASE_MS)])
     }
-    // The writes that were held have their turn.
+    // Let the held writes complete before the next attempt.
     await pause(machine, ms)
   }
   throw new WalrusError(
     'ASK_TIMEOUT',
-    "the cluster's partitions did not stand still for a consistent cut; nodes of an earlier version cannot hold writes for it, so finish the upgrade, or try again when the cluster is less busy",
+    "could not take a consistent cut, because the cluster's partitions kept changing; nodes of an earlier version cannot hold writes, so finish the upgrade, or try again when the cluster is less busy",
   )
 }
 
@@ -91,7 +91,7 @@ async function read(cluster: BackupSource): Promise<TopicCut[]> {
     unlessDeleted(readOwnTopic(cluster, SCHEDULE_TOPIC, SCHEDULE_TOPIC_REQUEST)),
     unlessDeleted(readOwnTopic(cluster, CURSOR_TOPIC, CURSOR_TOPIC_REQUEST)),
   ])
-  // An earlier version has registered such topics. No node could ever store a record in them.
+  // Earlier versions allowed topics named after a node's files. No record could ever be stored in them.
   const stored = configs.filter(({ name }) => !isNodeFileName(name))
   const topics = await Promise.all(stored.map((config) => unlessDeleted(readTopic(cluster, config))))
   return [...topics, ...own].filter((topic) => topic !== undefined)
@@ -103,7 +103,7 @@ async function readTopic(cluster: BackupSource, config: TopicConfig): Promise<To
   return { config, ends: await Promise.all(ends) }
 }
 
-/** The list of topics leaves these out. */
+/** Reads an internal topic, which the list of topics omits. */
 function readOwnTopic(cluster: BackupSource, topic: string, request: TopicRequest): Promise<TopicCut> {
   return cluster.askLeader({ topic, partition: 0 }, async (leader, key) => {
     const [{ createdMs }, ends] = await Promise.all([leader.whereIs(topic), leader.ends(key, null)])
@@ -112,7 +112,7 @@ function readOwnTopic(cluster: BackupSource, topic: string, request: TopicReques
   })
 }
 
-/** A topic that was made in between counts as having been empty, and one that was deleted is not in the cut. */
+/** A topic created between the readings counts as empty in the first. A deleted topic is left out of the cut. */
 function agree(earlier: readonly TopicCut[], later: readonly TopicCut[]): boolean {
   const known = new Map(earlier.map((topic) => [idOf(topic.config), topic.ends]))
   return later.every(({ config, ends }) => {
@@ -121,5 +121,5 @@ function agree(earlier: readonly TopicCut[], later: readonly TopicCut[]): boolea
   })
 }
 
-/** Tells a topic from earlier and later ones of its name. */
+/** Distinguishes a topic from earlier and later topics with the same name. */
 export const idOf = ({ name, createdMs }: TopicConfig): string => `${name}.${createdMs}`

@@ -12,13 +12,12 @@ import {
 import { checkBatches } from '../replication/checked-batches.js'
 import { type Batches, ReplicaLog } from '../replication/storage/replica-log.js'
 
-/** The disk of a backup. */
 export interface BackupDisk {
   fs: FileSystem
   dateMs(): number
 }
 
-/** A partition of the backup, or of what is staged for it. Batches keep their offsets and lease epochs there, as in a replica. */
+/** Opens a partition of the backup or of its staging area. Batches keep their offsets and lease epochs, as in a replica. */
 export function openPartition(disk: BackupDisk, directory: string, config: TopicConfig, partition: number): ReplicaLog {
   const { segmentBytes, segmentEntries } = config
   const log = new ReplicaLog({
@@ -36,7 +35,10 @@ export function openPartition(disk: BackupDisk, directory: string, config: Topic
 export const sync = (log: ReplicaLog): Promise<void> =>
   new Promise((resolve, reject) => log.sync((error) => (error === undefined ? resolve() : reject(error))))
 
-/** Tells a batch from another one at its offset. Compaction keeps all of this, or else replaces the batch by one without a producer. */
+/**
+ * A fingerprint that distinguishes batches with the same offset. Compaction either preserves these fields, or replaces the batch with one
+ * that has no producer.
+ */
 export function markOf({ bytes, first }: Batches): string | undefined {
   const region: Region | undefined = checkBatches(bytes, first)
   if (region === undefined || batchProducerId(region, 0) === 0) return undefined
@@ -51,7 +53,7 @@ export function markOf({ bytes, first }: Batches): string | undefined {
   return fields.map((field) => field(region, 0)).join()
 }
 
-/** Of the log's last batch; undefined if it has none. */
+/** The fingerprint of the log's last batch; undefined if the log is empty. */
 export function markOfLast(log: ReplicaLog): string | undefined {
   const last = log.next > log.first ? log.look(log.next - 1, log.next, 1) : undefined
   return last && markOf(last)

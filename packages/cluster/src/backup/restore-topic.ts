@@ -9,13 +9,13 @@ import {
 } from '@walrus-log/core'
 import { warningOf } from './backup-folder.js'
 
-// The producers have no name, because a name would take an offset. So each offset in the cluster is one record of the backup, and a
-// partition's end there says how many records the next run passes over.
+// The producers are unnamed, because opening a named producer would use up an offset. Each offset in the cluster therefore corresponds to
+// one record of the backup, and a partition's end offset is the number of records that the next run skips.
 
 type Source = Pick<Topic, 'name' | 'config' | 'read' | 'offsets'>
 type Cluster = Pick<Walrus, 'topics' | 'topic'>
 
-/** Throws `INVALID_ARGUMENT` unless the topic of the backup in `directory` can be restored by itself. Returns a warning, if there is one. */
+/** Throws `INVALID_ARGUMENT` unless this topic of the backup in `directory` can be restored on its own. Returns a warning, if any. */
 export function requireRestorable(
   fs: FileSystem,
   directory: string,
@@ -36,13 +36,14 @@ export interface Restored {
   there: number
 }
 
-/** Appends the records that the cluster's topic lacks, so that it can be run again after an interruption. */
+/** Appends only the records that the cluster's topic lacks, so an interrupted restore can be run again. */
 export async function restoreTopic(source: Source, cluster: Cluster, signal: AbortSignal): Promise<Restored> {
   const target = await openLike(source, cluster)
   const ends = (await target.stats({ signal })).partitions.map(({ next }) => next)
-  // All partitions are looked at before one is written.
+  // Check all partitions before writing to any.
   const begins: number[] = []
-  for (const [partition, there] of ends.entries()) begins.push(await beginOf(source, target, partition, there, signal))
+  for (const [partition, end] of ends.entries())
+    begins.push(await resumeOffsetOf(source, target, partition, end, signal))
   let restored = 0
   for (const [partition, from] of begins.entries()) restored += await copy(source, target, partition, from, signal)
   const there = ends.reduce((sum, end) => sum + end)
@@ -52,7 +53,7 @@ export async function restoreTopic(source: Source, cluster: Cluster, signal: Abo
   throw new WalrusError('UNKNOWN_OUTCOME', message)
 }
 
-/** A topic that the cluster has already keeps its settings, and is refused if its partitions or codec differ. An empty one may still lack the added partitions. */
+/** An existing topic keeps its settings, and is refused if its partitions or codec differ. If it is empty, missing partitions are added. */
 async function openLike(source: Source, cluster: Cluster): Promise<Topic> {
   const {
     name,
@@ -72,7 +73,8 @@ async function openLike(source: Source, cluster: Cluster): Promise<Topic> {
   }
   if (known !== undefined && known.partitions !== initialPartitions) return cluster.topic(name, { partitions, codec })
   const replicated = durability === 'none' ? 'os' : durability === 'store' ? 'disk' : durability
-  // It grows as its source did, so that programs which name the first number of partitions keep starting. Compacted topics cannot grow.
+  // Create the topic at its initial size and then grow it, so that applications that pass the initial partition count still start.
+  // Compacted topics cannot grow.
   const first = settings.cleanup === 'compact' ? partitions : initialPartitions
   const wanted = known === undefined ? { ...settings, durability: replicated } : {}
   const topic = await cluster.topic(name, { ...wanted, partitions: first, codec })
@@ -82,15 +84,15 @@ async function openLike(source: Source, cluster: Cluster): Promise<Topic> {
   return topic
 }
 
-/** The offset in the backup behind the records that are `there`. Throws unless the last one that both have is the same. */
-async function beginOf(
+/** Returns the backup offset that follows the `restoredCount` records already in the cluster. Throws if the last common record differs. */
+async function resumeOffsetOf(
   source: Source,
   target: Topic,
   partition: number,
-  there: number,
+  restoredCount: number,
   signal: AbortSignal,
 ): Promise<number> {
-  const own = await lastOf(source.read({ partition, signal }), there)
+  const own = await lastOf(source.read({ partition, signal }), restoredCount)
   if (own === undefined) return source.offsets()[partition].first
   const offset = own.count - 1
   const isKept = offset >= target.offsets()[partition].first
@@ -101,7 +103,7 @@ async function beginOf(
   throw new WalrusError('TOPIC_MISMATCH', message)
 }
 
-/** The last of the first `countMax` records, and how many these are. */
+/** Reads up to `countMax` records, and returns the last one and the number read. */
 async function lastOf(
   batches: ReturnType<Topic['read']>,
   countMax: number,
@@ -120,7 +122,7 @@ async function lastOf(
 
 const contentOf = ({ key, headers, timestamp, bytes }: LogRecord): unknown[] => [key, headers, timestamp, bytes]
 
-/** Resolves to the number of records, when all are acknowledged. */
+/** Resolves to the number of records copied, once all are acknowledged. */
 async function copy(
   source: Source,
   target: Topic,
@@ -135,7 +137,7 @@ async function copy(
     for (const { key, headers, timestamp, bytes } of batch) {
       const options = { key, headers, timestamp }
       while (!(bytes === null ? producer.send(null, options) : producer.sendEncoded(bytes, options))) {
-        // Room also comes of records that are given up, and nothing may be sent behind those.
+        // Failed records also free up space. Flushing surfaces such a failure, so that no later record is sent.
         await producer.flush()
         await producer.ready()
       }

@@ -2,23 +2,23 @@ import type { Destination } from '@walrus-log/actors'
 import { CURSOR_TOPIC, type History, type Remote, systemErrorCode, type TopicConfig } from '@walrus-log/core'
 import type { NodeCalls } from '../net/calls/node-calls.js'
 
-/** As much of a cluster as a backup uses. */
+/** The part of the cluster client that a backup needs. */
 export interface BackupSource extends Pick<Destination, 'topics' | 'ends' | 'histories'> {
   /** Undefined until a node has answered. */
   readonly clusterId: string | undefined
-  /** Asks the partition's leader, through failovers. `isLoad`: the answer carries records. */
+  /** Calls the partition's leader, retrying across failovers. Set `isLoad` if the reply carries records. */
   askLeader<Result>(
     partition: { topic: string; createdMs?: number; partition: number },
     call: (leader: Remote<NodeCalls>, key: string) => Promise<Result>,
     isLoad?: boolean,
   ): Promise<Result>
-  /** Asks any node, until one answers. `what` names the call in errors. */
+  /** Calls nodes in turn until one replies. `what` names the call in errors. */
   askAny<Result>(what: string, call: (node: Remote<NodeCalls>) => Promise<Result>): Promise<Result>
-  /** Makes one attempt at each known node. */
+  /** Calls each known node once, without retries. */
   askEach(call: (node: Remote<NodeCalls>) => Promise<unknown>): Promise<void>
 }
 
-/** Undefined: the topic was deleted. */
+/** Resolves to undefined if the topic was deleted. */
 export function unlessDeleted<Result>(call: Promise<Result>): Promise<Result | undefined> {
   return call.catch((error) => {
     if (systemErrorCode(error) !== 'UNKNOWN_TOPIC') throw error
@@ -26,7 +26,7 @@ export function unlessDeleted<Result>(call: Promise<Result>): Promise<Result | u
   })
 }
 
-/** Undefined: the topic is the cursor log, which needs none, or was deleted, or the node is of an earlier release. */
+/** Undefined for the cursor log, which needs no history, for a deleted topic, and if the node runs an earlier release. */
 export async function historiesOf(cluster: BackupSource, config: TopicConfig): Promise<History[] | undefined> {
   if (config.name === CURSOR_TOPIC) return undefined
   return unlessDeleted(cluster.histories(config)).catch((error) =>

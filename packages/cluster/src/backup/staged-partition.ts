@@ -25,15 +25,15 @@ export interface StagedPartitionOptions {
   cluster: BackupSource
   config: TopicConfig
   partition: number
-  /** Where new records are collected. */
+  /** The directory in which new records are staged. */
   stage: string
-  /** The partition's folder in the backup, which stays as it is; undefined if the backup does not have this topic yet. */
+  /** The partition's folder in the existing backup, which staging does not modify; undefined if the topic is new to the backup. */
   former: string | undefined
-  /** Is told after each piece, and may throw to stop the copy. */
+  /** Called after each chunk. May throw to stop the copy. */
   onCopied(bytes: number, records: number): void
 }
 
-/** Where a copy ends. */
+/** The state at the end of the copied records. */
 interface CopyEnd {
   next: number
   /** See `markOf`. */
@@ -44,19 +44,20 @@ interface CopyEnd {
 const EMPTY: CopyEnd = { next: 0, mark: undefined, producers: [] }
 
 /**
- * Collects what a backup lacks of one partition, cut after cut. The stage continues where the backup ends, or replaces it: if the cluster
- * has trimmed beyond that end, or if the topic is compacted, whose copy would otherwise keep every record that it has ever seen.
+ * Stages the records that a backup lacks for one partition, over successive cuts. The staged records normally extend the backup. They
+ * replace it if the cluster has trimmed past the backup's end, or if the topic is compacted, because the backup would otherwise keep
+ * superseded records forever.
  */
 export class StagedPartition {
   readonly #options: StagedPartitionOptions
-  readonly #place: { topic: string; createdMs: number; partition: number }
+  readonly #partitionRef: { topic: string; createdMs: number; partition: number }
   /** Undefined until the first cut. */
   #former: CopyEnd | undefined
   /** Undefined while nothing is staged. */
   #log: ReplicaLog | undefined
-  /** The leader's `ReplicaLog.purged`, from before the last reads. */
+  /** The leader's `ReplicaLog.purged`, sampled before the latest reads. */
   #purged = 0
-  /** Whether the stage takes the place of the backup's folder. */
+  /** Whether the staged records replace the backup's folder instead of extending it. */
   #replaces = false
   #isCompacted: boolean
   /** Compaction may have removed a record from a batch that was copied for the last cut. */
@@ -66,22 +67,26 @@ export class StagedPartition {
     const { config, partition } = options
     this.#options = options
     this.#isCompacted = config.cleanup === 'compact'
-    this.#place = { topic: config.name, createdMs: config.createdMs, partition }
+    this.#partitionRef = { topic: config.name, createdMs: config.createdMs, partition }
   }
 
-  /** The topic's settings as of a later cut. */
+  /** Applies the topic's settings from a later cut. */
   configure({ cleanup }: TopicConfig): void {
     if (this.#isCompacted || cleanup !== 'compact') return
     this.#isCompacted = true
     this.#discard()
   }
 
-  /** Finds out what earlier runs have copied. Throws if the backup is not this partition's past. Resolves to the records to be copied. */
+  /**
+   * Finds what earlier runs have copied, and resolves to the number of records left to copy. Throws if the backup has diverged from the
+   * partition.
+   */
   async prepare(ends: Ends): Promise<number> {
     if (this.#former === undefined) {
       const former = this.#loadFormer()
-      if (!(await this.#isPast(former, ends))) throw this.#anotherPast()
-      // Such as a copy of a node's files, whose earlier records were in the object store or on other replicas.
+      if (!(await this.#isPrefix(former, ends))) throw this.#divergedError()
+      // A backup that starts later than the cluster is replaced. It may be a copy of a node whose earlier records were in the object store
+      // or on other replicas.
       this.#former = former.first > ends.first ? EMPTY : former
       await this.#resume(ends)
     }
@@ -117,7 +122,7 @@ export class StagedPartition {
           first >= former &&
           first <= Math.max(former, ends.first) &&
           next > first &&
-          (await this.#isPast(endOf(this.#log), ends))
+          (await this.#isPrefix(endOf(this.#log), ends))
         )
           return
       } catch (error) {
@@ -127,81 +132,84 @@ export class StagedPartition {
     this.#discard()
   }
 
-  /** False only after an operator has given records up, or something has written to the backup. */
-  async #isPast({ next, mark }: Omit<CopyEnd, 'producers'>, ends: Ends): Promise<boolean> {
+  /** Whether the copy is a prefix of the partition. False only if an operator has discarded records, or the backup has been written to. */
+  async #isPrefix({ next, mark }: Omit<CopyEnd, 'producers'>, ends: Ends): Promise<boolean> {
     if (next > ends.next) return false
     if (mark === undefined || next <= ends.first) return true
     const last = await this.#read(next - 1, 1)
     return !isBatches(last) || (markOf(last) ?? mark) === mark
   }
 
-  #anotherPast(): WalrusError {
+  #divergedError(): WalrusError {
     const { former, stage } = this.#options
     return anotherLog(former ?? stage, "it has records that are not the cluster's")
   }
 
-  /** Resolves to false if a trim or a compaction has removed a part of the cut first. What was copied is of use for the next cut. */
+  /** Resolves to false if a trim or a compaction removed part of the cut first. The records copied so far are reused for the next cut. */
   async copy(ends: Ends): Promise<boolean> {
     if (this.#next === ends.next) return true
-    if (this.#log !== undefined && !(await this.#isPast({ next: this.#next, mark: markOfLast(this.#log) }, ends)))
-      throw this.#anotherPast()
+    if (this.#log !== undefined && !(await this.#isPrefix({ next: this.#next, mark: markOfLast(this.#log) }, ends)))
+      throw this.#divergedError()
     if (this.#isCompacted && this.#log === undefined) {
       this.#purged = await this.#askPurged()
       this.#begin(EMPTY, true)
     }
     const from = this.#next
     this.#hasThinned = false
-    const isWhole = await this.#copyBatches(ends)
-    return this.#hasThinned ? (await this.#isCompactedWithin(from, ends)) && isWhole : isWhole
+    const isComplete = await this.#copyBatches(ends)
+    return this.#hasThinned ? (await this.#isCompactedWithin(from, ends)) && isComplete : isComplete
   }
 
-  /** Resolves to false if a trim came first. */
+  /** Resolves to false if a trim removed records before they were copied. */
   async #copyBatches(ends: Ends): Promise<boolean> {
-    let isWhole = true
+    let isComplete = true
     for (let { first } = ends; this.#next < ends.next; ) {
       const offset = Math.max(this.#next, first)
       const piece = offset < ends.next ? await this.#read(offset, PIECE_BYTES) : undefined
       if (piece !== undefined && !isBatches(piece)) {
         if (piece.first <= offset || piece.first >= ends.next) return false
         first = piece.first
-        isWhole = false
+        isComplete = false
         continue
       }
       const start = piece?.first ?? offset
       if (start > this.#next && !(await this.#maybeBeginAt(start))) return false
       if (piece !== undefined) this.#append(piece, ends.next)
     }
-    return isWhole
+    return isComplete
   }
 
-  /** Whether compaction has removed records only in favor of newer ones that are copied too. */
+  /** Whether every record that compaction removed was superseded by a record within the cut. */
   async #isCompactedWithin(from: number, ends: Ends): Promise<boolean> {
     if (!this.#isCompacted) {
-      // Opening a producer's name leaves such a batch too. Only a setting that has changed since the cut could mean more.
+      // Opening a named producer also writes a thinned batch. Records can be missing only if compaction was enabled after the cut.
       const topics = await this.#options.cluster.topics()
-      return topics.find(({ name }) => name === this.#place.topic)?.cleanup !== 'compact'
+      return topics.find(({ name }) => name === this.#partitionRef.topic)?.cleanup !== 'compact'
     }
     const [before, purged] = [this.#purged, await this.#askPurged()]
     this.#purged = purged
     if (purged !== before && from < Math.max(purged, before)) {
-      // A tombstone may have gone after an older record of its key was copied.
+      // A tombstone may have been removed after an older record with its key was copied.
       this.#discard()
       return false
     }
-    return (await this.#options.cluster.ends(this.#place)).next === ends.next
+    return (await this.#options.cluster.ends(this.#partitionRef)).next === ends.next
   }
 
-  /** A node of an earlier version does not say. Then a copy is as safe as a reader: it has `deleteGraceMs` to get to a tombstone. */
+  /**
+   * Earlier versions do not report this offset. The copy then has the same guarantee as a reader: it must reach a tombstone within
+   * `deleteGraceMs`.
+   */
   #askPurged(): Promise<number> {
     return this.#options.cluster
-      .askLeader(this.#place, (leader, key) => leader.purged(key))
+      .askLeader(this.#partitionRef, (leader, key) => leader.purged(key))
       .catch((error) => (systemErrorCode(error) === 'UNKNOWN_MESSAGE' ? 0 : Promise.reject(error)))
   }
 
-  /** The batches from the one that has `offset`, or the partition's ends if it is not between them any more. */
+  /** Reads from the batch that contains `offset`. If the offset is out of range, returns the partition's current bounds instead. */
   #read(offset: number, bytesMax: number): Promise<Batches | Ends> {
     return this.#options.cluster.askLeader(
-      this.#place,
+      this.#partitionRef,
       async (leader, key) => {
         const batches = await leader.read(key, offset, bytesMax).catch(unlessTrimmed)
         if (batches !== null && checkBatches(batches.bytes, batches.first) !== undefined) return batches
@@ -213,14 +221,16 @@ export class StagedPartition {
     )
   }
 
-  /** Begins after a trim, with the producers' sequences up to there. Returns false if a further trim came first. */
+  /** Restarts the staged log at a trim point, with the producer sequences as of that offset. Returns false if a further trim has passed it. */
   async #maybeBeginAt(next: number): Promise<boolean> {
-    // No producer of cursors outlives its cluster.
-    if (this.#place.topic === CURSOR_TOPIC) this.#begin({ ...EMPTY, next }, true)
+    // The cursor log's producers do not outlive their cluster, so their sequences are not needed.
+    if (this.#partitionRef.topic === CURSOR_TOPIC) this.#begin({ ...EMPTY, next }, true)
     else {
-      const table = await this.#options.cluster.askLeader(this.#place, (leader, key) => leader.producersAt(key, next))
+      const table = await this.#options.cluster.askLeader(this.#partitionRef, (leader, key) =>
+        leader.producersAt(key, next),
+      )
       if (table === null) return false
-      this.#begin({ ...EMPTY, next, producers: decodeProducers(table, 'an answer').producers }, true)
+      this.#begin({ ...EMPTY, next, producers: decodeProducers(table, "the leader's reply").producers }, true)
     }
     return true
   }
@@ -242,7 +252,7 @@ export class StagedPartition {
     let region = checkBatches(piece.bytes, piece.first)!
     let { length } = piece.bytes
     if (piece.first < next) {
-      // Compaction has joined the last copied batch with later ones, none of which has a record left.
+      // Compaction has merged the last copied batch with later ones into a batch without records.
       const bytes = Buffer.concat([fillerFrom(region, 0, next), piece.bytes.subarray(batchLength(region, 0))])
       region = checkBatches(bytes, next)!
       length = bytes.length
@@ -250,13 +260,13 @@ export class StagedPartition {
     let bytes = 0
     for (; bytes < length && batchBaseOffset(region, bytes) < end; bytes += batchLength(region, bytes)) {
       if (isBatchThinned(region, bytes)) this.#hasThinned = true
-      else if (batchBaseOffset(region, bytes) + batchRecordCount(region, bytes) > end) throw this.#anotherPast()
+      else if (batchBaseOffset(region, bytes) + batchRecordCount(region, bytes) > end) throw this.#divergedError()
     }
     log.append(region, bytes)
     this.#options.onCopied(bytes, log.next - next)
   }
 
-  /** Makes the stage durable, and closes it. Resolves to what it does to the backup's folder; null: nothing is staged. */
+  /** Syncs and closes the staged log. Resolves to the value of `PlannedPartition.stage`. */
   async finish(): Promise<'replaces' | 'continues' | null> {
     if (this.#log === undefined) return null
     await sync(this.#log)
@@ -285,7 +295,7 @@ function unlessTrimmed(error: unknown): null {
 const isBatches = (found: Batches | Ends): found is Batches => 'bytes' in found
 
 function endOf(log: ReplicaLog): CopyEnd {
-  // A producer without a name never comes back to a restored log.
+  // An unnamed producer never reconnects to a restored log.
   log.producers.forgetNameless(log.next)
   return { next: log.next, mark: markOfLast(log), producers: log.producers.states() }
 }

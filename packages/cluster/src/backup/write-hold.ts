@@ -1,19 +1,19 @@
-// Briefly delays writes at this node, so that a backup can find a moment at which the whole cluster stands still.
+// Briefly delays writes at this node, so that a backup can take a consistent cut of the cluster.
 
 import type { Timer } from '@walrus-log/core'
 import type { Machine } from '../machine.js'
 
-/** No write waits longer, however many backups ask, and whatever becomes of them. */
+/** Limit on how long a write is held, even if several backups overlap or one crashes. */
 export const HOLD_MS_MAX = 4000
 
 /**
- * Safety does not depend on it: see `cutCluster`. Delayed calls resume in arrival order.
+ * A cut's consistency does not depend on the hold: see `cutCluster`. Delayed calls resume in arrival order.
  *
  * Invariant: `#waiting` is empty unless `#holds` has an entry.
  */
 export class WriteHold {
   readonly #machine: Pick<Machine, 'after'>
-  /** By the id that each backup has chosen. */
+  /** Keyed by an id that the backup chooses. */
   readonly #holds = new Map<number, Timer>()
   #limit: Timer | undefined
   #waiting: (() => void)[] = []
@@ -40,10 +40,10 @@ export class WriteHold {
     this.#limit = undefined
     const waiting = this.#waiting
     this.#waiting = []
-    for (const goOn of waiting) goOn()
+    for (const resume of waiting) resume()
   }
 
-  /** The same method, which waits while writes are held. */
+  /** Wraps `method` so that calls wait while writes are held. */
   gated<Args extends unknown[], Result>(
     method: (...args: Args) => Promise<Result>,
   ): (...args: Args) => Promise<Result> {

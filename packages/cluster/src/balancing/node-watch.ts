@@ -1,20 +1,23 @@
-// Tells nodes that have settled from those that have just come or gone, so that a restart moves nothing but its own leases.
+// Tracks which nodes are stable and which have just come up or gone down, so that a restart moves only that node's leases.
 
 import type { NodeEntry } from '../metadata/catalog.js'
 import type { PlannedNode } from './planner.js'
 
-/** A node that has started is given this time to open its replicas, and to show that it stays. */
+/** How long balancing waits for a newly started node to open its replicas and prove stable. */
 export const UP_MS = 5000
-/** A node that is down for longer is not merely restarting, and the others are balanced without it. */
+/** A node that is down for longer is assumed not to be restarting, and the others are balanced without it. */
 export const DOWN_MS = 60_000
-/** A node that fails this often, with less than `DOWN_MS` up in between, is flapping. It gets nothing until it has stayed up that long. */
+/**
+ * A node is flapping after this many failures with less than `DOWN_MS` of uptime between them. It is assigned nothing until it has been up
+ * that long.
+ */
 export const FLAPPING_FAILURES = 3
 
 interface Watched extends PlannedNode {
   generation: number
   isUp: boolean
   sinceMs: number
-  /** How often it went down or lost leases without being told to, since it last stayed up. */
+  /** How often the node went down or lost leases unexpectedly since it was last stable. */
   failures: number
 }
 
@@ -31,7 +34,7 @@ export class NodeWatch {
     this.#downMs = sooner(DOWN_MS)
   }
 
-  /** Returns whether anything has changed that a plan depends on. */
+  /** Updates the nodes' states. Returns true if a change affects the plan. */
   look(entries: ReadonlyMap<number, NodeEntry>, isAlive: (node: number) => boolean, nowMs: number): boolean {
     let hasChanged = false
     for (const id of this.nodes.keys()) if (!entries.has(id)) hasChanged = this.nodes.delete(id)
@@ -51,7 +54,7 @@ export class NodeWatch {
     return hasChanged
   }
 
-  /** A node that is up has lost a lease by a failover, as when its disk stalls. Failovers in quick succession count as one. */
+  /** Records that a live node lost a lease in a failover, for example because its disk stalled. Failovers in quick succession count as one. */
   noteFailover(id: number, generation: number, nowMs: number): void {
     const node = this.nodes.get(id)
     if (!node?.isUp || node.isDraining || node.generation !== generation || nowMs < node.sinceMs + this.#upMs) return
@@ -60,7 +63,7 @@ export class NodeWatch {
     node.isAvailable = !isFlapping(node)
   }
 
-  /** A node that is up cannot receive replicas. It is treated as if it were flapping. */
+  /** Records that a live node cannot receive replicas. It is treated as flapping. */
   noteStuck(id: number, nowMs: number): void {
     const node = this.nodes.get(id)
     if (node?.isUp) Object.assign(node, { failures: FLAPPING_FAILURES, sinceMs: nowMs, isAvailable: false })
@@ -73,7 +76,7 @@ export class NodeWatch {
     return [...this.nodes].filter(([, node]) => isUnsettled(node) && !isFlapping(node)).map(([id]) => id)
   }
 
-  /** The nodes that are up, and that the others are balanced without for now. */
+  /** The live nodes that are temporarily excluded from balancing. */
   get flapping(): number[] {
     return [...this.nodes].filter(([, node]) => node.isUp && !node.isDraining && isFlapping(node)).map(([id]) => id)
   }

@@ -1,8 +1,8 @@
-// Where partitions lie, and where those of a new topic begin.
+// Replica placement, and the initial placement of a new topic's partitions.
 
 import { zoneMates } from '../metadata/zones.js'
 
-/** The nodes with a partition's replicas, and the one among them that leads it. */
+/** The nodes with a partition's replicas (`copies`), and its leader (`holder`). */
 export interface Placement {
   copies: readonly number[]
   holder: number
@@ -36,11 +36,11 @@ export class Loads {
 export const hasSameReplicas = (one: Placement, other: Placement): boolean =>
   one.copies.length === other.copies.length && one.copies.every((node) => other.copies.includes(node))
 
-/** The replicas that a node has to receive for a partition to get from one placement to the other. */
+/** The nodes that must receive a new replica when a partition moves between these placements. */
 export const newReplicas = (from: Placement, to: Placement): number[] =>
   to.copies.filter((node) => !from.copies.includes(node))
 
-/** The first of the items whose costs are lowest. An earlier cost outweighs all later ones. */
+/** The first item with the lowest costs, compared lexicographically. */
 export function cheapest<Item>(items: readonly Item[], costsOf: (item: Item) => number[]): Item | undefined {
   let best: { item: Item; costs: number[] } | undefined
   for (const item of items) {
@@ -52,14 +52,14 @@ export function cheapest<Item>(items: readonly Item[], costsOf: (item: Item) => 
 }
 
 /**
- * Spreads a new topic over the zones, then over the nodes, and gives what is left over to the emptiest ones. Of equal nodes the earlier
- * one is chosen. A silent node gets a replica only if there are too few others. The partitions are added to `total`.
+ * Spreads a new topic over zones, then over nodes, and assigns the remainder to the least loaded nodes. Ties go to the earlier node. An
+ * unresponsive node gets a replica only if there are too few others. Adds the new partitions to `total`.
  */
 export function placeTopic(
   nodes: readonly Candidate[],
   total: Loads,
   partitions: number,
-  copiesWanted: number,
+  replicasWanted: number,
 ): Placement[] {
   const zones = new Map(nodes.map((node) => [node.id, node]))
   const topic = new Loads()
@@ -67,7 +67,7 @@ export function placeTopic(
     const copies: number[] = []
     const isSilent = (id: number): number => Number(!zones.get(id)!.isAlive)
     const leaseCosts = (id: number): number[] => [topic.leasesOf(id), total.leasesOf(id)]
-    while (copies.length < Math.min(copiesWanted, nodes.length)) {
+    while (copies.length < Math.min(replicasWanted, nodes.length)) {
       const free = [...zones.keys()].filter((id) => !copies.includes(id))
       const costsOf = (id: number): number[] => [
         isSilent(id),

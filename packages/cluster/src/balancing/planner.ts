@@ -6,7 +6,7 @@ import { type Item, Spread } from './spread.js'
 
 export interface PlannedNode {
   zone?: string | undefined
-  /** It gives and takes replicas and leases. Any other node keeps its replicas, unless it is draining. */
+  /** Replicas and leases may move to and from this node. An unavailable node keeps its replicas, unless it is draining. */
   isAvailable: boolean
   isDraining: boolean
 }
@@ -14,9 +14,9 @@ export interface PlannedNode {
 export interface PlannedPartition extends Placement {
   key: string
   topic: string
-  /** It counts where it is, and cannot be moved now. */
+  /** The partition counts toward its nodes' load, but cannot be moved now. */
   isFixed: boolean
-  /** It does not count, and moves only for a drain or for zones, because each new lease of it interrupts the consumer groups. */
+  /** Internal partitions do not count as load, and move only for a drain or for zones, because each new lease interrupts the consumer groups. */
   isInternal: boolean
 }
 
@@ -41,8 +41,8 @@ interface Draft {
 const URGENCY: readonly Reason[] = ['drain', 'zones', 'replicas', 'leases']
 
 /**
- * At most one move for each partition, the most urgent first. The goals, in order: no replica on a draining node, as few replicas as
- * possible in one zone, equal numbers of replicas, and equal numbers of leases. A later goal never costs an earlier one.
+ * Returns at most one move per partition, most urgent first. The goals, in order of priority: no replica on a draining node, as few
+ * replicas as possible in one zone, equal replica counts, and equal lease counts.
  */
 export function planMoves(nodes: Nodes, partitions: readonly PlannedPartition[]): PlannedMove[] {
   const available = [...nodes.keys()].filter((id) => nodes.get(id)!.isAvailable).sort((one, other) => one - other)
@@ -70,7 +70,7 @@ function planReplicas(nodes: Nodes, available: readonly number[], drafts: readon
       else count(draft, node)
     }
   }
-  // Draining replicas first: their successors may settle the zones too.
+  // Move replicas off draining nodes first, because that may also fix the zone spread.
   const isDraining = (node: number): boolean => nodes.get(node)!.isDraining
   misplaced.sort(([, one], [, other]) => Number(isDraining(other)) - Number(isDraining(one)))
   for (const [draft, node] of misplaced) {
@@ -117,7 +117,7 @@ function planLeases(nodes: Nodes, available: readonly number[], drafts: readonly
     !partition.isFixed && (!copies.includes(holder) || nodes.get(holder)!.isDraining)
   const leaderless = drafts.filter(needsLeader)
   const led = drafts.filter((draft) => !needsLeader(draft))
-  // A partition whose replicas change gets a new lease anyway, so a new leader costs it nothing.
+  // A partition whose replicas change gets a new lease anyway, so its leader is the cheapest to move.
   for (const draft of led) if (!hasSameReplicas(draft, draft.partition)) count(draft)
   for (const draft of led) if (hasSameReplicas(draft, draft.partition)) count(draft)
   for (const draft of leaderless) {

@@ -1,4 +1,4 @@
-// Decides when a plan is made, and which of its moves run. Pure: the time and the catalog are passed in.
+// Decides when to plan, and which moves of the plan to run. Pure: the time and the catalog are passed in.
 
 import { type Catalog, type Lease, partitionOf } from '../metadata/catalog.js'
 import type { NodeWatch } from './node-watch.js'
@@ -8,14 +8,14 @@ import { type BalanceStatus, MOVES_LISTED_MAX } from './status.js'
 
 /** Limit on the replicas that a node receives at a time. */
 export const COPIES_AT_ONCE_MAX = 4
-/** Limit on the leases that are on their way to a node. Moves start once a beat, so this limits their rate too. */
+/** Limit on concurrent lease moves to one node. Moves start once per beat, so this also limits their rate. */
 export const LEASES_AT_ONCE_MAX = 16
-/** A lease that has not moved by then is left where it is for a while: the chosen replica lags, or was trimmed by hand. */
+/** A lease move that takes longer is postponed: the target replica lags, or was trimmed manually. */
 export const STALLED_MS = 20_000
 const RETRY_MS = 300_000
-/** A node whose new replicas have all received nothing for this long is left out for a while: its disk is full, or the leaders cannot reach it. */
+/** A node is temporarily excluded if none of its new replicas has progressed for this long: its disk is full, or the leaders cannot reach it. */
 export const STUCK_MS = 60_000
-/** Leases that rotate because they are full are evened out no more often than this. */
+/** Minimum interval between rebalances that are caused by the rotation of full leases. */
 export const ROTATION_MS = 60_000
 
 export interface ScheduleOptions {
@@ -23,17 +23,17 @@ export interface ScheduleOptions {
   isAlive: (node: number) => boolean
   isInternal: (topic: string) => boolean
   leaseEntriesMax: number
-  /** It outlives the schedule, because the node that plans may be the one that is flapping. */
+  /** Outlives the schedule, because the planning node may itself be flapping. */
   watch: NodeWatch
 }
 
 interface Running extends PlannedMove {
   startedMs: number
-  /** For each new replica: how far it has come, and when. */
+  /** Each new replica's synced offset, and when it last advanced. */
   progress: Map<number, { synced: number; atMs: number }>
 }
 
-/** The part of a leader's status that shows how its new replicas are doing. */
+/** The part of a leader's status that shows the progress of its new replicas. */
 interface LeaderStatus {
   first: number
   firstHere?: number
@@ -42,20 +42,20 @@ interface LeaderStatus {
 }
 
 /**
- * Stores nothing: a node that takes the planning over plans again from the leases.
+ * Persists nothing: a node that takes over as planner replans from the leases.
  *
- * Invariant after `look`: a partition has at most one move, in `running` or in `queue`, whose `from` is its newest lease.
+ * Invariant after `update`: a partition has at most one move, in `running` or in `queue`, whose `from` is its newest lease.
  */
 export class Schedule {
   readonly #options: ScheduleOptions
   readonly #watch: NodeWatch
   readonly #running = new Map<string, Running>()
   #queue = new Map<string, PlannedMove>()
-  /** Each partition's newest lease at the last look. */
+  /** Each partition's newest lease number at the last `update`. */
   readonly #seen = new Map<string, number>()
-  /** Until when partitions with a stalled move are left alone. */
+  /** When each partition with a stalled move may be moved again. */
   readonly #stalled = new Map<string, number>()
-  /** The same for those whose leader has declined to give up the lease. */
+  /** When each partition whose leader declined to hand over its lease may be moved again. */
   readonly #pinned = new Map<string, number>()
   #version = -1
   #topics = ''
@@ -68,33 +68,33 @@ export class Schedule {
     this.#watch = options.watch
   }
 
-  /** Takes note of what has changed, and plans again if that calls for it. */
+  /** Processes changes of nodes and leases, and replans if necessary. */
   look(nowMs: number): void {
     const { catalog, isAlive } = this.#options
     const hadMoves = this.#movesLeft > 0
     if (this.#watch.look(catalog.nodes, isAlive, nowMs)) {
-      // A drain or a new zone may call for a move that a pinned leader makes.
+      // A drain or a new zone may require a move that even a pinned leader accepts.
       this.#pinned.clear()
       this.#planAtMs = 0
     }
-    if (catalog.version !== this.#version) this.#lookAtLeases(nowMs)
+    if (catalog.version !== this.#version) this.#checkLeases(nowMs)
     this.#version = catalog.version
-    for (const move of this.#running.values()) this.#maybeGiveUp(move, nowMs)
-    for (const resting of [this.#stalled, this.#pinned]) {
-      for (const [partition, untilMs] of resting) {
+    for (const move of this.#running.values()) this.#maybeAbort(move, nowMs)
+    for (const postponed of [this.#stalled, this.#pinned]) {
+      for (const [partition, untilMs] of postponed) {
         if (nowMs < untilMs) continue
-        resting.delete(partition)
+        postponed.delete(partition)
         this.#planAtMs = 0
       }
     }
-    // The plan had to work around the moves that ran when it was made.
+    // Replan when all moves are done, because the last plan treated running moves as fixed.
     const isAtEnd = hadMoves && this.#movesLeft === 0 && this.#planAtMs === Number.POSITIVE_INFINITY
     if (isAtEnd || nowMs >= this.#planAtMs) this.#plan()
     if (this.#isFinished && this.#movesLeft > 0) this.#done = 0
     this.#isFinished = this.#movesLeft === 0
   }
 
-  /** Starts what the limits allow, after a `look`. Returns all running moves. */
+  /** Starts as many moves as the limits allow, and returns all running moves. Call `update` first. */
   advance(nowMs: number): PlannedMove[] {
     if (!this.#options.catalog.isBalancing || this.#movesLeft === 0) return []
     const isHeld = this.#watch.unsettled(nowMs).length > 0
@@ -116,19 +116,19 @@ export class Schedule {
     return [...this.#running.values()]
   }
 
-  /** The leader of a running move has answered. A large replica may take hours, so only a lack of progress ends its move. */
+  /** Records the leader's status for a running move. Copying a large replica may take hours, so only a lack of progress aborts the move. */
   noteProgress(partition: string, { first, firstHere, next, lags }: LeaderStatus, nowMs: number): void {
     for (const [node, progress] of this.#running.get(partition)?.progress ?? []) {
       const lag = lags.find(([id]) => id === node)?.[1]
       const synced = lag === undefined ? -1 : next - lag
-      // A leader that lacks the partition's beginning fills no replica, which is not their fault.
+      // A leader that lacks the partition's first records cannot fill new replicas, so the delay does not count against them.
       if (synced > progress.synced || lag === 0 || firstHere !== first) Object.assign(progress, { synced, atMs: nowMs })
       const all = [...this.#running.values()].flatMap((move) => move.progress.get(node) ?? [])
       if (all.every(({ atMs }) => nowMs >= atMs + STUCK_MS)) this.#watch.noteStuck(node, nowMs)
     }
   }
 
-  /** The leader of a running move keeps its lease for now: see `ReplicaState.pinnedUntilMs`. */
+  /** Records that the leader of a running move is keeping its lease for now: see `ReplicaState.pinnedUntilMs`. */
   notePinned(partition: string, nowMs: number): void {
     const move = this.#running.get(partition)
     if (move === undefined || move.reason === 'zones') return
@@ -143,7 +143,7 @@ export class Schedule {
     return this.#running.size + this.#queue.size
   }
 
-  #lookAtLeases(nowMs: number): void {
+  #checkLeases(nowMs: number): void {
     const { chains, topics } = this.#options.catalog
     const wanted = [...topics.values()].map(({ copies }) => copies).join()
     if (wanted !== this.#topics) this.#planAtMs = 0
@@ -163,13 +163,13 @@ export class Schedule {
         const { holder, generation } = chain.at(-2)!
         this.#watch.noteFailover(holder, generation, nowMs)
       }
-      // A full lease may also end by a failover, and then the last plan has left its partition out.
+      // A full lease can also end in a failover. The last plan then treated its partition as fixed, so replan at once.
       const canWait = this.#hasRotated(chain) && !this.#isChanging(partition, chain.at(-2)!)
       this.#planAtMs = canWait ? Math.min(this.#planAtMs, nowMs + ROTATION_MS) : 0
     }
   }
 
-  /** For a lease that no move has asked for. */
+  /** Call only for a lease that no move requested. */
   #hasFailedOver(chain: readonly Lease[]): boolean {
     if (chain.length < 2) return false
     const [before, lease] = chain.slice(-2)
@@ -182,7 +182,7 @@ export class Schedule {
     return hasSameReplicas(before, lease) && lease.first - before.first >= this.#options.leaseEntriesMax
   }
 
-  /** The partition has a new lease. Returns whether that completes its move. */
+  /** Updates the partition's move after a new lease. Returns true if the move is complete. */
   #followMove(partition: string, lease: Lease): boolean {
     const move = this.#running.get(partition) ?? this.#queue.get(partition)
     if (move === undefined) return false
@@ -200,7 +200,7 @@ export class Schedule {
     return isDone
   }
 
-  #maybeGiveUp({ partition, from, to, startedMs }: Running, nowMs: number): void {
+  #maybeAbort({ partition, from, to, startedMs }: Running, nowMs: number): void {
     const { nodes } = this.#watch
     const isStalled = hasSameReplicas(from, to) && nowMs > startedMs + STALLED_MS
     const isPossible =
@@ -212,13 +212,13 @@ export class Schedule {
     this.#planAtMs = 0
   }
 
-  /** A leader of an earlier version ignores moves. */
+  /** A leader that runs an earlier version ignores moves. */
   #canMove(partition: string, lease: Lease): boolean {
     const leader = this.#options.catalog.nodes.get(lease.holder)
     return leader?.canBalance === true && !this.#isChanging(partition, lease)
   }
 
-  /** Whether the partition's replicas are about to change it themselves: by a failover, or to get the right number of replicas. */
+  /** Whether the replicas are about to change the lease on their own, through a failover or to reach the configured replica count. */
   #isChanging(partition: string, { copies, holder, generation }: Lease): boolean {
     const { nodes } = this.#watch
     const leader = nodes.get(holder)
@@ -234,7 +234,7 @@ export class Schedule {
     this.#planAtMs = Number.POSITIVE_INFINITY
   }
 
-  /** The pinned partitions whose moves no other move can replace. */
+  /** The pinned partitions, if balance cannot be reached without moving them. */
   #heldUp(): string[] {
     if (this.#pinned.size === 0 || this.#movesLeft > 0) return []
     return this.#moves(new Map()).length > 0 ? [...this.#pinned.keys()] : []
@@ -242,7 +242,7 @@ export class Schedule {
 
   #moves(pinned: ReadonlyMap<string, number>): PlannedMove[] {
     const { catalog, isInternal } = this.#options
-    // Chains are listed in another order after a snapshot, and each node is to make the same plan.
+    // Sorted so that all nodes compute the same plan: a snapshot changes the order of the chains.
     const partitions = [...catalog.chains.keys()].sort().map((key): PlannedPartition => {
       const lease = catalog.chains.get(key)!.at(-1)!
       const { topic } = partitionOf(key)
@@ -253,7 +253,7 @@ export class Schedule {
     return planMoves(this.#watch.nodes, partitions)
   }
 
-  /** After a `look`. */
+  /** Call `update` first. */
   status(planner: number, nowMs: number): BalanceStatus {
     const { catalog, isInternal } = this.#options
     const [now, planned] = [new Loads(), new Loads()]
@@ -290,12 +290,12 @@ export class Schedule {
 
   #waitingFor(nowMs: number): string[] {
     const { nodes } = this.#watch
-    // A node that has just come up holds up nothing if there is nothing to move.
+    // A node that has just come up matters only if there are moves to make.
     const unsettled = this.#watch.unsettled(nowMs).filter((id) => !nodes.get(id)!.isUp || this.#queue.size > 0)
     const changing = [...this.#options.catalog.chains].filter(([key, chain]) => this.#isChanging(key, chain.at(-1)!))
     return [
       ...unsettled.map((id) => `node ${id} has just ${eventOf(nodes.get(id)!)}`),
-      ...this.#watch.flapping.map((id) => `node ${id} has failed repeatedly, and must stay well for a minute`),
+      ...this.#watch.flapping.map((id) => `node ${id} has failed repeatedly, and must stay healthy for a minute`),
       ...summary(
         changing.map(([key]) => key),
         'a failover or a change in the number of replicas',

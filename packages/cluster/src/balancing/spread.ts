@@ -1,4 +1,4 @@
-// Evens out items (replicas, or leases) over nodes: first the totals, then each topic.
+// Balances items (replicas or leases) across nodes: first the totals, then each topic.
 
 /** A replica or a lease. */
 export interface Item {
@@ -10,7 +10,7 @@ export interface Item {
 
 /** Arrays are indexed like `Spread.#nodes`. */
 interface Topic {
-  /** Its partitions. No node has more of its items. */
+  /** The number of partitions, which bounds the topic's items on any one node. */
   size: number
   counts: number[]
   movable: Set<Item>[]
@@ -22,8 +22,8 @@ interface Choice {
 }
 
 /**
- * Every step lowers the sum of the squares of the nodes' totals, or keeps it and lowers that of the topics' counts. So `even` ends, and
- * finds nothing to do in its own result.
+ * Every step lowers the sum of squares of the nodes' totals, or leaves it unchanged and lowers that of the per-topic counts. So `even`
+ * terminates, and is idempotent.
  */
 export class Spread {
   readonly #nodes: readonly number[]
@@ -34,7 +34,7 @@ export class Spread {
   /** Largest first. */
   #topics: Topic[] = []
 
-  /** Only `nodes` give and take items. `sizes`: the number of partitions of each topic. */
+  /** Items move only among `nodes`. `sizes` holds each topic's partition count. */
   constructor(nodes: readonly number[], sizes: ReadonlyMap<string, number>) {
     this.#sizes = sizes
     this.#nodes = nodes
@@ -42,7 +42,7 @@ export class Spread {
     this.#totals = nodes.map(() => 0)
   }
 
-  /** Counts something on a node. Without `item` it stays there. Of equal items, the one that was added first is moved. */
+  /** Counts an item on a node. Without `item` it cannot move. Among equal items, the first one added moves first. */
   add(name: string, node: number, item?: Item): void {
     const at = this.#nodes.indexOf(node)
     if (at === -1) return
@@ -55,13 +55,13 @@ export class Spread {
     this.#put(topic, at, item)
   }
 
-  /** What makes a node a worse place for one more item of the topic. */
+  /** The costs of placing another item of the topic on the node, for `cheapest`. */
   costsOf(name: string, node: number): number[] {
     const at = this.#nodes.indexOf(node)
     return [this.#totals[at], this.#byName.get(name)?.counts[at] ?? 0]
   }
 
-  /** `areIndependent`: no move changes where another item may go, so items can be passed along a chain of nodes. */
+  /** Set `areIndependent` if no move affects where other items may go. Items can then be shifted along a chain of nodes. */
   even(areIndependent: boolean): void {
     this.#topics = [...this.#byName.values()].sort((one, other) => other.size - one.size)
     while (this.#evenTotals() || (areIndependent && this.#passAlong()) || this.#evenTopics());
@@ -89,7 +89,7 @@ export class Spread {
     return undefined
   }
 
-  /** An item of the topic that `from` has the largest surplus of, compared with `to`. */
+  /** Picks an item from the topic for which `from` has the largest surplus over `to`. */
   #choose(from: number, to: number, surplusMin = Number.NEGATIVE_INFINITY): Choice | undefined {
     let best: Choice | undefined
     let needed = surplusMin
@@ -104,7 +104,7 @@ export class Spread {
     return best
   }
 
-  /** Moves items across the widest gap of `counts` until `tryMove` has failed for each gap above 1. Returns whether any has moved. */
+  /** Moves items across the widest gap in `counts` until `tryMove` has failed for every gap above 1. Returns true if any item moved. */
   #closeGaps(counts: readonly number[], tryMove: (from: number, to: number) => boolean): boolean {
     const failed = new Set<number>()
     for (let hasMoved = false; ; ) {
@@ -130,10 +130,10 @@ export class Spread {
     })
   }
 
-  /** Relieves a node that can give nothing directly to an emptier one: each node on the shortest path there passes one item on. */
+  /** Unloads a node that cannot move an item directly to a less loaded node: each node on the shortest path passes one item to the next. */
   #passAlong(): boolean {
     const totals = this.#totals
-    // What a fuller node has reached in vain is of no use to the next one.
+    // Nodes that were searched without success from a fuller node cannot help an emptier one.
     const seen = new Set<number>()
     for (const start of this.#indexes.toSorted((one, other) => totals[other] - totals[one])) {
       if (seen.has(start) || totals[start] - Math.min(...totals) < 2) continue
@@ -154,7 +154,7 @@ export class Spread {
     return false
   }
 
-  /** If a move would unbalance the totals, an item of another topic goes the other way. */
+  /** If a move would unbalance the totals, an item of another topic moves in the opposite direction. */
   #evenTopics(): boolean {
     let hasMoved = false
     for (const topic of this.#topics) {

@@ -1,35 +1,34 @@
 import type { PlannedMove } from './planner.js'
 
-/** Limit on the moves that a status lists. */
 export const MOVES_LISTED_MAX = 1000
 
 /** What `walrus cluster rebalance` prints. */
 export interface BalanceStatus {
   isEnabled: boolean
-  /** Nothing is left to move, and nothing is waited for. */
+  /** No moves remain, and balancing is not waiting for anything. */
   isBalanced: boolean
-  /** The node that plans. */
+  /** The id of the planning node. */
   planner: number
-  /** The counts leave out the cluster's own topics. */
+  /** The counts exclude internal topics. */
   nodes: NodeBalance[]
   /** Running moves first. `partition` is `topic/number`. */
   moves: (PlannedMove & { isRunning: boolean })[]
-  /** Including the running ones, and those that are not listed. */
+  /** Includes running moves, and moves that are not listed. */
   movesLeft: number
-  /** Since the cluster was last balanced, or this node began to plan. */
+  /** Moves completed since the cluster was last balanced, or since this node became the planner. */
   movesDone: number
-  /** What holds balancing up, in words. */
+  /** Human-readable reasons why balancing is waiting. */
   waitingFor: string[]
 }
 
 export interface NodeBalance {
   id: number
   zone?: string
-  /** It does not answer, is stopping, or its disk has just failed. After a minute of that, the others are balanced without it. */
+  /** The node is unresponsive or stopping, or its disk has just failed. After a minute, the others are balanced without it. */
   isDown?: true
   replicas: number
   leases: number
-  /** When all moves are done. */
+  /** The count once all moves are done. */
   replicasPlanned: number
   leasesPlanned: number
 }

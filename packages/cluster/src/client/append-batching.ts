@@ -1,5 +1,4 @@
-// Sends a client's batches to the partition leaders, in order and in few calls: those that are ready at one moment share one call for each
-// connection.
+// Sends a client's batches to the partition leaders in order. Batches that are ready at the same time share one call per connection.
 
 import type { ProducedBatch } from '@walrus-log/actors'
 import {
@@ -19,11 +18,11 @@ import type { Outcome } from '../replication/submission.js'
 import type { LeaderCache, PartitionLeader, Place } from './leader-cache.js'
 import { isPassing, type NodeConnections, notConnected } from './node-connections.js'
 
-/** Of one call, unless a single batch is longer. With more, the partition leader would begin later. */
+/** Limit on the size of a call, unless a single batch is larger. Larger calls would delay the start of the leader's write. */
 const CALL_BYTES_MAX = 1024 * 1024
 /** Larger parts get a call of their own, because a node copies each part of an `appendMany`. */
 const SHARING_BYTES_MAX = 32 * 1024
-/** After so long without progress, the client asks whether the partition has a new leader. The old one may hang, and never say so. */
+/** After this long without progress, the client checks for a new partition leader, because the old one may hang without reporting an error. */
 const OVERDUE_MS = 1000
 
 interface Waiting extends Pick<ProducedBatch, 'onProgress'> {
@@ -31,14 +30,14 @@ interface Waiting extends Pick<ProducedBatch, 'onProgress'> {
   reject: (error: unknown) => void
 }
 
-/** Batches of one partition that travel together. */
+/** Batches of one partition that are sent in the same call. */
 interface Part {
   readonly queue: Queue
   batches: Uint8Array[]
   bytes: number
   readonly firsts: boolean[]
   readonly waiting: Waiting[]
-  /** Set when it is sent. */
+  /** Set when the part is sent. */
   node: number
   connection: OpenCalls | undefined
   progressMs: number
@@ -47,11 +46,11 @@ interface Part {
 /** A partition's parts that have no result yet. Invariant: `held` is empty if `open` is. */
 interface Queue {
   readonly key: string
-  readonly place: Place
+  readonly partition: Place
   gathering: Part | undefined
-  /** Sent, oldest first. */
+  /** Parts in flight, oldest first. */
   readonly open: Part[]
-  /** They wait for the open ones, which they could overtake on the partition's new route. */
+  /** Parts that wait for those in flight, because they could overtake them on the partition's new route. */
   readonly held: Part[]
 }
 
@@ -72,19 +71,20 @@ export class AppendBatcher {
     this.#leaders = leaders
   }
 
-  /** Resolves to the batch's offset. Its bytes are read in a microtask at the latest. */
-  add(place: Place, { batch, isFirst, onProgress }: ProducedBatch): Promise<number> {
-    const key = this.#leaders.get(place)?.key
-    if (key === undefined) return this.#afterLooking(place, notConnected('the partition leader is not known yet'))
+  /** Resolves to the batch's offset. The bytes are copied no later than in the next microtask. */
+  add(partition: Place, { batch, isFirst, onProgress }: ProducedBatch): Promise<number> {
+    const key = this.#leaders.get(partition)?.key
+    if (key === undefined)
+      return this.#rejectAfterLookup(partition, notConnected('the partition leader is not known yet'))
     let queue = this.#queues.get(key)
     if (queue === undefined) {
-      queue = { key, place, gathering: undefined, open: [], held: [] }
+      queue = { key, partition, gathering: undefined, open: [], held: [] }
       this.#queues.set(key, queue)
     }
     const full = queue.gathering
     if (full === undefined && this.#gathering.push(queue) === 1) void Promise.resolve().then(this.#sendGathered)
-    // A node forbids a part as a whole, and the commits of different lanes need different rights.
-    const mayJoin = full !== undefined && place.topic !== CURSOR_TOPIC
+    // A node authorizes a part as a whole, and cursor commits from different lanes need different rights.
+    const mayJoin = full !== undefined && partition.topic !== CURSOR_TOPIC
     const part = mayJoin && full.bytes + batch.length <= CALL_BYTES_MAX ? full : newPart(queue)
     queue.gathering = part
     if (full !== undefined && full !== part) this.#sendAlone(full)
@@ -125,10 +125,10 @@ export class AppendBatcher {
     if (connection !== undefined) this.#appendAll(connection, part)
   }
 
-  /** Returns the connection on which the caller must send the part now. Undefined: the part is held back, or has failed. */
+  /** Returns the connection on which the caller must send the part now; undefined if the part is held back or has failed. */
   #route(part: Part): OpenCalls | undefined {
-    const { key, place, open, held } = part.queue
-    const { holder } = this.#leaders.get(place)!
+    const { key, partition, open, held } = part.queue
+    const { holder } = this.#leaders.get(partition)!
     const connection = this.#connections.forRecords(holder, key)
     const last = open.at(-1)
     const mayOvertake = last?.node === holder && last.connection !== connection
@@ -191,7 +191,7 @@ export class AppendBatcher {
       .catch((error) => {
         const isUnknown = systemErrorCode(error) === 'UNKNOWN_MESSAGE'
         if (isUnknown) this.#withoutMany.add(connection)
-        // Nothing was stored, and the lanes send again from their heads, which keeps the order.
+        // Nothing was stored, and each lane resends from its head, which preserves the order.
         const reason = isUnknown ? notConnected('the node runs an older version') : error
         for (const part of parts) this.#fail(part, reason)
       })
@@ -215,17 +215,20 @@ export class AppendBatcher {
 
   #fail(part: Part, error: unknown): void {
     if (!this.#close(part)) return
-    this.#afterLooking(part.queue.place, error).catch((reason) => {
+    this.#rejectAfterLookup(part.queue.partition, error).catch((reason) => {
       for (const { reject } of part.waiting) reject(reason)
     })
   }
 
-  /** Rejects when the partition's new leader may be known, because the batches then come again; with `UNKNOWN_TOPIC` if the topic is gone. */
-  async #afterLooking(place: Place, error: unknown): Promise<never> {
+  /**
+   * Looks up the leader before rejecting, because the rejection causes the batches to be resent. Rejects with `UNKNOWN_TOPIC` if the topic
+   * was deleted.
+   */
+  async #rejectAfterLookup(partition: Place, error: unknown): Promise<never> {
     if (!isPassing(error)) throw error
-    // A denial would say that this attempt has stored nothing. The next attempt meets it.
+    // Reporting a denial would imply that this attempt stored nothing. The next attempt will report it.
     const isInDoubt = systemErrorCode(error) !== 'NOT_CONNECTED'
-    throw await this.#leaders.look(place).then(
+    throw await this.#leaders.look(partition).then(
       () => error,
       (other) => (isPassing(other) || (isInDoubt && isDenial(other)) ? error : other),
     )
@@ -246,12 +249,13 @@ export class AppendBatcher {
     for (const queue of this.#queues.values()) {
       if (queue.open.length === 0 && queue.gathering === undefined) this.#queues.delete(queue.key)
       const overdue = queue.open.filter(({ progressMs }) => progressMs <= sinceMs)
-      if (overdue.length > 0) this.#leaders.look(queue.place).then((leader) => this.#abandon(overdue, leader), ignore)
+      if (overdue.length > 0)
+        this.#leaders.look(queue.partition).then((leader) => this.#abandon(overdue, leader), ignore)
     }
     this.#overdueCheck = this.#queues.size > 0 ? this.#machine.after(OVERDUE_MS, this.#checkOverdue) : undefined
   }
 
-  /** Without a lease's number, the answer may be older than what the client knew, and a slow append would never finish. */
+  /** A reply without a lease number may be stale. Acting on it could keep a slow append from ever finishing. */
   #abandon(parts: Part[], { holder, lease }: PartitionLeader): void {
     for (const part of parts)
       if (lease !== undefined && part.node !== holder) this.#fail(part, notAnswered('the partition has a new leader'))

@@ -12,21 +12,21 @@ import { parseSecrets, readSecrets } from '../security/secret.js'
 import { ClusterDestination } from './cluster-destination.js'
 import type { DestinationData } from './destination.js'
 
-/** The cluster of the node that has this folder. */
+/** Backs up the cluster of the node that owns this folder. */
 interface NodeData {
   node: string
 }
 
-/** The folder of a tiered node, and its object store, without the cluster. */
+/** Backs up a tiered node's folder and its object store, without contacting the cluster. */
 interface TieredData {
   tiered: string
   partial: boolean
 }
 
-/** So long the nodes that a folder names have to answer, and so long each later call may take. */
+/** Timeout for reaching the nodes that the folder lists. `TIMEOUT_MS` applies to later calls. */
 const FIND_MS = 5000
 const TIMEOUT_MS = 30_000
-const STOP_LOOK_MS = 100
+const STOP_POLL_MS = 100
 
 export default async function backUp(
   data: DestinationData | NodeData | TieredData,
@@ -42,8 +42,8 @@ async function copyTiered({ tiered, partial }: TieredData, run: BackupRun): Prom
     import('../node/tier/open-bucket.js'),
   ])
   let bucket: ReturnType<typeof openBucket> | undefined
-  // Closing ends the requests that wait through an outage.
-  const look = setInterval(() => run.isStopped() && void bucket?.close(), STOP_LOOK_MS)
+  // Closing aborts requests that are waiting out an outage.
+  const stopPoll = setInterval(() => run.isStopped() && void bucket?.close(), STOP_POLL_MS)
   try {
     return await backupTieredNode({
       ...run,
@@ -59,7 +59,7 @@ async function copyTiered({ tiered, partial }: TieredData, run: BackupRun): Prom
     if (run.isStopped()) return 'stopped'
     throw error
   } finally {
-    clearInterval(look)
+    clearInterval(stopPoll)
     await bucket?.close()
   }
 }
@@ -76,22 +76,22 @@ async function copy(
     undefined,
     credentials,
   )
-  // Closing ends the calls that wait through an outage.
-  const look = setInterval(() => run.isStopped() && void cluster.close(), STOP_LOOK_MS)
+  // Closing aborts calls that are waiting out an outage.
+  const stopPoll = setInterval(() => run.isStopped() && void cluster.close(), STOP_POLL_MS)
   try {
     return await backupCluster({ ...run, machine: { ...thisMachine, fs: run.fs }, cluster })
   } catch (error) {
     if (run.isStopped()) return 'stopped'
     throw error
   } finally {
-    clearInterval(look)
+    clearInterval(stopPoll)
     await cluster.close()
   }
 }
 
 /**
- * The folder has the addresses at which the nodes talk to each other, and these name the ones for clients. In a secured cluster only the
- * secret opens those ports, so it is taken from the environment, as the node takes it.
+ * The folder lists the nodes' peer addresses, which are asked for the client addresses. In a secured cluster the peer ports require the
+ * secret, which is read from the environment as a node would read it.
  */
 async function clusterOf({ node }: NodeData, { fs }: BackupRun): Promise<DestinationData> {
   const { cluster = '', places = {}, security } = readIdentity(fs, node) ?? {}
@@ -115,7 +115,7 @@ async function clusterOf({ node }: NodeData, { fs }: BackupRun): Promise<Destina
         const message = `${node} belongs to a secured cluster; set WALRUS_SECRET_FILE, or back up with --cluster and a token`
         throw new WalrusError('UNAUTHENTICATED', message)
       }
-      throw new WalrusError('NOT_CONNECTED', `none of the nodes that ${node} knows answers; start the cluster`, {
+      throw new WalrusError('NOT_CONNECTED', `none of the nodes listed in ${node} answers; start the cluster`, {
         cause,
       })
     })

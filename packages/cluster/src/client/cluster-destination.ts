@@ -18,10 +18,12 @@ import {
 import {
   backoffMs,
   CURSOR_TOPIC,
+  changedTopicConfig,
   deniedInDoubt,
   type GroupChange,
   type GroupCursors,
   type History,
+  isDeepEqual,
   isDenial,
   type PartitionSize,
   producerIdOf,
@@ -45,27 +47,26 @@ import type { Batches } from '../replication/storage/replica-log.js'
 import type { Ends } from '../replication/waiting-calls.js'
 import type { Credentials } from '../security/access.js'
 import { AppendBatcher } from './append-batching.js'
-import { openExistingTopic } from './existing-topic.js'
 import { FollowerReads } from './follower-reads.js'
 import { Heartbeats } from './heartbeats.js'
 import { LeaderCache, type Place } from './leader-cache.js'
 import { isPassing, NodeConnections } from './node-connections.js'
 import { OpenReads } from './open-reads.js'
 
-/** Before a call is made again: at once at first, because most often another node just has the lease. */
-const AGAIN_MS_MIN = 5
-const AGAIN_MS_MAX = 160
+/** The first retry comes quickly, because usually the lease has just moved to another node. */
+const RETRY_MS_MIN = 5
+const RETRY_MS_MAX = 160
 /** After a node of an earlier release has refused `follow`, the client uses `ends` for this long. */
 const WITHOUT_FOLLOW_MS = 60_000
 
-/** Its partition leader keeps the groups. */
+/** The leader of this partition is the group coordinator. */
 const CURSORS = { topic: CURSOR_TOPIC, partition: 0 }
 
 type Call<Result> = (node: Remote<NodeCalls>, key: string) => Promise<Result>
 
 /** What a thread needs to make a `ClusterDestination`. */
 export interface DestinationData {
-  /** Some nodes' addresses for clients. */
+  /** The client addresses of some of the nodes. */
   seeds: readonly Address[]
   timeoutMs: number
   /** The memory of a `ClusterIdentity`, which a thread shares with its successors. */
@@ -75,20 +76,19 @@ export interface DestinationData {
   plainAllowed?: Int32Array | undefined
 }
 
-/** How a call is insisted on. */
-interface Patience {
-  /** What is wanted, for the error that says that it was in vain. */
+interface RetryOptions {
+  /** Describes the operation in error messages. */
   what: string
-  /** It removes something, so without an answer the outcome is unknown. */
+  /** The call changes state, so its outcome is unknown if there is no reply. */
   isChange?: boolean
   /** What the caller should do once the nodes are back. Default: call again. */
   remedy?: string
   timeoutMs?: number
-  /** It changes nothing, so an attempt is abandoned as soon as the partition has a new leader. */
+  /** The call changes nothing, so an attempt is abandoned as soon as the partition has a new leader. */
   isRead?: boolean
 }
 
-/** A cluster as the thread sees it that forwards a client's records. Each call is made again until it is answered or denied, or its time is over. */
+/** The cluster client that the forwarding thread uses. Each call is retried until it is answered, is denied or times out. */
 export class ClusterDestination implements Destination {
   readonly timeoutMs: number
   readonly #machine: NodeMachine
@@ -96,10 +96,10 @@ export class ClusterDestination implements Destination {
   readonly #identity: ClusterIdentity
   readonly #credentials: Credentials | undefined
   readonly #connections: NodeConnections
-  readonly #places: LeaderCache
-  readonly #memberships = new Heartbeats((wanted) => this.#attend(wanted))
+  readonly #leaders: LeaderCache
+  readonly #heartbeats = new Heartbeats((wanted) => this.#sendHeartbeat(wanted))
   readonly #appends: AppendBatcher
-  readonly #spread: FollowerReads
+  readonly #followerReads: FollowerReads
   readonly #reads: OpenReads
   #withoutFollowUntilMs = Number.NEGATIVE_INFINITY
   #isClosed = false
@@ -118,10 +118,10 @@ export class ClusterDestination implements Destination {
     this.#identity = identity
     this.#credentials = credentials
     this.#connections = new NodeConnections(machine, seeds, identity, onUnreachable, credentials)
-    this.#places = new LeaderCache(machine, this.#connections)
-    this.#appends = new AppendBatcher(machine, this.#connections, this.#places)
-    this.#spread = new FollowerReads(machine)
-    this.#reads = new OpenReads(machine, this.#places)
+    this.#leaders = new LeaderCache(machine, this.#connections)
+    this.#appends = new AppendBatcher(machine, this.#connections, this.#leaders)
+    this.#followerReads = new FollowerReads(machine)
+    this.#reads = new OpenReads(machine, this.#leaders)
   }
 
   missing(): readonly number[] {
@@ -137,7 +137,7 @@ export class ClusterDestination implements Destination {
     return this.#identity.id || undefined
   }
 
-  /** What another thread needs to reach this cluster, even if the seeds are gone by now. */
+  /** What another thread needs to reach this cluster, even if the seed nodes are gone. */
   get data(): DestinationData {
     const known = (this.#connections.known ?? []).map(({ host, port }) => ({ host, port }))
     return {
@@ -152,25 +152,25 @@ export class ClusterDestination implements Destination {
     return { module: new URL('./backup-task.js', import.meta.url).href, data: this.data }
   }
 
-  /** Asks the partition's leader, through failovers, until it answers or the time limit has passed. `isLoad`: the answer carries records. */
-  askLeader<Result>(place: Place, call: Call<Result>, isLoad = false): Promise<Result> {
-    return this.#persist(place, call, undefined, isLoad)
+  /** Calls the partition's leader, retrying across failovers until the timeout. Set `isLoad` if the reply carries records. */
+  askLeader<Result>(partition: Place, call: Call<Result>, isLoad = false): Promise<Result> {
+    return this.#callLeader(partition, call, undefined, isLoad)
   }
 
-  /** Makes one attempt at each known node. Resolves when all have answered or failed. */
+  /** Calls each known node once. Resolves when all have replied or failed. */
   async askEach(call: (node: Remote<NodeCalls>) => Promise<unknown>): Promise<void> {
     await Promise.allSettled((this.#connections.known ?? []).map(({ id }) => this.#connections.ask(id, call)))
   }
 
-  /** Asks any node, until one answers or the time limit has passed. */
+  /** Calls nodes in turn until one replies or the timeout expires. */
   askAny<Result>(what: string, call: (node: Remote<NodeCalls>) => Promise<Result>): Promise<Result> {
-    return this.#any({ what }, call)
+    return this.#callAny({ what }, call)
   }
 
   topics(wanted?: string): Promise<TopicConfig[]> {
-    return this.#any({ what: 'listing the topics' }, async (node) => {
+    return this.#callAny({ what: 'listing the topics' }, async (node) => {
       const configs = await node.topicConfigs()
-      // The list omits the topics that the client has no right to, and only a call about one says so.
+      // The list omits topics that the client has no right to. Only a call about the topic itself reveals the denial.
       if (typeof wanted === 'string' && !configs.some(({ name }) => name === wanted))
         await node
           .whereIs(wanted)
@@ -180,7 +180,7 @@ export class ClusterDestination implements Destination {
   }
 
   async openTopic(name: string, request: TopicRequest, create = true): Promise<OpenedTopic> {
-    const config = await this.#any({ what: `opening topic ${name}` }, (node) =>
+    const config = await this.#callAny({ what: `opening topic ${name}` }, (node) =>
       create ? node.openTopic(name, request) : openExistingTopic(node, name, request),
     )
     const { partitions, createdMs } = config
@@ -189,12 +189,12 @@ export class ClusterDestination implements Destination {
   }
 
   alterTopic(name: string, request: TopicRequest, createdMs: number): Promise<TopicConfig> {
-    return this.#any({ what: `altering topic ${name}`, isChange: true }, (node) =>
+    return this.#callAny({ what: `altering topic ${name}`, isChange: true }, (node) =>
       node.alterTopic(name, request, createdMs),
     )
   }
 
-  /** An attempt that is repeated never hits a later topic of the name. */
+  /** Passes `createdMs`, so that a retry cannot delete a later topic with the same name. */
   async deleteTopic(name: string): Promise<void> {
     const config = (await this.topics(name)).find((topic) => topic.name === name)
     if (config === undefined)
@@ -202,36 +202,36 @@ export class ClusterDestination implements Destination {
         'UNKNOWN_TOPIC',
         `there is no topic ${JSON.stringify(name)} in this cluster; check the list of topics`,
       )
-    await this.#any({ what: `deleting topic ${name}`, isChange: true }, (node) =>
+    await this.#callAny({ what: `deleting topic ${name}`, isChange: true }, (node) =>
       node.deleteTopic(name, config.createdMs),
     )
   }
 
   trim(partition: DistantPartition, before: number, isOwner = false): Promise<Ends> {
-    const trim: Call<Ends> = (holder, key) =>
-      holder.trimAs(key, before, isOwner ? 'owner' : 'user').catch((error) => {
+    const trim: Call<Ends> = (leader, key) =>
+      leader.trimAs(key, before, isOwner ? 'owner' : 'user').catch((error) => {
         if (systemErrorCode(error) !== 'UNKNOWN_MESSAGE') throw error
-        return holder.trim(key, before)
+        return leader.trim(key, before)
       })
-    return this.#persist(partition, trim, {
+    return this.#callLeader(partition, trim, {
       what: `a trim of ${partition.topic}`,
       isChange: true,
     })
   }
 
   offsetOfTime(partition: DistantPartition, timestampMs: number): Promise<number> {
-    return this.#persist(partition, (holder, key) => holder.offsetOfTime(key, timestampMs))
+    return this.#callLeader(partition, (leader, key) => leader.offsetOfTime(key, timestampMs))
   }
 
   sizeOf(partition: DistantPartition): Promise<PartitionSize> {
-    return this.#persist(partition, (holder, key) => holder.sizeOf(key))
+    return this.#callLeader(partition, (leader, key) => leader.sizeOf(key))
   }
 
-  /** Each partition gives the name a newer epoch than it had there; the highest of them is then its epoch in all of them. */
+  /** Each partition raises the producer's epoch. The highest of these epochs is then applied to all partitions. */
   async openProducer(name: string, partitions: readonly DistantPartition[]): Promise<NamedProducer> {
     const id = producerIdOf(name)
     const open = (partition: DistantPartition, epochMin: number) =>
-      this.#persist(partition, (holder, key) => holder.openProducer(key, id, epochMin))
+      this.#callLeader(partition, (leader, key) => leader.openProducer(key, id, epochMin))
     let opened = await Promise.all(partitions.map((partition) => open(partition, 1)))
     for (;;) {
       const epoch = Math.max(...opened.map((one) => one.epoch))
@@ -246,7 +246,9 @@ export class ClusterDestination implements Destination {
   async resumeProducer(name: string, epoch: number, partitions: readonly DistantPartition[]): Promise<NamedProducer> {
     const id = producerIdOf(name)
     const resumed = await Promise.all(
-      partitions.map((partition) => this.#persist(partition, (leader, key) => leader.resumeProducer(key, id, epoch))),
+      partitions.map((partition) =>
+        this.#callLeader(partition, (leader, key) => leader.resumeProducer(key, id, epoch)),
+      ),
     )
     if (resumed.every((one) => one.epoch === epoch))
       return { id, epoch, lastSequences: resumed.map(({ lastSequence }) => lastSequence) }
@@ -254,27 +256,32 @@ export class ClusterDestination implements Destination {
     throw new WalrusError('PRODUCER_FENCED', message)
   }
 
-  append(place: DistantPartition, batch: ProducedBatch): Promise<number> {
-    return this.#appends.add(place, batch)
+  append(partition: DistantPartition, batch: ProducedBatch): Promise<number> {
+    return this.#appends.add(partition, batch)
   }
 
-  async read(place: DistantPartition, offset: number, bytesMax: number, end: number): Promise<Uint8Array | undefined> {
-    const what = `${place.topic} ${place.createdMs} ${place.partition} ${bytesMax}`
-    const ask = (turn: number, from: number) => this.#askFollower(place, turn, readOf(from, bytesMax))
-    const spread = await this.#spread.read({ what, offset, end, ask })
-    // By now the next piece is asked for.
-    if (spread !== undefined && areSound(spread)) return spread.bytes
-    const ofHolder: Call<Uint8Array> = async (holder, key) => {
-      const batches = await readOf(offset, bytesMax)(holder, key)
-      if (areSound(batches)) return batches.bytes
+  async read(
+    partition: DistantPartition,
+    offset: number,
+    bytesMax: number,
+    end: number,
+  ): Promise<Uint8Array | undefined> {
+    const what = `${partition.topic} ${partition.createdMs} ${partition.partition} ${bytesMax}`
+    const ask = (turn: number, from: number) => this.#askFollower(partition, turn, readOf(from, bytesMax))
+    const fromFollower = await this.#followerReads.read({ what, offset, end, ask })
+    // Verified here, so that the check overlaps with the prefetch of the next chunk.
+    if (fromFollower !== undefined && areIntact(fromFollower)) return fromFollower.bytes
+    const fromLeader: Call<Uint8Array> = async (leader, key) => {
+      const batches = await readOf(offset, bytesMax)(leader, key)
+      if (areIntact(batches)) return batches.bytes
       throw new WalrusError('ASK_TIMEOUT', 'the records were corrupted in transit; retry')
     }
-    return this.#persist(place, ofHolder, { what: `a read of ${place.topic}`, isRead: true }, true)
+    return this.#callLeader(partition, fromLeader, { what: `a read of ${partition.topic}`, isRead: true }, true)
   }
 
-  /** Undefined: there is none, or it cannot do it. */
-  async #askFollower<Result>(place: Place, turn: number, call: Call<Result>): Promise<Result | undefined> {
-    const known = this.#places.get(place)
+  /** Undefined if no follower is connected, or if the call fails. */
+  async #askFollower<Result>(partition: Place, turn: number, call: Call<Result>): Promise<Result | undefined> {
+    const known = this.#leaders.get(partition)
     const followers = known?.followers.filter((node) => this.#connections.isConnected(node, true)) ?? []
     if (known === undefined || followers.length === 0) return undefined
     return this.#connections
@@ -283,16 +290,16 @@ export class ClusterDestination implements Destination {
   }
 
   ends(partition: DistantPartition, beyond?: number): Promise<Ends> {
-    const patience = { what: `a call about topic ${partition.topic}`, isRead: true }
-    return this.#persist(partition, (holder, key) => holder.ends(key, beyond ?? null), patience)
+    const options = { what: `a call about topic ${partition.topic}`, isRead: true }
+    return this.#callLeader(partition, (leader, key) => leader.ends(key, beyond ?? null), options)
   }
 
   async follow(partition: DistantPartition, offset: number, bytesMax: number): Promise<FollowedEnds> {
     if (this.#machine.nowMs() < this.#withoutFollowUntilMs) return this.ends(partition, offset)
     try {
-      const patience = { what: `a read of ${partition.topic}`, isRead: true }
+      const options = { what: `a read of ${partition.topic}`, isRead: true }
       const follow: Call<Followed> = (leader, key) => leader.follow(key, offset, bytesMax)
-      const { batches, ...ends } = await this.#persist(partition, follow, patience, true)
+      const { batches, ...ends } = await this.#callLeader(partition, follow, options, true)
       return { ...ends, batches: batches && checkBatches(batches.bytes, batches.first) }
     } catch (error) {
       if (systemErrorCode(error) !== 'UNKNOWN_MESSAGE') throw error
@@ -302,38 +309,38 @@ export class ClusterDestination implements Destination {
   }
 
   attend(member: DistantMember): Promise<Attendance | undefined> {
-    return this.#memberships.attend(member)
+    return this.#heartbeats.attend(member)
   }
 
-  /** A member that is in its group stays there through any outage. */
-  #attend(wanted: () => DistantMember | undefined): Promise<Attendance | null> {
+  /** Once a member has joined, its heartbeats are retried without a time limit. */
+  #sendHeartbeat(wanted: () => DistantMember | undefined): Promise<Attendance | null> {
     const timeoutMs = wanted()?.shares === null ? this.timeoutMs : Number.POSITIVE_INFINITY
-    const attend: Call<Attendance | null> = async (keeper) => {
+    const heartbeat: Call<Attendance | null> = async (coordinator) => {
       const member = wanted()
-      const attendance = member && (await keeper.attend(member))
+      const attendance = member && (await coordinator.attend(member))
       if (attendance === null) throw new WalrusError('ASK_TIMEOUT', 'the member is not in its group yet; retry')
       return attendance ?? null
     }
     const what = `joining group ${wanted()?.group}`
-    return this.#persist(CURSORS, attend, { what, timeoutMs }).catch((error) => {
+    return this.#callLeader(CURSORS, heartbeat, { what, timeoutMs }).catch((error) => {
       if (systemErrorCode(error) !== 'NO_QUORUM' || this.missing().length > 0) throw error
-      // The coordinator may be a new one that waits for earlier members, which takes longer than a short time limit.
-      return this.#persist(CURSORS, attend, { what, timeoutMs: SILENT_MS + timeoutMs })
+      // A new coordinator first waits for existing members, which can take longer than a short timeout.
+      return this.#callLeader(CURSORS, heartbeat, { what, timeoutMs: SILENT_MS + timeoutMs })
     })
   }
 
   async leave(id: number): Promise<void> {
-    this.#memberships.forget(id)
-    await this.#persist(CURSORS, (keeper) => keeper.leave(id), {
+    this.#heartbeats.forget(id)
+    await this.#callLeader(CURSORS, (coordinator) => coordinator.leave(id), {
       what: 'leaving a group',
-      // After that the member's silence says the same.
+      // After this long, the session timeout removes the member anyway.
       timeoutMs: Math.min(SILENT_MS, this.timeoutMs),
     })
   }
 
   async groups(topic: string | null): Promise<GroupCursors[]> {
     try {
-      return await this.#persist(CURSORS, (keeper) => keeper.groups(topic))
+      return await this.#callLeader(CURSORS, (coordinator) => coordinator.groups(topic))
     } catch (error) {
       // No consumer was ever created.
       if (systemErrorCode(error) === 'UNKNOWN_TOPIC') return []
@@ -346,9 +353,9 @@ export class ClusterDestination implements Destination {
       change.pause !== undefined ? 'pause or resumption' : change.cursors[0]?.offset === null ? 'deletion' : 'reset'
     const what = `the ${kind} of group ${change.group}`
     let isInDoubt = false
-    const attempt: Call<void> = async (keeper) => {
+    const attempt: Call<void> = async (coordinator) => {
       try {
-        if (await keeper.changeGroup(change)) return
+        if (await coordinator.changeGroup(change)) return
       } catch (cause) {
         const code = systemErrorCode(cause)
         if (isInDoubt && (code === 'GROUP_ACTIVE' || code === 'UNKNOWN_MESSAGE')) throw refusedInDoubt(what, cause)
@@ -362,111 +369,113 @@ export class ClusterDestination implements Destination {
       throw new WalrusError('NOT_CONNECTED', 'the group coordinator is not ready; retry')
     }
     // A new coordinator first waits for the members of the previous one.
-    await this.#persist(CURSORS, attempt, { what, isChange: true, timeoutMs: SILENT_MS + this.timeoutMs })
+    await this.#callLeader(CURSORS, attempt, { what, isChange: true, timeoutMs: SILENT_MS + this.timeoutMs })
   }
 
   schedule(request: ScheduleRequest): Promise<ScheduleReply> {
     const what = `a change of the records scheduled for ${request.topic}`
     const remedy = 'unschedule again, but schedule again only if a second record would do no harm'
     let sentMs: number | undefined
-    return this.#any({ what, isChange: true, remedy }, async (node) => {
+    return this.#callAny({ what, isChange: true, remedy }, async (node) => {
       sentMs ??= this.#machine.dateMs()
-      // Later than that, the scheduler may not recognize the request.
+      // The scheduler may not recognize a later retry as a duplicate.
       if (this.#machine.dateMs() - sentMs <= REPEAT_MS_MAX) return node.schedule(request)
-      throw new WalrusError('UNKNOWN_OUTCOME', `${what} may be done or not: it had no answer for too long; ${remedy}`)
+      throw new WalrusError(
+        'UNKNOWN_OUTCOME',
+        `${what} may or may not have succeeded, because it got no answer in time; ${remedy}`,
+      )
     })
   }
 
   scheduledCount(topic: string, createdMs: number): Promise<number | null> {
     const what = `counting the records scheduled for ${topic}`
-    return this.#any({ what }, (node) => node.scheduledCount(topic, createdMs)).catch((error) =>
+    return this.#callAny({ what }, (node) => node.scheduledCount(topic, createdMs)).catch((error) =>
       systemErrorCode(error) === 'UNKNOWN_MESSAGE' ? null : Promise.reject(error),
     )
   }
 
   scheduledRecords(query: PendingQuery): Promise<PendingReply> {
     const what = `listing the records scheduled for ${query.topic}`
-    return this.#any({ what }, (node) => node.scheduledRecords(query)).catch((cause) => {
+    return this.#callAny({ what }, (node) => node.scheduledRecords(query)).catch((cause) => {
       if (systemErrorCode(cause) !== 'UNKNOWN_MESSAGE') throw cause
       throw new WalrusError('UNKNOWN_MESSAGE', `${what} needs a newer release of walrus; upgrade all nodes`, { cause })
     })
   }
 
   histories({ name, createdMs }: Pick<TopicConfig, 'name' | 'createdMs'>): Promise<History[]> {
-    return this.#any({ what: `reading the history of topic ${name}` }, (node) => node.histories(name, createdMs))
+    return this.#callAny({ what: `reading the history of topic ${name}` }, (node) => node.histories(name, createdMs))
   }
 
   clusterState(): Promise<ClusterStatus> {
-    return this.#any({ what: "reading the cluster's status" }, (node) => node.status())
+    return this.#callAny({ what: "reading the cluster's status" }, (node) => node.status())
   }
 
   shortenCursors(): Promise<number> {
-    return this.#persist(CURSORS, (keeper) => keeper.shortenCursors())
+    return this.#callLeader(CURSORS, (coordinator) => coordinator.shortenCursors())
   }
 
-  #any<Result>(patience: Patience, call: (node: Remote<NodeCalls>) => Promise<Result>): Promise<Result> {
-    return this.#insist(patience, (onProgress) => this.#connections.askAny(call, onProgress))
+  #callAny<Result>(options: RetryOptions, call: (node: Remote<NodeCalls>) => Promise<Result>): Promise<Result> {
+    return this.#retry(options, (onProgress) => this.#connections.askAny(call, onProgress))
   }
 
-  /** Asks the partition's current leader. */
-  #persist<Result>(
-    place: Place,
+  #callLeader<Result>(
+    partition: Place,
     call: Call<Result>,
-    patience: Patience = { what: `a call about topic ${place.topic}` },
+    options: RetryOptions = { what: `a call about topic ${partition.topic}` },
     isLoad = false,
   ): Promise<Result> {
-    let known = this.#places.get(place)
-    return this.#insist(patience, async (onProgress) => {
-      const { key, holder } = known ?? (await this.#places.look(place))
+    let known = this.#leaders.get(partition)
+    return this.#retry(options, async (onProgress) => {
+      const { key, holder } = known ?? (await this.#leaders.look(partition))
       known = undefined
       const answer = this.#connections.ask(holder, (leader) => call(leader, key), isLoad, onProgress)
-      if (patience.isRead !== true) return answer
-      return this.#reads.watch(place, holder, answer, (leader) => {
+      if (options.isRead !== true) return answer
+      return this.#reads.watch(partition, holder, answer, (leader) => {
         known = leader
       })
     })
   }
 
-  #insist<Result>(patience: Patience, attempt: (onProgress: () => void) => Promise<Result>): Promise<Result> {
-    const { timeoutMs = this.timeoutMs } = patience
-    let isOver = false
+  #retry<Result>(options: RetryOptions, attempt: (onProgress: () => void) => Promise<Result>): Promise<Result> {
+    const { timeoutMs = this.timeoutMs } = options
+    let isTimedOut = false
     let last: unknown
     let isInDoubt = false
     let limit: RunningLimit | undefined
     const onProgress = (): void => limit?.progressed()
-    const goOn = async (): Promise<Result> => {
-      for (let retries = 0; !isOver && !this.#isClosed; retries++) {
+    const retryLoop = async (): Promise<Result> => {
+      for (let retries = 0; !isTimedOut && !this.#isClosed; retries++) {
         try {
           return await attempt(onProgress)
         } catch (error) {
-          if (isInDoubt && isDenial(error)) throw deniedInDoubt(patience.what, error)
+          if (isInDoubt && isDenial(error)) throw deniedInDoubt(options.what, error)
           if (!isPassing(error)) throw error
-          isInDoubt ||= patience.isChange === true && systemErrorCode(error) !== 'NOT_CONNECTED'
+          isInDoubt ||= options.isChange === true && systemErrorCode(error) !== 'NOT_CONNECTED'
           last = error
           limit?.attemptFailed()
         }
-        await pause(this.#machine, backoffMs(retries, AGAIN_MS_MIN, AGAIN_MS_MAX))
+        await pause(this.#machine, backoffMs(retries, RETRY_MS_MIN, RETRY_MS_MAX))
       }
       throw new WalrusError('CLOSED', 'the connection to the cluster is closed')
     }
-    if (timeoutMs === Number.POSITIVE_INFINITY) return goOn()
+    if (timeoutMs === Number.POSITIVE_INFINITY) return retryLoop()
     return new Promise((resolve, reject) => {
       limit = new RunningLimit(this.#machine, timeoutMs, () => {
-        isOver = true
-        reject(this.#inVain(patience, last))
+        isTimedOut = true
+        reject(this.#timeoutError(options, last))
       })
-      void goOn()
+      void retryLoop()
         .then(resolve, reject)
         .finally(() => limit?.cancel())
     })
   }
 
-  #inVain({ what, isChange = false, remedy = 'call again' }: Patience, cause: unknown): WalrusError {
+  #timeoutError({ what, isChange = false, remedy = 'call again' }: RetryOptions, cause: unknown): WalrusError {
     const { known, missing, mismatch } = this.#connections
     if (mismatch !== undefined) {
       const [code, outcome] =
         isChange && known !== undefined
-          ? (['UNKNOWN_OUTCOME', 'may be done or not'] as const)
+          ? (['UNKNOWN_OUTCOME', 'may or may not have succeeded'] as const)
           : ([known === undefined ? 'NOT_CONNECTED' : 'NO_QUORUM', 'was not done'] as const)
       return new WalrusError(code, `${what} ${outcome}: ${mismatch}`, { cause })
     }
@@ -492,13 +501,27 @@ function refusedInDoubt(what: string, cause: unknown): WalrusError {
   return new WalrusError('UNKNOWN_OUTCOME', message, { cause })
 }
 
-/** Their frame's checksum may leave them out. */
-const areSound = ({ bytes, first }: Batches): boolean => checkBatches(bytes, first) !== undefined
+/** The frame's checksum may not cover the batches, so they are verified separately. */
+const areIntact = ({ bytes, first }: Batches): boolean => checkBatches(bytes, first) !== undefined
 
 function readOf(offset: number, bytesMax: number): Call<Batches> {
   return async (node, key) => {
     const batches = await node.read(key, offset, bytesMax)
     if (batches !== null) return batches
     throw new WalrusError('ASK_TIMEOUT', 'the replica does not know yet that these records are committed; retry')
+  }
+}
+
+/** Opens a topic without creating it. An older node can only look the topic up, because changing its settings there might create it. */
+async function openExistingTopic(node: Remote<NodeCalls>, name: string, request: TopicRequest): Promise<TopicConfig> {
+  try {
+    return await node.openExistingTopic(name, request)
+  } catch (error) {
+    if (systemErrorCode(error) !== 'UNKNOWN_MESSAGE') throw error
+    const config = (await node.topicConfigs()).find((topic) => topic.name === name)
+    if (config !== undefined && isDeepEqual(changedTopicConfig(config, request), config)) return config
+    // Rejects with `UNKNOWN_TOPIC` or a denial, if that is the reason.
+    await node.whereIs(name)
+    throw error
   }
 }

@@ -21,7 +21,7 @@ export interface ConnectOptions {
   secret?: string | undefined
   /** The path of a file that contains the cluster's secret. It is read for each new connection. */
   secretFile?: string | undefined
-  /** For a proxy, a node's own certificate or a client certificate. A token or secret needs none of this. */
+  /** TLS settings for a proxy, a node's own certificate or a client certificate. Not needed to use a token or secret. */
   tls?: TlsOptions | undefined
 }
 
@@ -47,11 +47,11 @@ export interface JoinOptions extends ConnectOptions {
   httpPort?: number | undefined
   /** Serves Kafka's clients on this port of `clientHost`; 0 picks a free one. Every node of the cluster needs one. */
   kafkaPort?: number | undefined
-  /** The `HOST:PORT` at which Kafka's clients reach this node. Default: the host that other clients are told, with `kafkaPort`. */
+  /** The `HOST:PORT` at which Kafka's clients reach this node. Default: the host advertised to other clients, with `kafkaPort`. */
   kafkaAdvertise?: string | undefined
   /** Whether Kafka's clients may create a topic by using it. Default: true. */
   kafkaAutoCreate?: boolean | undefined
-  /** The number of partitions of a topic whose Kafka client names none. Default: 1. */
+  /** The number of partitions of a new topic if the Kafka client specifies none. Default: 1. */
   kafkaPartitions?: number | undefined
   /** Deletes a group of Kafka's clients, with its offsets, after this long without members and commits. Default: never. */
   kafkaOffsetsRetentionMs?: number | undefined
@@ -63,7 +63,7 @@ export interface JoinOptions extends ConnectOptions {
   leaseEntries?: number | undefined
   /** How often `leaseEntries` is checked, in milliseconds. Default: 10,000. */
   checkMs?: number | undefined
-  /** The most threads that serve partitions. Further ones start only under load. Default: the number of cores, at most 8. */
+  /** The maximum number of threads that serve partitions. Extra threads start only under load. Default: the number of cores, at most 8. */
   threads?: number | undefined
   /** The first of the `threads - 1` ports on which further threads listen for other nodes. Default: 0, which picks free ones. */
   raftThreadPort?: number | undefined
@@ -77,7 +77,7 @@ export interface JoinOptions extends ConnectOptions {
   secretFile?: string | undefined
   /** Also accepts connections without TLS, until `walrus cluster secure` is run. For securing a running cluster. */
   allowPlain?: boolean | undefined
-  /** Further host names for the node's certificate, beside the advertised hosts and loopback. */
+  /** Additional host names for the node's certificate, besides the advertised hosts and loopback. */
   tlsName?: readonly string[] | undefined
   /** The path of your own certificate, for clients that verify the node by its host name. */
   tlsCert?: string | undefined

@@ -42,7 +42,7 @@ export const Cluster = {
   async join(options: JoinOptions = {}): Promise<JoinedCluster> {
     const { connect: connecting, settings, onLog = warnings(settings.nodeId) } = fillJoinOptions(options, process.env)
     connecting.signal?.throwIfAborted()
-    // Refuses wrong options before the node writes anything.
+    // Validate the actor options before the node writes anything.
     await (await ActorSystem.start(connecting.actors)).close()
     const system = (await ActorSystem.startInternal({ polling: false })).ref()
     let closeNode = (): Promise<void> => system.close()
@@ -60,11 +60,11 @@ export const Cluster = {
       })
       closeNode = () =>
         node.ask
-          .with(PATIENT)
+          .with(NO_TIMEOUT)
           .close()
           .finally(() => system.close())
-      // The node's listeners and timers would otherwise stay in the caller's trace for good.
-      const started = inTraceOf({ headers: null }, () => node.ask.with(PATIENT).start())
+      // Otherwise the node's listeners and timers would stay in the caller's trace forever.
+      const started = inTraceOf({ headers: null }, () => node.ask.with(NO_TIMEOUT).start())
       const { client, raft, kafka } = await unlessAborted(connecting.signal, started)
       const own = isWildcard(client.host) ? { ...client, host: client.host === '::' ? '::1' : '127.0.0.1' } : client
       const walrus = await connect([own], connecting, plainAllowed)
@@ -78,13 +78,13 @@ export const Cluster = {
       return Object.assign(walrus, { addresses: { client: nameOf(own), raft: nameOf(raft), ...ofKafka }, close })
     } catch (error) {
       await closeNode().catch(() => {})
-      // The application knows nothing of the node's actor.
+      // Unwrap the error, because the node's actor is an implementation detail.
       throw isWalrusError(error) && error.code === 'ACTOR_FAILED' && isWalrusError(error.cause) ? error.cause : error
     }
   },
 }
 
-const PATIENT = { timeout: Number.POSITIVE_INFINITY }
+const NO_TIMEOUT = { timeout: Number.POSITIVE_INFINITY }
 const RESUME = { onFailure: 'resume' } as const
 
 function warnings(node: number): (line: NodeLogLine) => void {

@@ -5,14 +5,14 @@ import { ClusterIdentity } from '../net/cluster-identity.js'
 import type { Address } from '../net/wire/messages.js'
 import { ClusterDestination, type DestinationData } from './cluster-destination.js'
 
-// What the thread that forwards a client's records loads: see `Cluster.connect`.
+// The module that a client's forwarding thread loads: see `Cluster.connect`.
 
 export type { DestinationData }
 
 const makeDestination: MakeDestination = (data) => {
   const { seeds, timeoutMs, identity: memory, credentials: given, plainAllowed } = data as DestinationData
   const identity = new ClusterIdentity(memory)
-  // Consumers and readers with `follow` wait through any outage, so no error would ever tell them.
+  // Consumers and readers with `follow` wait out any outage, so they would never see an error.
   identity.onOtherCluster = (reason) => process.emitWarning(reason, { code: 'WALRUS_OTHER_CLUSTER' })
   const credentials = {
     ...given,

@@ -1,13 +1,5 @@
 import type { OpenOptions } from '@walrus-log/actors'
-import {
-  checkOptions,
-  isAbortSignal,
-  isUint8Array,
-  looksSecret,
-  PARTITIONS_MAX,
-  shown,
-  WalrusError,
-} from '@walrus-log/core'
+import { checkOptions, invalidOption, isAbortSignal, isUint8Array, looksSecret, PARTITIONS_MAX } from '@walrus-log/core'
 import { addressOf } from '../net/addresses.js'
 import type { Address } from '../net/wire/messages.js'
 import { NODE_DEFAULTS, NODE_ID_MAX, THREADS_MAX, ZONE } from '../node/options.js'
@@ -18,18 +10,18 @@ import { credentialsOf, type Environment, secretOf, tokenOf } from '../security/
 import { checkClientTls } from '../security/own-certificates.js'
 import type { ConnectOptions, JoinOptions, NodeLogLine, TlsOptions } from './cluster-options.js'
 
-/** Long enough for another node to take over, and for a node to be started again. */
+/** Long enough for a failover or a node restart. */
 const TIMEOUT_MS = 30_000
-/** What a timer can wait for. */
+/** The longest delay that a timer supports. */
 const TIMEOUT_MS_MAX = 2 ** 31 - 1
 
-const whole = (min: number, max: number, given: number) => z.int().min(min).max(max).default(given)
+const integer = (min: number, max: number, given: number) => z.int().min(min).max(max).default(given)
 const callback = <Argument>() =>
   z
     .custom<(argument: Argument) => void>((value) => typeof value === 'function')
     .optional()
     .describe('a function')
-/** Hosts and paths appear in later errors and in the node's log. */
+/** Rejects anything that looks like a secret, because hosts and paths appear in errors and in the node's log. */
 const quotable = z
   .string()
   .min(1)
@@ -54,8 +46,8 @@ const CONFIDENTIAL = ['token', 'tokenFile', 'secret', 'secretFile', 'tls', 'tlsK
 
 const connectOptions = z.strictObject({
   signal: z.custom<AbortSignal>(isAbortSignal).optional().describe('an AbortSignal'),
-  timeoutMs: whole(1, TIMEOUT_MS_MAX, TIMEOUT_MS),
-  // Checked by those who take it.
+  timeoutMs: integer(1, TIMEOUT_MS_MAX, TIMEOUT_MS),
+  // Validated by the actor system.
   actors: z.custom<OpenOptions['actors']>().optional(),
   onEvent: callback<Parameters<NonNullable<OpenOptions['onEvent']>>[0]>(),
   token: z.string().min(1).optional().describe("a string, as printed by 'walrus token create'"),
@@ -68,13 +60,13 @@ const connectOptions = z.strictObject({
 } satisfies Record<keyof ConnectOptions, unknown>)
 
 const joinOptions = connectOptions.extend({
-  nodeId: whole(1, NODE_ID_MAX, NODE_DEFAULTS.nodeId),
+  nodeId: integer(1, NODE_ID_MAX, NODE_DEFAULTS.nodeId),
   dataDir: quotable.default(NODE_DEFAULTS.dataDir).describe('the path of a directory'),
   raftHost: host.default(NODE_DEFAULTS.raftHost).describe('a host'),
-  raftPort: whole(0, 65_535, NODE_DEFAULTS.raftPort),
+  raftPort: integer(0, 65_535, NODE_DEFAULTS.raftPort),
   raftAdvertiseHost: host.optional().describe('a host'),
   clientHost: host.default(NODE_DEFAULTS.clientHost).describe('a host'),
-  clientPort: whole(0, 65_535, NODE_DEFAULTS.clientPort),
+  clientPort: integer(0, 65_535, NODE_DEFAULTS.clientPort),
   clientAdvertise: address.optional().describe("an address such as '10.0.0.2:8080'"),
   httpPort: z.int().min(0).max(65_535).optional(),
   kafkaPort: z.int().min(0).max(65_535).optional(),
@@ -84,18 +76,18 @@ const joinOptions = connectOptions.extend({
   kafkaOffsetsRetentionMs: z.int().min(1000).optional(),
   join: addresses,
   initialPeers: addresses,
-  leaseEntries: whole(1, Number.MAX_SAFE_INTEGER, NODE_DEFAULTS.leaseEntries),
-  checkMs: whole(1, 3_600_000, NODE_DEFAULTS.checkMs),
-  threads: whole(1, THREADS_MAX, NODE_DEFAULTS.threads),
-  raftThreadPort: whole(0, 65_535, NODE_DEFAULTS.raftThreadPort),
-  clientThreadPort: whole(0, 65_535, NODE_DEFAULTS.clientThreadPort),
+  leaseEntries: integer(1, Number.MAX_SAFE_INTEGER, NODE_DEFAULTS.leaseEntries),
+  checkMs: integer(1, 3_600_000, NODE_DEFAULTS.checkMs),
+  threads: integer(1, THREADS_MAX, NODE_DEFAULTS.threads),
+  raftThreadPort: integer(0, 65_535, NODE_DEFAULTS.raftThreadPort),
+  clientThreadPort: integer(0, 65_535, NODE_DEFAULTS.clientThreadPort),
   zone: quotable.regex(ZONE.pattern).optional().describe(ZONE.description),
   allowPlain: z.boolean().optional(),
   tlsName: z.array(host).optional().describe("hosts such as ['walrus.example.com']"),
   tlsCert: file,
   tlsKey: file,
   tlsClientCa: file,
-  // The store's package checks it, and quotes no secret.
+  // Validated by the store package, which keeps secrets out of its errors.
   store: z.custom<JoinOptions['store']>().optional(),
   onLog: callback<NodeLogLine>(),
 } satisfies Record<Exclude<keyof JoinOptions, keyof ConnectOptions>, unknown>)
@@ -130,13 +122,9 @@ export function fillJoinOptions(
   }
 }
 
-/** Throws `INVALID_ARGUMENT` unless all are addresses, and there is one at least. */
+/** Throws `INVALID_ARGUMENT` unless `given` is a non-empty list of addresses. */
 export function seedsOf(given: unknown): Address[] {
   const { data = [] } = addresses.safeParse(given)
   if (data.length > 0) return data
-  throw new WalrusError(
-    'INVALID_ARGUMENT',
-    `expected the addresses of some nodes, but got ${shown(given)}; pass a list such as ['127.0.0.1:8080']`,
-    { field: 'addresses' },
-  )
+  throw invalidOption('addresses', "a non-empty list of node addresses, such as ['127.0.0.1:8080']", given)
 }

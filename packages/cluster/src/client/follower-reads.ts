@@ -6,30 +6,30 @@ import type { Batches } from '../replication/storage/replica-log.js'
 
 /** A reader that lags by this many records reads from the followers, which learn the high watermark a moment later. */
 const BEHIND_RECORDS = 256
-/** It moves to another replica after this many reads. That one has to look for the place. */
+/** A reader switches replicas only after this many reads, because the next replica has to seek to its position. */
 const READS_IN_TURN = 8
-/** Readers whose next read is expected, and for how long. */
+/** Limit on tracked readers. Each is forgotten `EXPECTED_MS` after its last read. */
 const READERS_MAX = 16
 const EXPECTED_MS = 1000
 
 interface Reader {
-  /** Counts its reads, from a number that says with which replica it began. */
+  /** The read count, plus a starting value that selects the first replica. */
   reads: number
-  /** Its next piece, if that was asked for. */
+  /** The prefetch of its next chunk, if any. */
   ahead?: Promise<Batches | undefined> | undefined
   timer: Timer
 }
 
 export interface FollowerRead {
-  /** Names the partition, and how much is read at a time. */
+  /** Identifies the partition and the read size. */
   what: string
   offset: number
   end: number
-  /** Asks one of the replicas that do not hold the lease: they have their `turn` one after the other. Undefined: that one cannot do it. */
+  /** Reads from the follower that `turn` selects, round-robin. Resolves to undefined if that follower cannot serve the read. */
   ask: (turn: number, offset: number) => Promise<Batches | undefined>
 }
 
-/** A reader is recognised by continuing where an earlier read ended. From its second read on, its next piece is prefetched. */
+/** A reader is recognized by a read that starts where an earlier one ended. From its second read on, its next chunk is prefetched. */
 export class FollowerReads {
   readonly #machine: Machine
   readonly #readers = new Map<string, Reader>()
@@ -40,7 +40,7 @@ export class FollowerReads {
     this.#turn = Math.floor(machine.random() * 1000)
   }
 
-  /** Undefined: the partition leader is to be asked. */
+  /** Resolves to undefined if the caller should read from the partition leader. */
   async read({ what, offset, end, ask }: FollowerRead): Promise<Batches | undefined> {
     const known = this.#take(`${what} ${offset}`)
     if (known === undefined && end - offset <= BEHIND_RECORDS) return undefined
@@ -48,7 +48,7 @@ export class FollowerReads {
     const batches = await (known?.ahead ?? ask(Math.floor(reads / READS_IN_TURN), offset))
     if (batches === undefined || batches.next >= end) return batches
     const key = `${what} ${batches.next}`
-    // Another reader stands there too.
+    // Another reader is already at that offset.
     if (this.#readers.has(key)) return batches
     if (this.#readers.size === READERS_MAX) this.#take(this.#readers.keys().next().value!)
     const ahead = known && ask(Math.floor((reads + 1) / READS_IN_TURN), batches.next)

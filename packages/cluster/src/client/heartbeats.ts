@@ -5,19 +5,19 @@ import type { Attendance, DistantMember } from '@walrus-log/actors'
 import { systemErrorCode } from '@walrus-log/core'
 import { isSameShares } from '../groups/session-timeout.js'
 
-/** Asks the current group coordinator until it answers or the member is abandoned. */
+/** Calls the current group coordinator until it replies or the member is abandoned. */
 export type AskCoordinator = (member: () => DistantMember | undefined) => Promise<Attendance | null>
 
-interface Attending {
+interface Session {
   member: DistantMember
-  /** Of the caller that waits for news. Once it is told, there is none until the member's next heartbeat. */
+  /** Resolves the pending `attend` call. Has no further effect until the member calls `attend` again. */
   resolve: (attendance: Attendance | undefined) => void
   reject: (error: unknown) => void
 }
 
 export class Heartbeats {
   readonly #ask: AskCoordinator
-  readonly #attending = new Map<number, Attending>()
+  readonly #sessions = new Map<number, Session>()
 
   constructor(ask: AskCoordinator) {
     this.#ask = ask
@@ -27,44 +27,44 @@ export class Heartbeats {
   attend(member: DistantMember): Promise<Attendance | undefined> {
     this.forget(member.id)
     return new Promise((resolve, reject) => {
-      const attending = { member, resolve, reject }
-      this.#attending.set(member.id, attending)
-      void this.#goOn(attending)
+      const session = { member, resolve, reject }
+      this.#sessions.set(member.id, session)
+      void this.#poll(session)
     })
   }
 
-  async #goOn(attending: Attending): Promise<void> {
-    const { id } = attending.member
-    const isWanted = (): boolean => this.#attending.get(id) === attending
+  async #poll(session: Session): Promise<void> {
+    const { id } = session.member
+    const isWanted = (): boolean => this.#sessions.get(id) === session
     try {
       while (isWanted()) {
-        const attendance = await this.#ask(() => (isWanted() ? attending.member : undefined)).catch(unlessDropped)
+        const attendance = await this.#ask(() => (isWanted() ? session.member : undefined)).catch(unlessDropped)
         if (attendance === null) continue
         const { shares, isAssigned, moves } = attendance
-        const isNews =
+        const hasChanged =
           moves.length > 0 ||
-          isPaused(shares) !== isPaused(attending.member.shares ?? []) ||
-          isAssigned !== attending.member.isAssigned ||
-          !isSameShares(shares, attending.member.shares)
-        attending.member = { ...attending.member, shares, isAssigned }
-        if (isNews) attending.resolve(attendance)
+          isPaused(shares) !== isPaused(session.member.shares ?? []) ||
+          isAssigned !== session.member.isAssigned ||
+          !isSameShares(shares, session.member.shares)
+        session.member = { ...session.member, shares, isAssigned }
+        if (hasChanged) session.resolve(attendance)
       }
     } catch (error) {
-      if (isWanted()) this.#attending.delete(id)
-      attending.reject(error)
+      if (isWanted()) this.#sessions.delete(id)
+      session.reject(error)
     }
   }
 
-  /** The member gives no heartbeat any more. */
+  /** Stops the member's heartbeats. */
   forget(id: number): void {
-    this.#attending.get(id)?.resolve(undefined)
-    this.#attending.delete(id)
+    this.#sessions.get(id)?.resolve(undefined)
+    this.#sessions.delete(id)
   }
 }
 
 const isPaused = (shares: readonly { isPaused?: true }[]): boolean => shares.some((share) => share.isPaused)
 
-/** An older node may drop a member while it holds the member's call. The next call brings the member back into its group. */
+/** An older node may drop a member while its long poll is open. The next heartbeat rejoins the group. */
 function unlessDropped(error: unknown): null {
   if (systemErrorCode(error) !== 'CONSUMER_FENCED') throw error
   return null

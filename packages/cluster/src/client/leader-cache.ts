@@ -6,7 +6,7 @@ import { partitionKey } from '../metadata/catalog.js'
 import { LEADERS_MAX, type Leadership } from '../net/calls/node-calls.js'
 import type { NodeConnections } from './node-connections.js'
 
-/** A partition; without `createdMs`, of a topic that is never deleted. */
+/** Identifies a partition. `createdMs` is omitted for topics that are never deleted. */
 export interface Place {
   topic: string
   createdMs?: number
@@ -17,7 +17,7 @@ export interface PartitionLeader {
   readonly key: string
   holder: number
   followers: readonly number[]
-  /** Undefined if the answer was about the whole topic. */
+  /** The lease number; undefined if the leader came from a lookup of the whole topic. */
   lease: number | undefined
 }
 
@@ -32,12 +32,12 @@ interface Lookup {
   answer: Promise<(Leadership | null)[]>
 }
 
-/** A topic's leaders are fetched once. After that the client asks only about the partitions whose calls fail, with one call for each turn. */
+/** A topic's leaders are fetched once. After that, only partitions whose calls fail are looked up, in one call per event loop turn. */
 export class LeaderCache {
   readonly #machine: Pick<Machine, 'soon'>
   readonly #connections: NodeConnections
   readonly #topics = new Map<string, KnownTopic>()
-  readonly #byPlace = new WeakMap<Place, KnownTopic>()
+  readonly #byRef = new WeakMap<Place, KnownTopic>()
   #lookup: Lookup | undefined
 
   constructor(machine: Pick<Machine, 'soon'>, connections: NodeConnections) {
@@ -45,39 +45,42 @@ export class LeaderCache {
     this.#connections = connections
   }
 
-  /** Nearly free for a caller that passes the same object each time. */
-  get(place: Place): PartitionLeader | undefined {
-    return this.#topicOf(place).partitions[place.partition]
+  /** Fastest if the caller passes the same object each time. */
+  get(ref: Place): PartitionLeader | undefined {
+    return this.#topicOf(ref).partitions[ref.partition]
   }
 
-  #topicOf(place: Place): KnownTopic {
-    let topic = this.#byPlace.get(place)
+  #topicOf(ref: Place): KnownTopic {
+    let topic = this.#byRef.get(ref)
     if (topic !== undefined) return topic
-    const name = `${place.topic} ${place.createdMs}`
+    const name = `${ref.topic} ${ref.createdMs}`
     topic = this.#topics.get(name) ?? { partitions: [], asking: undefined }
     this.#topics.set(name, topic)
-    this.#byPlace.set(place, topic)
+    this.#byRef.set(ref, topic)
     return topic
   }
 
-  /** Asks one node. Rejects with `UNKNOWN_TOPIC` if the topic is gone, and with a denial if the leader and this client do not accept each other. */
-  async look(place: Place): Promise<PartitionLeader> {
-    const known = this.get(place)
+  /**
+   * Asks one node for the current leader. Rejects with `UNKNOWN_TOPIC` if the topic was deleted, or with a denial if the leader and this
+   * client do not trust each other.
+   */
+  async look(ref: Place): Promise<PartitionLeader> {
+    const known = this.get(ref)
     const found = known && (await this.#askLeader(known.key))
     if (!found) {
-      const topic = this.#topicOf(place)
-      topic.asking ??= this.#askTopic(place, topic).finally(() => {
+      const topic = this.#topicOf(ref)
+      topic.asking ??= this.#askTopic(ref, topic).finally(() => {
         topic.asking = undefined
       })
       await topic.asking
     }
-    const leader = this.get(place)
+    const leader = this.get(ref)
     if (leader === undefined)
       throw new WalrusError(
         'ASK_TIMEOUT',
-        `the node does not know yet that partition ${place.partition} of ${place.topic} was added; retry`,
+        `the node does not know yet that partition ${ref.partition} of ${ref.topic} was added; retry`,
       )
-    // A node that is cut off keeps naming an old leader.
+    // A node that is cut off from the cluster keeps reporting an old leader.
     if (found && found.lease >= (leader.lease ?? 0)) {
       leader.holder = found.holder
       leader.followers = found.followers

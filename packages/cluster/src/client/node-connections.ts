@@ -10,26 +10,24 @@ import { OPENING } from '../net/wire/binary-protocol.js'
 import type { Address } from '../net/wire/messages.js'
 import type { Credentials } from '../security/access.js'
 
-/** A call that makes no progress for longer than a node's own wait will get no answer. */
+/** Longer than a node's own timeout, so a call without progress for this long will never be answered. */
 const ASK_MS = 12_000
-/** While calls are open, so often the nodes are asked whether they are there; and so long they have to answer, as they have for each other. */
-const LOOK_MS = 1500
+/** How often the nodes are pinged while calls are in flight. `GONE_MS` is the ping timeout, the same as between nodes. */
+const PING_MS = 1500
 const GONE_MS = 3000
 
-/**
- * Errors that mean that nothing was done, or that the outcome is unknown, and that another
- * node may succeed. That is so too where a node's own disk has failed.
- */
-const PASSING = /^(ASK_TIMEOUT|NOT_CONNECTED|CLOSED|MAILBOX_FULL|ACTOR_STOPPED|DISK_FULL|E[A-Z]+)$/
+/** Errors after which another node may succeed: nothing was done, or the outcome is unknown. They include failures of a node's own disk. */
+const TRANSIENT = /^(ASK_TIMEOUT|NOT_CONNECTED|CLOSED|MAILBOX_FULL|ACTOR_STOPPED|DISK_FULL|E[A-Z]+)$/
 
-export const isPassing = (error: unknown): boolean => PASSING.test(systemErrorCode(error))
+export const isPassing = (error: unknown): boolean => TRANSIENT.test(systemErrorCode(error))
 
 /**
- * A client's connections to the nodes of a cluster. It starts with some addresses, and learns the others from any node that
- * answers. While a call waits, it disconnects from nodes that have fallen silent, so that their calls go to others.
+ * A client's connections to the nodes of a cluster. It starts from seed addresses, and discovers the rest from any node that replies. While
+ * calls are in flight, it disconnects from unresponsive nodes so that their calls are retried elsewhere.
  *
- * `UNAUTHENTICATED` from a node that is needed is final. `UNTRUSTED_NODE` is final only if the cluster as a whole is not trusted, or if a
- * trusted node says that the needed one is alive at that address: a stranger may have taken the address of a node that is down or has moved.
+ * `UNAUTHENTICATED` from a required node is fatal. `UNTRUSTED_NODE` is fatal only if the cluster as a whole is untrusted, or if a trusted
+ * node confirms that the required node is alive at that address. Otherwise an unrelated server may have taken over the address of a node
+ * that is down or has moved.
  */
 export class NodeConnections {
   readonly #machine: NodeMachine
@@ -43,12 +41,12 @@ export class NodeConnections {
   #discovering: Promise<void> | undefined
   /** Dials that check whether a node still refuses this client. */
   readonly #readmitting = new Map<number, Promise<void>>()
-  /** Of the dials of seeds, in a row. */
+  /** Consecutive failures to connect to a seed. */
   #failures = 0
   #turn = 0
-  /** Calls without an answer. */
+  /** The number of calls in flight. */
   #open = 0
-  #look: Timer | undefined
+  #pingTimer: Timer | undefined
   #isClosed = false
 
   constructor(
@@ -75,13 +73,13 @@ export class NodeConnections {
     return this.#nodes.length > 0 ? this.#nodes : undefined
   }
 
-  /** Nodes that this client cannot reach, or that the node which answered last does not hear. */
+  /** Nodes that this client cannot reach, or that the last node to reply considers down. */
   get missing(): number[] {
     const missing = this.#nodes.filter(({ id, isAlive }) => !isAlive || !this.#links.isConnected(id))
     return missing.map(({ id }) => id).sort((one, other) => one - other)
   }
 
-  /** Names the other clusters that answer where this client looks for nodes that it lacks. Undefined if there are none. */
+  /** Describes any other clusters that reply at the addresses of unreachable nodes. Undefined if there are none. */
   get mismatch(): string | undefined {
     const absent = this.#nodes.filter(({ id }) => !this.isConnected(id))
     return this.#identity.mismatchAt(absent.length === this.#nodes.length ? [...absent, ...this.#seeds] : absent)
@@ -91,14 +89,14 @@ export class NodeConnections {
     return this.#links.isConnected(node, isLoad)
   }
 
-  /** Makes one call of that node. It leaves at once, or rejects with `NOT_CONNECTED`. `isLoad`: it carries records. */
+  /** Calls the node at once, or rejects with `NOT_CONNECTED`. Set `isLoad` if the call or its reply carries records. */
   async ask<Result>(
     node: number,
     call: (node: Remote<NodeCalls>) => Promise<Result>,
     isLoad = false,
     onProgress?: () => void,
   ): Promise<Result> {
-    this.#lookLater()
+    this.#schedulePing()
     if (!this.isConnected(node, isLoad)) throw notConnected(`there is no connection to node ${node}`)
     this.#open++
     try {
@@ -108,9 +106,9 @@ export class NodeConnections {
     }
   }
 
-  /** The connection for a partition's records: to its data thread if that has greeted, else to the node's client port. */
+  /** The connection for a partition's records: to its data thread once that handshake is complete, otherwise to the node's client port. */
   forRecords(node: number, partition: string): OpenCalls | undefined {
-    this.#lookLater()
+    this.#schedulePing()
     return this.#links.forRecords(node, partition)
   }
 
@@ -131,16 +129,16 @@ export class NodeConnections {
     }
   }
 
-  /** Makes one call of the next node in turn that is connected. */
+  /** Calls the next connected node, round-robin. */
   async askAny<Result>(call: (node: Remote<NodeCalls>) => Promise<Result>, onProgress?: () => void): Promise<Result> {
     const connected = this.#nodes.filter(({ id }) => this.isConnected(id))
     if (connected.length > 0) return this.ask(connected[this.#turn++ % connected.length].id, call, false, onProgress)
-    this.#lookLater()
+    this.#schedulePing()
     await this.#discover()
     throw notConnected('no node is connected yet')
   }
 
-  /** Asks the next of the addresses that the client was given, or that an earlier thread of it knew. */
+  /** Asks the next seed address for the list of nodes. */
   #discover(): Promise<void> {
     this.#discovering ??= this.#links
       .at(this.#seeds[this.#turn++ % this.#seeds.length], { opening: OPENING })
@@ -162,7 +160,10 @@ export class NodeConnections {
     return this.#discovering
   }
 
-  /** The denial of most known nodes. Before any is known, that of any seed, once each has been tried. */
+  /**
+   * Returns a denial if a majority of the known nodes refuse this client. Before any node is known, one seed's denial suffices, once all
+   * have been tried.
+   */
   #denialOfAll(): WalrusError | undefined {
     const denialsAt = (addresses: readonly Address[]) => addresses.flatMap((at) => this.#links.denialAt(at) ?? [])
     if (this.#nodes.length === 0) return this.#failures < this.#seeds.length ? undefined : denialsAt(this.#seeds)[0]
@@ -196,7 +197,7 @@ export class NodeConnections {
     return dial
   }
 
-  /** Whether a trusted node hears that node now, and knows it by the same address. */
+  /** Whether a trusted node reports this node as alive at the same address. */
   async #isAlive({ id, host, port }: KnownNode): Promise<boolean> {
     const nodes = await this.askAny((any) => any.nodes())
     this.#learn(nodes)
@@ -204,29 +205,29 @@ export class NodeConnections {
   }
 
   #learn(nodes: readonly KnownNode[]): void {
-    // One that has just started knows nothing yet.
+    // A node that has just started returns an empty list.
     if (nodes.length === 0) return
     this.#nodes = nodes
     this.#identity.addresses = nodes
     this.#links.setAddresses(new Map(nodes.map(({ id, host, port }) => [id, { host, port }])))
   }
 
-  /** Makes sure that these nodes are known, as far as any other one knows them. */
+  /** Refreshes the list of nodes if any of these is unknown. */
   async meet(nodes: readonly number[]): Promise<void> {
     if (!nodes.every((node) => this.#nodes.some(({ id }) => id === node)))
       this.#learn(await this.askAny((any) => any.nodes()))
   }
 
-  #lookLater(): void {
+  #schedulePing(): void {
     if (this.#isClosed) return
-    this.#look ??= this.#machine.after(LOOK_MS, () => {
-      this.#look = undefined
-      if (this.#open > 0) this.#lookLater()
-      if (this.#open > 0 || this.missing.length > 0) this.#lookAtAll()
+    this.#pingTimer ??= this.#machine.after(PING_MS, () => {
+      this.#pingTimer = undefined
+      if (this.#open > 0) this.#schedulePing()
+      if (this.#open > 0 || this.missing.length > 0) this.#pingAll()
     })
   }
 
-  #lookAtAll(): void {
+  #pingAll(): void {
     for (const { id } of this.#nodes) {
       this.#links
         .to(id, GONE_MS)
@@ -240,7 +241,7 @@ export class NodeConnections {
 
   async close(): Promise<void> {
     this.#isClosed = true
-    this.#look?.cancel()
+    this.#pingTimer?.cancel()
     await this.#links.close()
   }
 }

@@ -2,17 +2,17 @@ import { type ActorRef, defineActor } from '@walrus-log/actors'
 import { type NodeSettings, type RunningNode, runNode } from '../node/run-node.js'
 import type { NodeLogLine } from './cluster-options.js'
 
-/** A node on a thread of its own, so that it answers the others while the application's threads are busy. */
+/** A node on its own thread, so that it stays responsive while the application's threads are busy. */
 export interface OwnNode {
-  /** Answered when the node serves clients. */
+  /** Resolves once the node serves clients. */
   start(): Promise<RunningNode['addresses']>
-  /** Hands the leases over and ends the node, or gives up its start. */
+  /** Hands over the leases and stops the node, or aborts its start. */
   close(): Promise<void>
 }
 
 export interface NodeListener {
   log(line: NodeLogLine): void
-  /** Whether the node accepts connections without TLS, at its start and after each change. */
+  /** Reports whether the node accepts connections without TLS, at startup and after each change. */
   allowsPlain(isAllowed: boolean): void
 }
 
@@ -33,7 +33,7 @@ export default defineActor<OwnNode, { settings: NodeSettings; listener: ActorRef
           (isAllowed) => void listener.tell.allowsPlain(isAllowed),
         )
         const node = await starting
-        // The node has said why. The application continues with the other nodes.
+        // The node has logged the reason. The application continues with the other nodes.
         node.excluded.catch(close).catch(() => {})
         return node.addresses
       },

@@ -13,7 +13,7 @@ interface OpenRead {
   abandon: (leader: PartitionLeader) => void
 }
 
-/** Abandons the reads that wait at a former leader, which may hang and never say so. One timer and one lookup serve all of them. */
+/** Abandons reads that are waiting at a former leader, which may hang without reporting an error. All reads share one timer and one lookup. */
 export class OpenReads {
   readonly #machine: Pick<Machine, 'nowMs' | 'after'>
   readonly #leaders: LeaderCache
@@ -25,7 +25,7 @@ export class OpenReads {
     this.#leaders = leaders
   }
 
-  /** Settles as `answer` does, unless another node than `node` takes the lease first. Then it calls `onMoved`, and rejects with `ASK_TIMEOUT`. */
+  /** Settles like `answer`, unless the lease moves away from `node` first. It then calls `onMoved`, and rejects with `ASK_TIMEOUT`. */
   watch<Result>(
     place: Place,
     node: number,
@@ -55,7 +55,7 @@ export class OpenReads {
 
   async #abandonIfMoved(read: OpenRead): Promise<void> {
     const leader = await this.#leaders.look(read.place)
-    // Without a lease's number, the answer may be older than what the client knew.
+    // A reply without a lease number may be stale.
     if (leader.lease !== undefined && leader.holder !== read.node && this.#open.delete(read)) read.abandon(leader)
   }
 

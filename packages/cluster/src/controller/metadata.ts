@@ -7,42 +7,39 @@ import { type Change, Registers, type RegistersState } from '../metadata/registe
 import { Packr } from '../packr.js'
 import type { Entry, Proposed, Snapshot } from '../raft/raft.js'
 
-/** The group of peers, as one node reaches it: it may have to ask the leader, wherever that is. */
+/** This node's interface to the Raft group. Calls may be forwarded to the leader. */
 export interface Group {
-  /** Rejects, or is refused, where there is no leader now. */
+  /** Rejects, or resolves to a refusal, if there is currently no leader. */
   propose(data: Uint8Array): Promise<Proposed>
-  /** The index up to which the registers have to be applied for an answer that is true now. */
+  /** The log index that must be applied before a read is linearizable. */
   readIndex(): Promise<number>
   compact(index: number, data: Uint8Array): void
 }
 
-/** An entry of the log. */
+/** The payload of a Raft log entry. */
 export type Decided = [node: number, generation: number, id: number, change: Change]
 
 interface Pending {
   resolve: (isEffective: boolean) => void
 }
 
-/** What was proposed and is not decided by then is proposed again, and after twice as long once more. */
-const AGAIN_MS = 1000
-const AGAIN_MS_MAX = 16_000
-/** Between two looks for a leader. */
+/** A proposal that is not committed within this time is repeated, with exponential backoff. */
+const RETRY_MS = 1000
+const RETRY_MS_MAX = 16_000
+/** Interval between checks for a leader. */
 const PAUSE_MS = 100
-/** Entries between two snapshots: some hundred KB in all. */
+/** Entries between snapshots, a few hundred KB in total. */
 const ENTRIES_MAX = 1000
 
 const packr = new Packr({ useRecords: false, moreTypes: false })
 
-/** Whether it takes effect once, however often it is decided: it expects a version of each register that it sets. */
+/** Whether the change is idempotent, which holds if it expects a version for each register that it sets. */
 export function isRepeatable({ expected = [], set }: Change): boolean {
   const keys = new Set(expected.map(([key]) => key))
   return set.every(([key]) => keys.has(key))
 }
 
-/**
- * The cluster's metadata on one node: a local copy that is as new as the peers' messages, and the way to change it. Nothing above this
- * knows how the replicas are kept equal.
- */
+/** A node's local view of the cluster's metadata, and the way to change it. The view may lag the leader. Callers need not know about Raft. */
 export class Metadata {
   readonly registers = new Registers()
   readonly #machine: Machine
@@ -51,9 +48,9 @@ export class Metadata {
   readonly #group: Group
   readonly #onChange: (keys: readonly string[]) => void
   readonly #pending = new Map<number, Pending>()
-  /** Changes in flight, by their text: identical requests share one. */
-  readonly #wishes = new Map<string, Promise<boolean>>()
-  #leading: Promise<void> | undefined
+  /** Changes in flight, keyed by their JSON, so that identical requests share one proposal. */
+  readonly #inFlight = new Map<string, Promise<boolean>>()
+  #leaderPoll: Promise<void> | undefined
   #changeLast = 0
   #applied = 0
   #compacted = 0
@@ -66,7 +63,7 @@ export class Metadata {
     node: number
     generation: number
     group: Group
-    /** After changes that took effect, with the keys that they set or dropped. */
+    /** Called after changes take effect, with the keys that they set or dropped. */
     onChange: (keys: readonly string[]) => void
   }) {
     this.#machine = options.machine
@@ -74,34 +71,34 @@ export class Metadata {
     this.#generation = options.generation
     this.#group = options.group
     this.#onChange = options.onChange
-    // Each change and each question that is under way.
+    // Every change and read in flight adds a listener.
     setMaxListeners(0, this.#closed.signal)
   }
 
-  /** What a cluster begins with. */
+  /** The initial snapshot of a new cluster. */
   static founding(set: Change['set'] = []): Uint8Array {
     const registers = new Registers()
     if (set.length > 0) registers.apply({ set })
     return packr.pack(registers.state())
   }
 
-  /** A change as it stands in the log, for an entry that has it beside other members. */
+  /** Encodes a change as a log entry's payload, to be committed together with a membership change. */
   entryOf(change: Change): Uint8Array {
     return packr.pack([this.#node, this.#generation, ++this.#changeLast, change] satisfies Decided)
   }
 
-  /** Up to this entry, the registers are what the cluster has decided. */
+  /** The index of the last entry applied to the registers. */
   get applied(): number {
     return this.#applied
   }
 
   /**
-   * Resolves when the cluster has decided on the change, to whether it took effect: that is seen in `registers` then. False may also
-   * come where this node was far behind, and learned of its own change by a snapshot: look at the registers before the next
-   * attempt. Keeps retrying while there is no majority, until `signal` aborts; the outcome is unknown then.
+   * Resolves once the change is committed and applied to `registers`, to whether it took effect. It may also resolve to false if this node
+   * lagged and learned of its own change from a snapshot, so check the registers before retrying. Without a majority it keeps retrying
+   * until `signal` aborts, which leaves the outcome unknown.
    *
-   * A change that expects a register which can be pruned fails after any later pruning. Otherwise it could arrive late, and take a dropped
-   * register for one that was never set.
+   * A change that expects a prunable register fails after any later pruning. Otherwise a delayed change could mistake a dropped register
+   * for one that was never set.
    */
   change(wanted: Change, signal?: AbortSignal): Promise<boolean> {
     const { expected = [] } = wanted
@@ -109,10 +106,10 @@ export class Metadata {
     const change = expected.some(([key]) => isPrunable(key)) ? { ...wanted, expected: [...expected, pruned] } : wanted
     if (signal !== undefined) return this.#whileOpen(this.#change(change, signal), signal)
     const text = JSON.stringify(change)
-    const wish =
-      this.#wishes.get(text) ?? this.#whileOpen(this.#change(change).finally(() => this.#wishes.delete(text)))
-    this.#wishes.set(text, wish)
-    return wish
+    const result =
+      this.#inFlight.get(text) ?? this.#whileOpen(this.#change(change).finally(() => this.#inFlight.delete(text)))
+    this.#inFlight.set(text, result)
+    return result
   }
 
   async #change(change: Change, signal?: AbortSignal): Promise<boolean> {
@@ -130,10 +127,10 @@ export class Metadata {
     })
     try {
       for (let retries = 0; !isDecided; ) {
-        this.#requireGoingOn(signal)
+        this.#requireOpen(signal)
         const isAccepted = await this.#tryPropose(data)
-        const againMs = backoffMs(retries, AGAIN_MS, AGAIN_MS_MAX)
-        await Promise.race([decided, isAccepted ? pause(this.#machine, againMs) : this.#led()])
+        const retryMs = backoffMs(retries, RETRY_MS, RETRY_MS_MAX)
+        await Promise.race([decided, isAccepted ? pause(this.#machine, retryMs) : this.#waitForLeader()])
         if (isAccepted) retries++
       }
       return await decided
@@ -150,31 +147,31 @@ export class Metadata {
     }
   }
 
-  /** Resolves when there is a leader that answers. One looks for it for all who wait. */
-  #led(): Promise<void> {
-    const look = async (): Promise<void> => {
-      for (let isLed = false; !isLed && !this.#closed.signal.aborted; ) {
+  /** Resolves once a leader responds. All callers share one polling loop. */
+  #waitForLeader(): Promise<void> {
+    const poll = async (): Promise<void> => {
+      for (let hasLeader = false; !hasLeader && !this.#closed.signal.aborted; ) {
         await pause(this.#machine, PAUSE_MS)
-        isLed = await this.#group.readIndex().then(
+        hasLeader = await this.#group.readIndex().then(
           () => true,
           () => false,
         )
       }
-      this.#leading = undefined
+      this.#leaderPoll = undefined
     }
-    this.#leading ??= look()
-    return this.#leading
+    this.#leaderPoll ??= poll()
+    return this.#leaderPoll
   }
 
   /**
-   * Resolves when `registers` has all that was decided before the call. Questions of the same moment
-   * share an answer. Keeps retrying while there is no majority, until `signal` aborts.
+   * Resolves once `registers` reflects everything that was committed before the call. Concurrent calls share one request. Without a
+   * majority it keeps retrying until `signal` aborts.
    */
   refresh(signal?: AbortSignal): Promise<void> {
     if (signal?.aborted) return Promise.reject(signal.reason)
     if (signal !== undefined) return this.#whileOpen(this.refresh(), signal)
     if (this.#refreshing === undefined) {
-      // A caller that arrives after the question was sent needs another one.
+      // A caller that arrives after the request was sent needs a new request.
       const refreshing = Promise.resolve().then(() => {
         this.#refreshing = undefined
         return this.#whileOpen(this.#refresh())
@@ -185,23 +182,23 @@ export class Metadata {
   }
 
   async #refresh(): Promise<void> {
-    this.#requireGoingOn()
+    this.#requireOpen()
     try {
       const index = await this.#group.readIndex()
       if (index > this.#applied) await new Promise<void>((resolve) => this.#waiting.push({ index, resolve }))
     } catch {
-      await this.#led()
-      // All who have waited share the next question.
+      await this.#waitForLeader()
+      // All waiting callers share the next request.
       await this.refresh()
     }
   }
 
-  #requireGoingOn(signal?: AbortSignal): void {
+  #requireOpen(signal?: AbortSignal): void {
     signal?.throwIfAborted()
     if (this.#closed.signal.aborted) throw closing()
   }
 
-  /** Rejects as soon as the node closes, or `signal` aborts, whatever is still under way then. */
+  /** Rejects as soon as the node closes or `signal` aborts, even if `work` is still running. */
   #whileOpen<Value>(work: Promise<Value>, signal?: AbortSignal): Promise<Value> {
     return new Promise((resolve, reject) => {
       const close = (): void => reject(signal?.aborted ? signal.reason : closing())
@@ -215,7 +212,7 @@ export class Metadata {
   }
 
   restored({ index, data }: Snapshot): void {
-    // A restarted peer repeats what is already known here.
+    // A restarted peer replays state that is already applied.
     if (index <= this.#applied) return
     const before = new Set(this.registers.keys())
     this.registers.restore(packr.unpack(data) as RegistersState)
@@ -243,8 +240,8 @@ export class Metadata {
   }
 
   #changed(keys: readonly string[]): void {
-    for (let place = this.#waiting.length - 1; place >= 0; place--) {
-      if (this.#waiting[place].index <= this.#applied) this.#waiting.splice(place, 1)[0].resolve()
+    for (let at = this.#waiting.length - 1; at >= 0; at--) {
+      if (this.#waiting[at].index <= this.#applied) this.#waiting.splice(at, 1)[0].resolve()
     }
     if (keys.length > 0) this.#onChange(keys)
   }

@@ -2,29 +2,29 @@ import { type Entry, type Message, Raft, type RaftOptions, type ReadAnswer, type
 import { RaftStore, type RaftStoreOptions } from './raft-store.js'
 import { wrongFormOf } from './shapes.js'
 
-/** Per incarnation: a node that keeps doing this would fill the operator's log. */
+/** Limit on protocol violations reported per incarnation, so that a faulty node cannot flood the log. */
 const CONTRADICTIONS_MAX = 10
 
-/** Who applies what the peers have agreed on, and carries their messages. */
+/** The state machine and the transport of a peer. */
 export interface RaftUser {
   send(messages: Message[]): void
-  /** Each incarnation of the peer begins with a snapshot and the entries behind it: what is known already is passed over. */
+  /** Each incarnation of the peer replays a snapshot and the entries after it. The user must skip those that it has already applied. */
   restored(snapshot: Snapshot): void
   applied(entries: Entry[]): void
   answered(reads: ReadAnswer[]): void
-  /** Another node says what no peer that follows the rules would say. */
+  /** Another node has violated the protocol. */
   contradicted(reason: string): void
 }
 
 export interface PeerOptions extends Omit<RaftOptions, 'stored'> {
   machine: RaftStoreOptions['machine']
-  /** Of its store. */
+  /** The directory of the peer's store. */
   directory: string
   segmentBytes: number
   user: RaftUser
-  /** Something has reached the disk: a turn is due. */
+  /** A write has been synced: call `turn`. */
   onSynced: () => void
-  /** The disk has failed: close the peer, and begin another one in its place. */
+  /** The disk has failed: close the peer, and start a new one. */
   onFailed: (error: unknown) => void
 }
 
@@ -59,13 +59,13 @@ export class Peer {
     }
   }
 
-  /** Takes what came from another node, whatever that is. */
+  /** Validates and processes a message from another node. */
   receive(message: Message): void {
     const wrong = wrongFormOf(message) ?? this.raft.receive(message)
     if (wrong !== undefined && ++this.#contradictions <= CONTRADICTIONS_MAX) this.#user.contradicted(wrong)
   }
 
-  /** Does what follows from all that `raft` was told since the last turn. */
+  /** Processes the output that `raft` has produced since the last turn. */
   turn(): void {
     const { write, messages, restore, apply, reads } = this.raft.take()
     if (write !== null) this.#store.write(write)

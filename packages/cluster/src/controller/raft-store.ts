@@ -12,16 +12,16 @@ export interface RaftStoreOptions {
   machine: Pick<Machine, 'fs' | 'dateMs'>
   directory: string
   segmentBytes: number
-  /** All writes up to this number are on the disk. */
+  /** All writes up to this number are durable. */
   onSynced: (number: number) => void
   /** The state of the disk is unknown: close the store, and reopen it. */
   onFailed: (error: unknown) => void
 }
 
 /**
- * What a Raft peer has written, in a partition of its own: a record for each write. Those before a snapshot go when that is on the
- * disk. Owned by the peer's thread. When a call has thrown, or a sync has failed, the peer ends, and begins again from what is here.
- * It does not open where files are missing or damaged, because the peer may have promised what stood there.
+ * A Raft peer's durable state, stored in a dedicated partition with one record per write. Records before a snapshot are deleted once the
+ * snapshot is durable. Owned by the peer's thread. If a call throws or a sync fails, the peer restarts from this store. Opening fails if
+ * files are missing or corrupt, because the peer may have acknowledged their contents.
  */
 export class RaftStore {
   readonly #options: RaftStoreOptions
@@ -29,7 +29,7 @@ export class RaftStore {
   /** Number of the last write. */
   #number = 0
   /** Offset of the last write with a snapshot. */
-  #begin = 0
+  #snapshotOffset = 0
   #hasFailed = false
 
   constructor(options: RaftStoreOptions) {
@@ -68,25 +68,25 @@ export class RaftStore {
     try {
       log.append(region, length, 1)
     } catch (error) {
-      // The peer ends a moment later. Until then no sync may take the record for written.
+      // The peer stops shortly. Until then, no sync may report this record as written.
       this.#hasFailed = true
       throw error
     }
     this.#number = write.number
-    if (write.snapshot !== null) this.#begin = offset
+    if (write.snapshot !== null) this.#snapshotOffset = offset
     this.#sync()
   }
 
-  /** One sync at a time: when pages are lost, the system tells only one of those that are under way. */
+  /** Only one sync runs at a time, because the kernel reports lost pages to only one of several concurrent syncs. */
   #sync(): void {
     const log = this.#log
     if (this.#hasFailed || log.isSyncing || log.synced === log.next) return
     const number = this.#number
-    const begin = this.#begin
+    const snapshotOffset = this.#snapshotOffset
     log.sync((error) => {
       try {
         if (error !== undefined) throw error
-        log.forget(begin)
+        log.forget(snapshotOffset)
         this.#options.onSynced(number)
         this.#sync()
       } catch (failure) {

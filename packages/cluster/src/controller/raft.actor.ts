@@ -5,20 +5,20 @@ import type { Member, MembersChange, Message, Proposed, Raft, RaftStatus } from 
 import { Peer, type RaftUser as PeerUser } from './peer.js'
 
 export interface RaftUser extends PeerUser {
-  /** Whether the peer's disk hangs, with its first tick and whenever that changes. */
+  /** Reports whether the peer's disk is hanging, on the first tick and after each change. */
   hangs(isHanging: boolean): void
 }
 
-/** A node's peer in the group that keeps the metadata, on a thread of its own. */
+/** A node's peer in the metadata Raft group, on its own thread. */
 export interface RaftPeer {
   receive(message: Message): void
   propose(data: Uint8Array): Proposed
-  /** The answer comes by `RaftUser.answered`. */
+  /** The result arrives through `RaftUser.answered`. */
   read(id: number): void
   changeMembers(change: MembersChange): Proposed
   transferLead(to: number): void
   compact(index: number, data: Uint8Array): void
-  /** The node's process has ended: if it was the Raft leader, the election need not wait for a timeout. */
+  /** Reports that a node's process has exited. If it was the Raft leader, the election need not wait for a timeout. */
   miss(node: number): void
   status(): RaftStatus
 }
@@ -30,20 +30,20 @@ export interface RaftPeerOptions {
   user: ActorRef<RaftUser>
 }
 
-/** Entries of the metadata are small. A snapshot has to fit as well, as one record. */
+/** Metadata entries are small, but a whole snapshot must fit in one record. */
 const SEGMENT_BYTES = 16 * 1024 * 1024
-/** Each tick and each heartbeat wakes threads, also where nothing happens. */
+/** Ticks are infrequent, because each tick and heartbeat wakes threads even in an idle cluster. */
 const TICK_MS = 500
-/** A peer that is silent is missed after 2 to 4.5 s. */
+/** A silent peer is detected after 2 to 4.5 s. */
 const ELECTION_TICKS = 5
 const HEARTBEAT_TICKS = 2
-/** Once the leader's process has ended, elections are so much faster for a second. Slow disks or ways have the usual time after that. */
+/** After the leader's process exits, ticks are this short for about a second. The normal timeout then applies again, for slow disks and networks. */
 const HURRIED_TICK_MS = 30
 const HURRIED_TICKS = 35
-/** Before a snapshot: a peer that lacks no more needs none. */
+/** Entries kept before a snapshot. A peer that lags by no more than this does not need the snapshot. */
 const ENTRIES_KEPT = 1000
 
-/** `onMade`: for a simulation that watches the rules. */
+/** `onMade` lets a simulation check invariants. */
 export const raftPeerOn = (machine: Machine, segmentBytes: number = SEGMENT_BYTES, onMade?: (raft: Raft) => void) =>
   defineActor<RaftPeer, RaftPeerOptions>(({ args, timers, fail, signal }: ActorContext<RaftPeer, RaftPeerOptions>) => {
     const { id, directory, founding, user } = args
@@ -55,7 +55,7 @@ export const raftPeerOn = (machine: Machine, segmentBytes: number = SEGMENT_BYTE
       }
     }
     let isTurnDue = false
-    /** What several messages of one moment lead to is written and sent together. */
+    /** Defers the turn, so that the output for messages that arrive together is written and sent together. */
     const turnLater = (): void => {
       if (isTurnDue) return
       isTurnDue = true
@@ -64,7 +64,7 @@ export const raftPeerOn = (machine: Machine, segmentBytes: number = SEGMENT_BYTE
         if (!signal.aborted) turn()
       })
     }
-    const whole = user.tell.with({ onFull: 'wait' })
+    const reliable = user.tell.with({ onFull: 'wait' })
     const peer = new Peer({
       id,
       machine,
@@ -76,11 +76,11 @@ export const raftPeerOn = (machine: Machine, segmentBytes: number = SEGMENT_BYTE
       entriesKept: machine.sooner?.(ENTRIES_KEPT) ?? ENTRIES_KEPT,
       ...(founding && { founding }),
       user: {
-        // What does not fit is said again.
+        // Raft resends messages that are dropped because the mailbox is full.
         send: (messages) => void user.tell.send(messages),
-        restored: (snapshot) => void whole.restored(snapshot),
-        applied: (entries) => void whole.applied(entries),
-        answered: (reads) => void whole.answered(reads),
+        restored: (snapshot) => void reliable.restored(snapshot),
+        applied: (entries) => void reliable.applied(entries),
+        answered: (reads) => void reliable.answered(reads),
         contradicted: (reason) => void user.tell.contradicted(reason),
       },
       onSynced: turnLater,
@@ -91,12 +91,12 @@ export const raftPeerOn = (machine: Machine, segmentBytes: number = SEGMENT_BYTE
     let isHanging: boolean | undefined
     timers.every('tick', TICK_MS, () => {
       raft.tick()
-      if (raft.isHanging !== isHanging) void whole.hangs(raft.isHanging)
+      if (raft.isHanging !== isHanging) void reliable.hangs(raft.isHanging)
       isHanging = raft.isHanging
       turn()
     })
     const hurry = (gone: number, ticksLeft: number): void => {
-      // All peers learn of the death at one moment. With ticks of one length, two would often split the votes.
+      // All peers learn of the exit at the same time. Jitter makes a split vote less likely.
       timers.once('hurry', HURRIED_TICK_MS * (0.5 + machine.random()), () => {
         if (![0, gone].includes(raft.status.leader)) return
         raft.hurry()
@@ -105,7 +105,7 @@ export const raftPeerOn = (machine: Machine, segmentBytes: number = SEGMENT_BYTE
       })
     }
     signal.addEventListener('abort', () => peer.close())
-    // One that is alone leads at once.
+    // A sole voter becomes leader at once.
     raft.tick()
     turnLater()
 

@@ -1,4 +1,4 @@
-// What other nodes send is looked at before a peer, or the log, gets it: an entry that no node can read would stop them all.
+// Validates input from other nodes before it reaches the peer or the log, because an unreadable entry would stop every node.
 
 import { isUint8Array, WalrusError } from '@walrus-log/core'
 import { Packr } from '../packr.js'
@@ -10,13 +10,13 @@ const count = z.int().nonnegative()
 const node = z.int().positive()
 const bytes = z.custom<Uint8Array>(isUint8Array)
 const member = z.object({ id: node, isVoter: z.boolean(), context: z.string() })
-const letter = { from: node, to: node, term: count }
+const envelope = { from: node, to: node, term: count }
 const entry = z.object({ index: count, term: count, data: bytes.nullable(), members: z.array(member).nullable() })
 const matches = z.array(z.tuple([node, count])).nullable()
 
 const message: z.ZodType<Message> = z.discriminatedUnion('type', [
   z.object({
-    ...letter,
+    ...envelope,
     type: z.literal('append'),
     previousIndex: count,
     previousTerm: count,
@@ -25,9 +25,9 @@ const message: z.ZodType<Message> = z.discriminatedUnion('type', [
     round: count,
     matches,
   }),
-  z.object({ ...letter, type: z.literal('appended'), index: count, round: count }),
+  z.object({ ...envelope, type: z.literal('appended'), index: count, round: count }),
   z.object({
-    ...letter,
+    ...envelope,
     type: z.literal('refused'),
     previousIndex: count,
     hintIndex: count,
@@ -35,7 +35,7 @@ const message: z.ZodType<Message> = z.discriminatedUnion('type', [
     round: count,
   }),
   z.object({
-    ...letter,
+    ...envelope,
     type: z.literal('snapshot'),
     index: count,
     indexTerm: count,
@@ -44,18 +44,18 @@ const message: z.ZodType<Message> = z.discriminatedUnion('type', [
     offset: count,
     bytes,
   }),
-  z.object({ ...letter, type: z.literal('snapshotTaken'), index: count, offset: count }),
-  z.object({ ...letter, type: z.literal('takeOver') }),
+  z.object({ ...envelope, type: z.literal('snapshotTaken'), index: count, offset: count }),
+  z.object({ ...envelope, type: z.literal('takeOver') }),
   z.object({
-    ...letter,
+    ...envelope,
     type: z.literal('voteRequest'),
     isPreVote: z.boolean(),
     isTransfer: z.boolean(),
     lastIndex: count,
     lastTerm: count,
   }),
-  z.object({ ...letter, type: z.literal('vote'), isPreVote: z.boolean(), isGranted: z.boolean() }),
-  z.object({ ...letter, type: z.literal('outdated') }),
+  z.object({ ...envelope, type: z.literal('vote'), isPreVote: z.boolean(), isGranted: z.boolean() }),
+  z.object({ ...envelope, type: z.literal('outdated') }),
 ])
 
 export const membersChange: z.ZodType<MembersChange> = z.discriminatedUnion('type', [
@@ -73,24 +73,24 @@ const decided: z.ZodType<Decided> = z.tuple([
       set: z.array(z.tuple([z.string(), z.unknown()])),
       drop: z.array(z.string()).optional(),
     })
-    .refine(isRepeatable, 'a register that is set takes no expected version'),
+    .refine(isRepeatable, 'a register is set without an expected version'),
 ])
 
 const packr = new Packr({ useRecords: false, moreTypes: false })
 
-/** What is wrong with the form of a peer's message. */
+/** Describes why a peer's message is malformed; undefined if it is valid. */
 export function wrongFormOf(given: unknown): string | undefined {
   const { error } = message.safeParse(given)
   return error && `malformed message: ${textOf(error)}`
 }
 
-/** Throws `INVALID_ARGUMENT` where the bytes are no change of the registers. */
+/** Throws `INVALID_ARGUMENT` unless the bytes encode a valid change of the registers. */
 export function requireProposal(data: unknown): void {
   let value: unknown
   try {
     value = packr.unpack(bytes.parse(data))
   } catch {
-    // Said below.
+    // Reported below.
   }
   const { error } = decided.safeParse(value)
   if (error) {
@@ -99,4 +99,4 @@ export function requireProposal(data: unknown): void {
   }
 }
 
-const textOf = ({ issues: [{ path, message }] }: z.ZodError): string => `${path.join('.') || 'all of it'}: ${message}`
+const textOf = ({ issues: [{ path, message }] }: z.ZodError): string => `${path.join('.') || 'top level'}: ${message}`

@@ -1,4 +1,4 @@
-// What a node checks of a group's reset, deletion or pause before its coordinator gets it, because clients in other languages lack the library's
+// Validates a group's reset, deletion or pause before it reaches the coordinator, because clients in other languages lack the library's
 // checks.
 
 import {
@@ -22,9 +22,9 @@ export function checkGroupName(group: string): void {
   throw new WalrusError('INVALID_ARGUMENT', message, { field: 'group' })
 }
 
-/** Returns the number of the topic's partitions. `catalog` is up to date. */
+/** Returns the topic's partition count. `catalog` must be up to date. */
 export function checkGroupChange(catalog: Catalog, change: GroupChange, owner: TopicOwner | undefined): number {
-  // Kafka's clients may give a group any name, so the coordinator checks the names of groups that it does not know.
+  // Kafka's clients may use any group name, so other names are checked by the coordinator, and only for unknown groups.
   if (change.group === GET_GROUP) checkGroupName(change.group)
   const topic = catalog.topics.get(change.topic)
   if (topic?.createdMs !== change.createdMs || isOwnTopic(change.topic))
@@ -44,12 +44,12 @@ export function checkGroupChange(catalog: Catalog, change: GroupChange, owner: T
   return topic.partitions
 }
 
-/** A coordinator of an earlier version would skip the change's records, and continue the group as before. */
+/** A coordinator that runs an earlier version would skip the change's records, and leave the group unchanged. */
 function requireAllNodes({ nodes }: Catalog, ability: 'canDeleteGroups' | 'canPauseGroups', done: string): void {
   const earlier = [...nodes].filter(([, entry]) => !entry[ability]).map(([id]) => `node ${id}`)
   if (earlier.length === 0) return
   throw new WalrusError(
     'UNKNOWN_MESSAGE',
-    `a group can be ${done} only when all nodes run a version that knows how; upgrade or remove ${earlier.join(', ')}`,
+    `a group can be ${done} only when all nodes run a version that supports it; upgrade or remove ${earlier.join(', ')}`,
   )
 }

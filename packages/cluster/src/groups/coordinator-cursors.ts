@@ -26,11 +26,11 @@ import { PIECE_BYTES } from '../replication/storage/replica-log.js'
 import { batchOf, visitRecords } from '../replication/values.js'
 
 const APPEND_MS = 10_000
-const LOOK_MS = 10
-/** After this many commits of its own, it checks whether the log is too long. */
-const LOOK_COMMITS = 1000
+const POLL_MS = 10
+/** The coordinator checks the log's length each time it has written this many commits. */
+const COMMITS_PER_CHECK = 1000
 
-/** For which request of a node a commit of `GET` was made, and where its entries begin. The record's key has these numbers. */
+/** Identifies the node request that caused a `GET` commit, and the offset of its first entry. Stored in the record's key. */
 export interface Receipt {
   node: number
   generation: number
@@ -42,27 +42,27 @@ const RECEIPT = /^\d+ \d+ \d+ \d+$/
 const keyOf = ({ node, generation, request, first }: Receipt): Uint8Array =>
   Buffer.from(`${node} ${generation} ${request} ${first}`)
 
-/** Which cursors are those of deleted topics, as of the call. */
+/** Resolves to a predicate that matches the cursors of topics deleted before the call. */
 type DeadKeys = () => Promise<(key: CursorKey) => boolean>
 
 /**
- * Clients append their commits to that log as to any partition. Grants and the commits of `GET` are written here, and only in this
- * lease.
+ * Clients append their commits to the cursor log as to any partition. This class writes the grants and the commits of `GET`, and only under
+ * its own lease.
  *
- * Invariant: `table` has all records below `#readTo`. Once `isOver`, nothing is written.
+ * Invariant: `table` reflects all records below `#readTo`. Nothing is written once `isOver` is set.
  */
 export class CoordinatorCursors implements Cursors {
   readonly table = new CursorTable()
-  /** Another coordinator may have granted partitions since, or the log has a grant that is unknown here. */
+  /** Set when another coordinator may have granted partitions, or the log may contain a grant that is unknown here. */
   isOver = false
   readonly #machine: Machine
-  readonly #copy: ActorRef<ReplicaProtocol>
+  readonly #replica: ActorRef<ReplicaProtocol>
   readonly #lease: number
   readonly #deadKeys: DeadKeys
   readonly #producer: number
-  /** The last one for each node and topic, below `#readTo`. */
+  /** The latest receipt below `#readTo` for each node and topic. */
   readonly #receipts = new Map<string, { cursor: CursorEntry; receipt: Receipt }>()
-  /** Receipts below this offset were made for the nodes of another cluster, whose ids the nodes here may have too. */
+  /** Receipts below this offset were adopted from another cluster, whose node ids may collide with this cluster's. */
   #adoptedEnd = 0
   #commits = 0
   #takesCommits = true
@@ -70,40 +70,40 @@ export class CoordinatorCursors implements Cursors {
   #sequence = 0
   #readTo = 0
   #shortenAt = 0
-  /** Of the cursors that were read since the log was made shorter, but for the replicas of that time. */
+  /** Bytes of cursors read since the log was last shortened, excluding the cursors that were copied forward then. */
   #readBytes = 0
-  /** Calls that read or shorten run one after the other. */
+  /** Serializes `catchUp` and `shorten`. */
   readonly #inOrder = inOrder()
 
-  private constructor(machine: Machine, copy: ActorRef<ReplicaProtocol>, lease: number, deadKeys: DeadKeys) {
+  private constructor(machine: Machine, replica: ActorRef<ReplicaProtocol>, lease: number, deadKeys: DeadKeys) {
     this.#deadKeys = deadKeys
     this.#machine = machine
-    this.#copy = copy
+    this.#replica = replica
     this.#lease = lease
     this.#producer = NAMED_PRODUCER_ID_MIN + 2 ** 51 + machine.randomBytes(6).readUIntBE(0, 6)
   }
 
-  /** Rejects with `ASK_TIMEOUT` where this node does not hold the lease. */
+  /** Rejects with `ASK_TIMEOUT` if this node does not hold the lease. */
   static async open(
     machine: Machine,
-    copy: ActorRef<ReplicaProtocol>,
+    replica: ActorRef<ReplicaProtocol>,
     lease: number,
     deadKeys: DeadKeys,
     adoptedEnd = 0,
   ): Promise<CoordinatorCursors> {
-    const cursors = new CoordinatorCursors(machine, copy, lease, deadKeys)
+    const cursors = new CoordinatorCursors(machine, replica, lease, deadKeys)
     cursors.#adoptedEnd = adoptedEnd
     const { first, next } = await cursors.#status()
-    // A coordinator before this one may have grants and commits under way in the same lease: they count as soon as they are committed.
+    // A previous coordinator may have grants and commits in flight under the same lease. They take effect once committed, so wait for them.
     for (let retries = 0; (await cursors.#status()).committed < next; retries++)
-      await pause(machine, backoffMs(retries, LOOK_MS, APPEND_MS))
+      await pause(machine, backoffMs(retries, POLL_MS, APPEND_MS))
     await cursors.catchUp()
     cursors.#shortenAt = first + cursors.#commitsMax
     return cursors
   }
 
   async #status(): Promise<ReplicaStatus> {
-    const status = await this.#copy.ask.status().catch(() => undefined)
+    const status = await this.#replica.ask.status().catch(() => undefined)
     if (!status?.isHolding || status.lease !== this.#lease) this.isOver = true
     if (this.isOver) throw notKept()
     return status!
@@ -116,7 +116,7 @@ export class CoordinatorCursors implements Cursors {
   async #catchUp(): Promise<void> {
     const { first, committed } = await this.#status()
     for (this.#readTo = Math.max(this.#readTo, first); this.#readTo < committed; ) {
-      const batches = await this.#copy.ask.read(this.#readTo, PIECE_BYTES).catch(() => undefined)
+      const batches = await this.#replica.ask.read(this.#readTo, PIECE_BYTES).catch(() => undefined)
       if (batches === undefined || isError(batches)) throw notKept()
       visitRecords(batches, ({ value, key }, offset) => this.#take(value ?? new Uint8Array(), key, offset))
       this.#readTo = batches.next
@@ -130,7 +130,7 @@ export class CoordinatorCursors implements Cursors {
       this.table.maybeTake(cursor)
       if (key !== null && offset >= this.#adoptedEnd) this.#takeReceipt(cursor, Buffer.from(key).toString())
     } catch (error) {
-      // Any client can append here. What is no cursor moves none, and must not stop all groups for good.
+      // Any client can append to this log. An invalid record is skipped, because it would otherwise block all groups forever.
       if (!isWalrusError(error)) throw error
     }
   }
@@ -144,7 +144,7 @@ export class CoordinatorCursors implements Cursors {
       this.#receipts.set(name, { cursor, receipt: { node, generation, request, first } })
   }
 
-  /** The node's last request for which the cursor has moved, as far as the log is read. */
+  /** The node's last request that advanced the cursor, among the records read so far. */
   receiptOf(key: CursorKey, node: number): (Receipt & { range: [first: number, next: number] }) | undefined {
     const found = this.#receipts.get(`${cursorKeyText(key)} ${node}`)
     return found && { ...found.receipt, range: [found.receipt.first, found.cursor.offset] }
@@ -153,30 +153,30 @@ export class CoordinatorCursors implements Cursors {
   async write(cursors: readonly Omit<CursorEntry, 'version'>[], isAtomic = false): Promise<void> {
     const values = cursors.map((cursor) => encodeCursor(cursor))
     if (!isAtomic) return this.#append(cursorBatches(values))
-    // A reset or deletion counts as a commit, so that a rescue's rewind cannot overwrite it with what it has read before.
+    // A reset or deletion counts as a commit, so that the rewind after a rescue cannot overwrite it with a stale value.
     if (!this.#takesCommits) throw notKept()
     this.#lastCommit = this.#append([values])
-    // The commits of Kafka's clients come this way, and no client reports that they have made the log too long.
+    // Kafka commits take this path, and Kafka's clients do not report that the log has grown too long.
     if (this.#isLong) this.shorten().catch(ignore)
     await this.#lastCommit
   }
 
-  /** Resolves when the cursor is durable, and counts. */
+  /** Resolves once the cursor is durable and in effect. */
   async commit(cursor: Omit<CursorEntry, 'version'>, receipt: Receipt): Promise<void> {
     if (!this.#takesCommits) throw notKept()
     this.#lastCommit = this.#append([[encodeCursor(cursor)]], [keyOf(receipt)])
-    // Where this node has lost the lease meanwhile, the next coordinator does it.
-    if (++this.#commits % this.#sooner(LOOK_COMMITS) === 0) this.shorten().catch(() => {})
+    // If this node has lost the lease meanwhile, the next coordinator shortens the log.
+    if (++this.#commits % this.#sooner(COMMITS_PER_CHECK) === 0) this.shorten().catch(() => {})
     await this.#lastCommit
   }
 
-  /** Refuses further commits, and resolves when those under way are in the log. */
+  /** Refuses further commits, and resolves once those in flight are in the log. */
   endCommits(): Promise<void> {
     this.#takesCommits = false
     return this.#lastCommit
   }
 
-  /** `keys`: those of the first values. */
+  /** `keys` are the record keys of the first values; the rest have none. */
   async #append(batches: readonly Uint8Array[][], keys: Uint8Array[] = []): Promise<void> {
     for (const some of batches) {
       if (this.isOver) throw notKept()
@@ -190,20 +190,20 @@ export class CoordinatorCursors implements Cursors {
         },
       )
       this.#sequence += some.length
-      const appended = this.#copy.ask.with({ timeout: APPEND_MS }).append({ batch, lease: this.#lease })
-      // It may be in the log or not: the next coordinator finds that out from there.
+      const appended = this.#replica.ask.with({ timeout: APPEND_MS }).append({ batch, lease: this.#lease })
+      // The append may or may not have succeeded. The next coordinator finds out by reading the log.
       if (!(await appended.catch(() => false))) this.isOver = true
     }
     if (this.isOver) throw notKept()
   }
 
-  /** If the log is too long, copies what is alive to its end and forgets what is said again by that. Resolves to where it is too long again. */
+  /** If the log is too long, copies the live cursors to its end and trims the originals. Resolves to the offset at which it is next too long. */
   shorten(): Promise<number> {
     return this.#inOrder(async () => {
       await this.#catchUp()
       const before = this.#readTo
       if (!this.#isLong) return this.#shortenAt
-      // Asked for only now: a cursor that has been read speaks of a topic that was there by then.
+      // Fetched after reading, so that the topic of every cursor read is either known or deleted.
       const isDead = await this.#deadKeys()
       this.table.forget(isDead)
       for (const [name, { cursor }] of this.#receipts) if (isDead(cursor)) this.#receipts.delete(name)
@@ -215,7 +215,7 @@ export class CoordinatorCursors implements Cursors {
         receipts.map(({ receipt }) => keyOf(receipt)),
       )
       this.#readBytes = -copies.reduce((bytes, { length }) => bytes + length, 0)
-      this.#copy.tell.forget(before)
+      this.#replica.tell.forget(before)
       this.#shortenAt = before + copies.length + this.#commitsMax
       return this.#shortenAt
     })

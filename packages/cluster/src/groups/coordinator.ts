@@ -23,54 +23,54 @@ import type { Machine } from '../machine.js'
 import { type Caller, NODE_CALLER } from '../security/access.js'
 import { isSameShares, SILENT_MS } from './session-timeout.js'
 
-/** A member's question is answered after that time at the latest, and asked again at once. */
+/** Maximum duration of a member's long poll. The member then polls again at once. */
 export const ATTEND_MS = 1000
 const MEMBERS_MAX = 10_000
 
 export interface GroupCoordinatorOptions {
   machine: Pick<Machine, 'after'>
   cursors: Cursors
-  /** Resolves when the members of an earlier coordinator have had their time to come here. */
+  /** Resolves once the previous coordinator's members have had time to reconnect. */
   claimed: Promise<void>
-  /** As of the call, or later. */
+  /** The result is at least as recent as the call. */
   endsOf: (topic: string, partition: number) => Promise<Ends>
-  /** Whether a group of the topic that was created then may have lost its cursors. */
+  /** Whether the groups of a topic created at `createdMs` may have lost their cursors. */
   mayHaveLostCursors?: (createdMs: number) => boolean
-  /** Kafka's members, who use the same cursors. */
+  /** Kafka's groups, which share the same cursors. */
   kafka?: Pick<KafkaGroups, 'enter' | 'assignments' | 'isKafka'>
 }
 
 interface Group {
   group: ConsumerGroup<GroupStart>
-  /** Those that no member was told of yet. */
+  /** Cursor resets that have not been reported to any member yet. */
   moves: Attendance['moves']
 }
 
 interface Member {
-  /** Who attended last, and the key of the group that it was admitted to. */
+  /** The caller of the last heartbeat. */
   caller: Caller
   groupKey: string
-  /** How many partitions its topic had when it was admitted. */
+  /** The topic's partition count when the member was admitted. */
   partitions: number
-  /** Undefined until it is in its group. */
+  /** Undefined until the member has joined. */
   group: Group | undefined
-  /** Why it is in none, and what it is told. */
+  /** The error that the member's next heartbeat receives. */
   failure: unknown
   silence: Timer | undefined
-  /** The numbers of its first call here and of its last one, among the calls of all members. */
+  /** Sequence numbers of the member's first and last heartbeat, counted across all members. */
   firstCall: number
   lastCall: number
-  /** Each other member of its group has called since its first call, or is gone. */
+  /** Every other member of the group has either sent a heartbeat since this member's first, or left. */
   hasLivePeers: boolean
-  /** Ends the wait of its open question. */
+  /** Ends the member's open long poll. */
   wake: () => void
 }
 
 /**
- * Stores nothing of its own. Cursors and generations are in the log, and each heartbeat carries the member's whole state, so the next
+ * Persists no state of its own. Cursors and generations are in the log, and each heartbeat carries the member's whole state, so the next
  * coordinator continues where this one stopped.
  *
- * Time decides only when a member's partitions are reassigned. Its later commits have an older generation, and are ignored.
+ * Timeouts only decide when a member's partitions are reassigned. Its later commits have an older generation, and are ignored.
  */
 export class GroupCoordinator {
   readonly #options: GroupCoordinatorOptions
@@ -88,17 +88,17 @@ export class GroupCoordinator {
   }
 
   /**
-   * Resolves when there is news for the member, or after `ATTEND_MS`; to null while it is not in its group yet. It waits for
-   * nothing else, because the member's next call is its heartbeat.
+   * Resolves when the member's assignment changes, or after `ATTEND_MS`; to null if the member has not joined yet. It never waits longer,
+   * because the member's next call is its heartbeat.
    */
   async attend(state: DistantMember, partitions: number, caller = NODE_CALLER): Promise<Attendance | null> {
     const member = this.#members.get(state.id) ?? this.#admit(state, partitions, caller)
-    // A member without credentials goes on as `anonymous` when its cluster is secured.
+    // A member without credentials continues as `anonymous` once its cluster is secured.
     if (member.caller.kind !== 'plain' || member.groupKey !== groupKeyText(state)) requireOwn(member, caller)
     member.caller = caller
     if (state.partitions === undefined && partitions > member.partitions) member.failure ??= tooOldToGrow(state.topic)
     else member.group?.group.grow(partitions)
-    this.#heard(state.id, member)
+    this.#renewSession(state.id, member)
     member.wake()
     let timer: Timer | undefined
     const woken = new Promise<void>((resolve) => {
@@ -106,26 +106,26 @@ export class GroupCoordinator {
       timer = this.#options.machine.after(ATTEND_MS, resolve)
     })
     try {
-      const attendance = this.#look(state, member)
-      if (attendance !== null && isNews(attendance, state)) return this.#told(member, attendance)
+      const attendance = this.#attendanceOf(state, member)
+      if (attendance !== null && hasChanged(attendance, state)) return this.#withMoves(member, attendance)
       await woken
-      return this.#told(member, this.#look(state, member))
+      return this.#withMoves(member, this.#attendanceOf(state, member))
     } finally {
       timer?.cancel()
     }
   }
 
-  #look({ id, released }: DistantMember, member: Member): Attendance | null {
+  #attendanceOf({ id, released }: DistantMember, member: Member): Attendance | null {
     const { group, failure } = member
     if (failure !== undefined) {
-      // A member that asks again starts over.
+      // If the member calls again, it joins as a new member.
       this.leave(id)
       throw failure
     }
     if (group === undefined) return null
     group.group.release(id, released)
     const shares = group.group.shareNow(id)
-    // The partitions of a member that died just before this one came are about to move.
+    // A member that died just before this one joined still has partitions that are about to move.
     member.hasLivePeers ||= this.#haveAllCalled(group, member.firstCall)
     return { shares, moves: [], isAssigned: member.hasLivePeers && group.group.hasShare(id) }
   }
@@ -135,7 +135,7 @@ export class GroupCoordinator {
     return true
   }
 
-  #told({ group }: Member, attendance: Attendance | null): Attendance | null {
+  #withMoves({ group }: Member, attendance: Attendance | null): Attendance | null {
     return attendance && { ...attendance, moves: group?.moves.splice(0) ?? [] }
   }
 
@@ -175,14 +175,14 @@ export class GroupCoordinator {
   members(key: Omit<CursorKey, 'partition'>): Assignment[] | 'unknown' {
     const known = this.#groups.get(groupKeyText(key))?.group
     if (known !== undefined) return known.members.size > 0 ? known.assignments : 'unknown'
-    // A native group has a cursor in the first partition from its first member on.
+    // A native group has a cursor in partition 0 as soon as its first member joins.
     const mayReturn = !this.#knowsAllMembers && this.#options.cursors.table.get({ ...key, partition: 0 }) !== undefined
     return mayReturn ? 'unknown' : []
   }
 
   async #enter(state: DistantMember, partitions: number, member: Member): Promise<void> {
     const { id, from, ends, shares } = state
-    // Such a group cannot be told from a new one, and would skip records at the end.
+    // A group that lost its cursors looks like a new group, and would skip records if it started at the end.
     const mustReplay = from === 'end' && this.#options.mayHaveLostCursors?.(state.createdMs)
     const start: GroupStart = mustReplay ? { from: 'start' } : { from, ends: ends ?? undefined }
     if (state.identity !== undefined) start.identity = identityOf(state.identity)
@@ -196,20 +196,20 @@ export class GroupCoordinator {
     else group.group.leave(id)
   }
 
-  #heard(id: number, member: Member): void {
+  #renewSession(id: number, member: Member): void {
     member.lastCall = this.#calls++
     member.silence?.cancel()
     member.silence = this.#options.machine.after(SILENT_MS, () => this.leave(id))
   }
 
-  /** Throws `FORBIDDEN` if the member is another token's. */
+  /** Throws `FORBIDDEN` if the member joined with a different token. */
   leaveAs(id: number, caller: Caller): void {
     const member = this.#members.get(id)
     if (member !== undefined) requireOwn(member, caller)
     this.leave(id)
   }
 
-  /** Its partitions go to others. */
+  /** Removes the member, and reassigns its partitions. */
   leave(id: number): void {
     const member = this.#members.get(id)
     if (member === undefined) return
@@ -221,8 +221,8 @@ export class GroupCoordinator {
   }
 
   /**
-   * Creates a group on the topic's first partition, whose only member runs here and ends with this coordinator. So no earlier member is waited
-   * for. Resolves to its share.
+   * Creates a group on the topic's first partition with one local member, and resolves to its assignment. The member ends with this
+   * coordinator, so there are no earlier members to wait for.
    */
   async enlist(key: CursorKey, endsOf: GroupCoordinatorOptions['endsOf']): Promise<Share> {
     const { group } = this.#makeGroup(key, 1, { endsOf })
@@ -230,7 +230,7 @@ export class GroupCoordinator {
     return (await group.share(0))[0]
   }
 
-  /** Forgets such a group. */
+  /** Removes a group that `enlist` created. */
   dismiss(key: CursorKey): void {
     this.#groups.delete(groupKeyText(key))
   }
@@ -261,7 +261,7 @@ export class GroupCoordinator {
     return made
   }
 
-  /** The groups that have cursors in that topic, or in any. */
+  /** The groups that have cursors in `topic`, or in any topic if it is undefined. */
   async groups(topic: string | undefined): Promise<GroupCursors[]> {
     const { cursors, kafka } = this.#options
     await cursors.catchUp()
@@ -274,8 +274,8 @@ export class GroupCoordinator {
   }
 
   /**
-   * See `ConsumerGroup.change`. Resolves to false, and does nothing, while the group may have members that have not come here yet. The
-   * caller asks again: if the change waited here, it could happen long after the caller has given up.
+   * See `ConsumerGroup.change`. Does nothing and resolves to false while members may still be reconnecting. The caller retries, because a
+   * change that waited here could take effect long after the caller had timed out.
    */
   change(change: GroupChange, partitions: number): Promise<boolean> {
     return this.#unlessKafka(change, () => this.#change(change, partitions))
@@ -290,7 +290,7 @@ export class GroupCoordinator {
     return true
   }
 
-  /** Grants nothing any more. Members are told `error`, and go to the next coordinator. */
+  /** Stops granting partitions. Members receive `error`, and move to the next coordinator. */
   close(error: WalrusError): void {
     for (const member of this.#members.values()) {
       member.silence?.cancel()
@@ -301,24 +301,24 @@ export class GroupCoordinator {
   }
 }
 
-/** Without whatever else a client has sent. */
+/** Drops any unknown fields that the client sent. */
 function identityOf({ host, pid, name }: MemberIdentity): MemberIdentity {
   return { ...(host !== undefined && { host }), ...(pid !== undefined && { pid }), ...(name !== undefined && { name }) }
 }
 
-/** A token acts only for the members that a token of its name has attended for. */
+/** A token may act only for members that joined with a token of the same name. */
 function requireOwn({ caller: owner }: Member, caller: Caller): void {
   if (caller.kind !== 'token' || (owner.kind === 'token' && owner.name === caller.name)) return
   throw new WalrusError('FORBIDDEN', `this member did not join with token ${caller.name}; start a new consumer`)
 }
 
-/** Such a member could be granted a partition that it cannot read. */
+/** An old client could be granted a new partition that it cannot read. */
 const tooOldToGrow = (topic: string): WalrusError =>
   new WalrusError(
     'TOPIC_MISMATCH',
-    `partitions were added to topic ${topic}, and this client is too old to follow that; restart it, or upgrade it`,
+    `partitions were added to topic ${topic}, and this client is too old to detect new partitions; restart or upgrade it`,
   )
 
-function isNews({ shares, isAssigned }: Attendance, known: DistantMember): boolean {
+function hasChanged({ shares, isAssigned }: Attendance, known: DistantMember): boolean {
   return !isSameShares(shares, known.shares) || isAssigned !== (known.isAssigned ?? isAssigned)
 }

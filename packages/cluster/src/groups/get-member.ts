@@ -5,47 +5,47 @@ import type { CoordinatorCursors } from './coordinator-cursors.js'
 
 export { GET_GROUP } from '../security/rights.js'
 
-/** An answer ends with the entry that brings it to this many bytes. */
+/** A reply ends with the entry that reaches this size. */
 const ANSWER_BYTES = 1024 * 1024
 
 export interface GetMemberOptions {
   key: CursorKey
   cursors: Pick<CoordinatorCursors, 'commit' | 'receiptOf'>
-  /** Resolves when the member has its partition. */
+  /** Resolves once the member has been assigned its partition. */
   join: () => Promise<Share>
-  /** Up to where there are entries, as of now unless `wanted` are known to be there. */
+  /** Resolves to the end offset. A cached value is used if it is at least `wanted`. */
   endOf: (wanted: number) => Promise<number>
-  /** Records below it are forgotten. */
+  /** The offset below which records have been trimmed. */
   trimmed: () => number
-  /** Committed values, from that offset on at least one. */
+  /** Reads at least one committed value, starting at `from`. */
   read: (from: number) => Promise<Values>
 }
 
 /** A node's newest request. */
-interface Asked extends Pick<TakeRequest, 'generation' | 'request'> {
-  /** Offsets of its entries, once it has any; the same twice: there was none. */
+interface NodeRequest extends Pick<TakeRequest, 'generation' | 'request'> {
+  /** The offsets of the request's entries, once they are chosen. The range is empty if there were none. */
   range?: readonly [first: number, next: number]
-  /** While it is under way. */
+  /** Set while the request is in flight. */
   answer?: Promise<Taken> | undefined
 }
 
 /**
- * The only member of a topic's group of `GET`, which takes entries for the clients of all nodes. It runs
- * beside the group coordinator and ends with it, so its commits either count or fail. It commits before any
- * client sees an entry, so each is delivered at most once, whichever node dies.
- * A commit says for which request it is, so a node that repeats its request gets the same entries, also from the next coordinator's member.
+ * The sole member of a topic's `GET` group, which consumes entries for the clients of all nodes. It runs with the group coordinator and
+ * stops with it, so its commits either take effect or fail. It commits before any client sees an entry, so delivery is at most once,
+ * whichever node dies. Each commit records its request, so a node that retries a request gets the same entries, even from the next
+ * coordinator.
  *
- * Invariant: `#committed` resolves when the cursor is at `#share.offset` in the log. After a commit has failed, all further ones do.
+ * Invariant: `#committed` resolves once the log has the cursor at `#share.offset`. After one commit fails, all later commits fail.
  */
 export class GetMember {
   readonly key: CursorKey
   readonly #options: GetMemberOptions
   readonly #inOrder = inOrder()
-  /** By node. */
-  readonly #asked = new Map<number, Asked>()
+  /** Keyed by node id. */
+  readonly #requests = new Map<number, NodeRequest>()
   #share: Share | undefined
   #committed: Promise<void> = Promise.resolve()
-  /** What was read last: the next entries are most often among these. */
+  /** The result of the last read, which usually contains the next entries. */
   #values: Values = { first: 0, values: [] }
 
   constructor(options: GetMemberOptions) {
@@ -53,45 +53,46 @@ export class GetMember {
     this.#options = options
   }
 
-  /** Requests have their turns as they came. One that fails is not tried again here, because its clients may have gone. */
+  /** Requests are served in arrival order. A failed request is not retried here, because its clients may have disconnected. */
   async take({ node, generation, request, count }: TakeRequest): Promise<Taken> {
     const { cursors, key } = this.#options
-    const known: Asked | undefined = this.#asked.get(node) ?? cursors.receiptOf(key, node)
+    const known: NodeRequest | undefined = this.#requests.get(node) ?? cursors.receiptOf(key, node)
     const lead = known === undefined ? 1 : generation - known.generation || request - known.request
-    if (lead < 0) throw overtaken()
-    const asked = lead === 0 ? known! : { generation, request }
-    this.#asked.set(node, asked)
-    asked.answer ??= this.#answer(node, asked, count).finally(() => {
-      asked.answer = undefined
+    if (lead < 0) throw superseded()
+    const current = lead === 0 ? known! : { generation, request }
+    this.#requests.set(node, current)
+    current.answer ??= this.#answer(node, current, count).finally(() => {
+      current.answer = undefined
     })
-    return asked.answer
+    return current.answer
   }
 
-  async #answer(node: number, asked: Asked, count: number): Promise<Taken> {
+  async #answer(node: number, current: NodeRequest, count: number): Promise<Taken> {
     // The next request need not wait for the commit.
     const [values, committed] = await this.#inOrder(
-      async () => [await this.#turn(node, asked, count), this.#committed] as const,
+      async () => [await this.#turn(node, current, count), this.#committed] as const,
     )
     await committed
-    return asked.range![0] === asked.range![1] ? null : values
+    return current.range![0] === current.range![1] ? null : values
   }
 
-  async #turn(node: number, asked: Asked, count: number): Promise<Uint8Array[]> {
+  async #turn(node: number, current: NodeRequest, count: number): Promise<Uint8Array[]> {
     const { cursors, key, join, endOf } = this.#options
     const requireNewest = (): void => {
-      if (this.#asked.get(node) !== asked) throw overtaken()
+      if (this.#requests.get(node) !== current) throw superseded()
     }
     requireNewest()
     this.#share ??= await join()
     const { offset: first, generation } = this.#share
-    // An operator may have given up some of its entries since.
-    if (asked.range !== undefined) return (await this.#read(asked.range[0], Math.min(asked.range[1], first))).values
+    // An operator may have discarded some of the request's entries in the meantime.
+    if (current.range !== undefined)
+      return (await this.#read(current.range[0], Math.min(current.range[1], first))).values
     const { values, next } = await this.#read(first, await endOf(this.#firstFrom(first) + count), count)
     requireNewest()
-    asked.range = [first, next]
+    current.range = [first, next]
     if (next === first) return values
     this.#share.offset = next
-    const receipt = { node, generation: asked.generation, request: asked.request, first }
+    const receipt = { node, generation: current.generation, request: current.request, first }
     this.#committed = cursors.commit({ ...key, generation, offset: next }, receipt)
     return values
   }
@@ -100,7 +101,7 @@ export class GetMember {
     return Math.max(offset, this.#options.trimmed())
   }
 
-  /** The entries from `from` on, and where they end. Some offsets have none. */
+  /** Returns the entries starting at `from`, and the offset after them. Some offsets have no entry. */
   async #read(from: number, end: number, count = Number.POSITIVE_INFINITY) {
     const values: Uint8Array[] = []
     let next = this.#firstFrom(from)
@@ -110,7 +111,7 @@ export class GetMember {
         try {
           this.#values = await this.#options.read(next)
         } catch (error) {
-          // The entries before damaged ones are still given out.
+          // Deliver the entries that precede the corrupt ones.
           if (values.length > 0 && systemErrorCode(error) === 'SEGMENT_CORRUPT') break
           throw error
         }
@@ -124,5 +125,5 @@ export class GetMember {
   }
 }
 
-const overtaken = (): WalrusError =>
-  new WalrusError('ASK_TIMEOUT', 'the node has made a later request; wait for the answer to that')
+const superseded = (): WalrusError =>
+  new WalrusError('ASK_TIMEOUT', 'the node has made a later request; wait for its reply')

@@ -1,11 +1,11 @@
-// When the group coordinator considers a silent member dead, and whether a heartbeat has a new assignment to report.
+// The group session timeout, and the comparison of assignments.
 
 import type { Share } from '@walrus-log/core'
 
-/** A member that has not asked for so long is taken for dead. A new coordinator waits as long for the members of the one before. */
+/** A member without a heartbeat for this long is considered dead. A new coordinator waits this long for its predecessor's members. */
 export const SILENT_MS = 5000
 
-/** Whether a member that was told `known` has nothing to learn from `shares`. Both are in the order of their partitions. */
+/** Whether `shares` is the assignment that the member already knows. Both lists are sorted by partition. */
 export function isSameShares(shares: readonly Share[], known: readonly Share[] | null): boolean {
   if (known?.length !== shares.length) return false
   return shares.every(({ partition, generation, isRevoked }, index) => {

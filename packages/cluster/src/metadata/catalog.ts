@@ -13,13 +13,13 @@ import {
 import type { IndexEntry } from '@walrus-log/store/internal/tier/types.js'
 import type { Registers } from './registers.js'
 
-// What the registers hold, and under which keys.
+// The keys and value types of the metadata registers.
 
 export interface NodeEntry {
-  /** Where other nodes reach it. */
+  /** The address for other nodes. */
   host: string
   port: number
-  /** Where clients do. */
+  /** The address for clients. */
   clientHost: string
   clientPort: number
   disk: string
@@ -27,31 +27,31 @@ export interface NodeEntry {
   isLeaving: boolean
   isDraining: boolean
   zone?: string
-  /** Its version plans and carries out moves. An earlier one leaves this out, also after a rollback. */
+  /** The node can plan and carry out moves. Earlier versions omit this, including after a rollback. */
   canBalance?: boolean
-  /** Its group coordinator knows the tombstones of deleted groups. An earlier version leaves this out. */
+  /** The node's group coordinator understands the tombstones of deleted groups. Earlier versions omit this. */
   canDeleteGroups?: boolean
-  /** Its group coordinator knows pauses, and cursors that leave any number of dead letters open. */
+  /** The node's group coordinator supports pauses, and cursors with any number of open dead letters. */
   canPauseGroups?: boolean
-  /** Its version follows a topic that gets more partitions. */
+  /** The node supports adding partitions to a topic. */
   canAddPartitions?: boolean
-  /** It runs the scheduler when it leads the topic of scheduled records. An earlier version leaves this out. */
+  /** The node runs the scheduler when it leads the topic of scheduled records. Earlier versions omit this. */
   canSchedule?: boolean
-  /** Its version knows Kafka's producers and cursors, whether or not it has a Kafka port. */
+  /** The node understands Kafka's producers and cursors, whether or not it has a Kafka port. */
   canServeKafka?: boolean
-  /** Its version raises Kafka's leader epochs after a start of the whole cluster. See `cluster-starts.ts`. */
+  /** The node raises Kafka's leader epochs after a full cluster restart. See `cluster-starts.ts`. */
   canRaiseEpochs?: boolean
-  /** Where Kafka's clients reach it. Left out: it has no Kafka port. */
+  /** The address for Kafka's clients; omitted if the node has no Kafka port. */
   kafka?: { host: string; port: number }
-  /** One for each line of its secret. Left out: it has none. */
+  /** One id per line of the node's secret; omitted if it has no secret. */
   keyIds?: readonly string[]
-  /** It was started with a secret, and without `--allow-plain`. */
+  /** The node was started with a secret, and without `--allow-plain`. */
   isTlsOnly?: boolean
-  /** The id of the object store that it was started with. */
+  /** The id of the object store that the node was started with. */
   store?: string
-  /** Since when it has run versions that follow a pruning; 0: always. An earlier version leaves this out. */
+  /** Since when the node has run only versions that support pruning; 0 means always. Earlier versions omit this. */
   canPruneSinceMs?: number
-  /** See `Hello`. An earlier version leaves both out. */
+  /** See `Hello`. Earlier versions omit `start` and `stamp`. */
   start?: string
   stamp?: number
 }
@@ -59,26 +59,26 @@ export interface NodeEntry {
 /** Written with each pruning. */
 export interface PrunedEntry {
   count: number
-  /** More than deleted topics was pruned, so an earlier release cannot read the metadata. */
+  /** Registers other than those of deleted topics were pruned, so an earlier release cannot read the metadata. */
   isFinal: boolean
-  /** Stands for every `deleted/` register that was pruned: the highest count and time among them. */
+  /** Summarizes all pruned `deleted/` registers, with their highest count and latest time. */
   forgotten?: DeletedEntry | undefined
 }
 
-/** The cluster's object store. Written once, when all members have it. */
+/** The cluster's object store. Written once, when all members are configured with it. */
 export interface StoreEntry {
   id: string
-  /** For messages. Nodes may reach the same objects by other URLs. */
+  /** Used only in messages. Nodes may reach the same objects through different URLs. */
   url: string
 }
 
-/** What the object store has of a partition. */
+/** The state of a partition in the object store. */
 export interface StoredEntry {
-  /** The top of its index, whose length grows with the logarithm of the number of objects. */
+  /** The root of the partition's index. Its length is logarithmic in the number of objects. */
   root: readonly IndexEntry[]
-  /** Records below it are in the store, or trimmed. */
+  /** Records below this offset are in the store, or trimmed. */
   next: number
-  /** Replicas drop the records below it. It never falls. */
+  /** Replicas drop the records below this offset. It never decreases. */
   local: number
 }
 
@@ -89,7 +89,7 @@ export interface SecurityEntry {
   isSecure: boolean
 }
 
-/** That entry with its register's version, which tells the newer of two. Version 0: it was never written. */
+/** A `SecurityEntry` with its register's version, which orders updates. Version 0 means that it was never written. */
 export interface SecurityNote extends SecurityEntry {
   version: number
 }
@@ -100,54 +100,54 @@ export interface BalancingEntry {
 
 export interface TopicEntry {
   partitions: number
-  /** How many replicas it should have, given enough nodes. */
+  /** The number of replicas, given enough nodes. */
   copies: number
   createdMs: number
-  /** What a client has said of it; undefined: the text protocol has made the topic. */
+  /** The settings that a client specified; undefined if the text protocol created the topic. */
   settings?: TopicSettings
-  /** Of a topic that a log on one host had: the number of its partitions' first lease, which stands for all of that log's epochs. */
+  /** For a topic adopted from a single-host log: the number of its partitions' first lease, which covers all of that log's epochs. */
   leaseFirst?: number
 }
 
-/** That topics of a name were deleted. Only this lets a node remove a topic's files. */
+/** Records the deletion of topics with one name. A node removes a topic's files only if this entry covers the topic. */
 export interface DeletedEntry {
-  /** How many there were. */
+  /** How many topics with this name were deleted. */
   count: number
-  /** All of them were made by then, and the next one is made later. */
+  /** All deleted topics were created by this time, and the next one gets a later `createdMs`. */
   untilMs: number
 }
 
 export type TopicSettings = Omit<TopicConfig, 'name' | 'partitions' | 'createdMs'>
 
-/** The topic's settings as every log has them. Those of the text protocol hold text. */
+/** Converts the entry to a log's `TopicConfig`. Topics created by the text protocol use the `utf8` codec. */
 export function topicConfigOf(name: string, { partitions, createdMs, settings }: TopicEntry): TopicConfig {
   const request: TopicRequest = settings ?? { codec: 'utf8' }
   return newTopicConfig(name, { ...request, partitions }, { durability: 'disk', createdMs })
 }
 
-/** A lease, but for its number, which its key has. */
+/** A lease without its number, which is part of the register's key. */
 export interface LeaseEntry {
-  /** The node that may write, in this one of its incarnations. */
+  /** The partition leader. The lease is valid only for the incarnation in `generation`. */
   holder: number
   generation: number
-  /** Offset of its first record. All before it is committed. */
+  /** The offset of the lease's first record. All earlier records are committed. */
   first: number
-  /** Nodes that keep the records; the partition leader is among them. */
+  /** The nodes with replicas, including the partition leader. */
   copies: readonly number[]
-  /** Earlier leases were pruned because their records are trimmed. It is no longer known exactly where an earlier lease ends. */
+  /** Earlier leases were pruned because their records are trimmed, so their exact ends are no longer known. */
   isAfterPruned?: boolean
-  /** With `isAfterPruned`: the version of its register before that mark, which tells when the lease was taken. */
+  /** Set with `isAfterPruned`: the register's version before that flag was added, which dates the lease. */
   takenVersion?: number
 }
 
-/** The right to write a stretch of a partition. It ends where the next one begins. */
+/** The right to write a range of a partition's offsets. It ends where the next lease begins. */
 export interface Lease extends LeaseEntry {
-  /** Counts from 1 or the topic's `leaseFirst`. Pruning leaves gaps in a chain. Whatever speaks of a lease has it as `lease`, as `node` is a node's id. */
+  /** Counts from 1 or the topic's `leaseFirst`. Pruning leaves gaps in a chain. Elsewhere, a numeric field named `lease` holds this number. */
   number: number
 }
 
 export const BALANCING_KEY = 'settings/balancing'
-/** Its register has the time of the last rescue that may have lost whole cursors. */
+/** Holds the time of the last rescue that may have lost whole cursors. */
 export const CURSORS_LOST_KEY = 'settings/cursors-lost'
 export const PRUNED_KEY = 'settings/pruned'
 export const SECURITY_KEY = 'settings/security'
@@ -158,30 +158,30 @@ export const topicKey = (topic: string): string => `topic/${topic}`
 /** Written when a topic is created, so that two names that differ only in case cannot be created at the same time. */
 export const nameKey = (topic: string): string => `name/${topic.toLowerCase()}`
 export const deletedKey = (topic: string): string => `deleted/${topic}`
-/** Its register has the offset below which the partition's records are forgotten. Only a rescue lowers it: see `isCopiedForward`. */
+/** Holds the offset below which the partition's records are trimmed. Only a rescue lowers it: see `isCopiedForward`. */
 export const trimmedKey = (partition: string): string => `trimmed/${partition}`
-/** Its register has the partition's `History`. It changes only together with a new lease. */
+/** Holds the partition's `History`, which changes only together with a new lease. */
 export const historyKey = (partition: string): string => `history/${partition}`
 export const topicId = (topic: string, deletions: number): string => (deletions === 0 ? topic : `${topic}~${deletions}`)
 /** `topic` is an id: see `Catalog.idOf`. */
 export const partitionKey = (topic: string, partition: number): string => `${topic}/${partition}`
 export const leaseKey = (partition: string, number: number): string => `lease/${partition}/${number}`
 
-/** What a partition's key names. `deletions`: how many topics had the name before. */
+/** Parses a partition key. `deletions` is the number of earlier topics with the same name. */
 export function partitionOf(key: string): { topic: string; deletions: number; partition: number } {
   const end = key.lastIndexOf('/')
   const [topic, deletions = 0] = key.slice(0, end).split('~')
   return { topic, deletions: Number(deletions), partition: Number(key.slice(end + 1)) }
 }
 
-/** The registers as a node needs them: nodes, topics, and for each partition the chain of its leases. */
+/** A typed view of the registers: nodes, topics, and each partition's chain of leases. */
 export class Catalog {
   readonly nodes = new Map<number, NodeEntry>()
   readonly topics = new Map<string, TopicEntry>()
   /** Topics that an earlier version registered under the name of a node's file. They have no partitions, and can only be deleted. */
   readonly unusable = new Map<string, TopicEntry>()
   readonly deleted = new Map<string, DeletedEntry>()
-  /** By the keys of the partitions that are not deleted. */
+  /** Keyed by partition key. Deleted partitions are omitted. */
   readonly chains = new Map<string, Lease[]>()
   /** Counts the calls of `update`. */
   version = 0
@@ -191,7 +191,6 @@ export class Catalog {
     this.#registers = registers
   }
 
-  /** Whether balancing is switched on. */
   get isBalancing(): boolean {
     return (this.#registers.get(BALANCING_KEY)?.value as BalancingEntry | undefined)?.isEnabled ?? true
   }
@@ -215,27 +214,27 @@ export class Catalog {
     return this.pruned.isFinal
   }
 
-  /** Whether the node was in the cluster, and was taken out. */
+  /** Whether the node was once a member, and has been removed. */
   isRemoved(node: number): boolean {
     return !this.nodes.has(node) && this.#registers.versionOf(nodeKey(node)) > 0
   }
 
   /**
-   * Tells the topic that has the name now from those that were deleted: `trips`, then `trips~1`. Keys have it in the name's place, so that
-   * nothing that was meant for a deleted topic reaches its successor.
+   * Distinguishes the current topic from deleted topics with the same name: `trips`, then `trips~1`. Keys contain this id instead of the
+   * name, so that nothing meant for a deleted topic reaches its successor.
    */
   idOf(topic: string): string {
     return topicId(topic, this.deletionsOf(topic)?.count ?? 0)
   }
 
-  /** Any name that is not in use may be one that was pruned. The cluster's own topics are never deleted, and have fixed keys. */
+  /** An unused name may have had its entry pruned, so it gets the summary entry. Internal topics are never deleted, and have fixed keys. */
   deletionsOf(topic: string): DeletedEntry | undefined {
     const isInUse =
       this.topics.has(topic) || this.unusable.has(topic) || topic === CURSOR_TOPIC || topic === SCHEDULE_TOPIC
     return this.deleted.get(topic) ?? (isInUse ? undefined : this.pruned.forgotten)
   }
 
-  /** By which nodes and clients name a partition of the topic that has the name now. */
+  /** The key by which nodes and clients refer to a partition of the current topic with this name. */
   keyOf(topic: string, partition: number): string {
     return partitionKey(this.idOf(topic), partition)
   }
@@ -250,7 +249,7 @@ export class Catalog {
     return entry && topicConfigOf(topic, entry)
   }
 
-  /** Records below it are forgotten. */
+  /** The offset below which records have been trimmed. */
   trimmed(partition: string): number {
     return (this.#registers.get(trimmedKey(partition))?.value as number | undefined) ?? 0
   }
@@ -260,7 +259,7 @@ export class Catalog {
     return history ?? firstHistory(this.topics.get(partitionOf(partition).topic)?.createdMs ?? 0)
   }
 
-  /** The register that begins an epoch with a lease. `leaderEpoch` is the lease's number if records are given up for it. */
+  /** The register update that starts a new epoch along with a lease. Pass the lease's number as `leaderEpoch` if the lease discards records. */
   epochFor(partition: string, offset: number, nowMs: number, leaderEpoch?: number): [string, History] {
     const history = this.historyOf(partition)
     return [historyKey(partition), withEpoch(history, { id: nextEpochId(history, nowMs), offset, leaderEpoch })]
@@ -274,12 +273,12 @@ export class Catalog {
     return (this.#registers.get(storedKey(partition))?.value as StoredEntry | undefined) ?? NOTHING_STORED
   }
 
-  /** Records below it are trimmed, or are read from the object store. */
+  /** Records below this offset are trimmed, or are read from the object store. */
   localFirst(partition: string): number {
     return Math.max(this.trimmed(partition), this.stored(partition).local)
   }
 
-  /** Takes over what has changed. Returns the partitions that have a newer lease now. */
+  /** Reloads the changed keys. Returns the partitions that have a newer lease. */
   update(keys: Iterable<string>): Set<string> {
     const changed = new Map<string, Set<number>>()
     let hasDeletion = false
@@ -319,7 +318,7 @@ export class Catalog {
     const entryOf = (number: number) =>
       this.#registers.get(leaseKey(partition, number))?.value as LeaseEntry | undefined
     const sorted = [...numbers].sort((one, other) => one - other)
-    // After a pruning or a snapshot.
+    // Existing leases change only after a pruning or a snapshot.
     if (sorted[0] <= newest) {
       for (const lease of chain.splice(0)) {
         const entry = entryOf(lease.number)

@@ -1,25 +1,26 @@
-// The starts of the whole cluster: those that no node has outlived. Pure.
+// Tracks full cluster restarts, in which no node stayed up. Pure.
 //
-// Any of them may follow a cold restore, which the nodes cannot notice, and after which lease numbers are used again. Kafka's clients may
-// have outlived it. So the members of their groups rejoin, and a lease's leader epoch is its number plus the date of the start before it.
+// Any such restart may follow a cold restore, which the nodes cannot detect, and after which lease numbers are reused. Kafka's clients may
+// have kept running throughout. So their group members must rejoin, and a lease's leader epoch is its number plus a value derived from the
+// date of the preceding restart.
 
 import { type Divergence, leaderEpochAfterLoss } from '@walrus-log/core'
 import { type Catalog, type Lease, partitionOf } from './catalog.js'
 import { takenVersionOf } from './pruning.js'
 import type { Registers } from './registers.js'
 
-/** Its register has a list of `ClusterStart`, the oldest first. */
+/** Holds a list of `ClusterStart`, oldest first. */
 export const STARTS_KEY = 'settings/starts'
 const STARTS_MAX = 16
 
-/** The names of the properties are disk format. */
+/** The property names are part of the disk format. */
 interface ClusterStart {
-  /** Leases whose registers have a higher version came after it. */
+  /** Leases whose registers have a higher version were taken after this start. */
   version: number
   dateMs: number
   /** Later leases have higher leader epochs than this. */
   leaderEpoch: number
-  /** The number of the cursor log's last lease before it. */
+  /** The number of the cursor log's last lease before this start. */
   cursorsLease: number | undefined
 }
 
@@ -36,7 +37,7 @@ export class ClusterStarts {
     return (this.#registers.get(STARTS_KEY)?.value as ClusterStart[] | undefined) ?? []
   }
 
-  /** What a node sets together with its own register. `isFirst`: it has met no node that runs as registered. */
+  /** The registers to set when a node registers. `isFirst` means that it has found no other node running in its registered incarnation. */
   registration(node: number, isFirst: boolean, dateMs: number, cursorsLease: number | undefined): [string, unknown][] {
     let starts = this.#without(node)
     if (isFirst && this.#catalog.topics.size > 0) {
@@ -47,12 +48,12 @@ export class ClusterStarts {
     return this.#changeTo(starts)
   }
 
-  /** What must be set before the node is removed. */
+  /** The registers to set before the node is removed. */
   removal(node: number): [string, unknown][] {
     return this.#changeTo(this.#without(node))
   }
 
-  /** While the node ran an earlier release, clients were told plain lease numbers. Raising those afterwards would look like a truncation. */
+  /** While the node ran an earlier release, clients saw plain lease numbers as epochs. Raising them afterwards would look like a truncation. */
   #without(node: number): readonly ClusterStart[] {
     const entry = this.#catalog.nodes.get(node)
     if (entry === undefined || entry.canRaiseEpochs) return this.#all
@@ -68,12 +69,12 @@ export class ClusterStarts {
     const start = this.#before(partition, number)
     if (start === undefined) return number
     for (const { canRaiseEpochs } of this.#catalog.nodes.values()) if (!canRaiseEpochs) return number
-    // The lease numbers of an adopted topic may begin with a date already.
+    // An adopted topic's lease numbers may already include a date.
     const { leaseFirst = 0 } = this.#catalog.topics.get(partitionOf(partition).topic) ?? {}
     return number + Math.max(0, start.leaderEpoch - leaseFirst)
   }
 
-  /** Where the partition ended at the last start. Undefined if it is younger. */
+  /** Where the partition ended at the last start. Undefined if it was created later. */
   lastOf(partition: string): Divergence | undefined {
     const start = this.#all.at(-1)
     if (start === undefined) return undefined
@@ -83,7 +84,7 @@ export class ClusterStarts {
     return lease && { id: start.dateMs, offset: lease.first, leaderEpoch: this.leaderEpochOf(partition, lease.number) }
   }
 
-  /** Where the cursor log, whose leases these are, ended at the last start. */
+  /** Where the cursor log ended at the last start, given its chain of leases. */
   cursorsEnd(chain: readonly Lease[]): number {
     const last = this.#all.at(-1)?.cursorsLease
     const next = last === undefined ? undefined : chain.find(({ number }) => number > last)

@@ -1,6 +1,6 @@
 import { CURSOR_TOPIC, SCHEDULE_TOPIC } from '@walrus-log/core'
 
-/** Where earlier versions kept the cursors of `GET`. */
+/** The topic in which earlier versions stored the cursors of `GET`. */
 export const FORMER_CURSORS_TOPIC = '__shared_cursors'
 
 /** Whether the cluster keeps its own state in the topic, which is therefore closed to clients. */

@@ -13,11 +13,11 @@ const OF_TOKENS = /^(token|used-hash)\//
 /** A pruned register has version 0 again, so a change that expects such a key must not outlast a pruning: see `Metadata.change`. */
 export const isPrunable = (key: string): boolean => OF_PARTITIONS.test(key) || OF_NAMES.test(key) || OF_TOKENS.test(key)
 
-/** The registers of deleted topics' partitions. Their keys are never used again, so a node that keeps them decides alike. */
+/** The registers of deleted topics' partitions. Their keys are never reused, so a node that does not drop them makes the same decisions. */
 export function deletedRegisters(registers: Registers, catalog: Pick<Catalog, 'isDeleted'>): string[] {
   return [...registers.everSet()].filter((key) => {
     if (!OF_PARTITIONS.test(key)) return false
-    // The collector clears this one after it has deleted the objects.
+    // The collector clears this register after it has deleted the objects.
     if (key.startsWith('stored/') && registers.get(key) !== undefined) return false
     return catalog.isDeleted(
       key.slice(key.indexOf('/') + 1, key.startsWith('lease/') ? key.lastIndexOf('/') : undefined),
@@ -25,14 +25,14 @@ export function deletedRegisters(registers: Registers, catalog: Pick<Catalog, 'i
   })
 }
 
-/** The traces that tokens have left up to that version. They only stop delayed calls from restoring a revoked token. */
+/** The cleared token registers up to `versionMax`. They only prevent delayed calls from restoring a revoked token. */
 export function tokenTraces(registers: Registers, versionMax: number): string[] {
   return [...registers.everSet()].filter(
     (key) => OF_TOKENS.test(key) && registers.get(key) === undefined && registers.versionOf(key) <= versionMax,
   )
 }
 
-/** What deleted topics have left of their names up to that version, unless the object store still has records under the name. */
+/** The name registers of topics deleted up to `versionMax`, unless the object store still has records under the name. */
 export function nameTraces(
   registers: Registers,
   catalog: Pick<Catalog, 'topics' | 'unusable'>,
@@ -46,7 +46,7 @@ export function nameTraces(
     const topic = key.startsWith('name/') ? (registers.get(key)?.value as string) : key.slice(key.indexOf('/') + 1)
     return !used.has(topic) && registers.versionOf(deletedKey(topic)) <= versionMax
   })
-  // A `deleted/` register goes first, because its `topic/` guards it.
+  // Sorting drops a `deleted/` register before the `topic/` register that guards it.
   return traces.sort()
 }
 
@@ -58,13 +58,13 @@ export function guardsOf(key: string): string[] {
 
 export interface ChainPruning {
   drop: string[]
-  /** The lease that is to get `isAfterPruned`, at the latest with the first of these drops. */
+  /** The lease that must be marked `isAfterPruned` no later than the first drop. */
   base: Lease | undefined
 }
 
 /**
- * Drops the leases without a record, which changes no result of `leaseEnd`, and those that end below `trimmed`, whose end then stays below
- * it. Keeps the first lease, the newest ones, and each rescue with the lease before it.
+ * Drops empty leases, which changes no result of `leaseEnd`, and leases that end below `trimmed`, for which `leaseEnd` stays below
+ * `trimmed`. Keeps the first lease, the newest ones, and each rescue with the lease before it.
  */
 export function pruneChain(partition: string, chain: readonly Lease[], trimmed: number): ChainPruning {
   const isRescue = (index: number): boolean => {
@@ -88,7 +88,7 @@ export function pruneChain(partition: string, chain: readonly Lease[], trimmed: 
   return { drop, base: isBaseNeeded ? base : undefined }
 }
 
-/** The register of a `ChainPruning.base`, with its mark. */
+/** The register update that marks a `ChainPruning.base`. */
 export const markOf = (registers: Registers, partition: string, { number, ...entry }: Lease): [string, LeaseEntry] => [
   leaseKey(partition, number),
   { ...entry, isAfterPruned: true, takenVersion: takenVersionOf(registers, partition, number) },

@@ -1,23 +1,23 @@
-/** A value under a key, and how often the keys of its store had changed when it was last set. */
+/** A value, and the version of the store when the value was last set. */
 export interface Register {
   value: unknown
   version: number
 }
 
-/** Sets several registers at once, if all that is expected holds. */
+/** An atomic compare-and-set of several registers. */
 export interface Change {
-  /** The version that a register has; see `Registers.versionOf`. */
+  /** The version that each register must have; see `Registers.versionOf`. */
   expected?: readonly [key: string, version: number][]
-  /** Null takes the register away. */
+  /** A null value clears the register, but leaves its version. */
   set: readonly [key: string, value: unknown][]
-  /** Registers that are removed with their versions. An earlier release ignores this: see `pruning.ts`. */
+  /** Registers to remove together with their versions. Earlier releases ignore this: see `pruning.ts`. */
   drop?: readonly string[] | undefined
 }
 
-/** The cluster's metadata: versioned registers, ordered by nothing but their changes. Pure: the same changes give the same registers. */
+/** The cluster's metadata, as versioned registers. Deterministic: the same sequence of changes yields the same registers. */
 export class Registers {
   readonly #registers = new Map<string, Register>()
-  /** Of the last change that took effect. */
+  /** Incremented by each change that takes effect. */
   #version = 0
 
   get(key: string): Register | undefined {
@@ -29,12 +29,12 @@ export class Registers {
     return this.#version
   }
 
-  /** 0: it was never set, or was dropped. One that was taken away has a version still, so that a change which is repeated does not bring it back. */
+  /** Returns 0 if the key was never set, or was dropped. A cleared register keeps a version, so that a repeated change cannot restore it. */
   versionOf(key: string): number {
     return this.#registers.get(key)?.version ?? 0
   }
 
-  /** Keys of the registers that are there. */
+  /** The keys of the registers that have a value. */
   *keys(): Generator<string> {
     for (const [key, { value }] of this.#registers) if (value !== null) yield key
   }
@@ -44,7 +44,7 @@ export class Registers {
     return this.#registers.keys()
   }
 
-  /** Applies a change as a whole, or not at all. Returns whether it took effect. */
+  /** Applies a change atomically. Returns whether it took effect. */
   apply({ expected = [], set, drop = [] }: Change): boolean {
     if (expected.some(([key, version]) => this.versionOf(key) !== version)) return false
     this.#version++
@@ -53,7 +53,7 @@ export class Registers {
     return true
   }
 
-  /** All that there is, for `restore`. */
+  /** The complete state, for `restore`. */
   state(): RegistersState {
     const registers = [...this.#registers].map(([key, { value, version }]): StoredRegister => [key, value, version])
     return { version: this.#version, registers }

@@ -1,5 +1,5 @@
-// How a leader comes to be. A peer that hears of no leader first asks who would vote for it (pre-vote), which changes nothing anywhere: so a node
-// that was cut off disturbs no leader when it comes back. With a majority for it, it begins a new term and asks for real votes.
+// Leader election. A peer that hears from no leader first runs a pre-vote, which changes no state, so a node that was cut off cannot
+// disrupt the leader when it returns. If a majority agrees, the peer starts a new term and requests real votes.
 
 import { becomeLeader } from './leader.js'
 import type { Vote, VoteRequest } from './messages.js'
@@ -29,7 +29,7 @@ export function campaign(state: PeerState, how: { isPreVote: boolean; isTransfer
   for (const voter of votersOf(state)) {
     if (voter !== id) send(state, voter, { type: 'voteRequest', term, isPreVote, isTransfer, lastIndex, lastTerm })
   }
-  // Its real vote counts once it is on the disk.
+  // A candidate's real vote for itself counts only once it is durable.
   if (isPreVote) count(state, id, true)
 }
 
@@ -53,10 +53,10 @@ function count(state: PeerState, from: number, isGranted: boolean): void {
 export function onVoteRequest(state: PeerState, request: VoteRequest): void {
   const { from, isPreVote, lastIndex, lastTerm } = request
   const { log, settings } = state
-  // While a leader is heard of, no candidate may disturb it.
-  const isLed = state.leader !== 0 && state.ticks < settings.electionTicks
+  // Ignore candidates while a leader is active.
+  const hasLeader = state.leader !== 0 && state.ticks < settings.electionTicks
   if (request.term > state.term) {
-    if (isLed && !request.isTransfer) return
+    if (hasLeader && !request.isTransfer) return
     if (!isPreVote) becomeFollower(state, request.term, 0)
   }
   const isFree = state.vote === from || state.vote === 0
@@ -72,12 +72,12 @@ export function onVoteRequest(state: PeerState, request: VoteRequest): void {
 export function onVote(state: PeerState, vote: Vote): void {
   const { role, term } = state
   if (role.kind !== 'candidate' || role.isPreVote !== vote.isPreVote) return
-  // An old answer, to a question about another term.
+  // A stale reply to a pre-vote for another term.
   if (vote.isPreVote && vote.isGranted && vote.term !== term + 1) return
   count(state, vote.from, vote.isGranted)
 }
 
-/** The leader wants this peer in its place. */
+/** The leader is transferring leadership to this peer. */
 export function onTakeOver(state: PeerState): void {
   if (state.role.kind !== 'leader') campaign(state, { isPreVote: false, isTransfer: true })
 }

@@ -1,15 +1,15 @@
-// What a follower does with its leader's entries and snapshots.
+// How a follower handles its leader's entries and snapshots.
 
 import type { Append, SnapshotChunk } from './messages.js'
 import { type PeerState, send } from './state.js'
 
-/** Says what is wrong if the leader contradicts what is committed here. */
+/** Returns a description of the violation if the leader contradicts a committed entry. */
 export function onAppend(state: PeerState, append: Append): string | undefined {
   const { log } = state
   const { from, previousIndex, previousTerm, entries, round } = append
   if (append.matches) state.matches = append.matches
   const termHere = log.termAt(previousIndex)
-  // What is committed here the leader has too, whether this log still holds it or not.
+  // Committed entries always match the leader's, even if they have been compacted away here.
   if (previousIndex > log.committed && termHere !== previousTerm) {
     const hintIndex = log.lastOfTerm(previousIndex, previousTerm)
     const hintTerm = log.termAt(hintIndex)!
@@ -35,7 +35,7 @@ export function onSnapshot(state: PeerState, chunk: SnapshotChunk): void {
   const { log, role } = state
   if (role.kind !== 'follower') return
   const { from, index, indexTerm, members, offset, bytes, totalBytes } = chunk
-  // The entries are here already, and those behind them may be committed by now: none is to go.
+  // The log already contains the snapshot's entries. Keep it, because later entries may be committed by now.
   if (log.termAt(index) === indexTerm) log.committed = Math.max(log.committed, index)
   if (index <= log.committed) return send(state, from, { type: 'appended', index: log.committed, round: 0 })
   const { incoming } = role

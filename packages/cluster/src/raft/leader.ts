@@ -1,5 +1,5 @@
-// What a leader does: it brings every member's log to its own state, and commits what a majority has on disk. Events only note what has
-// changed; `lead`, once before each output, decides what follows from it and what to send.
+// The leader replicates its log to all members, and commits the entries that a majority has synced. Event handlers only record changes.
+// `lead` runs once before each output, advances the commit index and decides what to send.
 
 import type { Appended, Refused, SnapshotTaken } from './messages.js'
 import { Progress } from './progress.js'
@@ -20,11 +20,11 @@ export function becomeLeader(state: PeerState): void {
   }
   state.leader = state.id
   restartTimer(state)
-  // Entries of earlier terms are committed by one of this term (section 5.4.2 of the paper).
+  // Entries of earlier terms are committed only through an entry of this term (section 5.4.2 of the Raft paper).
   log.push({ index: firstIndex, term, data: null, members: null })
 }
 
-/** Begins a heartbeat to everybody. A peer that answers it has followed this leader after this moment. */
+/** Starts a round of heartbeats. A reply to it proves that the peer still followed this leader after this call. */
 export function beginRound(leader: Leader): void {
   if (!leader.isRoundFresh) leader.round++
   leader.isRoundFresh = true
@@ -36,7 +36,7 @@ export function tickLeader(state: PeerState, leader: Leader): void {
   if (state.ticks % settings.heartbeatTicks === 0) beginRound(leader)
   const { successor } = leader
   if (successor && ++successor.ticks >= settings.electionTicks) leader.successor = null
-  // A leader whose disk hangs acknowledges nothing: others may do better.
+  // A leader whose disk hangs cannot acknowledge anything, so it steps down.
   if (gate.ticksWriting >= settings.electionTicks) return becomeFollower(state, state.term, 0)
   if (state.ticks < settings.electionTicks) return
   state.ticks = 0
@@ -51,7 +51,7 @@ export function onAnswer({ role, log }: PeerState, answer: Appended | Refused | 
   progress.isActive = true
   const { transfer } = progress
   if (answer.type === 'snapshotTaken') {
-    // An answer that repeats what is known says nothing of the chunk that is under way.
+    // A duplicate reply says nothing about the chunk in flight.
     if (transfer?.snapshot.index !== answer.index || answer.offset === transfer.offset) return
     transfer.offset = answer.offset
     transfer.isWaiting = false
@@ -63,7 +63,7 @@ export function onAnswer({ role, log }: PeerState, answer: Appended | Refused | 
     return
   }
   progress.accepted(answer.index)
-  // A later message was answered first, so the chunk or its answer is lost.
+  // A later message was answered first, so the chunk or its reply was lost.
   if (transfer && answer.round > transfer.round) transfer.isWaiting = false
 }
 
@@ -101,12 +101,12 @@ function followMembers({ log, id }: PeerState, { followers }: Leader): void {
   for (const follower of followers.keys()) if (!ids.includes(follower)) followers.delete(follower)
 }
 
-/** Sends what the follower has not been sent: entries, the round, how much is committed. */
+/** Sends the follower any new entries, round or commit index. */
 function appendTo(state: PeerState, leader: Leader, to: number, progress: Progress): void {
   const { log, settings } = state
   for (;;) {
     if (!progress.transfer && log.termAt(progress.next - 1) === undefined) progress.beginTransfer(log.snapshot)
-    // While a snapshot travels, heartbeats name the beginning of the log, where all logs agree.
+    // During a snapshot transfer, heartbeats refer to index 0, where all logs match.
     const previousIndex = progress.transfer ? 0 : progress.next - 1
     const previousTerm = progress.transfer ? 0 : log.termAt(previousIndex)!
     const mayTake = !progress.transfer && progress.mayTakeEntries
@@ -126,7 +126,7 @@ function appendTo(state: PeerState, leader: Leader, to: number, progress: Progre
 
 function sendChunk(state: PeerState, leader: Leader, to: number, transfer: NonNullable<Progress['transfer']>): void {
   if (transfer.isWaiting) return
-  // Nothing of it has arrived, so the latest one will do.
+  // The follower has received nothing yet, so switch to the latest snapshot.
   if (transfer.offset === 0) transfer.snapshot = state.log.snapshot
   const { index, term: indexTerm, members, data } = transfer.snapshot
   const { offset } = transfer
@@ -137,7 +137,7 @@ function sendChunk(state: PeerState, leader: Leader, to: number, transfer: NonNu
   transfer.round = leader.round
 }
 
-/** The successor is asked once it has the whole log, so that it is sure to win. */
+/** The successor starts its election only once it has the whole log, so that no voter finds it outdated. */
 function maybeHandOver(state: PeerState, { successor, followers }: Leader): void {
   if (!successor || successor.isAsked || followers.get(successor.id)?.match !== state.log.lastIndex) return
   successor.isAsked = true

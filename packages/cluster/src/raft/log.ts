@@ -2,27 +2,27 @@ import { assert } from '@walrus-log/core'
 import type { Entry, Member, Snapshot } from './messages.js'
 
 /**
- * The log in memory, behind what a snapshot stands for. Some entries before the snapshot stay, for followers that are a little behind.
+ * The in-memory log after the snapshot. Some entries before the snapshot are kept for followers that lag slightly.
  *
  * Invariants: `applied <= committed <= lastIndex`; `persisted <= written <= lastIndex`; `snapshot.index <= committed`; no entry up to
  * `committed` is ever replaced.
  */
 export class RaftLog {
   snapshot: Snapshot
-  /** A majority has it on disk. */
+  /** The last index that a majority has synced. */
   committed: number
-  /** Was handed out to be written. */
+  /** The last index that was output for writing. */
   written: number
-  /** Is on this peer's disk. */
+  /** The last index that this peer has synced. */
   persisted: number
-  /** Was handed out to be applied: at the start nothing, so that the snapshot comes first. */
+  /** The last index that was output for applying. Starts at 0, so that the snapshot is output first. */
   applied = 0
-  /** How often entries were taken back: what was written before that says nothing about what stands there now. */
+  /** Counts truncations. A write that began before a truncation proves nothing about the current entries. */
   cuts = 0
-  /** The entry before the first one that is held. */
+  /** The entry that precedes `#entries[0]`. */
   #base: { index: number; term: number }
   #entries: Entry[] = []
-  /** Each table of members that the log holds, the one in force last. */
+  /** The membership configurations in the log, with the current one last. */
   #memberTables: { index: number; members: readonly Member[] }[]
 
   constructor(snapshot: Snapshot, entries: readonly Entry[]) {
@@ -43,30 +43,30 @@ export class RaftLog {
     return this.termAt(this.lastIndex)!
   }
 
-  /** In force from the moment that they are in the log, committed or not. */
+  /** A configuration takes effect as soon as it is in the log, committed or not. */
   get members(): readonly Member[] {
     return this.#memberTables[this.#memberTables.length - 1].members
   }
 
-  /** Where the members in force came in. */
+  /** The index of the current configuration. */
   get membersIndex(): number {
     return this.#memberTables[this.#memberTables.length - 1].index
   }
 
-  /** Undefined where the log has no such entry, or no longer. */
+  /** Undefined if the entry does not exist, or has been compacted away. */
   termAt(index: number): number | undefined {
     if (index === this.#base.index) return this.#base.term
     return this.#entries[index - this.#base.index - 1]?.term
   }
 
-  /** The last entry up to `index` whose term is at most `term`: a log that has `term` there can agree with this one no later. */
+  /** The last entry up to `index` whose term is at most `term`. A log with `term` at `index` cannot match this log beyond that entry. */
   lastOfTerm(index: number, term: number): number {
     index = Math.min(index, this.lastIndex)
     while (index > this.#base.index && this.termAt(index)! > term) index--
     return index
   }
 
-  /** Entries from `first` to `last`, the first one whatever its size. */
+  /** The entries from `first` to `last`, limited to `bytesMax`. The first entry is included even if it is larger. */
   slice(first: number, last: number, bytesMax = Number.POSITIVE_INFINITY): Entry[] {
     const start = first - this.#base.index - 1
     const end = last - this.#base.index
@@ -80,14 +80,14 @@ export class RaftLog {
 
   push(entry: Entry): void {
     assert(entry.index === this.lastIndex + 1, 'the log has no holes')
-    assert(entry.term >= this.lastTerm, 'terms never fall along the log')
+    assert(entry.term >= this.lastTerm, 'terms never decrease')
     this.#entries.push(entry)
     if (entry.members) this.#memberTables.push({ index: entry.index, members: entry.members })
   }
 
-  /** Takes back the entries from `index` on, because the leader has others. */
+  /** Truncates the log from `index` on, because it conflicts with the leader's. */
   cut(index: number): void {
-    assert(index > this.committed, 'what is committed stays')
+    assert(index > this.committed, 'committed entries are never truncated')
     this.#entries.length = index - this.#base.index - 1
     while (this.membersIndex >= index) this.#memberTables.pop()
     this.cuts++
@@ -95,11 +95,11 @@ export class RaftLog {
     this.persisted = Math.min(this.persisted, index - 1)
   }
 
-  /** From here on `data` stands for the entries up to `index`, all but the latest `kept` of which go. */
+  /** Makes `data` the snapshot at `index`, and drops the entries up to there except for the last `kept`. */
   compact(index: number, data: Uint8Array, kept: number): void {
     assert(
       index > this.snapshot.index && index <= this.applied,
-      'a snapshot is of what was applied, and newer than the last',
+      'a snapshot covers only applied entries, and is newer than the last',
     )
     const inForce = this.#memberTables.findLastIndex((table) => table.index <= index)
     this.snapshot = { index, term: this.termAt(index)!, members: [...this.#memberTables[inForce].members], data }
@@ -110,9 +110,9 @@ export class RaftLog {
     this.#base = { index: base, term }
   }
 
-  /** Takes a leader's snapshot instead of all that is here. */
+  /** Replaces the whole log with a leader's snapshot. */
   install(snapshot: Snapshot): void {
-    assert(snapshot.index > this.committed, 'a snapshot never leads back')
+    assert(snapshot.index > this.committed, 'an installed snapshot is ahead of the commit index')
     this.snapshot = snapshot
     this.#base = { index: snapshot.index, term: snapshot.term }
     this.#entries = []
@@ -123,7 +123,7 @@ export class RaftLog {
     this.persisted = 0
   }
 
-  /** What is committed, on this disk and not applied. */
+  /** Returns what is committed and synced locally, and marks it as applied. */
   takeCommitted(): { restore: Snapshot | null; apply: Entry[] } {
     const { snapshot } = this
     const end = Math.min(this.committed, this.persisted)

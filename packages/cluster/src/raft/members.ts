@@ -1,32 +1,32 @@
-// Who belongs to the cluster changes by one node at a time, so that the majorities before and after a change always have a node in common.
-// The new table counts as soon as it is in the log (section 4 of Ongaro's thesis), and goes if its entry is taken back.
+// Membership changes by one node at a time, so that the majorities before and after a change always overlap. A new configuration takes
+// effect as soon as it is in the log (section 4 of Ongaro's thesis), and is reverted if its entry is truncated.
 
 import type { Member } from './messages.js'
 import type { Leader, PeerState } from './state.js'
 
 export type MembersChange =
-  /** A node joins as a learner. Once it has caught up, the same with `isVoter` gives it a vote. A new `context` can come at any time. */
+  /** A node joins as a learner. Once it has caught up, setting it again with `isVoter` promotes it. `context` may change at any time. */
   | { type: 'set'; member: Member }
   /**
-   * It hears nothing more, not even of this. `data` is applied by the same entry. With `after`, that is the next entry
-   * after this index or none, so a caller that has read the state machine knows that it is unchanged.
+   * The removed node receives no further messages, not even this entry. `data` is applied as part of the same entry. With `after`, the
+   * change is refused unless `after` is the last index, which guarantees that the state machine has not changed since the caller read it.
    */
   | { type: 'remove'; id: number; data?: Uint8Array | undefined; after?: number | undefined }
 
 export type ChangeRefusal =
-  /** Wait until it is applied. */
+  /** Wait until the previous change is applied. */
   | 'changeUnderWay'
   /** Let the node join as a learner first. */
   | 'notCaughtUp'
-  /** Transfer the lead first. */
+  /** Transfer leadership first. */
   | 'isLeader'
   | 'noSuchMember'
-  /** There are entries behind `after`: look again. */
+  /** The log has grown past `after`: read the state again. */
   | 'outdated'
-  /** A voter becomes no learner: remove it, and let it join again. */
+  /** A voter cannot be demoted to a learner: remove it, and let it join again. */
   | 'isVoter'
 
-/** The members after the change, or why it cannot be now. */
+/** Returns the members after the change, or the reason for refusing it. */
 export function changeMembers(state: PeerState, leader: Leader, change: MembersChange): Member[] | ChangeRefusal {
   const { log, id } = state
   const { members, committed } = log
@@ -46,7 +46,7 @@ export function changeMembers(state: PeerState, leader: Leader, change: MembersC
   return [...others, member].sort((left, right) => left.id - right.id)
 }
 
-/** All that is committed has left for the learner, and it answers. */
+/** The learner is responding, and has been sent all committed entries. */
 function hasCaughtUp({ log }: PeerState, { followers }: Leader, id: number): boolean {
   const progress = followers.get(id)
   return progress?.isActive === true && !progress.isProbing && progress.next > log.committed

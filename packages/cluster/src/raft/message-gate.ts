@@ -2,40 +2,39 @@ import { assert } from '@walrus-log/core'
 import type { RaftLog } from './log.js'
 import type { Entry, Message, Snapshot } from './messages.js'
 
-/** What has to be on the disk, in the order of `number`. */
+/** State to persist. Writes must be stored in the order of `number`. */
 export interface Write {
   number: number
   term: number
   /** The id that got this peer's vote in `term`, or 0. */
   vote: number
-  /** If there is one, this write holds all that the peer needs: once it is synced, all earlier ones may go. */
+  /** A write with a snapshot is self-contained: once it is synced, all earlier writes may be deleted. */
   snapshot: Snapshot | null
-  /** They replace what was written before at their indexes and behind. */
+  /** These replace any entries written earlier at the same or higher indexes. */
   entries: Entry[]
 }
 
 /**
- * Holds back each message until everything is on the disk that the peer knew when it made the message. To the other peers it looks as if it
- * wrote and answered in one step. Only a leader's own requests leave at once: its term was on the disk before it was elected, and entries
- * may reach other disks before its own.
+ * Holds back each message until the state that the peer had when creating it is durable. To other peers, the write and the reply appear
+ * atomic. Only a leader's own requests are sent at once: its term was durable before it was elected, and entries may reach other disks
+ * before its own.
  */
 export class MessageGate {
   #ready: Message[] = []
-  /** Made since the last write was handed out. */
+  /** Messages created since the last `takeWrite`. */
   #fresh: Message[] = []
   #held: { write: number; message: Message }[] = []
   #writes: { number: number; term: number; lastIndex: number; cuts: number; ticks: number }[] = []
   #last: { number: number; term: number; vote: number; snapshot: Snapshot }
-  /** On the disk. */
   persistedTerm: number
 
-  /** What is on the disk already. */
+  /** Takes the state that is already durable. */
   constructor({ term, vote, snapshot }: { term: number; vote: number; snapshot: Snapshot }) {
     this.#last = { number: 0, term, vote, snapshot }
     this.persistedTerm = term
   }
 
-  /** How long the disk has been busy with the oldest write. */
+  /** How many ticks the oldest pending write has taken so far. */
   get ticksWriting(): number {
     return this.#writes[0]?.ticks ?? 0
   }
@@ -52,7 +51,7 @@ export class MessageGate {
     this.#fresh.push(message)
   }
 
-  /** What is new since the last write. */
+  /** Returns the changes since the last write, or null if there are none. */
   takeWrite(term: number, vote: number, log: RaftLog): Write | null {
     const last = this.#last
     const snapshot = log.snapshot === last.snapshot ? null : log.snapshot
@@ -75,13 +74,13 @@ export class MessageGate {
     this.#fresh = []
   }
 
-  /** All writes up to `number` are on the disk. */
+  /** Call when all writes up to `number` are durable. */
   persisted(number: number, log: RaftLog): void {
     assert(number <= this.#last.number, 'a write is handed out before it is on the disk')
     while (this.#writes.length > 0 && this.#writes[0].number <= number) {
       const { term, lastIndex, cuts } = this.#writes.shift()!
       this.persistedTerm = term
-      // If entries were taken back since, the write that replaced them is still to come.
+      // If the log has been truncated since, the write of the replacement entries is still pending.
       if (cuts === log.cuts) log.persisted = lastIndex
     }
   }

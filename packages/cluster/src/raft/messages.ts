@@ -1,25 +1,25 @@
-// What Raft peers say to each other, and what their logs hold. All of it is plain data: numbers, strings, booleans, arrays and
-// `Uint8Array`, for any codec. The code that reads a message from a socket checks its shape; the peer checks what it means.
+// The messages between Raft peers, and the contents of their logs. All are plain data (numbers, strings, booleans, arrays and
+// `Uint8Array`), so any codec will do. The receiver of a message validates its shape, and the peer validates its meaning.
 //
-// A leader asks, followers answer:
+// Requests and their replies:
 //
-//   append            ->  appended | refused        replication, heartbeat and the proof that a read needs, in one
-//   snapshot          ->  snapshotTaken             a chunk of it; behind the last one `appended`
-//   takeOver          ->  voteRequest to everybody  transfer of the lead
-//   voteRequest       ->  vote                      by a candidate, first as a question without consequences (pre-vote)
-//   any older request ->  outdated                  the sender learns the current term
+//   append            ->  appended | refused        replication, heartbeat, and confirmation of leadership for reads
+//   snapshot          ->  snapshotTaken             one chunk; the last chunk is answered with `appended`
+//   takeOver          ->  voteRequest to all        leadership transfer
+//   voteRequest       ->  vote                      sent by a candidate, first as a pre-vote
+//   any stale request ->  outdated                  the sender learns the current term
 
 /** A node with a replica of the log. */
 export interface Member {
-  /** A positive integer. It belongs to one disk: a node that lost its disk joins with a new id. */
+  /** A positive integer that is tied to one disk: a node that lost its disk joins with a new id. */
   id: number
-  /** Others are learners: they get the log, and have no vote. */
+  /** False for a learner, which receives the log but does not vote. */
   isVoter: boolean
-  /** What others have to know of the node, such as its address. The peer does not look into it. */
+  /** Information about the node, such as its address. Opaque to Raft. */
   context: string
 }
 
-/** One place in the log. Data of the user, or the members from here on, or neither: the first entry of each leader. */
+/** A log entry holds user data, a new membership configuration, or both. Each leader's first entry holds neither. */
 export interface Entry {
   index: number
   term: number
@@ -27,56 +27,56 @@ export interface Entry {
   members: Member[] | null
 }
 
-/** Stands for all entries up to `index`. */
+/** Replaces all entries up to `index`. */
 export interface Snapshot {
   index: number
-  /** Of the entry at `index`. */
+  /** The term of the entry at `index`. */
   term: number
-  /** As of `index`. */
+  /** The configuration as of `index`. */
   members: Member[]
   /** The user's state machine, after it has applied the entry at `index`. */
   data: Uint8Array
 }
 
-interface Letter {
+interface Envelope {
   from: number
   to: number
-  /** The sender's, save for a pre-vote. */
+  /** The sender's term, except in a pre-vote. */
   term: number
 }
 
-/** Entries behind one that both sides should have; without entries a heartbeat. */
-export interface Append extends Letter {
+/** Carries the entries after `previousIndex`. Without entries it is a heartbeat. */
+export interface Append extends Envelope {
   type: 'append'
   previousIndex: number
   previousTerm: number
   entries: Entry[]
-  /** So much of what both sides have after this message is committed. */
+  /** The leader's commit index, capped at the last entry that this message covers. */
   committed: number
-  /** Comes back with the answer: so the leader knows that it still led when this round began. */
+  /** Echoed in the reply, which confirms that the sender was still leader when this round began. */
   round: number
-  /** For callers that ask a follower how far the others are: `[id, last index on its disk]`. Heartbeats alone have it. */
+  /** Each member's last synced index, so that followers can report it. Sent only with heartbeats. */
   matches: [id: number, index: number][] | null
 }
 
-/** Up to `index` the follower has the leader's log on its disk. */
-export interface Appended extends Letter {
+/** The follower has synced the leader's log up to `index`. */
+export interface Appended extends Envelope {
   type: 'appended'
   index: number
   round: number
 }
 
-/** The follower has no entry, or another one, at `previousIndex`. The logs agree at `hintIndex` or before. */
-export interface Refused extends Letter {
+/** The follower's entry at `previousIndex` is missing or different. The logs match at `hintIndex` or earlier. */
+export interface Refused extends Envelope {
   type: 'refused'
   previousIndex: number
   hintIndex: number
-  /** Of the follower's entry at `hintIndex`. */
+  /** The term of the follower's entry at `hintIndex`. */
   hintTerm: number
   round: number
 }
 
-export interface SnapshotChunk extends Letter {
+export interface SnapshotChunk extends Envelope {
   type: 'snapshot'
   index: number
   indexTerm: number
@@ -86,35 +86,35 @@ export interface SnapshotChunk extends Letter {
   bytes: Uint8Array
 }
 
-/** The follower has the first `offset` bytes of the snapshot, and waits for what follows. */
-export interface SnapshotTaken extends Letter {
+/** The follower has the first `offset` bytes of the snapshot, and awaits the next chunk. */
+export interface SnapshotTaken extends Envelope {
   type: 'snapshotTaken'
   index: number
   offset: number
 }
 
-/** The follower is to become the leader at once. */
-export interface TakeOver extends Letter {
+/** Tells the follower to start an election at once. */
+export interface TakeOver extends Envelope {
   type: 'takeOver'
 }
 
-export interface VoteRequest extends Letter {
+export interface VoteRequest extends Envelope {
   type: 'voteRequest'
-  /** Would you vote for me? Its term is the one that the election would have. */
+  /** A pre-vote only asks whether the peer would vote. Its term is the one that the election would have. */
   isPreVote: boolean
-  /** The leader has asked for this election: it counts although there is a leader. */
+  /** The leader requested this election, so voters take part even though they have a leader. */
   isTransfer: boolean
   lastIndex: number
   lastTerm: number
 }
 
-export interface Vote extends Letter {
+export interface Vote extends Envelope {
   type: 'vote'
   isPreVote: boolean
   isGranted: boolean
 }
 
-export interface Outdated extends Letter {
+export interface Outdated extends Envelope {
   type: 'outdated'
 }
 

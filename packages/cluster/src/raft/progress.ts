@@ -1,30 +1,29 @@
 import type { Snapshot } from './messages.js'
 
-/** Messages with entries that may be under way to one follower. */
+/** Limit on messages with entries in flight to one follower. */
 const IN_FLIGHT_MAX = 16
 
 /**
- * What the leader knows of one follower's log, and what it has sent there.
+ * The leader's view of one follower's log.
  *
- * While `isProbing` it looks for the place where both logs agree, with one message at a time. Then it sends entries ahead of the answers.
- * With a `transfer` it sends a snapshot instead.
+ * While `isProbing`, the leader searches for the last matching entry, one message at a time. It then pipelines entries without waiting for
+ * replies. During a `transfer` it sends a snapshot instead.
  *
- * Invariants: `match < next`; `inFlight` rises, and its numbers lie below `next`.
+ * Invariants: `match < next`; `inFlight` is ascending, and its values are below `next`.
  */
 export class Progress {
-  /** Up to here the follower has this log on its disk. */
+  /** The follower has synced the leader's log up to this index. */
   match = 0
   /** The next entry to send. */
   next: number
   isProbing = true
-  /** A probe is under way. Heartbeats continue, and each of them is a probe too. */
+  /** A probe is in flight. Heartbeats continue, and each also acts as a probe. */
   isWaiting = false
-  /** The last index of each message with entries that was not answered. */
+  /** The last index of each unanswered message with entries. */
   inFlight: number[] = []
   transfer: { snapshot: Snapshot; offset: number; isWaiting: boolean; round: number } | null = null
-  /** Has answered since the leader counted its followers last. */
+  /** The follower has replied since the leader's last quorum check. */
   isActive = true
-  /** The last round that it was sent, and the last one that it has answered. */
   roundSent = 0
   roundAnswered = 0
   committedSent = 0
@@ -37,7 +36,7 @@ export class Progress {
     return this.isProbing ? !this.isWaiting : this.inFlight.length < IN_FLIGHT_MAX
   }
 
-  /** Entries up to `last` have left. */
+  /** Records that the entries up to `last` were sent. */
   sent(last: number): void {
     if (this.isProbing) {
       this.isWaiting = true
@@ -57,7 +56,7 @@ export class Progress {
     this.isWaiting = false
   }
 
-  /** Whether it is news that the logs differ at `previous`, and not an old answer. Then they may agree at `hint`. */
+  /** Handles a rejection at `previous` by probing again from `hint`. Returns false if the rejection is stale. */
   maybeRefused(previous: number, hint: number): boolean {
     if (this.isProbing ? previous !== this.next - 1 : previous <= this.match) return false
     this.next = Math.max(this.match, Math.min(hint, previous - 1)) + 1

@@ -1,16 +1,18 @@
-// One peer of a Raft group, as a pure state machine: it knows no clock, disk, socket or thread. Its user steps it:
+// One peer of a Raft group, as a pure state machine without a clock, disk, socket or thread. The caller drives it:
 //
 //   const stored = restore(writes of earlier incarnations)
 //   const raft = new Raft({ id, stored, random: Math.random, founding })
 //   for each event:
-//     raft.tick() | hurry() | receive(message) | propose(data) | changeMembers(change) | read(id) | transferLead(to) | compact(index, data) | persisted(number)
+//     raft.tick() | hurry() | receive(message) | propose(data) | changeMembers(change) | read(id) | transferLead(to)
+//       | compact(index, data) | persisted(number)
 //     const { write, messages, restore, apply, reads } = raft.take()
 //
-// What the user owes for each output is said at the fields of `Output`. Several events may come before one `take`: their entries and messages
-// travel together.
+// The fields of `Output` describe the caller's obligations. Several events may precede one `take`, which batches their entries and
+// messages.
 //
-// The way through this folder: messages, quorum, log, message-gate, state, election, progress, leader, follower, members, and this file.
+// Suggested reading order: messages, quorum, log, message-gate, state, election, progress, leader, follower, members, and this file.
 
+import { assert } from '@walrus-log/core'
 import { contradictionIn } from './contradiction.js'
 import { countOwnVote, onTakeOver, onVote, onVoteRequest, tickElection } from './election.js'
 import { onAppend, onSnapshot } from './follower.js'
@@ -20,54 +22,51 @@ import { type ChangeRefusal, changeMembers, type MembersChange } from './members
 import { MessageGate, type Write } from './message-gate.js'
 import type { Entry, Member, Message, Snapshot } from './messages.js'
 import { becomeFollower, isVoter, type PeerState, type ReadAnswer, type Settings, send } from './state.js'
-import type { Stored } from './stored.js'
 
 export type { ChangeRefusal, MembersChange } from './members.js'
 export type { Write } from './message-gate.js'
 export type { Entry, Member, Message, Snapshot } from './messages.js'
 export type { ReadAnswer, Settings } from './state.js'
-export { restore, type Stored } from './stored.js'
 
 export interface RaftOptions extends Partial<Settings> {
   id: number
-  /** A number in [0, 1), so that peers do not all stand for election in the same moment. */
+  /** Returns a number in [0, 1), to randomize election timeouts. */
   random: () => number
-  /** What `restore` made of the disk. */
+  /** The result of `restore`. */
   stored: Stored
   /**
-   * Only for those who found a cluster, all with the same value, and only used while the disk is empty: the first members, and the state
-   * machine's first state. Any other node starts without it and waits until a leader has it as a member.
+   * The initial members and state of a new cluster. All founding nodes must pass the same value, which is used only while the disk is
+   * empty. Any other node omits it, and waits until a leader adds it as a member.
    */
   founding?: { members: Member[]; data: Uint8Array }
 }
 
-/** Nothing in it is to be changed: the peer keeps entries and snapshots, and sends them again. */
+/** Treat as read-only: the peer keeps the entries and snapshots, and may resend them. */
 export interface Output {
   /**
-   * Write it to the disk, sync it, and then call `persisted(write.number)`. Writes keep their order; the next one may begin before the last
-   * one is synced. A failed write is never reported: end the peer, and restart it from the disk.
+   * Write and sync this, then call `persisted(write.number)`. Writes must stay in order, but may begin before the previous one is synced.
+   * If a write fails, discard the peer and restart it from the disk.
    */
   write: Write | null
   /**
-   * Send them now, whether or not `write` is on the disk. What must wait for it comes out after `persisted`. Any message may be lost, and come
-   * late or twice; in order is faster.
+   * Send these now, whether or not `write` is durable. Messages that depend on it are output after `persisted`. Messages may be lost,
+   * delayed or duplicated, but in-order delivery is faster.
    */
   messages: Message[]
-  /** Replace the state machine by this, before `apply`. Each incarnation begins with it. */
+  /** Replace the state machine with this snapshot before processing `apply`. Each incarnation starts with one. */
   restore: Snapshot | null
   /**
-   * Committed entries, each one once in an incarnation, in order and without holes behind
-   * `restore`. Apply those with `data`. If the entry at the index
-   * that `propose` gave has another term, that proposal was lost.
+   * The committed entries after `restore`, in order, without gaps, and once per incarnation. Apply those that have `data`. If the entry at
+   * the index that `propose` returned has a different term, that proposal was lost.
    */
   apply: Entry[]
-  /** Answers to `read`. With an index: answer from the state machine once it has applied that entry. */
+  /** Results of `read`. If one has an index, serve the read once the state machine has applied that entry. */
   reads: ReadAnswer[]
 }
 
 export type Refusal = 'notLeader' | 'leadMoves' | ChangeRefusal
 
-/** Accepted is not committed: look out for the entry in `apply`. */
+/** An accepted proposal is not committed yet: wait for its entry in `apply`. */
 export type Proposed = { index: number; term: number; refused?: undefined } | { refused: Refusal }
 
 export interface RaftStatus {
@@ -81,7 +80,7 @@ export interface RaftStatus {
   applied: number
   snapshotIndex: number
   members: readonly Member[]
-  /** How far each member's disk is, as the leader knows or has said last. */
+  /** Each member's last synced index, as last reported by the leader. */
   matches: readonly [id: number, index: number][]
 }
 
@@ -135,12 +134,12 @@ export class Raft {
     }
   }
 
-  /** Whether a write has waited for the disk as long as an election takes: the peer applies nothing new meanwhile. */
+  /** Whether a write has been pending for an election timeout. The peer applies no new entries meanwhile. */
   get isHanging(): boolean {
     return this.#state.gate.ticksWriting >= this.#state.settings.electionTicks
   }
 
-  /** Time passes. A tick of 100 ms suits nodes that answer each other within some 10 ms. */
+  /** Advances the logical clock. A tick of 100 ms suits round trips of a few tens of milliseconds. */
   tick(): void {
     const { role, gate } = this.#state
     gate.tick()
@@ -148,12 +147,12 @@ export class Raft {
     else tickElection(this.#state)
   }
 
-  /** A tick for the election alone, where the leader is known to be gone. */
+  /** Advances only the election timer. Call it when the leader is known to be down. */
   hurry(): void {
     if (this.#state.role.kind !== 'leader') tickElection(this.#state)
   }
 
-  /** Says what is wrong with a message that no peer should send. It is ignored, and belongs into the user's log. */
+  /** If the message violates the protocol, ignores it and returns a description for the caller to log. */
   receive(message: Message): string | undefined {
     const state = this.#state
     const contradiction = contradictionIn(message, state)
@@ -165,7 +164,7 @@ export class Raft {
       return
     }
     const isFromLeader = type === 'append' || type === 'snapshot'
-    // A question about a later term, and the answer yes, begin none.
+    // Neither a pre-vote request nor its grant starts a new term.
     const isElection = type === 'voteRequest' || (type === 'vote' && message.isPreVote && message.isGranted)
     if (isFromLeader || (term > state.term && !isElection)) becomeFollower(state, term, isFromLeader ? from : 0)
     if (type === 'append') return onAppend(state, message)
@@ -177,7 +176,7 @@ export class Raft {
     return
   }
 
-  /** The user bounds how much is proposed and not yet applied. */
+  /** The caller must limit the proposals that are not yet applied. */
   propose(data: Uint8Array): Proposed {
     return this.#append(data, null)
   }
@@ -201,8 +200,8 @@ export class Raft {
   }
 
   /**
-   * Asks up to which entry the state machine must have come to answer a linearizable read that begins now. A follower's user asks the leader's,
-   * and then waits for that entry in its own state machine. `id` comes back in `Output.reads`.
+   * Requests the index that must be applied to serve a linearizable read that begins now. A follower must forward the request to the
+   * leader, and then wait until it has applied that index itself. The result appears in `Output.reads` under `id`.
    */
   read(id: number): void {
     const { role, log, readAnswers } = this.#state
@@ -214,7 +213,7 @@ export class Raft {
     role.reads.push({ id, index: Math.max(log.committed, role.firstIndex), round: role.round })
   }
 
-  /** Takes no proposals until the other voter leads, or has not taken over within `electionTicks`. */
+  /** Refuses proposals until the target has become leader, or `electionTicks` have passed. */
   transferLead(to: number): 'notLeader' | 'noSuchMember' | undefined {
     const { role, log, id } = this.#state
     if (role.kind !== 'leader') return 'notLeader'
@@ -223,22 +222,22 @@ export class Raft {
   }
 
   /**
-   * `data` is the state machine as of `index`, which was applied. It replaces the entries up to there, on disk with the next write. It comes
-   * too late where the leader has sent a newer snapshot, and too early where this incarnation has not come so far: then nothing happens.
+   * Replaces the entries up to `index` with `data`, the state machine as of that index. The next write persists it. Does nothing if the
+   * leader has sent a newer snapshot, or if this incarnation has not applied `index` yet.
    */
   compact(index: number, data: Uint8Array): void {
     const { log, settings } = this.#state
     if (index > log.snapshot.index && index <= log.applied) log.compact(index, data, settings.entriesKept)
   }
 
-  /** All writes up to this number are on the disk. */
+  /** Call when all writes up to this number are durable. */
   persisted(number: number): void {
     const { gate, log } = this.#state
     gate.persisted(number, log)
     countOwnVote(this.#state)
   }
 
-  /** What follows from the events since the last call. */
+  /** Returns the output of the events since the last call. */
   take(): Output {
     const state = this.#state
     const { role, log, gate } = state
@@ -249,4 +248,37 @@ export class Raft {
     state.readAnswers = []
     return { write, messages: gate.takeMessages(), restore, apply, reads }
   }
+}
+
+/** A peer's durable state at startup. */
+export interface Stored {
+  term: number
+  vote: number
+  snapshot: Snapshot
+  /** The entries after the snapshot. */
+  entries: Entry[]
+}
+
+/** Replays the writes of a peer's earlier incarnations, in order. Writes before the last snapshot may be omitted. */
+export function restore(writes: Iterable<Write>): Stored {
+  const stored: Stored = {
+    term: 0,
+    vote: 0,
+    snapshot: { index: 0, term: 0, members: [], data: new Uint8Array() },
+    entries: [],
+  }
+  for (const { term, vote, snapshot, entries } of writes) {
+    stored.term = term
+    stored.vote = vote
+    if (snapshot) {
+      stored.snapshot = snapshot
+      stored.entries = [...entries]
+    } else if (entries.length > 0) {
+      const kept = entries[0].index - stored.snapshot.index - 1
+      assert(kept >= 0 && kept <= stored.entries.length, 'each write continues the previous one')
+      stored.entries.length = kept
+      for (const entry of entries) stored.entries.push(entry)
+    }
+  }
+  return stored
 }

@@ -4,22 +4,22 @@ import type { Message } from './messages.js'
 import type { Progress } from './progress.js'
 
 export interface Settings {
-  /** So long a peer waits for its leader, and up to twice as long, before it stands for election. */
+  /** The election timeout is randomized between this and twice this value. */
   electionTicks: number
   heartbeatTicks: number
-  /** Entries of one message, or a chunk of a snapshot. A larger entry travels alone. */
+  /** Limit on the entries in one message, and the size of a snapshot chunk. A larger entry is sent alone. */
   messageBytes: number
-  /** A larger one is not taken from a leader. */
+  /** A follower rejects a larger snapshot. */
   snapshotBytesMax: number
-  /** Entries before a snapshot that stay in memory, for followers that are a little behind. */
+  /** Entries before a snapshot that stay in memory, for followers that lag slightly. */
   entriesKept: number
-  /** A number in [0, 1), so that peers do not all stand for election in the same moment. */
+  /** Returns a number in [0, 1), to randomize election timeouts. */
   random: () => number
 }
 
 export interface Follower {
   kind: 'follower'
-  /** A snapshot of which the leader has sent the beginning. */
+  /** A partially received snapshot. */
   incoming: { index: number; indexTerm: number; chunks: Uint8Array[]; bytes: number } | null
 }
 
@@ -31,42 +31,42 @@ export interface Candidate {
 
 export interface Leader {
   kind: 'leader'
-  /** Of every other member. */
+  /** Includes learners. */
   followers: Map<number, Progress>
   /** The first entry of this leader's term. */
   firstIndex: number
-  /** Each append carries the latest round, and its answer brings it back. */
+  /** Each append carries the latest round, and its reply echoes it. */
   round: number
-  /** Nothing of the latest round was sent yet. */
+  /** No message of the latest round has been sent yet. */
   isRoundFresh: boolean
   reads: { id: number; index: number; round: number }[]
-  /** Who is to lead next. */
+  /** The target of a leadership transfer. */
   successor: { id: number; ticks: number; isAsked: boolean } | null
 }
 
 export interface ReadAnswer {
   id: number
-  /** Null if the lead was lost: ask the next leader. */
+  /** Null if this peer is not the leader, or is no longer: ask the next leader. */
   index: number | null
 }
 
-/** All that a peer knows: figure 2 of the paper. */
+/** A peer's complete state: figure 2 of the Raft paper. */
 export interface PeerState {
   readonly id: number
   readonly settings: Settings
   readonly log: RaftLog
   readonly gate: MessageGate
   term: number
-  /** Who got the vote in this term, or 0. */
+  /** The candidate that this peer voted for in this term, or 0. */
   vote: number
-  /** Who leads this term, as far as known, or 0. */
+  /** The leader of this term, or 0 if unknown. */
   leader: number
   role: Follower | Candidate | Leader
-  /** Since this peer heard from its leader, gave its vote or stood for election; of a leader, since it counted its followers. */
+  /** Ticks since this peer last heard from its leader, voted or campaigned. On a leader, ticks since the last quorum check. */
   ticks: number
-  /** After this many ticks the peer stands for election. */
+  /** The current, randomized election timeout. */
   ticksMax: number
-  /** How far each member's disk is, as the leader said last. */
+  /** Each member's last synced index, as last reported by the leader. */
   matches: [id: number, index: number][]
   readAnswers: ReadAnswer[]
 }
@@ -98,7 +98,7 @@ export function restartTimer(state: PeerState): void {
 
 type Body<M> = M extends Message ? Omit<M, 'from' | 'to' | 'term'> & { term?: number } : never
 
-/** The message leaves when all that this peer knows now is on its disk. */
+/** Sends the message once the peer's current state is durable. */
 export function send(state: PeerState, to: number, body: Body<Message>): void {
   state.gate.send({ term: state.term, ...body, from: state.id, to } as Message)
 }

@@ -8,20 +8,20 @@ import {
   Region,
 } from '@walrus-log/core'
 
-/** Batches begin at multiples of this, and are as long. */
+/** Every batch's position and length is a multiple of this. */
 const ALIGNMENT = 8
 
-/** The bytes themselves where they are aligned, and else a copy. Undefined where no batches have that length. */
+/** Wraps the bytes, copying them if they are unaligned. Undefined if their length is not a multiple of `ALIGNMENT`. */
 function regionOf(bytes: Uint8Array): Region | undefined {
   if (bytes.length % ALIGNMENT !== 0) return undefined
-  // Few bytes get their copy in Node's pool, whose pieces are aligned.
+  // Small copies come from Node's buffer pool, whose slices are aligned.
   const { buffer, byteOffset } = bytes.byteOffset % ALIGNMENT === 0 ? bytes : Buffer.from(bytes)
   return new Region(buffer, byteOffset, bytes.length)
 }
 
 /**
- * Bytes that came from elsewhere, as a region in which batches can be stamped, which may change `bytes` too.
- * Undefined unless they are whole, consecutive batches whose stamps continue from `offset`.
+ * Validates received bytes, and returns a region for stamping their batches, which may also modify `bytes`. Undefined unless the bytes are
+ * intact batches with consecutive offsets starting at `offset`.
  */
 export function checkBatches(bytes: Uint8Array, offset: number): Region | undefined {
   const region = regionOf(bytes)
@@ -35,8 +35,9 @@ export function checkBatches(bytes: Uint8Array, offset: number): Region | undefi
 }
 
 /**
- * The same for producers' batches (`count` of them, if given), which have no offsets yet. Every record enters a partition here, so their lengths are checked
- * too. `checkBatches` must not check them: a replica has to take whatever an earlier version's leader stored.
+ * Like `checkBatches`, for producers' batches (exactly `count`, if given), which have no offsets yet. Every record enters a partition here,
+ * so record lengths are checked too. `checkBatches` must not check them: a replica has to accept whatever an earlier version's leader
+ * stored.
  */
 export function submittedBatches(bytes: Uint8Array, count?: number): Region | undefined {
   const region = regionOf(bytes)

@@ -1,12 +1,12 @@
 // Some logs shorten themselves: they copy their live state to their end, and then trim their start. A replica that applied such a trim
-// without the copies would lose state that it had, and a rescue may need that.
+// before receiving the copies would lose state that a rescue may need.
 
 import type { TopicConfig } from '@walrus-log/core'
 import { isOwnTopic } from '../metadata/own-topics.js'
 
 /**
- * A journal's copy is its snapshot. With an object store, its replicas also drop what only the store keeps, which cannot be taken back.
- * There the leader delays a trim until all replicas have the snapshot (`TopicAdminApi`).
+ * A journal is copied forward by its snapshot. With an object store, replicas also drop records that have been uploaded, which cannot be
+ * undone. In that case the leader instead delays a trim until all replicas have the snapshot (`TopicAdminApi`).
  */
 export const isCopiedForward = ({ name, owner }: TopicConfig, hasStore: boolean): boolean =>
   isOwnTopic(name) || (owner === 'journal' && !hasStore)
@@ -19,7 +19,7 @@ export class DelayedTrim {
   #safe = 0
   #pending: { before: number; committed: number } | undefined
 
-  /** Both offsets are the leader's. An earlier pair stays until it is reached, so that a follower which always lags still trims. */
+  /** Both offsets are the leader's. A pending pair is kept until it is reached, so that a follower that always lags still trims. */
   announce(before: number, committed: number): void {
     if (before > this.#safe) this.#pending ??= { before, committed }
   }

@@ -1,19 +1,19 @@
-// Decides when a replica starts a failover: once the newest lease has had no live leader for this replica's share of the wait.
+// Decides when a replica starts a failover: once the newest lease has had no live leader for a delay that depends on the replica's rank.
 
 import { type Lease, majorityOf } from './lease.js'
 import type { ReplicaState } from './replica-state.js'
 
-/** A node that has just started needs two heartbeats of the others to tell a dead leader from one that it has not heard yet. */
+/** A node that has just started needs two heartbeat intervals to distinguish a dead leader from one that it has not heard from yet. */
 const STARTING_BEATS = 6
 
 /** The timer only triggers an attempt. The replicas that the failover fences decide whether it gets the next lease. */
 export class FailoverTimer {
   readonly #state: ReplicaState
-  /** When it is this replica's turn; undefined while the lease has a leader. */
+  /** When this replica starts a failover; undefined while the lease has a leader. */
   #dueMs: number | undefined
-  /** Number of a lease that its leader says it gave up. */
+  /** The number of a lease whose leader has announced its resignation. */
   #vacantLease = 0
-  /** When the replica first looked at its leader. */
+  /** When the replica first checked its leader. */
   #beganMs: number | undefined
   #hasSeenLeader = false
 
@@ -21,23 +21,23 @@ export class FailoverTimer {
     this.#state = state
   }
 
-  /** There is a newer lease. */
+  /** Call when there is a newer lease. */
   leased(): void {
     this.#dueMs = undefined
   }
 
-  /** The leader will not write in its lease any more. */
+  /** Call when the leader announces that it has stopped writing under this lease. */
   vacant(lease: number): void {
     this.#vacantLease = lease
   }
 
-  /** To be asked with each beat while the replica follows. `delayMs` lets the other replicas go first. */
+  /** Call on each beat while the replica is a follower. `delayMs` lets the other replicas go first. */
   isDue(lease: Lease, delayMs = 0): boolean {
     const { nowMs } = this.#state
     const isHeld = this.#isHeld(lease)
     this.#hasSeenLeader ||= isHeld
     if (isHeld || this.#mayNotHaveHeard(lease)) this.#dueMs = undefined
-    else this.#dueMs ??= nowMs + delayMs + this.#patience(lease)
+    else this.#dueMs ??= nowMs + delayMs + this.#staggerMs(lease)
     if (this.#dueMs === undefined || nowMs < this.#dueMs) return false
     this.#dueMs = undefined
     return true
@@ -54,7 +54,7 @@ export class FailoverTimer {
     )
   }
 
-  /** Whether silence is the only sign that the leader is gone, and this replica is too new for that to mean anything. */
+  /** Whether silence is the only sign that the leader is down, and this replica started too recently to rely on that. */
   #mayNotHaveHeard({ holder, generation, number }: Lease): boolean {
     const { node, nodes, nowMs, limits } = this.#state
     this.#beganMs ??= nowMs
@@ -62,20 +62,20 @@ export class FailoverTimer {
     return holder !== node && number !== this.#vacantLease && nodes.get(holder)?.generation === generation
   }
 
-  /** Whether the leader can still commit by other replicas: a failover of this one, which does not hear it, would only disturb them. */
+  /** Whether the leader can still commit through other replicas. A failover by this replica would then only disrupt them. */
   #isHeardByOthers({ holder, copies }: Lease): boolean {
     const { node, nodes } = this.#state
     const heard = nodes.get(holder)?.hears
-    const others = copies.filter((copy) => {
-      const view = copy === node || copy === holder ? undefined : nodes.get(copy)
-      // Their answers have to reach it, too.
-      return view?.isAlive === true && view.hears?.includes(holder) === true && heard?.includes(copy) !== false
+    const others = copies.filter((replica) => {
+      const view = replica === node || replica === holder ? undefined : nodes.get(replica)
+      // The connection must work in both directions.
+      return view?.isAlive === true && view.hears?.includes(holder) === true && heard?.includes(replica) !== false
     })
     return others.length + 1 >= majorityOf(copies)
   }
 
-  /** The replicas behind the leader in the lease's order have their turns one after the other, so that most often one recovers alone. */
-  #patience({ copies, holder }: Lease): number {
+  /** The delay grows with the replica's distance from the leader in the lease's list, so that usually only one replica starts a failover. */
+  #staggerMs({ copies, holder }: Lease): number {
     const { node, limits, services } = this.#state
     const rank = (copies.indexOf(node) - copies.indexOf(holder) - 1 + copies.length) % copies.length
     return limits.recoverMs * (rank + services.random())

@@ -1,4 +1,4 @@
-// Failover: a replica closes the lease of a partition leader that is gone, and asks for the next lease.
+// Failover: a replica closes the lease of a failed partition leader, and requests the next lease.
 
 import { assert, type StoredProducer } from '@walrus-log/core'
 import { isMajoritySilent, type Lease, majorityOf } from './lease.js'
@@ -9,45 +9,45 @@ import { Replicator } from './replicator.js'
 import { cutStale } from './truncation.js'
 
 /**
- * How long a failover that could continue alone waits for a replica whose node is alive. Its disk may have failed. Longer than a fenced leader
- * takes to give up its lease, because it answers only then.
+ * How long a failover that could continue alone waits for a replica whose node is alive, but whose disk may have failed. This exceeds the
+ * time that a fenced leader takes to resign, because it replies only afterwards.
  */
 const ALONE_BEATS = 12
 
 /**
- * It fences replicas until the silent ones are no longer a majority. Nothing more can then be committed in the old lease, and every
- * committed record is on a replica that has answered. The longest log wins, because it is unknown how much of it was committed: a
- * replica with more records takes the failover over. Records that a majority lacks are replicated first.
+ * Fences replicas until those that have not replied are no longer a majority. Nothing more can then be committed under the old lease, and
+ * every committed record is on a replica that has replied. The longest log wins, because it is unknown how much of it was committed: a
+ * replica with more records takes over the failover. Records that a majority lacks are replicated first.
  */
 export class Failover {
   readonly epoch: number
   readonly #state: ReplicaState
   readonly #lease: Lease
-  readonly #feeding: Replicator
+  readonly #replicator: Replicator
   readonly #prefix: MissingPrefix
   #beats = 0
-  /** Since the last beat: an answer of the metadata may be lost, and the same is asked again. */
+  /** Reset on each beat, so that a lost proposal is repeated. */
   #hasProposed = false
-  /** Replicas that have begun without a record, and help again in a later lease only. */
+  /** Replicas that restarted empty, and can take part again only under a later lease. */
   readonly #lost = new Set<number>()
 
-  /** `stored`: the object store's producers at `state.trimmed`, for a replica that starts over there. */
+  /** `stored` is the object store's producer state at `state.trimmed`, for a replica that restarts from that offset. */
   constructor(state: ReplicaState, lease: Lease, stored: readonly StoredProducer[]) {
     const { log, chain, node, trimmed } = state
     this.epoch = lease.number + 1
     this.#state = state
     this.#lease = lease
     cutStale(chain, log)
-    // A trim has gone beyond the end of the only replica that is left. No offset is given twice.
+    // A trim has passed the end of the only remaining replica. Skip ahead, so that no offset is reused.
     if (lease.copies.length === 1 && log.next < trimmed) {
-      // The store's entries are the later ones, but it soon forgets producers without a name.
+      // The store's entries are newer, but it forgets unnamed producers early, so merge both.
       const producers = new Map([...log.producers.states(), ...stored].map((producer) => [producer.id, producer]))
       log.beginAt({ offset: trimmed, producers: [...producers.values()], offsetPurged: 0 })
     }
     log.fence(this.epoch)
-    this.#feeding = new Replicator(state, { epoch: this.epoch, lease: lease.number })
-    this.#prefix = new MissingPrefix(state, this.#feeding, () => lease.copies)
-    for (const copy of lease.copies) if (copy !== node) this.#feeding.add(copy)
+    this.#replicator = new Replicator(state, { epoch: this.epoch, lease: lease.number })
+    this.#prefix = new MissingPrefix(state, this.#replicator, () => lease.copies)
+    for (const replica of lease.copies) if (replica !== node) this.#replicator.add(replica)
     this.beat()
   }
 
@@ -58,10 +58,10 @@ export class Failover {
   }
 
   answered(node: number, message: Fed): void {
-    if (this.#feeding.answered(node, message)) this.#maybePropose()
+    if (this.#replicator.answered(node, message)) this.#maybePropose()
   }
 
-  /** A replica takes nothing in the next lease either, because its files were lost; or there is that lease already, and this wish is in vain. */
+  /** The replica refuses this epoch too: either its files were lost, or the next lease already exists and this failover will fail. */
   refused(node: number): void {
     this.#lost.add(node)
     this.#maybePropose()
@@ -71,45 +71,47 @@ export class Failover {
     this.#maybePropose()
   }
 
-  #syncedBy(copy: number): number {
+  #syncedBy(replica: number): number {
     const { log, node } = this.#state
-    return copy === node ? log.synced : this.#feeding.syncedBy(copy)
+    return replica === node ? log.synced : this.#replicator.syncedBy(replica)
   }
 
   turn(): void {
-    this.#feeding.pump(this.#lease.first)
+    this.#replicator.pump(this.#lease.first)
   }
 
   beat(): void {
     this.#beats++
     this.#prefix.look()
     this.#hasProposed = false
-    this.#feeding.beat(this.#lease.first)
+    this.#replicator.beat(this.#lease.first)
     this.#maybePropose()
   }
 
   #maybePropose(): void {
     const { node, nodes, generation, log, services } = this.#state
     const { copies } = this.#lease
-    // Who holds the next lease answers for everything before it, and has it on his disk.
+    // The next leader is responsible for all earlier records, so it must have synced them.
     if (this.#hasProposed || log.synced < log.next) return
-    // A replica that lacks records from before the lease may have lost what it acknowledged, and counts only once it has them again.
-    const answered = copies.filter((copy) => copies.length === 1 || this.#syncedBy(copy) >= this.#lease.first)
-    const isLost = (copy: number): boolean => this.#lost.has(copy) || (nodes.has(node) && !nodes.has(copy))
-    // Nothing was committed that the lease's leader had not on its own disk: it need not wait for those that have lost it.
-    const isHolder = this.#lease.holder === node && answered.includes(node)
-    const lost = isHolder ? copies.filter((copy) => isLost(copy) && !answered.includes(copy)) : []
+    // A replica that lacks records from before the lease may have lost acknowledged records, so it counts only after catching up.
+    const answered = copies.filter((replica) => copies.length === 1 || this.#syncedBy(replica) >= this.#lease.first)
+    const isLost = (replica: number): boolean => this.#lost.has(replica) || (nodes.has(node) && !nodes.has(replica))
+    // Every committed record is on the old leader's own disk, so that node need not wait for replicas that have lost their files.
+    const wasLeader = this.#lease.holder === node && answered.includes(node)
+    const lost = wasLeader ? copies.filter((replica) => isLost(replica) && !answered.includes(replica)) : []
     if (isMajoritySilent(copies, answered.length + lost.length)) return
-    // Who was taken out of the cluster never comes back.
-    const staying = copies.filter((copy) => copy === node || nodes.has(copy))
-    const complete = staying.filter((copy) => this.#syncedBy(copy) >= log.next)
+    // A node that was removed from the cluster never returns.
+    const staying = copies.filter((replica) => replica === node || nodes.has(replica))
+    const complete = staying.filter((replica) => this.#syncedBy(replica) >= log.next)
     const isEnough = complete.length >= majorityOf(staying)
-    // Of two replicas, one can continue alone: the other rejoins when it is back.
-    if (!isEnough && answered.some((copy) => staying.includes(copy) && !complete.includes(copy))) return
-    // Going on alone means acknowledging on one disk, so a replica that can answer gets time to.
-    const isAwaited = (copy: number): boolean => !complete.includes(copy) && !isLost(copy) && nodes.get(copy)!.isAlive
-    if (!isEnough && this.#beats <= ALONE_BEATS && staying.some((copy) => copy !== node && isAwaited(copy))) return
-    assert(copies.length === 1 || log.next >= this.#lease.first, 'a lease begins behind the one before')
+    // With two replicas, one can continue alone. The other rejoins when it returns.
+    if (!isEnough && answered.some((replica) => staying.includes(replica) && !complete.includes(replica))) return
+    // Continuing alone means acknowledging on a single disk, so give a live replica time to reply.
+    const isAwaited = (replica: number): boolean =>
+      !complete.includes(replica) && !isLost(replica) && nodes.get(replica)!.isAlive
+    if (!isEnough && this.#beats <= ALONE_BEATS && staying.some((replica) => replica !== node && isAwaited(replica)))
+      return
+    assert(copies.length === 1 || log.next >= this.#lease.first, 'a lease never begins before its predecessor')
     this.#hasProposed = true
     services.propose({
       number: this.#lease.number + 1,

@@ -7,23 +7,23 @@ import type { ReplicaLog } from './storage/replica-log.js'
 
 type Epochs = Pick<ReplicaLog, 'epochLast' | 'epochFenced'>
 
-/** Whether the replica takes what the node feeds it. `lease` is the newest one, which the node knows as well. */
+/** Whether the replica accepts this message from `node`. `lease` is the newest lease, which the sender also knows. */
 export function takesFrom(node: number, feed: Feed, lease: Lease, log: Epochs): boolean {
-  const isRecovery = feed.epoch === lease.number + 1 && feed.lease === lease.number
-  const isHolder = feed.epoch === lease.number && node === lease.holder
+  const isFailover = feed.epoch === lease.number + 1 && feed.lease === lease.number
+  const isLeader = feed.epoch === lease.number && node === lease.holder
   const isOld = feed.epoch < log.epochFenced || lacksLease(lease, log)
-  return (isRecovery || isHolder) && !isOld
+  return (isFailover || isLeader) && !isOld
 }
 
 /**
- * Whether the replica's files know of a lease that the metadata has not told of yet. A replica that was replaced, because it was damaged, waits
- * for the next lease in the same way.
+ * Whether the replica's files refer to a lease that has not arrived from the metadata yet. A corrupt replica that was replaced waits for
+ * the next lease in the same way.
  */
 export function lacksLease(lease: Lease, { epochLast, epochFenced }: Epochs): boolean {
   return Math.max(epochLast, epochFenced - 1) > lease.number
 }
 
-/** The newest epoch that the replica knows: what a writer that is refused hears. */
+/** The newest epoch that the replica knows, which it reports to a writer that it refuses. */
 export function newestEpoch(lease: Lease, { epochLast, epochFenced }: Epochs): number {
   return Math.max(lease.number, epochLast, epochFenced)
 }

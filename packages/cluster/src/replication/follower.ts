@@ -6,7 +6,7 @@ import type { Fed, Feed } from './messages.js'
 import type { ReplicaState } from './replica-state.js'
 import { agreedEnd, cutStale, hasStale } from './truncation.js'
 
-/** Invariant: from its first answer to a writer on, this replica's log is a prefix of the writer's. */
+/** Invariant: once this replica has replied to a writer, its log is a prefix of the writer's. */
 export class Follower {
   readonly #state: ReplicaState
   #source: { node: number; epoch: number; session: number } | undefined
@@ -15,21 +15,21 @@ export class Follower {
     this.#state = state
   }
 
-  /** Accepts a feed from a node that may write. `ahead`: nothing was done, since a failover has less than this replica. */
+  /** Processes a message from an accepted writer. Returns `ahead`, and does nothing, if the writer is a failover with a shorter log. */
   feed(node: number, feed: Feed): 'ahead' | undefined {
     const { log, chain } = this.#state
-    // A failover whose own disk has failed may begin again with less than it had.
+    // A failover whose own disk has failed may restart with a shorter log.
     if (this.#source?.node !== node || this.#source.epoch !== feed.epoch || feed.next < log.next) {
       if (hasStale(chain, log) && !log.loan.reclaim()) return undefined
       if (this.#begin(node, feed) === 'ahead') return 'ahead'
     }
     this.#source!.session = feed.session
-    const beginning = this.#beginningBy(feed)
+    const beginning = this.#restartPoint(feed)
     if (beginning !== undefined) {
       if (!log.loan.reclaim()) return undefined
       log.beginAt(beginning)
     }
-    const isGap = feed.from > log.next || (feed.from === log.next && !this.#take(feed))
+    const isGap = feed.from > log.next || (feed.from === log.next && !this.#append(feed))
     this.#state.commit(feed.committed)
     if (isGap || feed.batches === undefined) this.#answer(isGap)
     return undefined
@@ -37,8 +37,8 @@ export class Follower {
 
   #begin(node: number, { epoch, lease, session, next }: Feed): 'ahead' | undefined {
     const { log, chain } = this.#state
-    const isRecovery = epoch > lease
-    if (isRecovery) {
+    const isFailover = epoch > lease
+    if (isFailover) {
       if (agreedEnd(chain, log) > next) return 'ahead'
       log.fence(epoch)
     }
@@ -47,20 +47,24 @@ export class Follower {
     return undefined
   }
 
-  /** Where this replica has to start over. All that it gives up for that is committed, and a majority has come further. */
-  #beginningBy({ first, producers, purged = 0 }: Feed): Beginning | undefined {
+  /** Where this replica must restart its log, if at all. The records that it discards are committed, and a majority is further ahead. */
+  #restartPoint({ first, producers, purged = 0 }: Feed): Beginning | undefined {
     const { log } = this.#state
-    // What the writer has trimmed can no longer be replicated from it.
+    // Records that the writer has trimmed can no longer be replicated from it.
     if (first > log.next && producers !== undefined)
-      return { offset: first, producers: decodeProducers(producers, 'a feed').producers, offsetPurged: purged }
-    // Tombstones that it has not got may be gone, and it would keep the older records of their keys for ever.
+      return {
+        offset: first,
+        producers: decodeProducers(producers, 'a replication message').producers,
+        offsetPurged: purged,
+      }
+    // Tombstones that this replica never received may have been purged, and it would keep the older records with their keys forever.
     if (purged !== log.purged && log.next < Math.max(purged, log.purged))
       return { offset: 0, producers: [], offsetPurged: purged }
     return undefined
   }
 
-  /** Appends the batches that follow on what is there. Returns false where they are damaged. */
-  #take({ batches, from }: Feed): boolean {
+  /** Appends batches that start at the end of the log. Returns false if they are corrupt. */
+  #append({ batches, from }: Feed): boolean {
     if (batches === undefined) return true
     const region = checkBatches(batches, from)
     if (region === undefined) return false

@@ -1,9 +1,9 @@
 import { batchBaseOffset, batchEpoch, isBatchOfNamed, isBatchThinned, type Region } from '@walrus-log/core'
 import type { Chain } from './lease.js'
 
-// Earlier versions could open a stopped node's folder as a log on one host, and append to it: `walrus trim` did so to `__cursors`. Such
-// batches have the next epoch, so they can pass for those of a later lease. They are recognized by their producer: a leader takes only
-// batches whose producer has an id in the range of names.
+// Earlier versions could open a stopped node's folder as a single-host log and append to it, as `walrus trim` did to `__cursors`. Such
+// batches have the next epoch, so they can be mistaken for those of a later lease. They are recognized by their producer id: a leader
+// accepts only ids in the range of named producers.
 
 /** The batches at the end of a replica that no leader wrote, and that the node never synced itself. */
 export interface ForeignTail {
@@ -11,7 +11,7 @@ export interface ForeignTail {
   epoch: number
 }
 
-/** To be called for each batch in order, with the result for the batch before. `mark` is the `SyncedOffset`, or 0 if that is unknown. */
+/** Call for each batch in order, passing the result for the previous batch. `mark` is the `SyncedOffset`, or 0 if that is unknown. */
 export function foreignTailWith(
   before: ForeignTail | undefined,
   region: Region,
@@ -23,9 +23,9 @@ export function foreignTailWith(
   return offset < mark ? undefined : (before ?? { offset, epoch: batchEpoch(region, at) })
 }
 
-/** Whether the tail is no part of the partition. It is one if it was adopted, if this node has led since, or if there is no other replica. */
+/** Whether the tail must be truncated. It is kept if it was adopted, if this node has led since, or if there is no other replica. */
 export function isToBeCut({ offset, epoch }: ForeignTail, chain: Chain, node: number): boolean {
   const { copies } = chain.at(-1)!
-  if (epoch <= chain[0].number || copies.every((copy) => copy === node)) return false
+  if (epoch <= chain[0].number || copies.every((replica) => replica === node)) return false
   return !chain.some(({ holder, first }) => holder === node && first > offset)
 }

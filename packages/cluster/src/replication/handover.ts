@@ -9,35 +9,35 @@ import type { Replicator } from './replicator.js'
 
 type NextLease = Pick<Lease, 'holder' | 'generation' | 'copies'>
 
-/** See `ReplicaState.pinnedUntilMs`. Kafka's clients keep their metadata for as long by default. */
+/** See `ReplicaState.pinnedUntilMs`. Matches the default metadata lifetime of Kafka's clients. */
 export const PIN_MS = 300_000
 
-/** The replica set changes only with a lease. A new node catches up first, and joins when it has everything. */
+/** The replica set changes only with a new lease. A new node joins it only after catching up completely. */
 export class Handover {
   readonly #state: ReplicaState
   readonly #lease: Lease
-  readonly #feeding: Replicator
-  /** Nodes that are fed and are no replicas yet. */
+  readonly #replicator: Replicator
+  /** Nodes that are catching up in order to join the replica set. */
   #joining: readonly number[] = []
-  /** All that are fed and are no replicas: those that join, and those that are asked for a missing prefix. */
+  /** All replication targets outside the replica set: those that are joining, and those that are asked for a missing prefix. */
   #guests: readonly number[] = []
-  /** If the lease has one replica: those of the last lease that had more. */
+  /** If the lease has only one replica, the replicas of the last lease that had more. */
   readonly #former: readonly number[]
   readonly prefix: MissingPrefix
-  /** Replicas that have begun without a record, and help again in a later lease only. */
+  /** Replicas that restarted empty, and can take part again only under a later lease. */
   readonly lost = new Set<number>()
   #reassignment: Reassignment | undefined
 
-  constructor(state: ReplicaState, lease: Lease, feeding: Replicator) {
+  constructor(state: ReplicaState, lease: Lease, replicator: Replicator) {
     this.#state = state
     this.#lease = lease
-    this.#feeding = feeding
+    this.#replicator = replicator
     this.#former =
       lease.copies.length > 1 ? [] : (state.chain.findLast(({ copies }) => copies.length > 1)?.copies ?? [])
-    this.prefix = new MissingPrefix(state, feeding, () => pastReplicas(state))
+    this.prefix = new MissingPrefix(state, replicator, () => pastReplicas(state))
   }
 
-  /** Looks who is missing, and has others made ready. */
+  /** Updates which nodes outside the replica set are replicated to. */
   look(): void {
     const joining = this.#replacements()
     this.prefix.look()
@@ -46,13 +46,13 @@ export class Handover {
       this.#reassignment = undefined
     const others = [...this.prefix.sources, ...(this.#reassignment?.move.copies ?? [])]
     const guests = [...joining, ...others.filter((id) => !this.#lease.copies.includes(id))]
-    for (const id of this.#guests) if (!guests.includes(id)) this.#feeding.remove(id)
-    for (const id of guests) this.#feeding.add(id)
+    for (const id of this.#guests) if (!guests.includes(id)) this.#replicator.remove(id)
+    for (const id of guests) this.#replicator.add(id)
     this.#joining = joining
     this.#guests = guests
   }
 
-  /** Whether this node leads in the next lease too. A drain or a shutdown goes ahead all the same. */
+  /** Whether this node should also lead under the next lease. A drain or a shutdown overrides the pin. */
   get isPinned(): boolean {
     const { nodes, node, nowMs, pinnedUntilMs } = this.#state
     return nowMs < pinnedUntilMs && nodes.has(node) && isFit(nodes.get(node)!)
@@ -62,18 +62,18 @@ export class Handover {
     return this.#guests
   }
 
-  /** Nodes for the replicas that the partition lacks, in other zones if possible. These wait for no plan. */
+  /** Chooses nodes for missing replicas, in other zones if possible, without waiting for the balancer. */
   #replacements(): number[] {
     const { nodes, limits, node, chain } = this.#state
     const { copies } = this.#lease
     const staying = this.#staying()
     // The balancer drains a node a few replicas at a time.
-    const counted = nodes.get(node)?.isBalanced ? copies.filter((copy) => nodes.has(copy)) : staying
+    const counted = nodes.get(node)?.isBalanced ? copies.filter((replica) => nodes.has(replica)) : staying
     if (counted.length >= limits.copiesWanted) return []
     const fit = [...nodes].filter(([id, view]) => isFit(view) && id !== node && !copies.includes(id)).map(([id]) => id)
-    // Partitions begin at different nodes, and each leader of one partition at the same.
+    // The starting node varies between partitions, but is the same for every leader of one partition.
     const begin =
-      chain[0].copies.reduce((sum, copy, index) => sum + (copy - 1) * (index + 1), 0) % Math.max(fit.length, 1)
+      chain[0].copies.reduce((sum, replica, index) => sum + (replica - 1) * (index + 1), 0) % Math.max(fit.length, 1)
     const free = [...fit.slice(begin), ...fit.slice(0, begin)]
     const chosen: number[] = []
     // A former replica has most of the records already.
@@ -84,7 +84,7 @@ export class Handover {
     return fit.filter((id) => chosen.includes(id))
   }
 
-  /** The balancer asks for a move, or repeats it. Returns whether it is new. */
+  /** Handles a new or repeated move from the balancer. Returns true if a new move was accepted. */
   request(move: Move): boolean {
     const known = this.#reassignment
     const isNew =
@@ -99,28 +99,28 @@ export class Handover {
   /** A move keeps the number of replicas. New replicas are filled from this one, so it must have the partition's beginning. */
   #isAllowed({ copies, holder }: Move): boolean {
     const { nodes, node } = this.#state
-    const isWhole = copies.length === this.#lease.copies.length && new Set(copies).size === copies.length
-    const isKnown = copies.includes(holder) && copies.every((copy) => nodes.has(copy))
-    return isWhole && isKnown && nodes.get(node)?.isBalanced === true && !this.prefix.isSought
+    const hasSameCount = copies.length === this.#lease.copies.length && new Set(copies).size === copies.length
+    const isKnown = copies.includes(holder) && copies.every((replica) => nodes.has(replica))
+    return hasSameCount && isKnown && nodes.get(node)?.isBalanced === true && !this.prefix.isSought
   }
 
-  /** The lease that the move leads to, and the nodes that must have everything for it. Undefined: it cannot be made now, or changes nothing. */
+  /** The lease that the move leads to, and the nodes that must catch up first. Undefined if the move is impossible now, or changes nothing. */
   #moved(): { next: NextLease; needed: number[] } | undefined {
     if (this.#reassignment === undefined) return undefined
     const { nodes, node } = this.#state
     const { copies, holder: wanted, isForZones } = this.#reassignment.move
     const isAble = (id: number): boolean => nodes.has(id) && isFit(nodes.get(id)!)
-    const added = copies.filter((copy) => !this.#lease.copies.includes(copy))
+    const added = copies.filter((replica) => !this.#lease.copies.includes(replica))
     const stays = this.isPinned && (copies.includes(node) || !isForZones)
     const candidates = stays ? [node] : [wanted, node, ...added]
     const holder = candidates.find((id) => copies.includes(id) && isAble(id) && this.#hasPrefix(id))
     if (holder === undefined || !added.every(isAble) || (holder === node && added.length === 0)) return undefined
-    if (copies.filter((copy) => nodes.get(copy)?.isAlive).length < majorityOf(copies)) return undefined
+    if (copies.filter((replica) => nodes.get(replica)?.isAlive).length < majorityOf(copies)) return undefined
     const generation = holder === node ? this.#state.generation : nodes.get(holder)!.generation
     return { next: { holder, generation, copies }, needed: [holder, ...added] }
   }
 
-  /** To be called with each turn while the lease is open. Returns whether it should end now, for a move. */
+  /** Call on each turn while the lease is open. Returns true if the lease should end now for a move. */
   turn(): boolean {
     if (this.#reassignment === undefined) return false
     const moved = this.#moved()
@@ -128,41 +128,41 @@ export class Handover {
     return this.#reassignment.isReady
   }
 
-  /** Up to where the log is on each of the `needed` nodes, and on a majority of `copies`. */
+  /** The offset that all `needed` nodes, and a majority of `copies`, have synced. */
   #syncedFor(copies: readonly number[], needed: readonly number[]): number {
-    const ends = copies.map((copy) => this.#syncedBy(copy)).sort((one, other) => other - one)
+    const ends = copies.map((replica) => this.#syncedBy(replica)).sort((one, other) => other - one)
     return Math.min(ends[majorityOf(copies) - 1], ...needed.map((id) => this.#syncedBy(id)))
   }
 
-  /** Replicas whose nodes are there to stay. One that is silent may come back. */
+  /** Replicas whose nodes are neither draining nor removed. Unresponsive nodes are included, because they may return. */
   #staying(): number[] {
     const { nodes } = this.#state
-    return this.#lease.copies.filter((copy) => nodes.get(copy)?.isDraining === false)
+    return this.#lease.copies.filter((replica) => nodes.get(replica)?.isDraining === false)
   }
 
-  #syncedBy(copy: number): number {
+  #syncedBy(replica: number): number {
     const { log, node } = this.#state
-    return copy === node ? log.synced : this.#feeding.syncedBy(copy)
+    return replica === node ? log.synced : this.#replicator.syncedBy(replica)
   }
 
-  #isComplete(copy: number): boolean {
-    return this.#syncedBy(copy) >= this.#state.log.next
+  #isComplete(replica: number): boolean {
+    return this.#syncedBy(replica) >= this.#state.log.next
   }
 
-  /** Whether it lacks some of this lease's records at most. */
-  #isNear(copy: number): boolean {
-    return this.#feeding.syncedBy(copy) >= this.#lease.first
+  /** Whether the replica has all records from before this lease. */
+  #isNear(replica: number): boolean {
+    return this.#replicator.syncedBy(replica) >= this.#lease.first
   }
 
-  /** Whether a replica's node was taken out of the cluster: it never comes back, and should not be counted any more. */
+  /** Whether a replica's node was removed from the cluster, and should no longer count toward the majority. */
   get isCopyRemoved(): boolean {
     const { nodes, node } = this.#state
-    return nodes.has(node) && this.#lease.copies.some((copy) => !nodes.has(copy))
+    return nodes.has(node) && this.#lease.copies.some((replica) => !nodes.has(replica))
   }
 
   /**
-   * Whether the lease should end now, and not at the next check: a replica is removed, a second one is ready after the partition went on
-   * with one, or another replica has records that readers cannot get from this one.
+   * Whether the lease should end now instead of at the next check: a replica's node was removed, a second replica is ready after the
+   * partition ran with only one, or another replica has records that readers cannot get from this one.
    */
   get isUrgent(): boolean {
     if (this.isCopyRemoved) return true
@@ -170,19 +170,19 @@ export class Handover {
     return this.#successors.length > 0
   }
 
-  /** Replicas that have records which this one lacks, and can lead soon. One that is drained has to pass its records on. */
+  /** Replicas that have records that this one lacks, and can lead soon. Draining nodes are included, because they must pass their records on. */
   get #successors(): number[] {
     const { nodes } = this.#state
     return this.prefix.fuller.filter((id) => this.#isNear(id) && nodes.get(id)!.isAlive && !nodes.get(id)!.isLeaving)
   }
 
   /** Whether a replica begins no later than this one. */
-  #hasPrefix(copy: number): boolean {
+  #hasPrefix(replica: number): boolean {
     const { log, trimmed } = this.#state
-    return (this.#feeding.firstOf(copy) ?? 0) <= Math.max(log.first, trimmed)
+    return (this.#replicator.firstOf(replica) ?? 0) <= Math.max(log.first, trimmed)
   }
 
-  /** Whether a new lease would make things better: with other replicas, or with a leader that stays. */
+  /** Whether a new lease is needed, to change the replica set or to replace a leader that is leaving. */
   get isWanted(): boolean {
     const { nodes, node, limits } = this.#state
     const staying = this.#staying()
@@ -197,8 +197,8 @@ export class Handover {
   }
 
   /**
-   * The next replica in turn that has everything; undefined: a majority of the new replicas has not, for now. `isPatient`: a node that
-   * has nearly all is waited for.
+   * Chooses the next lease, led by the next fully caught-up replica in rotation. Undefined while a majority of the new replica set lags.
+   * With `isPatient`, it also waits for nodes that have nearly caught up.
    */
   choose(isPatient = false): NextLease | undefined {
     const { nodes, node, generation, limits, log } = this.#state
@@ -207,42 +207,44 @@ export class Handover {
     if (moved !== undefined && isPatient && this.#reassignment!.isReady) return undefined
     const joined = this.#joining.filter((id) => this.#isComplete(id))
     if (isPatient && this.#joining.some((id) => this.#isNear(id) && !joined.includes(id))) return undefined
-    const known = this.#lease.copies.filter((copy) => nodes.has(copy))
+    const known = this.#lease.copies.filter((replica) => nodes.has(replica))
     const successors = this.#successors
     const successor = successors.find((id) => this.#isComplete(id))
     if (successor !== undefined) {
       // If that makes one replica too many, the successor drops one.
       const all = [...new Set([...known, successor])]
-      if (all.filter((copy) => this.#isComplete(copy)).length >= majorityOf(all))
+      if (all.filter((replica) => this.#isComplete(replica)).length >= majorityOf(all))
         return { holder: successor, generation: nodes.get(successor)!.generation, copies: all }
     }
     if (isPatient && successors.length > 0) return undefined
-    // A node that is drained keeps its replicas until others have them.
-    const draining = known.filter((copy) => nodes.get(copy)!.isDraining)
-    const staying = known.filter((copy) => !draining.includes(copy))
-    // Where fewer replicas are wanted than before, those go that lack something.
+    // A draining node keeps its replicas until others have replaced them.
+    const draining = known.filter((replica) => nodes.get(replica)!.isDraining)
+    const staying = known.filter((replica) => !draining.includes(replica))
+    // If the replica count was lowered, drop incomplete replicas first.
     const surplus = Math.max(staying.length - limits.copiesWanted, 0)
-    const rank = (copy: number): number =>
-      copy === node ? 4 : 2 * Number(this.#isComplete(copy)) + Number(this.#hasPrefix(copy))
-    const crowding = (copy: number): number => zoneMates(nodes, copy, staying)
+    const rank = (replica: number): number =>
+      replica === node ? 4 : 2 * Number(this.#isComplete(replica)) + Number(this.#hasPrefix(replica))
+    const crowding = (replica: number): number => zoneMates(nodes, replica, staying)
     const dropped = staying
       .toSorted((one, other) => rank(one) - rank(other) || crowding(other) - crowding(one))
       .slice(0, surplus)
-    const kept = staying.filter((copy) => !dropped.includes(copy))
+    const kept = staying.filter((replica) => !dropped.includes(replica))
     const copies = [...kept, ...joined, ...draining].slice(0, limits.copiesWanted)
-    const complete = copies.filter((copy) => this.#isComplete(copy))
+    const complete = copies.filter((replica) => this.#isComplete(replica))
     if (complete.length < majorityOf(copies)) {
-      // This node has all that was ever committed, and need not wait for those that have lost it.
-      const isInVain = copies.filter((copy) => !this.lost.has(copy)).length < majorityOf(copies)
-      return isInVain && complete.includes(node) ? { holder: node, generation, copies: complete } : undefined
+      // This node has every committed record, so it need not wait for replicas that have lost their files.
+      const isMajorityLost = copies.filter((replica) => !this.lost.has(replica)).length < majorityOf(copies)
+      return isMajorityLost && complete.includes(node) ? { holder: node, generation, copies: complete } : undefined
     }
     if (this.isPinned && complete.includes(node)) return { holder: node, generation, copies }
     const begin = copies.indexOf(node) + 1
     const inTurn = [...copies.slice(begin), ...copies.slice(0, begin)]
-    const able = inTurn.filter((copy) => copy !== node && complete.includes(copy) && isFit(nodes.get(copy)!))
-    // One that lacks the beginning leads only if this node cannot continue.
+    const able = inTurn.filter(
+      (replica) => replica !== node && complete.includes(replica) && isFit(nodes.get(replica)!),
+    )
+    // A replica that lacks the partition's beginning leads only if this node cannot continue.
     const isLast = nodes.get(node)?.isLeaving === true || !copies.includes(node)
-    const next = able.find((copy) => this.#hasPrefix(copy)) ?? (isLast ? able[0] : undefined)
+    const next = able.find((replica) => this.#hasPrefix(replica)) ?? (isLast ? able[0] : undefined)
     if (next !== undefined) return { holder: next, generation: nodes.get(next)!.generation, copies }
     return complete.includes(node) ? { holder: node, generation, copies } : undefined
   }

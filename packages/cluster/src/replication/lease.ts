@@ -6,8 +6,8 @@ export type { Lease } from '../metadata/catalog.js'
 export type Chain = readonly Lease[]
 
 /**
- * The offset at which a lease ends; infinite for the newest. That is where any later lease begins, because a rescue's lease may begin
- * before older ones. The first lease of an adopted log stands for all epochs up to its own.
+ * The offset at which a lease ends; infinite for the newest. This is the lowest start of any later lease, because a rescue's lease may
+ * begin before older ones. The first lease of an adopted log covers all epochs up to its own.
  */
 export function leaseEnd(chain: Chain, number: number): number {
   let end = Number.POSITIVE_INFINITY
@@ -16,29 +16,28 @@ export function leaseEnd(chain: Chain, number: number): number {
   return end
 }
 
-/** Whether `leaseEnd` may be too high for that lease. All its records are trimmed then. */
+/** Whether pruning may have made `leaseEnd` too high for this lease. If so, all its records are trimmed. */
 export function isEndForgotten(chain: Chain, number: number): boolean {
   for (let index = chain.length - 1; index > 0 && chain[index].number > number; index--)
     if (chain[index].isAfterPruned) return true
   return false
 }
 
-/** How many records each lease has, but for the newest one. */
+/** The number of records in each lease except the newest. */
 export function recordCounts(chain: Chain): number[] {
   let end = chain.at(-1)!.first
   const counts = chain.slice(0, -1).map(({ first }) => first)
-  for (let place = counts.length - 1; place >= 0; place--) {
-    const first = counts[place]
-    counts[place] = Math.max(end - first, 0)
-    // Where an operator has given records up, a lease begins before one that is older.
+  for (let index = counts.length - 1; index >= 0; index--) {
+    const first = counts[index]
+    counts[index] = Math.max(end - first, 0)
+    // After an operator has discarded records, a lease can begin before an older one.
     end = Math.min(end, first)
   }
   return counts
 }
 
-/** More than half of the replicas. */
 export const majorityOf = (copies: readonly number[]): number => Math.floor(copies.length / 2) + 1
 
-/** Whether as many replicas are silent that these alone could have committed something. */
+/** Whether the replicas that have not replied could have committed records on their own. */
 export const isMajoritySilent = (copies: readonly number[], answered: number): boolean =>
   copies.length - answered >= majorityOf(copies)

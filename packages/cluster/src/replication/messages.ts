@@ -1,53 +1,53 @@
 import type { Move } from './reassignment.js'
 
 /**
- * What the replicas of a partition say to one another. Any message may be lost, repeated or late: a sender that needs an answer says it
- * again with the next beat.
+ * The messages between a partition's replicas. Any message may be lost, duplicated or delayed, so a sender that needs a reply resends on
+ * the next beat.
  *
- * 1. Who writes, or recovers, feeds each replica: first without batches, to learn where it stands.
- * 2. A replica that is fed by a failover takes nothing from older writers any more, durably, and syncs what it has.
- * 3. It cuts off what does not belong to the log, and answers with where it stands.
- * 4. Batches follow from there. Each answer says how far they are synced.
+ * 1. The writer (a leader or a failover) sends each replica a `Feed` without batches, to learn where its log ends.
+ * 2. If the writer is a failover, the replica durably fences older writers, and syncs its log.
+ * 3. The replica truncates any stale tail, and replies with its end offset in a `Fed`.
+ * 4. The writer sends batches from that offset. Each reply reports how far they are synced.
  */
 export type ReplicaMessage = Feed | Fed | Vacant | Damaged | Diverged | Move
 
 export interface Feed {
   type: 'feed'
-  /** Of the writer. That of a failover is one above the newest lease. */
+  /** The writer's epoch. A failover's is one above the newest lease. */
   epoch: number
   /** The newest lease that the writer knows. */
   lease: number
-  /** Names this attempt to feed that replica; answers repeat it. */
+  /** Identifies this replication session. Replies echo it. */
   session: number
-  /** The writer has nothing before it. A replica that ends earlier starts over there, when `producers` come. */
+  /** The writer's first offset. A replica that ends earlier restarts from here once it receives `producers`. */
   first: number
-  /** How far producers had come at `first`, as the bytes of a `.producers` file. */
+  /** The producer state at `first`, encoded as a `.producers` file. */
   producers?: Uint8Array
-  /** Records below it are forgotten, as the metadata says; for a node whose disk has no room for the metadata. Left out: 0. */
+  /** The trim offset from the metadata, for a node whose disk is too full to store metadata updates. Default: 0. */
   trimmed?: number
-  /** The writer's `ReplicaLog.purged`. Left out: 0. */
+  /** The writer's `ReplicaLog.purged`. Default: 0. */
   purged?: number
-  /** The writer's end. */
+  /** The writer's end offset. */
   next: number
-  /** Records below it are committed. */
+  /** Records below this offset are committed. */
   committed: number
   /** Offset of the first batch. */
   from: number
   batches?: Uint8Array
 }
 
-/** From the leader to the followers: it will not write in this lease any more, and one of them should start a failover. */
+/** From the leader to the followers: it has stopped writing under this lease, and one of them should start a failover. */
 export interface Vacant {
   type: 'vacant'
   lease: number
 }
 
-/** From a follower to the leader, which may think it intact: it has found damage in its files, and needs everything again. */
+/** From a follower to the leader: the follower has found corruption in its files, and needs the whole log again. */
 export interface Damaged {
   type: 'damaged'
 }
 
-/** From a leader to a replica whose log, ending at `next`, cannot be a prefix of the leader's. The replica then counts as damaged. */
+/** From a leader to a replica whose log, ending at `next`, cannot be a prefix of the leader's. The replica is then treated as corrupt. */
 export interface Diverged {
   type: 'diverged'
   epoch: number
@@ -58,16 +58,16 @@ export interface Fed {
   type: 'fed'
   epoch: number
   session: number
-  /** The offset that the replica has to have next. */
+  /** The offset that the replica expects next. */
   next: number
-  /** Below it everything is on the replica's disk, and is the writer's log. */
+  /** The replica has synced the writer's log up to this offset. */
   synced: number
-  /** Records below it are committed, as the replica knows. */
+  /** The committed offset, as known to the replica. */
   committed: number
   /** The replica's first offset, only if that is later than the partition's. See `MissingPrefix`. */
   first?: number
-  /** Batches came that do not follow on what the replica has: go back to `next`. */
+  /** The batches did not continue the replica's log: resend from `next`. */
   isGap?: boolean
-  /** The replica takes nothing from this writer, because it knows of this epoch. */
+  /** The replica refuses this writer, because it knows of this newer epoch. */
   newer?: number
 }

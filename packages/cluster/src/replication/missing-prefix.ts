@@ -2,22 +2,22 @@ import type { ReplicaState } from './replica-state.js'
 import type { Replicator } from './replicator.js'
 
 /**
- * What a leader, or a failover, does if its files begin later than the partition. That happens when an operator has trimmed a stopped node
- * to free space. The missing records are not fetched again, because they would fill the disk again.
+ * Handles a leader or failover whose files begin later than the partition, which happens when an operator has trimmed a stopped node to
+ * free space. The missing records are not fetched again, because they would refill the disk.
  *
- * Only the metadata says where a partition begins. So the leader keeps taking writes, but lets readers of the missing records wait, starts
- * no replica at its own beginning, and hands the lease to a replica that has more. The records are gone only when every node that may have
- * them has answered without them, or has been removed.
+ * Only the metadata defines where a partition begins. So the leader keeps accepting writes, but makes readers of the missing records wait,
+ * does not start new replicas at its own first offset, and hands the lease to a replica that has more. The records count as lost only when
+ * every node that may have them has replied without them, or has been removed.
  */
 export class MissingPrefix {
   readonly #state: ReplicaState
-  readonly #feeding: Replicator
+  readonly #replicator: Replicator
   readonly #candidates: () => readonly number[]
 
-  /** `candidates` may have the records. The caller feeds `sources`, so that they answer. */
-  constructor(state: ReplicaState, feeding: Replicator, candidates: () => readonly number[]) {
+  /** `candidates` are the nodes that may have the records. The caller must replicate to `sources`, so that they reply. */
+  constructor(state: ReplicaState, replicator: Replicator, candidates: () => readonly number[]) {
     this.#state = state
-    this.#feeding = feeding
+    this.#replicator = replicator
     this.#candidates = candidates
   }
 
@@ -26,30 +26,32 @@ export class MissingPrefix {
     return this.#state.log.first > this.#state.trimmed && !this.isGone
   }
 
-  /** Whether no replica has the missing records. It stays so. */
+  /** Whether no replica has the missing records. Once true, it stays true. */
   get isGone(): boolean {
-    return this.#feeding.isPrefixGone
+    return this.#replicator.isPrefixGone
   }
 
-  /** The nodes that have to be asked. */
+  /** The nodes that must be asked for the records. */
   get sources(): number[] {
     const { node, nodes } = this.#state
     return this.isSought ? this.#candidates().filter((id) => id !== node && nodes.has(id)) : []
   }
 
-  /** Those that have earlier records, and no gap between them and this log. The one with the most comes first. */
+  /** The sources whose logs begin earlier and reach this log without a gap, earliest first. */
   get fuller(): number[] {
-    const feeding = this.#feeding
-    const fuller = this.sources.filter((id) => feeding.canContinue(id) && feeding.firstOf(id)! < this.#state.log.first)
-    return fuller.sort((one, other) => feeding.firstOf(one)! - feeding.firstOf(other)!)
+    const replicator = this.#replicator
+    const fuller = this.sources.filter(
+      (id) => replicator.canContinue(id) && replicator.firstOf(id)! < this.#state.log.first,
+    )
+    return fuller.sort((one, other) => replicator.firstOf(one)! - replicator.firstOf(other)!)
   }
 
-  /** To be called with each beat. */
+  /** Call on each beat. */
   look(): void {
     const { node, nodes } = this.#state
     if (!this.isSought || !nodes.has(node)) return
-    const haveAnswered = this.sources.every((id) => this.#feeding.firstOf(id) !== undefined)
-    if (haveAnswered && this.fuller.length === 0) this.#feeding.isPrefixGone = true
+    const haveAnswered = this.sources.every((id) => this.#replicator.firstOf(id) !== undefined)
+    if (haveAnswered && this.fuller.length === 0) this.#replicator.isPrefixGone = true
   }
 }
 

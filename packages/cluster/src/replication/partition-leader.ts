@@ -25,27 +25,28 @@ import type { ReplicaState } from './replica-state.js'
 import { Replicator } from './replicator.js'
 import type { Outcome, Settled, Submission } from './submission.js'
 
-/** How long a lease that is to end waits for a node that is about to become a replica, and for a majority. */
+/** How long a closing lease waits for a joining replica. `STUCK_BEATS` is how long it waits for a majority. */
 const JOIN_BEATS = 2
 const STUCK_BEATS = 10
-/** How long a leader looks for records that it lacks before it warns. */
+/** How long a leader searches for a missing prefix before it warns. */
 const WARN_BEATS = 20
-/** After this many leases of a partition they become twice as long: the metadata keeps all that have records, and must stay small. */
+/** Leases double in length each time the chain grows by this many, because the metadata keeps every lease with records, and must stay small. */
 const LEASES_OF_A_LENGTH = 1000
 
 /** A submission whose records are in the log, and not committed yet. */
 interface Waiting {
-  /** Offset behind them. */
+  /** The offset after the submission's records. */
   end: number
   outcomes: Outcome[]
   done: (settled: Settled) => void
-  /** Names its first batch, if it had no new one. */
+  /** If all batches were duplicates, identifies the first one. */
   repeated?: string
 }
 
 /**
- * A lease ends by plan when it is full or should move to another node. The leader stops accepting records, waits until a majority of
- * the next replicas has them all, and asks the metadata for the next lease until there is one. It never writes in the old lease again.
+ * A lease ends in a planned handover when it is full or should move to another node. The leader stops accepting records, waits until a
+ * majority of the next replica set has them all, and proposes the next lease until one is granted. It never writes under the old lease
+ * again.
  *
  * Invariants: `lease.first <= committed <= log.next`; `waiting` is in log order.
  */
@@ -53,101 +54,101 @@ export class PartitionLeader {
   readonly epoch: number
   readonly #state: ReplicaState
   readonly #lease: Lease
-  readonly #feeding: Replicator
-  readonly #nextLease: Handover
+  readonly #replicator: Replicator
+  readonly #handover: Handover
   #committed: number
   readonly #waiting: Waiting[] = []
-  /** When it took its last record; undefined: it takes more. */
+  /** When the leader stopped accepting records; undefined while it is open. */
   #closedMs: number | undefined
   #hasProposed = false
-  /** The replicas of all leases that it has proposed. Any of those may still be granted. */
+  /** The replicas of all leases that this leader has proposed. Any of those leases may still be granted. */
   readonly #proposed = new Set<number>()
   #checkAtMs: number
   #beatsSought = 0
-  /** A new leader costs Kafka's clients retries and a lookup, so their leases are never full. */
+  /** A leader change costs Kafka's clients retries and a lookup, so a lease with Kafka writes never counts as full. */
   #hasKafkaWrites = false
 
   constructor(state: ReplicaState, lease: Lease) {
     const { log, node, limits, nowMs } = state
-    assert(log.next === lease.first, 'a holder has everything before its lease')
-    // When an operator continues with a replica that was still catching up.
+    assert(log.next === lease.first, 'a leader has all records before its lease')
+    // This happens if an operator rescues the partition with a replica that was still catching up.
     if (log.purged > log.next) log.setPurged(log.next)
     this.epoch = lease.number
     this.#state = state
     this.#lease = lease
     this.#committed = lease.first
     this.#checkAtMs = nowMs + limits.leaseCheckMs
-    this.#feeding = new Replicator(state, { epoch: this.epoch, lease: lease.number })
-    this.#nextLease = new Handover(state, lease, this.#feeding)
-    for (const copy of lease.copies) if (copy !== node) this.#feeding.add(copy)
+    this.#replicator = new Replicator(state, { epoch: this.epoch, lease: lease.number })
+    this.#handover = new Handover(state, lease, this.#replicator)
+    for (const replica of lease.copies) if (replica !== node) this.#replicator.add(replica)
     this.beat()
   }
 
-  /** Whether it takes records. */
+  /** Whether the leader accepts records. */
   get isOpen(): boolean {
     return this.#closedMs === undefined
   }
 
   /** See `Handover`. */
   get isPinned(): boolean {
-    return this.#nextLease.isPinned
+    return this.#handover.isPinned
   }
 
   /** Replicas that have not caught up. */
   get behind(): number[] {
-    return this.#lease.copies.filter((copy) => this.#feeding.isBehind(copy))
+    return this.#lease.copies.filter((replica) => this.#replicator.isBehind(replica))
   }
 
   /**
-   * How many records each replica that answers, or is being made, lacks on its disk. A node that is not listed, and is no replica, may
-   * remove its files: nothing that it has reported so far can make it one.
+   * The lag, in unsynced records, of each responding or joining replica. A node that is neither listed nor in the replica set may remove
+   * its files, because nothing that it has reported so far can add it to the set.
    */
   get lags(): [node: number, records: number][] {
     const { log, node } = this.#state
     const { copies } = this.#lease
-    const answering = copies.filter((copy) => this.#feeding.syncedBy(copy) >= 0)
-    // Also one that has not answered: its answer may be on the way.
-    const candidates = [...this.#nextLease.guests, ...this.#proposed].filter((copy) => !copies.includes(copy))
-    const others = [...new Set([...answering, ...candidates])].filter((copy) => copy !== node)
-    return others.map((copy) => [copy, Math.max(log.next - Math.max(this.#feeding.syncedBy(copy), 0), 0)])
+    const answering = copies.filter((replica) => this.#replicator.syncedBy(replica) >= 0)
+    // Include candidates that have not replied, because a reply may be in flight.
+    const candidates = [...this.#handover.guests, ...this.#proposed].filter((replica) => !copies.includes(replica))
+    const others = [...new Set([...answering, ...candidates])].filter((replica) => replica !== node)
+    return others.map((replica) => [replica, Math.max(log.next - Math.max(this.#replicator.syncedBy(replica), 0), 0)])
   }
 
   /** See `Replicator`. */
   get isRefilling(): boolean {
-    return this.#feeding.isRefilling
+    return this.#replicator.isRefilling
   }
 
   /** See `Replicator`. */
   get dueMs(): number {
-    return this.#feeding.dueMs
+    return this.#replicator.dueMs
   }
 
-  /** Whether it has waited long for a majority to have everything: a failover may need fewer. */
+  /** Whether the handover has waited too long for a majority to catch up. A failover may need fewer replicas. */
   get isStuck(): boolean {
     const { nowMs, limits } = this.#state
     return this.#closedMs !== undefined && nowMs > this.#closedMs + STUCK_BEATS * limits.beatMs
   }
 
-  /** Appends those of the batches that are next of their producers, with one write. */
+  /** Appends, in one write, the batches that continue their producers' sequences. */
   submit({ batches, firsts, lease = this.#lease.number }: Submission, done: Waiting['done']): void {
     const { log } = this.#state
     if (!this.isOpen || lease !== this.#lease.number) return done('not-holder')
     const region = submittedBatches(batches, firsts.length)
     if (region === undefined) return done('malformed')
-    // It waits from here on, so that `end` answers it if the write fails.
+    // Registered before the write, so that `end` answers it if the write fails.
     const waiting: Waiting = { end: log.next, outcomes: [], done }
     this.#waiting.push(waiting)
     const written = log.writeTogether(() => {
       for (let at = 0, index = 0; index < firsts.length; at += batchLength(region, at), index++)
         waiting.outcomes.push(this.#admit(region, at, firsts[index]))
     })
-    for (const piece of written) this.#feeding.keep(piece)
-    // What is there already is committed at the latest with all that is there now.
+    for (const piece of written) this.#replicator.keep(piece)
+    // Duplicates are committed at the latest when the current end of the log is.
     waiting.end = log.next
     if (written.length > 0) return
     if (waiting.outcomes.every((outcome) => typeof outcome === 'string'))
       return this.#waiting.pop()!.done(waiting.outcomes)
-    // A batch that is sent repeatedly waits only once.
+    // A resent batch replaces its earlier waiting submission.
     const repeated = `${batchProducerId(region, 0)} ${batchSequenceFirst(region, 0)}`
     const earlier = this.#waiting.findIndex((other) => other.repeated === repeated)
     waiting.repeated = repeated
@@ -166,9 +167,9 @@ export class PartitionLeader {
       this.#hasKafkaWrites = true
       this.#state.pinnedUntilMs = this.#state.nowMs + PIN_MS
     }
-    // A producer without a name has given batches up, or was forgotten because it had been silent for hours.
-    const isBack = isFirst && epoch === 0 && sequenceFirst > log.producers.lastSequence(producer)
-    const answer = isBack ? ADMIT : log.producers.check(producer, epoch, sequenceFirst, batchRecordCount(region, at))
+    // Allow a sequence gap for an unnamed producer: earlier batches have failed for good, or it was forgotten after hours of inactivity.
+    const maySkip = isFirst && epoch === 0 && sequenceFirst > log.producers.lastSequence(producer)
+    const answer = maySkip ? ADMIT : log.producers.check(producer, epoch, sequenceFirst, batchRecordCount(region, at))
     return answer === FENCED ? 'sequence' : this.#apply(answer, region, at)
   }
 
@@ -191,36 +192,36 @@ export class PartitionLeader {
   }
 
   answered(node: number, message: Fed): void {
-    if (this.#feeding.answered(node, message)) this.#commit()
+    if (this.#replicator.answered(node, message)) this.#commit()
   }
 
   synced(): void {
     this.#commit()
   }
 
-  /** The balancer wants the next lease to have other replicas, or another leader. */
+  /** Handles the balancer's request for a different replica set or leader. */
   move(move: Move): void {
-    if (!this.isOpen || move.lease !== this.#lease.number || !this.#nextLease.request(move)) return
-    this.#nextLease.look()
-    this.#feeding.beat(this.#committed)
+    if (!this.isOpen || move.lease !== this.#lease.number || !this.#handover.request(move)) return
+    this.#handover.look()
+    this.#replicator.beat(this.#committed)
   }
 
-  /** What the replica has said so far counts no more. */
+  /** Discards the progress of a replica that has reported corruption. */
   damaged(node: number): void {
     if (!this.#lease.copies.includes(node)) return
-    this.#feeding.remove(node)
-    this.#feeding.add(node)
-    this.#feeding.beat(this.#committed)
+    this.#replicator.remove(node)
+    this.#replicator.add(node)
+    this.#replicator.beat(this.#committed)
   }
 
-  /** A replica knows of a newer epoch, and takes nothing more in this lease. */
+  /** A replica knows of a newer epoch, and accepts nothing more under this lease. */
   refused(node: number, newer: number): void {
-    // No failover fences it like that: its files were lost.
-    if (newer > this.epoch + 1) this.#nextLease.lost.add(node)
+    // A failover fences only one epoch ahead, so this replica has lost its files.
+    if (newer > this.epoch + 1) this.#handover.lost.add(node)
     this.close()
   }
 
-  /** Moves what is committed: a majority of the replicas has it on its disks, this one among them. */
+  /** Advances the committed offset to what a majority of the replicas, including this one, has synced. */
   #commit(): void {
     const { copies } = this.#lease
     const { synced } = this.#state.log
@@ -232,12 +233,12 @@ export class PartitionLeader {
     if (committed === this.#committed) return
     this.#committed = committed
     this.#state.commit(committed)
-    this.#feeding.commit(committed)
+    this.#replicator.commit(committed)
     this.#settle()
   }
 
-  #syncedBy(copy: number): number {
-    return copy === this.#state.node ? this.#state.log.synced : this.#feeding.syncedBy(copy)
+  #syncedBy(replica: number): number {
+    return replica === this.#state.node ? this.#state.log.synced : this.#replicator.syncedBy(replica)
   }
 
   #hasMajority(end: number): boolean {
@@ -259,12 +260,12 @@ export class PartitionLeader {
     const { nowMs, limits } = this.#state
     if (nowMs >= this.#checkAtMs) {
       this.#checkAtMs = nowMs + limits.leaseCheckMs
-      if ((this.#isFull && !this.isRefilling) || this.#nextLease.isWanted) this.close()
+      if ((this.#isFull && !this.isRefilling) || this.#handover.isWanted) this.close()
     }
-    if (this.isOpen && this.#nextLease.turn()) this.close()
-    // Writers wait until the next leader has everything.
-    if (!this.isOpen) this.#feeding.spareNone()
-    this.#feeding.pump(this.#committed)
+    if (this.isOpen && this.#handover.turn()) this.close()
+    // Producers are blocked until the next leader has caught up, so send without delay.
+    if (!this.isOpen) this.#replicator.spareNone()
+    this.#replicator.pump(this.#committed)
     if (!this.isOpen) this.#maybePropose()
   }
 
@@ -276,44 +277,44 @@ export class PartitionLeader {
 
   beat(): void {
     this.#hasProposed = false
-    this.#nextLease.look()
-    this.#lookAtPrefix()
-    if (this.#nextLease.isUrgent) this.close()
-    this.#feeding.beat(this.#committed)
+    this.#handover.look()
+    this.#checkPrefix()
+    if (this.#handover.isUrgent) this.close()
+    this.#replicator.beat(this.#committed)
   }
 
   /** See `MissingPrefix`. */
   get isPrefixGone(): boolean {
-    return this.#nextLease.prefix.isGone
+    return this.#handover.prefix.isGone
   }
 
-  #lookAtPrefix(): void {
+  #checkPrefix(): void {
     const { log, trimmed, services } = this.#state
-    const { isGone, isSought, sources } = this.#nextLease.prefix
+    const { isGone, isSought, sources } = this.#handover.prefix
     if (isGone && log.first > trimmed) services.trim?.(log.first)
     if (!isSought || ++this.#beatsSought !== WARN_BEATS) return
     services.warn?.(
-      `this node's replica was trimmed by hand, so readers of offsets ${trimmed} to ${log.first - 1} wait for another one (on nodes ${sources.join(', ')}); start those nodes, or give the records up with 'walrus trim --before ${log.first} --cluster'`,
+      `this node's replica was trimmed by hand, so readers of offsets ${trimmed} to ${log.first - 1} wait for another one (on nodes ${sources.join(', ')}); start those nodes, or discard the records with 'walrus trim --before ${log.first} --cluster'`,
     )
   }
 
-  /** Takes nothing more, and ends the lease as soon as all is committed. */
+  /** Stops accepting records, and ends the lease once all are committed. */
   close(): void {
     this.#closedMs ??= this.#state.nowMs
   }
 
   leave(): void {
-    if (this.#nextLease.isWanted) this.close()
+    if (this.#handover.isWanted) this.close()
   }
 
   #maybePropose(): void {
     const { log, services } = this.#state
     if (this.#hasProposed) return
     const { nowMs, limits } = this.#state
-    const next = this.#nextLease.choose(nowMs < this.#closedMs! + JOIN_BEATS * limits.beatMs)
+    const next = this.#handover.choose(nowMs < this.#closedMs! + JOIN_BEATS * limits.beatMs)
     if (next === undefined) return
     this.#hasProposed = true
-    for (const copy of next.copies) this.#proposed.add(copy)
+    for (const replica of next.copies) this.#proposed.add(replica)
     services.propose({ number: this.#lease.number + 1, first: log.next, ...next })
   }
 

@@ -10,15 +10,16 @@ import {
 import type { Machine } from '../machine.js'
 
 /*
- * All producers of a cluster have ids from `NAMED_PRODUCER_ID_MIN` on, and are known by their batches, so that one that comes again is found.
- * A name has the id that it has in a log on one host, 52 bits of its hash. The others meet one of these by as little chance as two names do:
+ * All producer ids in a cluster are at least `NAMED_PRODUCER_ID_MIN`, so their sequences are recovered from their batches and duplicates
+ * are detected. A named producer has the same id as in a single-host log: 52 bits of the name's hash. The other ids are no more likely to
+ * collide with a name than two names are. Relative to the minimum:
  *
- *   from 0           nodes of earlier versions, for the clients of their text protocol
- *   from 2^51        the coordinators of cursors
- *   from 2^51 + 2^50 producers without a name, of clients and nodes, random; only these have epoch 0
- *   2^48 above that  nodes, for Kafka's clients without idempotence; otherwise like those without a name
+ *   from 0           nodes of earlier versions, for their text protocol clients
+ *   from 2^51        group coordinators
+ *   from 2^51 + 2^50 unnamed producers of clients and nodes, random; only these have epoch 0
+ *   2^48 above that  nodes, for Kafka's clients without idempotence; otherwise like unnamed producers
  *
- * Kafka's idempotent producers are told by their epoch: see core/log/producers/kafka-producers.ts.
+ * Kafka's idempotent producers are recognized by their epoch: see core/log/producers/kafka-producers.ts.
  */
 
 export const namelessProducer = (machine: Pick<Machine, 'randomBytes'>): number =>
@@ -26,21 +27,20 @@ export const namelessProducer = (machine: Pick<Machine, 'randomBytes'>): number 
 
 const PROXY_PRODUCER_ID_MIN = UNNAMED_PRODUCER_ID_MIN + 2 ** 48
 
-/** Under which a node appends for Kafka's clients that have no producer id. */
+/** The id under which a node appends for Kafka clients that have no producer id. */
 export const proxyProducer = (machine: Pick<Machine, 'randomBytes'>): number => namelessProducer(machine) + 2 ** 48
 
 export const isProxyProducer = (id: number, epoch: number): boolean =>
   epoch === 0 && id >= PROXY_PRODUCER_ID_MIN && id < PROXY_PRODUCER_ID_MIN + 2 ** 48
 
 /**
- * The producer that marks in a partition that a name was reopened. Its epoch is the one
- * below which the name's batches are refused. The mark is a batch
- * like others, which each replica has, so the next leader knows it as well.
+ * The id of the pseudo-producer whose batches mark that a named producer was reopened. The named producer's batches are refused if their
+ * epoch is lower than the marker's. The marker is replicated like any batch, so the next leader enforces it too.
  */
 export const fenceOf = (producer: number): number =>
   NAMED_PRODUCER_ID_MIN + ((producer - NAMED_PRODUCER_ID_MIN + 2 ** 50) % NAMED_PRODUCER_ID_MIN)
 
-/** A batch of one offset without a record, as compaction leaves them, which readers pass over. */
+/** Encodes the marker as a batch with one offset and no record. Readers skip it, as they skip batches that compaction has emptied. */
 export function encodeFence(producer: number, epoch: number, sequence: number, nowMs: number): Uint8Array {
   const region = Region.allocate(BATCH_HEADER_BYTES)
   closeBatch(region, 0, BATCH_HEADER_BYTES, {

@@ -1,25 +1,25 @@
-// A move that the balancer asks of a partition leader, and the decision when the leader can make it with only a short pause.
+// A move that the balancer requests from a partition leader. Decides when the leader can make it with only a short pause.
 
-/** As much of the leader's replica as a move depends on. */
+/** The part of the leader's replica that a move depends on. */
 interface Leader {
   readonly nowMs: number
   readonly log: { readonly next: number }
 }
 
-/** From the node that plans to the leader of `lease`: the next lease should have these replicas and this leader. Repeated while it is wanted. */
+/** From the planning node to the leader of `lease`: the next lease should have these replicas and this leader. Resent until done or canceled. */
 export interface Move {
   type: 'move'
   lease: number
   copies: readonly number[]
   holder: number
-  /** It spreads the replicas over more zones, which comes before keeping a pinned leader. */
+  /** The move spreads the replicas over more zones, which overrides a pinned leader. */
   isForZones?: boolean
 }
 
-/** A move that is not repeated for so long is no longer wanted. */
+/** A move that is not resent within this time is canceled. */
 const LAPSE_MS = 3000
 const ROUND_MS_SHORT = 50
-/** Disks that are too slow for a short round get this many attempts. Then one of at most `ROUND_MS_MAX` will do. */
+/** After this many rounds, a round of up to `ROUND_MS_MAX` is accepted, to allow for slow disks. */
 const ROUNDS_MAX = 4
 const ROUND_MS_MAX = 500
 
@@ -30,11 +30,11 @@ const ROUND_MS_MAX = 500
 export class Reassignment {
   readonly move: Move
   readonly #state: Leader
-  /** Undefined until the next turn, because a resting replica's clock is behind. */
+  /** Undefined until the next turn, because an idle replica's `nowMs` is stale. */
   #heardMs: number | undefined
   #round: { end: number; startedMs: number } | undefined
   #rounds = 0
-  /** It stays so. */
+  /** Once true, it stays true. */
   isReady = false
 
   constructor(state: Leader, move: Move) {
@@ -50,7 +50,7 @@ export class Reassignment {
     return this.#heardMs !== undefined && this.#state.nowMs > this.#heardMs + LAPSE_MS
   }
 
-  /** `synced`: up to where all of those replicas have the log; -1 if the move is not possible now. */
+  /** `synced` is the offset that all required replicas have synced, or -1 if the move is not possible now. */
   turn(synced: number): void {
     const { log, nowMs } = this.#state
     this.#heardMs ??= nowMs

@@ -1,17 +1,17 @@
 import { type Batches, PIECE_BYTES } from './storage/replica-reader.js'
 
-/** Of one partition: about what ten producers have under way. */
+/** The limit per partition: roughly what ten producers have in flight. */
 const BYTES_MAX = 16 * 1024 * 1024
 
 /**
- * What a leader has written last, still in the memory that it came in, so that replicas which keep up are fed without a read.
+ * A leader's latest writes, kept in the buffers that they arrived in, so that up-to-date followers are served without a disk read.
  *
- * Invariant: each of `#pieces` begins where the one before ends, and `#bytes` is the sum of their lengths.
+ * Invariant: each of `#pieces` begins where the previous one ends, and `#bytes` is the sum of their lengths.
  */
 export class RecentBatches {
   readonly #pieces: Batches[] = []
   #bytes = 0
-  /** Replicas are most often fed with the same. */
+  /** Cached, because the followers usually need the same range. */
   #joined: Batches | undefined
 
   add(piece: Batches): void {
@@ -20,7 +20,7 @@ export class RecentBatches {
     while (this.#bytes > BYTES_MAX) this.#bytes -= this.#pieces.shift()!.bytes.length
   }
 
-  /** `PIECE_BYTES` at most, or what one write had. Undefined: no write that is kept has begun at that offset. */
+  /** Returns up to `PIECE_BYTES`, but at least one write. Undefined if no retained write starts at `offset`. */
   from(offset: number): Batches | undefined {
     if (this.#joined?.first === offset) return this.#joined
     const pieces = this.#pieces
@@ -37,7 +37,7 @@ export class RecentBatches {
     return this.#joined
   }
 
-  /** Lets go of all that ends up to that offset. */
+  /** Releases the writes that end at or before `offset`. */
   drop(offset: number): void {
     this.#joined = undefined
     while (this.#pieces[0]?.next <= offset) this.#bytes -= this.#pieces.shift()!.bytes.length

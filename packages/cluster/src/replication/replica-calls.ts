@@ -13,47 +13,47 @@ import type { ReplicaStorage } from './storage/replica-storage.js'
 import type { Settled } from './submission.js'
 import type { Ends, OpenedHere, OwnBatch } from './waiting-calls.js'
 
-/** What a replica is told without an answer, while it runs. The batches are the replica's from then on. */
+/** One-way messages to a running replica. The replica takes ownership of any batches. */
 export interface ReplicaInlet {
-  /** `trimmed`: as for `trim`, and as of the same moment. */
+  /** `trimmed` is the argument of `trim`, from the same version of the metadata. */
   addLeases(leases: Chain, trimmed?: number): void
-  /** The metadata says that the records before are forgotten, or are read from the object store. */
+  /** The records below `before` are trimmed, or are now read from the object store. */
   trim(before: number): void
-  /** The topic has other settings. */
+  /** The topic's settings have changed. */
   configure(config: TopicConfig, limits: PartitionLimits): void
   setNodes(nodes: [id: number, view: NodeView][]): void
   receive(node: number, message: ReplicaMessage): void
-  /** See `Submission`. The answer comes by `ReplicaOutlet.settle`, with the number of the call. */
+  /** See `Submission`. The result arrives through `ReplicaOutlet.settle`, with the same call number. */
   submit(call: number, firsts: boolean[], batches: Uint8Array): void
 }
 
 /** A node's replica of a partition. It shares its thread with others. */
 export interface ReplicaProtocol extends ReplicaInlet {
-  /** Where what is committed ends in the files; undefined: this node does not hold the lease. Has retention looked at, too. */
+  /** The end of the committed records in the files; undefined if this node does not hold the lease. Also schedules a retention check. */
   openPlace(): OpenPlace | undefined
   status(): ReplicaStatus
-  /** Resolves to true when the batch is committed; false: this node does not write in that lease any more. */
+  /** Resolves to true once the batch is committed, or to false if this node no longer writes under that lease. */
   append(own: OwnBatch): Promise<boolean>
-  /** Opens a producer's name: refuses its older epochs from now on, in later leases too. */
+  /** Opens a named producer, and fences its older epochs under this and all later leases. */
   openProducer(producer: number, epochMin: number, isResumed?: boolean): Promise<OpenedHere>
   /** Where the log begins and ends, if this node holds the lease. See `WaitingCalls.ends`. */
   ends(beyond: number | null): Promise<Ends | undefined>
-  /** The same, with the lease that they belong to. */
+  /** Like `ends`, but also returns the lease number. */
   leaderEnds(beyond: number | null): Promise<LeaderEnds | undefined>
   /**
-   * Batches from `from` on that are committed, as this replica knows. Undefined: it has none there. Damage that no other replica can mend is
-   * returned, because the replica would end if it threw.
+   * Returns the batches starting at `from` that this replica knows to be committed; undefined if there are none. Corruption that no other
+   * replica can repair is returned as an error, because throwing would stop the replica.
    */
   read(from: number, bytesMax?: number): Batches | WalrusError | undefined
-  /** Asks the metadata to have all replicas forget the records before. Only the leader can, and the wish may be lost. */
+  /** Asks the metadata to trim all replicas below `before`. Works only on the leader, and the request may be lost. */
   forget(before: number): void
-  /** The answer to `ReplicaUser.fetchProducers`. */
+  /** The reply to `ReplicaUser.fetchProducers`. */
   takeStoredProducers(offset: number, producers: readonly StoredProducer[]): void
-  /** Gives the lease away if another replica can have it. Returns whether this node holds none. */
+  /** Starts a handover if another replica can take the lease. Returns true once this node no longer holds it. */
   leave(): boolean
   /** The node is stopping: pending calls are answered now. */
   end(): void
-  /** The topic is deleted, or the replica moves: the same, and the replica stops. */
+  /** The topic was deleted, or the replica is moving: answers pending calls, and stops the replica. */
   drop(): void
 }
 
@@ -62,56 +62,56 @@ export interface LeaderEnds extends Ends {
 }
 
 export interface ReplicaStatus {
-  /** Whether this node has the newest lease that it knows. */
+  /** Whether this node holds the newest lease that it knows of. */
   isHolding: boolean
   lease: number
   /** This leader declines moves to another leader: see `ReplicaState.pinnedUntilMs`. */
   isPinned?: true
   /** Where the partition begins. */
   first: number
-  /** Where this replica begins, which is later if it was trimmed by hand. An earlier version leaves it out. */
+  /** Where this replica begins, which is later if it was trimmed manually. Earlier versions omit this. */
   firstHere?: number
-  /** See `Replica.keptFrom`. An earlier version leaves it out, and cannot take a trim back. */
+  /** See `Replica.keptFrom`. Earlier versions omit this, and cannot undo a trim. */
   keptFrom?: number | null
   /** See `ReplicaLog`. If the log is copied forward, the replica may have neither the originals nor their copies. */
   hasStartedOver?: boolean
-  /** Offset behind the last record that is known to be committed. */
+  /** The offset after the last record that is known to be committed. */
   committed: number
   synced: number
-  /** Offset behind the last record that is written here. */
+  /** The offset after the last record written to this replica. */
   next: number
-  /** Up to where the replica's disk has the log's records; null: its files cannot be used. */
+  /** The end of the synced records that match the partition's log; null if the replica's files are unusable. */
   end: number | null
-  /** As `committed`, but also where the replica does not have these records any more. */
+  /** Like `committed`, but includes records that the replica no longer has. */
   acknowledged: number
-  /** Nodes whose replicas have not caught up, where this node holds the lease. */
+  /** On the leader: the nodes whose replicas have not caught up. */
   behind: readonly number[]
-  /** How many records each replica that answers lacks on its disk, where this node holds the lease. */
+  /** On the leader: the lag of each responding replica, in unsynced records. */
   lags: readonly [node: number, records: number][]
   counted: ReplicaCounts
 }
 
-/** What a replica tells its node for each batch. */
+/** A replica's per-batch calls to its node. */
 export interface ReplicaOutlet {
   send(partition: string, node: number, message: ReplicaMessage): void
   settle(partition: string, call: number, settled: Settled): void
 }
 
-/** What a replica asks of the node's main thread. */
+/** A replica's calls to the node's main thread. */
 export interface ReplicaUser {
   propose(partition: string, lease: Lease): void
-  /** Asks the metadata to forget records that were committed in that lease, or before. `isLost`: because no replica has them. */
+  /** Asks the metadata to trim records that were committed under that lease or earlier. Set `isLost` if no replica has them. */
   trim(partition: string, lease: number, before: number, isLost?: boolean): void
-  /** Asks for the object store's producers at the offset where the replica is to start over. The request may be lost. */
+  /** Requests the object store's producer state at the offset from which the replica will restart. The request may be lost. */
   fetchProducers(partition: string, offset: number): void
   upkeepFailed(partition: string, message: string): void
-  /** Where the replica says how far it is committed, for applications that read the node's files. */
+  /** Where the replica publishes its high watermark, for applications that read the node's files. */
   watermarkPlace(topic: string, createdMs: number, partition: number): WatermarkPlace
-  /** The replica's files have failed; null: they were mended. */
+  /** Reports that the replica's files have failed, or with null, that they were repaired. */
   failed(partition: string, message: string | null): void
 }
 
-/** Who has replicas' tasks done. See `MaintenanceServices`. */
+/** Runs the replicas' maintenance tasks. See `MaintenanceServices`. */
 export interface MaintenanceUser {
   tidy(partition: string, directory: string, request: CleanupRequest): Promise<CleanupResult>
   rewrite(partition: string, directory: string, request: RewriteRequest): Promise<Rewritten | undefined>
@@ -121,23 +121,23 @@ export interface MaintenanceUser {
 /** What the replicas of one data thread share. */
 export interface ReplicaThread {
   machine: Machine
-  /** Of the node's log. */
+  /** The directory of the node's log. */
   directory: string
   node: number
   generation: number
   storage: ReplicaStorage
-  /** Idle replicas get their turns from one timer. */
-  resting: { add(look: () => void): void; delete(look: () => void): void }
+  /** Idle replicas share one timer for their turns. */
+  resting: { add(turn: () => void): void; delete(turn: () => void): void }
   outlet: ReplicaOutlet
   user: ActorRef<ReplicaUser>
   chores: ActorRef<MaintenanceUser>
 }
 
-/** What a replica starts with, in whichever thread. */
+/** The arguments for starting a replica on any thread. */
 export interface ReplicaStart {
   /** See `Catalog.keyOf`. */
   key: string
-  /** The topic, as it stands in the metadata. */
+  /** The topic's settings from the metadata. */
   config: TopicConfig
   partition: number
   limits: PartitionLimits
@@ -145,7 +145,7 @@ export interface ReplicaStart {
   resigned: number
   /** The node was started with an object store. */
   hasStore?: boolean
-  /** From its predecessor in another thread. */
+  /** State carried over when the replica moves from another thread. */
   inherited?: { committed: number; counted: ReplicaCounts; isPinned?: boolean }
 }
 
@@ -154,20 +154,20 @@ export interface ReplicaOptions extends ReplicaStart {
   onStarted(replica: LocalReplica): void
 }
 
-/** A replica as its own thread calls it, which saves a message for each batch. */
+/** Direct access to a replica from its own thread, which saves a message per batch. */
 export interface LocalReplica {
   partition: Replica
   inlet: ReplicaInlet
-  /** The bytes are the caller's own. */
+  /** The caller owns the returned bytes. */
   read: ReplicaProtocol['read']
-  /** The time in its calls since this was last asked. */
+  /** Returns the time spent in the replica's calls, and resets the counter. */
   takeCostMs(): number
-  /** Gives it a turn soon. */
+  /** Schedules a turn. */
   wake(): void
-  /** While paused it takes no records, and finishes those that it has. */
+  /** A paused replica accepts no new records, but finishes those in flight. */
   setPaused(isPaused: boolean): void
-  /** From now on it changes nothing, and only waits for `drop`. */
+  /** Stops all changes. The replica then only waits for `drop`. */
   freeze(): void
-  /** It is frozen, or has ended. */
+  /** Whether the replica is frozen or has stopped. */
   isOver(): boolean
 }

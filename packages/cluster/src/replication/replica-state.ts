@@ -4,56 +4,58 @@ import type { Chain, Lease } from './lease.js'
 import type { ReplicaMessage } from './messages.js'
 import type { ReplicaLog } from './storage/replica-log.js'
 
-/** A node of the cluster, as far as a partition has to know it. */
+/** What a replica needs to know about a node. */
 export interface NodeView {
-  /** Counts its starts. */
+  /** Incremented at each start of the node. */
   generation: number
-  /** Whether it and this node have heard each other lately. Only ever a reason to look, never a proof. */
+  /** Whether the two nodes have heard from each other recently. This is only a hint, and safety never depends on it. */
   isAlive: boolean
-  /** Nodes that it has heard lately, as it says; undefined: it does not, or is not heard itself. */
+  /** The nodes that it reports having heard from recently; undefined if it does not report them, or is itself unreachable. */
   hears?: readonly number[] | undefined
-  /** It is about to stop: it gives its leases away, and gets none. */
+  /** The node is about to stop: it hands over its leases, and gets no new ones. */
   isLeaving: boolean
-  /** It is to have no replicas any more, as soon as others have them. */
+  /** The node's replicas are being moved to other nodes. */
   isDraining: boolean
   zone?: string | undefined
-  /** The balancer moves its leases and replicas, also for a drain. */
+  /** The balancer moves the node's leases and replicas, including during a drain. */
   isBalanced?: boolean | undefined
 }
 
 export interface PartitionLimits {
-  /** A lease with this many records is closed, and the next replica in turn gets the next one. */
+  /** A lease with this many records is closed, and leadership rotates to the next replica. */
   leaseEntriesMax: number
-  /** How often that is looked at. */
+  /** How often `leaseEntriesMax` is checked. */
   leaseCheckMs: number
   /** How many replicas the partition should have, given enough nodes. */
   copiesWanted: number
-  /** A sync that takes longer costs the leader its lease. */
+  /** A leader resigns if a sync takes longer than this. */
   syncMsMax: number
-  /** How often a writer says that it is there, and what was lost is said again. */
+  /** The interval of a writer's heartbeats and retransmissions. */
   beatMs: number
-  /** How long the first of several replicas waits before it recovers a lease whose leader is gone; the next ones wait longer. */
+  /** The failover delay per rank: the first replica waits up to this long after losing its leader, and each later one this much longer. */
   recoverMs: number
 }
 
-/** What a replica has its node do. Nothing here waits: answers come by the methods of `Partition`. */
+/** The services that the node provides to a replica. None of them blocks: results arrive through the methods of `Replica`. */
 export interface ReplicaServices {
   /** To use the message's batches after the call, hold them (`holdBytes`). */
   send(node: number, message: ReplicaMessage): void
   /** Asks the metadata for the next lease; the resulting chain, from this request or a rival one, arrives by `addLeases`. */
   propose(lease: Lease): void
-  /** Asks the metadata to move the partition's beginning; the result comes by `Partition.trim`. The request may be lost. */
+  /** Asks the metadata to move the partition's beginning. The result arrives through `Replica.trim`. The request may be lost. */
   trim?(before: number): void
-  /** Only with an object store: asks for its producers at `offset`, which come by `Replica.takeStoredProducers`. The request may be lost. */
+  /**
+   * Set only with an object store. Requests its producer state at `offset`, which arrives through `Replica.takeStoredProducers`. The
+   * request may be lost.
+   */
   fetchProducers?: ((offset: number) => void) | undefined
-  /** Something that an operator should know. */
+  /** Logs a warning for the operator. */
   warn?(message: string): void
   random(): number
-  /** A bug, such as a failed assertion, where there is no caller to catch it. The replica is to end. */
+  /** Stops the replica after a bug, such as a failed assertion, that has no caller to catch it. */
   fail(error: unknown): void
 }
 
-/** What a replica knows, whichever role it has now: each role is given it. */
 export interface ReplicaState {
   readonly node: number
   readonly generation: number
@@ -64,15 +66,15 @@ export interface ReplicaState {
   readonly chain: Chain
   readonly nowMs: number
   readonly committed: number
-  /** Records below it are forgotten on all replicas, as the metadata says. */
+  /** The metadata's trim offset, which applies to all replicas. */
   readonly trimmed: number
   /** See `copied-forward.ts`. */
   readonly isCopiedForward: boolean
-  /** Why records that no other replica has cannot be read. */
+  /** The error from reading records that no other replica has. */
   unreadable: unknown
   /**
-   * Until then this node keeps the lease if it can, because a Kafka producer without idempotence has written. Such a producer may reorder
-   * the batches that it has to send again to another node.
+   * Until this time the node keeps the lease if it can, because a Kafka producer without idempotence has written. Such a producer may
+   * reorder the batches that it has to resend to another node.
    */
   pinnedUntilMs: number
   commit(committed: number): void

@@ -14,19 +14,19 @@ import { markFileOf } from './storage/synced-offset.js'
 import { WaitingCalls } from './waiting-calls.js'
 
 /** After this many idle turns, a replica wakes less often, so that an idle node sleeps. */
-const LOOKS_IN_VAIN = 8
-/** For a reader that most often takes one entry after the other. */
+const IDLE_TURNS_MAX = 8
+/** The default read size is small, because such readers usually take one entry at a time. */
 const READ_BYTES = 64 * 1024
-/** Added to each call's own time, for the frame that brought it. */
+/** Added to each call's measured time, to account for receiving its frame. */
 const CALL_MS = 0.005
 
-/** For a simulation that watches the rules. */
+/** Lets a simulation check invariants. */
 export type OnReplica = (key: string, partition: Replica) => void
 
 export function replicaOn(segmentBytesMax: number = SEGMENT_BYTES_MAX, onMade?: OnReplica) {
   return defineActor<ReplicaProtocol, ReplicaOptions>(
     (context) => runReplica(segmentBytesMax, onMade, context),
-    // Calls that wait must not keep out the messages that they wait for. The node bounds them by their connections.
+    // Waiting calls must not block the messages that they wait for. The node limits them per connection.
     { reentrant: true, overlapMax: Number.MAX_SAFE_INTEGER },
   )
 }
@@ -44,7 +44,7 @@ function runReplica(
   const { dateMs } = machine
   const { fs } = storage
   const store = new TopicStore(fs, directory)
-  // As the topic stands there for those who look at the files: `walrus verify`, `stats`, `backup`.
+  // Keeps the topic's file up to date for commands that read the node's files: `walrus verify`, `stats` and `backup`.
   const { createdMs } = store.follow(config)
   if (partitionOf(key).deletions > 0 && createdMs !== config.createdMs) {
     const message = `${directory} holds a different topic named ${topic} than the cluster's; move that folder away`
@@ -67,7 +67,7 @@ function runReplica(
     markFile: markFileOf(directory, key),
   })
   Object.assign(log.counted, inherited?.counted)
-  const patient = user.tell.with({ onFull: 'wait' })
+  const reliable = user.tell.with({ onFull: 'wait' })
   let isOver = false
   let isPaused = false
   let costMs = 0
@@ -99,7 +99,7 @@ function runReplica(
     if (partition.isHolding) user.tell.trim(key, partition.lease!.number, Math.min(before, partition.committed))
   }
   const settle = <Result>(
-    chore: Promise<Result | undefined>,
+    task: Promise<Result | undefined>,
     done: (result?: Result, error?: unknown) => void,
   ): void => {
     const finish = (result?: Result, error?: unknown): void => {
@@ -107,13 +107,13 @@ function runReplica(
       done(result, error)
       turnSoon()
     }
-    void chore.then(finish, (error) => finish(undefined, error)).catch(end)
+    void task.then(finish, (error) => finish(undefined, error)).catch(end)
   }
-  const patiently = chores.ask.with({ timeout: Number.POSITIVE_INFINITY })
-  const upkeep = new ReplicaMaintenance(partition, config, {
+  const tasks = chores.ask.with({ timeout: Number.POSITIVE_INFINITY })
+  const maintenance = new ReplicaMaintenance(partition, config, {
     dateMs,
-    tidy: (request, done) => settle(patiently.tidy(key, partitionDirectory, request), done),
-    rewrite: (request, done) => settle(patiently.rewrite(key, partitionDirectory, request), done),
+    tidy: (request, done) => settle(tasks.tidy(key, partitionDirectory, request), done),
+    rewrite: (request, done) => settle(tasks.rewrite(key, partitionDirectory, request), done),
     stop: () => void chores.tell.stop(key),
     trim: forget,
     failed: (error) => void user.tell.upkeepFailed(key, (error as Error).message),
@@ -128,14 +128,14 @@ function runReplica(
     const [damage] = message.split(/ \(if it was restored|; /)
     return `${damage}; leave the files as they are: they will be kept as *.damaged-<time>, and the records fetched from the other replicas once one of them is the leader`
   }
-  // Undefined at first, so that a sound replica clears its predecessor's failure.
-  let failureTold: string | null | undefined
-  const tellFailure = (): void => {
+  // Starts as undefined, so that a healthy replica clears its predecessor's failure.
+  let reportedFailure: string | null | undefined
+  const reportFailure = (): void => {
     const failure = failureText()
-    if (failure !== failureTold) void patient.failed(key, failure)
-    failureTold = failure
+    if (failure !== reportedFailure) void reliable.failed(key, failure)
+    reportedFailure = failure
   }
-  tellFailure()
+  reportFailure()
   let watermark: ReplicaWatermark | undefined
   void user.ask
     .with({ timeout: Number.POSITIVE_INFINITY })
@@ -154,10 +154,10 @@ function runReplica(
     const nowMs = machine.nowMs()
     try {
       partition.turn(nowMs)
-      if (!isPaused) upkeep.turn()
+      if (!isPaused) maintenance.turn()
       if (partition.failure === undefined) watermark.publish(partition)
       if (partition.dueMs < dueMs) turnAt(partition.dueMs)
-      tellFailure()
+      reportFailure()
       calls.look()
     } catch (error) {
       end(error)
@@ -176,24 +176,24 @@ function runReplica(
       turnSoon()
     })
   }
-  const lookMs = Math.min(limits.beatMs, limits.leaseCheckMs)
-  let looksInVain = 0
-  const lookLater = (): void => {
-    if (looksInVain >= LOOKS_IN_VAIN) return resting.add(turnSoon)
-    timers.once('look', lookMs, () => {
-      looksInVain++
+  const tickMs = Math.min(limits.beatMs, limits.leaseCheckMs)
+  let idleTurns = 0
+  const scheduleTick = (): void => {
+    if (idleTurns >= IDLE_TURNS_MAX) return resting.add(turnSoon)
+    timers.once('tick', tickMs, () => {
+      idleTurns++
       turnSoon()
-      lookLater()
+      scheduleTick()
     })
   }
-  lookLater()
-  /** Something has come. What several messages of one moment lead to is synced and sent together. */
+  scheduleTick()
+  /** Schedules a turn after activity. Messages that arrive together share one sync and one send. */
   const turnLater = (): void => {
-    const isResting = looksInVain >= LOOKS_IN_VAIN
-    looksInVain = 0
-    if (isResting && !isOver) {
+    const isIdle = idleTurns >= IDLE_TURNS_MAX
+    idleTurns = 0
+    if (isIdle && !isOver) {
       resting.delete(turnSoon)
-      lookLater()
+      scheduleTick()
     }
     turnSoon()
   }
@@ -218,22 +218,22 @@ function runReplica(
       config = changed
       limits.copiesWanted = copiesWanted
       partition.isCopiedForward = isCopiedForward(config, hasStore)
-      upkeep.configure(config)
+      maintenance.configure(config)
       try {
         store.follow(config)
       } catch {
-        // The metadata has the settings, and the file gets them with the replica's next start.
+        // The metadata has the settings, and the file is updated at the replica's next start.
       }
       turnLater()
     },
     setNodes(nodes) {
       partition.setNodes(new Map(nodes))
       turnLater()
-      // That turn may have a beat. Then the next look comes just when the next beat is due.
-      machine.soon(() => isOver || lookLater())
+      // That turn may include a beat. Restart the timer, so that it fires exactly when the next beat is due.
+      machine.soon(() => isOver || scheduleTick())
     },
     receive(from, message) {
-      // It is said again.
+      // A dropped message is resent.
       if (watermark !== undefined && !(isPaused && message.type === 'feed')) partition.receive(from, message)
       if (message.type === 'feed' && message.batches !== undefined) {
         freeBytes(message.batches)
@@ -244,7 +244,7 @@ function runReplica(
     submit(call, firsts, batches) {
       if (isPaused) return outlet.settle(key, call, 'not-holder')
       partition.submit({ batches, firsts }, (settled) => {
-        // Before the answer, so that a cut of this node's files has whatever was acknowledged.
+        // Publish before replying, so that a backup of this node's files includes every acknowledged record.
         if (typeof settled !== 'string' && partition.failure === undefined) watermark?.publish(partition)
         storage.afterWatermarks(() => outlet.settle(key, call, settled))
         freeBytes(batches)
@@ -257,7 +257,7 @@ function runReplica(
   }
   const read: ReplicaProtocol['read'] = (from, bytesMax = READ_BYTES) =>
     from >= partition.first ? partition.read(from, bytesMax) : undefined
-  // As with messages, what one of these calls throws ends the replica, and none is taken behind that.
+  // As with messages, an exception in one of these calls stops the replica, and later calls are ignored.
   const guard =
     <Args extends unknown[], Result>(method: (...args: Args) => Result) =>
     (...args: Args): Result | undefined => {
@@ -282,7 +282,7 @@ function runReplica(
     submit: (call, firsts, batches) =>
       isOver ? outlet.settle(key, call, 'not-holder') : submit(call, firsts, batches),
   }
-  // The thread's next read overwrites these bytes.
+  // Copies the bytes, because the thread's next read overwrites them.
   const readOwn = guard<Parameters<typeof read>, ReturnType<typeof read>>((from, bytesMax) => {
     const found = read(from, bytesMax)
     return found === undefined || isError(found)
@@ -312,7 +312,7 @@ function runReplica(
   return {
     ...guarded,
     openPlace() {
-      upkeep.look()
+      maintenance.look()
       turnLater()
       return partition.isHolding ? log.openPlace(partition.committed) : undefined
     },

@@ -15,22 +15,25 @@ import type { Batches, ReplicaLog } from './storage/replica-log.js'
 import type { Settled, Submission } from './submission.js'
 import { agreedEnd, hasStale } from './truncation.js'
 
-/** How often files that have failed are tried again. */
-const MEND_MS = 1000
-/** To open them may mean to read much, which holds up the thread. So the pause grows by this multiple of the time that took. */
-const MEND_OPENINGS = 20
-const MEND_MS_MAX = 30_000
-/** A replica without room lets the others fail over first. */
+/** The minimum interval between attempts to repair failed files. */
+const REPAIR_MS = 1000
+/** Opening the files can block the thread for a long time, so the interval grows by this multiple of the last opening's duration. */
+const REPAIR_OPENINGS = 20
+const REPAIR_MS_MAX = 30_000
+/** A replica with a full disk lets the others fail over first. */
 const SHORTAGE_WAIT_MS = 2000
-/** If none does, it leads for readers and trims, and refuses records for this long: each write that fails ends a lease. */
+/**
+ * If no other replica takes over, it leads in order to serve reads and trims, but refuses records for this long, because each failed write
+ * ends a lease.
+ */
 const SHORTAGE_LEAD_MS = 30_000
-/** Room for one batch does not last, so a shortage ends only with this much more. */
+/** Space for one batch would soon run out, so a shortage ends only when this much more is free. */
 const ROOM_BYTES_MIN = 4096
 
 /** The disk was full, and the files have been repaired since. */
 interface Shortage {
   error: unknown
-  /** The room that ends it. A sync beyond `synced` does too. */
+  /** The free space that ends the shortage. A sync beyond `synced` also ends it. */
   bytes: number
   synced: number
   refusesUntilMs: number
@@ -62,22 +65,22 @@ export class Replica implements ReplicaState {
   #session: number
   #committed = 0
   #delayedTrim = new DelayedTrim()
-  /** Where a foreign tail was cut off. Its writer has called it committed in the node's watermarks. */
+  /** Where a foreign tail was truncated. Its writer had marked it as committed in the node's watermarks. */
   #foreignFrom = Number.POSITIVE_INFINITY
-  readonly #recoveryTurn = new FailoverTimer(this)
-  /** Number of a lease that was this node's, and that it gave up. */
+  readonly #failoverTimer = new FailoverTimer(this)
+  /** The number of the last lease that this node resigned. */
   #resigned = 0
-  /** From a writer that knows a newer lease than this node. */
+  /** A message from a writer whose lease this node does not know yet. */
   #early: { node: number; feed: Feed } | undefined
-  /** The object store's last answer, until a failover has used it. */
+  /** The object store's last reply, kept until a failover uses it. */
   #stored: { offset: number; producers: readonly StoredProducer[] } | undefined
   /** When the last sync began. */
   #syncMs = 0
-  /** What the files have failed with: until they are mended, nothing is taken or answered. */
+  /** The error with which the files failed. Until they are repaired, the replica accepts and answers nothing. */
   #failure: unknown
   #shortage: Shortage | undefined
   #beatAtMs = 0
-  #mendAtMs = 0
+  #repairAtMs = 0
 
   constructor(options: {
     node: number
@@ -85,7 +88,7 @@ export class Replica implements ReplicaState {
     log: ReplicaLog
     limits: PartitionLimits
     services: ReplicaServices
-    /** Newest lease of which an earlier replica of this partition has known in the same incarnation of the node. */
+    /** The newest lease known to an earlier replica of this partition in the same incarnation of the node. */
     resigned?: number
   }) {
     this.node = options.node
@@ -93,7 +96,7 @@ export class Replica implements ReplicaState {
     this.log = options.log
     this.limits = options.limits
     this.services = options.services
-    // No answer to an earlier incarnation may be taken for one to this.
+    // Start at random, so that replies to an earlier incarnation cannot match a current session.
     this.#session = Math.floor(options.services.random() * 2 ** 31)
     this.#resigned = options.resigned ?? 0
     this.#role = new Follower(this)
@@ -110,7 +113,7 @@ export class Replica implements ReplicaState {
     return this.chain.at(-1)
   }
 
-  /** Whether this node has the newest lease that it knows; it may be closing it. */
+  /** Whether this node holds the newest lease that it knows of, even if it is closing that lease. */
   get isHolding(): boolean {
     return this.#role instanceof PartitionLeader
   }
@@ -120,32 +123,32 @@ export class Replica implements ReplicaState {
     return this.#role instanceof PartitionLeader && this.#role.isPinned
   }
 
-  /** Replicas that have not caught up, as the leader of the newest lease knows. */
+  /** On the leader: the replicas that have not caught up. */
   get behind(): number[] {
     return this.#role instanceof PartitionLeader ? this.#role.behind : []
   }
 
-  /** How many records each replica that answers lacks, as the leader of the newest lease knows. */
+  /** On the leader: the lag of each responding replica, in records. */
   get lags(): [node: number, records: number][] {
     return this.#role instanceof PartitionLeader ? this.#role.lags : []
   }
 
-  /** Below it, this replica has what is committed, and may show it. */
+  /** Records below this offset are committed and synced here, and may be read. */
   get committed(): number {
     return Math.min(this.#committed, this.log.synced)
   }
 
-  /** The same, also where its files cannot be used. */
+  /** The known committed offset, even if this replica's files are unusable. */
   get acknowledged(): number {
     return this.#committed
   }
 
-  /** Up to where its disk has the log's records; undefined: its files cannot be used. */
+  /** The end of the synced records that match the partition's log; undefined if the files are unusable. */
   get end(): number | undefined {
     return this.#failure === undefined ? Math.min(agreedEnd(this.chain, this.log), this.log.synced) : undefined
   }
 
-  /** Of a log that is copied forward: where its files begin, trimmed or not. Undefined if they have no record that a rescue can use. */
+  /** For a log that is copied forward: where its files begin, ignoring trims. Undefined if they have no record that a rescue can use. */
   get keptFrom(): number | undefined {
     const { log, chain, end = 0 } = this
     return this.isCopiedForward && end > log.first && !isEndForgotten(chain, log.epochLast) ? log.first : undefined
@@ -159,30 +162,30 @@ export class Replica implements ReplicaState {
     return this.#failure
   }
 
-  /** Why records cannot be written, although the files can be read. */
+  /** The disk-full error that prevents writes, while the files are still readable. */
   get shortage(): unknown {
     return this.#shortage?.error
   }
 
   /**
-   * Takes over what the metadata says of the partition: the leases that follow those that it knows, or the whole chain after a pruning.
-   * `trimmed` is as of the same moment, because a leader shows nothing that was trimmed before its lease.
+   * Adds leases from the metadata: those after the known ones, or the whole chain after a pruning. `trimmed` comes from the same version of
+   * the metadata, because a leader must not serve records that were trimmed before its lease.
    */
   addLeases(leases: Chain, trimmed = this.trimmed): void {
     if (!this.isCopiedForward) this.trim(trimmed)
     const newest = this.lease?.number ?? 0
-    const isWhole = leases[0]?.number === this.chain[0]?.number && (leases.at(-1)?.number ?? 0) > newest
-    if (isWhole) this.chain.length = 0
+    const isFullChain = leases[0]?.number === this.chain[0]?.number && (leases.at(-1)?.number ?? 0) > newest
+    if (isFullChain) this.chain.length = 0
     for (const lease of leases)
-      if (isWhole || newest === 0 || lease.number === this.lease!.number + 1) this.chain.push(lease)
+      if (isFullChain || newest === 0 || lease.number === this.lease!.number + 1) this.chain.push(lease)
     if ((this.lease?.number ?? 0) === newest) return
     if (this.isCopiedForward) {
-      // A rescue may have taken a trim back.
+      // A rescue may have undone a trim.
       this.trimmed = trimmed
       this.#delayedTrim = new DelayedTrim()
     }
-    this.#recoveryTurn.leased()
-    // A lease that is handed over later is tried at once.
+    this.#failoverTimer.leased()
+    // If the lease is handed to this replica, it tries writing again at once.
     if (this.#shortage !== undefined && !(this.#role instanceof Failover)) this.#shortage.refusesUntilMs = 0
     this.#follow()
     const lease = this.lease!
@@ -191,10 +194,10 @@ export class Replica implements ReplicaState {
       if (newest === 0) this.#cutForeignTail()
       this.#requireKept()
       this.commit(Math.min(agreedEnd(this.chain, this.log), lease.first))
-      // A failover that another one has overtaken may get the lease, and have more by then than that begins with.
+      // A superseded failover may still win the lease, and by then its log may extend past the lease's start.
       if (isMine && this.log.next === lease.first) this.#role = new PartitionLeader(this, lease)
     })
-    // A leader that cannot write gives the lease up at once.
+    // A leader that cannot write resigns at once.
     if (isMine && !this.isHolding) this.#resigned = lease.number
     const early = this.#early
     this.#early = undefined
@@ -211,25 +214,26 @@ export class Replica implements ReplicaState {
 
   setNodes(nodes: ReadonlyMap<number, NodeView>): void {
     const holder = this.lease?.holder ?? this.node
-    // The wait for a leader that has gone begins with a beat.
+    // Run a beat at once, because that starts the failover timer.
     if (this.nodes.get(holder)?.isAlive && !nodes.get(holder)?.isAlive) this.#beatAtMs = 0
     this.nodes = nodes
   }
 
-  /** Records below this offset are committed. Those that are in this replica are the same. */
+  /** Records that everything below this offset is committed, and that this replica's records there match the partition's. */
   commit(committed: number): void {
     this.#committed = Math.max(this.#committed, committed)
   }
 
-  /** Takes over what an earlier incarnation of the node knew to be committed. To be called before anything is received. */
+  /** Restores the committed offset that an earlier incarnation of the node knew. Call before any message is received. */
   remember(committed: number): void {
     this.commit(Math.min(committed, this.#foreignFrom))
     this.#guard(() => this.#requireKept())
   }
 
   /**
-   * What was committed is never cut off as the tail of an old leader. It would be where other nodes have lost it, as those do whose disks
-   * were put back to an older state. Then this replica is the last to have it, and is dealt with as a damaged one: its files stay beside.
+   * Committed records must never be truncated as a stale tail. That could happen if other nodes have lost them, for example because their
+   * disks were restored to an older state. This replica is then the last to have them, so it is treated as corrupt, which sets its files
+   * aside.
    */
   #requireKept(): void {
     const agreed = agreedEnd(this.chain, this.log)
@@ -239,14 +243,14 @@ export class Replica implements ReplicaState {
   }
 
   /**
-   * Committed batches from `from` on, which the next read overwrites. Undefined: this
-   * replica has none there, or they are damaged, and others have them.
+   * Returns the committed batches starting at `from`, in memory that the next read overwrites. Undefined if this replica has none there, or
+   * if they are corrupt and other replicas exist.
    */
   read(from: number, bytesMax: number): Batches | WalrusError | undefined {
     try {
       return this.failure === undefined ? this.log.look(from, this.committed, bytesMax) : undefined
     } catch (error) {
-      // Damage that no other replica can mend is the reader's to know. A disk that fails may be read later.
+      // Corruption that no other replica can repair is reported to the reader. Other disk errors may be transient.
       if (systemErrorCode(error) === 'SEGMENT_CORRUPT' && this.lease?.copies.length === 1) return error as WalrusError
       this.#guard(() => {
         throw error
@@ -255,21 +259,21 @@ export class Replica implements ReplicaState {
     }
   }
 
-  /** Takes over what the metadata says: records below that offset are forgotten. They are committed. */
+  /** Applies a trim from the metadata. The records below `before` are committed. */
   trim(before: number): void {
     if (before <= this.trimmed) return
     this.trimmed = before
     this.#forget()
   }
 
-  /** The answer to `ReplicaServices.fetchProducers`. */
+  /** The reply to `ReplicaServices.fetchProducers`. */
   takeStoredProducers(offset: number, producers: readonly StoredProducer[]): void {
     this.#stored = { offset, producers }
   }
 
   #takeTrim({ trimmed = 0, committed, epoch, lease }: Feed): void {
     if (!this.isCopiedForward) return this.trim(trimmed)
-    // An earlier leader may know a trim that was taken back, and a failover does not know what is committed.
+    // An earlier leader may know of a trim that was undone, and a failover does not know the committed offset.
     if (lease !== this.lease?.number || epoch !== lease) return
     this.#delayedTrim.announce(trimmed, committed)
     this.trim(trimmed)
@@ -279,14 +283,14 @@ export class Replica implements ReplicaState {
     this.#guard(() => this.log.forget(this.#forgettable()))
   }
 
-  /** Only as far as its own records are known to be the log's, because it may have to cut the others off. */
+  /** Capped at the committed offset, because later records may still have to be truncated. */
   #forgettable(): number {
     const { committed } = this
     const isDelayed = this.isCopiedForward && !this.isHolding
     return Math.min(isDelayed ? this.#delayedTrim.safeAt(committed) : this.trimmed, committed)
   }
 
-  /** Where the partition begins. Only the metadata moves that, which a leader asks for when no replica has the earlier records. */
+  /** Where the partition begins. Only the metadata moves it, which a leader requests when no replica has the earlier records. */
   get begin(): number {
     return this.#isPrefixGone ? this.first : this.trimmed
   }
@@ -295,27 +299,27 @@ export class Replica implements ReplicaState {
     return this.#role instanceof PartitionLeader && this.#role.isPrefixGone
   }
 
-  /** First offset that can be read here. It is later than `begin` if this replica was trimmed by hand. */
+  /** The first offset that can be read here. It is later than `begin` if this replica was trimmed manually. */
   get first(): number {
     return Math.max(this.log.first, this.trimmed)
   }
 
-  /** See `Feeding`. */
+  /** See `Replicator`. */
   get isRefilling(): boolean {
     return this.#role instanceof PartitionLeader && this.#role.isRefilling
   }
 
-  /** When it wants its next turn, if nothing comes before; most often never. */
+  /** When the replica needs its next turn, if no event comes first. Usually infinite. */
   get dueMs(): number {
     return this.#role instanceof PartitionLeader ? this.#role.dueMs : Number.POSITIVE_INFINITY
   }
 
-  /** Does something with the log's files, unless they have failed. What it throws is their failure. */
+  /** Runs `action` unless the files have failed. An exception is treated as a failure of the files. */
   withFiles(action: () => void): void {
     this.#guard(action)
   }
 
-  /** `done` is called once, maybe at once. */
+  /** `done` is called once, possibly synchronously. */
   submit(submission: Submission, done: (settled: Settled) => void): void {
     const role = this.#role
     const isRefusing = this.#shortage !== undefined && this.nowMs < this.#shortage.refusesUntilMs
@@ -323,7 +327,7 @@ export class Replica implements ReplicaState {
     else done('not-holder')
   }
 
-  /** Keeps nothing of the message's memory. */
+  /** Retains no reference to the message's memory. */
   receive(node: number, message: ReplicaMessage): void {
     if (message.type === 'feed') this.#takeTrim(message)
     if (this.#isDamaged && message.type === 'feed') this.#maybeReplace(node, message)
@@ -333,18 +337,18 @@ export class Replica implements ReplicaState {
       else if (message.type === 'damaged') this.#role instanceof PartitionLeader && this.#role.damaged(node)
       else if (message.type === 'move') this.#role instanceof PartitionLeader && this.#role.move(message)
       else if (message.type === 'diverged') this.#receiveDiverged(node, message)
-      else if (message.type === 'vacant' && node === this.lease?.holder) this.#recoveryTurn.vacant(message.lease)
+      else if (message.type === 'vacant' && node === this.lease?.holder) this.#failoverTimer.vacant(message.lease)
     })
   }
 
   #receiveFed(node: number, message: Fed): void {
     if (this.#role instanceof Follower) return
     if (message.newer === undefined || message.newer <= this.#role.epoch) this.#role.answered(node, message)
-    // The replica was fenced by a failover, which may have died half-way, or its files were lost. With a new lease it helps again.
+    // The replica was fenced by a failover, which may have died halfway, or its files were lost. It can take part again under a new lease.
     else this.#role.refused(node, message.newer)
   }
 
-  /** The files are then replaced like damaged ones, and kept beside. */
+  /** Fails the files as corrupt, so that they are set aside and replaced. */
   #receiveDiverged(node: number, { epoch, next }: Diverged): void {
     if (node !== this.lease?.holder || epoch !== this.lease.number || next !== this.log.next) return
     const message = `this replica ends at offset ${next} with records that its leader did not write; keep the files`
@@ -354,20 +358,20 @@ export class Replica implements ReplicaState {
   #receiveFeed(node: number, feed: Feed): void {
     const lease = this.lease
     if (lease === undefined || feed.lease > lease.number) {
-      // What the metadata says comes here too, most often within a moment.
-      const { batches: _, ...word } = feed
-      this.#early = { node, feed: word }
+      // The new lease usually arrives from the metadata shortly, so keep the message without its batches.
+      const { batches: _, ...header } = feed
+      this.#early = { node, feed: header }
       return
     }
     if (!takesFrom(node, feed, lease, this.log)) return this.#refuse(node, feed, lease)
-    // Another replica takes this leader for dead. If he gets a majority without it, he is right; if not, a new lease settles it.
+    // Another replica considers this leader dead. Either its failover wins a majority, or the handover produces a new lease.
     if (this.#role instanceof PartitionLeader) return this.#role.close()
     if (this.#role instanceof Failover) {
       if (!this.#role.yieldsTo(node, feed)) return
       this.#follow()
     }
     // A failover with fewer records than this replica would lose some, so this replica takes it over.
-    if ((this.#role as Follower).feed(node, feed) === 'ahead') this.#recover()
+    if ((this.#role as Follower).feed(node, feed) === 'ahead') this.#startFailover()
   }
 
   #refuse(node: number, { epoch, session }: Feed, lease: Lease): void {
@@ -376,7 +380,6 @@ export class Replica implements ReplicaState {
     this.services.send(node, { type: 'fed', epoch, session, next: 0, synced: -1, committed: 0, newer })
   }
 
-  /** Never writes in this lease again. */
   #resign(): void {
     this.#resigned = this.lease!.number
     this.#follow()
@@ -387,10 +390,10 @@ export class Replica implements ReplicaState {
     this.#role = new Follower(this)
   }
 
-  #recover(): void {
+  #startFailover(): void {
     const { log, chain, services } = this
     const stored = this.#stored?.offset === this.trimmed ? this.#stored.producers : undefined
-    // With its own sequences, producers would write the records again that it skips and the object store has.
+    // Without the store's producer sequences, records that this replica skips, and that the store has, could be written twice.
     const startsOver = this.lease!.copies.length === 1 && agreedEnd(chain, log) < this.trimmed
     if (startsOver && stored === undefined && services.fetchProducers) return services.fetchProducers(this.trimmed)
     const isCut = hasStale(chain, log) || log.next < this.trimmed
@@ -401,7 +404,7 @@ export class Replica implements ReplicaState {
     if (this.#shortage !== undefined) this.#shortage.refusesUntilMs = this.nowMs + SHORTAGE_LEAD_MS
   }
 
-  /** To be called when a few messages were dealt with, and every some ten milliseconds: what was written is synced and sent on. */
+  /** Syncs and replicates what was written. Call after each group of messages, and periodically. */
   turn(nowMs: number): void {
     this.nowMs = nowMs
     if (this.log.isSyncQueued) this.#syncMs = nowMs
@@ -410,7 +413,7 @@ export class Replica implements ReplicaState {
       this.#beat()
     }
     this.#guard(() => {
-      // The disk works while the replicas are fed.
+      // Start the sync first, so that it overlaps with replication.
       this.#sync()
       this.#role.turn()
     })
@@ -418,27 +421,27 @@ export class Replica implements ReplicaState {
 
   #beat(): void {
     const lease = this.lease
-    if (this.#failure !== undefined && this.nowMs >= this.#mendAtMs && this.log.loan.reclaim()) this.#mend()
+    if (this.#failure !== undefined && this.nowMs >= this.#repairAtMs && this.log.loan.reclaim()) this.#repair()
     this.#forget()
-    this.#lookForRoom()
+    this.#checkFreeSpace()
     if (lease === undefined) return
     if (this.#role instanceof PartitionLeader && (this.#isDiskStuck || this.#role.isStuck)) this.#resign()
-    // Another replica may do better.
+    // Another replica's failover may succeed.
     if (this.#role instanceof Failover && this.#isDiskStuck) this.#follow()
     if (this.#resigned === lease.number) {
-      for (const copy of lease.copies) {
-        if (copy !== this.node) this.services.send(copy, { type: 'vacant', lease: lease.number })
+      for (const replica of lease.copies) {
+        if (replica !== this.node) this.services.send(replica, { type: 'vacant', lease: lease.number })
       }
     }
     this.#guard(() => {
       this.#role.beat()
-      if (this.#isRecoveryDue(lease)) this.#recover()
+      if (this.#isFailoverDue(lease)) this.#startFailover()
     })
   }
 
-  #lookForRoom(): void {
-    if (this.#shortage === undefined || this.#failure !== undefined || this.nowMs < this.#mendAtMs) return
-    this.#mendAtMs = this.nowMs + MEND_MS
+  #checkFreeSpace(): void {
+    if (this.#shortage === undefined || this.#failure !== undefined || this.nowMs < this.#repairAtMs) return
+    this.#repairAtMs = this.nowMs + REPAIR_MS
     if (this.log.hasRoom(this.#shortage.bytes)) this.#shortage = undefined
   }
 
@@ -446,10 +449,10 @@ export class Replica implements ReplicaState {
     return this.log.isSyncing && this.nowMs > this.#syncMs + this.limits.syncMsMax
   }
 
-  #isRecoveryDue(lease: Lease): boolean {
+  #isFailoverDue(lease: Lease): boolean {
     if (!(this.#role instanceof Follower) || !lease.copies.includes(this.node)) return false
     const delayMs = this.#shortage !== undefined && lease.copies.length > 1 ? SHORTAGE_WAIT_MS : 0
-    return !lacksLease(lease, this.log) && !this.#isDiskStuck && this.#recoveryTurn.isDue(lease, delayMs)
+    return !lacksLease(lease, this.log) && !this.#isDiskStuck && this.#failoverTimer.isDue(lease, delayMs)
   }
 
   #sync(): void {
@@ -466,18 +469,18 @@ export class Replica implements ReplicaState {
         this.#role.synced()
         this.#sync()
       })
-    } catch (mistake) {
-      this.services.fail(mistake)
+    } catch (bug) {
+      this.services.fail(bug)
     }
   }
 
-  /** A failure of the disk ends the role: this node writes no more in its lease, and begins again from what was synced. */
+  /** A disk failure ends the current role: this node stops writing under its lease, and restarts from what was synced. */
   #guard(action: () => void): void {
     if (this.#failure !== undefined) return
     try {
       action()
     } catch (error) {
-      // An assertion that fails is a mistake of ours, which no disk mends.
+      // A failed assertion is a bug, which repairing the files would not fix.
       if (systemErrorCode(error) === 'UNKNOWN') throw error
       this.#failure = error
       if (isDiskFull(error)) {
@@ -485,8 +488,8 @@ export class Replica implements ReplicaState {
         this.#shortage = { error, bytes: appendBytesLast + ROOM_BYTES_MIN, synced, refusesUntilMs: 0 }
       }
       this.log.fail()
-      // What is damaged stays so: a leader has a moment to send it again.
-      if (this.#isDamaged) this.#mendLater()
+      // Repair cannot fix corruption, so give a leader time to resend the records.
+      if (this.#isDamaged) this.#scheduleRepair()
       if (this.lease?.holder === this.node) this.#resign()
       else this.#follow()
       const holder = this.lease?.holder ?? this.node
@@ -494,7 +497,7 @@ export class Replica implements ReplicaState {
     }
   }
 
-  #mend(): void {
+  #repair(): void {
     try {
       if (isDiskFull(this.#failure)) this.log.makeRoom(this.#forgettable())
       this.log.repair()
@@ -504,16 +507,16 @@ export class Replica implements ReplicaState {
     } catch (error) {
       this.#failure = error
     }
-    this.#mendLater()
+    this.#scheduleRepair()
   }
 
-  #mendLater(): void {
-    this.#mendAtMs = this.nowMs + Math.min(MEND_MS + MEND_OPENINGS * this.log.openingMs, MEND_MS_MAX)
+  #scheduleRepair(): void {
+    this.#repairAtMs = this.nowMs + Math.min(REPAIR_MS + REPAIR_OPENINGS * this.log.openingMs, REPAIR_MS_MAX)
   }
 
   /**
-   * A damaged replica is fetched again from a leader, which has everything. What it had acknowledged until now counts no more: not in the
-   * newest lease, because it is fenced against that one and its failover; and not in the next one, see `Failover`.
+   * Replaces a corrupt replica with an empty one, which the leader refills. Its earlier acknowledgements no longer count: it is fenced
+   * against the newest lease and that lease's failover. For the next lease, see `Failover`.
    */
   #maybeReplace(node: number, feed: Feed): void {
     const { lease } = this
@@ -528,7 +531,7 @@ export class Replica implements ReplicaState {
     }
   }
 
-  /** Gives the lease to another replica, if this node has it and another one can take it. Returns whether it is rid of it. */
+  /** Starts a handover if this node holds the lease and another replica can take it. Returns true once this node no longer leads. */
   leave(): boolean {
     this.#guard(() => this.#role instanceof PartitionLeader && this.#role.leave())
     return !(this.#role instanceof PartitionLeader)

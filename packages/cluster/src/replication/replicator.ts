@@ -15,19 +15,22 @@ import { RecentBatches } from './recent-batches.js'
 import type { ReplicaState } from './replica-state.js'
 import type { Batches } from './storage/replica-log.js'
 
-/** Pieces under way to one replica: enough to fill the time of a sync, few enough that what waits becomes one larger piece. */
+/** Limit on chunks in flight to one replica: enough to cover the duration of a sync, but few enough that waiting batches are combined. */
 const PIECES_MAX = 8
 
 /**
- * A replica without which the last records were committed is sent batches no more often than this, unless enough bytes wait for it. Where many small
- * writes follow each other, that spares it and the leader most of their messages, and its disk most syncs.
+ * A spare replica, which was not needed for the last commit, receives batches at most this often, unless `SPARE_BYTES` are waiting. With
+ * many small writes, this saves most of its messages and syncs.
  */
 const SPARE_MS = 50
-/** It is also sent them when a commit has taken this long. So if another replica fails, a commit is later by this time, once. */
+/**
+ * A spare replica also receives its batches once a commit has taken this long. The failure of another replica thus delays one commit by
+ * this time.
+ */
 const SLOW_COMMIT_MS = 10
 const SPARE_BYTES = 256 * 1024
 
-/** Of more producers than this, a replica is told the last batch only, so that the table fits into a message. */
+/** With more producers than this, only each one's last batch is sent, so that the table fits in a message. */
 const PRODUCERS_IN_FULL_MAX = 2000
 
 export interface Writer {
@@ -35,50 +38,50 @@ export interface Writer {
   lease: number
 }
 
-/** Where one replica stands, as its writer knows it. */
-interface Place {
-  /** The incarnation of the node that has answered. */
+/** The writer's view of one replica. */
+interface FollowerProgress {
+  /** The incarnation of the node that this session belongs to. */
   generation: number
   session: number
-  /** Everything before it was sent; undefined until the replica has answered. */
+  /** Everything below this offset was sent; undefined until the replica has replied. */
   sent: number | undefined
   synced: number
-  /** The replica's first offset if it lacks the partition's beginning, and else 0; undefined until it has answered. */
+  /** The replica's first offset if it lacks the partition's beginning, otherwise 0; undefined until it has replied. */
   first: number | undefined
-  /** Where its log ended by its last answer; -1 without one. */
+  /** The end offset in the replica's last reply, or -1. */
   next: number
   /** Where the replica's log ended when it proved not to be a prefix of this one. */
   divergedAt: number | undefined
-  /** Committed, as the replica knows it. */
+  /** The committed offset, as known to the replica. */
   committed: number
-  /** The trim that it was last told of. */
+  /** The trim offset that was last sent. */
   trimmed: number
-  /** Ends of the pieces that were sent and not answered. */
+  /** The end offsets of the chunks in flight. */
   underWay: number[]
-  /** What was committed a moment ago: a follower that has it has caught up. */
+  /** The committed offset at the last beat. A follower that has reached it counts as caught up. */
   goal: number
-  /** The last commit did without it. */
+  /** The last commit did not need this replica. */
   isSpare: boolean
-  /** When it was last sent all that there was, and how many bytes the log had taken by then. */
+  /** When the replica was last sent everything up to the end of the log, and the log's byte count at that time. */
   fedMs: number
   fedBytes: number
-  /** When it was last sent any batches. */
+  /** When the replica was last sent any batches. */
   sentMs: number
 }
 
 /**
  * Uncommitted batches are sent from memory and the rest from the files, so a slow follower delays no other and uses no memory.
  *
- * Invariant: an answer counts only if it names the follower's current session, so an answer to another writer never does.
+ * Invariant: a reply counts only if it carries the follower's current session, so a reply to another writer never counts.
  */
 export class Replicator {
   readonly #state: ReplicaState
   readonly #writer: Writer
-  readonly #places = new Map<number, Place>()
+  readonly #followers = new Map<number, FollowerProgress>()
   readonly #recent = new RecentBatches()
-  /** What the last `pump` found, and since when records have waited for the committed offset to move. */
+  /** The offsets at the last `pump`, and since when records have been waiting for a commit. */
   readonly #progress = { committed: 0, next: 0, waitingSinceMs: 0 }
-  /** When `pump` has something for a replica that it has passed over. */
+  /** When `pump` must next run, for a spare replica that it skipped. */
   dueMs = Number.POSITIVE_INFINITY
   /** Set by `MissingPrefix`: no other replica has the records that this one lacks. */
   isPrefixGone = false
@@ -89,16 +92,16 @@ export class Replicator {
   }
 
   add(node: number): void {
-    if (!this.#places.has(node)) this.#begin(node)
+    if (!this.#followers.has(node)) this.#begin(node)
   }
 
   remove(node: number): void {
-    this.#places.delete(node)
+    this.#followers.delete(node)
   }
 
-  #begin(node: number): Place {
+  #begin(node: number): FollowerProgress {
     const { nodes } = this.#state
-    const place = {
+    const follower = {
       generation: nodes.get(node)?.generation ?? 0,
       session: this.#state.nextSession(),
       sent: undefined,
@@ -115,79 +118,79 @@ export class Replicator {
       fedBytes: 0,
       sentMs: Number.NEGATIVE_INFINITY,
     }
-    this.#places.set(node, place)
-    return place
+    this.#followers.set(node, follower)
+    return follower
   }
 
-  /** Up to which offset the node has the writer's log on its disk; -1: it has not answered. */
+  /** The offset up to which the node has synced the writer's log; -1 if it has not replied. */
   syncedBy(node: number): number {
-    return this.#places.get(node)?.synced ?? -1
+    return this.#followers.get(node)?.synced ?? -1
   }
 
-  /** The replica's first offset if it lacks the partition's beginning, and else 0; undefined until it has answered. */
+  /** The replica's first offset if it lacks the partition's beginning, otherwise 0; undefined until it has replied. */
   firstOf(node: number): number | undefined {
-    return this.#places.get(node)?.first
+    return this.#followers.get(node)?.first
   }
 
-  /** Whether the replica has answered, and ends where this log can continue it. */
+  /** Whether the replica has replied, and its log reaches the start of this one. */
   canContinue(node: number): boolean {
-    return (this.#places.get(node)?.next ?? -1) >= this.#state.log.base
+    return (this.#followers.get(node)?.next ?? -1) >= this.#state.log.base
   }
 
-  /** Whether the node lacks more than what is on its way. */
+  /** Whether the node lacks records that were already committed at the last beat. */
   isBehind(node: number): boolean {
-    const place = this.#places.get(node)
-    return place !== undefined && place.synced < place.goal
+    const follower = this.#followers.get(node)
+    return follower !== undefined && follower.synced < follower.goal
   }
 
-  /** Takes a replica's answer; one to another writer, or to an earlier attempt, is none. Returns whether it was one. */
+  /** Processes a replica's reply. Returns false if it belongs to another session, or shows that the replica has diverged. */
   answered(node: number, { session, next, synced, committed, isGap, first = 0 }: Fed): boolean {
-    const place = this.#places.get(node)
-    if (session !== place?.session) return false
-    // A failover may meet a longer replica, but a leader has written all that any replica has.
+    const follower = this.#followers.get(node)
+    if (session !== follower?.session) return false
+    // A failover may find a longer replica, but no replica can be ahead of a leader.
     const isLonger = next > this.#state.log.next && this.#writer.epoch === this.#writer.lease
-    if (isLonger || next === place.divergedAt) {
-      this.#diverged(node, place, next)
+    if (isLonger || next === follower.divergedAt) {
+      this.#diverged(node, follower, next)
       return false
     }
-    place.divergedAt = undefined
-    place.next = next
-    place.first = first > this.#state.trimmed ? first : 0
-    if (place.sent === undefined) place.sent = next
+    follower.divergedAt = undefined
+    follower.next = next
+    follower.first = first > this.#state.trimmed ? first : 0
+    if (follower.sent === undefined) follower.sent = next
     else if (isGap) {
-      place.sent = next
-      place.underWay.length = 0
-      place.session = this.#state.nextSession()
+      follower.sent = next
+      follower.underWay.length = 0
+      follower.session = this.#state.nextSession()
     }
-    while (place.underWay.length > 0 && place.underWay[0] <= next) place.underWay.shift()
-    place.synced = Math.max(place.synced, synced)
-    place.committed = committed
+    while (follower.underWay.length > 0 && follower.underWay[0] <= next) follower.underWay.shift()
+    follower.synced = Math.max(follower.synced, synced)
+    follower.committed = committed
     return true
   }
 
-  /** Something else has appended to the replica's files. It counts for nothing until it has been fetched again. */
-  #diverged(node: number, place: Place, next: number): void {
-    Object.assign(place, { sent: undefined, synced: -1, first: undefined, next: -1, underWay: [], divergedAt: next })
+  /** Something else has appended to the replica's files. It does not count until it has been rebuilt. */
+  #diverged(node: number, follower: FollowerProgress, next: number): void {
+    Object.assign(follower, { sent: undefined, synced: -1, first: undefined, next: -1, underWay: [], divergedAt: next })
     this.#state.services.send(node, { type: 'diverged', epoch: this.#writer.epoch, next })
   }
 
-  /** The writer has appended these. */
+  /** Retains batches that the writer has appended, to replicate them from memory. */
   keep(batches: Batches): void {
     this.#recent.add(batches)
   }
 
-  /** A majority has the records below this offset. Their memory is not used any more. */
+  /** Releases the batches below the new committed offset, and marks the replicas that lack them as spare. */
   commit(committed: number): void {
     this.#recent.drop(committed)
-    for (const place of this.#places.values()) place.isSpare = place.synced < committed
+    for (const follower of this.#followers.values()) follower.isSpare = follower.synced < committed
   }
 
-  /** Until the next commit, all replicas are sent what they lack at once. */
+  /** Sends to all replicas without delay until the next commit. */
   spareNone(): void {
-    for (const place of this.#places.values()) place.isSpare = false
+    for (const follower of this.#followers.values()) follower.isSpare = false
   }
 
-  /** Sends what replicas lack, as far as they keep up. They have their pieces in turn, so that the same one is made once. */
+  /** Sends the replicas what they lack, up to the in-flight limit. Chunks go out round-robin, so that a shared chunk is assembled only once. */
   pump(committed: number): void {
     const { log, trimmed, nowMs } = this.#state
     const progress = this.#progress
@@ -195,115 +198,117 @@ export class Replicator {
     progress.committed = committed
     progress.next = log.next
     this.dueMs = Number.POSITIVE_INFINITY
-    for (const [node, place] of this.#places) {
+    for (const [node, follower] of this.#followers) {
       // A replica may skip only records that the metadata has trimmed, or that no replica has.
-      if (this.#endsBeforeBase(place) && (log.base <= trimmed || this.isPrefixGone))
-        this.#offerBeginning(node, place, committed)
+      if (this.#endsBeforeBase(follower) && (log.base <= trimmed || this.isPrefixGone))
+        this.#offerBeginning(node, follower, committed)
     }
     for (let isMore = true; isMore; ) {
       isMore = false
-      for (const [node, place] of this.#places) if (this.#maybeSendPiece(node, place, committed)) isMore = true
+      for (const [node, follower] of this.#followers) if (this.#maybeSendPiece(node, follower, committed)) isMore = true
     }
   }
 
-  #endsBeforeBase({ sent }: Place): boolean {
+  #endsBeforeBase({ sent }: FollowerProgress): boolean {
     const { log } = this.#state
     return sent !== undefined && sent < log.first && sent < log.base
   }
 
-  #spareDueMs({ fedMs }: Place): number {
+  #spareDueMs({ fedMs }: FollowerProgress): number {
     const { committed, next, waitingSinceMs } = this.#progress
     const slowMs = committed < next ? Math.max(waitingSinceMs, fedMs) + SLOW_COMMIT_MS : Number.POSITIVE_INFINITY
     return Math.min(fedMs + SPARE_MS, slowMs)
   }
 
-  #maybeSendPiece(node: number, place: Place, committed: number): boolean {
+  #maybeSendPiece(node: number, follower: FollowerProgress, committed: number): boolean {
     const { log, nowMs } = this.#state
-    const from = place.sent
-    if (from === undefined || from >= log.next || place.underWay.length >= PIECES_MAX) return false
-    if (this.#endsBeforeBase(place)) return false
-    const dueMs = place.isSpare && log.counted.bytes < place.fedBytes + SPARE_BYTES ? this.#spareDueMs(place) : nowMs
+    const from = follower.sent
+    if (from === undefined || from >= log.next || follower.underWay.length >= PIECES_MAX) return false
+    if (this.#endsBeforeBase(follower)) return false
+    const dueMs =
+      follower.isSpare && log.counted.bytes < follower.fedBytes + SPARE_BYTES ? this.#spareDueMs(follower) : nowMs
     if (nowMs < dueMs) {
       this.dueMs = Math.min(this.dueMs, dueMs)
       return false
     }
     const recent = this.#recent.from(from)
-    const batches = recent ?? this.#read(place, () => log.read(from))
+    const batches = recent ?? this.#read(follower, () => log.read(from))
     if (batches === undefined) return false
     const bytes = bytesFrom(batches, from)
-    if (bytes === undefined) this.#diverged(node, place, from)
-    else this.#feed(node, place, committed, { batches: bytes })
+    if (bytes === undefined) this.#diverged(node, follower, from)
+    else this.#send(node, follower, committed, { batches: bytes })
     if (recent === undefined) freeOwnBytes(batches.bytes)
     if (bytes === undefined) return false
-    place.sent = batches.next
-    place.sentMs = nowMs
-    place.underWay.push(batches.next)
+    follower.sent = batches.next
+    follower.sentMs = nowMs
+    follower.underWay.push(batches.next)
     if (batches.next < log.next) return true
-    place.fedMs = nowMs
-    place.fedBytes = log.counted.bytes
+    follower.fedMs = nowMs
+    follower.fedBytes = log.counted.bytes
     return true
   }
 
-  /** What is forgotten here, the replica does without. Its answer says where it stands then. */
-  #offerBeginning(node: number, place: Place, committed: number): void {
+  /** Tells a replica to skip the records that are trimmed here. Its reply reports its new end. */
+  #offerBeginning(node: number, follower: FollowerProgress, committed: number): void {
     const { log } = this.#state
-    const producers = this.#read(place, () => log.producersAtBase(committed))
-    place.sent = undefined
-    place.underWay.length = 0
-    if (producers !== undefined) this.#feed(node, place, committed, { producers: tableOf(producers, log.base) })
+    const producers = this.#read(follower, () => log.producersAtBase(committed))
+    follower.sent = undefined
+    follower.underWay.length = 0
+    if (producers !== undefined) this.#send(node, follower, committed, { producers: tableOf(producers, log.base) })
   }
 
-  /** Whether a replica that answers is being fed with records from which tombstones may be gone. With another writer it would start over. */
+  /** Whether a live replica is receiving records whose tombstones may have been purged. Under another writer it would have to start over. */
   get isRefilling(): boolean {
     const { log, nodes } = this.#state
-    return [...this.#places].some(
+    return [...this.#followers].some(
       ([node, { sent }]) => sent !== undefined && sent < log.purged && nodes.get(node)?.isAlive,
     )
   }
 
-  /** Undefined: there is nothing more, or it is damaged, and no other node has it. Then the leader continues without that replica. */
-  #read<Result>(place: Place, read: () => Result): Result | undefined {
+  /** Undefined if there is nothing to read, or if the only replica's records are corrupt. The leader then continues without the new replica. */
+  #read<Result>(follower: FollowerProgress, read: () => Result): Result | undefined {
     const { chain } = this.#state
     try {
       return read()
     } catch (error) {
       if (systemErrorCode(error) !== 'SEGMENT_CORRUPT' || chain.at(-1)!.copies.length > 1) throw error
       this.#state.unreadable = error
-      // It is tried again with the next answer.
-      place.sent = undefined
+      // Retried after the next reply.
+      follower.sent = undefined
       return undefined
     }
   }
 
-  /** Says how far the log is committed, and finds out what was lost. Those that know all, and have said so, are left in peace. */
+  /** Sends heartbeats, which carry the committed offset and detect lost messages. Skips replicas that have confirmed being up to date. */
   beat(committed: number): void {
     const { log, nodes, nowMs, limits, trimmed, isCopiedForward } = this.#state
-    for (const [node, known] of this.#places) {
+    for (const [node, known] of this.#followers) {
       const isSame = known.generation === (nodes.get(node)?.generation ?? 0)
-      const place = isSame ? known : this.#begin(node)
-      place.goal = committed
-      // Batches say all that a heartbeat does, and are answered too.
-      if (place.sent !== undefined && nowMs < place.sentMs + limits.beatMs) continue
-      const awaitsTrim = isCopiedForward && place.trimmed < trimmed
-      if (place.synced < log.next || place.committed < committed || awaitsTrim) this.#feed(node, place, committed)
+      const follower = isSame ? known : this.#begin(node)
+      follower.goal = committed
+      // Recently sent batches serve as the heartbeat.
+      if (follower.sent !== undefined && nowMs < follower.sentMs + limits.beatMs) continue
+      const awaitsTrim = isCopiedForward && follower.trimmed < trimmed
+      if (follower.synced < log.next || follower.committed < committed || awaitsTrim)
+        this.#send(node, follower, committed)
     }
   }
 
-  #feed(node: number, place: Place, committed: number, load?: Pick<Feed, 'batches' | 'producers'>): void {
+  #send(node: number, follower: FollowerProgress, committed: number, load?: Pick<Feed, 'batches' | 'producers'>): void {
     const { log, services, trimmed } = this.#state
     const feed: Feed = {
       type: 'feed',
       epoch: this.#writer.epoch,
       lease: this.#writer.lease,
-      session: place.session,
+      session: follower.session,
       first: log.first === 0 ? 0 : log.base,
       trimmed,
       purged: log.purged,
       next: log.next,
       committed,
-      from: place.sent ?? 0,
+      from: follower.sent ?? 0,
     }
-    place.trimmed = trimmed
+    follower.trimmed = trimmed
     if (load?.producers !== undefined) feed.producers = load.producers
     if (load?.batches !== undefined) feed.batches = load.batches
     services.send(node, feed)
@@ -311,8 +316,8 @@ export class Replicator {
 }
 
 /**
- * A replica ends where a batch did when it was written. Compaction may have joined that one with later ones, none of which has a record left.
- * Undefined: the offset is inside any other batch.
+ * Returns the batches starting at `offset`, which was a batch boundary when written. Compaction may since have merged the batches around it
+ * into one without records, which is split here. Undefined if the offset is inside a batch with records.
  */
 function bytesFrom({ bytes, first }: Batches, offset: number): Uint8Array | undefined {
   if (first === offset) return bytes

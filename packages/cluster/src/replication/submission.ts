@@ -1,24 +1,26 @@
-/** Closed batches of producers, for a partition's leader. */
+/** Producers' closed batches, submitted to a partition leader. */
 export interface Submission {
-  /** One behind the other, in memory that the partition may stamp, and keep until it has answered. */
+  /** Contiguous batches. The leader may stamp them in place, and retain the memory until it has replied. */
   batches: Uint8Array
-  /** For each of them: whether all earlier batches of its producer were answered, or given up. */
+  /** For each batch: whether all of its producer's earlier batches have been answered or have failed for good. */
   firsts: readonly boolean[]
-  /** Accepted in this lease only, by the leader that knows what came before it. */
+  /** If set, the batches are accepted only under this lease. */
   lease?: number | undefined
 }
 
 /**
- * `not-holder`: send to the leader of the newest lease. `sequence`: records before these have not come. `fenced`: the producer's name was
- * reopened, and nothing more is accepted from this one. `malformed`: the bytes are not the stated number of whole producer batches.
- * `unknown-producer`: the first batch of a Kafka producer has not come.
+ * - `not-holder`: send to the leader of the newest lease.
+ * - `sequence`: earlier records are missing.
+ * - `fenced`: the named producer was reopened, and this epoch is no longer accepted.
+ * - `malformed`: the bytes are not the stated number of valid producer batches.
+ * - `unknown-producer`: the first batch of a Kafka producer is missing.
  *
- * Who hears of a refusal sends again, in order, from the first batch that is not committed: what is there already is found to be.
+ * After a refusal, the sender resends in order from its first uncommitted batch. The leader detects duplicates.
  */
 export type Refusal = 'not-holder' | 'sequence' | 'fenced' | 'malformed' | 'unknown-producer'
 
-/** Where a batch is, as `ProducerTable.check` tells it, or why it was not taken. */
+/** A batch's offset, as `ProducerTable.check` reports it, or the reason for refusing it. */
 export type Outcome = number | Extract<Refusal, 'sequence' | 'fenced' | 'unknown-producer'>
 
-/** The one answer to a submission: each batch's outcome, once all that were taken are committed, or a refusal of all. */
+/** The reply to a submission: each batch's outcome, once all accepted batches are committed, or a refusal of the whole submission. */
 export type Settled = Outcome[] | Extract<Refusal, 'not-holder' | 'malformed'>

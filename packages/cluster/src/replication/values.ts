@@ -12,22 +12,22 @@ import {
 } from '@walrus-log/core'
 import type { Batches } from './storage/replica-log.js'
 
-/** A batch as a leader takes it. */
+/** Encodes records as a batch for submission to a leader. */
 export function batchOf(...[records, producer]: Parameters<typeof encodeBatch>): Uint8Array {
   const { region, length } = encodeBatch(records, producer)
   stampBatch(region, 0, { baseOffset: 0, acknowledgedOffset: 0, leaseEpoch: 0, segmentId: 0 })
   return region.u8.subarray(0, length)
 }
 
-/** Values of committed records, from offset `first` on; undefined: there is no record at that offset. */
+/** The values of committed records, starting at offset `first`. An element is undefined if there is no record at its offset. */
 export interface Values {
   first: number
   values: (Uint8Array | undefined)[]
 }
 
 /**
- * Shows each record, in memory that stays. Returns the offset behind the last batch. A malformed batch, which only an earlier version can
- * have stored, is skipped after a call of `onMalformed`.
+ * Calls `visit` with each record, in memory that it may retain. Returns the offset after the last batch. A malformed batch, which only an
+ * earlier version can have stored, is skipped after a call of `onMalformed`.
  */
 export function visitRecords(
   { bytes, first }: Batches,
@@ -63,7 +63,7 @@ export function valuesOf(batches: Batches, partition = 'the log'): Values {
     (from, to) => {
       end = Math.min(end, from)
       if (from > first) return
-      const message = `${partition} has a malformed batch at offsets ${from} to ${to - 1}, whose record lengths do not add up; fix its producer, and go past it with 'walrus trim --before ${to} --cluster'`
+      const message = `${partition} has a malformed batch at offsets ${from} to ${to - 1}, whose record lengths do not add up; fix its producer, and skip it with 'walrus trim --before ${to} --cluster'`
       throw new WalrusError('SEGMENT_CORRUPT', message, { offset: from })
     },
   )
@@ -71,7 +71,7 @@ export function valuesOf(batches: Batches, partition = 'the log'): Values {
   return { first, values }
 }
 
-/** The most that an array can span. */
+/** The maximum length of an array. */
 const SPAN_MAX = 2 ** 32 - 1
 
 export const noValues = (first: number, next: number): Values => ({
@@ -79,9 +79,9 @@ export const noValues = (first: number, next: number): Values => ({
   values: new Array(Math.min(next - first, SPAN_MAX)),
 })
 
-/** The first offset behind that one which has a record, or where the values end. They may span millions of offsets without any. */
+/** The next offset after `offset` that has a record, or the end of the values. They may span millions of empty offsets. */
 export function nextValue({ first, values }: Values, offset: number): number {
   if (values[offset + 1 - first] !== undefined) return offset + 1
-  const place = Object.keys(values).find((place) => first + Number(place) > offset)
-  return first + (place === undefined ? values.length : Number(place))
+  const index = Object.keys(values).find((index) => first + Number(index) > offset)
+  return first + (index === undefined ? values.length : Number(index))
 }

@@ -3,14 +3,14 @@ import { encodeFence, fenceOf } from './producer-ids.js'
 import type { Replica } from './replica.js'
 import type { Refusal, Submission } from './submission.js'
 
-/** `epoch` is a newer one than any before it in this partition. */
+/** `epoch` is newer than any earlier epoch of the producer in this partition. */
 export interface OpenedHere {
   refused?: Refusal | undefined
   epoch: number
   lastSequence: number
 }
 
-/** Where a log begins, and where it ends for those who read. */
+/** A log's first offset, and the end of its readable records. */
 export interface Ends {
   first: number
   next: number
@@ -19,24 +19,24 @@ export interface Ends {
 /** How long a read at the log's end waits for new records. */
 const FOLLOW_MS = 5000
 
-/** A batch of this replica's own node. */
+/** A batch that the replica's own node appends. */
 export interface OwnBatch extends Pick<Submission, 'lease'> {
   batch: Uint8Array
 }
 
-interface Follower {
+interface WaitingReader {
   beyond: number
   untilMs: number
   resolve: () => void
 }
 
-/** What a replica's own node asks of it, and gets an answer to only later. */
+/** The local node's calls to a replica that must wait for a commit. */
 export class WaitingCalls {
   readonly #partition: Replica
   readonly #machine: Pick<Machine, 'nowMs' | 'dateMs'>
   readonly #turnLater: () => void
   readonly #appends = new Set<(refused?: Refusal) => void>()
-  #followers: Follower[] = []
+  #readers: WaitingReader[] = []
   #isOver = false
 
   constructor(partition: Replica, machine: Pick<Machine, 'nowMs' | 'dateMs'>, turnLater: () => void) {
@@ -59,7 +59,7 @@ export class WaitingCalls {
     })
   }
 
-  /** `isResumed`: the producer has `epochMin` already, and keeps it unless a higher one is known here. */
+  /** With `isResumed`, the producer already has `epochMin`, and keeps it unless a higher epoch is known here. */
   async openProducer(producer: number, epochMin: number, isResumed = false): Promise<OpenedHere> {
     // A replica whose files cannot be opened has no producers.
     if (!this.#partition.isHolding) return { refused: 'not-holder', epoch: 0, lastSequence: -1 }
@@ -73,33 +73,33 @@ export class WaitingCalls {
     return { refused: await this.append({ batch }), epoch, lastSequence }
   }
 
-  /** With `beyond`: once there is a record at that offset, or after a while. Undefined: this node does not hold the lease. */
+  /** With `beyond`, waits up to `FOLLOW_MS` for a record at that offset. Resolves to undefined if this node does not hold the lease. */
   async ends(beyond: number | null): Promise<Ends | undefined> {
     const partition = this.#partition
     if (beyond !== null && !this.#isOver && partition.isHolding && partition.committed <= beyond) {
       const untilMs = this.#machine.nowMs() + FOLLOW_MS
-      await new Promise<void>((resolve) => this.#followers.push({ beyond, untilMs, resolve }))
+      await new Promise<void>((resolve) => this.#readers.push({ beyond, untilMs, resolve }))
     }
     return partition.isHolding
       ? { first: Math.min(partition.begin, partition.committed), next: partition.committed }
       : undefined
   }
 
-  /** Nothing is waited for any more. */
+  /** Answers all pending calls at once. */
   end(): void {
     this.#isOver = true
     for (const resolve of this.#appends) resolve('not-holder')
-    for (const { resolve } of this.#followers.splice(0)) resolve()
+    for (const { resolve } of this.#readers.splice(0)) resolve()
   }
 
-  /** To be called whenever the partition had its turn. */
+  /** Call after each turn of the replica. */
   look(): void {
-    if (this.#followers.length === 0) return
+    if (this.#readers.length === 0) return
     const nowMs = this.#machine.nowMs()
     const { isHolding, committed } = this.#partition
-    const isOver = ({ beyond, untilMs }: Follower): boolean => !isHolding || committed > beyond || nowMs > untilMs
-    const over = this.#followers.filter(isOver)
-    this.#followers = this.#followers.filter((follower) => !isOver(follower))
+    const isOver = ({ beyond, untilMs }: WaitingReader): boolean => !isHolding || committed > beyond || nowMs > untilMs
+    const over = this.#readers.filter(isOver)
+    this.#readers = this.#readers.filter((reader) => !isOver(reader))
     for (const { resolve } of over) resolve()
   }
 }

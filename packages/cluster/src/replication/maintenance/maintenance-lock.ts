@@ -1,25 +1,25 @@
 // The lock by which a replica lends its files to a maintenance thread, and asks for them back. Owned by the replica's thread.
 
 export class MaintenanceLock {
-  #isOut = false
-  /** Set by `reclaim`, and reset by the lender of the files once it has noticed. */
+  #isHeld = false
+  /** Set by `reclaim`, and cleared by `ReplicaMaintenance` when it stops the running task. */
   isWanted = false
 
   get isOut(): boolean {
-    return this.#isOut
+    return this.#isHeld
   }
 
   begin(): void {
-    this.#isOut = true
+    this.#isHeld = true
   }
 
   end(): void {
-    this.#isOut = false
+    this.#isHeld = false
   }
 
-  /** Whether no other thread has the files. If one has, its work is stopped, and the caller retries at a later beat. */
+  /** Returns true if no other thread is using the files. Otherwise it requests a stop, and the caller retries at a later beat. */
   reclaim(): boolean {
-    if (this.#isOut) this.isWanted = true
-    return !this.#isOut
+    if (this.#isHeld) this.isWanted = true
+    return !this.#isHeld
   }
 }

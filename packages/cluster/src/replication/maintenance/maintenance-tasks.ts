@@ -27,22 +27,22 @@ import {
 } from '@walrus-log/core'
 import { type RemovalRequest, removeReplica } from '../storage/remove-replica.js'
 
-/** What takes long with a node's files, and is therefore done in other threads than those of its replicas. `directory` is a partition's. */
+/** Slow file operations, which run outside the replicas' threads. `directory` is a partition's directory. */
 export interface MaintenanceTasks {
-  /** Seals full segments, removes forgotten ones, and finds out what retention lets go. */
+  /** Seals full segments, removes trimmed ones, and computes what retention may delete. */
   tidy(directory: string, request: CleanupRequest): CleanupResult
-  /** A pass of compaction, or else one segment compressed. */
+  /** Runs one compaction pass, or else compresses one segment. */
   rewrite(directory: string, request: RewriteRequest): Rewritten
   size(directory: string, open: OpenPlace): PartitionSize
   offsetOfTime(directory: string, end: number, timestampMs: number): number
   producersAt(directory: string, offset: number): StoredProducer[] | undefined
   removeReplica(directory: string, request: RemovalRequest): void
-  /** Removes a topic's files from the node's log, and what is left of earlier removals. */
+  /** Removes a topic's files from the node's log, and finishes earlier removals. */
   removeTopic(log: string, topic: string | null, nowMs: number): void
 }
 
 export interface CleanupRequest {
-  /** Their records are synced. */
+  /** Full segments whose records are synced. */
   rolled: readonly RolledSegment[]
   open: OpenPlace
   retention: Retention | undefined
@@ -50,7 +50,7 @@ export interface CleanupRequest {
 }
 
 export interface CleanupResult {
-  /** How many of `rolled` need nothing more. */
+  /** How many of `rolled` are now sealed or trimmed. */
   sealed: number
   plan: RetentionPlan | undefined
   /** See `segmentAgeMs`. */
@@ -61,12 +61,12 @@ export interface RewriteRequest {
   openBase: number
   times: KnownTimes
   compaction: { deleteGraceMs: number; tombstonesBelow: number } | undefined
-  /** Segments below `done` were looked at. */
+  /** Segments below `done` have already been processed. */
   compression: { method: Compression; done: number } | undefined
 }
 
 export interface Rewritten extends Omit<CompactionPass, 'rewritten'> {
-  /** Goes into the next request. */
+  /** Pass this as `compression.done` in the next request. */
   done: number
   /** Why a segment was not compressed. */
   error?: EncodedError | undefined
@@ -75,7 +75,7 @@ export interface Rewritten extends Omit<CompactionPass, 'rewritten'> {
 /** `isStopped` ends a rewrite early. */
 export function maintenanceTasksOn(fs: FileSystem, isStopped: () => boolean): MaintenanceTasks {
   return {
-    tidy: (directory, request) => tidy(fs, directory, request),
+    tidy: (directory, request) => cleanUp(fs, directory, request),
     rewrite: (directory, request) => rewrite(fs, directory, request, isStopped),
     size: (directory, { baseOffset, position }) => partitionSize(fs, directory, baseOffset, position),
     offsetOfTime: (directory, end, timestampMs) => offsetOfTime(fs, directory, end, timestampMs),
@@ -89,7 +89,7 @@ export function maintenanceTasksOn(fs: FileSystem, isStopped: () => boolean): Ma
   }
 }
 
-function tidy(fs: FileSystem, directory: string, { rolled, open, retention, times }: CleanupRequest): CleanupResult {
+function cleanUp(fs: FileSystem, directory: string, { rolled, open, retention, times }: CleanupRequest): CleanupResult {
   const { offsetFirst, producersSince } = loadState(fs, directory)
   const unsealed = rolled.findIndex((full) => !sealUnlessForgotten(fs, directory, full, times.nowMs, () => offsetFirst))
   removeForgotten(fs, directory, open.baseOffset, producersSince)
@@ -106,7 +106,7 @@ function rewrite(fs: FileSystem, directory: string, request: RewriteRequest, isS
     ? compactPartition({ fs, directory, openBase, ...times, ...compaction, isStopped })
     : { rewritten: 0, isMore: false, dueMs: Number.POSITIVE_INFINITY }
   if (compression === undefined) return { ...pass, done: 0 }
-  // What compaction has written is raw.
+  // Compaction writes uncompressed segments, so compression must start over.
   const from = rewritten > 0 ? 0 : compression.done
   if (pass.isMore) return { ...pass, done: from }
   const { done, isMore, error } = compressNext(fs, directory, openBase, from, compression.method, isStopped)

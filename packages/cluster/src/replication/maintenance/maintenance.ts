@@ -11,54 +11,54 @@ import {
 import type { Replica } from '../replica.js'
 import type { CleanupRequest, CleanupResult, RewriteRequest, Rewritten } from './maintenance-tasks.js'
 
-/** What a replica's maintenance has its node do. */
+/** The services that the node provides for a replica's maintenance. */
 export interface MaintenanceServices {
   dateMs(): number
-  /** Each calls `done` once, and later. A rewrite that had no turn, because other partitions take long, has no result. */
+  /** Both tasks call `done` once, asynchronously. A rewrite has no result if other partitions' tasks kept it from running. */
   tidy(request: CleanupRequest, done: (result?: CleanupResult, error?: unknown) => void): void
   rewrite(request: RewriteRequest, done: (result?: Rewritten, error?: unknown) => void): void
-  /** Ends the rewrite in flight before long. */
+  /** Asks the running rewrite to stop soon. */
   stop(): void
-  /** Asks the metadata to forget the records before; it comes back by `Replica.trim`. */
+  /** Requests a trim from the metadata. The result arrives through `Replica.trim`. */
   trim(before: number): void
   failed(error: unknown): void
 }
 
-const LOOK_MS = 50
-/** So long files are not lent that the replica has needed itself: a few beats. */
+const CHECK_MS = 50
+/** Maintenance pauses for a few beats after the replica has reclaimed its files. */
 const RECLAIMED_MS = 1000
-/** After a task that failed, a seal that found no room, or a trim that the metadata has not told of. */
-const AGAIN_MS = 2000
-const REWRITE_AGAIN_MS = 30_000
-/** Segments that one task seals. */
+/** Retry delay after a failed task, a seal that ran out of space, or a trim that the metadata has not confirmed. */
+const RETRY_MS = 2000
+const REWRITE_RETRY_MS = 30_000
+/** Limit on the segments that one task seals. */
 const SEALS_MAX = 16
-/** A producer without a name is forgotten so long after its last batch. A batch that it repeats later than that is stored again. */
+/** An unnamed producer is forgotten this long after its last batch. A batch that it resends later is stored twice. */
 export const NAMELESS_MS = 3 * 3600 * 1000
-/** How often it is noted how far the log has come, to tell the age of batches by. */
+/** How often the committed offset is sampled, to estimate the age of batches. */
 const MARK_MS = NAMELESS_MS / 12
 
 /**
- * Each replica maintains its own files, and only below the high watermark. Only the partition leader applies retention; the metadata
- * passes the result to all replicas.
+ * Each replica maintains its own files, and only below the high watermark. Only the partition leader applies retention; the metadata passes
+ * the result to all replicas.
  *
- * Invariant: tombstones are removed only below `log.purged`, which is raised after older records of their keys have gone.
+ * Invariant: tombstones are removed only below `log.purged`, which is raised after the older records with their keys have been removed.
  */
 export class ReplicaMaintenance {
   readonly #partition: Replica
   readonly #services: MaintenanceServices
   #config: TopicConfig
-  /** What the last task went by. Another one has something to do when these are others. */
+  /** The state at the last check. A change may make another task due. */
   #seen = { first: 0, openBase: -1, isHolding: false }
-  /** Since when `#seen.openBase` is known to take writes. */
+  /** When `#seen.openBase` was first seen to be the open segment. */
   #openSinceMs = 0
-  #lookAtMs = 0
-  #tidyAtMs = Number.POSITIVE_INFINITY
+  #checkAtMs = 0
+  #cleanupAtMs = Number.POSITIVE_INFINITY
   #sealAtMs = 0
   #rewriteAtMs = Number.POSITIVE_INFINITY
   #rollAtMs = Number.POSITIVE_INFINITY
   #compressedTo = 0
-  /** Tasks of the two kinds take turns, where both are always due. */
-  #hasTidied = false
+  /** Makes cleanups and rewrites alternate if both are always due. */
+  #wasCleanupLast = false
   readonly #marks: { atMs: number; committed: number }[] = []
 
   constructor(partition: Replica, config: TopicConfig, services: MaintenanceServices) {
@@ -73,42 +73,44 @@ export class ReplicaMaintenance {
     this.#seen = { ...this.#seen, openBase: -1 }
   }
 
-  /** Since the last seal, as many records may have come as make a segment surplus. */
+  /** Schedules a retention check, because records appended since the last seal may have pushed a segment over the limit. */
   look(): void {
-    if (this.#config.retention !== undefined) this.#tidyAtMs = 0
+    if (this.#config.retention !== undefined) this.#cleanupAtMs = 0
   }
 
-  /** To be called whenever the partition had its turn. */
+  /** Call after each turn of the replica. */
   turn(): void {
     const { log, nowMs, failure } = this.#partition
     if (log.loan.isWanted) {
       log.loan.isWanted = false
-      this.#lookAtMs = nowMs + RECLAIMED_MS
+      this.#checkAtMs = nowMs + RECLAIMED_MS
       this.#services.stop()
     }
-    if (nowMs < this.#lookAtMs || log.loan.isOut || failure !== undefined) return
-    this.#lookAtMs = nowMs + LOOK_MS
+    if (nowMs < this.#checkAtMs || log.loan.isOut || failure !== undefined) return
+    this.#checkAtMs = nowMs + CHECK_MS
     this.#forgetNameless()
     this.#maybeRoll()
     if (this.#partition.failure !== undefined || log.hasUnsyncedRoll) return
-    this.#notice()
+    this.#detectChanges()
     const isSealDue = nowMs >= this.#sealAtMs && log.rolled.length > 0 && log.rolled[0].offsetEnd <= log.synced
-    const isTidyDue = isSealDue || nowMs >= this.#tidyAtMs
-    if (nowMs >= this.#rewriteAtMs && (this.#hasTidied || !isTidyDue)) this.#rewrite()
-    else if (isTidyDue) this.#tidy()
+    const isCleanupDue = isSealDue || nowMs >= this.#cleanupAtMs
+    if (nowMs >= this.#rewriteAtMs && (this.#wasCleanupLast || !isCleanupDue)) this.#rewrite()
+    else if (isCleanupDue) this.#cleanUp()
   }
 
-  #notice(): void {
+  #detectChanges(): void {
     const { log, committed, isHolding, nowMs } = this.#partition
     const { retention } = this.#config
     const [before, seen] = [this.#seen, { first: log.first, openBase: log.openPlace(committed).baseOffset, isHolding }]
     this.#seen = seen
-    if (seen.first !== before.first || (isHolding && !before.isHolding && retention !== undefined)) this.#tidyAtMs = 0
+    if (seen.first !== before.first || (isHolding && !before.isHolding && retention !== undefined))
+      this.#cleanupAtMs = 0
     if (seen.openBase === before.openBase) return
     this.#openSinceMs = nowMs
-    // The replica has started over.
+    // The replica's log was reset.
     if (seen.openBase < before.openBase) this.#compressedTo = 0
-    if (retention !== undefined || seen.first > 0 || effectiveSegmentMs(this.#config) !== undefined) this.#tidyAtMs = 0
+    if (retention !== undefined || seen.first > 0 || effectiveSegmentMs(this.#config) !== undefined)
+      this.#cleanupAtMs = 0
     if (seen.openBase > 0) this.#rewriteAtMs = 0
   }
 
@@ -118,36 +120,36 @@ export class ReplicaMaintenance {
     return { nowMs, topicCreatedMs: this.#config.createdMs, openSinceMs }
   }
 
-  #tidy(): void {
+  #cleanUp(): void {
     const partition = this.#partition
     const { log, committed, isHolding, nowMs } = partition
     const rolled = log.rolled.slice(0, SEALS_MAX).filter(({ offsetEnd }) => offsetEnd <= log.synced)
     const times = this.#times
     const retention = isHolding ? this.#config.retention : undefined
-    this.#hasTidied = true
-    this.#tidyAtMs = Number.POSITIVE_INFINITY
+    this.#wasCleanupLast = true
+    this.#cleanupAtMs = Number.POSITIVE_INFINITY
     log.lend()
-    this.#services.tidy({ rolled, open: log.openPlace(committed), retention, times }, (tidied, error) => {
+    this.#services.tidy({ rolled, open: log.openPlace(committed), retention, times }, (result, error) => {
       log.loan.end()
-      if (tidied?.sealed !== rolled.length) this.#sealAtMs = partition.nowMs + AGAIN_MS
-      if (tidied === undefined) {
-        this.#tidyAtMs = partition.nowMs + AGAIN_MS
+      if (result?.sealed !== rolled.length) this.#sealAtMs = partition.nowMs + RETRY_MS
+      if (result === undefined) {
+        this.#cleanupAtMs = partition.nowMs + RETRY_MS
         return this.#failed(error)
       }
-      const { sealed, plan, openAgeMs = 0 } = tidied
+      const { sealed, plan, openAgeMs = 0 } = result
       log.rolled.splice(0, sealed)
-      if (sealed === SEALS_MAX) this.#lookAtMs = 0
+      if (sealed === SEALS_MAX) this.#checkAtMs = 0
       if (sealed > 0) this.#rewriteAtMs = 0
       const segmentMs = effectiveSegmentMs(this.#config)
       if (segmentMs !== undefined) this.#rollAtMs = nowMs + segmentMs - openAgeMs
-      if (plan?.dueMs !== undefined) this.#tidyAtMs = Math.min(this.#tidyAtMs, nowMs + plan.dueMs - times.nowMs)
+      if (plan?.dueMs !== undefined) this.#cleanupAtMs = Math.min(this.#cleanupAtMs, nowMs + plan.dueMs - times.nowMs)
       if (plan === undefined || plan.offsetFirst <= partition.first) return
-      this.#tidyAtMs = Math.min(this.#tidyAtMs, partition.nowMs + AGAIN_MS)
+      this.#cleanupAtMs = Math.min(this.#cleanupAtMs, partition.nowMs + RETRY_MS)
       this.#services.trim(plan.offsetFirst)
     })
   }
 
-  /** Ends the segment that takes writes when it has come of age, so that it can be forgotten. An empty one is as good as a new one. */
+  /** Rolls the open segment once it reaches its maximum age, so that retention can delete it. An empty segment counts as new. */
   #maybeRoll(): void {
     const { log, nowMs } = this.#partition
     if (nowMs < this.#rollAtMs) return
@@ -162,22 +164,22 @@ export class ReplicaMaintenance {
     const compaction = cleanup === 'compact' ? { deleteGraceMs, tombstonesBelow: log.purged } : undefined
     const compression = method === 'none' ? undefined : { method, done: this.#compressedTo }
     const times = this.#times
-    this.#hasTidied = false
+    this.#wasCleanupLast = false
     this.#rewriteAtMs = Number.POSITIVE_INFINITY
     if (compaction === undefined && compression === undefined) return
-    // A task that failed may have sealed some of these. Their seal is repeated then, and has to find them as they were.
+    // A failed task may have sealed some of `rolled`. They will be sealed again, so they must not be rewritten before that.
     const openBase = Math.min(this.#seen.openBase, log.rolled[0]?.baseOffset ?? Number.POSITIVE_INFINITY)
     log.lend()
     this.#services.rewrite({ openBase, times, compaction, compression }, (step, error) => {
       log.loan.end()
       if (step === undefined) {
-        this.#rewriteAtMs = error === undefined ? 0 : partition.nowMs + REWRITE_AGAIN_MS
+        this.#rewriteAtMs = error === undefined ? 0 : partition.nowMs + REWRITE_RETRY_MS
         return this.#failed(error)
       }
       const { done, isMore, dueMs, heldBelow = 0 } = step
       this.#compressedTo = done
       this.#rewriteAtMs = isMore ? 0 : nowMs + dueMs - times.nowMs
-      // A follower that is catching up below it would have to start over.
+      // Raising `purged` would force a follower that is catching up below that offset to start over.
       if (heldBelow > log.purged && !partition.isRefilling) partition.withFiles(() => log.setPurged(heldBelow))
       this.#failed(step.error && decodeError(step.error))
     })
@@ -186,7 +188,7 @@ export class ReplicaMaintenance {
   #failed(error: unknown): void {
     if (error === undefined) return
     const partition = this.#partition
-    // What is damaged here is fetched again from another replica.
+    // Failing the replica causes the corrupt records to be fetched again from another replica.
     if (systemErrorCode(error) !== 'SEGMENT_CORRUPT' || partition.lease?.copies.length === 1)
       return this.#services.failed(error)
     partition.withFiles(() => {

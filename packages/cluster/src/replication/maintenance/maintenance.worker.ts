@@ -5,7 +5,7 @@ import { maintenanceTasksOn } from './maintenance-tasks.js'
 
 const fs = new NodeFileSystem()
 
-export default function runChore({ call, stop }: { call: CallMessage; stop: Int32Array }): Promise<AnswerMessage> {
-  const chores = maintenanceTasksOn(fs, () => Atomics.load(stop, 0) === 1)
-  return new Promise((resolve) => answerCall(chores, call, resolve))
+export default function runTask({ call, stop }: { call: CallMessage; stop: Int32Array }): Promise<AnswerMessage> {
+  const tasks = maintenanceTasksOn(fs, () => Atomics.load(stop, 0) === 1)
+  return new Promise((resolve) => answerCall(tasks, call, resolve))
 }

@@ -22,13 +22,13 @@ export interface RemovalRequest {
 }
 
 /**
- * Leaves an empty replica, which keeps its fence and any files that were set aside as damaged. What claims that records exist goes
- * first, so a crash leaves a shorter replica, and never one that looks damaged.
+ * Leaves an empty replica, which keeps its fence and any files that were set aside as corrupt. The synced offset and the watermark are
+ * cleared first, so a crash leaves a shorter replica, never one that looks corrupt.
  */
 export function removeReplica(fs: FileSystem, directory: string, request: RemovalRequest): void {
   const { log, partition, markFile, watermark, keptFrom } = request
   if (!fs.exists(directory) || (keptFrom !== null && endOf(fs, directory, partition) > keptFrom)) return
-  // A backup of the node's folder must not take what is left for an empty partition.
+  // A backup of the node's folder must not mistake the remains for an empty partition.
   markMoved(fs, directory)
   const mark = new SyncedOffset(fs, markFile)
   try {
@@ -41,7 +41,7 @@ export function removeReplica(fs: FileSystem, directory: string, request: Remova
   beginPartition(fs, directory, { offset: 0, producers: [], offsetPurged: 0 })
 }
 
-/** Damaged files may have any record. */
+/** Infinite for corrupt files, which could contain any offset. */
 function endOf(fs: FileSystem, directory: string, partition: number): number {
   try {
     return findReadable({ fs, directory, partition, watermark: undefined, isLive: false, skip: false }).offset

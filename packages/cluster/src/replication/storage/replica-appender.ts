@@ -38,7 +38,7 @@ export class ReplicaAppender {
   readonly #reader: ReplicaReader
   readonly #rolled: readonly RolledSegment[]
   readonly #staged = new StagedBatches()
-  /** What was written during `writeTogether`. */
+  /** The batches written during `writeTogether`. */
   #together: Batches[] | undefined
   /** Where writes ended, in order. The first is the one that `pointBelow` has reached. */
   #points: KnownGood[] = []
@@ -55,7 +55,7 @@ export class ReplicaAppender {
     this.#staged.take()
   }
 
-  /** The files were opened, and end at `end`. */
+  /** Call after the files were opened, with their end. */
   restartAt(end: KnownGood): void {
     this.#points = [end]
   }
@@ -65,7 +65,7 @@ export class ReplicaAppender {
     const stretch = 2 ** Math.floor(this.#rolled.length / ROLLED_OF_A_LENGTH)
     for (let at = from; at < from + bytes; at += batchLength(region, at)) {
       const batchesEpoch = epoch ?? batchEpoch(region, at)
-      assert(batchesEpoch >= this.epochLast, 'epochs never fall')
+      assert(batchesEpoch >= this.epochLast, 'epochs never decrease')
       log.leaseEpoch = batchesEpoch
       if (!log.fits(batchLength(region, at), batchRecordCount(region, at), stretch)) {
         this.#write(log)

@@ -7,15 +7,15 @@ export interface ReplicaLogOptions {
   fs: FileSystem
   directory: string
   partition: number
-  /** These two are looked at for each batch, so they may change. */
+  /** `segmentBytes` and `segmentEntries` are read for each batch, so they may change. */
   segmentBytes: number
   segmentEntries?: number
   now: () => number
-  /** File outside of the directory that says how far the log was synced; left out: a log that ends too early is not noticed. */
+  /** A file outside the directory that records how far the log was synced. Without it, a lost tail goes undetected. */
   markFile?: string
-  /** No producer with a name ever writes in it, and nothing is kept of any. */
+  /** No named producer ever writes to this log, so no producer state is stored. */
   isNameless?: boolean
-  /** Another thread seals the segments in `rolled`, and removes forgotten ones: see `Upkeep`. */
+  /** Another thread seals the segments in `rolled`, and removes trimmed ones: see `ReplicaMaintenance`. */
   hasUpkeep?: boolean
   /** What the replicas of this thread share. Without it, the log syncs by itself. */
   storage?: ReplicaStorage

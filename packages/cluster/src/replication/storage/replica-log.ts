@@ -49,7 +49,7 @@ export interface ReplicaCounts {
 /**
  * Synchronous except for `sync`; owned by one thread.
  *
- * Invariants: `first <= synced <= next`; epochs never fall from one record to the next.
+ * Invariants: `first <= synced <= next`; epochs never decrease from one record to the next.
  * Call `open` first. After any call but `read` has thrown, call only `fail`, and later `makeRoom`, `repair` or `replace`.
  */
 export class ReplicaLog {
@@ -60,7 +60,7 @@ export class ReplicaLog {
   readonly rolled: RolledSegment[] = []
   /** How long the last attempt to open the files took. */
   openingMs = 0
-  /** Size of the last append, also if that has failed. */
+  /** The size of the last append, even if it failed. */
   appendBytesLast = 0
   /** As of the last `open`. */
   foreignTail: ForeignTail | undefined
@@ -68,7 +68,7 @@ export class ReplicaLog {
   onFailure: (error: unknown) => void = () => {}
   readonly #options: ReplicaLogOptions
   readonly #mark: SyncedOffset | undefined
-  /** Undefined until the files could be opened. */
+  /** Undefined until the files have been opened. */
   #log!: PartitionLog
   readonly #reader: ReplicaReader
   readonly #appender: ReplicaAppender
@@ -111,7 +111,7 @@ export class ReplicaLog {
     this.rolled.length = 0
     this.#appender.dropStaged()
     this.foreignTail = undefined
-    // The open segment may be large, and is read here anyway.
+    // Find the last epoch during recovery, which reads the possibly large open segment anyway.
     const last = { epoch: 0, offsetEnd: -1 }
     this.#log = recoverReplica(this.#options, {
       acknowledged,
@@ -124,7 +124,7 @@ export class ReplicaLog {
         last.offsetEnd = batchBaseOffset(region, at) + batchRecordCount(region, at)
       },
     })
-    // The files are from before there was a mark, or have records that only the WAL had synced.
+    // The files predate the mark, or have records that were synced only in the WAL.
     if (this.next > (acknowledged ?? 0) && this.foreignTail === undefined) this.#mark?.raise(this.next)
     this.#hasSyncFailed = false
     this.#appender.restartAt(this.#syncer.start(this.#log))
@@ -139,12 +139,11 @@ export class ReplicaLog {
     this.#beginning = undefined
   }
 
-  /** First offset that exists. */
   get first(): number {
     return this.#first
   }
 
-  /** Whether `first` comes from `beginAt`, and not from `forget`. In doubt, it is true. */
+  /** Whether `first` was set by `beginAt` rather than by `forget`. True if in doubt. */
   get hasStartedOver(): boolean {
     return this.#first === this.#startedOverAt
   }
@@ -158,7 +157,7 @@ export class ReplicaLog {
     return this.#log.bases.findLast((base) => base <= offset) ?? offset
   }
 
-  /** Compaction may have removed tombstones below it, and has removed all older records of their keys; durable. */
+  /** Below this offset, compaction may have removed tombstones, and has removed all older records with their keys. Durable. */
   get purged(): number {
     return this.#purged
   }
@@ -168,12 +167,12 @@ export class ReplicaLog {
     return this.#log?.offsetNext ?? 0
   }
 
-  /** Everything below it is on the disk, in the segments or in the thread's write-ahead log. */
+  /** Everything below this offset is durable, in the segments or in the thread's write-ahead log. */
   get synced(): number {
     return this.#syncer.synced
   }
 
-  /** Epoch of the last record; 0: there is none. */
+  /** The epoch of the last record, or 0 if there is none. */
   get epochLast(): number {
     return this.#appender.epochLast
   }
@@ -211,7 +210,7 @@ export class ReplicaLog {
     this.#appender.maybeWrite(this.#log)
   }
 
-  /** Combines the appends that `appends` makes into one write; it may call nothing but `append`. Returns views of the batches. */
+  /** Combines the appends that the callback makes into one write, and returns views of the batches. The callback may call only `append`. */
   writeTogether(appends: () => void): Batches[] {
     return this.#appender.writeTogether(this.#log, appends)
   }
@@ -226,7 +225,7 @@ export class ReplicaLog {
     return this.#syncer.isWaiting()
   }
 
-  /** Whether that sync is waiting for other replicas of this thread, and not for the disk. */
+  /** Whether the pending sync is waiting for other replicas of this thread, and not for the disk. */
   get isSyncQueued(): boolean {
     return this.#syncer.isQueued
   }
@@ -239,7 +238,7 @@ export class ReplicaLog {
     this.#syncer.sync(this.#log, done)
   }
 
-  /** How many of those syncs the write-ahead log has served. */
+  /** How many syncs the write-ahead log has served. */
   get sharedSyncs(): number {
     return this.#syncer.sharedSyncs
   }
@@ -263,7 +262,7 @@ export class ReplicaLog {
     this.#hasSyncFailed = true
   }
 
-  /** After `fail`: truncates what was not synced, and reopens the files. If that throws too, it is retried later. */
+  /** After `fail`: truncates unsynced records, and reopens the files. If this throws, call it again later. */
   repair(): void {
     const { fs, directory, now } = this.#options
     this.#release()
@@ -287,7 +286,7 @@ export class ReplicaLog {
   }
 
   #release(): void {
-    assert(!this.loan.isOut, 'files that are lent stay as they are')
+    assert(!this.loan.isOut, 'files do not change while maintenance holds the lock')
     // Otherwise a truncation would have to read the whole write-ahead log.
     this.#syncer.leaveWal()
     this.#syncer.invalidate()
@@ -300,19 +299,19 @@ export class ReplicaLog {
   cut(offset: number): void {
     if (offset >= this.next) return
     const { fs, directory, now } = this.#options
-    const place = offset < this.first ? undefined : placeOf(fs, directory, this.#baseOf(offset), offset)
-    // Trims and compaction have gone by records that an operator has given up since.
-    if (place?.offset !== offset || offset < this.#purged) {
-      const message = `${directory} cannot be cut at offset ${offset}, where the other replicas end; keep the files`
+    const point = offset < this.first ? undefined : placeOf(fs, directory, this.#baseOf(offset), offset)
+    // A trim or a compaction has already relied on records that an operator has since discarded.
+    if (point?.offset !== offset || offset < this.#purged) {
+      const message = `${directory} cannot be truncated at offset ${offset}, where the other replicas end; keep the files`
       throw new WalrusError('SEGMENT_CORRUPT', message, { offset })
     }
     this.#release()
-    // Should this fail half-way, no more than that is there to go back to.
-    if (offset < this.synced) this.#syncer.durable = place
+    // If the truncation fails halfway, `repair` must not expect anything past this point.
+    if (offset < this.synced) this.#syncer.durable = point
     this.#mark?.lower(offset)
-    cutPartition(fs, directory, place, now())
+    cutPartition(fs, directory, point, now())
     this.open()
-    assert(this.next === offset, 'a cut ends where a batch began')
+    assert(this.next === offset, 'a truncation ends at a batch boundary')
   }
 
   /** Resets the log to an empty one. */
@@ -329,8 +328,8 @@ export class ReplicaLog {
   }
 
   /**
-   * The producer state at `base`, for a replica that starts there; undefined until the segment before it is sealed.
-   * If that state is lost, a later one will do, because no replica leads before it has everything that is `committed`.
+   * The producer state at `base`, for a replica that starts there; undefined until the preceding segment is sealed. If that state is lost,
+   * a later one is safe to use, because no replica leads before it has everything up to `committed`.
    */
   producersAtBase(committed: number): readonly StoredProducer[] | undefined {
     const { base } = this
@@ -339,19 +338,19 @@ export class ReplicaLog {
     return producersFrom(this.#options, base, later)
   }
 
-  /** Forgets the records before `offset`, of which a segment's worth may stay in the files. */
+  /** Trims the records before `offset`. Up to a segment of them may stay in the files. */
   forget(offset: number): void {
     if (offset <= this.first) return
-    assert(offset <= this.synced, 'only what is synced is forgotten')
+    assert(offset <= this.synced, 'only synced records are trimmed')
     const { fs, directory, hasUpkeep = false } = this.#options
     writeState(fs, directory, { offsetFirst: offset })
     this.#first = offset
-    // A file that is open keeps its space.
+    // A deleted file keeps its disk space while it is open.
     this.#reader.closeFile()
     if (!hasUpkeep) removeForgotten(fs, directory, this.#log.openBaseOffset)
   }
 
-  /** After `fail`: forgets, and removes the files at once, because a full disk may have no room for a repair before that. */
+  /** After `fail`: trims, and removes the files at once, because a repair on a full disk may need the space. */
   makeRoom(offset: number): void {
     if (this.#syncer.durable === undefined || this.#beginning !== undefined) return
     const { fs, directory } = this.#options
@@ -359,7 +358,7 @@ export class ReplicaLog {
     removeForgotten(fs, directory, this.#syncer.durable.baseOffset, loadState(fs, directory).producersSince)
   }
 
-  /** Whether the disk takes that many bytes now. It writes them, because free blocks say nothing about quotas and reserves. */
+  /** Whether the disk has room for `bytes`. Writes a probe file, because free block counts ignore quotas and reserves. */
   hasRoom(bytes: number): boolean {
     const { fs, directory } = this.#options
     const probe = path.join(directory, PROBE_FILE)
@@ -385,7 +384,7 @@ export class ReplicaLog {
     this.#reader.close()
   }
 
-  /** Ends the segment that takes writes, if it has a record. */
+  /** Rolls the open segment, unless it is empty. */
   roll(): void {
     this.#log.roll()
     if (this.hasUnsyncedRoll) this.#syncer.syncSegments()
@@ -398,7 +397,7 @@ export class ReplicaLog {
     return { baseOffset, position: isOpen ? this.#log.positionWritten : SEGMENT_HEADER_BYTES, offset: committed }
   }
 
-  /** Lets maintenance work on the full segments, until `loan.end`. */
+  /** Lets maintenance work on the full segments, until `maintenanceLock.end`. */
   lend(): void {
     this.#reader.closeFile()
     this.loan.begin()
@@ -412,23 +411,23 @@ export class ReplicaLog {
     return batches && { ...batches, bytes: batches.bytes.slice() }
   }
 
-  /** The same without copying: the next read of any replica in this thread overwrites the bytes. */
+  /** Like `read`, but without copying: the next read of any replica in this thread overwrites the bytes. */
   look(offset: number, end: number, bytesMax: number): Batches | undefined {
     const written = { baseOffset: this.#log.openBaseOffset, position: this.#log.positionWritten }
     const batches = this.#reader.read(offset, end, bytesMax, written)
-    // A full segment may be replaced at any time, and a bounded file system opens files again by their names.
+    // Maintenance may replace a full segment at any time, and a bounded file system reopens files by name.
     if (this.loan.isOut) this.#reader.closeFile()
     return batches
   }
 
-  /** Leaves the write-ahead log and closes the files; what is not synced may be lost with the power. Also allowed after `fail`. */
+  /** Leaves the write-ahead log and closes the files. Unsynced records may be lost in a power failure. Also allowed after `fail`. */
   close(): void {
     this.#reader.close()
     try {
       this.#syncer.leaveWal()
       if (!this.#hasSyncFailed) this.#log?.close()
     } catch {
-      // A disk that fails keeps the ticket, and what was reserved ahead, until the next open.
+      // After a disk error, the WAL ticket and the preallocated space remain until the next open.
     }
     this.#syncer.invalidate()
     this.#mark?.close()

@@ -23,31 +23,31 @@ import {
   walkHeaders,
 } from '@walrus-log/core'
 
-/** Whole batches as they stand in a file. */
+/** Complete batches in their on-disk form. */
 export interface Batches {
   bytes: Uint8Array
-  /** Offset of the first one. */
+  /** The base offset of the first batch. */
   first: number
-  /** One past the last of their records. */
+  /** The offset after the last record. */
   next: number
 }
 
-/** What one read gives at most, unless a single batch is longer. Pieces of 64 KiB cost a fifth of the rate between two nodes. */
+/** Limit on one read, unless a single batch is larger. With 64 KiB, throughput between two nodes drops by a fifth. */
 export const PIECE_BYTES = 1024 * 1024
 
-/** Readers that stand at different places: more than a partition has replicas. */
-const PLACES_MAX = 16
-/** A replica that was fed from memory until a moment ago stands where one of the last writes has ended. */
+/** Limit on remembered read positions. It exceeds the number of a partition's replicas. */
+const POSITIONS_MAX = 16
+/** Recent write ends are remembered, because a follower that was just served from memory continues at one of them. */
 const ENDS_MAX = 64
 
-/** One for all replicas of a thread, because such memory takes gigabytes of address space. */
+/** Shared by all replicas of a thread, because each such region reserves gigabytes of address space. */
 let sharedWindow: Region | undefined
 
 export class ReplicaReader {
   readonly #reader: SegmentReader
   readonly #directory: string
   /** Where readers stopped, by offset. */
-  readonly #places = new Map<number, ReadPosition>()
+  readonly #positions = new Map<number, ReadPosition>()
   #ends: ReadPosition[] = []
 
   constructor(fs: FileSystem, directory: string) {
@@ -55,11 +55,11 @@ export class ReplicaReader {
     this.#reader = new SegmentReader(fs, directory)
   }
 
-  /** See `ReplicaLog.look`. */
+  /** See `ReplicaLog.readView`. */
   read(offset: number, end: number, bytesMax: number, written: WrittenEnd): Batches | undefined {
     if (offset >= end) return undefined
     let from =
-      this.#places.get(offset) ?? this.#ends.find((end) => end.offset === offset) ?? this.#reader.locate(offset)
+      this.#positions.get(offset) ?? this.#ends.find((end) => end.offset === offset) ?? this.#reader.locate(offset)
     sharedWindow ??= Region.allocateHashed(PIECE_BYTES)
     let window = sharedWindow
     for (;;) {
@@ -82,7 +82,7 @@ export class ReplicaReader {
     }
   }
 
-  /** Where the batches at `begin` of the window end that fit into `bytesMax`, and one at least; and the offset behind them. */
+  /** The end position and next offset of the batches at `begin` that fit in `bytesMax`. At least one batch is included. */
   #fitting(window: Region, begin: number, { bytes, next }: ReadFill, bytesMax: number): { end: number; next: number } {
     if (bytes - begin <= bytesMax) return { end: bytes, next: next.offset }
     let end = begin + batchLength(window, begin)
@@ -90,46 +90,46 @@ export class ReplicaReader {
     return { end, next: end === bytes ? next.offset : batchBaseOffset(window, end) }
   }
 
-  /** A write has ended there. */
+  /** Records where a write ended. */
   noteEnd(end: ReadPosition): void {
     if (this.#ends.push(end) > ENDS_MAX) this.#ends.shift()
   }
 
-  #remember(place: ReadPosition): void {
-    this.#places.delete(place.offset)
-    this.#places.set(place.offset, place)
-    if (this.#places.size > PLACES_MAX) this.#places.delete(this.#places.keys().next().value!)
+  #remember(point: ReadPosition): void {
+    this.#positions.delete(point.offset)
+    this.#positions.set(point.offset, point)
+    if (this.#positions.size > POSITIONS_MAX) this.#positions.delete(this.#positions.keys().next().value!)
   }
 
-  /** The next read opens the file that has the segment's name by then. */
+  /** The next read reopens the segment by name. */
   closeFile(): void {
     this.#reader.close()
   }
 
-  /** Forgets all that it knows of the files, too. */
+  /** Also clears the remembered positions. */
   close(): void {
-    this.#places.clear()
+    this.#positions.clear()
     this.#ends = []
     this.#reader.close()
   }
 }
 
-/** `walrus verify --repair skip` leaves gaps. In a replica they are damage, because the partition has those records. */
+/** `walrus verify --repair skip` leaves gaps. In a replica they count as corruption, because the partition has those records. */
 function gapError(directory: string, { from, to }: { from: number; to: number }): WalrusError {
-  const message = `${directory} lacks offsets ${from} to ${to - 1}, which a repair has skipped; start a node that has another replica, or else give up all records up to there with 'walrus trim --before ${to} --cluster'`
+  const message = `${directory} lacks offsets ${from} to ${to - 1}, which a repair has skipped; start a node that has another replica, or else discard all records up to that point with 'walrus trim --before ${to} --cluster'`
   return new WalrusError('SEGMENT_CORRUPT', message, { offset: from })
 }
 
-/** The byte of the window where the batch stands that has `offset`. */
+/** The position in the window of the batch that contains `offset`. */
 function findBatch(window: Region, bytes: number, offset: number): number {
   let at = 0
   while (at < bytes && batchBaseOffset(window, at) + batchRecordCount(window, at) <= offset)
     at += batchLength(window, at)
-  assert(at < bytes, 'what was read has the offset')
+  assert(at < bytes, 'the bytes read contain the offset')
   return at
 }
 
-/** Epoch of a log's last record; 0: it has none. */
+/** The epoch of a log's last record, or 0 if there is none. */
 export function epochOfLast(fs: FileSystem, directory: string, { bases, offsetNext }: PartitionLog): number {
   const base = bases.findLast((base) => base < offsetNext)
   if (base === undefined) return 0
@@ -147,18 +147,18 @@ export function epochOfLast(fs: FileSystem, directory: string, { bases, offsetNe
   return epoch
 }
 
-/** Where the last batch ends that begins below `offset`, in the segment that begins with `baseOffset`. */
+/** The end of the last batch that begins below `offset`, within the segment at `baseOffset`. */
 export function placeOf(fs: FileSystem, directory: string, baseOffset: number, offset: number): KnownGood {
-  let place: KnownGood = { baseOffset, position: SEGMENT_HEADER_BYTES, offset: baseOffset }
-  if (offset === baseOffset) return place
+  let point: KnownGood = { baseOffset, position: SEGMENT_HEADER_BYTES, offset: baseOffset }
+  if (offset === baseOffset) return point
   const file = openSegmentFile(fs, path.join(directory, segmentFileName(baseOffset)), 'read')
   try {
     walkHeaders(file, baseOffset, offset, (region, at, position) => {
       const end = batchBaseOffset(region, at) + batchRecordCount(region, at)
-      place = { baseOffset, position: position + batchLength(region, at), offset: end }
+      point = { baseOffset, position: position + batchLength(region, at), offset: end }
     })
   } finally {
     file.close()
   }
-  return place
+  return point
 }

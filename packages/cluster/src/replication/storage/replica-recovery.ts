@@ -19,7 +19,7 @@ interface Recovery {
   hasSyncFailed: boolean
   /** Receives the full segments, if maintenance seals them. */
   rolled: RolledSegment[]
-  /** Answers the thread's write-ahead log, if there is one. */
+  /** Receives the callbacks of the thread's write-ahead log, if there is one. */
   walOwner: WalOwner
   /** Called for each batch of the open segment. */
   onRecovered: (region: Region, at: number) => void
@@ -52,7 +52,7 @@ export function recoverReplica(options: ReplicaLogOptions, recovery: Recovery): 
   })
 }
 
-/** The producer state at `base`. If its file is lost, that of the first of the `later` segments that has one. */
+/** The producer state at `base`. If that file is lost, uses the first of the `later` segments that has one. */
 export function producersFrom(
   { fs, directory }: ReplicaLogOptions,
   base: number,

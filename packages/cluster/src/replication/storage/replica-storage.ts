@@ -16,20 +16,23 @@ import {
 import type { Machine } from '../../machine.js'
 import { ReplicaWatermark, WatermarkFile } from './replica-watermark.js'
 
-/** After this much time in blocking syncs, the thread attends to its sockets again. */
+/** After this much time in blocking syncs, the thread yields to its event loop. */
 const BLOCKING_MS_MAX = 5
 
-/** A replica enters the WAL once it has waited with others as often as entering and leaving cost syncs. A round takes long in a cluster. */
+/**
+ * A replica enters the WAL once it has waited alongside others as many times as entering and leaving cost in syncs. The threshold is low,
+ * because a round is slow in a cluster.
+ */
 const SCORE_TO_ENTER = 4
-/** What `Machine.sooner` is asked to lower. */
+/** A nominal value that a simulation lowers through `Machine.sooner`. */
 const WAL_PACE = 1000
 
 /** After this many turns in a row with a single write each, waiting for others only delays the writer. */
 const LONE_TURNS_MAX = 16
-/** So many writes then get their turn in a microtask, before the thread tries waiting again. */
+/** This many writes then get their turn in a microtask, before the thread tries waiting again. */
 const PROMPT_WRITES = 256
 
-/** Its `then` costs less than `queueMicrotask`, which makes an async resource. */
+/** `RESOLVED.then` is cheaper than `queueMicrotask`, which creates an async resource. */
 const RESOLVED = Promise.resolve()
 
 export interface ReplicaStorageOptions {
@@ -47,7 +50,7 @@ export interface ReplicaStorageOptions {
 export class ReplicaStorage {
   readonly fs: FileSystem
   readonly wal: Wal
-  /** The open replicas' sides of the WAL, by directory. Each `ReplicaSyncer` keeps its own entry. */
+  /** The WAL membership of each open replica, by directory. Each `ReplicaSyncer` maintains its own entry. */
   readonly members = new Map<string, WalMember>()
   readonly #ticketsMax: number
   readonly #machine: Machine
@@ -57,18 +60,18 @@ export class ReplicaStorage {
   readonly #blocking: (() => void)[] = []
   #directorySyncs: { directories: readonly string[]; done: (error?: unknown) => void }[] = []
   #isTurnDue = false
-  /** Since the last turn. Those with a prompt turn are not counted. */
+  /** Writes since the last turn, excluding those whose turn ran in a microtask. */
   #writes = 0
   #loneTurns = 0
   #promptLeft = 0
-  /** Whether the WAL is about to have its turn, behind the replicas'. */
+  /** Whether the WAL's turn is about to run, after those of the replicas. */
   #isWalNext = false
   #walTimer: { atMs: number; timer: Timer } | undefined
 
   constructor(machine: Machine, options: ReplicaStorageOptions) {
     this.#machine = machine
     const fs = new BoundedFileSystem(machine.fs, options.filesMax)
-    // A checkpoint relies on hearing of a segment's write errors, which the kernel may forget once the file is closed.
+    // A checkpoint must see a segment's write errors, which the kernel may forget once the file is closed.
     fs.isPinned = (file) => file.endsWith('.log') && this.members.get(path.dirname(file))?.hasTicket === true
     this.fs = fs
     this.#ticketsMax = Math.floor(options.filesMax / 2)
@@ -85,18 +88,18 @@ export class ReplicaStorage {
     this.#watermarks = new WatermarkFile(this.fs, path.join(options.directory, WATERMARKS_FILE))
   }
 
-  /** Whether a further replica may enter the WAL. Each one there keeps its segment open. */
+  /** Whether another replica may enter the WAL. Each member keeps its segment open. */
   get hasWalRoom(): boolean {
     return this.wal.tickets < this.#ticketsMax
   }
 
-  /** Like `Machine.soon`, but all replicas that are due share one turn, and what they write in it is gathered. `turn` must not throw. */
+  /** Like `Machine.soon`, but all due replicas share one turn, and their writes are batched. `turn` must not throw. */
   soon(turn: () => void): void {
     this.#turns.push(turn)
     this.#turnSoon()
   }
 
-  /** A replica has written records, and is about to call `soon`. Where writes come singly, the turn does not wait for other sockets. */
+  /** Call when a replica has written records, before `soon`. If writes are arriving one at a time, the turn does not wait for other sockets. */
   noteWrite(): void {
     if (this.#promptLeft === 0) return void this.#writes++
     this.#promptLeft--
@@ -130,7 +133,7 @@ export class ReplicaStorage {
     this.#watermarks.flush()
   }
 
-  /** The WAL repeats its wish after each turn, so a timer that is early enough stays. */
+  /** The WAL repeats its request after each turn, so an existing timer is kept if it fires early enough. */
   #wakeWal(delayMs: number): void {
     if (this.#isWalNext) return
     if (delayMs === 0) return this.#turnSoon()
@@ -162,7 +165,7 @@ export class ReplicaStorage {
     if (queue.length > 0) this.#machine.soon(this.#runBlocking)
   }
 
-  /** Syncs the directories soon, each one once for all callers of that moment. `done` must not throw. */
+  /** Syncs the directories soon, each only once for all concurrent callers. `done` must not throw. */
   syncDirectories(directories: readonly string[], done: (error?: unknown) => void): void {
     if (this.#directorySyncs.push({ directories, done }) === 1) this.#machine.soon(this.#syncDirectories)
   }
@@ -188,7 +191,7 @@ export class ReplicaStorage {
   /** Runs `answer` once the watermarks published so far are written. Answers keep their order, and must not throw. */
   afterWatermarks(answer: () => void): void {
     if (this.#answers.length === 0 && !this.#watermarks.hasChanges) return answer()
-    // By then the sync or the socket read that committed these records has committed all others too.
+    // By the next microtask, the current sync or socket read has committed its other records too, so they share one write.
     if (this.#answers.push(answer) === 1) void RESOLVED.then(this.#answer)
   }
 
@@ -206,12 +209,12 @@ export class ReplicaStorage {
     try {
       this.wal.close()
     } catch {
-      // The disk fails. The files stay for the next replay.
+      // After a disk error, the files remain for the next replay.
     }
   }
 }
 
-/** A short simulation has few busy partitions. There each enters the WAL at once, and checkpoints come after a few records. */
+/** A short simulation has few busy partitions, so each enters the WAL at once, and checkpoints come after a few records. */
 function thresholdsOf(machine: Machine): Partial<WalOptions> {
   const pace = machine.sooner?.(WAL_PACE) ?? WAL_PACE
   return pace < WAL_PACE
@@ -220,9 +223,9 @@ function thresholdsOf(machine: Machine): Partial<WalOptions> {
 }
 
 /**
- * Brings the segments up to date from the write-ahead logs that a crash has left: those of all threads when the node starts, or
- * those of one `thread` that has died. Call it before any of their replicas opens. A replica that cannot be replayed keeps its ticket:
- * it tries again when it opens, and counts as damaged if its WAL is.
+ * Replays the write-ahead logs left by a crash into the segments: those of all threads at node startup, or those of one `thread` that has
+ * died. Call it before any of their replicas opens. A replica that cannot be replayed keeps its ticket and retries when it opens. If its
+ * WAL is corrupt, so is the replica.
  */
 export function replayWals(machine: Machine, directory: string, thread?: number): void {
   replayWal(machine.fs, directory, machine.dateMs(), thread)

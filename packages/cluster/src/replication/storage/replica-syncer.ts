@@ -1,10 +1,17 @@
 // Makes a replica's records durable without blocking its thread, through the thread's write-ahead log (WAL) or by syncing the segments.
 // A sync that began before the files failed or were reopened proves nothing, and is ignored.
 
-import type { KnownGood, PartitionLog, RolledSegment, WalOwner } from '@walrus-log/core'
+import path from 'node:path'
+import {
+  type FileSystem,
+  type KnownGood,
+  type PartitionLog,
+  type RolledSegment,
+  segmentFileName,
+  type WalOwner,
+} from '@walrus-log/core'
 import { writtenEnd } from './replica-appender.js'
 import type { ReplicaLogOptions } from './replica-log-options.js'
-import { syncSegments } from './sync-segments.js'
 import type { SyncedOffset } from './synced-offset.js'
 
 interface SyncerParts {
@@ -18,7 +25,7 @@ interface SyncerParts {
 
 /** A call of `sync` that is not answered yet. */
 interface SyncRequest {
-  /** The log's end at the call. */
+  /** The log's end offset at the time of the call. */
   offset: number
   begunMs: number
   done(error?: unknown): void
@@ -31,9 +38,9 @@ interface SyncRequest {
  * when a request is answered. The mark never exceeds `inSegments`.
  */
 export class ReplicaSyncer implements WalOwner {
-  /** Everything before it is on disk, in the segments or in the WAL. Undefined until the files have been opened. */
+  /** Everything before this point is on disk, in the segments or in the WAL. Undefined until the files have been opened. */
   durable: KnownGood | undefined
-  /** Everything below it is synced in the segments themselves. */
+  /** Everything below this offset is synced in the segments themselves. */
   inSegments = 0
   /** Whether a sync is waiting for other replicas, and not for the disk. */
   isQueued = false
@@ -45,7 +52,7 @@ export class ReplicaSyncer implements WalOwner {
   #log: PartitionLog | undefined
   #request: SyncRequest | undefined
   #isSyncingSegments = false
-  /** The segments are to be synced up to here. */
+  /** The offset up to which the segments must be synced. */
   #wanted = 0
 
   constructor(options: ReplicaLogOptions, parts: SyncerParts) {
@@ -62,7 +69,7 @@ export class ReplicaSyncer implements WalOwner {
     return this.#request !== undefined
   }
 
-  /** The files were opened, which has synced them. Returns their end. */
+  /** Call after opening the files, which syncs them. Returns their end. */
   start(log: PartitionLog): KnownGood {
     this.#log = log
     if (log.wal !== undefined) this.#options.storage?.members.set(this.#options.directory, log.wal)
@@ -101,7 +108,7 @@ export class ReplicaSyncer implements WalOwner {
     this.#isSyncingSegments = true
     const { storage } = this.#options
     if (storage === undefined || this.#parts.mark?.isNew !== true) return this.#startSync(log)
-    // A new replica's first sync blocks the thread for its directory.
+    // A new replica's first sync blocks the thread while it syncs the directory.
     this.isQueued = true
     storage.queueBlocking(() => {
       if (log !== this.#log) return
@@ -184,4 +191,37 @@ export class ReplicaSyncer implements WalOwner {
     member.leave()
     this.#noteInSegments(Math.max(member.offsetSynced, this.synced))
   }
+}
+
+/**
+ * Syncs the directory, and then each segment in the background, one at a time. Stops early if `isWanted` returns false. `done` is called
+ * once, with the first error if any.
+ */
+function syncSegments(
+  { fs, directory }: { fs: FileSystem; directory: string },
+  bases: readonly number[],
+  isWanted: () => boolean,
+  done: (error?: unknown) => void,
+): void {
+  const syncFrom = (index: number): void => {
+    if (index === bases.length || !isWanted()) return done()
+    let isStarted = false
+    try {
+      if (index === 0) fs.syncDirectory(directory)
+      const file = fs.open(path.join(directory, segmentFileName(bases[index])), 'write')
+      try {
+        if (file.startSync === undefined) file.sync()
+        else file.startSync((error) => (error === undefined ? syncFrom(index + 1) : done(error)))
+        isStarted = file.startSync !== undefined
+      } finally {
+        // A sync that has begun continues without the handle.
+        file.close()
+      }
+    } catch (error) {
+      if (!isStarted) done(error)
+      return
+    }
+    if (!isStarted) syncFrom(index + 1)
+  }
+  syncFrom(0)
 }

@@ -12,12 +12,12 @@ import {
   type WatermarkPlace,
 } from '@walrus-log/core'
 
-/** A replica that follows learns late what is committed anyway, and tells it no more often than this. */
+/** A follower publishes at most this often, because it learns the committed offset late anyway. */
 const FOLLOWING_MS = 20
 /** Writing this many unchanged bytes between two changed entries costs less than a second write. */
 const GAP_BYTES_MAX = 8 * 1024
 
-/** As much of a `Replica` as its watermark depends on. */
+/** The part of a `Replica` that its watermark depends on. */
 interface Published {
   log: { first: number; epochLast: number; pointBelow(offset: number): KnownGood | undefined }
   committed: number
@@ -28,43 +28,43 @@ interface Published {
 /** One replica's entry. It reaches the file with the next `WatermarkFile.flush`. */
 export class ReplicaWatermark {
   readonly #file: WatermarkFile
-  readonly #place: WatermarkPlace
+  readonly #slot: WatermarkPlace
   readonly #region = Region.allocate(WATERMARK_BYTES)
   #offset = -1
   #offsetFirst = -1
-  #saidMs = Number.NEGATIVE_INFINITY
+  #publishedMs = Number.NEGATIVE_INFINITY
 
   constructor(file: WatermarkFile, place: WatermarkPlace) {
     this.#file = file
-    this.#place = place
+    this.#slot = place
     encodeWatermarkKey(this.#region, place.key)
   }
 
   /**
-   * What the node knew to be committed when it started, unless an earlier replica has lowered the entry since: its files may have been
-   * replaced after a rescue, or removed.
+   * The committed offset that the node knew at startup. An earlier replica may have lowered the entry since, if its files were removed, or
+   * replaced after a rescue.
    */
   recall(): number {
-    const { at, synced } = this.#place
+    const { at, synced } = this.#slot
     return synced === 0 ? 0 : Math.min(synced, this.#file.offsetAt(at) ?? synced)
   }
 
   publish({ log, committed, isHolding, nowMs }: Published): void {
-    if (!isHolding && nowMs < this.#saidMs + FOLLOWING_MS) return
+    if (!isHolding && nowMs < this.#publishedMs + FOLLOWING_MS) return
     const point = log.pointBelow(committed)
     const { first: offsetFirst, epochLast: leaseEpoch } = log
     if (point === undefined || (point.offset === this.#offset && offsetFirst === this.#offsetFirst)) return
-    const { at, opening } = this.#place
+    const { at, opening } = this.#slot
     const { offset, baseOffset, position } = point
     encodeWatermark(this.#region, { offset, baseOffset, position, offsetFirst, leaseEpoch, opening, isSynced: true })
     this.#file.set(at, this.#region.u8)
     this.#offset = offset
     this.#offsetFirst = offsetFirst
-    this.#saidMs = nowMs
+    this.#publishedMs = nowMs
   }
 
   close(): void {
-    this.#file.release(this.#place.at)
+    this.#file.release(this.#slot.at)
   }
 }
 
@@ -75,9 +75,9 @@ export class ReplicaWatermark {
 export class WatermarkFile {
   readonly #fs: FileSystem
   readonly #path: string
-  /** The file's bytes, where `#isOwn`. */
+  /** A copy of the file, valid for the entries marked in `#isOwn`. */
   #image = new Uint8Array()
-  /** By the number of the entry. */
+  /** Indexed by entry number. */
   #isOwn = new Uint8Array()
   /** Positions of the entries that are not written yet. */
   readonly #changed = new Set<number>()
@@ -92,7 +92,7 @@ export class WatermarkFile {
     return this.#changed.size > 0
   }
 
-  /** What the entry on disk says, or 0 if there is none. Undefined: the file cannot be read. */
+  /** The offset in the entry on disk, or 0 if there is none. Undefined if the file cannot be read. */
   offsetAt(at: number): number | undefined {
     const region = Region.allocate(WATERMARK_BYTES)
     try {
@@ -118,7 +118,7 @@ export class WatermarkFile {
     this.#changed.add(at)
   }
 
-  /** Writes the entry for the last time: another thread, or another partition, may have it next. */
+  /** Flushes and releases the entry, which another thread or partition may use next. */
   release(at: number): void {
     this.flush()
     this.#changed.delete(at)
@@ -140,7 +140,7 @@ export class WatermarkFile {
       }
       this.#changed.clear()
     } catch {
-      // An older watermark claims less.
+      // A stale watermark is safe, because it is lower.
     }
   }
 

@@ -9,7 +9,7 @@ interface Span {
   next: number
 }
 
-/** Batches that have their offsets, and are not written yet. Those that follow each other in memory become one piece. */
+/** Batches that have offsets but are not written yet. Batches that are adjacent in memory are merged into one span. */
 export class StagedBatches {
   readonly #spans: Span[] = []
 

@@ -11,10 +11,10 @@ import {
   WATERMARK_BYTES,
 } from '@walrus-log/core'
 
-/** Of a partition in a node's log; `key` is the partition's in the catalog. */
+/** The path of a partition's mark file in a node's log. `key` is the partition's catalog key. */
 export const markFileOf = (log: string, key: string): string => path.join(log, '.synced', key.replace('/', '.'))
 
-/** As a watermark of the log, of which only the offset says something here. */
+/** The mark is encoded as a watermark, of which only the offset is used. */
 const UNUSED = { baseOffset: 0, position: 0, offsetFirst: 0, leaseEpoch: 0, opening: 1, isSynced: true }
 
 /** See `ReplicaStorage`. */
@@ -23,12 +23,12 @@ interface SharedDirectorySync {
 }
 
 /**
- * The mark follows the syncs of the segments, so it lags while the replica uses the write-ahead log. The ticket in `partition.state`
- * vouches for the rest: replay restores those records, or finds them lost.
+ * The mark follows the syncs of the segments, so it lags while the replica uses the write-ahead log. The ticket in `partition.state` covers
+ * the rest: replay restores those records, or detects their loss.
  *
- * The mark is raised without a sync. It survives a process crash; a power loss may bring back an older one, which claims less. Only
- * its first rise from 0 is synced, or a replica whose directory is gone would pass for one that never had a record. It is lowered and
- * synced before records are removed. Owned by the replica's thread.
+ * The mark is raised without a sync. It survives a process crash; a power loss may revert it to a lower value, which is safe. Only the
+ * first rise from 0 is synced, because a replica whose directory is gone would otherwise look as if it never had a record. The mark is
+ * lowered and synced before records are removed. Owned by the replica's thread.
  */
 export class SyncedOffset {
   readonly #fs: FileSystem
@@ -36,9 +36,9 @@ export class SyncedOffset {
   readonly #region = Region.allocate(WATERMARK_BYTES)
   #open: OpenFile | undefined
   #offset = 0
-  /** Whether it is above 0 after a loss of power. */
-  #isKept = false
-  /** Rises when the mark is lowered or reloaded, which outdates a sync in flight. */
+  /** Whether a nonzero mark would survive a power loss. */
+  #isDurable = false
+  /** Incremented when the mark is lowered or reloaded, which invalidates a sync in flight. */
   #version = 0
 
   constructor(fs: FileSystem, file: string) {
@@ -48,20 +48,20 @@ export class SyncedOffset {
 
   /** Whether the next `raise` blocks the thread for its syncs. */
   get isNew(): boolean {
-    return !this.#isKept
+    return !this.#isDurable
   }
 
-  /** 0 where nothing is known. */
+  /** Returns 0 if there is no valid mark. */
   load(): number {
     this.close()
     this.#version++
     this.#offset = 0
-    this.#isKept = false
+    this.#isDurable = false
     if (!this.#fs.exists(this.#file)) return 0
     this.#open = this.#fs.open(this.#file, 'write')
     this.#open.read(this.#region.u8, 0, WATERMARK_BYTES, 0)
     this.#offset = decodeWatermark(this.#region, 0)?.offset ?? 0
-    this.#isKept = this.#offset > 0
+    this.#isDurable = this.#offset > 0
     return this.#offset
   }
 
@@ -69,12 +69,12 @@ export class SyncedOffset {
     this.#offset = offset
     try {
       const file = this.#write(offset)
-      if (this.#isKept || offset === 0) return
+      if (this.#isDurable || offset === 0) return
       file.sync()
       for (const directory of this.#directories) this.#fs.syncDirectory(directory)
-      this.#isKept = true
+      this.#isDurable = true
     } catch {
-      // The older mark claims less, and the next one is on its way.
+      // The older mark is lower, which is safe, and the next `raise` tries again.
     }
   }
 
@@ -85,7 +85,7 @@ export class SyncedOffset {
   startFirstRaise(offset: number, shared: SharedDirectorySync, done: () => void): void {
     const version = this.#version
     const finish = (error?: unknown): void => {
-      if (error === undefined && version === this.#version) this.#isKept = true
+      if (error === undefined && version === this.#version) this.#isDurable = true
       done()
     }
     const synced = (error?: unknown): void =>
@@ -108,7 +108,7 @@ export class SyncedOffset {
   lower(offset: number): void {
     if (this.#offset <= offset) return
     this.#version++
-    this.#isKept &&= offset > 0
+    this.#isDurable &&= offset > 0
     this.#write(offset).sync()
     this.#offset = offset
   }
