@@ -35,10 +35,7 @@ export function openPartition(disk: BackupDisk, directory: string, config: Topic
 export const sync = (log: ReplicaLog): Promise<void> =>
   new Promise((resolve, reject) => log.sync((error) => (error === undefined ? resolve() : reject(error))))
 
-/**
- * A fingerprint that distinguishes batches with the same offset. Compaction either preserves these fields, or replaces the batch with one
- * that has no producer.
- */
+/** Distinguishes batches with the same offset. Compaction either preserves these fields, or leaves a batch without a producer. */
 export function markOf({ bytes, first }: Batches): string | undefined {
   const region: Region | undefined = checkBatches(bytes, first)
   if (region === undefined || batchProducerId(region, 0) === 0) return undefined

@@ -77,10 +77,7 @@ export class StagedPartition {
     this.#discard()
   }
 
-  /**
-   * Finds what earlier runs have copied, and resolves to the number of records left to copy. Throws if the backup has diverged from the
-   * partition.
-   */
+  /** Finds what earlier runs have copied, and resolves to the number of records left. Throws if the backup has diverged. */
   async prepare(ends: Ends): Promise<number> {
     if (this.#former === undefined) {
       const former = this.#loadFormer()
@@ -196,10 +193,7 @@ export class StagedPartition {
     return (await this.#options.cluster.ends(this.#partitionRef)).next === ends.next
   }
 
-  /**
-   * Earlier versions do not report this offset. The copy then has the same guarantee as a reader: it must reach a tombstone within
-   * `deleteGraceMs`.
-   */
+  /** Earlier versions do not report this offset. Like any reader, the copy must then reach a tombstone within `deleteGraceMs`. */
   #askPurged(): Promise<number> {
     return this.#options.cluster
       .askLeader(this.#partitionRef, (leader, key) => leader.purged(key))

@@ -7,10 +7,7 @@ import type { PlannedNode } from './planner.js'
 export const UP_MS = 5000
 /** A node that is down for longer is assumed not to be restarting, and the others are balanced without it. */
 export const DOWN_MS = 60_000
-/**
- * A node is flapping after this many failures with less than `DOWN_MS` of uptime between them. It is assigned nothing until it has been up
- * that long.
- */
+/** After this many failures without `DOWN_MS` of uptime between them, a node is assigned nothing until it stays up that long. */
 export const FLAPPING_FAILURES = 3
 
 interface Watched extends PlannedNode {

@@ -21,10 +21,7 @@ interface Choice {
   item: Item
 }
 
-/**
- * Every step lowers the sum of squares of the nodes' totals, or leaves it unchanged and lowers that of the per-topic counts. So `even`
- * terminates, and is idempotent.
- */
+/** Each step lowers the sum of squared totals, or else that of the per-topic counts. So `even` terminates, and is idempotent. */
 export class Spread {
   readonly #nodes: readonly number[]
   readonly #indexes: number[]

@@ -220,10 +220,7 @@ export class AppendBatcher {
     })
   }
 
-  /**
-   * Looks up the leader before rejecting, because the rejection causes the batches to be resent. Rejects with `UNKNOWN_TOPIC` if the topic
-   * was deleted.
-   */
+  /** Looks up the leader first, because the rejection triggers a resend. Rejects with `UNKNOWN_TOPIC` if the topic was deleted. */
   async #rejectAfterLookup(partition: Place, error: unknown): Promise<never> {
     if (!isPassing(error)) throw error
     // Reporting a denial would imply that this attempt stored nothing. The next attempt will report it.

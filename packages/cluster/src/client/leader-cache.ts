@@ -60,10 +60,7 @@ export class LeaderCache {
     return topic
   }
 
-  /**
-   * Asks one node for the current leader. Rejects with `UNKNOWN_TOPIC` if the topic was deleted, or with a denial if the leader and this
-   * client do not trust each other.
-   */
+  /** Asks one node for the leader. Rejects with `UNKNOWN_TOPIC` if the topic was deleted, or with a denial from the leader's handshake. */
   async look(ref: Place): Promise<PartitionLeader> {
     const known = this.get(ref)
     const found = known && (await this.#askLeader(known.key))

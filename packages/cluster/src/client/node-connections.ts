@@ -160,10 +160,7 @@ export class NodeConnections {
     return this.#discovering
   }
 
-  /**
-   * Returns a denial if a majority of the known nodes refuse this client. Before any node is known, one seed's denial suffices, once all
-   * have been tried.
-   */
+  /** A denial, if a majority of the known nodes refuse this client. With no known nodes, any seed's denial, once all were tried. */
   #denialOfAll(): WalrusError | undefined {
     const denialsAt = (addresses: readonly Address[]) => addresses.flatMap((at) => this.#links.denialAt(at) ?? [])
     if (this.#nodes.length === 0) return this.#failures < this.#seeds.length ? undefined : denialsAt(this.#seeds)[0]

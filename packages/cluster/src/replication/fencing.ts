@@ -15,10 +15,7 @@ export function takesFrom(node: number, feed: Feed, lease: Lease, log: Epochs): 
   return (isFailover || isLeader) && !isOld
 }
 
-/**
- * Whether the replica's files refer to a lease that has not arrived from the metadata yet. A corrupt replica that was replaced waits for
- * the next lease in the same way.
- */
+/** Whether the files refer to a lease that the metadata has not delivered yet, as they also do after a corrupt replica is replaced. */
 export function lacksLease(lease: Lease, { epochLast, epochFenced }: Epochs): boolean {
   return Math.max(epochLast, epochFenced - 1) > lease.number
 }

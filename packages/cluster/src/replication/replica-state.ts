@@ -44,10 +44,7 @@ export interface ReplicaServices {
   propose(lease: Lease): void
   /** Asks the metadata to move the partition's beginning. The result arrives through `Replica.trim`. The request may be lost. */
   trim?(before: number): void
-  /**
-   * Set only with an object store. Requests its producer state at `offset`, which arrives through `Replica.takeStoredProducers`. The
-   * request may be lost.
-   */
+  /** Requests the producer state from the object store, if there is one. `Replica.takeStoredProducers` gets the reply, unless it is lost. */
   fetchProducers?: ((offset: number) => void) | undefined
   /** Logs a warning for the operator. */
   warn?(message: string): void

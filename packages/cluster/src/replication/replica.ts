@@ -22,10 +22,7 @@ const REPAIR_OPENINGS = 20
 const REPAIR_MS_MAX = 30_000
 /** A replica with a full disk lets the others fail over first. */
 const SHORTAGE_WAIT_MS = 2000
-/**
- * If no other replica takes over, it leads in order to serve reads and trims, but refuses records for this long, because each failed write
- * ends a lease.
- */
+/** If no other replica takes over, it leads for reads and trims, but refuses records this long, as each failed write ends a lease. */
 const SHORTAGE_LEAD_MS = 30_000
 /** Space for one batch would soon run out, so a shortage ends only when this much more is free. */
 const ROOM_BYTES_MIN = 4096

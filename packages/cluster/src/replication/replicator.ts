@@ -23,10 +23,7 @@ const PIECES_MAX = 8
  * many small writes, this saves most of its messages and syncs.
  */
 const SPARE_MS = 50
-/**
- * A spare replica also receives its batches once a commit has taken this long. The failure of another replica thus delays one commit by
- * this time.
- */
+/** A spare replica is also sent its batches once a commit takes this long, so another replica's failure delays one commit by this much. */
 const SLOW_COMMIT_MS = 10
 const SPARE_BYTES = 256 * 1024
 

@@ -198,9 +198,7 @@ export class ReplicaLog {
     this.#epochFenced = epoch
   }
 
-  /**
-   * Appends `bytes` of checked batches from the region, and stamps them in place. They all get `epoch`; without it, each keeps its own.
-   */
+  /** Appends `bytes` of checked batches, and stamps them in place with `epoch`. Without `epoch`, each batch keeps its own. */
   append(region: Region, bytes: number, epoch?: number, from = 0): void {
     const first = this.next
     this.appendBytesLast = bytes
@@ -403,9 +401,7 @@ export class ReplicaLog {
     this.loan.begin()
   }
 
-  /**
-   * Whole batches from the one that contains `offset` up to `end`: at most `bytesMax`, but at least one. Undefined if there are none.
-   */
+  /** Reads at least one batch, and up to `bytesMax`, from the batch that contains `offset` to `end`. Undefined if there are none. */
   read(offset: number, end = this.next, bytesMax = PIECE_BYTES): Batches | undefined {
     const batches = this.look(offset, end, bytesMax)
     return batches && { ...batches, bytes: batches.bytes.slice() }

@@ -19,10 +19,7 @@ import { ReplicaWatermark, WatermarkFile } from './replica-watermark.js'
 /** After this much time in blocking syncs, the thread yields to its event loop. */
 const BLOCKING_MS_MAX = 5
 
-/**
- * A replica enters the WAL once it has waited alongside others as many times as entering and leaving cost in syncs. The threshold is low,
- * because a round is slow in a cluster.
- */
+/** Shared waits before a replica enters the WAL: as many as the syncs that entering and leaving cost, as cluster rounds are slow. */
 const SCORE_TO_ENTER = 4
 /** A nominal value that a simulation lowers through `Machine.sooner`. */
 const WAL_PACE = 1000

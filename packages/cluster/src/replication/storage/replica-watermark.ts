@@ -40,10 +40,7 @@ export class ReplicaWatermark {
     encodeWatermarkKey(this.#region, place.key)
   }
 
-  /**
-   * The committed offset that the node knew at startup. An earlier replica may have lowered the entry since, if its files were removed, or
-   * replaced after a rescue.
-   */
+  /** The committed offset at node startup, unless an earlier replica has since lowered it by removing or replacing its files. */
   recall(): number {
     const { at, synced } = this.#slot
     return synced === 0 ? 0 : Math.min(synced, this.#file.offsetAt(at) ?? synced)
