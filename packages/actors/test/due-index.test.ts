@@ -5,7 +5,7 @@ import { VirtualClock } from '../../core/test/support/virtual-clock.js'
 import { check, fc } from './support/seeded.js'
 
 describe('the index of due items', () => {
-  it('agrees with a sorted list through any adds, changes, deletes and takes', () => {
+  it('matches a sorted list after any sequence of set, delete, take and reload', () => {
     const id = fc.tuple(fc.nat(60), fc.nat(2)).map(([low, high]) => low + high * 2 ** 32)
     const step = fc.tuple(fc.constantFrom('set', 'set', 'set', 'delete', 'take', 'reload'), id, fc.nat(20))
     check(fc.array(step, { maxLength: 400, size: 'max' }), (steps) => {
@@ -33,7 +33,7 @@ describe('the index of due items', () => {
     })
   })
 
-  it('needs 28 bytes a place, and frees them as it empties', () => {
+  it('uses 28 bytes per slot, and frees them as it empties', () => {
     const index = new DueIndex()
     const emptyBytes = index.bytes
     for (let id = 0; id < 4096; id++) index.set(id, id % 7)
@@ -50,7 +50,7 @@ describe('the alarm of due items', () => {
     return { alarm: new DueAlarm(clock, (nowMs) => rung.push(nowMs)), clock, rung }
   }
 
-  it('rings once, at the last time that was set, and then has no timer', () => {
+  it('fires once, at the time that was set last, and leaves no timer', () => {
     const { alarm, clock, rung } = setUp()
     for (const dueMs of [5000, 100, 1234]) alarm.set(dueMs)
     clock.advance(10_000)
@@ -60,7 +60,7 @@ describe('the alarm of due items', () => {
     expect(clock.pending).toBe(0)
   })
 
-  it('waits for a date that was set back, and notices one that was set forward', () => {
+  it('waits if the clock is set back, and fires if it is set forward', () => {
     const { alarm, clock, rung } = setUp()
     alarm.set(100)
     clock.startDateMs = -60_000

@@ -5,8 +5,8 @@ import { afterAll, beforeAll } from 'vitest'
 import { Walrus } from '#actors/index.js'
 
 /**
- * A log that the tests of one file share, each with topics of its own: a log's threads take longer to start than most tests to run.
- * For tests that neither close the log nor look at all of it.
+ * A log that the tests of one file share, each using its own topics, because starting a log's threads takes longer than most tests. Only
+ * for tests that neither close the log nor inspect all of it.
  */
 export function sharedLog(): () => Walrus {
   const directory = fs.mkdtempSync(path.join(os.tmpdir(), 'walrus-log-'))
@@ -23,5 +23,5 @@ export function sharedLog(): () => Walrus {
 
 let names = 0
 
-/** A name that no topic of the shared log has yet. */
+/** Returns a topic name that is unused in the shared log. */
 export const newName = (): string => `t${names++}`

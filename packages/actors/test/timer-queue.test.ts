@@ -2,8 +2,8 @@ import { describe, expect, it } from 'vitest'
 import { type Alarm, TimerQueue } from '#actors/runtime/timer-queue.js'
 import { check, fc } from './support/seeded.js'
 
-describe('the queue of alarms', () => {
-  it('rings those that are due, by time, then in the order of setting, and none that was cancelled', () => {
+describe('TimerQueue', () => {
+  it('fires due alarms by time and then in insertion order, and skips cancelled alarms', () => {
     const steps = fc.array(fc.tuple(fc.integer({ min: 0, max: 50 }), fc.boolean()), { maxLength: 200 })
     check(fc.tuple(steps, fc.integer({ min: 0, max: 60 })), ([alarms, nowMs]) => {
       const queue = new TimerQueue()
@@ -20,7 +20,7 @@ describe('the queue of alarms', () => {
     })
   })
 
-  it('keeps few of those that were cancelled long before their time', () => {
+  it('does not accumulate alarms that were cancelled long before they were due', () => {
     const queue = new TimerQueue()
     for (let count = 0; count < 100_000; count++) queue.set(1_000_000, () => {}).cancel()
     queue.set(5, () => {})

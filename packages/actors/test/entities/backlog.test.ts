@@ -12,9 +12,9 @@ const anyRecord = fc.record({
   value: fc.option(fc.oneof(fc.string(), fc.array(fc.nat()))),
 })
 
-const shown = ({ offset, timestamp, headers, value }: StoredRecord) => ({ offset, timestamp, headers, value })
+const fieldsOf = ({ offset, timestamp, headers, value }: StoredRecord) => ({ offset, timestamp, headers, value })
 
-test('each record is given once, as it was added and in the order of its key, whoever asks first', () => {
+test("take() returns each key's records once, unchanged and in order, whichever key is taken first", () => {
   const property = fc.property(fc.array(anyRecord), fc.subarray(KEYS), (given, woken) => {
     const backlog = new Backlog(() => 0.5)
     const records = given.map(({ name, headers, value }, index) => {
@@ -26,7 +26,7 @@ test('each record is given once, as it was added and in the order of its key, wh
     expect(backlog.keyCount).toBe(names.length)
     const take = (name: string): void => {
       const own = records.filter((record) => record.name === name)
-      expect((backlog.take(Buffer.from(name)) ?? []).map(shown)).toEqual(own.map(shown))
+      expect((backlog.take(Buffer.from(name)) ?? []).map(fieldsOf)).toEqual(own.map(fieldsOf))
       expect(backlog.take(Buffer.from(name))).toBeUndefined()
     }
     for (const name of woken) take(name)
@@ -41,7 +41,7 @@ test('each record is given once, as it was added and in the order of its key, wh
   fc.assert(property)
 })
 
-test('an event that cannot be decoded throws only for whoever looks at its value', () => {
+test('an event that cannot be decoded throws only when its value is read', () => {
   const backlog = new Backlog(() => 0.5)
   const key = Buffer.from('a')
   backlog.add(key, { key, offset: 0, timestamp: 0, headers: null, value: undefined, bytes: Uint8Array.of(0x92, 1) })

@@ -65,7 +65,7 @@ function crashingType(seed = 1, idleMs = 60_000) {
       if (!running.link.isDead) await running.system.advance(STEP_MS)
       if (!running.link.isDead) continue
       seen.crashes++
-      log.putOut(running.link)
+      log.evict(running.link)
       running = start()
     }
   }
@@ -73,7 +73,7 @@ function crashingType(seed = 1, idleMs = 60_000) {
     senders
       .get(key)
       .request(method, args, mark, PATIENT)
-      // The handler has persisted after an `await`, and a crash has taken its answer.
+      // The handler persisted after an `await`, and its reply was lost in a crash.
       .catch(({ code }) => (code === 'ALREADY_DONE' ? undefined : code))
   return {
     log,
@@ -115,19 +115,19 @@ async function runStory(seed: number): Promise<void> {
   expect(String(warn.mock.calls)).toContain("while only 'explode' was being handled")
 }
 
-test('only the messages that end the process are refused', { timeout: 0 }, async () => {
+test('only the messages that crash the process are refused', { timeout: 0 }, async () => {
   const { failed } = await runSeeds({ from: 1, seeds: 6, only: 'entities/crashes' }, runStory)
   expect(failed).toEqual([])
 })
 
-test("a subscription's record is refused after four crashes, and each retry costs one more", async () => {
+test("a subscription's record is refused after four crashes, and each retry causes one more crash", async () => {
   const { send, outcome, seen } = crashingType()
   const attempt = () => outcome(send(['source', 7], 'a', 'explode', 0))
   expect([await attempt(), seen.crashes]).toEqual(['HANDLER_CRASHED', 4])
   expect([await attempt(), seen.crashes]).toEqual(['HANDLER_CRASHED', 5])
 })
 
-test('a key whose events end the process when they are replayed is left out of the checkpoints', async () => {
+test('a key whose events crash the process on replay is excluded from checkpoints', async () => {
   const { ask, pass, kill, outcome, seen, warn } = crashingType(1, 1_000)
   await outcome(Promise.all([ask('a', 'add', 'cursed'), ask('b', 'add', 'sound')]))
   seen.isCursed = true
@@ -170,7 +170,7 @@ test('a healthy shard sets its marks once and removes them once, however many me
   expect(marks()).toEqual([true, false])
 })
 
-test('a deletion keeps the id of a message whose answer was lost, because its sender is about to resend it', () => {
+test('a deletion keeps the id of a message whose reply was lost, because its sender is about to resend it', () => {
   const memory = new EntityState([])
   memory.noteEvents({ id: 'old' }, [], ['old'], 0)
   memory.noteEvents({ id: 'recent' }, [], ['old', 'recent'], 3_600_000)

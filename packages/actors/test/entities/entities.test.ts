@@ -24,7 +24,7 @@ interface Tally {
   hang(): void
 }
 
-/** Runs in the test's thread, which so sees what it does. */
+/** Runs in the test's thread, so that the test can observe it. */
 function tallyOf(options: Partial<JournaledOptions<Tally, number, number, undefined>> = {}) {
   const awake = new Set<string>()
   const calls: string[] = []
@@ -72,26 +72,26 @@ const SMALL = { topic: 'tallies', partitions: 1, supervision: { pauseMs: 0 } }
 
 const shared = sharedLog()
 
-/** In the shared log, with topics of their own. */
+/** Options for the shared log, with a fresh topic name. */
 function small(options: Partial<EntitiesOptions<undefined>> = {}): EntitiesOptions<undefined> {
   return { ...SMALL, topic: newName(), ...options }
 }
 
-function heardWarnings(): string[] {
+function captureWarnings(): string[] {
   const warnings: string[] = []
-  const spy = vi.spyOn(process, 'emitWarning').mockImplementation((words) => void warnings.push(String(words)))
+  const spy = vi.spyOn(process, 'emitWarning').mockImplementation((message) => void warnings.push(String(message)))
   onTestFinished(() => spy.mockRestore())
   return warnings
 }
 
-/** The log as a crash would leave it now. */
+/** Returns a directory that holds the log as a crash would leave it now. */
 async function copyOf(walrus: Walrus): Promise<string> {
   const directory = temporaryDirectory()
   await walrus.backup(directory)
   return directory
 }
 
-test('each key has a state of its own, which is there again in the next process; anybody may read the events', async () => {
+test('each key has its own state, which survives a restart, and the events can be read as a topic', async () => {
   const directory = temporaryDirectory()
   const keys = ['ada@x.org', '', 'a/b $c\n\0', '__proto__', '🐋'.repeat(5_000)]
   const first = await openLog(directory)
@@ -111,8 +111,8 @@ test('each key has a state of its own, which is there again in the next process;
   expect(events.find(({ key }) => key === 'told')).toMatchObject({ value: { n: 0, cents: 7 }, headers: null })
 })
 
-describe('sleep', () => {
-  test('comes to the entities that were idle longest, and a message wakes one with its state', async () => {
+describe('passivation', () => {
+  test('evicts the entities that were idle longest, and a message reactivates an entity with its state', async () => {
     const { definition, awake } = tallyOf()
     const tallies = await shared().entities(definition, small({ awakeMax: 2 }))
     tallies.get('never asked')
@@ -122,19 +122,19 @@ describe('sleep', () => {
     expect(await tallies.get('b').ask.name()).toBe('b')
   })
 
-  test('comes after idleMs, but not to an entity that has a timer or a message', async () => {
+  test('happens after idleMs, unless the entity has a timer or a pending message', async () => {
     const { definition, awake, goOn } = tallyOf()
     const tallies = await shared().entities(definition, small({ idleMs: 8 }))
     await tallies.get('ticking').ask.tick()
     const hung = tallies.get('hung').ask.hang()
-    const behind = tallies.get('hung').ask.with(PATIENT).add(1)
+    const queued = tallies.get('hung').ask.with(PATIENT).add(1)
     await Promise.all([hung, tallies.get('idle').ask.add(1)])
     await expect.poll(() => [...awake].sort()).toEqual(['hung', 'ticking'])
     goOn()
-    expect(await behind).toBe(1)
+    expect(await queued).toBe(1)
   })
 
-  test('loses no message that comes meanwhile, and none overtakes another', async () => {
+  test('neither loses nor reorders messages that arrive during it', async () => {
     const { definition } = tallyOf()
     const tallies = await shared().entities(definition, small({ awakeMax: 1, replayMax: 100 }))
     for (let round = 0; round < 20; round++) {
@@ -144,7 +144,7 @@ describe('sleep', () => {
   })
 })
 
-test('asks wait for room, and an entity that takes no messages holds up no other one', async () => {
+test('asks wait for mailbox space, and a paused entity does not block other entities', async () => {
   const { definition, goOn } = tallyOf()
   const tallies = await shared().entities(definition, small())
   await tallies.get('slow').ask.hang()
@@ -158,10 +158,10 @@ test('asks wait for room, and an entity that takes no messages holds up no other
   expect((await Promise.all(asks)).every((sum, index) => sum === index + 1)).toBe(true)
 })
 
-test.each(['its own thread', 'another one'])(
-  'messages that travel together to %s have outcomes of their own, and arguments and answers are copied',
+test.each(['the same thread', 'another thread'])(
+  'messages sent together to %s succeed or fail independently, and arguments and replies are copied',
   async (where) => {
-    const definition = where === 'another one' ? CUSTOMER : (await import('../workers/entity-customer.js')).default
+    const definition = where === 'another thread' ? CUSTOMER : (await import('../workers/entity-customer.js')).default
     const customers = (await shared().entities(definition as URL, small())) as unknown as Customers
     const ask = (key: string) => customers.get(key).ask.with(PATIENT)
     const given = { list: [1] }
@@ -193,7 +193,7 @@ test.each(['its own thread', 'another one'])(
 )
 
 describe('a message with an id', () => {
-  test('is done once and gets the first answer: at once, after a sleep, and in the next process', async () => {
+  test('is handled once and always gets the first reply: immediately, after passivation, and after a restart', async () => {
     const directory = temporaryDirectory()
     const walrus = await openLog(directory)
     const customers = await openCustomers(walrus, { partitions: 1, awakeMax: 1 })
@@ -218,7 +218,7 @@ describe('a message with an id', () => {
     }
   })
 
-  test('whose answer a crash has prevented gets it from a handler that decides the same at once, and ALREADY_DONE from another', async () => {
+  test('recovers a reply lost in a crash if its synchronous handler persists the same events, and otherwise gets ALREADY_DONE', async () => {
     const { definition } = tallyOf()
     const walrus = await openLog()
     const { ask } = (await walrus.entities(definition, SMALL)).get('a')
@@ -227,7 +227,7 @@ describe('a message with an id', () => {
     await ask.with({ id: 'changed' }).add(1_000)
     const crashed = await openLog(await copyOf(walrus))
     await crashed.deleteTopic('tallies.answers')
-    // It sleeps once, so that its state has to keep what the answer is found by.
+    // Passivate the entity once, so that its stored state must keep the data needed to recover the reply.
     const woken = await crashed.entities(definition, SMALL)
     await woken.get('a').ask.sum()
     await woken.close()
@@ -238,7 +238,7 @@ describe('a message with an id', () => {
     expect(await after.sum()).toBe(1_111)
   })
 
-  test('is forgotten behind idsMax later ones, and one that failed without an event is done at its next try', async () => {
+  test('is forgotten after idsMax later ids, and is handled on retry if it failed without an event', async () => {
     const { definition, calls } = tallyOf()
     const { ask } = (await shared().entities(definition, small({ idsMax: 2 }))).get('a')
     await expectRefusal(ask.with({ id: '1' }).fail(), 'ACTOR_FAILED')
@@ -247,8 +247,8 @@ describe('a message with an id', () => {
   })
 })
 
-describe('an entity fails alone', () => {
-  test('where a handler throws, or an event cannot be stored, and goes on with what is durable', async () => {
+describe('a failure affects only one entity', () => {
+  test('if a handler throws or an event cannot be stored, the entity continues from its durable state', async () => {
     const { definition } = tallyOf({ apply: (sum, n) => sum + (typeof n === 'number' ? n : 1_000) })
     const tallies = await shared().entities(definition, small())
     const [a, b] = [tallies.get('a').ask, tallies.get('b').ask]
@@ -260,7 +260,7 @@ describe('an entity fails alone', () => {
       { value: 2 },
     ])
     expect(await errorOf(a.add('a promise'))).toMatchObject({ cause: { code: 'INVALID_ARGUMENT' } })
-    // Both decide at one moment, so the second one has seen the first. A command that came a turn later would find the next life.
+    // Both handlers resume together, so the second has seen the first one's event. A turn later, it would reach the restarted entity.
     const unstorable = await Promise.allSettled([a.addAtGo('a promise'), a.addAtGo(1), b.add(1), a.go()])
     expect(unstorable).toMatchObject([
       { reason: { cause: { code: 'INVALID_ARGUMENT' } } },
@@ -272,7 +272,7 @@ describe('an entity fails alone', () => {
     await expectRefusal((a as unknown as { nothing(): Promise<void> }).nothing(), 'UNKNOWN_MESSAGE')
   })
 
-  test('where it cannot start, and starts at a later message', async () => {
+  test('if the entity cannot start, a later message starts it', async () => {
     let isBroken = true
     const { definition } = tallyOf({
       commands: ({ name }, { state }) => {
@@ -290,8 +290,8 @@ describe('an entity fails alone', () => {
     await expect.poll(() => tallies.get('a').ask.sum(), PATIENT).toBe(0)
   })
 
-  test('where apply does not bear an old event: the checkpoint moves on, and keeps that event until apply is mended', async () => {
-    const warnings = heardWarnings()
+  test('if apply throws on an old event, the checkpoint advances and the event is kept until apply is fixed', async () => {
+    const warnings = captureWarnings()
     const options = { ...SMALL, replayMax: 20, segmentBytes: 4_096 }
     const first = await openLog()
     const before = await first.entities(tallyOf().definition, options)
@@ -316,15 +316,15 @@ describe('an entity fails alone', () => {
       })
     }
     expect(warnings).toEqual([expect.stringContaining('"poisoned"')])
-    const mended = await walrus.entities(tallyOf({ keepEvents: false }).definition, options)
-    expect(await mended.get('poisoned').ask.add(1)).toBe(14)
-    await mended.close()
+    const fixed = await walrus.entities(tallyOf({ keepEvents: false }).definition, options)
+    expect(await fixed.get('poisoned').ask.add(1)).toBe(14)
+    await fixed.close()
     const events = await walrus.topic('tallies')
     await expect.poll(() => events.offsets()[0].first, PATIENT).toBe(203)
   })
 
-  test('where its state cannot be stored: it goes on by its events', async () => {
-    const warnings = heardWarnings()
+  test('if the state cannot be stored, the entity is rebuilt from its events', async () => {
+    const warnings = captureWarnings()
     const { definition } = tallyOf({ snapshot: (sum) => (sum > 100 ? Promise.resolve() : sum), keepEvents: false })
     const options = small({ replayMax: 4, awakeMax: 1 })
     for (const round of [1, 2, 3]) {
@@ -339,7 +339,7 @@ describe('an entity fails alone', () => {
     expect(warnings).toEqual([expect.stringContaining('"large"')])
   })
 
-  test('where restore throws, or the disk has damaged its state', async () => {
+  test('if restore throws or a stored state is corrupt, the other entities still load', async () => {
     const walrus = await openLog()
     const { definition } = tallyOf({
       snapshot: (sum) => `sum is ${sum}.`,
@@ -367,8 +367,8 @@ describe('an entity fails alone', () => {
   })
 })
 
-describe('an opening', () => {
-  test('makes the states again from the events, where their topic was deleted', async () => {
+describe('opening an entity type', () => {
+  test('rebuilds the states from the events if the states topic was deleted', async () => {
     const { definition } = tallyOf()
     const walrus = shared()
     const options = small({ replayMax: 10 })
@@ -384,7 +384,7 @@ describe('an opening', () => {
     expect([await again.with({ id: '4' }).add(1), await again.sum()]).toEqual([2, 30])
   })
 
-  test('takes no event a second time that a consumer gave up and got back', async () => {
+  test('does not apply an event twice after a consumer has dead-lettered and redriven it', async () => {
     const { definition } = tallyOf()
     const walrus = await openLog()
     await (await walrus.entities(definition, SMALL)).get('a').ask.add(1)
@@ -395,7 +395,7 @@ describe('an opening', () => {
     expect(await (await crashed.entities(definition, SMALL)).get('a').ask.sum()).toBe(1)
   })
 
-  test('that finds states ahead of the events takes no new event for an old one', async () => {
+  test('does not mistake new events for old ones if the states are ahead of the events', async () => {
     const { definition } = tallyOf()
     const walrus = await openLog()
     const tallies = await walrus.entities(definition, SMALL)
@@ -408,8 +408,8 @@ describe('an opening', () => {
   })
 })
 
-describe('threads', () => {
-  test('share the partitions, and take those of one that leaves or dies; messages keep their order', async () => {
+describe('entities on several threads', () => {
+  test('threads divide the partitions and take over from a thread that leaves or dies, and messages stay in order', async () => {
     const walrus = await openLog(undefined, { actors: { sharedThreadsMax: 2 } })
     const customers = await openCustomers(walrus, { threads: 2, partitions: 6 })
     const keys = Array.from({ length: 30 }, (_, index) => `key ${index}`)
@@ -445,7 +445,7 @@ describe('threads', () => {
     expect(states).toEqual(keys.map(() => ({ count: rounds, cents: rounds })))
   })
 
-  test('of actors reach entities too, and start no second runner', async () => {
+  test('an actor on another thread can reach the entities without starting a second runner', async () => {
     const walrus = await openLog()
     await openCustomers(walrus, { threads: 1 })
     const shop = await walrus.spawn(
@@ -460,7 +460,7 @@ describe('threads', () => {
   })
 })
 
-test('what makes no entities is refused by name', async () => {
+test('invalid options, definitions and keys are rejected, and the error names the field', async () => {
   const walrus = await openLog()
   const { definition } = tallyOf()
   const bad = { topic: '../a', partitions: 0, threads: -1, idleMs: 0, durability: 'none', segmentBytes: 1, other: 1 }
@@ -499,6 +499,6 @@ test('what makes no entities is refused by name', async () => {
   )
   await tallies.close()
   await expectRefusal(() => tallies.get('a').tell.add(1), 'CLOSED')
-  const nobody = await walrus.entities(definition, { ...SMALL, threads: 0 })
-  await expectRefusal(nobody.get('a').ask.with({ timeout: 1 }).sum(), 'ASK_TIMEOUT')
+  const senderOnly = await walrus.entities(definition, { ...SMALL, threads: 0 })
+  await expectRefusal(senderOnly.get('a').ask.with({ timeout: 1 }).sum(), 'ASK_TIMEOUT')
 })

@@ -4,7 +4,7 @@ import { Link } from '../journal/simulation/simulated-kind-log.js'
 
 import { setUp } from './simulated-lists.js'
 
-test('a handler that throws costs its entity no pause, however often', async () => {
+test('an entity is not paused when its handler throws, however often', async () => {
   const { ask, start, answer } = setUp(false)
   await start()
   const refused = Array.from({ length: 20 }, () => ask('key', 'refuse').catch(({ cause }) => cause.name))
@@ -12,14 +12,14 @@ test('a handler that throws costs its entity no pause, however often', async () 
   expect(new Set(await Promise.all(refused))).toEqual(new Set(['RangeError']))
 })
 
-test('thousands of circles of asks through one entity end', async () => {
+test('more than a thousand concurrent ask cycles through one entity all complete', async () => {
   const { ask, start, answer } = setUp(false)
   await start()
-  const circles = Array.from({ length: 1500 }, () => ask('room', 'relay', 'member', 'relay', 'room', 'all'))
-  expect(await answer(Promise.all(circles))).toEqual(circles.map(() => []))
+  const cycles = Array.from({ length: 1500 }, () => ask('room', 'relay', 'member', 'relay', 'room', 'all'))
+  expect(await answer(Promise.all(cycles))).toEqual(cycles.map(() => []))
 })
 
-test('a message beyond the bound on open handlers is refused, and the error names the limit', async () => {
+test('a message that exceeds the limit on running handlers is refused, and the error names the limit', async () => {
   const { ask, tell, run, start, answer } = setUp(false)
   await start()
   for (let count = 0; count < 1100; count++) {
@@ -32,7 +32,7 @@ test('a message beyond the bound on open handlers is refused, and the error name
   })
 })
 
-test("tell's bound is that of the slow key, and not of its neighbours", async () => {
+test('the limit on tells applies to the slow key only', async () => {
   const { senders, tell, go, start, answer } = setUp(false)
   await start()
   let taken = 0
@@ -47,29 +47,26 @@ test("tell's bound is that of the slow key, and not of its neighbours", async ()
 test.each([
   ['on one host', false],
   ['on a cluster', true],
-])(
-  '%s, shards that stop serve the asks of their open handlers, and leave no message behind',
-  async (_where, isShared) => {
-    const { system, ask, go, run, pass, start, answer } = setUp(isShared, { partitions: 2 })
-    const runner = await start()
-    const keys = ['a', 'b', 'c', 'd']
-    const payments = Promise.all(keys.map((key) => ask('payer', 'payLater', key)))
-    await run()
-    const stopped = system.kernel(0).stop(runner)
-    await pass(1000)
-    const meanwhile = ask('e', 'add', 'meanwhile')
-    go()
-    expect(await answer(payments)).toEqual(keys.map(() => 'paid'))
-    await pass(100)
-    expect(await answer(stopped)).toEqual({ reason: 'stopped' })
-    await start()
-    await answer(meanwhile)
-    const lists = await answer(Promise.all([...keys, 'e'].map((key) => ask(key, 'all'))))
-    expect(lists).toEqual([...keys.map(() => ['received']), ['meanwhile']])
-  },
-)
+])('%s, stopping shards serve the asks of their running handlers, and lose no message', async (_where, isShared) => {
+  const { system, ask, go, run, pass, start, answer } = setUp(isShared, { partitions: 2 })
+  const runner = await start()
+  const keys = ['a', 'b', 'c', 'd']
+  const payments = Promise.all(keys.map((key) => ask('payer', 'payLater', key)))
+  await run()
+  const stopped = system.kernel(0).stop(runner)
+  await pass(1000)
+  const meanwhile = ask('e', 'add', 'meanwhile')
+  go()
+  expect(await answer(payments)).toEqual(keys.map(() => 'paid'))
+  await pass(100)
+  expect(await answer(stopped)).toEqual({ reason: 'stopped' })
+  await start()
+  await answer(meanwhile)
+  const lists = await answer(Promise.all([...keys, 'e'].map((key) => ask(key, 'all'))))
+  expect(lists).toEqual([...keys.map(() => ['received']), ['meanwhile']])
+})
 
-test('a shard that is to move serves the asks of its open handlers first', async () => {
+test('a shard serves the asks of its running handlers before it moves', async () => {
   const { ask, go, run, pass, start, answer } = setUp(true, { partitions: 2 })
   await start()
   const payments = Promise.all(['a', 'b', 'c', 'd'].map((key) => ask(key, 'payLater', key)))
@@ -80,7 +77,7 @@ test('a shard that is to move serves the asks of its open handlers first', async
   expect(await answer(payments)).toEqual(['paid', 'paid', 'paid', 'paid'])
 })
 
-test('tells outlast an outage, and are done once and in order', async () => {
+test('tells survive an outage, and are handled once and in order', async () => {
   const { log, ask, tell, pass, start, answer } = setUp(true)
   await start()
   await answer(ask('key', 'all'))
@@ -95,7 +92,7 @@ test('tells outlast an outage, and are done once and in order', async () => {
   expect(await answer(ask('key', 'all'))).toEqual(values)
 })
 
-test('tells to entities whose states cannot be read in an outage wait for them', async () => {
+test("tells wait while an outage prevents reading their entities' states", async () => {
   const { log, ask, tell, pass, start, answer } = setUp(true, { idleMs: 100 })
   await start()
   const keys = Array.from({ length: 10 }, (_, index) => `key ${index}`)
@@ -110,7 +107,7 @@ test('tells to entities whose states cannot be read in an outage wait for them',
   expect(await answer(Promise.all(keys.map((key) => ask(key, 'all'))))).toEqual(keys.map(() => [1, 2]))
 })
 
-test('an ask is refused with NO_QUORUM only if it was not done', async () => {
+test('an ask is rejected with NO_QUORUM only if it was not handled', async () => {
   const { log, ask, pass, start, answer } = setUp(true)
   await start()
   log.outageRate = 0.8
@@ -126,12 +123,12 @@ test('an ask is refused with NO_QUORUM only if it was not done', async () => {
   }
   log.outageRate = 0
   await pass(500)
-  const told = await Promise.all(outcomes)
-  expect(told).toContain('NO_QUORUM')
-  expect(await answer(ask('key', 'all'))).toEqual(told.filter((outcome) => outcome !== 'NO_QUORUM'))
+  const results = await Promise.all(outcomes)
+  expect(results).toContain('NO_QUORUM')
+  expect(await answer(ask('key', 'all'))).toEqual(results.filter((outcome) => outcome !== 'NO_QUORUM'))
 })
 
-test('a sender reaches a keeper whose epoch is lower, after the answers were cut', async () => {
+test('a sender reaches a shard with a lower epoch after the answers topic was truncated', async () => {
   const { log, system, ask, pass, start, answer } = setUp(true)
   log.partitions[0].answers.next = 1000
   const runner = await start()
@@ -143,13 +140,13 @@ test('a sender reaches a keeper whose epoch is lower, after the answers were cut
   expect(await answer(ask('key', 'all'))).toEqual([1])
 })
 
-test('some time after a crash the states list the keys that only had events', async () => {
+test('some time after a crash, states are stored for the keys that had only events', async () => {
   const { log, ask, pass, start, answer } = setUp(true, { idleMs: 1000 })
   const link = new Link()
   await start(link)
   await answer(Promise.all(['a', 'b'].map((key) => ask(key, 'add', 1))))
   link.isDead = true
-  log.putOut(link)
+  log.evict(link)
   await start()
   await pass(1100)
   expect(log.partitions[0].states.records.map(({ key }) => keyText(key!))).toEqual(expect.arrayContaining(['a', 'b']))

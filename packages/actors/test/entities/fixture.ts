@@ -9,5 +9,5 @@ export function openCustomers(walrus: Walrus, options: Partial<EntitiesOptions<u
   return walrus.entities<typeof import('../workers/entity-customer.js')>(CUSTOMER, { topic: 'customers', ...options })
 }
 
-/** For tests on a busy machine. */
+/** A timeout that is long enough for a busy machine. */
 export const PATIENT = { timeout: 60_000 }

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { halfSipHash, KeyTable } from '#actors/entities/storage/key-table.js'
 
-test('the hash gives the values that its authors have published', () => {
+test('halfSipHash matches the published test vectors', () => {
   const hashOf = (length: number): string => {
     const hash = new Int32Array(2)
     halfSipHash(
@@ -23,7 +23,7 @@ test('the hash gives the values that its authors have published', () => {
   ])
 })
 
-test('each key has the offset that it was given last, however the table has grown', () => {
+test('each key keeps its latest offset as the table grows', () => {
   const table = new KeyTable([1, 2])
   const keys = Array.from({ length: 10_000 }, (_, index) => Buffer.from(index === 0 ? '' : `key ${index}`))
   for (const [index, key] of keys.entries()) table.set(key, index)

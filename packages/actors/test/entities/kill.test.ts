@@ -6,7 +6,7 @@ import { openCustomers, PATIENT } from './fixture.js'
 
 const KILLS = Number(process.env['WALRUS_KILLS'] ?? timesOf(2, 40))
 const KEYS = 300
-/** So small that entities fall asleep, the checkpoint moves and states are compacted all the time. */
+/** Small limits, so that passivation, checkpoints and compaction happen constantly. */
 const options = {
   topic: 'customers',
   partitions: 2,
@@ -21,14 +21,14 @@ interface Sent {
   key: string
   id: string | undefined
 }
-type Said = { sent: Sent[] } | { answered: Sent & { count: number } }
+type Report = { sent: Sent[] } | { answered: Sent & { count: number } }
 
-test('kill -9 again and again: answered events are there once, and a message with its id is done once', {
+test('after repeated kill -9, each acknowledged event is stored once, and a message with an id is handled once', {
   timeout: 0,
 }, async () => {
   const random = randomOf('entities kill')
   const directory = temporaryDirectory()
-  const told = new Map<string, number>()
+  const acknowledged = new Map<string, number>()
   const idsOf = new Map<string, number>()
   for (let run = 0; run < KILLS; run++) {
     const durability = run % 2 === 0 ? 'os' : 'disk'
@@ -42,14 +42,14 @@ test('kill -9 again and again: answered events are there once, and a message wit
     const killAfter = 1_500 + Math.floor(random() * 1_000)
     const sent: Sent[] = []
     const answers = new Map<string | undefined, number>()
-    let heard = 0
-    child.on('message', (said: Said) => {
-      if ('sent' in said) sent.push(...said.sent)
+    let received = 0
+    child.on('message', (report: Report) => {
+      if ('sent' in report) sent.push(...report.sent)
       else {
-        const { key, id, count } = said.answered
-        told.set(key, Math.max(told.get(key) ?? 0, count))
+        const { key, id, count } = report.answered
+        acknowledged.set(key, Math.max(acknowledged.get(key) ?? 0, count))
         answers.set(id, count)
-        if (++heard >= killAfter) child.kill('SIGKILL')
+        if (++received >= killAfter) child.kill('SIGKILL')
       }
     })
     await once(child, 'close')
@@ -74,7 +74,7 @@ test('kill -9 again and again: answered events are there once, and a message wit
     }
     const states = await Promise.all([...counts.keys()].map((key) => customers.get(key).ask.with(PATIENT).look()))
     expect(states).toEqual([...counts].map(([key, count]) => ({ count, cents: idsOf.get(key) ?? 0 })))
-    expect([...told].filter(([key, count]) => count > (counts.get(key) ?? 0))).toEqual([])
+    expect([...acknowledged].filter(([key, count]) => count > (counts.get(key) ?? 0))).toEqual([])
     if (run === KILLS - 1) {
       const stored = await readAll(await walrus.topic('customers.states'), { partition: 0 })
       expect(stored.length, 'states were compacted').toBeLessThan(stored.at(-1)!.offset)

@@ -20,7 +20,7 @@ async function setUp(isShared: boolean, seed = 1) {
         await gate
         return persist(value)
       },
-      /** Answers with the code and message of a refusal. */
+      /** Replies with the error message if the ask is rejected. */
       async relay(key: string, method: string, ...args: unknown[]) {
         await gate
         return type.ask(key, method, ...args).catch(({ message }) => message)
@@ -46,7 +46,7 @@ async function setUp(isShared: boolean, seed = 1) {
   return { ...type, others, go }
 }
 
-describe.each([false, true])('in a shared log: %s', (isShared) => {
+describe.each([false, true])('non-reentrant entities (shared log: %s)', (isShared) => {
   test('commands keep their order across awaits, and other entities are not delayed', async () => {
     const { ask, outcome, go } = await setUp(isShared)
     const asks = [ask('a', 'addLater', 1), ask('a', 'add', 2), ask('a', 'all')]
@@ -56,7 +56,7 @@ describe.each([false, true])('in a shared log: %s', (isShared) => {
     expect(await outcome(asks[2])).toEqual([1, 2])
   })
 
-  test('the ask that closes a cycle is refused with the cycle, and is not handled', async () => {
+  test('the ask that closes a cycle is not handled, and its error lists the cycle', async () => {
     const { ask, outcome, go } = await setUp(isShared)
     go()
     expect(await outcome(ask('a', 'relay', 'b', 'relay', 'a', 'add', 1))).toMatch(
@@ -68,7 +68,7 @@ describe.each([false, true])('in a shared log: %s', (isShared) => {
   })
 
   test.each([2, 3, 5])(
-    'a ring of %i independent commands is broken, and only refused asks have no effect',
+    'a deadlock among %i independent commands is broken, and every ask that is not refused takes effect',
     async (size) => {
       for (let seed = 1; seed <= 3; seed++) {
         const { ask, outcome, pass, go } = await setUp(isShared, seed)
@@ -84,7 +84,7 @@ describe.each([false, true])('in a shared log: %s', (isShared) => {
     },
   )
 
-  test('a cycle through a reentrant entity of another type is found', async () => {
+  test('a cycle through a reentrant entity of another type is detected', async () => {
     const { ask, outcome, others } = await setUp(isShared)
     const asked = ask('a', 'relayToOther', 'x')
     for (let round = 0; round < 30; round++) {
@@ -94,7 +94,7 @@ describe.each([false, true])('in a shared log: %s', (isShared) => {
     expect(await outcome(asked)).toBe('DEADLOCK')
   })
 
-  test('an ask that waits for a slow command is no cycle, even if that command has caused it', async () => {
+  test('an ask that waits for a slow command is not a cycle, even if that command caused it', async () => {
     const { ask, outcome, go } = await setUp(isShared)
     const slow = ask('a', 'forkAndWait', 'b', 'a')
     expect(await outcome(slow, 3_000)).toBe('no answer yet')
@@ -102,13 +102,13 @@ describe.each([false, true])('in a shared log: %s', (isShared) => {
     expect(await outcome(ask('a', 'all'))).toEqual(['forked'])
   })
 
-  test('an ask that times out says that its sender was not reentrant', async () => {
+  test('the timeout error of an ask mentions that its sender is not reentrant', async () => {
     const { ask, outcome } = await setUp(isShared)
     expect(await outcome(ask('a', 'impatient', 'b'))).toMatch(/^ASK_TIMEOUT: .*reentrant: false/)
   })
 })
 
-test('reminders and the records of a subscription wait for their turn too', async () => {
+test('reminders and subscription records also wait for a non-reentrant command', async () => {
   await withTestKit(async (kit) => {
     const { walrus } = kit
     const calls: string[] = []

@@ -25,7 +25,7 @@ function setUp() {
   return { log, states, run, open, append }
 }
 
-test('an offset that is unknown is no number inside the project', () => {
+test('an unknown offset is represented internally as undefined', () => {
   const ack: Ack = { partition: 0, offset: -1, timestamp: 0, durability: 'disk' }
   expect([-1, 0].map((offset) => offsetOf({ ...ack, offset } as Ack))).toEqual([undefined, 0])
   expectTypeOf<Awaited<ReturnType<OwnProducer<null>['append']>>>().not.toHaveProperty('offset')
@@ -33,8 +33,8 @@ test('an offset that is unknown is no number inside the project', () => {
 
 test.each([
   ['are acknowledged without an offset', { unknownRate: 1 }],
-  ['have offsets of others between them', { foreignRate: 0.5 }],
-])('records that %s are found where they are', async (_what, faults) => {
+  ['are interleaved with records of other writers', { foreignRate: 0.5 }],
+])('records that %s are located at their actual offsets', async (_what, faults) => {
   const { log, run, open, append } = setUp()
   await run(append(await open(), 0))
   const writer = await open()
@@ -44,7 +44,7 @@ test.each([
   expect(sequences.map((sequence) => writer.offsetOf(sequence as number))).toEqual(stored.map(({ offset }) => offset))
 })
 
-test("an older state of the key does not pass for the key's newest", async () => {
+test('an older state of a key is not mistaken for its newest state', async () => {
   const { states, run, open, append } = setUp()
   const writer = await open()
   const index = new StateIndex(writer, randomOf(1))

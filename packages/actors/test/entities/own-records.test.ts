@@ -4,7 +4,7 @@ import { openLog } from '../log/fixture.js'
 import { PATIENT } from './fixture.js'
 
 test.each(['json', 'msgpack', 'bytes'] as const)(
-  'an entity may change a record of a %s topic, and its next attempt gets the original',
+  'an entity may modify a record from a %s topic, and a retry gets the original',
   async (codec) => {
     const seen: number[][] = []
     const spoiler = defineJournaledActor<{ onRecords(records: SubscribedRecord<number[]>[]): void }, number, number>({

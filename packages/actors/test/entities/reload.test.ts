@@ -19,7 +19,7 @@ const withFee = (fee: number) =>
     commands: () => ({ fee: () => fee }),
   })
 
-test('another definition warns while the first one runs, and runs once that is closed', async () => {
+test('a different definition causes a warning while the first is running, and takes effect once the first is closed', async () => {
   const warned = warnings()
   const walrus = await openLog()
   const [before, after] = [withFee(1), withFee(2)]
@@ -32,7 +32,7 @@ test('another definition warns while the first one runs, and runs once that is c
   expect(warned).toEqual([EDITED])
 })
 
-test('a module that was edited warns, also if its entities are started again, because its thread has loaded it', async () => {
+test('an edited module causes a warning even if its entities are restarted, because the thread has cached it', async () => {
   const warned = warnings()
   const module = program({
     'account.js': `import { defineJournaledActor } from '@walrus-log/actors'

@@ -7,7 +7,7 @@ import { below, randomOf } from '../../../core/test/support/random.js'
 
 const ANSWER = Uint8Array.of(1)
 
-test('an id is kept while it is among the last ones or young, also through stored states', () => {
+test('an id is kept while it is within idsMax or idsMs, also across stored states', () => {
   const random = randomOf(1)
   const limits = { idsMax: 3, idsMs: 10_000 }
   let answers = new RememberedAnswers()
@@ -27,7 +27,7 @@ test('an id is kept while it is among the last ones or young, also through store
   }
 })
 
-test('age keeps ids only within the bound on their bytes, and the count keeps them beyond it', () => {
+test('idsMs keeps ids only up to the byte limit, but idsMax keeps them beyond it', () => {
   const quarter = new Uint8Array(IDS_BYTES_MAX / 4)
   for (const [idsMax, kept] of [
     [1, 3],
@@ -39,7 +39,7 @@ test('age keeps ids only within the bound on their bytes, and the count keeps th
   }
 })
 
-test('a time is stored once a second, and not at all without idsMs', () => {
+test('a timestamp is stored at most once per second, and never if idsMs is 0', () => {
   for (const [idsMs, lengths] of [
     [0, [2, 2, 2]],
     [1, [3, 2, 3]],
@@ -60,7 +60,7 @@ test('a stored state leaves out the ids that have expired since the last answer'
   expect(['a', 'b'].map((id) => storedAt(6_000).answerOf(id) !== undefined)).toEqual([false, true])
 })
 
-test('the id of a message that failed after its events is kept by its age too', () => {
+test('idsMs also keeps the id of a message that failed after persisting its events', () => {
   const memory = new EntityState(0)
   const fail = (id: string, timeMs: number): void => {
     memory.noteEvents({ id }, [ANSWER], 0, timeMs)
@@ -73,7 +73,7 @@ test('the id of a message that failed after its events is kept by its age too', 
   expect([memory.begunOf('a'), memory.begunOf('b')?.timeMs]).toEqual([undefined, 99])
 })
 
-test('ids are kept for two minutes, unless the application has chosen a count', () => {
+test('ids are kept for two minutes by default, unless idsMax is set', () => {
   const idsMs = (given: object): number => checkEntitiesOptions({ topic: 't', ...given }).idsMs
   expect([{}, { idsMax: 5 }, { idsMax: 5, idsMs: 7 }].map(idsMs)).toEqual([120_000, 0, 7])
 })

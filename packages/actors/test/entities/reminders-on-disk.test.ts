@@ -43,7 +43,7 @@ test('reminders and deletions are rebuilt from the events when the states are lo
   expect([await after.get('a').ask.with(PATIENT).notes(), rung()]).toEqual([['x'], ['x']])
 })
 
-test('a deletion holds if the log has lost its record and kept its tombstone, and is not repeated', async () => {
+test('a deletion stays in effect, and is not repeated, if the log loses its record but keeps its tombstone', async () => {
   const [directory, saved] = [temporaryDirectory(), temporaryDirectory()]
   const { open } = diaryOf()
   const copy = (from: string, to: string, topic: string): void => {
@@ -63,7 +63,7 @@ test('a deletion holds if the log has lost its record and kept its tombstone, an
   copy(saved, directory, 'diaries')
   expect(await run((diaries) => diaries.get('a').ask.with(PATIENT).write('new'))).toBe(1)
   expect(await run((diaries) => diaries.get('a').ask.with(PATIENT).notes())).toEqual(['new'])
-  // The events have the deletion again.
+  // The deletion has been written to the events topic again.
   const walrus = await openLog(directory)
   await walrus.deleteTopic('diaries.states')
   await walrus.close()
@@ -90,7 +90,7 @@ test('readers and consumers of the events see no control record', async () => {
   expect((await events.stats()).groups).toMatchObject([{ lag: 0 }])
 })
 
-test('a checkpoint keeps earlier releases out from the first reminder on, and not before', async () => {
+test('checkpoints lock out earlier releases only once a reminder has been set', async () => {
   const walrus = await openLog()
   const { open } = diaryOf()
   const checkpoint = async () => {

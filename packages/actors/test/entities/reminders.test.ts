@@ -18,19 +18,19 @@ function muteWarnings(): string[] {
 /** Runs `work` while the kit's date is a year ahead. */
 async function aYearAhead(work: () => Promise<void>): Promise<void> {
   const { dateMs } = thisClock
-  const right = Date
-  globalThis.Date = new Proxy(right, {
-    get: (date, name) => (name === 'now' ? () => right.now() + YEAR_MS : Reflect.get(date, name)),
+  const realDate = Date
+  globalThis.Date = new Proxy(realDate, {
+    get: (date, name) => (name === 'now' ? () => realDate.now() + YEAR_MS : Reflect.get(date, name)),
   })
   try {
-    expect(dateMs()).toBe(right.now() + YEAR_MS)
+    expect(dateMs()).toBe(realDate.now() + YEAR_MS)
     await work()
   } finally {
-    globalThis.Date = right
+    globalThis.Date = realDate
   }
 }
 
-test("a subscription's retry that was set while the clock was ahead is due within the longest pause", () =>
+test('a subscription retry that was scheduled while the clock was ahead is due within the maximum backoff', () =>
   withTestKit(async (kit) => {
     const { open, seen, rung } = diaryOf()
     const subscribe = async (): Promise<void> => {
@@ -49,7 +49,7 @@ test("a subscription's retry that was set while the clock was ahead is due withi
     expect(rung()).toHaveLength(1)
   }))
 
-test('a tell that fails warns with the cause', async () => {
+test('a failed tell emits a warning with the cause', async () => {
   const warnings = muteWarnings()
   await using walrus = await Walrus.open(temporaryDirectory(), { writerThreadsMax: 1 })
   const diary = (await diaryOf().open(walrus)).get('a')
@@ -58,7 +58,7 @@ test('a tell that fails warns with the cause', async () => {
   expect(warnings).toEqual([expect.stringMatching(/diaries\/a has failed.*told to fail/)])
 })
 
-test('a subscription that fails warns with the cause', () =>
+test('a failed subscription emits a warning with the cause', () =>
   withTestKit(async (kit) => {
     const warnings = muteWarnings()
     await (await kit.walrus.topic('notes', { codec: 'utf8' })).producer().append('without a key')
@@ -68,7 +68,7 @@ test('a subscription that fails warns with the cause', () =>
   }))
 
 describe('a reminder', () => {
-  test('activates its passivated entity when it is due, and a restart activates none', () =>
+  test('activates its passivated entity when it is due, and not at a restart', () =>
     withTestKit(async (kit) => {
       const { open, seen } = diaryOf()
       const diaries = await open(kit.walrus)
@@ -85,7 +85,7 @@ describe('a reminder', () => {
       ])
     }))
 
-  test('is replaced and cancelled by its name, and after a crash a cancelled one activates nothing', () =>
+  test('is replaced and cancelled by name, and a cancelled reminder activates no entity after a crash', () =>
     withTestKit(async (kit) => {
       const { open, seen, rung } = diaryOf()
       const diaries = await open(kit.walrus)
@@ -99,7 +99,7 @@ describe('a reminder', () => {
       expect([rung(), seen.starts]).toEqual([['second'], 3])
     }))
 
-  test('is on time after a crash, when no state has it yet', () =>
+  test('fires on time after a crash, even if it is not yet in a stored state', () =>
     withTestKit(async (kit) => {
       const { open, seen } = diaryOf()
       await (await open(kit.walrus)).get('a').ask.set('x', { afterMs: 20_000 })
@@ -141,7 +141,7 @@ describe('a reminder', () => {
       expect(rung()).toEqual([])
     }))
 
-  test('runs in order after an outage, and missed periods become one', () =>
+  test('runs in due order after an outage, and missed periods are merged into one run', () =>
     withTestKit(async (kit) => {
       const { open, seen, rung } = diaryOf()
       const { ask } = (await open(kit.walrus)).get('a')
@@ -189,7 +189,7 @@ describe('a reminder', () => {
       }),
   )
 
-  test('that ends its process is postponed for an hour, and then costs one crash', () =>
+  test('that crashes the process is postponed for an hour, and then causes only one more crash', () =>
     withTestKit(async (kit) => {
       const warnings = muteWarnings()
       let hasCrashed = false
@@ -218,7 +218,7 @@ describe('a reminder', () => {
       expect([await crashesIn(HOUR_MS - 60_000), await crashesIn(120_000)]).toEqual([0, 1])
     }))
 
-  test('is stored with the events that precede it after an await', () =>
+  test('that is set after an await is stored with the preceding events', () =>
     withTestKit(async (kit) => {
       const definition = defineJournaledActor<{ hold(): void; release(): void }, number, number>({
         initial: 0,
@@ -241,7 +241,7 @@ describe('a reminder', () => {
       expect(headers).toMatchObject([{ reminders: expect.any(Uint8Array) }])
     }))
 
-  test('whose handler throws is retried with a backoff that outlasts a crash', () =>
+  test('whose handler throws is retried with a backoff that survives a crash', () =>
     withTestKit(async (kit) => {
       const warnings = muteWarnings()
       const { open, seen } = diaryOf()
@@ -259,7 +259,7 @@ describe('a reminder', () => {
       expect(await diaries.get('a').ask.notes()).toEqual(['set x', 'x'])
     }))
 
-  test('whose method is gone stays pending, and holds up no other', () =>
+  test('whose method no longer exists stays pending, and does not block other reminders', () =>
     withTestKit(async (kit) => {
       const warnings = muteWarnings()
       const { open, rung } = diaryOf()
@@ -285,7 +285,7 @@ describe('a reminder', () => {
       expect(rung()).toEqual(['x'])
     }))
 
-  test('is refused with bad options, beyond the limit, and in an actor that is no entity', () =>
+  test('is refused with invalid options, above the limit, and in an actor that is not an entity', () =>
     withTestKit(async (kit) => {
       const { open, definition, rung } = diaryOf()
       const { ask } = (await open(kit.walrus)).get('a')
@@ -310,7 +310,7 @@ describe('a reminder', () => {
       expect(rung()).toEqual([])
     }))
 
-  test("has the types of the entity's messages", () => {
+  test("is typed with the entity's messages", () => {
     type Messages = ReturnType<Reminders<Diary>['remind']>
     expectTypeOf<Messages['ring']>().toEqualTypeOf<(note: string) => void>()
     expectTypeOf<Messages>().not.toHaveProperty('gone')
@@ -334,7 +334,7 @@ describe('a deletion', () => {
     }),
   )
 
-  test('comes after earlier messages, even slow ones, and before later ones', () =>
+  test('takes effect after earlier messages, even slow ones, and before later ones', () =>
     withTestKit(async (kit) => {
       const diaries = await diaryOf({ wait: () => kit.sleep(1_000) }).open(kit.walrus)
       const { ask } = diaries.get('a')
@@ -349,7 +349,7 @@ describe('a deletion', () => {
       expect(await ask.notes()).toEqual(['last'])
     }))
 
-  test('ends a handler that hangs', () =>
+  test('aborts a handler that hangs', () =>
     withTestKit(async (kit) => {
       const diaries = await diaryOf({ wait: () => new Promise(() => {}) }).open(kit.walrus)
       await diaries.get('a').ask.write('old')
@@ -370,29 +370,31 @@ describe('a deletion', () => {
       expect(await diaries.get('a').ask.notes()).toEqual([])
     }))
 
-  test.each(['settle', 'restart'] as const)('leaves nothing of a subscribed key after keepDeletedMs (%s)', (then) =>
-    withTestKit(async (kit) => {
-      const { open } = diaryOf()
-      const options = { keepDeletedMs: HOUR_MS }
-      const hasState = async (): Promise<boolean | undefined> => {
-        let isStored: boolean | undefined
-        for await (const batch of (await kit.walrus.topic('diaries.states')).read())
-          for (const { key, bytes } of batch) if (key!.join() === '97') isStored = bytes !== null
-        return isStored
-      }
-      const topic = await kit.walrus.topic<string>('notes', { codec: 'utf8' })
-      await topic.producer().append('note', { key: 'a' })
-      const diaries = await open(kit.walrus, options)
-      await kit.walrus.subscribe(topic, diaries, { group: 'g' })
-      await kit.advance(1_000)
-      await diaries.delete('a')
-      await kit[then]()
-      await open(kit.walrus, options)
-      await kit.advance(HOUR_MS - 1_000)
-      expect(await hasState()).toBe(true)
-      await kit.advance(2_000)
-      expect(await hasState()).toBe(false)
-    }),
+  test.each(['settle', 'restart'] as const)(
+    'removes the last trace of a subscribed key after keepDeletedMs (%s)',
+    (then) =>
+      withTestKit(async (kit) => {
+        const { open } = diaryOf()
+        const options = { keepDeletedMs: HOUR_MS }
+        const hasState = async (): Promise<boolean | undefined> => {
+          let isStored: boolean | undefined
+          for await (const batch of (await kit.walrus.topic('diaries.states')).read())
+            for (const { key, bytes } of batch) if (key!.join() === '97') isStored = bytes !== null
+          return isStored
+        }
+        const topic = await kit.walrus.topic<string>('notes', { codec: 'utf8' })
+        await topic.producer().append('note', { key: 'a' })
+        const diaries = await open(kit.walrus, options)
+        await kit.walrus.subscribe(topic, diaries, { group: 'g' })
+        await kit.advance(1_000)
+        await diaries.delete('a')
+        await kit[then]()
+        await open(kit.walrus, options)
+        await kit.advance(HOUR_MS - 1_000)
+        expect(await hasState()).toBe(true)
+        await kit.advance(2_000)
+        expect(await hasState()).toBe(false)
+      }),
   )
 
   test("does not let a subscription's records be handled again", () =>

@@ -7,7 +7,7 @@ import {
 } from '#actors/index.js'
 
 export interface Diary {
-  /** With the event `set NAME`. */
+  /** Also persists the event `set NAME`. */
   set(name: string, options: ReminderOptions, note?: string): void
   setQuietly(name: string, options: ReminderOptions, note?: string): void
   /** Calls `remind`, and then waits before it persists or fails. */
@@ -26,13 +26,13 @@ export interface Diary {
 interface DiaryOptions {
   wait?: () => Promise<void>
   reentrant?: boolean
-  /** Sets this reminder in `onStart`. */
+  /** The period of a reminder that `onStart` sets. */
   tickMs?: number
-  /** A promise that it returns takes the place of the handler's event. */
+  /** If it returns a promise, the handler returns that instead of persisting an event. */
   onRing?: (note: string) => Promise<void> | undefined
 }
 
-/** Keeps notes. It runs in the test's thread, which so sees what it does, and can break it. */
+/** An entity that stores notes. It runs in the test's thread, so that the test can observe it and inject failures. */
 export function diaryOf({ wait = async () => {}, reentrant, tickMs, onRing }: DiaryOptions = {}) {
   const seen = { starts: 0, rings: [] as { note: string; atMs: number }[], isBroken: false, isUnreadable: false }
   const definition = defineJournaledActor<Diary, string[], string>({

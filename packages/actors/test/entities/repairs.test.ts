@@ -18,7 +18,7 @@ function muteWarnings(): void {
   onTestFinished(() => warnings.mockRestore())
 }
 
-/** The date stands still, so no reminder falls due and no failure is retried unless the test moves it. */
+/** Freezes the date, so no reminder falls due and no failure is retried until the test advances it. */
 function stopDate() {
   const nowMs = Date.now()
   const clock = vi.spyOn(Date, 'now').mockReturnValue(nowMs)
@@ -32,7 +32,7 @@ async function gauges(walrus: Walrus): Promise<number[]> {
   return ['failing', 'overdue'].flatMap((name) => measured.get(`walrus_reminders_${name}`)!.map(({ value }) => value))
 }
 
-describe('beside running entities', () => {
+describe('while the entities are running', () => {
   test('a failing reminder shows its error and is counted, also after a restart, until it succeeds', async () => {
     const { nowMs } = stopDate()
     const directory = temporaryDirectory()
@@ -73,7 +73,7 @@ describe('beside running entities', () => {
     expect(rung()).toEqual(['x', 'x'])
   })
 
-  test('a periodic reminder that is run now uses up its next call, and keeps its rhythm', async () => {
+  test('running a periodic reminder early replaces its next run, and keeps its schedule', async () => {
     const { nowMs } = stopDate()
     const walrus = await openLog()
     const { open, rung } = diaryOf()
@@ -90,7 +90,7 @@ describe('beside running entities', () => {
     expect([rung(), await stored.get('b')]).toEqual([['x'], undefined])
   })
 
-  test('a running reminder is not run again, and is overdue after a minute, as is one that waits for it', async () => {
+  test('a running reminder is not run again; after a minute it is overdue, as is a reminder that waits for it', async () => {
     const { moveTo } = stopDate()
     const walrus = await openLog()
     let release = (): void => {}
@@ -115,7 +115,7 @@ describe('beside running entities', () => {
     expect(rung()).toEqual(['x', 'y'])
   })
 
-  test('a reminder of an entity that cannot be loaded is refused, and the entity can be deleted', async () => {
+  test('runReminder() fails for an entity that cannot be loaded, but the entity can be deleted', async () => {
     const walrus = await openLog()
     const { open, seen } = diaryOf()
     const before = await open(walrus)
@@ -138,7 +138,7 @@ describe('beside running entities', () => {
   })
 })
 
-describe('where nothing runs the entity type', () => {
+describe('while the entity type is not running', () => {
   async function stopped(directory = temporaryDirectory()) {
     const diary = diaryOf()
     const walrus = await openLog(directory)
@@ -176,7 +176,7 @@ describe('where nothing runs the entity type', () => {
     ).toBe(1)
   })
 
-  test('changes hold if the entities start at the same moment', async () => {
+  test('changes take effect even if the entities start concurrently', async () => {
     const { open, walrus, stored } = await stopped()
     for (const [index, key] of ['a', 'b', 'c'].entries()) {
       const deleted = stored.delete(key, PATIENT)
@@ -186,7 +186,7 @@ describe('where nothing runs the entity type', () => {
     }
   })
 
-  test('a deletion holds although the states are ahead of the events', async () => {
+  test('a deletion takes effect even if the states are ahead of the events', async () => {
     const { open, walrus, directory } = await stopped()
     await walrus.close()
     const [events, saved] = [path.join(directory, 'default', 'diaries'), temporaryDirectory()]
@@ -208,7 +208,7 @@ describe('where nothing runs the entity type', () => {
     ])
   })
 
-  test('the first deletion keeps earlier releases out, whatever the version of the definition', async () => {
+  test("the first deletion locks out earlier releases, regardless of the definition's version", async () => {
     const walrus = await openLog()
     const definition = defineJournaledActor<{ add(): void }, number, number>({
       version: 2,
@@ -267,7 +267,7 @@ describe('in the test kit', () => {
       expect(seen.rings.map(({ atMs }) => atMs - startMs)).toEqual([0, 1_000, 2 * HOUR_MS, 3 * HOUR_MS])
     }))
 
-  test('a failing reminder is counted after a crash, and one whose entity cannot be loaded is overdue', () =>
+  test('a failing reminder is counted after a restart, and becomes overdue if its entity cannot be loaded', () =>
     withTestKit(async (kit) => {
       muteWarnings()
       const { open, seen } = diaryOf()
@@ -287,7 +287,7 @@ describe('in the test kit', () => {
     }))
 })
 
-test('a request to run a reminder takes effect once if its answer is lost and it goes to the next shard', async () => {
+test('a request to run a reminder takes effect once, even if its reply is lost and it is resent to the next shard', async () => {
   const { log, start, ask, outcome } = simulatedType(true)
   const runner = await start({
     initial: 0,
@@ -304,7 +304,7 @@ test('a request to run a reminder takes effect once if its answer is lost and it
   await runner.stop()
 })
 
-test("a failure's text has its cause, and ends with a whole character within 500 bytes", () => {
+test("a failure's text includes its cause, and is truncated to 500 bytes at a character boundary", () => {
   expect(failureText(new TypeError('fetch failed', { cause: new Error('refused') }))).toBe(
     'TypeError: fetch failed (Error: refused)',
   )

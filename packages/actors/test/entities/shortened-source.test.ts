@@ -4,7 +4,7 @@ import { expect, test } from 'vitest'
 import { openLog, temporaryDirectory } from '../log/fixture.js'
 import { openCustomers, PATIENT } from './fixture.js'
 
-test('entities take the new records of a source that has lost its end', async () => {
+test('entities handle the new records of a source topic that has lost its tail', async () => {
   const [directory, older] = [temporaryDirectory(), temporaryDirectory()]
   const payInto = async (cents: number[]) => {
     const walrus = await openLog(directory)

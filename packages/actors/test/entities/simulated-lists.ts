@@ -19,7 +19,7 @@ export function setUp(isShared: boolean, given: Partial<EntitiesOptions> = {}) {
   const ask = (key: string, method: string, ...args: unknown[]) => senders.get(key).request(method, args, undefined, {})
   const tell = (key: string, method: string, ...args: unknown[]) => senders.get(key).post(method, args)
   let go!: () => void
-  const gone = new Promise<void>((resolve) => {
+  const gate = new Promise<void>((resolve) => {
     go = resolve
   })
   const definition = defineJournaledActor<Handlers, unknown[], unknown>({
@@ -33,17 +33,17 @@ export function setUp(isShared: boolean, given: Partial<EntitiesOptions> = {}) {
       refuse() {
         throw new RangeError('a bad argument')
       },
-      wait: () => gone,
+      wait: () => gate,
       relay: (key: string, ...rest: [string, ...unknown[]]) => ask(key, ...rest),
       async payLater(key: string) {
-        await gone
+        await gate
         await ask(key, 'add', 'received')
         return persist('paid', () => 'paid')
       },
     }),
   })
   const settings = checkEntitiesOptions({ topic: 'lists', ...given })
-  /** Until nothing more happens without time passing. */
+  /** Runs until nothing more can happen without advancing the clock. */
   const run = async (): Promise<void> => {
     for (let hasWork = true; hasWork; ) {
       await system.run()

@@ -16,7 +16,7 @@ export function simulatedType(isShared: boolean, given: Partial<EntitiesOptions>
   const system = new TestSystem({ settle, seed })
   const senders = new Senders(new Routes(system.kernel(0), log.viewOf(new Link())), async () => {})
   const settings = checkEntitiesOptions({ topic: 'lists', ...given })
-  /** Until nothing more happens without time passing. */
+  /** Runs until nothing more can happen without advancing the clock. */
   const run = async (): Promise<void> => {
     for (let hasWork = true; hasWork; ) {
       await system.run()
@@ -27,7 +27,7 @@ export function simulatedType(isShared: boolean, given: Partial<EntitiesOptions>
     for (const untilMs = system.nowMs + ms; system.nowMs < untilMs; await system.advance(50)) await run()
     await run()
   }
-  /** The value or the error, within that much simulated time. */
+  /** Returns the promise's value or error, waiting up to `withinMs` of simulated time. */
   const outcome = async (promise: Promise<unknown>, withinMs = 1_500): Promise<unknown> => {
     let result: unknown = 'no answer yet'
     let isOver = false

@@ -8,7 +8,7 @@ import { below, randomOf } from '../../../core/test/support/random.js'
 const OPTIONS = {} as AnyOptions
 const at = (offset: number, epoch: number, timeMs: number): SourcePosition => ({ offset, epoch, timeMs })
 
-/** After these records have led to events, and the entity has slept. */
+/** Returns a check for "already handled", after `records` have produced events and the entity was passivated. */
 function after(records: SourcePosition[], memory = new EntityState(0)): (record: SourcePosition) => boolean {
   for (const record of records) memory.noteEvents({ source: 'payments', ...record }, [], 0, 0)
   const restored = EntityState.restore(0, memory.store(OPTIONS, 0, 0).done, OPTIONS)
@@ -18,13 +18,13 @@ function after(records: SourcePosition[], memory = new EntityState(0)): (record:
 test.each([
   ['a higher epoch', (offset: number) => at(offset, 2, 1000)],
   ['a later timestamp', (offset: number) => at(offset, 1, 2000)],
-])('new records at offsets that a shortened source gives out again are told by %s', (_by, anew) => {
+])('new records that reuse the offsets of a truncated source are recognized by %s', (_by, reused) => {
   const old = [at(3, 1, 1000), at(100, 1, 1000)]
-  expect([...old, anew(5)].map(after(old))).toEqual([true, true, false])
-  expect([...old, anew(5), anew(6)].map(after([...old, anew(5)]))).toEqual([true, true, true, false])
+  expect([...old, reused(5)].map(after(old))).toEqual([true, true, false])
+  expect([...old, reused(5), reused(6)].map(after([...old, reused(5)]))).toEqual([true, true, true, false])
 })
 
-test('a record that has led to an event stays handled, in whatever order others do', () => {
+test('a record that has produced an event stays marked as handled, regardless of the order of other records', () => {
   const random = randomOf(1)
   for (let round = 0; round < 200; round++) {
     const records = Array.from({ length: 40 }, () =>
@@ -34,7 +34,7 @@ test('a record that has led to an event stays handled, in whatever order others 
   }
 })
 
-test('the offset that an earlier release has stored counts, and later records are told apart', () => {
+test('an offset stored by an earlier release is honoured, and later records are distinguished', () => {
   const stored = EntityState.restore(0, encodeValue({ answers: [], begun: [], sources: [['payments', 10]] }), OPTIONS)
   const isHandled = after([at(20, 1, 1000)], stored)
   expect([at(10, 1, 5000), at(20, 1, 1000), { offset: 20 }, at(15, 2, 1000)].map(isHandled)).toEqual([

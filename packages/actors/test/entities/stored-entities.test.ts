@@ -13,7 +13,7 @@ const sums: Definition = {
 const sumOf = ({ state, events }: StoredEntity): number =>
   events.reduce((sum, { value }) => sum + (value as number), (state?.value as number) ?? 0)
 
-test('the stored state and the events after it add up to the present state, through checkpoints and compaction', async () => {
+test('the stored state plus later events equals the current state, across checkpoints and compaction', async () => {
   const random = randomOf(1)
   const { start, ask, outcome, stored, log } = simulatedType(true, { partitions: 2, awakeMax: 1, replayMax: 12 })
   await start(sums)

@@ -13,11 +13,11 @@ async function setUp() {
   const walrus: Walrus = await openLog()
   const kind = await walrus.entities(CARELESS, { topic: 'careless', threads: 1, partitions: 1 })
   const entities = kind as unknown as Entities<Careless>
-  const warnings = (): string => warned.mock.calls.map(([words]) => words).join('\n')
+  const warnings = (): string => warned.mock.calls.map(([message]) => message).join('\n')
   return { walrus, entities, warnings, ask: (key: string) => entities.get(key).ask.with(PATIENT) }
 }
 
-test("an uncaught error fails the entity that it is traced to, and no other one's open handler", async () => {
+test("an uncaught error fails the entity that it is traced to, but not another entity's running handler", async () => {
   const { ask, warnings } = await setUp()
   const thread = await ask('one').thread()
   await ask('one').rejectAndReturn()
@@ -31,14 +31,14 @@ test("an uncaught error fails the entity that it is traced to, and no other one'
   await expect.poll(warnings, PATIENT).toMatch(/"one" .*a stray rejection\n.*"one" .*a stray exception/)
 })
 
-test('a kind outlives any number of ends of its thread, and only the record that ends it becomes a dead letter', {
+test('an entity type survives any number of thread exits, and only the record that causes them becomes a dead letter', {
   timeout: 120_000,
 }, async () => {
   const { walrus, entities, ask, warnings } = await setUp()
   const keys = Array.from({ length: 10 }, (_, index) => `key ${index}`)
   const producer = (await walrus.topic<string>('payments', { codec: 'json' })).producer()
   await Promise.all(keys.map((key, index) => producer.append(index === 0 ? 'bad' : 'good', { key })))
-  // Three tries end the thread nine times, which is once more than an actor is restarted.
+  // Three attempts kill the thread nine times, which is one more than an actor's restart limit.
   const options = { group: 'billing', retryMs: [0, 0], deadLetters: 'dead' }
   const subscription = await walrus.subscribe('payments', entities, options)
   await expect.poll(() => subscription.lag(), { timeout: 100_000 }).toBe(0)

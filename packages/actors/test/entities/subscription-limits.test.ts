@@ -24,7 +24,7 @@ async function jobsOf({ walrus }: TestKit) {
   return { topic, calls, onRecords, entity, entities: () => walrus.entities(entity, { topic: 'workers' }) }
 }
 
-test('a subscription of entities keeps its rate, and buries a record that times out', () =>
+test('an entity subscription respects its rate limit, and dead-letters a record that times out', () =>
   withTestKit(async (kit) => {
     const { calls, entities } = await jobsOf(kit)
     const options = { group: 'g', timeoutMs: 5000, ratePerSecond: 1, retryMs: [], deadLetters: 'dead' }
@@ -53,7 +53,7 @@ test('in a cluster, only the record that was running in every crash becomes a de
 test.each([
   ['entities', 1],
   ['an actor', 2],
-])('a subscription of %s stops at its deadline, and keeps what has no answer', (kind, lag) =>
+])('a subscription of %s stops at its deadline, and does not commit unanswered records', (kind, lag) =>
   withTestKit(async (kit) => {
     const { topic, onRecords, entities } = await jobsOf(kit)
     const { walrus } = kit

@@ -13,7 +13,7 @@ async function paymentsOf(payments: [key: string | undefined, cents: number][], 
   return topic
 }
 
-test('each record goes to the entity of its key, and counts once however often it is delivered', async () => {
+test('each record goes to the entity for its key, and is applied once even if it is redelivered', async () => {
   const walrus = shared()
   const keys = ['ada', 'bob', 'eve']
   const payments = await paymentsOf(Array.from({ length: 60 }, (_, index) => [keys[index % 3], index % 3]))
@@ -55,7 +55,7 @@ function pickyOf(isBroken: () => boolean) {
 
 const supervision = { onFailure: 'resume' } as const
 
-test('a record that fails holds up its own key alone, until it is handled', async () => {
+test('a failing record blocks only its own key, until it is handled', async () => {
   let isBroken = true
   const payments = await paymentsOf([
     ['a', 1],
@@ -76,7 +76,7 @@ test('a record that fails holds up its own key alone, until it is handled', asyn
   await expect.poll(() => picky.get('a').ask.seen(), PATIENT).toEqual([1, 13, 2])
 })
 
-test('a record without a key, or whose last try has failed, is a dead letter; without a topic for them it ends the subscription', async () => {
+test('a record with no key or no attempts left becomes a dead letter, or ends the subscription if there is no dead-letter topic', async () => {
   const walrus = shared()
   const payments = await paymentsOf([
     ['a', 13],
@@ -99,7 +99,7 @@ test('a record without a key, or whose last try has failed, is a dead letter; wi
   })
 })
 
-test('a subscription ends with the log, and makes no dead letter of that', async () => {
+test('closing the log ends a subscription without creating dead letters', async () => {
   const walrus = await openLog()
   const payments = await paymentsOf(
     Array.from({ length: 500 }, () => ['a', 1]),

@@ -11,7 +11,7 @@ import { setUp } from './simulated-lists.js'
 
 const KEEP_BYTES = 80_000
 const LARGE = 2_000
-/** A trim comes with a checkpoint, an eighth of `keepBytes` after the last one, and ends at a multiple of that eighth. */
+/** Trimming happens at checkpoints, which are `keepBytes / 8` apart, and stops at a multiple of that distance. */
 const KEPT_MAX = 1.25 * KEEP_BYTES + 4 * LARGE
 
 const bytesOf = ({ records }: StoredPartition): number => records.reduce((sum, { bytes }) => sum + bytes!.length, 0)
@@ -29,13 +29,13 @@ test('records are trimmed a minute after their release, or once enough bytes hav
   expect(release(40, 60_001)).toBe(0)
   delay.add(null, new Uint8Array(1), 50)
   expect(release(50, 60_002)).toBe(30)
-  // These came while the checkpoint was written.
+  // These bytes arrive while the checkpoint is being written.
   const before = delay.bytes
   delay.add(null, new Uint8Array(800), 70)
   expect([release(60, 60_003, before), delay.isDue]).toEqual([60, true])
 })
 
-test('a checkpoint after a long burst trims up to keepBytes before the end, and never past itself', () => {
+test('a checkpoint after a long burst trims all but the last keepBytes, and never past its own offset', () => {
   const trimmedBy = (offset: number): number => {
     const delay = new TrimDelay(800)
     for (let end = 1; end <= 50; end++) delay.add(null, new Uint8Array(100), end)
@@ -48,7 +48,7 @@ test.each([
   { large: 'inbox', small: 'answers', call: ['ignore', 'x'.repeat(LARGE)] },
   { large: 'answers', small: 'inbox', call: ['text', LARGE] },
 ] as const)(
-  'large records in $large are trimmed by their bytes, and the small ones in $small stay',
+  'large records in $large are trimmed by size, and the small records in $small are kept',
   async ({ large, small, call }) => {
     const { log, ask, start, answer } = setUp(true, { keepBytes: KEEP_BYTES })
     const [partition] = log.partitions
@@ -62,14 +62,14 @@ test.each([
   },
 )
 
-test('the answers of shards that died before a checkpoint count towards the next one', async () => {
+test('replies from shards that died before a checkpoint count towards the next checkpoint', async () => {
   const { log, ask, start, answer } = setUp(true, { keepBytes: KEEP_BYTES })
   for (let shard = 0; shard < 3; shard++) {
     const link = new Link()
     await start(link)
     for (let count = 0; count < 3; count++) expect(await answer(ask('key', 'text', LARGE))).toHaveLength(LARGE)
     link.isDead = true
-    log.putOut(link)
+    log.evict(link)
   }
   expect(log.partitions[0].states.records.at(-1)?.value).toMatchObject({ answers: expect.any(Number) })
 })
@@ -78,7 +78,7 @@ test.each([
   { followed: KEEP_BYTES - 2 * LARGE, outcome: 'answered' },
   { followed: 2 * KEEP_BYTES, outcome: 'UNKNOWN_OUTCOME' },
 ])(
-  'a sender that stands still while $followed bytes of answers follow its own: $outcome',
+  'a sender that stalls while $followed bytes of replies follow its own reply: $outcome',
   async ({ followed, outcome }) => {
     const { log, system, senderLink, ask, go, run, start, answer } = setUp(true, { keepBytes: KEEP_BYTES })
     const other = new Senders(new Routes(system.kernel(0), log.viewOf(new Link())), async () => {}).get('other')
@@ -89,7 +89,7 @@ test.each([
     )
     await run()
     senderLink.isPaused = true
-    // The read that is under way takes this one.
+    // The read that is already in flight returns this reply.
     await answer(other.request('ignore', [], undefined, {}))
     go()
     for (let bytes = 0; bytes < followed; bytes += LARGE) await answer(other.request('text', [LARGE], undefined, {}))
@@ -99,7 +99,7 @@ test.each([
   },
 )
 
-test('files of large answers are deleted, and their ids are remembered after a restart', async () => {
+test('segments with large replies are deleted, and their message ids are remembered after a restart', async () => {
   let handled = 0
   const definition = defineJournaledActor<{ text(): string }, null, null>({
     initial: null,

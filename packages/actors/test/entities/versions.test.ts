@@ -49,7 +49,7 @@ test.each([
   )
 })
 
-describe.each([false, true])('in a shared log: %s', (isShared) => {
+describe.each([false, true])('entity versions (shared log: %s)', (isShared) => {
   test('a new version migrates the stored state, and the events after it', async () => {
     const { start, ask, outcome, log } = simulatedType(isShared)
     const old = await start(euros)
@@ -60,7 +60,7 @@ describe.each([false, true])('in a shared log: %s', (isShared) => {
     const { states } = log.partitions[0]
     const beforeStop = [...states.records]
     await again.stop()
-    // As after a crash.
+    // Simulate a crash, which loses the states written during the stop.
     states.records = beforeStop
     const next = await start(cents)
     await outcome(ask('ada', 'add', 4))
@@ -70,7 +70,7 @@ describe.each([false, true])('in a shared log: %s', (isShared) => {
     expect(log.partitions[0].events.records.map(({ headers }) => headers?.['v'])).toEqual([undefined, undefined, 2])
   })
 
-  test('an old runner that gets a newer partition leaves all to the new ones, and no caller fails', async () => {
+  test('an old runner that is assigned a migrated partition yields all partitions to new runners, and no caller fails', async () => {
     const { start, ask, outcome, pass } = simulatedType(isShared, { partitions: 3 })
     const all = (method: string) => outcome(Promise.all(KEYS.map((key) => ask(key, method, 1))))
     await start(euros)
@@ -90,19 +90,19 @@ describe.each([false, true])('in a shared log: %s', (isShared) => {
     [throwing, /offset \d+ .* migrate.state from version 1 to 2 threw RangeError: no currency/],
     [() => undefined, /migrate.state from version 1 to 2 returned undefined/],
     [async () => 1, /must be synchronous/],
-  ])('a migration that fails writes nothing, and can be rolled back', async (state, words) => {
+  ])('a migration that fails writes nothing, and can be rolled back', async (state, pattern) => {
     const { start, ask, outcome, log } = simulatedType(isShared)
     const old = await start(euros)
     await outcome(ask('ada', 'add', 1))
     await old.stop()
     const { states, events } = log.partitions[0]
-    // Not the checkpoints, in which a shard notes that it is running.
+    // Excludes checkpoints, in which a shard records that it is running.
     const counts = () => [states.records.filter(({ key }) => key![0] !== 0xff).length, events.records.length]
     const before = counts()
     const broken = await start({ ...cents, migrate: { ...cents.migrate!, state } })
     expect(await outcome(ask('ada', 'add', 2))).toMatchObject({
       code: 'ACTOR_FAILED',
-      cause: { field: 'migrate', message: expect.stringMatching(words) },
+      cause: { field: 'migrate', message: expect.stringMatching(pattern) },
     })
     expect(counts()).toEqual(before)
     await broken.stop()
@@ -111,7 +111,7 @@ describe.each([false, true])('in a shared log: %s', (isShared) => {
   })
 })
 
-test('an old version is refused on one host, also without the states, until it is released as a newer one', async () => {
+test('on one host, an old definition is refused, even without stored states, until it gets a higher version', async () => {
   const { start, ask, outcome, log } = simulatedType(false)
   const next = await start(cents)
   await outcome(ask('ada', 'add', 1))
@@ -129,7 +129,7 @@ test('an old version is refused on one host, also without the states, until it i
   expect(await outcome(ask('ada', 'total'))).toBe(1)
 })
 
-test('a journaled actor migrates its snapshot and events, and an old version neither reads nor fences it', async () => {
+test('a journaled actor migrates its snapshot and events, and an old version can neither read nor fence its journal', async () => {
   type Account = { add(amount: number): void; total(): unknown }
   const walrus = await openLog()
   const spawn = (name: string, options: Definition) =>

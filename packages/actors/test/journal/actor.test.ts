@@ -90,7 +90,7 @@ function accountOf({ apply, onStart, ...options }: Options = {}) {
   })
 }
 
-/** Real time does not pass in these tests; the seed chooses what comes when. */
+/** These tests use virtual time, and the seed determines the order of events. */
 async function open(options: Options = {}, log = new TestLog()) {
   const system = new TestSystem({ threads: 2, seed: SEED, walrus: log })
   const account = system.refIn(0, system.spawnIn(1, accountOf(options), { name: 'a' }))
@@ -98,7 +98,7 @@ async function open(options: Options = {}, log = new TestLog()) {
   return { system, log, account, journal: () => log.events('journal.a') }
 }
 
-/** What a promise has come to, without waiting for it. */
+/** Exposes a promise's outcome without awaiting it. */
 function watched<Value>(promise: Promise<Value>): { value?: Value; error?: Error } {
   const seen: { value?: Value; error?: Error } = {}
   promise.then(
@@ -112,15 +112,15 @@ function watched<Value>(promise: Promise<Value>): { value?: Value; error?: Error
   return seen
 }
 
-describe('answers', () => {
-  test('come when the events are durable, those of later commands and questions behind them', async () => {
+describe('replies', () => {
+  test('are sent in order once the events are durable, including replies to later commands and queries', async () => {
     const { system, log, account } = await open()
     log.isAutomatic = false
     const first = watched(account.ask.deposit(5))
     const second = watched(account.ask.deposit(6))
     const asked = watched(account.ask.balance())
     await system.run()
-    // All three were handled, the second against a state that has the first one's event.
+    // All three were handled, and the second saw the first one's event in the state.
     expect(log.appends.map(({ values }) => values)).toEqual([[{ deposited: 5 }], [{ deposited: 6 }]])
     expect([first, second, asked]).toEqual([{}, {}, {}])
     const [one, two] = log.appends
@@ -133,7 +133,7 @@ describe('answers', () => {
     expect(watched(account.ask.balance())).toEqual({})
   })
 
-  test('come at once where nothing is under way', async () => {
+  test('are sent immediately if no append is in flight', async () => {
     const { system, account, log } = await open()
     await system.until(account.ask.deposit(5))
     log.isAutomatic = false
@@ -141,7 +141,7 @@ describe('answers', () => {
     expect(await system.until(account.ask.withdraw(6))).toBe(-1)
   })
 
-  test('of an async handler wait for all that its answer may show', async () => {
+  test('from an async handler wait for every event that they may reflect', async () => {
     const { system, log, account } = await open()
     log.isAutomatic = false
     const slow = watched(account.ask.slowDeposit(1))
@@ -151,7 +151,7 @@ describe('answers', () => {
     const [one, two] = log.appends
     one.complete()
     await system.run()
-    // Its own event is durable; but the balance that it has read has the second one's too.
+    // Its own event is durable, but the balance that it read also includes the second event.
     expect([slow, second]).toEqual([{}, {}])
     two.complete()
     await system.run()
@@ -159,7 +159,7 @@ describe('answers', () => {
   })
 
   test.each(['depositAndLook', 'depositAndLookLater'] as const)(
-    'that then makes of the present state wait for all that this has: %s',
+    'that a persist callback computes from the current state wait until that state is durable: %s',
     async (command) => {
       const { system, log, account } = await open()
       log.isAutomatic = false
@@ -175,7 +175,7 @@ describe('answers', () => {
     },
   )
 
-  test('to others leave when what they tell is durable', async () => {
+  test('to other actors are sent once the events that they report are durable', async () => {
     const { system, log, account } = await open()
     const probe = system.probe<Listener>(0)
     log.isAutomatic = false
@@ -187,7 +187,7 @@ describe('answers', () => {
   })
 })
 
-test('what one command persists is one batch', async () => {
+test('the events of one command are appended as one batch', async () => {
   const { system, log, account, journal } = await open()
   log.isAutomatic = false
   const asked = watched(account.ask.transfer(3, 4))
@@ -200,7 +200,7 @@ test('what one command persists is one batch', async () => {
 })
 
 describe('a failed append', () => {
-  test('restarts the actor with what is in the log, and refuses all that was answered by it', async () => {
+  test('restarts the actor from the log, and rejects every ask that depended on the append', async () => {
     const { system, log, account, journal } = await open()
     await system.until(account.ask.deposit(100))
     log.isAutomatic = false
@@ -221,7 +221,7 @@ describe('a failed append', () => {
     expect(journal()).toEqual([{ deposited: 100 }, { deposited: 1 }])
   })
 
-  test('is no less of one where nobody has asked', async () => {
+  test('restarts the actor even if no ask is waiting', async () => {
     const { system, log, account } = await open()
     log.isAutomatic = false
     account.tell.forgetful(5)
@@ -233,7 +233,7 @@ describe('a failed append', () => {
     expect(system.events.some(({ type }) => type === 'restarted')).toBe(true)
   })
 
-  test('keeps events behind it out of the log, whose commands had seen it', async () => {
+  test('keeps later events out of the log if their commands saw the failed event', async () => {
     const { system, log, account, journal } = await open()
     log.isAutomatic = false
     const asks = [account.ask.deposit(5), account.ask.withdraw(5)].map(watched)
@@ -246,7 +246,7 @@ describe('a failed append', () => {
     expect(journal()).toEqual([])
   })
 
-  test('by which it was fenced ends it, and no restart takes the journal back', async () => {
+  test('stops a fenced actor, which does not restart and reclaim the journal', async () => {
     const log = new TestLog()
     const { system, account } = await open({}, log)
     const other = await open({}, log)
@@ -261,12 +261,12 @@ describe('a failed append', () => {
 })
 
 describe('a handler that throws', () => {
-  test('leaves no event; what came before it is answered, what came behind waits for the next life', async () => {
+  test('persists no event; earlier messages get their replies, and later ones wait for the restart', async () => {
     const { system, log, account, journal } = await open()
     log.isAutomatic = false
     const before = watched(account.ask.deposit(1))
     const failing = watched(account.ask.fail(50))
-    const behind = watched(account.ask.deposit(2))
+    const after = watched(account.ask.deposit(2))
     await system.run()
     expect(log.appends.map(({ values }) => values)).toEqual([[{ deposited: 1 }]])
     log.appends[0].complete()
@@ -274,13 +274,13 @@ describe('a handler that throws', () => {
     await system.run()
     expect(before).toEqual({ value: 1 })
     expect(failing.error).toMatchObject({ code: 'ACTOR_FAILED', cause: { message: 'a bug' } })
-    expect(behind).toEqual({})
+    expect(after).toEqual({})
     await system.advance(10_000)
-    expect(behind).toEqual({ value: 3 })
+    expect(after).toEqual({ value: 3 })
     expect(journal()).toEqual([{ deposited: 1 }, { deposited: 2 }])
   })
 
-  test('is not told before async commands ahead of it are answered, also where it ends the actor', async () => {
+  test('is reported only after earlier async commands have replied, even if it stops the actor', async () => {
     const log = new TestLog()
     const system = new TestSystem({ seed: SEED, walrus: log })
     const account = system.spawn(accountOf(), { name: 'a', supervision: { onFailure: 'stop' } })
@@ -297,7 +297,7 @@ describe('a handler that throws', () => {
     expect(failing.error).toMatchObject({ code: 'ACTOR_FAILED', cause: { message: 'a bug' } })
   })
 
-  test('goes on with its state where it is resumed', async () => {
+  test('leaves the state intact if the actor is resumed', async () => {
     const log = new TestLog()
     const system = new TestSystem({ seed: SEED, walrus: log })
     const options = { name: 'a', supervision: { onFailure: 'resume' }, mailbox: { bytes: 1_000_000 } } as const
@@ -306,7 +306,7 @@ describe('a handler that throws', () => {
     await expect(system.until(account.ask.fail(5))).rejects.toMatchObject({ code: 'ACTOR_FAILED' })
     expect(await system.until(account.ask.deposit(1))).toBe(2)
     expect(system.nowMs).toBe(0)
-    // More than may wait at once: it takes messages again after that too.
+    // Exceed the limit on pending appends: the actor must also resume after that pause.
     log.isAutomatic = false
     const asks = Array.from({ length: 1_500 }, () => account.ask.deposit(1))
     await system.run()
@@ -317,7 +317,7 @@ describe('a handler that throws', () => {
   })
 })
 
-test('what then throws fails the actor, also where nobody is answered by it, and the events are kept', async () => {
+test('a persist callback that throws fails the actor even if no ask is waiting, and the events are kept', async () => {
   const { system, account, journal } = await open()
   account.tell.depositAndThrow(5)
   await system.run()
@@ -328,7 +328,7 @@ test('what then throws fails the actor, also where nobody is answered by it, and
   expect(journal()).toEqual([{ deposited: 5 }])
 })
 
-test('what then throws is the handler’s where it catches that, and the actor goes on', async () => {
+test('a handler can catch an error from a persist callback, and the actor continues', async () => {
   const careful = defineJournaledActor<{ pay(cents: number): string; look(): string }, number, number>({
     initial: 0,
     apply: (sum, cents) => sum + cents,
@@ -344,7 +344,7 @@ test('what then throws is the handler’s where it catches that, and the actor g
       async look() {
         await undefined
         try {
-          // Nothing is under way, so that it is called at once.
+          // No append is in flight, so the callback runs immediately.
           await whenDurable(() => {
             throw new RangeError('nothing to see')
           })
@@ -363,7 +363,7 @@ test('what then throws is the handler’s where it catches that, and the actor g
   expect(system.events.map(({ type }) => type)).toEqual(['spawned'])
 })
 
-test('an event that contains itself, by more than one way, is refused as others that cannot be stored', async () => {
+test('an event with several circular references is refused like any other event that cannot be stored', async () => {
   interface Branch {
     parent?: Branch
     children: Branch[]
@@ -389,7 +389,7 @@ test('an event that contains itself, by more than one way, is refused as others 
   expect(await system.until(ref.ask.count())).toBe(0)
 })
 
-test('an event that would come back as something else is refused, and is no part of the state', async () => {
+test('an event that would decode as a different type is refused, and is not applied to the state', async () => {
   class Frame extends Uint8Array {}
   const values: Record<string, () => unknown> = {
     promise: () => Promise.resolve(1),
@@ -416,7 +416,7 @@ test('an event that would come back as something else is refused, and is no part
 })
 
 describe('recovery', () => {
-  test('comes before the first message and before onStart', async () => {
+  test('completes before the first message and before onStart', async () => {
     const { system, log, account } = await open()
     for (let amount = 1; amount <= 10; amount++) await system.until(account.ask.deposit(amount))
     await system.close()
@@ -428,7 +428,7 @@ describe('recovery', () => {
     expect(started).toEqual([{ balance: 55, events: 10 }])
   })
 
-  test('names the offset of an event that apply does not bear', async () => {
+  test('reports the offset of an event on which apply throws', async () => {
     const { system, log, account } = await open()
     for (let amount = 1; amount <= 3; amount++) await system.until(account.ask.deposit(amount))
     const apply = (state: State, { deposited }: Deposited): State => {
@@ -444,16 +444,16 @@ describe('recovery', () => {
     expect(reason.cause.cause).toMatchObject({ message: 'two' })
   })
 
-  test('from snapshots gives what the events give, however often they are made', async () => {
+  test('from snapshots yields the same state as replaying the events, at any snapshot interval', async () => {
     for (const snapshotEvery of [1, 2, 3, 7, Number.POSITIVE_INFINITY]) {
       const log = new TestLog()
       let balance = 0
       let events = 0
-      for (let life = 0; life < 4; life++) {
+      for (let incarnation = 0; incarnation < 4; incarnation++) {
         const { system, account } = await open({ snapshotEvery }, log)
         for (let amount = 1; amount <= 5; amount++) {
-          balance += amount + life
-          expect(await system.until(account.ask.deposit(amount + life))).toBe(balance)
+          balance += amount + incarnation
+          expect(await system.until(account.ask.deposit(amount + incarnation))).toBe(balance)
           events++
         }
         await system.close()
@@ -469,7 +469,7 @@ describe('recovery', () => {
 })
 
 describe('a snapshot', () => {
-  test('has the events before it, though they are not durable yet, and goes with them', async () => {
+  test('includes earlier events that are not yet durable, and is appended in order with them', async () => {
     const { system, log, account } = await open({ snapshotEvery: 2 })
     log.isAutomatic = false
     for (const amount of [1, 2, 3]) account.tell.deposit(amount)
@@ -482,7 +482,7 @@ describe('a snapshot', () => {
     ])
   })
 
-  test('that is durable lets go of the events before it, as many as keepEvents says', async () => {
+  test('trims earlier events according to keepEvents once it is durable', async () => {
     for (const [keepEvents, trims] of [
       [true, []],
       [false, [2, 5]],
@@ -498,7 +498,7 @@ describe('a snapshot', () => {
     }
   })
 
-  test('that cannot be stored is done without', async () => {
+  test('that cannot be stored is skipped with a warning', async () => {
     const log = new TestLog()
     const system = new TestSystem({ seed: SEED, walrus: log })
     const warned = new Promise<Error>((resolve) => process.once('warning', resolve))
@@ -516,7 +516,7 @@ describe('a snapshot', () => {
   })
 })
 
-test('maps in states and events come back as maps, from the log of the tests too', async () => {
+test('maps in states and events are restored as maps, also by TestLog', async () => {
   const cart = defineJournaledActor<
     { add(sku: string): void; items(): Map<string, number> },
     Map<string, number>,
@@ -531,18 +531,18 @@ test('maps in states and events come back as maps, from the log of the tests too
     }),
   })
   const log = new TestLog()
-  for (const [life, skus] of [['a', 'b', 'c'], ['d']].entries()) {
+  for (const [incarnation, skus] of [['a', 'b', 'c'], ['d']].entries()) {
     const system = new TestSystem({ seed: SEED, walrus: log })
     const ref = system.spawn(cart, { name: 'cart' })
     for (const sku of skus) await system.until(ref.ask.add(sku))
-    const all = ['a', 'b', 'c', 'd'].slice(0, life + 3)
+    const all = ['a', 'b', 'c', 'd'].slice(0, incarnation + 3)
     expect(await system.until(ref.ask.items())).toEqual(new Map(all.map((sku) => [sku, 1])))
     expect(log.events('journal.cart').at(-1)).toEqual(new Map([[all.at(-1), 1]]))
     await system.close()
   }
 })
 
-test('what a command has become is a command too', async () => {
+test('handlers installed with become() also reply only once their events are durable', async () => {
   const { system, log, account } = await open()
   account.tell.change()
   log.isAutomatic = false
@@ -554,7 +554,7 @@ test('what a command has become is a command too', async () => {
   expect(asked).toEqual({ value: 4 })
 })
 
-test('a slow disk holds messages up in the mailbox, not in memory without end', async () => {
+test('a slow disk causes backpressure in the mailbox instead of unbounded memory use', async () => {
   const { system, log, account } = await open({ snapshotEvery: Number.POSITIVE_INFINITY })
   log.isAutomatic = false
   const COUNT = 5_000
@@ -572,7 +572,7 @@ test('a slow disk holds messages up in the mailbox, not in memory without end', 
   expect(await system.until(account.ask.balance())).toBe(COUNT)
 })
 
-test('a stop waits until all that was asked before is durable and answered', async () => {
+test('a stop waits until all earlier asks are durable and answered', async () => {
   const { system, log, account } = await open()
   log.isAutomatic = false
   const asked = watched(account.ask.deposit(1))
@@ -585,7 +585,7 @@ test('a stop waits until all that was asked before is durable and answered', asy
   expect(ended.value).toMatchObject({ reason: 'stopped' })
 })
 
-test('an actor whose last hook throws leaves its journal all the same', async () => {
+test('an actor closes its journal even if onStop throws', async () => {
   const log = new TestLog()
   const system = new TestSystem({ seed: SEED, walrus: log })
   const failing = defineJournaledActor<{ add(): void }, number, number>({
@@ -605,7 +605,7 @@ test('an actor whose last hook throws leaves its journal all the same', async ()
   await expect(owner!.append(1, { sequence: 0 })).rejects.toMatchObject({ code: 'CLOSED' })
 })
 
-test('an actor without a name, or a system without a log, is refused by what is missing', async () => {
+test('spawning fails without an actor name or without a log, and the error says which is missing', async () => {
   for (const [walrus, name] of [
     [new TestLog(), undefined],
     [undefined, 'a'],
@@ -619,7 +619,7 @@ test('an actor without a name, or a system without a log, is refused by what is 
   }
 })
 
-test('an actor whose name is none for a topic is refused, as by a log', async () => {
+test('an actor whose name is not a valid topic name is refused, as it is by a real log', async () => {
   const system = new TestSystem({ seed: SEED, walrus: new TestLog() })
   const spawned = system.until(system.kernel(0).spawn(system.define(accountOf()), { name: 'alice & bob' }))
   await expect(spawned).rejects.toMatchObject({
@@ -628,7 +628,7 @@ test('an actor whose name is none for a topic is refused, as by a log', async ()
   })
 })
 
-test('options that are none are refused when the actor is defined', () => {
+test('invalid options are rejected when the actor is defined', () => {
   const good = { initial: 0, apply: (n: number) => n, commands: () => ({}) }
   for (const [field, bad] of Object.entries({
     apply: 1,
@@ -645,7 +645,7 @@ test('options that are none are refused when the actor is defined', () => {
   }
 })
 
-test('defineActor is not needed beside it: children and refs work as in any actor', async () => {
+test('children and refs work in a journaled actor as in any other actor', async () => {
   const system = new TestSystem({ seed: SEED, walrus: new TestLog() })
   const child = defineActor<{ twice(n: number): number }>(() => ({ twice: (n) => 2 * n }))
   const parent = defineJournaledActor<{ add(n: number): number }, number, number>({

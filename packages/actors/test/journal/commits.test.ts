@@ -1,21 +1,21 @@
 import { expect, test } from 'vitest'
 import { type Commit, Commits } from '#actors/journal/commits.js'
 
-type Told = { of: number; state?: readonly number[]; error?: string }
+type Outcome = { of: number; state?: readonly number[]; error?: string }
 
-/** Commands with one or two events each, and a question behind each of them. Everybody who waits says what he was told. */
+/** Runs commands of one or two events, each followed by a query. Every waiter records its outcome. */
 function decide(commands: number): {
   commits: Commits<readonly number[], number>
-  told: Told[]
+  outcomes: Outcome[]
   open: Commit<readonly number[], number>[]
 } {
-  const told: Told[] = []
+  const outcomes: Outcome[] = []
   const commits = new Commits<readonly number[], number>([], { apply: (state, event) => [...state, event] })
   const open: Commit<readonly number[], number>[] = []
   const wait = (of: number) =>
     commits.wait({
-      release: (state) => told.push({ of, state }),
-      fail: (error) => told.push({ of, error: error.message }),
+      release: (state) => outcomes.push({ of, state }),
+      fail: (error) => outcomes.push({ of, error: error.message }),
     })
   for (let command = 0; command < commands; command++) {
     commits.begin()
@@ -26,7 +26,7 @@ function decide(commands: number): {
     wait(command + 0.25)
     expect(commits.end()).toBeUndefined()
   }
-  return { commits, told, open }
+  return { commits, outcomes, open }
 }
 
 const eventsUpTo = (command: number): number[] =>
@@ -39,60 +39,63 @@ function* permutations(left: readonly number[]): Generator<number[]> {
   }
 }
 
-test('whatever order appends end in, and whichever fail: answers come in order, each after all that it shows, none after a failure', () => {
+test('for any order of completed and failed appends, replies are in order, reflect only durable events, and stop at a failure', () => {
   const COMMANDS = 4
   const numbers = Array.from({ length: COMMANDS }, (_, number) => number)
   let runs = 0
   for (const order of permutations(numbers)) {
     for (let failing = 0; failing < 1 << COMMANDS; failing++) {
       const isFailing = (command: number) => (failing & (1 << command)) !== 0
-      const { commits, told, open } = decide(COMMANDS)
+      const { commits, outcomes, open } = decide(COMMANDS)
       const ended = new Set<number>()
       for (const command of order) {
-        const before = told.length
+        const before = outcomes.length
         const failure = commits.settle(open[command], isFailing(command) ? new Error(`append ${command}`) : undefined)
         ended.add(command)
-        // The longest run of appends from the first that have all ended well; the failed one behind it, if it has ended.
+        // Count the leading appends that have succeeded, and check whether the next one has failed.
         let durable = 0
         while (durable < COMMANDS && ended.has(durable) && !isFailing(durable)) durable++
         const hasFailed = durable < COMMANDS && ended.has(durable)
-        const released = told.filter(({ state }) => state !== undefined)
+        const released = outcomes.filter(({ state }) => state !== undefined)
         expect(released).toEqual(
           numbers.slice(0, durable).flatMap((of) => [
             { of, state: eventsUpTo(of) },
             { of: of + 0.25, state: eventsUpTo(of) },
           ]),
         )
-        const refused = told.filter(({ error }) => error !== undefined)
+        const refused = outcomes.filter(({ error }) => error !== undefined)
         expect(refused.length).toBe(hasFailed ? 2 * (COMMANDS - durable) : 0)
         for (const { error } of refused) expect(error).toBe(`append ${durable}`)
-        expect(failure?.message).toBe(hasFailed && told.length > before ? `append ${durable}` : undefined)
+        expect(failure?.message).toBe(hasFailed && outcomes.length > before ? `append ${durable}` : undefined)
         expect(commits.failure !== undefined).toBe(hasFailed)
       }
-      expect(told.length).toBe(2 * COMMANDS)
+      expect(outcomes.length).toBe(2 * COMMANDS)
       runs++
     }
   }
   expect(runs).toBe(24 * 16)
 })
 
-test('a command that throws leaves nothing behind', () => {
-  const { commits, told, open } = decide(1)
+test('a command that throws leaves the state unchanged', () => {
+  const { commits, outcomes, open } = decide(1)
   commits.begin()
   commits.add([10, 11])
-  commits.wait({ release: () => told.push({ of: 10 }), fail: (error) => told.push({ of: 10, error: error.message }) })
+  commits.wait({
+    release: () => outcomes.push({ of: 10 }),
+    fail: (error) => outcomes.push({ of: 10, error: error.message }),
+  })
   expect(commits.state).toEqual([0, 10, 11])
   commits.abort(new Error('refused'))
   expect(commits.state).toEqual([0])
-  expect(told).toEqual([{ of: 10, error: 'refused' }])
+  expect(outcomes).toEqual([{ of: 10, error: 'refused' }])
   commits.settle(open[0])
-  expect(told.slice(1)).toEqual([
+  expect(outcomes.slice(1)).toEqual([
     { of: 0, state: [0] },
     { of: 0.25, state: [0] },
   ])
 })
 
-test('an event that apply refuses is not added, nor those given with it', () => {
+test('if apply throws on an event, no event of the same call is added', () => {
   const commits = new Commits<number, number>(0, {
     apply(state, event) {
       if (event < 0) throw new RangeError('negative')
@@ -106,19 +109,22 @@ test('an event that apply refuses is not added, nor those given with it', () => 
   expect(commits.end()?.events).toEqual([1])
 })
 
-test('what waits for nothing is released at once, and nothing is taken after a failure', () => {
-  const { commits, told, open } = decide(1)
+test('a waiter is released immediately if nothing is pending, and no events are accepted after a failure', () => {
+  const { commits, outcomes, open } = decide(1)
   commits.settle(open[0])
-  told.length = 0
+  outcomes.length = 0
   const wait = () =>
-    commits.wait({ release: () => told.push({ of: 1 }), fail: (error) => told.push({ of: 1, error: error.message }) })
+    commits.wait({
+      release: () => outcomes.push({ of: 1 }),
+      fail: (error) => outcomes.push({ of: 1, error: error.message }),
+    })
   wait()
-  expect(told).toEqual([{ of: 1 }])
+  expect(outcomes).toEqual([{ of: 1 }])
   commits.begin()
   commits.add([5])
   commits.settle(commits.end()!, new Error('disk'))
   wait()
-  expect(told.at(-1)).toEqual({ of: 1, error: 'disk' })
+  expect(outcomes.at(-1)).toEqual({ of: 1, error: 'disk' })
   commits.begin()
   expect(() => commits.add([6])).toThrow('disk')
   commits.abort(new Error('disk'))

@@ -19,11 +19,11 @@ interface Counting {
 
 type Answer = Counted & { actor: string; error?: string; code?: string }
 
-/** Each kind of journal in each placement, half of them in each test. */
+/** The two tests together cover each kind of journal in each placement. */
 const PLACEMENTS = { os: ['pinned', 'shared'], disk: ['shared', 'pinned'] } as const
 
 test.each(['os', 'disk'] as const)(
-  'kill -9 again and again, %s: what was answered is there, each event once and in order',
+  'after repeated kill -9 (%s), every acknowledged event is stored once and in order',
   { timeout: 0 },
   async (durability) => {
     const random = randomOf(`journal kill ${durability}`)
@@ -31,27 +31,29 @@ test.each(['os', 'disk'] as const)(
     const actors = ['account', 'account-trimmed'].map((actor, index) => {
       return { actor, module: `journal-${actor}.js`, placement: PLACEMENTS[durability][index] }
     })
-    /** By actor: the last number that an answer has told of. */
-    const told = new Map(actors.map(({ actor }) => [actor, -1]))
+    /** The highest acknowledged number of each actor. */
+    const acknowledged = new Map(actors.map(({ actor }) => [actor, -1]))
     let answers = 0
     for (let run = 0; run < KILLS; run++) {
       const child = startProcess('journal-process', { directory, durability, actors })
       const killAfter = 1 + Math.floor(random() ** 2 * 2_000)
-      let heard = 0
+      let received = 0
       child.on('message', (message) => {
         const { actor, numbers, sum, last, error, code } = message as Answer
-        heard++
+        received++
         if (error === undefined) {
           expect({ numbers, sum }).toEqual(countedUpTo(last))
-          told.set(actor, Math.max(told.get(actor)!, last))
+          acknowledged.set(actor, Math.max(acknowledged.get(actor)!, last))
           answers++
         } else expect(code, error).toBe('ACTOR_FAILED')
-        if (heard >= killAfter) child.kill('SIGKILL')
+        if (received >= killAfter) child.kill('SIGKILL')
       })
       await once(child, 'close')
       expect(child.signalCode).toBe('SIGKILL')
       const walrus = await openLog(directory, { recovery: 'strict' })
-      await Promise.all(actors.map(({ actor, module }) => expectThere(walrus, actor, module, told.get(actor)!)))
+      await Promise.all(
+        actors.map(({ actor, module }) => expectStored(walrus, actor, module, acknowledged.get(actor)!)),
+      )
       await walrus.close()
     }
     expect(answers).toBeGreaterThan(KILLS)
@@ -60,8 +62,8 @@ test.each(['os', 'disk'] as const)(
 
 const countedUpTo = (last: number) => ({ numbers: last + 1, sum: ((last + 1) * (last + 1) - (last + 1)) / 2 })
 
-async function expectThere(walrus: Walrus, actor: string, module: string, last: number): Promise<void> {
-  // A process that was killed early may not have come to make it.
+async function expectStored(walrus: Walrus, actor: string, module: string, last: number): Promise<void> {
+  // A process that was killed early may not have created the topic yet.
   if (!(await walrus.topics()).some(({ name }) => name === `journal.${actor}`)) {
     expect(last).toBe(-1)
     return

@@ -3,7 +3,7 @@ import { applyAt, type JournalRecord, recover } from '#actors/journal/recovery.j
 
 interface Story {
   first?: number
-  /** By offset from `first` on: a number is an event, an array a snapshot, null a hole. */
+  /** The records from offset `first`: a number is an event, an array is a snapshot, and null is a gap. */
   records: readonly (number | readonly number[] | null)[]
   window?: number
 }
@@ -48,31 +48,31 @@ test('without a snapshot, all events are applied once and in order', async () =>
   expect(await recovered({ records: [] })).toMatchObject({ state: [], events: 0, applied: [] })
 })
 
-test('the newest snapshot counts, wherever it is, and nothing before it is applied', async () => {
+test('recovery starts from the newest snapshot, at any offset, and applies no earlier event', async () => {
   const COUNT = 20
   for (let newest = 1; newest < COUNT; newest++) {
     for (let older = 0; older < newest; older++) {
       const records = Array.from({ length: COUNT }, (_, at) => (at === newest ? [-2] : at === older ? [-1] : at))
       const { state, snapshot, events, applied } = await recovered({ records })
-      const behind = Array.from({ length: COUNT - newest - 1 }, (_, at) => newest + 1 + at)
+      const after = Array.from({ length: COUNT - newest - 1 }, (_, at) => newest + 1 + at)
       expect({ state, snapshot, events, applied }).toEqual({
-        state: [-2, ...behind],
+        state: [-2, ...after],
         snapshot: newest,
-        events: behind.length,
-        applied: behind,
+        events: after.length,
+        applied: after,
       })
     }
   }
 })
 
-test('a snapshot near the end is found without a look at what is before', async () => {
+test('a snapshot near the end is found without reading earlier records', async () => {
   const records = [...Array.from({ length: 1000 }, (_, at) => at), [42], 1, 2]
   const { state, reads } = await recovered({ records })
   expect(state).toEqual([42, 1, 2])
   expect(reads).toEqual([1000, 1000])
 })
 
-test('a journal that was trimmed is recovered from a snapshot, and refused without one', async () => {
+test('a trimmed journal is recovered from a snapshot, and recovery fails without one', async () => {
   expect(await recovered({ first: 100, records: [[1], 2, 3] })).toMatchObject({ state: [1, 2, 3], snapshot: 100 })
   await expect(recovered({ first: 100, records: [2, 3] })).rejects.toMatchObject({
     code: 'OFFSET_OUT_OF_RANGE',
@@ -81,7 +81,7 @@ test('a journal that was trimmed is recovered from a snapshot, and refused witho
   await expect(recovered({ first: 100, records: [] })).rejects.toMatchObject({ code: 'OFFSET_OUT_OF_RANGE' })
 })
 
-test('a hole behind the newest snapshot is refused by its offset, one before it does not matter', async () => {
+test('a gap after the newest snapshot fails recovery with its offset, and a gap before it is ignored', async () => {
   for (const hole of [0, 2, 4]) {
     const records = [0, 1, 2, 3, 4].map((event) => (event === hole ? null : event))
     await expect(recovered({ records })).rejects.toMatchObject({ code: 'OFFSET_OUT_OF_RANGE', offset: hole })
@@ -89,7 +89,7 @@ test('a hole behind the newest snapshot is refused by its offset, one before it 
   expect((await recovered({ records: [0, null, [7], 3] })).state).toEqual([7, 3])
 })
 
-test('what apply throws names the offset, and has the error itself as its cause', () => {
+test("an error thrown by apply is reported with the event's offset", () => {
   const apply = applyAt('j', (_state: number, _event: number) => {
     throw new RangeError('no such event')
   })

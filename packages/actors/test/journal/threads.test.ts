@@ -21,7 +21,7 @@ const shared = sharedLog()
 const spawn = async (walrus: Walrus, options: object = {}, module = 'journal-account.js') =>
   (await walrus.spawn(new URL(module, workerUrl('')), { name: 'a', ...options })) as unknown as ActorRef<Counting>
 
-test('an actor that ends and is spawned again goes on where it was', async () => {
+test('an actor that is stopped and spawned again continues from its previous state', async () => {
   const walrus = shared()
   for (const placement of ['pinned', 'shared'] as const) {
     const ref = await spawn(walrus, { name: 'again', placement })
@@ -35,36 +35,36 @@ test('an actor that ends and is spawned again goes on where it was', async () =>
   }
 })
 
-test('maps, sets and what is in them come back as they were, from events and from snapshots', async () => {
+test('nested maps and sets are restored unchanged from events and from snapshots', async () => {
   const walrus = shared()
   const open = async () =>
     (await walrus.spawn(new URL('journal-cart.js', workerUrl('')), { name: 'cart' })) as unknown as ActorRef<{
       add(sku: string): void
       items(): Map<string, unknown>
     }>
-  for (let life = 0; life < 4; life++) {
+  for (let incarnation = 0; incarnation < 4; incarnation++) {
     const cart = await open()
     for (const sku of ['apple', 'pear', 'apple']) await cart.ask.add(sku)
     const item = (count: number, sku: string) => [sku, { count, tags: new Set([new Map([[1, sku]])]) }] as const
-    expect(await cart.ask.items()).toEqual(new Map([item(2 * life + 2, 'apple'), item(life + 1, 'pear')]))
+    expect(await cart.ask.items()).toEqual(new Map([item(2 * incarnation + 2, 'apple'), item(incarnation + 1, 'pear')]))
     await walrus.stop(cart)
   }
 })
 
-test('an actor that fails is recovered by its own thread, amid asks that are never taken back', async () => {
+test('a failed actor recovers on its own thread, and loses no acknowledged event', async () => {
   const walrus = shared()
   const ref = await spawn(walrus, { name: 'failing', supervision: { pauseMs: 1, restartsMax: 1000 } })
-  let told = -1
+  let acknowledged = -1
   for (let round = 0; round < 10; round++) {
     const asks = Array.from({ length: 50 }, () => ref.ask.add())
     const failing = ref.ask.fail()
-    const behind = Array.from({ length: 50 }, () => ref.ask.add())
+    const queued = Array.from({ length: 50 }, () => ref.ask.add())
     await expectRefusal(failing, 'ACTOR_FAILED')
-    // What came before the failing command was answered first.
-    told = Math.max(told, ...(await Promise.all(asks)).map(({ last }) => last))
-    const later = await Promise.all(behind)
-    expect(later.map(({ last }) => last)).toEqual(later.map((_state, index) => told + 1 + index))
-    told += later.length
+    // The commands before the failing one were answered first.
+    acknowledged = Math.max(acknowledged, ...(await Promise.all(asks)).map(({ last }) => last))
+    const later = await Promise.all(queued)
+    expect(later.map(({ last }) => last)).toEqual(later.map((_state, index) => acknowledged + 1 + index))
+    acknowledged += later.length
   }
   expect((await ref.ask.look()).last).toBe(999)
 })
@@ -78,7 +78,7 @@ test('many commands share a sync', async () => {
   expect(walrus.stats().syncs - before).toBeLessThan(250)
 })
 
-test('the second actor of a journal takes it from the first, which ends as failed and is not restarted', async () => {
+test('a second actor on the same journal fences the first, which fails and is not restarted', async () => {
   const walrus = shared()
   const first = await spawn(walrus, { name: 'a' })
   await first.ask.add()
@@ -90,16 +90,16 @@ test('the second actor of a journal takes it from the first, which ends as faile
   expect((await second.ask.add()).last).toBe(2)
 })
 
-test('a thread that is ended takes nothing with it that was answered', async () => {
+test("killing an actor's thread loses no acknowledged event", async () => {
   const walrus = shared()
   let ref = await spawn(walrus, { name: 'killed' })
-  let told = -1
+  let acknowledged = -1
   for (let round = 0; round < 3; round++) {
     const asks = Array.from({ length: 100 }, () => ref.ask.add())
     for (const ask of asks) {
       ask.then(
         ({ last }) => {
-          told = Math.max(told, last)
+          acknowledged = Math.max(acknowledged, last)
         },
         () => {},
       )
@@ -108,11 +108,11 @@ test('a thread that is ended takes nothing with it that was answered', async () 
     await walrus.kill(ref)
     await Promise.allSettled(asks)
     ref = await spawn(walrus, { name: 'killed' })
-    expect((await ref.ask.look()).last).toBeGreaterThanOrEqual(told)
+    expect((await ref.ask.look()).last).toBeGreaterThanOrEqual(acknowledged)
   }
 })
 
-test('an actor that would block its thread is refused: it would never hear from the log', async () => {
+test("a journaled actor with a blocking loop is refused, because the log's replies could never reach it", async () => {
   const walrus = shared()
   await expect(spawn(walrus, { name: 'blocking', loop: 'blocking' })).rejects.toMatchObject({
     code: 'SPAWN_FAILED',
@@ -120,7 +120,7 @@ test('an actor that would block its thread is refused: it would never hear from 
   })
 })
 
-test('what somebody else has sent to the topic is refused by its offset', async () => {
+test('spawning fails if another producer has written to the journal, and the error gives the offset', async () => {
   const directory = temporaryDirectory()
   const walrus = await Walrus.open(directory, { durability: 'os' })
   onTestFinished(() => walrus.close())

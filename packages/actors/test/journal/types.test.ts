@@ -19,7 +19,7 @@ interface State {
   name: string
 }
 
-test('a journaled actor is an actor of its protocol, whose commands and events are checked', () => {
+test('a journaled actor is typed by its protocol, and its commands and events are type-checked', () => {
   const account = defineJournaledActor<Account, State, Event, { name: string }>({
     initial: ({ name }) => ({ cents: 0, name }),
     apply(state, event) {
@@ -48,12 +48,12 @@ test('a journaled actor is an actor of its protocol, whose commands and events a
   })
 })
 
-test('a subscription is to a method that the actor has', () => {
+test('a subscription must name a method of the actor', () => {
   const subscribe = (walrus: Walrus, ref: ActorRef<{ onScores(records: unknown[]): void }>) => {
     expectTypeOf(walrus.subscribe('scores', ref, { group: 'g', method: 'onScores' })).toEqualTypeOf<
       Promise<Subscription<unknown>>
     >()
-    // @ts-expect-error: it has none of that name
+    // @ts-expect-error: no such method
     return walrus.subscribe('scores', ref, { group: 'g', method: 'onGames' })
   }
   expectTypeOf(subscribe).toBeFunction()

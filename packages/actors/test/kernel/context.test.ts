@@ -6,14 +6,14 @@ import { SEED } from '../support/seeded.js'
 
 const open = (threads = 1) => new TestSystem({ threads, seed: SEED })
 
-describe('behaviour', () => {
+describe("an actor's behaviour", () => {
   interface Door {
     open(): string
     close(): string
     knock(): string
   }
 
-  it('is what become says, until unbecome', async () => {
+  it('is replaced by become() until unbecome() is called', async () => {
     const system = open()
     const door = defineActor<Door>(({ become, unbecome }) => ({
       open() {
@@ -38,7 +38,7 @@ describe('behaviour', () => {
     expect(await system.until(ask.close())).toBe('it is closed')
   })
 
-  it('may be another one from the start, and the first one after unbecome', async () => {
+  it('can be replaced during setup, and unbecome() then restores the original', async () => {
     const system = open()
     const door = defineActor<Door>(({ become, unbecome }) => {
       become({
@@ -55,7 +55,7 @@ describe('behaviour', () => {
     expect(await system.until(ask.knock())).toBe('come in')
   })
 
-  it('is the first one again after a restart', async () => {
+  it('is reset by a restart', async () => {
     const system = open()
     const moody = defineActor<{ turn(): void; say(): string; fail(): void }>(({ become }) => ({
       turn() {
@@ -104,7 +104,7 @@ describe('the stash', () => {
       },
     }))
 
-  it('keeps messages for later, before those that wait, and their askers are answered then', async () => {
+  it('defers messages, which are later handled and answered before those in the mailbox', async () => {
     const system = open(2)
     const log: number[] = []
     const { tell, ask } = system.refIn(0, system.spawnIn(1, store(log)))
@@ -115,7 +115,7 @@ describe('the stash', () => {
     expect(log).toEqual([1, 2, 3])
   })
 
-  it('is put back into the mailbox where the actor is restarted', async () => {
+  it('is returned to the mailbox when the actor restarts', async () => {
     const system = open()
     const log: number[] = []
     const { tell, ask } = system.spawn(store(log))
@@ -125,7 +125,7 @@ describe('the stash', () => {
     expect(await system.until(asked)).toBe(1)
   })
 
-  it('is bounded, and dead with its actor', async () => {
+  it('is bounded, and its asks are rejected when the actor stops', async () => {
     const system = open()
     const log: number[] = []
     const ref = system.spawn(store(log), { stashMax: 2, supervision: { onFailure: 'stop' } })
@@ -139,8 +139,8 @@ describe('the stash', () => {
   })
 })
 
-describe('time', () => {
-  it('runs timers in the turn of their actor, once or every time, and ends them with it', async () => {
+describe('timers and receive timeouts', () => {
+  it('one-shot and periodic timers fire on time, and can be replaced or cancelled', async () => {
     const system = open()
     const log: string[] = []
     const clock = defineActor<{ cancel(key: string): void; has(key: string): boolean }>(({ timers }) => {
@@ -163,7 +163,7 @@ describe('time', () => {
     expect(system.kernel().timers.nextMs).toBe(Number.POSITIVE_INFINITY)
   })
 
-  it('leaves out what an actor that is busy has not come to, and fails it by what a timer throws', async () => {
+  it('timers do not fire while the actor is busy, and a timer that throws fails the actor', async () => {
     const system = open()
     const ticks: number[] = []
     const slow = defineActor<{ work(): Promise<void> }>(({ timers }) => {
@@ -185,7 +185,7 @@ describe('time', () => {
     expect(system.kernel().cells.count).toBe(1)
   })
 
-  it('tells of a time without messages', async () => {
+  it('onReceiveTimeout is called after a period without messages', async () => {
     const system = open()
     const log: number[] = []
     const idle = defineActor<{ note(): void; off(): void }>(({ receiveTimeout }) => {
@@ -211,7 +211,7 @@ describe('time', () => {
     expect(log).toEqual([190, 290])
   })
 
-  it('tells of it once where the actor has not come to that', async () => {
+  it('onReceiveTimeout is called only once if the actor was busy for many periods', async () => {
     const system = open()
     let timeouts = 0
     let finish = () => {}
@@ -232,7 +232,7 @@ describe('time', () => {
     expect(timeouts).toBe(1)
   })
 
-  it('takes timers for no messages, and what has come while the actor was busy for one', async () => {
+  it('a timer does not reset the receive timeout, but a message that arrived while the actor was busy does', async () => {
     const system = open()
     const log: string[] = []
     let finish = () => {}
@@ -277,7 +277,7 @@ describe('async handlers', () => {
       { reentrant },
     )
 
-  it('are one at a time', async () => {
+  it('run one at a time', async () => {
     const system = open()
     const log: string[] = []
     const gates = new Map<string, () => void>()
@@ -292,7 +292,7 @@ describe('async handlers', () => {
     expect(await system.until(Promise.all(asks))).toEqual(['a', 'b'])
   })
 
-  it('overlap where the actor is reentrant', async () => {
+  it('overlap if the actor is reentrant', async () => {
     const system = open()
     const log: string[] = []
     const gates = new Map<string, () => void>()
@@ -306,7 +306,7 @@ describe('async handlers', () => {
     expect(log).toEqual(['begin a', 'begin b', 'end b', 'end a'])
   })
 
-  it('overlap no more than overlapMax', async () => {
+  it('run at most overlapMax at a time', async () => {
     const system = open()
     let most = 0
     let now = 0
@@ -331,7 +331,7 @@ describe('async handlers', () => {
     expect(most).toBe(3)
   })
 
-  it('that overlap are all answered where one of them fails and the actor is restarted', async () => {
+  it('that overlap all have their asks rejected if one fails and the actor restarts', async () => {
     const system = open()
     const gates: ((error?: Error) => void)[] = []
     const ref = system.spawn(
@@ -358,7 +358,7 @@ describe('async handlers', () => {
     expect(system.kernel().asks.count).toBe(0)
   })
 
-  it('see their signal aborted at the end of their life', async () => {
+  it('have their signal aborted when the actor ends', async () => {
     const system = open()
     const reasons: unknown[] = []
     const waiting = defineActor<{ wait(): Promise<void> }>(({ signal }) => ({
@@ -384,7 +384,7 @@ describe('forward', () => {
     { to: 1, by: 0 },
     { to: 0, by: 1 },
     { to: 2, by: 1 },
-  ])('hands a message in thread $by on to thread $to, which answers the sender', async ({ to, by }) => {
+  ])('passes a message from thread $by to thread $to, which replies to the sender', async ({ to, by }) => {
     const system = open(3)
     interface Worker {
       work(n: number): number
@@ -421,7 +421,7 @@ describe('forward', () => {
     })
   })
 
-  it('has the sender wait for whoever has its message now, also when who forwarded it has ended with its thread', async () => {
+  it('lets the new recipient reply even after the forwarding actor and its thread have ended', async () => {
     interface Worker {
       work(n: number): Promise<number> | void
     }
@@ -452,7 +452,7 @@ describe('forward', () => {
     expect(() => system.kernel(thread)).toThrow(`there is no thread ${thread}`)
   })
 
-  it('has no message overtake one of the same thread that waits for room', async () => {
+  it('does not overtake a message from the same thread that is waiting for mailbox space', async () => {
     const system = open()
     interface Worker {
       take(n: number): void
@@ -484,7 +484,7 @@ describe('forward', () => {
 })
 
 describe('the registry', () => {
-  it('finds actors by name from any thread, and tells of changes', async () => {
+  it('finds actors by name from any thread, and notifies subscribers of changes', async () => {
     const system = open(3)
     const named = defineActor<{ hello(): string }, string>(({ args, registry }) => ({
       onStart: () => registry.register(args),
@@ -517,7 +517,7 @@ describe('the registry', () => {
     expect(seen).toHaveLength(3)
   })
 
-  it('keeps the name of an actor that is restarted in another thread in place of a dead one', async () => {
+  it("keeps an actor's name when the actor is restarted after its thread dies", async () => {
     const system = open(2)
     const url = system.define(defineActor<{ hello(): string }>(() => ({ hello: () => 'hello' })))
     const ref = await system.until(system.kernel(0).spawn(url, { name: 'greeter', placement: 'shared' }))
@@ -533,7 +533,7 @@ describe('the registry', () => {
 })
 
 describe('spawning by URL', () => {
-  it('places pinned actors in threads of their own, which end with them', async () => {
+  it('gives a pinned actor its own thread, which ends with the actor', async () => {
     const system = open(1)
     const url = system.define(
       defineActor<{ fail(): void }>(() => ({
@@ -550,7 +550,7 @@ describe('spawning by URL', () => {
     expect(system.kernel(0).deadLetters.total).toBe(0)
   })
 
-  it('may be asked for in any thread, and makes a child of thread 0', async () => {
+  it('works from any thread, and creates a child of thread 0', async () => {
     const system = open(2)
     const url = system.define(defineActor<{ where(): string }>(({ path }) => ({ where: () => path })))
     const ref = (await system.until(system.kernel(1).spawn(url, { name: 'x', placement: 'shared' }))) as ActorRef<{
@@ -561,7 +561,7 @@ describe('spawning by URL', () => {
   })
 
   it.each(['pinned', 'shared'] as const)(
-    'rejects where a %s actor does not start, and leaves nothing behind',
+    'rejects if a %s actor fails to start, and leaks nothing',
     async (placement) => {
       const system = open(2)
       const throwing = system.define(
@@ -595,25 +595,28 @@ describe('spawning by URL', () => {
     },
   )
 
-  it.each(['pinned', 'shared'] as const)('may end as a %s actor of it fails to start', async (placement) => {
-    const system = open(2)
-    const url = system.define(defineActor<object>(() => ({ onStart: () => Promise.reject(new Error('no way')) })))
-    const kernel = system.kernel(0)
-    const { spawner } = kernel
-    const onSpawnFailed = spawner.onSpawnFailed.bind(spawner)
-    let stopped: Promise<void> | undefined
-    spawner.onSpawnFailed = (...given) => {
-      onSpawnFailed(...given)
-      stopped = kernel.stopAll()
-    }
-    // Whoever is told first tells that it did not start, or that its parent has ended.
-    const told = expect.stringMatching(/^(SPAWN_FAILED|ACTOR_STOPPED)$/)
-    await expect(system.until(kernel.spawn(url, { placement }))).rejects.toMatchObject({ code: told })
-    await system.until(stopped!)
-    expect(kernel.childrenOf(kernel.root)).toEqual([])
-  })
+  it.each(['pinned', 'shared'] as const)(
+    'lets the system stop just as a %s actor fails to start',
+    async (placement) => {
+      const system = open(2)
+      const url = system.define(defineActor<object>(() => ({ onStart: () => Promise.reject(new Error('no way')) })))
+      const kernel = system.kernel(0)
+      const { spawner } = kernel
+      const onSpawnFailed = spawner.onSpawnFailed.bind(spawner)
+      let stopped: Promise<void> | undefined
+      spawner.onSpawnFailed = (...given) => {
+        onSpawnFailed(...given)
+        stopped = kernel.stopAll()
+      }
+      // The error depends on which is reported first: the failed start or the parent's end.
+      const expectedCode = expect.stringMatching(/^(SPAWN_FAILED|ACTOR_STOPPED)$/)
+      await expect(system.until(kernel.spawn(url, { placement }))).rejects.toMatchObject({ code: expectedCode })
+      await system.until(stopped!)
+      expect(kernel.childrenOf(kernel.root)).toEqual([])
+    },
+  )
 
-  it('leaves no actor behind whose name another one has registered', async () => {
+  it('leaves no actor running if the name is already registered', async () => {
     const system = open(2)
     system.spawn(defineActor(({ registry }) => ({ onStart: () => registry.register('taken') })))
     await system.run()
@@ -623,7 +626,7 @@ describe('spawning by URL', () => {
     expect(system.kernel(1).cells.count).toBe(1)
   })
 
-  it('begins in another thread than the first when its name is its own', async () => {
+  it('starts a named actor outside thread 0 only if its name is free', async () => {
     const system = open(3)
     const begun: string[] = []
     const one = (id: string) =>
@@ -635,7 +638,7 @@ describe('spawning by URL', () => {
     expect(begun).toEqual(['first'])
   })
 
-  it('refuses options that are none', () => {
+  it('rejects invalid options', () => {
     const system = open()
     const one = defineActor(() => ({}))
     const spawn = (options: object) => () => system.spawn(one, options)

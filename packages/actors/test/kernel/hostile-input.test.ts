@@ -5,15 +5,15 @@ import { defineRouter } from '#actors/system/kernel/router.js'
 import { TestSystem } from '#actors/testkit/test-system.js'
 import { SEED } from '../support/seeded.js'
 
-// What TypeScript would not let through, and JavaScript does.
+// Input that TypeScript would reject, but that JavaScript callers can pass.
 
 const refused = (field: string) => expect.objectContaining({ code: 'INVALID_ARGUMENT', field })
-const NO_REFS = [undefined, null, 0, '', 'x', Symbol('s'), {}, [], () => {}, { address: {} }]
-const NO_OBJECTS = [null, 0, '', Symbol('s'), () => {}]
-const NO_FUNCTIONS = [undefined, null, 0, 'x', {}, []]
+const NON_REFS = [undefined, null, 0, '', 'x', Symbol('s'), {}, [], () => {}, { address: {} }]
+const NON_OBJECTS = [null, 0, '', Symbol('s'), () => {}]
+const NON_FUNCTIONS = [undefined, null, 0, 'x', {}, []]
 
-describe('whatever is no', () => {
-  it('actor is not spawned', () => {
+describe('invalid input', () => {
+  it('spawn() rejects a value that is not an actor definition', () => {
     const system = new TestSystem({ seed: SEED })
     for (const what of [undefined, null, 0, {}, () => ({}), { kind: 'walrus-actor' }]) {
       expect(() => system.spawn(what as never)).toThrow(refused('definition'))
@@ -21,10 +21,10 @@ describe('whatever is no', () => {
     expect(system.kernel().cells.count).toBe(1)
   })
 
-  it('definition is none', () => {
+  it('defineActor() rejects an invalid setup function or invalid options', () => {
     const setUp = () => ({})
-    for (const value of NO_FUNCTIONS) expect(() => defineActor(value as never)).toThrow(refused('setUp'))
-    for (const value of NO_OBJECTS) expect(() => defineActor(setUp, value as never)).toThrow(refused('options'))
+    for (const value of NON_FUNCTIONS) expect(() => defineActor(value as never)).toThrow(refused('setUp'))
+    for (const value of NON_OBJECTS) expect(() => defineActor(setUp, value as never)).toThrow(refused('options'))
     expect(() => defineActor(setUp, { reentrent: true } as never)).toThrow(refused('reentrent'))
     expect(() => defineActor(setUp, { reentrant: 1 } as never)).toThrow(refused('reentrant'))
     for (const overlapMax of [0, -1, 1.5, Number.NaN, '5']) {
@@ -33,12 +33,12 @@ describe('whatever is no', () => {
     expect(() => defineActor(setUp, { children: 'all' } as never)).toThrow(refused('children'))
   })
 
-  it('ref is neither watched, stopped, killed nor sent on to', async () => {
+  it('watch, unwatch, stop, kill, forward and register reject a value that is not a ref', async () => {
     const system = new TestSystem({ seed: SEED })
     const { kernel } = { kernel: system.kernel() }
     type Call = 'watch' | 'unwatch' | 'stop' | 'kill' | 'forward' | 'register'
     const calls: readonly Call[] = ['watch', 'unwatch', 'stop', 'kill', 'forward', 'register']
-    const given = new Map<number, unknown>(NO_REFS.entries())
+    const given = new Map<number, unknown>(NON_REFS.entries())
     const trying = defineActor<{ try(call: Call, index: number): unknown }>((context) => ({
       try(call, index) {
         const value = given.get(index) as never
@@ -52,7 +52,7 @@ describe('whatever is no', () => {
         expect(() => kernel[call](value as never)).toThrow(refused('ref'))
       }
       for (const call of calls) {
-        // An actor that stops itself says no name.
+        // `stop()` without an argument is valid: the actor stops itself.
         if (call === 'stop' && value === undefined) continue
         await expect(system.until(ref.ask.try(call, index))).rejects.toMatchObject({
           code: 'ACTOR_FAILED',
@@ -66,10 +66,10 @@ describe('whatever is no', () => {
     expect(kernel.watches.count).toBe(0)
   })
 
-  it('way of sending is not taken for one', () => {
+  it('tell.with() and ask.with() reject invalid options', () => {
     const system = new TestSystem({ seed: SEED })
     const { tell, ask } = system.spawn(defineActor<{ ping(): void }>(() => ({ ping() {} })))
-    for (const value of [undefined, ...NO_OBJECTS]) {
+    for (const value of [undefined, ...NON_OBJECTS]) {
       expect(() => tell.with(value as never)).toThrow(refused('options'))
       expect(() => ask.with(value as never)).toThrow(refused('options'))
     }
@@ -78,7 +78,7 @@ describe('whatever is no', () => {
     expect(() => ask.with({ signal: {} } as never)).toThrow(refused('signal'))
   })
 
-  it('option is refused in the same words, wherever it was given', () => {
+  it('errors about invalid options have the same form in every call', () => {
     const system = new TestSystem({ seed: SEED })
     const idle = defineActor<{ ping(): void }>(() => ({ ping() {} }))
     const { tell, ask } = system.spawn(idle)
@@ -94,17 +94,17 @@ describe('whatever is no', () => {
         'spawn: there is no option mailbox.byte; the options are bytes',
       ],
     ]
-    for (const [call, words] of refusals) expect(call).toThrow(words)
+    for (const [call, message] of refusals) expect(call).toThrow(message)
   })
 
-  it('name is looked for, nor subscribed to', async () => {
+  it('the registry and spawn() reject invalid names', async () => {
     const system = new TestSystem({ seed: SEED })
     const { registry } = system.kernel()
     for (const name of [undefined, null, 0, '', {}, Symbol('s')]) {
       await expect(registry.find(name as never)).rejects.toThrow(refused('name'))
       expect(() => registry.subscribe(name as never, () => {})).toThrow(refused('name'))
     }
-    for (const call of NO_FUNCTIONS) expect(() => registry.subscribe('a', call as never)).toThrow(refused('onChange'))
+    for (const call of NON_FUNCTIONS) expect(() => registry.subscribe('a', call as never)).toThrow(refused('onChange'))
     expect(registry.count).toBe(0)
     for (const name of ['', 'a/b', '$a', 'a\0', 'a\n', 'x'.repeat(201)]) {
       expect(() =>
@@ -121,7 +121,7 @@ describe('whatever is no', () => {
     await system.until(system.kernel().stop(odd))
   })
 
-  it('router has no other arguments than actors', async () => {
+  it('a router fails if its routees or pool are invalid', async () => {
     const system = new TestSystem({ seed: SEED })
     const router = defineRouter<{ ping(): void }>({ by: 'round-robin' })
     const pool = { of: defineActor<{ ping(): void }>(() => ({ ping() {} })), size: 1 }
@@ -147,8 +147,8 @@ describe('whatever is no', () => {
 
 describe('an actor that throws', () => {
   const nasty: [string, () => unknown][] = [
-    ['nothing', () => undefined],
-    ['an object without a text', () => Object.create(null)],
+    ['undefined', () => undefined],
+    ['an object without toString', () => Object.create(null)],
     ['a symbol', () => Symbol('s')],
     [
       'a proxy that throws',
@@ -171,7 +171,7 @@ describe('an actor that throws', () => {
           },
         }),
     ],
-    ['an error without a text', () => Object.assign(new Error('e'), { message: Object.create(null) })],
+    ['an error whose message is not a string', () => Object.assign(new Error('e'), { message: Object.create(null) })],
     [
       'an error that is its own cause',
       () => {
@@ -181,7 +181,7 @@ describe('an actor that throws', () => {
       },
     ],
   ]
-  it.each(nasty)('%s fails, and harms nobody', async (_name, make) => {
+  it.each(nasty)('%s rejects the ask, and keeps working', async (_name, make) => {
     const system = new TestSystem({ threads: 2, seed: SEED })
     const throwing = defineActor<{ fail(): void; reject(): Promise<void>; ping(): string }>(() => ({
       fail() {
@@ -199,8 +199,8 @@ describe('an actor that throws', () => {
   })
 })
 
-describe('an actor that answers with what throws as it is looked at', () => {
-  it('harms nobody but who has asked', async () => {
+describe('an actor whose reply throws when it is inspected', () => {
+  it('rejects only that ask, and keeps working', async () => {
     const system = new TestSystem({ threads: 2, seed: SEED })
     const trap = {
       enumerable: true,

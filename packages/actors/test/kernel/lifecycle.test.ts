@@ -12,8 +12,8 @@ interface Node {
   later(word: string): Promise<string>
 }
 
-/** An actor that writes down what happens to it, and has as many levels of two children as it is told. */
-const noting = (log: string[]) => {
+/** An actor that logs its lifecycle, and spawns a binary tree of children that is `args` levels deep. */
+const logging = (log: string[]) => {
   const definition = defineActor<Node, number | undefined>(({ name, args: levels = 0, spawn, signal }) => {
     for (const child of levels === 0 ? [] : ['a', 'b']) {
       void spawn(definition, { name: name === 'root' ? child : name + child, args: levels - 1 })
@@ -39,10 +39,10 @@ const noting = (log: string[]) => {
 }
 
 describe('an actor that is stopped', () => {
-  it('handles what is in its mailbox, then stops, and takes nothing more', async () => {
+  it('drains its mailbox, then stops, and accepts no further messages', async () => {
     const system = new TestSystem({ seed: SEED })
     const log: string[] = []
-    const ref = system.spawn(noting(log), { name: 'one' })
+    const ref = system.spawn(logging(log), { name: 'one' })
     ref.tell.note('first')
     const ended = system.kernel().stop(ref)
     ref.tell.note('late')
@@ -55,7 +55,7 @@ describe('an actor that is stopped', () => {
   it('waits for its children, which stop first', async () => {
     const system = new TestSystem({ seed: SEED })
     const log: string[] = []
-    const ref = system.spawn(noting(log), { name: 'root', args: 2 })
+    const ref = system.spawn(logging(log), { name: 'root', args: 2 })
     await system.run()
     await system.until(system.kernel().stop(ref))
     const stops = log.filter((line) => line.startsWith('stop')).map((line) => line.split(/[ :]/)[1])
@@ -69,17 +69,17 @@ describe('an actor that is stopped', () => {
     expect(system.kernel().cells.count).toBe(1)
   })
 
-  it('waits for the promise of the handler in hand', async () => {
+  it('waits for its running async handler', async () => {
     const system = new TestSystem({ seed: SEED })
     const log: string[] = []
-    const ref = system.spawn(noting(log), { name: 'one' })
+    const ref = system.spawn(logging(log), { name: 'one' })
     const answer = ref.ask.later('slow')
     await system.until(system.kernel().stop(ref))
     expect(await answer).toBe('slow')
     expect(log).toEqual(['set up one', 'start one', 'one slow', 'stop one: stopped', 'abort one'])
   })
 
-  it('waits for all promises in hand where it is reentrant', async () => {
+  it('waits for all running handlers if it is reentrant', async () => {
     const system = new TestSystem({ seed: SEED })
     const gates: (() => void)[] = []
     const open = defineActor<{ wait(): Promise<number>; open(): void }>(
@@ -99,7 +99,7 @@ describe('an actor that is stopped', () => {
     expect(await system.until(ended)).toEqual({ reason: 'stopped' })
   })
 
-  it('has the timers that what is in hand waits for', async () => {
+  it('still fires the timers that running handlers wait for', async () => {
     const system = new TestSystem({ seed: SEED })
     const slow = defineActor<{ work(): Promise<string> }>(
       ({ timers }) => ({
@@ -115,7 +115,7 @@ describe('an actor that is stopped', () => {
     expect(await system.until(ended)).toEqual({ reason: 'stopped' })
   })
 
-  it('does not wait for what is in hand where it has failed, whose timers come no more', async () => {
+  it('does not wait for running handlers after a failure, because their timers no longer fire', async () => {
     const system = new TestSystem({ seed: SEED })
     const slow = defineActor<{ work(): Promise<void>; fail(): void }>(
       ({ timers }) => ({
@@ -134,7 +134,7 @@ describe('an actor that is stopped', () => {
     expect(await refusal).toMatchObject({ code: 'ACTOR_STOPPED' })
   })
 
-  it('is not started over and over where it cannot start', async () => {
+  it('is not restarted if it fails to start', async () => {
     const system = new TestSystem({ seed: SEED })
     const rejects: ((error: Error) => void)[] = []
     const broken = defineActor<object>(() => ({
@@ -148,10 +148,10 @@ describe('an actor that is stopped', () => {
     expect(rejects).toHaveLength(1)
   })
 
-  it('ends whatever it does when it is killed, and what is in its mailbox is dead', async () => {
+  it('by kill() ends immediately, and its pending asks are rejected', async () => {
     const system = new TestSystem({ seed: SEED })
     const log: string[] = []
-    const ref = system.spawn(noting(log), { name: 'root', args: 1 })
+    const ref = system.spawn(logging(log), { name: 'root', args: 1 })
     await system.run()
     const stuck = defineActor<{ wait(): Promise<void> }>(() => ({ wait: () => new Promise(() => {}) }))
     const other = system.spawn(stuck)
@@ -164,7 +164,7 @@ describe('an actor that is stopped', () => {
     expect(log.filter((line) => line.startsWith('stop'))).toHaveLength(3)
   })
 
-  it('is watched by others, which are told its end, also where it has ended before', async () => {
+  it('reports its end to watchers, including those that start watching afterwards', async () => {
     const system = new TestSystem({ threads: 3, seed: SEED })
     const ends: [string, End][] = []
     const watching = defineActor<{ watch(ref: ActorRef<object>): void; unwatch(ref: ActorRef<object>): void }, string>(
@@ -175,9 +175,11 @@ describe('an actor that is stopped', () => {
       }),
     )
     const log: string[] = []
-    const target = system.spawnIn(1, noting(log), { supervision: { onFailure: 'stop' } })
-    const [near, far, none] = [1, 2, 0].map((thread) => system.spawnIn(thread, watching, { args: `thread ${thread}` }))
-    for (const watcher of [near, far, none]) watcher.tell.watch(target)
+    const target = system.spawnIn(1, logging(log), { supervision: { onFailure: 'stop' } })
+    const [local, remote, none] = [1, 2, 0].map((thread) =>
+      system.spawnIn(thread, watching, { args: `thread ${thread}` }),
+    )
+    for (const watcher of [local, remote, none]) watcher.tell.watch(target)
     none.tell.unwatch(target)
     await system.run()
     system.refIn(0, target).tell.fail('broken')
@@ -191,12 +193,12 @@ describe('an actor that is stopped', () => {
     expect(await system.until(system.kernel(2).watch(system.refIn(2, target)))).toMatchObject({ reason: 'failed' })
   })
 
-  it('gives its slot to another, which its refs do not reach', async () => {
+  it('frees its slot for a new actor, which the old refs do not reach', async () => {
     const system = new TestSystem({ seed: SEED })
     const log: string[] = []
-    const ref = system.spawn(noting(log), { name: 'first' })
+    const ref = system.spawn(logging(log), { name: 'first' })
     await system.until(system.kernel().stop(ref))
-    const next = system.spawn(noting(log), { name: 'next' })
+    const next = system.spawn(logging(log), { name: 'next' })
     expect(next.address.slot).toBe(ref.address.slot)
     ref.tell.note('for the first')
     await system.run()
@@ -206,10 +208,10 @@ describe('an actor that is stopped', () => {
 })
 
 describe('an actor that fails', () => {
-  it('loses the message in hand, keeps its mailbox and its address, and is set up again', async () => {
+  it('loses the current message, keeps its mailbox and address, and is set up again', async () => {
     const system = new TestSystem({ seed: SEED })
     const log: string[] = []
-    const ref = system.spawn(noting(log), { name: 'one' })
+    const ref = system.spawn(logging(log), { name: 'one' })
     ref.tell.fail('broken')
     ref.tell.note('next')
     await system.run()
@@ -219,10 +221,10 @@ describe('an actor that fails', () => {
     expect(system.events.map((event) => event.type)).toEqual(['spawned', 'failed', 'restarted'])
   })
 
-  it('goes on with its state where it is to be resumed', async () => {
+  it('keeps its state if onFailure is resume', async () => {
     const system = new TestSystem({ seed: SEED })
     const log: string[] = []
-    const ref = system.spawn(noting(log), { name: 'one', supervision: { onFailure: 'resume' } })
+    const ref = system.spawn(logging(log), { name: 'one', supervision: { onFailure: 'resume' } })
     ref.tell.fail('broken')
     ref.tell.note('next')
     await system.run()
@@ -233,7 +235,7 @@ describe('an actor that fails', () => {
     const system = new TestSystem({ seed: SEED })
     const log: string[] = []
     const supervision = { restartsMax: 2, windowMs: 1_000, pauseMs: 10 }
-    const ref = system.spawn(noting(log), { name: 'one', supervision })
+    const ref = system.spawn(logging(log), { name: 'one', supervision })
     const ended = system.kernel().watch(ref)
     for (let n = 0; n < 3; n++) {
       ref.tell.fail('broken')
@@ -243,7 +245,7 @@ describe('an actor that fails', () => {
     expect(log.filter((line) => line.startsWith('set up'))).toHaveLength(3)
   })
 
-  it('is restarted for as long as a cluster does not answer, and then has the messages that have waited', async () => {
+  it('is restarted without limit while a cluster is unavailable, and then handles the waiting messages', async () => {
     const system = new TestSystem({ seed: SEED })
     let starts = 0
     const waiting = defineActor<{ starts(): number }>(() => ({
@@ -256,11 +258,11 @@ describe('an actor that fails', () => {
     expect(await system.until(ref.ask.starts())).toBe(20)
   })
 
-  it('is restarted as often as it likes, over a longer time', async () => {
+  it('may exceed restartsMax if the restarts are spread over several windows', async () => {
     const system = new TestSystem({ seed: SEED })
     const log: string[] = []
     const supervision = { restartsMax: 2, windowMs: 1_000, pauseMs: 10 }
-    const ref = system.spawn(noting(log), { name: 'one', supervision })
+    const ref = system.spawn(logging(log), { name: 'one', supervision })
     for (let n = 0; n < 9; n++) {
       ref.tell.fail('broken')
       await system.advance(500)
@@ -268,7 +270,7 @@ describe('an actor that fails', () => {
     expect(log.filter((line) => line.startsWith('set up'))).toHaveLength(10)
   })
 
-  it('fails by a promise as by a throw', async () => {
+  it('by a rejected promise is treated as if it had thrown', async () => {
     const system = new TestSystem({ seed: SEED })
     const bad = defineActor<{ work(): Promise<void> }>(() => ({
       async work() {
@@ -285,7 +287,7 @@ describe('an actor that fails', () => {
     expect(await system.until(ended)).toMatchObject({ reason: 'failed', error: { message: 'rejected' } })
   })
 
-  it('fails by its hooks as by its handlers', async () => {
+  it('in a hook is restarted as if a handler had failed', async () => {
     const system = new TestSystem({ seed: SEED })
     let starts = 0
     const bad = defineActor<{ starts(): number }>(() => ({
@@ -299,7 +301,7 @@ describe('an actor that fails', () => {
     expect(await system.until(ref.ask.starts())).toBe(3)
   })
 
-  it('has ended before whoever spawned it learns that it could not start', async () => {
+  it('to start has already ended when spawn() rejects', async () => {
     const system = new TestSystem({ threads: 2, seed: SEED })
     const broken = defineActor<object>(() => ({
       async onStart() {
@@ -314,14 +316,14 @@ describe('an actor that fails', () => {
       throw error
     })
     await expect(system.until(seen)).rejects.toMatchObject({ code: 'SPAWN_FAILED' })
-    // The thread's root.
+    // Only the thread's root actor remains.
     expect(left).toBe(1)
   })
 
-  it('takes its children with it, and its parent where it says so', async () => {
+  it('and escalates restarts its parent, which kills and respawns its children', async () => {
     const system = new TestSystem({ seed: SEED })
     const log: string[] = []
-    const child = noting(log)
+    const child = logging(log)
     const parent = defineActor<{ break(): void }>(({ spawn }) => {
       const ref = spawn(child, { name: 'child', supervision: { onFailure: 'escalate' } })
       return {
@@ -344,7 +346,7 @@ describe('an actor that fails', () => {
     expect(system.kernel().cells.count).toBe(3)
   })
 
-  it('begins anew where its parent is resumed, and it had not started', async () => {
+  it('to start is started again if it escalates and its parent is resumed', async () => {
     const system = new TestSystem({ seed: SEED })
     let starts = 0
     const child = defineActor<{ count(): number }>(() => ({
@@ -368,11 +370,11 @@ describe.each([
   { children: 'one-for-one' as const, restarted: ['b'] },
   { children: 'all-for-one' as const, restarted: ['a', 'b', 'c'] },
   { children: 'rest-for-one' as const, restarted: ['b', 'c'] },
-])('among children that are $children', ({ children, restarted }) => {
+])('with the $children strategy', ({ children, restarted }) => {
   const family = (spread: boolean) => {
     const log: string[] = []
     const system = new TestSystem({ threads: 4, seed: SEED })
-    const url = system.define(noting(log))
+    const url = system.define(logging(log))
     const refs: Record<string, ActorRef<Node>> = {}
     const parent = defineActor(
       ({ spawn }) => ({
@@ -389,20 +391,23 @@ describe.each([
     return { system, log, refs, ref }
   }
 
-  it.each([false, true])('a failure restarts those that share its fate (in other threads: %s)', async (spread) => {
-    const { system, log, refs } = family(spread)
-    await system.run()
-    log.length = 0
-    refs['b'].tell.fail('broken')
-    await system.advance(100)
-    const setUps = log.filter((line) => line.startsWith('set up')).map((line) => line.at(-1))
-    expect(spread ? setUps.sort() : setUps).toEqual(restarted)
-    for (const name of ['a', 'b', 'c']) refs[name].tell.note('alive')
-    await system.run()
-    expect(log.filter((line) => line.endsWith('alive'))).toHaveLength(3)
-  })
+  it.each([false, true])(
+    'a failure restarts the children that the strategy selects (in other threads: %s)',
+    async (spread) => {
+      const { system, log, refs } = family(spread)
+      await system.run()
+      log.length = 0
+      refs['b'].tell.fail('broken')
+      await system.advance(100)
+      const setUps = log.filter((line) => line.startsWith('set up')).map((line) => line.at(-1))
+      expect(spread ? setUps.sort() : setUps).toEqual(restarted)
+      for (const name of ['a', 'b', 'c']) refs[name].tell.note('alive')
+      await system.run()
+      expect(log.filter((line) => line.endsWith('alive'))).toHaveLength(3)
+    },
+  )
 
-  it('the death of a thread restarts those that share its fate, at their addresses', async () => {
+  it("a thread's death restarts the children that the strategy selects, at the same addresses", async () => {
     const { system, log, refs, ref } = family(true)
     await system.run()
     expect(['a', 'b', 'c'].map((name) => refs[name].address.thread)).toEqual([1, 2, 3])
@@ -445,18 +450,18 @@ describe('an actor whose parent lives in another thread', () => {
         })) as unknown as ActorRef<Node>,
       note: () => true,
     }))
-  /** The parent in thread 3, its child in thread 4. */
+  /** The parent runs in thread 3, and its child in thread 4. */
   const open = async () => {
     const system = new TestSystem({ threads: 3, seed: SEED })
     const log: string[] = []
     const parent = (await system.until(system.kernel(0).spawn(system.define(nest())))) as unknown as ActorRef<Nest>
-    const child = await system.until(parent.ask.hatch(system.define(noting(log))))
+    const child = await system.until(parent.ask.hatch(system.define(logging(log))))
     expect([parent.address.thread, child.address.thread]).toEqual([3, 4])
     const setUps = () => log.filter((line) => line === 'set up egg').length
     return { system, child, parent, log, setUps }
   }
 
-  it.each([0, 2, 3])('is watched by thread %i, which began to while its thread was being replaced', async (by) => {
+  it.each([0, 2, 3])('can be watched by thread %i while its own thread is being replaced', async (by) => {
     const { system, child, log, setUps } = await open()
     system.killThread(4)
     await system.run()
@@ -474,11 +479,11 @@ describe('an actor whose parent lives in another thread', () => {
     expect(await system.until(ended)).toEqual({ reason: 'stopped' })
   })
 
-  it('is watched, or let go of, by what comes to its new thread before it does', async () => {
+  it('honours watch and unwatch requests that reach its new thread before it has restarted', async () => {
     const { system, child, setUps } = await open()
     system.killThread(4)
     await system.run()
-    // Whoever replaces the thread, and is not its parent: the new one knows nobody yet.
+    // Replace the thread without involving the parent, so that the new thread has no actors yet.
     await system.kernel(0).services.replaceThread(4)
     let isOver = false
     const ended = system.kernel(2).watch(system.refIn(2, child))
@@ -496,22 +501,19 @@ describe('an actor whose parent lives in another thread', () => {
     expect(await system.until(ended)).toEqual({ reason: 'killed' })
   })
 
-  it.each(['stop', 'kill'] as const)(
-    'is not restarted where somebody says %s before it is there again',
-    async (how) => {
-      const { system, child, setUps } = await open()
-      system.killThread(4)
-      await system.run()
-      await system.kernel(0).services.replaceThread(4)
-      const ended = system.kernel(2)[how](system.refIn(2, child))
-      expect(await system.until(ended)).toMatchObject({ reason: how === 'stop' ? 'stopped' : 'killed' })
-      await system.advance(10_000)
-      expect(setUps()).toBe(1)
-    },
-  )
+  it.each(['stop', 'kill'] as const)('is not restarted if %s is called before the restart completes', async (how) => {
+    const { system, child, setUps } = await open()
+    system.killThread(4)
+    await system.run()
+    await system.kernel(0).services.replaceThread(4)
+    const ended = system.kernel(2)[how](system.refIn(2, child))
+    expect(await system.until(ended)).toMatchObject({ reason: how === 'stop' ? 'stopped' : 'killed' })
+    await system.advance(10_000)
+    expect(setUps()).toBe(1)
+  })
 
-  it.each(['stop', 'itself'] as const)(
-    'is not restarted where its thread dies after the word to end: %s',
+  it.each(['by another actor', 'by itself'] as const)(
+    'is not restarted if its thread dies after a stop was requested: %s',
     async (who) => {
       const { system, log } = await open()
       interface Slow {
@@ -527,12 +529,12 @@ describe('an actor whose parent lives in another thread', () => {
         onStart: () => void log.push('start slow'),
       }))
       const ref = await system.until(system.kernel(0).spawn(system.define(slow)))
-      const far = system.refIn(2, ref) as unknown as ActorRef<Slow>
-      const ended = system.kernel(2).watch(far)
-      if (who === 'itself') far.tell.leave()
+      const remote = system.refIn(2, ref) as unknown as ActorRef<Slow>
+      const ended = system.kernel(2).watch(remote)
+      if (who === 'by itself') remote.tell.leave()
       else {
-        far.tell.work()
-        void system.kernel(2).stop(far)
+        remote.tell.work()
+        void system.kernel(2).stop(remote)
       }
       await system.run()
       system.killThread(ref.address.thread)
@@ -542,7 +544,7 @@ describe('an actor whose parent lives in another thread', () => {
     },
   )
 
-  it('is watched by whom it has told of itself before it had started', async () => {
+  it('can be watched through a ref that it sent before it had started', async () => {
     const system = new TestSystem({ threads: 3, seed: SEED })
     const ends: End[] = []
     const guest = defineActor<{ meet(ref: ActorRef<object>): void }>(({ watch }) => ({
@@ -566,7 +568,7 @@ describe('an actor whose parent lives in another thread', () => {
     const ref = await system.until(spawned)
     await system.run()
     expect(ends).toEqual([])
-    // Over the death of its thread too.
+    // The watch also survives the death of the thread.
     system.killThread(ref.address.thread)
     await system.advance(1_000)
     gates[1]()
@@ -577,7 +579,7 @@ describe('an actor whose parent lives in another thread', () => {
     expect(ends).toEqual([{ reason: 'stopped' }])
   })
 
-  it('tells its parent as much as its mailbox takes', async () => {
+  it("can send tells to its parent while the parent's mailbox has space", async () => {
     const system = new TestSystem({ threads: 2, seed: SEED })
     const chatty = defineActor<{ chat(): boolean[] }, undefined>(({ parent }) => ({
       chat: () => [1, 2, 3].map(() => (parent as unknown as ActorRef<Nest>).tell.note()),
@@ -589,11 +591,11 @@ describe('an actor whose parent lives in another thread', () => {
   })
 })
 
-describe('an actor whose thread has ended, and that is to be restarted', () => {
+describe('an actor that awaits a restart after its thread died', () => {
   const open = async () => {
     const system = new TestSystem({ threads: 3, seed: SEED })
     const log: string[] = []
-    const url = system.define(noting(log))
+    const url = system.define(logging(log))
     const options = { name: 'one', placement: 'shared', supervision: { pauseMs: 100 } } as const
     const spawned = await system.until(system.kernel(0).spawn(url, options))
     const ref = spawned as ActorRef<Node>
@@ -608,7 +610,7 @@ describe('an actor whose thread has ended, and that is to be restarted', () => {
     { by: 0, how: 'kill' as const, reason: 'killed' },
     { by: 2, how: 'stop' as const, reason: 'stopped' },
     { by: 2, how: 'kill' as const, reason: 'killed' },
-  ])('is not where thread $by says $how meanwhile', async ({ by, how, reason }) => {
+  ])('is not restarted if thread $by calls $how in the meantime', async ({ by, how, reason }) => {
     const { system, ref, log } = await open()
     const ended = system.kernel(by)[how](system.refIn(by, ref))
     await system.run()
@@ -617,7 +619,7 @@ describe('an actor whose thread has ended, and that is to be restarted', () => {
     expect(log.filter((line) => line.startsWith('set up'))).toHaveLength(1)
   })
 
-  it.each([0, 2])('is watched by thread %i over its restart', async (by) => {
+  it.each([0, 2])('remains watched by thread %i across the restart', async (by) => {
     const { system, ref, log } = await open()
     const ended = system.kernel(by).watch(system.refIn(by, ref))
     await system.advance(10_000)
@@ -629,14 +631,14 @@ describe('an actor whose thread has ended, and that is to be restarted', () => {
     expect(log).toContain('one alive')
   })
 
-  it('handles nothing more once its end is told, whenever it is killed meanwhile', async () => {
+  it('handles no message after kill() resolves, regardless of when it is killed', async () => {
     for (let steps = 0; steps < 40; steps++) {
       const system = new TestSystem({ threads: 2, seed: SEED + steps })
-      let isTold = false
+      let isEndReported = false
       let handledLate = 0
       const handling = defineActor<{ work(): void }>(() => ({
         work() {
-          if (isTold) handledLate++
+          if (isEndReported) handledLate++
         },
       }))
       const options = { placement: 'shared', supervision: { pauseMs: 0 } } as const
@@ -653,7 +655,7 @@ describe('an actor whose thread has ended, and that is to be restarted', () => {
         .kernel(0)
         .kill(ref)
         .then(() => {
-          isTold = true
+          isEndReported = true
         })
       for (let step = 0; step < 40; step++) await stepAndTell()
       await system.until(killed)
@@ -662,7 +664,7 @@ describe('an actor whose thread has ended, and that is to be restarted', () => {
     }
   })
 
-  it('leaves its thread’s number alone where it is killed after its end', async () => {
+  it('sets no timer to terminate a thread if it is killed after it has ended', async () => {
     const { system, ref } = await open()
     const kernel = system.kernel(0)
     await system.until(kernel.kill(ref))
@@ -676,7 +678,7 @@ describe('an actor whose thread has ended, and that is to be restarted', () => {
     }
   })
 
-  it('counts its restarts over all of its threads, and tells them as such', async () => {
+  it('counts its restarts across threads, and reports the total in events', async () => {
     const { system, ref } = await open()
     expect(system.kernel(0).snapshot().actors).toMatchObject([{ path: '/one', state: 'restarting', restarts: 0 }])
     await system.advance(10_000)
@@ -686,13 +688,13 @@ describe('an actor whose thread has ended, and that is to be restarted', () => {
     await system.advance(10_000)
     expect(system.kernel(1).snapshot().actors).toMatchObject([{ path: '/one', restarts: 3 }])
     await system.until(system.kernel(0).stop(ref))
-    const told = system.events.flatMap((event) =>
+    const reported = system.events.flatMap((event) =>
       event.type === 'restarted' ? [`restarted ${event.restarts}`] : [event.type],
     )
-    expect(told).toEqual(['spawned', 'restarted 1', 'failed', 'restarted 2', 'restarted 3', 'ended'])
+    expect(reported).toEqual(['spawned', 'restarted 1', 'failed', 'restarted 2', 'restarted 3', 'ended'])
   })
 
-  it('is shown by its parent’s thread until it has started there', async () => {
+  it("appears in the snapshot of its parent's thread until it has restarted", async () => {
     const system = new TestSystem({ threads: 2, seed: SEED })
     const gates: (() => void)[] = []
     const slow = defineActor<object>(() => ({ onStart: () => new Promise<void>((resolve) => gates.push(resolve)) }))
@@ -711,7 +713,7 @@ describe('an actor whose thread has ended, and that is to be restarted', () => {
     expect(shown()).toEqual([])
   })
 
-  it('is told to have ended, once, where its restarts come to nothing', async () => {
+  it('is reported as ended once if all its restarts fail', async () => {
     const system = new TestSystem({ threads: 2, seed: SEED })
     let starts = 0
     const fragile = defineActor<object>(() => ({
@@ -728,7 +730,7 @@ describe('an actor whose thread has ended, and that is to be restarted', () => {
     expect(system.events.at(-1)).toMatchObject({ path: '/one', address: ref.address, end: { reason: 'exited' } })
   })
 
-  it.each(['pinned', 'shared'] as const)('is tried again where it cannot start at once: %s', async (placement) => {
+  it.each(['pinned', 'shared'] as const)('is retried if its first restart fails: %s', async (placement) => {
     const system = new TestSystem({ threads: 2, seed: SEED })
     let starts = 0
     const fragile = defineActor<{ starts(): number }>(() => ({
@@ -748,7 +750,7 @@ describe('an actor whose thread has ended, and that is to be restarted', () => {
     if (placement === 'pinned') expect(() => system.kernel(thread)).toThrow(`no thread ${thread}`)
   })
 
-  it('keeps its own thread where a child in it is killed and takes its time to end', async () => {
+  it('keeps its pinned thread if a child in that thread is killed and is slow to stop', async () => {
     const system = new TestSystem({ seed: SEED })
     const slow = defineActor<object>(() => ({ onStop: () => new Promise(() => {}) }))
     const parent = defineActor<{ hatch(): ActorRef<object> }, undefined>(({ spawn }) => ({ hatch: () => spawn(slow) }))
@@ -761,7 +763,7 @@ describe('an actor whose thread has ended, and that is to be restarted', () => {
     expect(system.events.filter(({ type }) => type === 'restarted')).toEqual([])
   })
 
-  it('leaves no thread of its own behind where its parent is gone before it can be tried again', async () => {
+  it('does not leak its pinned thread if its parent dies before the next attempt', async () => {
     const system = new TestSystem({ seed: SEED })
     let starts = 0
     const fragile = system.define(
@@ -787,17 +789,17 @@ describe('an actor whose thread has ended, and that is to be restarted', () => {
     expect(() => system.kernel(2)).toThrow('no thread 2')
   })
 
-  it('is watched over a restart that came to nothing, also by whom asks as that life ends', async () => {
+  it('remains watched across a failed restart, even if the watch begins while that incarnation is stopping', async () => {
     const system = new TestSystem({ threads: 3, seed: SEED })
     let starts = 0
-    let letGo = () => {}
+    let release = () => {}
     const fragile = defineActor<object>(() => ({
       onStart() {
         if (++starts === 2) throw new Error('not yet')
       },
       onStop: () =>
         new Promise<void>((resolve) => {
-          letGo = resolve
+          release = resolve
         }),
     }))
     const options = { placement: 'shared' } as const
@@ -811,16 +813,16 @@ describe('an actor whose thread has ended, and that is to be restarted', () => {
       isOver = true
     })
     await system.run()
-    letGo()
+    release()
     await system.advance(1_000)
     expect([starts, isOver]).toEqual([3, false])
     void system.kernel(0).stop(ref)
     await system.run()
-    letGo()
+    release()
     expect(await system.until(ended)).toEqual({ reason: 'stopped' })
   })
 
-  it('rejects asks at once meanwhile', async () => {
+  it('rejects asks immediately in the meantime', async () => {
     const { system, ref } = await open()
     const { nowMs } = system
     await expect(system.until(ref.ask.later('x'))).rejects.toMatchObject({ code: 'ACTOR_STOPPED' })
@@ -828,30 +830,30 @@ describe('an actor whose thread has ended, and that is to be restarted', () => {
     expect(system.kernel(0).deadLetters.counts['thread-ended']).toBeGreaterThan(0)
   })
 
-  it('has asks told that it is being restarted, or, by whom cannot know, that it may be', async () => {
+  it('rejects asks with "is being restarted", or with "may be restarting" in threads that cannot know', async () => {
     const { system, ref } = await open()
     const refusals = async () => {
-      const said: string[] = []
+      const errors: string[] = []
       for (const thread of [0, 2]) {
         const asked = system.refIn(thread, ref).ask.later('x')
-        said.push(await system.until(asked.catch((error) => `${error.code} ${error.message}`)))
+        errors.push(await system.until(asked.catch((error) => `${error.code} ${error.message}`)))
       }
-      return said
+      return errors
     }
     const restarting = [/^ACTOR_STOPPED.*is being restarted.*ask again/, /^ACTOR_STOPPED.*may be restarting.*ask again/]
-    const matching = restarting.map((words) => expect.stringMatching(words))
+    const matching = restarting.map((pattern) => expect.stringMatching(pattern))
     expect(await refusals()).toEqual(matching)
-    // There is a thread again, and the actor not yet.
+    // The thread has been replaced, but the actor has not restarted yet.
     await system.kernel(0).services.replaceThread(1)
     expect(await refusals()).toEqual(matching)
     await system.advance(1_000)
     expect(await refusals()).toEqual(['x', 'x'])
   })
 
-  it('has asks told what it failed by, once it is given up', async () => {
+  it('rejects asks with the cause of the failure if supervision stops it instead', async () => {
     const system = new TestSystem({ threads: 2, seed: SEED })
     const options = { placement: 'shared', supervision: { onFailure: 'stop' } } as const
-    const ref = (await system.until(system.kernel(0).spawn(system.define(noting([])), options))) as ActorRef<Node>
+    const ref = (await system.until(system.kernel(0).spawn(system.define(logging([])), options))) as ActorRef<Node>
     system.killThread(1, { reason: 'out-of-memory', error: new Error('heap full') })
     await system.run()
     await expect(system.until(ref.ask.later('x'))).rejects.toMatchObject({

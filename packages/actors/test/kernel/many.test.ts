@@ -8,7 +8,7 @@ interface Sum {
   done(value: number): void
 }
 
-/** A tree of which each actor has ten children, sums up their answers, and ends. */
+/** A tree in which each actor spawns ten children, sums their replies, and stops. */
 const skynet = defineActor<Sum, { first: number; size: number; to: ActorRef<Sum> }>(({ args, self, spawn, stop }) => {
   const { first, size, to } = args
   let left = 10
@@ -32,8 +32,8 @@ const skynet = defineActor<Sum, { first: number; size: number; to: ActorRef<Sum>
   }
 })
 
-describe('very many actors', () => {
-  it('in a tree of short lives are few at one time', async () => {
+describe('large numbers of actors', () => {
+  it('in a tree of 10,000 short-lived leaves need fewer than 100 slots at a time', async () => {
     const system = new TestSystem({ seed: SEED })
     const kernel = system.kernel()
     const probe = system.probe<Sum>()
@@ -45,12 +45,12 @@ describe('very many actors', () => {
     expect(kernel.cells.count).toBe(2)
   })
 
-  it('that spawn without end starve nobody', async () => {
+  it('that spawn endlessly do not starve other actors', async () => {
     const system = new TestSystem({ seed: SEED })
     let hasTurn = false
     const endless = defineActor<object>(({ spawn, stop }) => ({
       onStart() {
-        // Each one's path is longer than its parent's: thousands more would take all the memory.
+        // Each path is longer than its parent's, so thousands more actors would exhaust the memory.
         if (!hasTurn) void spawn(endless)
         stop()
       },
@@ -73,7 +73,7 @@ describe('very many actors', () => {
     expect(isAnswered).toBe(true)
   })
 
-  it('leave nothing behind', async () => {
+  it('leak no slots, asks, timers, watches or registry entries', async () => {
     const system = new TestSystem({ threads: 2, seed: SEED })
     const kernel = system.kernel()
     const one = defineActor<{ fail(): void; wait(): Promise<void> }>(({ timers, watch, parent, registry, signal }) => {
@@ -90,12 +90,12 @@ describe('very many actors', () => {
     const url = system.define(one)
     const parent = defineActor<{ go(url: string, isStuck: boolean): Promise<void> }>(({ spawn, watch }) => ({
       async go(from, isStuck) {
-        const far = await spawn(from, { name: 'far', placement: 'shared', spread: true })
-        const near = spawn(one, { name: 'near', supervision: { onFailure: 'stop' } })
-        watch(far)
-        watch(near)
-        if (isStuck) near.tell.wait()
-        near.ask.fail().catch(() => {})
+        const remote = await spawn(from, { name: 'far', placement: 'shared', spread: true })
+        const local = spawn(one, { name: 'near', supervision: { onFailure: 'stop' } })
+        watch(remote)
+        watch(local)
+        if (isStuck) local.tell.wait()
+        local.ask.fail().catch(() => {})
       },
     }))
     for (let rounds = 0; rounds < 100; rounds++) {

@@ -19,7 +19,7 @@ const tally = defineActor<Tally, { start: number }>(({ args }) => {
   }
 })
 
-/** The same system with one thread and, from thread 0 to an actor in thread 1, with two. */
+/** Each test runs with the actor in the sender's thread and in another thread. */
 const PLACES = [
   { place: 'in the same thread', from: 0, at: 0 },
   { place: 'in another thread', from: 0, at: 1 },
@@ -28,7 +28,7 @@ const PLACES = [
 describe.each(PLACES)('an actor $place', ({ from, at }) => {
   const open = () => new TestSystem({ threads: 2, seed: SEED })
 
-  it('handles what it is told, in order, and answers what it is asked', async () => {
+  it('handles tells in order, and replies to asks', async () => {
     const system = open()
     const ref = system.refIn(from, system.spawnIn(at, tally, { args: { start: 5 } }))
     expect(ref.tell.add(2)).toBe(true)
@@ -36,16 +36,16 @@ describe.each(PLACES)('an actor $place', ({ from, at }) => {
     expect(await system.until(ref.ask.total())).toBe(10)
   })
 
-  it('gets copies', async () => {
+  it('receives copies of the arguments, and its replies are copied too', async () => {
     const system = open()
     const given: unknown[] = []
-    const keeper = defineActor<{ keep(value: unknown): unknown }>(() => ({
+    const recorder = defineActor<{ keep(value: unknown): unknown }>(() => ({
       keep(value) {
         given.push(value)
         return value
       },
     }))
-    const ref = system.refIn(from, system.spawnIn(at, keeper))
+    const ref = system.refIn(from, system.spawnIn(at, recorder))
     const sent = { list: [1, 2], when: new Date(5), bytes: new Uint8Array([1]), map: new Map([['a', 1n]]) }
     const answer = ref.ask.keep(sent)
     sent.list.push(3)
@@ -55,10 +55,10 @@ describe.each(PLACES)('an actor $place', ({ from, at }) => {
     expect(given[0]).not.toBe(sent)
   })
 
-  it('refuses at the sender what cannot be sent, by the name of the field', async () => {
+  it("has unsendable arguments rejected at the sender, with the field's name", async () => {
     const system = open()
-    const keeper = defineActor<{ keep(value: unknown): void }>(() => ({ keep() {} }))
-    const ref = system.refIn(from, system.spawnIn(at, keeper))
+    const recorder = defineActor<{ keep(value: unknown): void }>(() => ({ keep() {} }))
+    const ref = system.refIn(from, system.spawnIn(at, recorder))
     const unsendable = { options: { onDone: () => {} } }
     expect(() => ref.tell.keep(unsendable)).toThrow(
       expect.objectContaining({ code: 'INVALID_ARGUMENT', field: 'args[0].options.onDone' }),
@@ -66,7 +66,7 @@ describe.each(PLACES)('an actor $place', ({ from, at }) => {
     await expect(system.until(ref.ask.keep(unsendable))).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' })
   })
 
-  it('takes refs in messages, which are the same one for one actor, and answers by them', async () => {
+  it('can reply through a ref in a message, and always gets the same ref object for one actor', async () => {
     const system = open()
     const probe = system.probe<{ pong(n: number): void }>(from)
     const echo = defineActor<{ ping(n: number, replyTo: typeof probe.ref): boolean }>(() => {
@@ -87,7 +87,7 @@ describe.each(PLACES)('an actor $place', ({ from, at }) => {
     await probe.expectMessage('pong', [3])
   })
 
-  it('has no handlers but its own: neither those of prototypes nor its hooks', async () => {
+  it('does not expose prototype methods or hooks as handlers', async () => {
     const system = open()
     const ref = system.refIn(from, system.spawnIn(at, tally, { args: { start: 0 } }))
     const ask = ref.ask as unknown as Record<string, () => Promise<unknown>>
@@ -98,7 +98,7 @@ describe.each(PLACES)('an actor $place', ({ from, at }) => {
     expect(await system.until(ref.ask.total())).toBe(0)
   })
 
-  it('rejects an ask with its own error as the cause, and with its stack', async () => {
+  it("rejects an ask with the handler's error, including its stack, as the cause", async () => {
     const system = open()
     const bad = defineActor<{ work(): void }>(() => ({
       work() {
@@ -111,7 +111,7 @@ describe.each(PLACES)('an actor $place', ({ from, at }) => {
     expect(error.cause.stack).toContain('messages.test.ts')
   })
 
-  it('lets an ask wait as long as its timeout says, and no longer', async () => {
+  it('lets an ask time out exactly at its timeout', async () => {
     const system = open()
     const probe = system.probe<{ slow(): number }>(at)
     const ref = system.refIn(from, probe.ref)
@@ -126,7 +126,7 @@ describe.each(PLACES)('an actor $place', ({ from, at }) => {
     expect(system.kernel(from).asks.count).toBe(0)
   })
 
-  it('lets a signal end an ask, with its reason', async () => {
+  it("lets a signal abort an ask, which rejects with the signal's reason", async () => {
     const system = open()
     const probe = system.probe<{ slow(): number }>(at)
     const ref = system.refIn(from, probe.ref)
@@ -138,7 +138,7 @@ describe.each(PLACES)('an actor $place', ({ from, at }) => {
     await expect(ref.ask.with({ signal: stop.signal }).slow()).rejects.toThrow('enough')
   })
 
-  it('has one listener at a signal, however many asks and watches it is given to', async () => {
+  it('adds one listener to a signal, however many asks and watches use it', async () => {
     const system = new TestSystem({ seed: SEED })
     const kernel = system.kernel()
     const never = system.spawn(
@@ -168,7 +168,7 @@ describe.each(PLACES)('an actor $place', ({ from, at }) => {
     await system.until(kernel.kill(never))
   })
 
-  it('rejects asks at once when it has ended', async () => {
+  it('rejects asks immediately once it has ended', async () => {
     const system = open()
     const ref = system.refIn(from, system.spawnIn(at, tally, { args: { start: 0 } }))
     const asks = [ref.ask.total(), ref.ask.total()]
@@ -182,7 +182,7 @@ describe.each(PLACES)('an actor $place', ({ from, at }) => {
     expect(system.kernel(at).deadLetters.total).toBeGreaterThan(0)
   })
 
-  it('says when its mailbox is full, and when there is room again', async () => {
+  it('reports when its mailbox is full, and when it has space again', async () => {
     const system = open()
     const ref = system.refIn(from, system.spawnIn(at, tally, { args: { start: 0 }, mailbox: { bytes: 1000 } }))
     let sent = 0
@@ -200,7 +200,7 @@ describe.each(PLACES)('an actor $place', ({ from, at }) => {
     expect(await system.until(ref.ask.total())).toBe(sent + 1100)
   })
 
-  it('lets nothing overtake what waits for room', async () => {
+  it('lets no message overtake one that is waiting for mailbox space', async () => {
     const system = open()
     const got: string[] = []
     const taker = defineActor<{ take(word: string): void }>(() => ({ take: (word) => void got.push(word) }))
@@ -219,16 +219,16 @@ describe.each(PLACES)('an actor $place', ({ from, at }) => {
     expect(got.filter((word) => word !== 'told')).toEqual(['first', 'second', 'third'])
   })
 
-  it('is not ready for more before what waits for room has gone', async () => {
+  it('is not ready until the messages that wait for space have been sent', async () => {
     const system = open()
     const ref = system.refIn(from, system.spawnIn(at, tally, { args: { start: 0 }, mailbox: { bytes: 1000 } }))
     while (ref.tell.add(1)) {}
     const waited = ref.tell.with({ onFull: 'wait' }).add(1)
-    // Room for one or two more, and not yet for whoever waits.
+    // The steps free enough space for a message or two, but not enough to wake the waiting sender.
     let refusals = 0
     const sendNext = async (): Promise<void> => {
       while (!ref.tell.add(1)) {
-        if (++refusals > 100) throw new Error('it is said to be ready and takes nothing, again and again')
+        if (++refusals > 100) throw new Error('ready() keeps resolving, but the mailbox accepts nothing')
         await ref.ready()
       }
     }
@@ -241,7 +241,7 @@ describe.each(PLACES)('an actor $place', ({ from, at }) => {
     await system.until(Promise.all([waited, ...sent]))
   })
 
-  it('refuses ways of sending that there are not', () => {
+  it('rejects invalid send options', () => {
     const ref = open().spawn(tally, { args: { start: 0 } })
     const wrong = (field: string) => expect.objectContaining({ code: 'INVALID_ARGUMENT', field })
     expect(() => ref.tell.with({ onFull: 'drop' as 'fail' })).toThrow(wrong('onFull'))
@@ -250,7 +250,7 @@ describe.each(PLACES)('an actor $place', ({ from, at }) => {
     expect(() => ref.ask.with({ signal: {} as AbortSignal })).toThrow(wrong('signal'))
   })
 
-  it('has its methods bound, and is no promise', async () => {
+  it('has a ref whose methods are bound, and which is not a thenable', async () => {
     const system = open()
     const ref = system.refIn(from, system.spawnIn(at, tally, { args: { start: 0 } }))
     const { add } = ref.tell

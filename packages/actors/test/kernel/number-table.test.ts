@@ -2,8 +2,8 @@ import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { NumberTable } from '#actors/system/kernel/number-table.js'
 
-describe('a table of numbers', () => {
-  it('gives each value the next free number, and gives it back once, as a map would', () => {
+describe('NumberTable', () => {
+  it('assigns each value a free number, and behaves like a map when values are taken', () => {
     const commands = fc.array(fc.oneof(fc.constant('put' as const), fc.nat(400)), { maxLength: 600 })
     fc.assert(
       fc.property(commands, fc.constantFrom(0, 5, 0x7fff_ffff - 100), (steps, first) => {

@@ -8,7 +8,7 @@ interface Gate {
   fail(atLeast?: 'restart' | 'stop'): void
 }
 
-/** An actor whose context the test has in hand, and what it has worked on in all of its lives. */
+/** Spawns an actor, and exposes the context of each incarnation and the messages that it has handled. */
 function open(supervision: SupervisionOptions = { pauseMs: 0 }) {
   const system = new TestSystem({ seed: SEED })
   const contexts: ActorContext<Gate, undefined>[] = []
@@ -28,7 +28,7 @@ function open(supervision: SupervisionOptions = { pauseMs: 0 }) {
 }
 
 describe('an actor that is paused', () => {
-  it('takes no messages until it says so, and keeps their order', async () => {
+  it('handles no messages until it calls resume(), and keeps them in order', async () => {
     const { system, contexts, worked, ref } = open()
     ref.tell.work(1)
     ref.tell.pause()
@@ -39,7 +39,7 @@ describe('an actor that is paused', () => {
     expect(await system.until(Promise.all(asks))).toEqual([2, 3])
   })
 
-  it('is not any more in its next life, nor when it is resumed after a failure', async () => {
+  it('is unpaused when it is restarted or resumed after a failure', async () => {
     for (const onFailure of ['restart', 'resume'] as const) {
       const { system, contexts, ref } = open({ onFailure, pauseMs: 0 })
       ref.tell.pause()
@@ -50,7 +50,7 @@ describe('an actor that is paused', () => {
     }
   })
 
-  it('is ended by kill, and by stop when it has taken what was before', async () => {
+  it('is ended immediately by kill(), and by stop() once it has resumed', async () => {
     const { system, contexts, ref } = open()
     ref.tell.pause()
     await system.run()
@@ -66,7 +66,7 @@ describe('an actor that is paused', () => {
 })
 
 describe('context.fail', () => {
-  it('leaves it to the parent what becomes of the actor', async () => {
+  it("applies the actor's supervision options", async () => {
     const restarted = open()
     restarted.ref.tell.fail()
     expect(await restarted.system.until(restarted.ref.ask.work(1))).toBe(1)
@@ -77,21 +77,21 @@ describe('context.fail', () => {
     expect(resumed.contexts.length).toBe(1)
   })
 
-  it('with restart makes a new life of one that would be resumed', async () => {
+  it('with restart restarts an actor that would otherwise be resumed', async () => {
     const { system, contexts, ref } = open({ onFailure: 'resume', pauseMs: 0 })
     ref.tell.fail('restart')
     await system.until(ref.ask.work(1))
     expect(contexts.length).toBe(2)
   })
 
-  it('with stop ends the actor as failed, whatever its supervision says', async () => {
+  it('with stop ends the actor as failed, regardless of its supervision options', async () => {
     const { system, ref } = open()
     const ended = system.kernel(0).watch(ref)
     await expect(system.until(ref.ask.fail('stop'))).rejects.toMatchObject({ code: 'ACTOR_FAILED' })
     expect(await system.until(ended)).toMatchObject({ reason: 'failed', error: { message: 'no use' } })
   })
 
-  it('of a life that is over does nothing', async () => {
+  it('has no effect on the context of an earlier incarnation', async () => {
     const { system, contexts, ref } = open()
     ref.tell.fail()
     await system.until(ref.ask.work(1))

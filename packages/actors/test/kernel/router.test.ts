@@ -12,7 +12,7 @@ interface Worker {
 
 const THREADS = 3
 
-/** A worker that answers with its name, and one that has it wait until it is let go. */
+/** One worker per thread. Each replies with its name, immediately (`work`) or when its gate is opened (`slow`). */
 function setUp() {
   const system = new TestSystem({ threads: THREADS, seed: SEED })
   const gates: (() => void)[] = []
@@ -33,7 +33,7 @@ const work = async (system: TestSystem, ref: ActorRef<Worker>, keys: string[]): 
 }
 
 describe('a router', () => {
-  it('gives messages to each in its turn, also for senders in other threads', async () => {
+  it('distributes messages round-robin, also for senders in other threads', async () => {
     const { system, workers } = setUp()
     const router = system.refIn(
       1,
@@ -42,7 +42,7 @@ describe('a router', () => {
     expect(await work(system, router, ['a', 'b', 'c', 'd'])).toEqual(['w0', 'w1', 'w2', 'w0'])
   })
 
-  it('gives messages of one key to the same one, for as long as it lives, whoever else ends', async () => {
+  it("sends a key's messages to the same routee as long as it lives, even if other routees end", async () => {
     const { system, workers } = setUp()
     const by = { key: (_method: string, [key]: readonly unknown[]) => String(key) }
     const router = system.spawn(defineRouter<Worker>({ by }), { args: { routees: workers } })
@@ -59,7 +59,7 @@ describe('a router', () => {
     }
   })
 
-  it('gives messages to the one with the fewest that are not answered', async () => {
+  it('sends messages to the routee with the fewest unanswered messages', async () => {
     const { system, gates, workers } = setUp()
     const router = system.spawn(defineRouter<Worker>({ by: 'least-loaded' }), { args: { routees: workers } })
     const slow = [router.ask.slow('a'), router.ask.slow('b')]
@@ -70,7 +70,7 @@ describe('a router', () => {
     expect(await system.until(Promise.all(slow))).toEqual(['w0', 'w1'])
   })
 
-  it('holds messages back while all are full, and loses none', async () => {
+  it('buffers messages while all routees are full, and loses none', async () => {
     const { system, gates, workers } = setUp()
     const router = system.spawn(defineRouter<Worker>({ by: 'round-robin' }), {
       args: { routees: workers },
@@ -94,7 +94,7 @@ describe('a router', () => {
   })
 
   it.each(['round-robin', 'least-loaded'] as const)(
-    'goes on with whoever has room again, though another one never has: %s',
+    'keeps using the routees that have space while another stays full: %s',
     async (by) => {
       const system = new TestSystem({ threads: THREADS, seed: SEED })
       const gates: (() => void)[] = []
@@ -113,17 +113,17 @@ describe('a router', () => {
         system.refIn(0, system.spawnIn(thread, worker, { name: `w${thread}`, mailbox: { bytes: 100 } })),
       )
       const router = system.spawn(defineRouter<{ work(): Promise<void> }>({ by }), { args: { routees } })
-      for (let told = 0; told < 100; told++) router.tell.work()
+      for (let count = 0; count < 100; count++) router.tell.work()
       for (let rounds = 0; rounds < 200; rounds++) {
         await system.run()
         for (const gate of gates.splice(0)) gate()
       }
-      // What the first one has in hand and in its mailbox is all that is left.
+      // Only the stuck routee's current message and mailbox remain unhandled.
       expect(done).toBeGreaterThan(90)
     },
   )
 
-  it('keeps a pool of its own, in many threads, which is supervised', async () => {
+  it('spawns and supervises its own pool across threads', async () => {
     const { system, worker } = setUp()
     const of = system.define(worker)
     const options = { placement: 'shared', spread: true } as const
@@ -138,15 +138,15 @@ describe('a router', () => {
     expect(system.kernel(2).cells.count).toBe(2)
   })
 
-  it('keeps a pool behind bulkheads, whose children stay there', async () => {
+  it("can run its pool in a bulkhead, where the routees' children also run by default", async () => {
     const system = new TestSystem({ threads: THREADS, seed: SEED })
     const leaf = system.define(defineActor<{ where(): number }>(({ self }) => ({ where: () => self.address.thread })))
     const of = system.define(
       defineActor<{ where(): Promise<number[]> }>(({ self, spawn }) => ({
         async where() {
-          const near = (await spawn(leaf, { placement: 'shared' })) as unknown as ActorRef<{ where(): number }>
-          const far = (await spawn(leaf, { bulkhead: 'other' })) as unknown as ActorRef<{ where(): number }>
-          return [self.address.thread, await near.ask.where(), await far.ask.where()]
+          const local = (await spawn(leaf, { placement: 'shared' })) as unknown as ActorRef<{ where(): number }>
+          const remote = (await spawn(leaf, { bulkhead: 'other' })) as unknown as ActorRef<{ where(): number }>
+          return [self.address.thread, await local.ask.where(), await remote.ask.where()]
         },
       })),
     )
@@ -164,9 +164,9 @@ describe('a router', () => {
   })
 
   it.each([
-    { by: 'a pool of none', pool: { size: 0 }, cause: { field: 'size' } },
-    { by: 'a module that is not there', pool: { of: 'test:none', size: 2 }, cause: { code: 'SPAWN_FAILED' } },
-  ])('refuses who asks it at once where its pool cannot be spawned: $by', async ({ pool, cause }) => {
+    { by: 'an empty pool', pool: { size: 0 }, cause: { field: 'size' } },
+    { by: 'a missing module', pool: { of: 'test:none', size: 2 }, cause: { code: 'SPAWN_FAILED' } },
+  ])('rejects asks immediately if its pool cannot be spawned: $by', async ({ pool, cause }) => {
     const { system, worker } = setUp()
     const router = defineRouter<Worker>({ by: 'round-robin' })
     const args = { pool: { of: system.define(worker), ...pool } }
@@ -184,7 +184,7 @@ describe('a router', () => {
     ).toEqual(['/w0'])
   })
 
-  it('keeps the messages of a key while their actor is restarted in another thread, and no others', async () => {
+  it("buffers only the affected keys' messages while a routee restarts in another thread", async () => {
     for (const routerThread of [0, 2]) {
       const system = new TestSystem({ threads: THREADS, seed: SEED })
       const got: string[] = []
@@ -207,14 +207,14 @@ describe('a router', () => {
         return got.splice(0)
       }
       const before = await write(0)
-      const placeOf = Object.fromEntries(before.map((line) => [line[0], line.slice(' 0 at '.length + 1)]))
-      expect(new Set(Object.values(placeOf))).toEqual(new Set(['left', 'right']))
+      const routeeOf = Object.fromEntries(before.map((line) => [line[0], line.slice(' 0 at '.length + 1)]))
+      expect(new Set(Object.values(routeeOf))).toEqual(new Set(['left', 'right']))
       system.killThread(routees[0].address.thread)
-      const [lost, other] = placeOf['a'] === 'left' ? ['a', 'b'] : ['b', 'a']
+      const [lost, other] = routeeOf['a'] === 'left' ? ['a', 'b'] : ['b', 'a']
       for (const n of [1, 2]) expect(await write(n)).toEqual([`${other} ${n} at right`])
       await system.advance(1_000)
       expect(got.splice(0)).toEqual([1, 2].map((n) => `${lost} ${n} at left`))
-      // Given up for good, it leaves its keys to the other one.
+      // Once the routee is stopped for good, its keys move to the other routee.
       system.killThread(routees[0].address.thread)
       await write(3)
       await system.until(system.kernel(0).stop(system.refIn(0, routees[0])))
@@ -223,7 +223,7 @@ describe('a router', () => {
     }
   })
 
-  it('has no message of a key overtake another, whatever threads end', async () => {
+  it("keeps each key's messages in order while threads die", async () => {
     for (let run = 0; run < 30; run++) {
       const system = new TestSystem({ threads: THREADS, seed: SEED + run })
       const last = new Map<string, [place: string, n: number]>()
@@ -234,8 +234,8 @@ describe('a router', () => {
       }
       const log = defineActor<Log>(({ name }) => ({
         write(key, n) {
-          const [lastPlace = name, lastN = 0] = last.get(key) ?? []
-          if (lastPlace !== name || lastN >= n) wrong.push(`${key} ${n} at ${name} after ${lastN} at ${lastPlace}`)
+          const [lastRoutee = name, lastN = 0] = last.get(key) ?? []
+          if (lastRoutee !== name || lastN >= n) wrong.push(`${key} ${n} at ${name} after ${lastN} at ${lastRoutee}`)
           last.set(key, [name, n])
           handled++
         },
@@ -262,7 +262,7 @@ describe('a router', () => {
     }
   })
 
-  it('counts what comes when nobody is left, and rejects asks', async () => {
+  it('counts dead letters and rejects asks when no routee is left', async () => {
     const { system, workers } = setUp()
     const router = system.spawn(defineRouter<Worker>({ by: 'round-robin' }), { args: { routees: [workers[0]] } })
     await system.run()
@@ -272,7 +272,7 @@ describe('a router', () => {
     expect(system.kernel().deadLetters.counts['no-routee']).toBe(1)
   })
 
-  it('fails by a key function that throws, and goes on', async () => {
+  it('reports a failure if its key function throws, and continues', async () => {
     const { system, workers } = setUp()
     const key = (_method: string, [word]: readonly unknown[]) => {
       if (word === 'bad') throw new Error('no key')
@@ -284,7 +284,7 @@ describe('a router', () => {
     expect(system.events.filter((event) => event.type === 'failed')).toHaveLength(1)
   })
 
-  it('refuses a way of choosing that it does not know', () => {
+  it('rejects an unknown routing strategy', () => {
     expect(() => defineRouter({ by: 'random' as 'round-robin' })).toThrow(expect.objectContaining({ field: 'by' }))
   })
 })

@@ -1,6 +1,6 @@
 import type { ChildrenStrategy, OnFailure } from '#actors/runtime/supervision.js'
 
-/** An actor as a test wants it: with the children that it spawns whenever it is set up. */
+/** Describes an actor, and the children that it spawns each time it is set up. */
 export interface Spec {
   name: string
   onFailure: OnFailure
@@ -19,7 +19,7 @@ interface Node {
 
 export const WINDOW_MS = 10_000
 
-/** What the rules say of a tree of actors, one failure after the other: who lives, and how often each was set up. */
+/** A reference model of supervision. After each failure, it predicts which actors are alive and how often each was set up. */
 export class SupervisionModel {
   readonly setUps = new Map<string, number>()
   readonly #roots: Node[]

@@ -29,7 +29,7 @@ function randomSpecs(pick: Pick, depth: number, count: number): Spec[] {
   }))
 }
 
-/** A tree of real actors as the specs say, in one thread or spread over many. */
+/** A tree of real actors built from the specs, in one thread or spread over several. */
 class Tree {
   readonly setUps = new Map<string, number>()
   readonly refs = new Map<string, ActorRef<Member>>()
@@ -53,7 +53,7 @@ class Tree {
     }
   }
 
-  /** Paths of those that live, by all threads. */
+  /** The paths of the live actors in all threads. */
   living(kernels: Kernel[]): string[] {
     return kernels.flatMap((kernel) => kernel.snapshot().actors.map((actor) => actor.path)).sort()
   }
@@ -92,9 +92,9 @@ const THREADS = [0, 1, 2, 3]
 
 describe.each([
   { isSpread: false, where: 'in one thread', runs: 150 },
-  { isSpread: true, where: 'over threads', runs: 60 },
+  { isSpread: true, where: 'across threads', runs: 60 },
 ])('trees of actors $where', ({ isSpread, runs }) => {
-  it('are after random failures as the rules say', async () => {
+  it('match the supervision model after random failures', async () => {
     for (let run = 0; run < runs; run++) {
       const seed = SEED + run
       const pick = picker(seededRandom(seed))
@@ -122,7 +122,7 @@ describe.each([
 })
 
 describe('trees of actors whose threads die', () => {
-  it('come to a state in which each child has its parent, and each parent its children', async () => {
+  it('converge to a state with no orphaned children and no missing children', async () => {
     for (let run = 0; run < 60; run++) {
       const seed = SEED + run
       const pick = picker(seededRandom(seed))
@@ -156,19 +156,19 @@ describe('trees of actors whose threads die', () => {
         for (const child of kernel.remoteChildren.values()) {
           const there = kernels.find((other) => other.thread === child.thread)
           const { slot, life } = child.address!
-          expect(there?.cells.find(slot, life), `${what}: a child is there`).toBeDefined()
+          expect(there?.cells.find(slot, life), `${what}: the child exists`).toBeDefined()
         }
         for (const cell of kernel.cells) {
           const parent = cell.extras?.remoteParent
           if (parent === undefined) continue
           const above = kernels.find((other) => other.thread === parent.thread)
-          expect(above?.cells.find(parent.slot, parent.life), `${what}: a parent is there`).toBeDefined()
+          expect(above?.cells.find(parent.slot, parent.life), `${what}: the parent exists`).toBeDefined()
         }
       }
       await system.until(system.kernel(0).stopAll())
       await system.advance(1)
       for (const kernel of kernels.slice(1)) expect(kernel.cells.count, what).toBe(1)
-      // Whatever was awaited has come: this would not return otherwise.
+      // This would not return if any watch, stop or kill were still pending.
       await system.until(Promise.all(ends))
     }
   })

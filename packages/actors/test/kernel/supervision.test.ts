@@ -10,20 +10,20 @@ const failure = (given: Partial<Parameters<typeof judge>[0]> = {}) => ({
   ...given,
 })
 
-describe('the verdict on a failure', () => {
-  it('is what the options say', () => {
+describe('the supervision decision after a failure', () => {
+  it('follows onFailure', () => {
     for (const onFailure of ['resume', 'stop', 'escalate'] as const) {
       expect(judge(failure({ options: fillSupervision({ onFailure }) }))).toEqual({ action: onFailure })
     }
     expect(judge(failure())).toEqual({ action: 'restart', pauseMs: 25, history: [1_000_000] })
   })
 
-  it('is a restart in place of a resume where there is no state to go on with', () => {
+  it('is restart instead of resume if the actor has no state yet', () => {
     const options = fillSupervision({ onFailure: 'resume' })
     expect(judge(failure({ options, hasState: false }))).toMatchObject({ action: 'restart' })
   })
 
-  it('is a stop in place of one restart too many within the window', () => {
+  it('is stop once restartsMax is exceeded within the window', () => {
     const options = fillSupervision({ restartsMax: 2, windowMs: 1_000 })
     expect(judge(failure({ options, history: [999_001, 999_500] }))).toEqual({ action: 'stop' })
     expect(judge(failure({ options, history: [999_000, 999_500] }))).toMatchObject({
@@ -33,7 +33,7 @@ describe('the verdict on a failure', () => {
     expect(judge(failure({ options: fillSupervision({ restartsMax: 0 }) }))).toEqual({ action: 'stop' })
   })
 
-  it('has pauses that double up to a bound, half of each by chance', () => {
+  it('has a backoff that doubles up to a limit, with up to 50 percent jitter', () => {
     const options = fillSupervision({ restartsMax: 100, pauseMs: 100, pauseMsMax: 500 })
     const pause = (restarts: number, random: number) =>
       judge(failure({ options, random, history: Array.from({ length: restarts }, () => 999_999) }))
@@ -51,7 +51,7 @@ describe('the verdict on a failure', () => {
     expect(pause(1, 0.999)).toMatchObject({ pauseMs: 199.9 })
   })
 
-  it('is shared by the children that the strategy names, in the order of spawning', () => {
+  it('applies to the children that the strategy selects, in spawn order', () => {
     const children = new Set(['a', 'b', 'c', 'd'])
     expect(sharingFate('one-for-one', children, 'b')).toEqual(['b'])
     expect(sharingFate('all-for-one', children, 'b')).toEqual(['a', 'b', 'c', 'd'])

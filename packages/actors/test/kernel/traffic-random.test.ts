@@ -15,7 +15,7 @@ interface Receiver {
 const RECEIVERS = 8
 const SENDERS = 3
 
-/** What every receiver has got, of each sender. */
+/** The messages that each receiver has handled, by sender. */
 class Ledger {
   readonly got = new Map<string, number[]>()
   count = 0
@@ -29,7 +29,7 @@ class Ledger {
   }
 }
 
-it('every message is handled, in order, and once, or counted dead, whatever actors and threads end', async () => {
+it('every message is handled once and in order, or counted as a dead letter, while actors and threads die', async () => {
   for (let run = 0; run < 60; run++) {
     const seed = SEED + run
     const random = seededRandom(seed)
@@ -78,7 +78,7 @@ it('every message is handled, in order, and once, or counted dead, whatever acto
         try {
           kernels.add(system.kernel(thread))
         } catch {
-          // It has ended, and was not needed again.
+          // The thread has died, and was not replaced.
         }
       }
       senders[below(SENDERS)].tell.burst(below(40))

@@ -8,7 +8,7 @@ interface Worker {
 }
 
 describe('turns', () => {
-  it('are short where others wait, so that no actor keeps a thread to itself', () => {
+  it('are short if other actors are waiting, so that no actor monopolizes a thread', () => {
     const system = new TestSystem({ seed: SEED })
     const kernel = system.kernel()
     const order: string[] = []
@@ -22,7 +22,7 @@ describe('turns', () => {
     expect(order).toHaveLength(1_001)
   })
 
-  it('are as many in one run as it was told, and another run is wanted then', () => {
+  it('handle at most the given number of messages per run, and then schedule another run', () => {
     const system = new TestSystem({ seed: SEED })
     const kernel = system.kernel()
     let handled = 0
@@ -36,7 +36,7 @@ describe('turns', () => {
     expect(handled).toBe(100)
   })
 
-  it('end with the message in hand where that took long, so that a kill need not wait for those behind it', async () => {
+  it('end after a slow message, so that a kill need not wait for the rest of the mailbox', async () => {
     const system = new TestSystem({ seed: SEED })
     const kernel = system.kernel()
     let nowMs = 0
@@ -57,7 +57,7 @@ describe('turns', () => {
     expect(handled).toBe(1)
   })
 
-  it('serve what the kernel has to say before messages', async () => {
+  it('deliver system notifications before ordinary messages', async () => {
     const system = new TestSystem({ seed: SEED })
     const log: string[] = []
     const ended = system.spawn(defineActor<Worker>(() => ({ work: () => {} })))
@@ -76,8 +76,8 @@ describe('turns', () => {
   })
 })
 
-describe('what a kernel shows', () => {
-  it('is the tree of its actors, with depth, counts and state', async () => {
+describe('kernel introspection', () => {
+  it('a snapshot lists the tree of actors with their state, mailbox depth and counters', async () => {
     const system = new TestSystem({ seed: SEED })
     const child = defineActor<{ fail(): void; wait(): Promise<void> }>(() => ({
       fail() {
@@ -104,7 +104,7 @@ describe('what a kernel shows', () => {
     expect(system.kernel().snapshot(1).actors).toHaveLength(1)
   })
 
-  it('is every dead letter as a number, and an event at most once a second', async () => {
+  it('every dead letter is counted, but events about them are emitted at most once per second', async () => {
     const system = new TestSystem({ seed: SEED })
     const ref = system.spawn(
       defineActor<Worker>(() => ({ work: () => {} })),

@@ -10,14 +10,14 @@ import {
 import { describe, expectTypeOf, it } from 'vitest'
 import type { Tally } from './tally.actor.js'
 
-// What the compiler says; `npm run types` checks it. Nothing here runs.
+// Type-level tests, checked by `npm run types`. The `use` functions never run.
 
 declare const tally: ActorRef<Tally>
 declare const spawn: Spawn
 declare const context: ActorContext<Tally, { start: number }>
 
 describe('the types of an actor', () => {
-  it('let through the messages of its protocol', () => {
+  it('accept the messages of its protocol', () => {
     const use = () => {
       expectTypeOf(tally.tell.add(1)).toEqualTypeOf<boolean>()
       expectTypeOf(tally.tell.introduce(tally)).toEqualTypeOf<boolean>()
@@ -33,23 +33,23 @@ describe('the types of an actor', () => {
     expectTypeOf(use).toBeFunction()
   })
 
-  it('refuse other messages', () => {
+  it('reject other messages', () => {
     const use = () => {
       // @ts-expect-error: no such message
       tally.tell.subtract(1)
-      // @ts-expect-error: an argument of another type
+      // @ts-expect-error: wrong argument type
       tally.tell.add('1')
-      // @ts-expect-error: an argument too few
+      // @ts-expect-error: too few arguments
       tally.tell.add()
-      // @ts-expect-error: an argument too many
+      // @ts-expect-error: too many arguments
       tally.tell.add(1, 2)
-      // @ts-expect-error: an answer of another type
+      // @ts-expect-error: wrong reply type
       const text: Promise<string> = tally.ask.total()
-      // @ts-expect-error: what is no method is no message
+      // @ts-expect-error: only methods are messages
       tally.tell.version()
-      // @ts-expect-error: a ref of another protocol
+      // @ts-expect-error: the ref has a different protocol
       tally.tell.introduce({} as ActorRef<{ other(): void }>)
-      // @ts-expect-error: there is no such way
+      // @ts-expect-error: invalid value for onFull
       tally.tell.with({ onFull: 'drop' }).add(1)
       // @ts-expect-error: no such option
       void tally.ask.with({ timeoutMs: 5 }).total()
@@ -58,7 +58,7 @@ describe('the types of an actor', () => {
     expectTypeOf(use).toBeFunction()
   })
 
-  it('want all handlers, and take each as the protocol says', () => {
+  it("require all handlers, each with the protocol's signature", () => {
     const use = () => {
       defineActor<{ add(n: number): void; total(): number }>(() => {
         let sum = 0
@@ -73,9 +73,9 @@ describe('the types of an actor', () => {
       })
       // @ts-expect-error: a handler is missing
       defineActor<{ add(n: number): void; total(): number }>(() => ({ add() {} }))
-      // @ts-expect-error: an answer of another type
+      // @ts-expect-error: wrong reply type
       defineActor<{ total(): number }>(() => ({ total: () => 'many' }))
-      // @ts-expect-error: a handler that wants another argument
+      // @ts-expect-error: wrong parameter type
       defineActor<{ add(n: number): void }>(() => ({ add(_n: string) {} }))
       defineActor<{ add(n: number): void }>(() => ({ add() {} }), {
         // @ts-expect-error: no such strategy
@@ -85,22 +85,22 @@ describe('the types of an actor', () => {
     expectTypeOf(use).toBeFunction()
   })
 
-  it('are those of the handlers where no protocol is named', () => {
+  it('are inferred from the handlers if no protocol is given', () => {
     const use = async () => {
       const greeter = spawn(defineActor(({ name }) => ({ greet: (who: string) => `${name}: ${who}`, onStart() {} })))
       expectTypeOf(greeter.ask.greet('Ada')).toEqualTypeOf<Promise<string>>()
       expectTypeOf(spawn(defineActor(() => ({ half: async (n: number) => n / 2 }))).ask.half(1)).toEqualTypeOf<
         Promise<number>
       >()
-      // @ts-expect-error: an argument of another type
+      // @ts-expect-error: wrong argument type
       greeter.tell.greet(1)
-      // @ts-expect-error: hooks are no messages
+      // @ts-expect-error: hooks are not messages
       greeter.tell.onStart()
     }
     expectTypeOf(use).toBeFunction()
   })
 
-  it('want the arguments that an actor takes, of a module as of a definition', () => {
+  it('require its args, whether it is spawned from a module or a definition', () => {
     const use = async () => {
       type TallyModule = typeof import('./tally.actor.js')
       const byUrl = await spawn<TallyModule>(new URL('./tally.actor.js', import.meta.url), { args: { start: 0 } })
@@ -109,7 +109,7 @@ describe('the types of an actor', () => {
       void spawn<TallyModule>('./tally.actor.js')
       // @ts-expect-error: the arguments are missing
       void spawn<TallyModule>('./tally.actor.js', { name: 'tally' })
-      // @ts-expect-error: an argument of another type
+      // @ts-expect-error: wrong argument type
       void spawn<TallyModule>('./tally.actor.js', { args: { start: '0' } })
 
       const plain = defineActor<{ hello(): string }>(() => ({ hello: () => 'hello' }))
@@ -125,7 +125,7 @@ describe('the types of an actor', () => {
     expectTypeOf(use).toBeFunction()
   })
 
-  it('are the same through a log, or a system of actors', () => {
+  it('are the same whether it is spawned by a log or by an actor system', () => {
     const use = async (walrus: Walrus, system: ActorSystem) => {
       type TallyModule = typeof import('./tally.actor.js')
       const url = new URL('./tally.actor.js', import.meta.url)
@@ -147,16 +147,16 @@ describe('the types of an actor', () => {
     expectTypeOf(use).toBeFunction()
   })
 
-  it('give an actor its own', () => {
+  it('apply to its own context', () => {
     const use = () => {
       expectTypeOf(context.args).toEqualTypeOf<{ start: number }>()
       expectTypeOf(context.self).toEqualTypeOf<ActorRef<Tally>>()
       context.become({ add: (n) => void expectTypeOf(n).toEqualTypeOf<number>() })
       context.watch(tally)
       context.forward(tally)
-      // @ts-expect-error: no handler of the protocol
+      // @ts-expect-error: not a handler of the protocol
       context.become({ subtract: () => {} })
-      // @ts-expect-error: a timer wants a time
+      // @ts-expect-error: the delay is missing
       context.timers.once('key', () => {})
     }
     expectTypeOf(use).toBeFunction()

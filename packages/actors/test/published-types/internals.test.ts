@@ -37,7 +37,7 @@ const editor = ts.createLanguageService({
 
 const textOf = ({ start = 0, length = 0 }: ts.Diagnostic): string => program.slice(start, start + length)
 
-test('the published declarations have nothing that is marked @internal', () => {
+test('the published declarations contain nothing marked @internal', () => {
   const files = fs
     .readdirSync(declarations, { recursive: true, encoding: 'utf8' })
     .filter((name) => name.endsWith('.d.ts'))

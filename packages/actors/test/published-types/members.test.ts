@@ -20,13 +20,13 @@ import { publishedMembers } from './members.js'
 const members = publishedMembers()
 const options = members.filter(({ isOption }) => isOption)
 
-test('an editor shows a sentence for each export, and for each option, method and property that a program can get to', () => {
+test('every export, and every public option, method and property, has a doc comment', () => {
   expect(members.map(({ name }) => name)).toEqual(expect.arrayContaining(['Walrus', 'append', 'checkpoint', 'offset']))
   const without = members.filter(({ sentence }) => sentence === '').map(({ place }) => place)
   expect(without).toEqual([])
 })
 
-test('an option that may be left out may be undefined, as TypeScript sees it', () => {
+test('the type of every optional option accepts undefined', () => {
   expect(options.filter(({ refusesUndefined }) => refusesUndefined).map(({ place }) => place)).toEqual([])
 })
 
@@ -36,123 +36,121 @@ const topicOf = (): Promise<Topic<string>> => logOf().topic<string>(newName(), {
 
 const echo = defineActor<{ echo(word: string): string }>(() => ({ echo: (word) => word }))
 
-/** A call that takes each type of options; `nothings` has all of its options, each undefined. */
-const calls: Record<string, (nothings: object) => unknown> = {
-  OpenOptions: async (nothings) => (await Walrus.open(temporaryDirectory(), nothings)).close(),
-  LogActorsOptions: (nothings) => openLog(undefined, { actors: nothings }),
-  HeapLimits: (nothings) => openLog(undefined, { actors: { resourceLimits: nothings } }),
-  TopicOptions: (nothings) => logOf().topic(newName(), nothings),
-  Retention: (nothings) => logOf().topic(newName(), { retention: nothings }),
-  LocalRetention: (nothings) => logOf().topic(newName(), { localRetention: nothings }),
-  // The directory is a file, so the log is refused after its options, and before any request.
-  StoreOptions: (nothings) => opened({ ...nothings, ...MADE_UP_STORE, url: 's3://bucket/log' }),
-  StoreCredentials: (nothings) =>
-    opened({ ...MADE_UP_STORE, url: 's3://bucket/log', credentials: { ...nothings, ...MADE_UP_STORE.credentials } }),
-  ProducerOptions: async (nothings) => (await topicOf()).producer(nothings).append('a'),
-  RecordOptions: async (nothings) => {
+/** For each options type, a call that accepts it. `unset` has every option of that type set to undefined. */
+const calls: Record<string, (unset: object) => unknown> = {
+  OpenOptions: async (unset) => (await Walrus.open(temporaryDirectory(), unset)).close(),
+  LogActorsOptions: (unset) => openLog(undefined, { actors: unset }),
+  HeapLimits: (unset) => openLog(undefined, { actors: { resourceLimits: unset } }),
+  TopicOptions: (unset) => logOf().topic(newName(), unset),
+  Retention: (unset) => logOf().topic(newName(), { retention: unset }),
+  LocalRetention: (unset) => logOf().topic(newName(), { localRetention: unset }),
+  // The directory is a file, so opening fails after the options are validated and before any request is sent.
+  StoreOptions: (unset) => opened({ ...unset, ...MADE_UP_STORE, url: 's3://bucket/log' }),
+  StoreCredentials: (unset) =>
+    opened({ ...MADE_UP_STORE, url: 's3://bucket/log', credentials: { ...unset, ...MADE_UP_STORE.credentials } }),
+  ProducerOptions: async (unset) => (await topicOf()).producer(unset).append('a'),
+  RecordOptions: async (unset) => {
     const producer = (await topicOf()).producer()
-    producer.send('a', nothings)
-    await producer.append('a', nothings)
-    await producer.appendBatch(['a'], nothings)
+    producer.send('a', unset)
+    await producer.append('a', unset)
+    await producer.appendBatch(['a'], unset)
   },
-  CallOptions: (nothings) => logOf().topics(nothings),
-  ReadOptions: async (nothings) => (await topicOf()).read(nothings).next(),
-  TrimOptions: async (nothings) => (await topicOf()).trim({ before: 'end', ...nothings }),
-  ScheduleOptions: async (nothings) => (await topicOf()).schedule(null, { ...nothings, at: 0, key: 'k' }),
-  ResetGroupOptions: async (nothings) => (await withGroup()).resetGroup('idle', { to: 'start', ...nothings }),
-  DeleteGroupOptions: async (nothings) => (await withGroup()).deleteGroup('idle', nothings),
-  ConsumerOptions: async (nothings) => (await topicOf()).consumer('group', nothings).close(),
-  ConsumeLimits: async (nothings) => (await topicOf()).consumer('group').peek(nothings),
-  ConsumeWait: async (nothings) => (await topicOf()).consumer('group').read(nothings),
-  SeekOptions: async (nothings) => (await topicOf()).consumer('group').seek('end', nothings),
-  BackupOptions: (nothings) => logOf().backup(temporaryDirectory(), nothings),
-  ScanOptions: async (nothings) =>
-    logOf().scan(await topicOf(), workerUrl('../scan-sum'), { reduce: (total: object) => total, ...nothings }),
+  CallOptions: (unset) => logOf().topics(unset),
+  ReadOptions: async (unset) => (await topicOf()).read(unset).next(),
+  TrimOptions: async (unset) => (await topicOf()).trim({ before: 'end', ...unset }),
+  ScheduleOptions: async (unset) => (await topicOf()).schedule(null, { ...unset, at: 0, key: 'k' }),
+  ResetGroupOptions: async (unset) => (await withGroup()).resetGroup('idle', { to: 'start', ...unset }),
+  DeleteGroupOptions: async (unset) => (await withGroup()).deleteGroup('idle', unset),
+  ConsumerOptions: async (unset) => (await topicOf()).consumer('group', unset).close(),
+  ConsumeLimits: async (unset) => (await topicOf()).consumer('group').peek(unset),
+  ConsumeWait: async (unset) => (await topicOf()).consumer('group').read(unset),
+  SeekOptions: async (unset) => (await topicOf()).consumer('group').seek('end', unset),
+  BackupOptions: (unset) => logOf().backup(temporaryDirectory(), unset),
+  ScanOptions: async (unset) =>
+    logOf().scan(await topicOf(), workerUrl('../scan-sum'), { reduce: (total: object) => total, ...unset }),
   SubscribeOptions: subscribed,
   HandlerOf: subscribed,
-  SpawnOptions: (nothings) => logOf().spawn(echo, nothings),
-  MailboxOptions: (nothings) => logOf().spawn(echo, { mailbox: nothings }),
-  SupervisionOptions: (nothings) => logOf().spawn(echo, { supervision: nothings }),
-  AskOptions: async (nothings) => (await logOf().spawn(echo)).ask.with(nothings).echo('a'),
-  WatchOptions: async (nothings) => {
+  SpawnOptions: (unset) => logOf().spawn(echo, unset),
+  MailboxOptions: (unset) => logOf().spawn(echo, { mailbox: unset }),
+  SupervisionOptions: (unset) => logOf().spawn(echo, { supervision: unset }),
+  AskOptions: async (unset) => (await logOf().spawn(echo)).ask.with(unset).echo('a'),
+  WatchOptions: async (unset) => {
     const ref = await logOf().spawn(echo)
-    const ended = logOf().watch(ref, nothings)
+    const ended = logOf().watch(ref, unset)
     await logOf().stop(ref)
     await ended
   },
-  ActorOptions: (nothings) => defineActor(() => ({}), nothings),
-  Hooks: async (nothings) => {
-    const ref = await logOf().spawn(defineActor<{ echo(): string }>(() => ({ echo: () => 'a', ...nothings })))
+  ActorOptions: (unset) => defineActor(() => ({}), unset),
+  Hooks: async (unset) => {
+    const ref = await logOf().spawn(defineActor<{ echo(): string }>(() => ({ echo: () => 'a', ...unset })))
     await ref.ask.echo()
     await logOf().stop(ref)
   },
-  JournaledOptions: (nothings) => journaled(nothings, {}),
-  'defineJournaledActor(options)': (nothings) => journaled(nothings, {}),
-  JournalOptions: (nothings) => journaled({}, nothings),
+  JournaledOptions: (unset) => journaled(unset, {}),
+  'defineJournaledActor(options)': (unset) => journaled(unset, {}),
+  JournalOptions: (unset) => journaled({}, unset),
   EntitiesOptions: entities,
-  EntityAskOptions: async (nothings) => (await entities({})).get('a').ask.with(nothings).onRecords(),
-  ListEntitiesOptions: async (nothings) =>
-    (await logOf().storedEntities((await entities({})).topic)).list(nothings)[Symbol.asyncIterator]().next(),
-  ListRemindersOptions: async (nothings) =>
-    (await logOf().storedEntities((await entities({})).topic)).reminders(nothings),
-  ListScheduledOptions: async (nothings) => (await topicOf()).scheduled(nothings),
-  EntitySubscribeOptions: async (nothings) =>
-    (await logOf().subscribe(await topicOf(), await entities({}), { group: 'group', ...nothings })).stop(),
-  ReminderOptions: async (nothings) => {
+  EntityAskOptions: async (unset) => (await entities({})).get('a').ask.with(unset).onRecords(),
+  ListEntitiesOptions: async (unset) =>
+    (await logOf().storedEntities((await entities({})).topic)).list(unset)[Symbol.asyncIterator]().next(),
+  ListRemindersOptions: async (unset) => (await logOf().storedEntities((await entities({})).topic)).reminders(unset),
+  ListScheduledOptions: async (unset) => (await topicOf()).scheduled(unset),
+  EntitySubscribeOptions: async (unset) =>
+    (await logOf().subscribe(await topicOf(), await entities({}), { group: 'group', ...unset })).stop(),
+  ReminderOptions: async (unset) => {
     const reminding = defineJournaledActor<{ set(): void }, number, number>({
       initial: 0,
       apply: (n) => n,
-      commands: (_context, { remind }) => ({ set: () => remind('x', { ...nothings, afterMs: 3_600_000 }).set() }),
+      commands: (_context, { remind }) => ({ set: () => remind('x', { ...unset, afterMs: 3_600_000 }).set() }),
     })
     await (await logOf().entities(reminding, { topic: newName(), partitions: 1 })).get('a').ask.set()
   },
-  RouterArgs: (nothings) => routed({ ...nothings, routees: [] }),
-  RouterPool: (nothings) => routed({ pool: { of: echo, size: 1, ...nothings } }),
-  ActorSystemOptions: async (nothings) => (await ActorSystem.start(nothings)).close(),
-  CloseOptions: async (nothings) => (await ActorSystem.start()).close(nothings),
-  TestSystemOptions: (nothings) => new TestSystem(nothings).run(),
-  TestKitOptions: (nothings) => withTestKit(() => {}, nothings),
-  IngestOptions: (nothings) => ingested(nothings, {}),
-  IngestHooks: (nothings) => ingested({}, nothings),
-  KafkaOptions: async (nothings) => {
+  RouterArgs: (unset) => routed({ ...unset, routees: [] }),
+  RouterPool: (unset) => routed({ pool: { of: echo, size: 1, ...unset } }),
+  ActorSystemOptions: async (unset) => (await ActorSystem.start(unset)).close(),
+  CloseOptions: async (unset) => (await ActorSystem.start()).close(unset),
+  TestSystemOptions: (unset) => new TestSystem(unset).run(),
+  TestKitOptions: (unset) => withTestKit(() => {}, unset),
+  IngestOptions: (unset) => ingested(unset, {}),
+  IngestHooks: (unset) => ingested({}, unset),
+  KafkaOptions: async (unset) => {
     const { listenKafka } = await import('../../../../dist/index.js')
-    await (await listenKafka(logOf() as never, { ...nothings, port: 0 })).close()
+    await (await listenKafka(logOf() as never, { ...unset, port: 0 })).close()
   },
-  ConnectOptions: async (nothings) => {
+  ConnectOptions: async (unset) => {
     const { Cluster } = await import('../../../../dist/index.js')
-    // The options are looked at first.
-    await expect(Cluster.connect([], nothings)).rejects.toMatchObject({ field: 'addresses' })
+    // The options are validated before the addresses.
+    await expect(Cluster.connect([], unset)).rejects.toMatchObject({ field: 'addresses' })
   },
   TlsOptions: async (tls) => {
     const { Cluster } = await import('../../../../dist/index.js')
     await expect(Cluster.connect([], { tls })).rejects.toMatchObject({ field: 'addresses' })
   },
-  JoinOptions: async (nothings) => {
+  JoinOptions: async (unset) => {
     const { Cluster } = await import('../../../../dist/index.js')
-    // The options are looked at first.
-    await expect(Cluster.join({ ...nothings, signal: AbortSignal.abort('enough') })).rejects.toBe('enough')
+    // The options are validated before the signal is checked.
+    await expect(Cluster.join({ ...unset, signal: AbortSignal.abort('enough') })).rejects.toBe('enough')
   },
-  EachOptions: async (nothings) => (await topicOf()).consumer('group', { follow: false }).each(() => {}, nothings),
-  StopOptions: async (nothings) => (await topicOf()).consumer('group').close(nothings),
-  RedriveOptions: async (nothings) => (await topicOf()).redrive(nothings),
-  DeadLetterFilter: async (nothings) => (await topicOf()).discard(nothings),
-  DeadLetterOptions: async (nothings) => (await topicOf()).deadLetters(nothings),
-  ConsoleOptions: async (nothings) => {
+  EachOptions: async (unset) => (await topicOf()).consumer('group', { follow: false }).each(() => {}, unset),
+  StopOptions: async (unset) => (await topicOf()).consumer('group').close(unset),
+  RedriveOptions: async (unset) => (await topicOf()).redrive(unset),
+  DeadLetterFilter: async (unset) => (await topicOf()).discard(unset),
+  DeadLetterOptions: async (unset) => (await topicOf()).deadLetters(unset),
+  ConsoleOptions: async (unset) => {
     const { listenConsole } = await import('../../../../dist/index.js')
-    await (await listenConsole(logOf() as never, { ...nothings, port: 0 })).close()
+    await (await listenConsole(logOf() as never, { ...unset, port: 0 })).close()
   },
-  ConsoleHandlerOptions: async (nothings) => {
+  ConsoleHandlerOptions: async (unset) => {
     const { consoleHandler } = await import('../../../../dist/index.js')
-    consoleHandler(logOf() as never, { ...nothings, authorize: () => false })
+    consoleHandler(logOf() as never, { ...unset, authorize: () => false })
   },
   RecordFilter: searched,
   SearchOptions: searched,
-  FindOptions: async (nothings) => {
+  FindOptions: async (unset) => {
     const { findKey } = await import('../../../../dist/index.js')
-    await findKey((await openLog()) as never, 'a', nothings)
+    await findKey((await openLog()) as never, 'a', unset)
   },
-  WalrusErrorOptions: (nothings) =>
-    expect(Object.keys(new WalrusError('CLOSED', 'x', nothings))).toEqual(['code', 'name']),
+  WalrusErrorOptions: (unset) => expect(Object.keys(new WalrusError('CLOSED', 'x', unset))).toEqual(['code', 'name']),
 }
 
 const MADE_UP_STORE = { endpoint: 'http://127.0.0.1:1', credentials: { accessKeyId: 'id', secretAccessKey: 'secret' } }
@@ -163,23 +161,23 @@ async function opened(store: object): Promise<void> {
   await expect(Walrus.open(file, { store })).rejects.toMatchObject({ field: 'directory' })
 }
 
-async function ingested(nothings: object, hooks: object): Promise<void> {
+async function ingested(unset: object, hooks: object): Promise<void> {
   const directory = temporaryDirectory()
   const file = path.join(directory, 'trips.ndjson')
   fs.writeFileSync(file, '{"km":5}\n')
   const { ingest } = await import('../../../../dist/index.js')
   const given = { dir: path.join(directory, 'log'), files: [file] }
-  expect(await ingest({ ...nothings, ...given }, hooks)).toMatchObject({ topic: 'trips', records: 1 })
+  expect(await ingest({ ...unset, ...given }, hooks)).toMatchObject({ topic: 'trips', records: 1 })
 }
 
-async function searched(nothings: object): Promise<void> {
+async function searched(unset: object): Promise<void> {
   const { searchTopic } = await import('../../../../dist/index.js')
-  await searchTopic(logOf() as never, (await topicOf()).name, nothings)
+  await searchTopic(logOf() as never, (await topicOf()).name, unset)
 }
 
-async function subscribed(nothings: object): Promise<void> {
+async function subscribed(unset: object): Promise<void> {
   const ref = await logOf().spawn(defineActor<{ onRecords(): void }>(() => ({ onRecords() {} })))
-  await (await logOf().subscribe(await topicOf(), ref, { group: 'group', ...nothings })).stop()
+  await (await logOf().subscribe(await topicOf(), ref, { group: 'group', ...unset })).stop()
 }
 
 async function journaled(given: object, journal: object): Promise<void> {
@@ -194,13 +192,13 @@ async function journaled(given: object, journal: object): Promise<void> {
   expect(await system.until(system.spawn(counter, { name: 'counter' }).ask.add())).toBe(1)
 }
 
-function entities(nothings: object) {
+function entities(unset: object) {
   const definition = defineJournaledActor<{ onRecords(): void }, number, number>({
     initial: 0,
     apply: (sum) => sum,
     commands: () => ({ onRecords() {} }),
   })
-  return logOf().entities(definition, { topic: newName(), ...nothings })
+  return logOf().entities(definition, { topic: newName(), ...unset })
 }
 
 async function routed(args: object): Promise<void> {
@@ -209,7 +207,7 @@ async function routed(args: object): Promise<void> {
   await system.run()
 }
 
-/** What the package gives, and only takes back. */
+/** Result types: users only pass back values that the package returned. */
 const results = ['End', 'ActorNode', 'ActorSystemSnapshot', 'GroupLag', 'LogSnapshot']
 
 const types = new Set(options.map(({ owner }) => owner).filter((owner) => !results.includes(owner)))

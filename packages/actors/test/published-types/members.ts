@@ -1,18 +1,18 @@
 import { fileURLToPath } from 'node:url'
 import ts from 'typescript-5.4'
 
-/** What a program sees of the package `walrus-log`, as its editor and TypeScript find it in the published declarations. */
+/** A public member of `walrus-log`, as TypeScript finds it in the published declarations. */
 export interface Member {
   /** File and path, such as `actors/log/shared/options.d.ts: ReadOptions.from`. */
   place: string
-  /** What an editor shows beside its type. */
+  /** The doc comment. */
   sentence: string
-  /** The type that it is a member of. */
+  /** The name of the containing type. */
   owner: string
   name: string
-  /** The program gives it, or leaves it out. */
+  /** Whether it is an optional property of a value that the user supplies. */
   isOption: boolean
-  /** An option that may be left out, but not be `undefined`, in a program that has `exactOptionalPropertyTypes`. */
+  /** Whether the option can be omitted but not set to `undefined` under `exactOptionalPropertyTypes`. */
   refusesUndefined: boolean
 }
 
@@ -36,20 +36,20 @@ const isOurs = ({ declarations: [first] = [] }: ts.Symbol): boolean =>
 
 const isForCompiler = (symbol: ts.Symbol): boolean => symbol.getJsDocTags().some(({ name }) => name === 'ignore')
 
-/** Who makes values of a type: the program, which hands them in, or the package. Of exports that are types alone, nobody knows. */
+/** Which side creates values of a type: the user's program or the package. This is unknown for type-only exports. */
 type Maker = 'program' | 'package' | 'unknown'
 
 const OTHER: Record<Maker, Maker> = { program: 'package', package: 'program', unknown: 'unknown' }
 
-/** The exports, and each member of each type that a program can get to from there. */
+/** Returns the exports, and every member of every type that is reachable from them. */
 export function publishedMembers(): Member[] {
   const program = ts.createProgram([entry], options)
   const checker = program.getTypeChecker()
-  // By declaration: a generic type has its members again for each use.
+  // Keyed by declaration, because each instantiation of a generic type repeats its members.
   const members = new Map<ts.Declaration, Member>()
   const seen = { program: new Set<ts.Type>(), package: new Set<ts.Type>(), unknown: new Set<ts.Type>() }
 
-  /** Undefined where it is not ours, or not for programs. */
+  /** Returns undefined if the symbol is declared elsewhere or is not public. */
   function add(symbol: ts.Symbol, owner: string): Member | undefined {
     if (!isOurs(symbol) || /^(#|__@)/.test(symbol.name) || isForCompiler(symbol)) return undefined
     const [declaration] = symbol.declarations!
@@ -74,11 +74,11 @@ export function publishedMembers(): Member[] {
     if (seen[maker].has(type)) return
     seen[maker].add(type)
     const { aliasSymbol: alias, symbol } = type
-    const holder =
+    const typeName =
       alias && isOurs(alias) ? alias.name : symbol === undefined || symbol.name.startsWith('__') ? owner : symbol.name
-    if (type.isUnionOrIntersection()) for (const part of type.types) walk(part, holder, maker)
+    if (type.isUnionOrIntersection()) for (const part of type.types) walk(part, typeName, maker)
     if (type.flags & ts.TypeFlags.Conditional) {
-      // A type parameter decides between its branches.
+      // The branch depends on a type parameter, so visit both.
       const { trueType, falseType } = (type as ts.ConditionalType).root.node
       for (const branch of [trueType, falseType]) walk(checker.getTypeFromTypeNode(branch), owner, maker)
     }
@@ -86,14 +86,14 @@ export function publishedMembers(): Member[] {
     for (const argument of checker.getTypeArguments(type as ts.TypeReference)) walk(argument, owner, maker)
     for (const signature of type.getCallSignatures()) walkCall(signature, owner, maker)
     for (const property of type.getProperties()) {
-      const member = add(property, holder)
+      const member = add(property, typeName)
       if (member === undefined) continue
-      const its = checker.getTypeOfSymbol(property)
+      const propertyType = checker.getTypeOfSymbol(property)
       if (maker === 'program' && property.flags & ts.SymbolFlags.Optional) {
         member.isOption = true
-        member.refusesUndefined ||= !takesUndefined(its)
+        member.refusesUndefined ||= !takesUndefined(propertyType)
       }
-      walk(its, `${holder}.${property.name}`, maker)
+      walk(propertyType, `${typeName}.${property.name}`, maker)
     }
   }
 

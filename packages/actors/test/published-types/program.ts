@@ -1,6 +1,6 @@
 import { defineActor, defineRemote, proxy, Walrus, wrapRemote } from '@walrus-log/actors'
 
-// Never run: `npm run types` compiles it, and with it all that the package declares.
+// This file never runs. `npm run types` compiles it, which also checks all of the package's declarations.
 
 class Library {
   readonly name = 'main'
@@ -17,7 +17,7 @@ class Library {
 
 export default defineRemote(() => new Library())
 
-/** The values of a topic have its codec's type, or the one that is named. */
+/** A topic's value type comes from its codec, or from an explicit type argument. */
 export async function values(walrus: Walrus): Promise<number> {
   const names = await walrus.topic('names', { codec: 'utf8' })
   const raw = await walrus.topic('raw', { codec: 'bytes', partitions: 2 })
@@ -30,17 +30,17 @@ export async function values(walrus: Walrus): Promise<number> {
   for await (const batch of (await walrus.topic('raw')).read())
     for (const { value } of batch) sum += Buffer.from(value).length
   for await (const { value } of typed.consumer('sum')) sum += value.km
-  // @ts-expect-error: it is text
+  // @ts-expect-error: the values are strings
   names.producer().send(1)
-  // @ts-expect-error: it has kilometres
+  // @ts-expect-error: the values need `km`
   typed.producer().send({ miles: 1 })
   return sum
 }
 
-/** Actors have the log in their context. */
+/** Actors can reach the log through their context. */
 export const writer = defineActor(({ walrus }) => ({
   async values(): Promise<number> {
-    // @ts-expect-error: it is no topic's option
+    // @ts-expect-error: not a topic option
     await walrus.topic('names', { color: 'red' })
     return values(walrus)
   },
@@ -56,7 +56,7 @@ export async function use(): Promise<string> {
   )
   const counter = await remote.counter()
   const count: number = await counter()
-  // @ts-expect-error: it is in another thread, and a promise here
+  // @ts-expect-error: a remote property is a promise
   remote.name.length
   return `${await remote.name}: ${count}`
 }

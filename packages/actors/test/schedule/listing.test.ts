@@ -10,7 +10,7 @@ import { openLog, temporaryDirectory } from '../log/fixture.js'
 
 const LATER_MS = Date.now() + 365 * 24 * 3_600_000
 
-test('a read-only log lists the pending records of a running writer, and of one that has closed', async () => {
+test('a read-only log lists the pending records, whether the writer is running or closed', async () => {
   const directory = temporaryDirectory()
   const walrus = await openLog(directory)
   const mails = await walrus.topic<string>('mails', { codec: 'utf8' })
@@ -34,7 +34,7 @@ test('a read-only log lists the pending records of a running writer, and of one 
   expect(await again.unschedule(second.id)).toBe(true)
 })
 
-test('a list ends before 8 MiB, also for an attached log', async () => {
+test('a listing is limited to 8 MiB, also for an attached log', async () => {
   const walrus = await openLog()
   await using attached = await Walrus.attach(walrus.handle())
   const files = await attached.topic<Uint8Array>('files', { codec: 'bytes' })
@@ -43,7 +43,7 @@ test('a list ends before 8 MiB, also for an attached log', async () => {
   expect([count, records.map(({ value }) => value!.length)]).toEqual([3, [5 * 2 ** 20]])
 })
 
-test('a follower reads nothing while the schedule is unchanged, and agrees with the scheduler through checkpoints and trims', async () => {
+test('a follower reads nothing while the schedule is unchanged, and matches the scheduler across checkpoints and trims', async () => {
   const log = new MemoryLog()
   const target = { topic: 'mails', createdMs: log.open('mails', {}).config.createdMs }
   const port = { ...memorySchedulerPort(log), sooner: () => 0 }

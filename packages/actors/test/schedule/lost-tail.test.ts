@@ -11,7 +11,7 @@ function worldWith(partitions = 1): { world: ScheduleWorld; send: ReturnType<typ
   return { world, send: clientOf(world, 'a') }
 }
 
-/** Each round schedules records, copies the log at a random moment, and returns to that copy later. */
+/** Each round schedules records, copies the log at a random moment, and later rolls back to that copy. */
 async function runStory(seed: number): Promise<void> {
   const world = new ScheduleWorld(seed, [undefined, 1, 3][seed % 3])
   world.addPartitions('a', 1 + world.below(3))
@@ -39,7 +39,7 @@ async function runStory(seed: number): Promise<void> {
     const { firstId } = await world.settled(send(texts))
     wanted.push(...texts.map(([text]) => text))
     await disturb(world.below(4), 40)
-    // Now and then, so that the copy ends with an intent whose sequences go to other records.
+    // Sometimes refuse appends, so that the copy ends with an intent whose sequence numbers are reused by other records.
     if (world.below(2) === 0) world.refusing.add('a')
     await world.pass(world.below(60))
     const copy = world.copyLog()
@@ -64,8 +64,8 @@ async function runStory(seed: number): Promise<void> {
   expect(world.clock.pending, 'an idle scheduler sleeps').toBe(0)
 }
 
-describe('a scheduler whose log has lost its end', () => {
-  test('appends each record once through losses of the end, faults, takeovers and clock jumps', {
+describe('a scheduler whose log has lost its tail', () => {
+  test('appends each record once despite lost tails, faults, takeovers and clock jumps', {
     timeout: 0,
   }, async () => {
     const { failed } = await runSeeds({ from: 1, seeds: 16, only: 'schedule/lost-tail' }, runStory)
@@ -76,8 +76,8 @@ describe('a scheduler whose log has lost its end', () => {
 
   test.each([
     ['is known', true],
-    ['its history does not show', false],
-  ])('counts equal records, and none from before a loss that %s', async (_, isKnown) => {
+    ['is missing from the history', false],
+  ])('counts identical records, except those appended before a loss that %s', async (_, isKnown) => {
     const { world, send } = worldWith()
     await world.settled(send([['tick', 0]]))
     await world.pass(1000)
@@ -86,7 +86,7 @@ describe('a scheduler whose log has lost its end', () => {
     await world.settled(send(dueMs.map((ms) => ['tick', ms])))
     const copy = world.copyLog()
     world.refusing.clear()
-    // This one is not taken for a record that is due later.
+    // This record must not be mistaken for one that is due later.
     await world.settled(send([['tick', 0]]))
     await world.pass(2000)
     world.loseTail(copy, isKnown)
@@ -122,7 +122,7 @@ describe('a scheduler whose log has lost its end', () => {
     expect(world.failures).toEqual([expect.stringContaining('has lost track of 1 records')])
   })
 
-  test('reads only the end of the topic, once, and nothing without a loss', async () => {
+  test('reads only the tail of the target topic, once, and only after a loss', async () => {
     const { world, send } = worldWith()
     for (let round = 0; round < 300; round++) await world.settled(send([['earlier', 0]]))
     await world.settled(send([['x', world.dateMs() + 1000]]))
@@ -142,7 +142,7 @@ describe('a scheduler whose log has lost its end', () => {
     expect(world.topics.get('a')![0].epoch).toBe(epoch)
   })
 
-  test('knows the sequences from before a trim only through a checkpoint', () => {
+  test('recovers the sequence numbers from before a trim only from a checkpoint', () => {
     const [restored, replayed] = [new ScheduleState(), new ScheduleState()]
     for (const part of new ScheduleState().checkpoint()) restored.restore(part)
     for (const state of [restored, replayed]) state.dropBelow(10)
@@ -150,7 +150,7 @@ describe('a scheduler whose log has lost its end', () => {
     expect(replayed.progressSinceMs).toBe(Number.POSITIVE_INFINITY)
   })
 
-  test("knows no sequences from an earlier release's checkpoint until the next request, and forgets a deleted topic's", () => {
+  test("has no sequence numbers after an earlier release's checkpoint until the next request, and drops those of a deleted topic", () => {
     const state = new ScheduleState()
     state.restore({ type: 'begin', logBytes: 0, cleanedTo: 0, receipts: [] })
     expect(state.progressSinceMs).toBe(Number.POSITIVE_INFINITY)

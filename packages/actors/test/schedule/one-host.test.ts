@@ -18,7 +18,7 @@ const untilPending = (topic: Topic, count: number): Promise<void> =>
   vi.waitFor(async () => expect((await topic.stats()).scheduled).toBe(count), WAIT)
 
 describe('scheduled records on one host', () => {
-  test('are appended once and in order by the next process, wherever the last ones were killed', async () => {
+  test('are appended once and in order after earlier processes were killed at various points', async () => {
     const directory = temporaryDirectory()
     const count = 6000
     for (const [round, appended] of [0, 1, 1500].entries()) {
@@ -32,7 +32,7 @@ describe('scheduled records on one host', () => {
     expect(await readValues(mails)).toEqual(Array.from({ length: count }, (_, number) => number))
   })
 
-  test('are not appended again after the schedule alone was set back', async () => {
+  test('are not appended again if only the schedule topic is rolled back', async () => {
     const [directory, earlier, later] = [temporaryDirectory(), temporaryDirectory(), temporaryDirectory()]
     const { walrus, mails } = await open(directory)
     const at = Date.now() + YEAR_MS
@@ -54,7 +54,7 @@ describe('scheduled records on one host', () => {
     expect(await readValues(restored.mails)).toEqual(options.map(() => 'due'))
   })
 
-  test('keep no process alive, and a read-only log refuses them', async () => {
+  test('do not keep a process alive, and are refused by a read-only log', async () => {
     const directory = temporaryDirectory()
     await runProcess('scheduling', { directory, count: 1, at: Date.now() + YEAR_MS })
     const { walrus, mails } = await open(directory, { readOnly: true })
@@ -64,7 +64,7 @@ describe('scheduled records on one host', () => {
     await untilPending((await open(directory)).mails, 1)
   })
 
-  test('are waited for by close, reach a backup, and can be cancelled there from an attached thread', async () => {
+  test('are flushed by close(), included in a backup, and can be cancelled there from an attached log', async () => {
     const [directory, target] = [temporaryDirectory(), temporaryDirectory()]
     const first = await open(directory)
     const scheduled = first.mails.schedule(1, { afterMs: YEAR_MS })
@@ -79,7 +79,7 @@ describe('scheduled records on one host', () => {
     await attached.close()
   })
 
-  test('leave the disk once they are cancelled, although an earlier one is due in a year', async () => {
+  test('are removed from disk once cancelled, even if an earlier record is not due for a year', async () => {
     const directory = temporaryDirectory()
     const { walrus, mails } = await open(directory)
     const { id } = await mails.schedule('late', { afterMs: YEAR_MS })
@@ -106,7 +106,7 @@ describe('scheduled records on one host', () => {
     expect(await readValues(topic)).toEqual([])
   })
 
-  test('load nothing and create no topic in a log that has none', async () => {
+  test('create no topic and report no statistics until the first is scheduled', async () => {
     const directory = temporaryDirectory()
     const { mails } = await open(directory)
     expect(await mails.stats()).not.toHaveProperty('scheduled')

@@ -1,4 +1,4 @@
-// The surroundings of a `Scheduler`, in memory and on virtual time. Each call takes a while, and may fail before, during or after its effect.
+// The environment of a `Scheduler`, in memory and on virtual time. Each call has latency, and may fail before, during or after its effect.
 
 import { setImmediate } from 'node:timers/promises'
 import {
@@ -35,7 +35,7 @@ function storedBatch(first: number, ...[records, origin]: Parameters<typeof enco
   return { first, next: first + records.length, bytes: region.u8.slice(0, length) }
 }
 
-/** What a replica has that stopped at some time. */
+/** The contents of a replica that stopped at an earlier time. */
 export interface LogCopy {
   first: number
   next: number
@@ -54,16 +54,16 @@ export class ScheduleWorld {
   readonly owned = new Set<string>()
   /** Offsets whose batches fail their checksums. */
   readonly damaged = new Set<number>()
-  /** The messages of what the scheduler has reported. */
+  /** The error messages that the scheduler has reported. */
   readonly failures: string[] = []
   readonly writers = { open: 0, openMax: 0 }
   batches: StoredBatch[] = []
   scheduler!: Scheduler
-  /** The share of calls that fail, or that take a hundred times as long. */
+  /** The fraction of calls that fail, or that take a hundred times as long. */
   faultRate = 0
-  /** So many of the next batches of the log are lost. */
+  /** How many of the next batches appended to the schedule log are lost. */
   batchesToLose = 0
-  /** The latest date that the clock has shown. */
+  /** The highest date that the clock has reached. */
   dateMaxMs = 0
   readBytes = 0
   targetReads = 0
@@ -106,7 +106,7 @@ export class ScheduleWorld {
     return this.topics.get(topic)!.flatMap(({ records }) => records.map(({ text }) => text))
   }
 
-  /** Starts the next scheduler. The previous one goes on for `zombieMs`, and can do everything but write its log. */
+  /** Starts a new scheduler. The previous one keeps running for `zombieMs`, and can do everything except write to its log. */
   takeOver(zombieMs = 0): void {
     const { scheduler: previous } = this
     this.clock.after(zombieMs, () => void previous?.close())
@@ -117,7 +117,7 @@ export class ScheduleWorld {
     return { first: this.#first, next: this.#next, batches: [...this.batches] }
   }
 
-  /** The log continues from the copy, and the topics keep their records. A rescue is a known loss, and an only replica's repair is not. */
+  /** Rolls the log back to the copy; the target topics keep their records. A rescue is a known loss, but repairing a sole replica is not. */
   loseTail({ first, next, batches }: LogCopy, isKnown = true): void {
     this.#first = first
     this.#next = next
@@ -153,7 +153,7 @@ export class ScheduleWorld {
     return this.random() < this.faultRate
   }
 
-  /** One way of a call. */
+  /** Simulates the latency and faults of one direction of a call. */
   async #travel(): Promise<void> {
     await this.sleep(this.#isFaulty() ? this.below(300) : 1 + this.below(3))
     if (this.#isFaulty()) throw new Error('a simulated fault')
@@ -199,7 +199,7 @@ export class ScheduleWorld {
       append: (batches) =>
         this.#call(() => {
           requireLease()
-          // Any of them may be lost, and the others still stored.
+          // Any batch may be lost while the others are stored.
           const kept = batches.filter(() => this.batchesToLose-- <= 0 && !this.#isFaulty())
           for (const values of kept) this.#store(values)
           if (kept.length < batches.length) throw new Error('a simulated fault')
@@ -262,7 +262,7 @@ export class ScheduleWorld {
       append: (records, sequence, timestampMs) =>
         this.#call(() => {
           if (!this.#isFaulty() && store(records, sequence, timestampMs)) return
-          // The first few may arrive long after the call has failed.
+          // A prefix of the records may be stored long after the call has failed.
           const some = records.slice(0, this.below(records.length + 1))
           this.clock.after(this.below(2) * this.below(100), () => void store(some, sequence, timestampMs))
           throw new Error('a simulated fault')
@@ -272,7 +272,7 @@ export class ScheduleWorld {
   }
 }
 
-/** A client of one topic, which repeats each request until it is answered. */
+/** A client of one topic, which retries each request until it is answered. */
 export function clientOf(world: ScheduleWorld, topic: string) {
   const client = world.below(2 ** 32)
   let requests = 0
@@ -282,7 +282,7 @@ export function clientOf(world: ScheduleWorld, topic: string) {
     })
     const request = { topic, createdMs: 1, client, request: requests++, items, cancels }
     for (;;) {
-      // An impatient client repeats a request that is still under way.
+      // Sometimes retry a request that is still in flight.
       const timeout = world.faultRate > 0 && world.below(4) === 0 ? [world.sleep(world.below(10))] : []
       const reply = await Promise.race([world.scheduler.handle(request).catch(() => world.sleep(20)), ...timeout])
       if (reply !== undefined) return reply

@@ -9,7 +9,7 @@ interface Known {
   topic: string
   id: number
   dueMs: number
-  /** The latest date that the clock had shown when the item was acknowledged. */
+  /** The highest date that the clock had reached when the item was acknowledged. */
   acknowledgedMs: number
   cancellations: number
 }
@@ -82,7 +82,7 @@ async function runStory(seed: number): Promise<void> {
 }
 
 describe('the scheduler', () => {
-  test('appends each record once, in order and never early, through faults, takeovers and clock jumps', {
+  test('appends each record once, in order and never early, despite faults, takeovers and clock jumps', {
     timeout: 0,
   }, async () => {
     const { failed } = await runSeeds({ from: 1, seeds: 12, only: 'schedule/scheduler' }, runStory)
@@ -100,7 +100,7 @@ describe('the scheduler', () => {
     expect(world.textsOf('a')).toEqual(['x'])
   })
 
-  test('serves other topics while one refuses, and can cancel what that one has refused', async () => {
+  test('serves other topics while one refuses appends, and can cancel the refused records', async () => {
     const world = worldWith('a', 'b')
     world.refusing.add('a')
     const send = clientOf(world, 'a')
@@ -127,13 +127,13 @@ describe('the scheduler', () => {
     }
     await world.pass(5000)
     expect(['a', 'b', 'c'].map((topic) => world.textsOf(topic).length)).toEqual([100, 100, 100])
-    // Each further topic may take one beyond the limit.
+    // Each additional topic may exceed the limit by one writer.
     expect(world.writers.openMax).toBeLessThanOrEqual(8 + 2)
     await world.pass(20_000)
     expect(world.writers.open).toBe(0)
   })
 
-  test('retries a record in its partition, although the topic has grown and the scheduler was replaced', async () => {
+  test('retries a record in its original partition, even after the topic has grown and the scheduler was replaced', async () => {
     const world = worldWith('a')
     world.addPartitions('a', 1)
     const [refusing] = world.topics.get('a')!
@@ -152,7 +152,7 @@ describe('the scheduler', () => {
     }
   })
 
-  test('reports a damaged record and appends the others, and that one when it can be read again', async () => {
+  test('reports a corrupt record, appends the others, and appends that record once it is readable again', async () => {
     const world = worldWith('a')
     const send = clientOf(world, 'a')
     const { firstId } = await world.settled(send([['damaged', world.dateMs() + 100]]))
@@ -166,7 +166,7 @@ describe('the scheduler', () => {
     expect(world.textsOf('a').slice(20)).toEqual(['damaged'])
   })
 
-  test('trims its log past a damaged record once that is cancelled, and then rests', async () => {
+  test('trims its log past a corrupt record once the record is cancelled, and then goes idle', async () => {
     const world = worldWith('a')
     const send = clientOf(world, 'a')
     const { firstId } = await world.settled(send([['damaged', world.dateMs() + YEAR_MS, 50_000]]))
@@ -204,7 +204,7 @@ describe('the scheduler', () => {
     expect(state.receipts.size).toBe(10_000)
   })
 
-  test('stores a request again whose entry was written without its first item', async () => {
+  test('stores a request again if its entry was written but its first item was lost', async () => {
     const world = worldWith('a')
     world.batchesToLose = 1
     const send = clientOf(world, 'a')

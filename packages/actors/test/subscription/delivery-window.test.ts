@@ -2,7 +2,7 @@ import { expect, test } from 'vitest'
 import { DeliveryWindow } from '#actors/subscription/delivery-window.js'
 import { check, fc } from '../support/seeded.js'
 
-test('whatever is answered and whatever fails, in any order: each message is answered, and none is sent without those before it', () => {
+test('for any order of replies and failures, every message is eventually answered, and messages are sent in order', () => {
   const story = fc.record({
     messages: fc.integer({ min: 1, max: 12 }),
     inFlightMax: fc.integer({ min: 1, max: 5 }),
@@ -16,7 +16,7 @@ test('whatever is answered and whatever fails, in any order: each message is ans
     let step = 0
     while (!window.isDone) {
       for (let index = window.take(); index >= 0; index = window.take()) {
-        // Sent in order, and from the first unanswered one on where something failed.
+        // Messages are sent in order. After a failure, sending resumes at the first unanswered message.
         expect(index).toBe(reach)
         reach++
         open.push(index)

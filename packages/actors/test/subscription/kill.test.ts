@@ -11,19 +11,19 @@ interface Followed {
   next: Record<number, number>
 }
 
-test('kill -9 again and again: a journaled actor that is subscribed has counted each record once, and none is left out', {
+test('after repeated kill -9, a subscribed journaled actor has counted each record exactly once', {
   timeout: 0,
 }, async () => {
   const random = randomOf('subscription kill')
   const directory = temporaryDirectory()
-  /** How many records the actor has told to have counted. */
-  let told = 0
+  /** The number of records that the actor has reported as counted. */
+  let reported = 0
   for (let run = 0; run < KILLS; run++) {
     const child = startProcess('follow-process', { directory })
-    const killAfter = told + 20 + random() * 1_000
+    const killAfter = reported + 20 + random() * 1_000
     child.on('message', (message) => {
-      told = Object.values((message as Followed).next).reduce((sum, next) => sum + next, 0)
-      if (told >= killAfter) child.kill('SIGKILL')
+      reported = Object.values((message as Followed).next).reduce((sum, next) => sum + next, 0)
+      if (reported >= killAfter) child.kill('SIGKILL')
     })
     await once(child, 'close')
     expect(child.signalCode).toBe('SIGKILL')
@@ -36,8 +36,8 @@ test('kill -9 again and again: a journaled actor that is subscribed has counted 
     const { sum, next } = await ref.ask.look()
     const counted = records.filter(({ partition, offset }) => offset < (next[partition] ?? 0))
     expect(sum).toBe(counted.reduce((total, { value }) => total + value, 0))
-    expect(counted.length).toBeGreaterThanOrEqual(told)
-    // The group's place is never beyond what the actor has.
+    expect(counted.length).toBeGreaterThanOrEqual(reported)
+    // The group's cursor is never ahead of the actor's state.
     const { groups } = await topic.stats()
     for (const { partition, cursor } of groups.find(({ group }) => group === 'g')?.partitions ?? []) {
       expect(cursor).toBeLessThanOrEqual(next[partition] ?? 0)

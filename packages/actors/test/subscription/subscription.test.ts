@@ -44,7 +44,7 @@ async function spawn(walrus: Walrus, options: object = {}): Promise<ActorRef<Sub
   return ref
 }
 
-/** A topic with records `0`, `1`, …, and an actor that is subscribed to them. */
+/** Creates a topic with the records `0`, `1`, …, and subscribes an actor to it. */
 async function open({
   args,
   records = 1_000,
@@ -68,19 +68,19 @@ async function append(topic: Topic<string>, from: number, count: number): Promis
   await producer.close()
 }
 
-/** Resolves when the subscription has handled so many. */
+/** Resolves once the subscription has handled `count` records. */
 async function handled(subscription: Subscription<string>, count: number): Promise<void> {
   while (subscription.stats().handled < count) await new Promise((resolve) => setTimeout(resolve, 5))
 }
 
-/** That each record was seen, each partition's in order; returns how often some were seen again. */
+/** Asserts that every record was seen, in order within its partition. Returns the number of redeliveries. */
 function expectAll(seen: readonly Seen[], count: number): number {
   expect(new Set(seen.map(({ value }) => Number(value))).size).toBe(count)
   const next = new Map<number, number>()
   let again = 0
   for (const { partition, offset } of seen) {
     const expected = next.get(partition) ?? 0
-    // Going back is allowed, leaving out is not.
+    // Offsets may be repeated, but not skipped.
     expect(offset).toBeLessThanOrEqual(expected)
     if (offset < expected) again++
     else next.set(partition, offset + 1)
@@ -93,7 +93,7 @@ const committed = async (topic: Topic<string>) => {
   return groups.find(({ group }) => group === 'g')
 }
 
-test('an actor gets every record once, each partition in order, and what comes later too; all of it is committed', async () => {
+test('an actor receives existing and new records once, in order within each partition, and all are committed', async () => {
   const { topic, ref, subscription } = await open()
   await handled(subscription, 1_000)
   await append(topic, 1_000, 500)
@@ -105,7 +105,7 @@ test('an actor gets every record once, each partition in order, and what comes l
   expect((await committed(topic))?.lag).toBe(0)
 })
 
-test('no more messages than inFlight are on their way, none with more records than batch', async () => {
+test('at most inFlight messages are outstanding, each with at most batch records', async () => {
   const { ref, subscription } = await open({ batch: 10, inFlight: 3, args: { isHeld: true } })
   while (subscription.stats().inFlight < 3) await new Promise((resolve) => setTimeout(resolve, 5))
   await ref.ask.seen()
@@ -119,7 +119,7 @@ test('no more messages than inFlight are on their way, none with more records th
 })
 
 test.each([1, 4])(
-  'an actor that fails is given again what it has not answered, with %i messages in flight',
+  'unanswered records are redelivered after the actor fails, with %i messages in flight',
   async (inFlight) => {
     const { ref, subscription } = await open({
       batch: 10,
@@ -130,13 +130,13 @@ test.each([1, 4])(
     await handled(subscription, 1_000)
     const { records } = await ref.ask.seen()
     expect(new Set(records.map(({ value }) => value)).size).toBe(1_000)
-    // One at a time, none is seen before those ahead of it in its partition.
+    // With one message in flight, records are seen in order within each partition.
     if (inFlight === 1) expectAll(records, 1_000)
     expect(subscription.stats().redelivered).toBeGreaterThanOrEqual(inFlight === 1 ? 40 : 20)
   },
 )
 
-test('an actor that ends ends the subscription, which says how; what it had not answered goes to the next one', async () => {
+test('a subscription ends with its actor and reports why, and the next subscriber gets the unanswered records', async () => {
   const { walrus, subscription, topic } = await open({
     batch: 10,
     args: { failAt: [30] },
@@ -154,7 +154,7 @@ test('an actor that ends ends the subscription, which says how; what it had not 
   await again.stop()
 })
 
-test('a stop waits for the answers to what was sent, and commits no more than that', async () => {
+test('stop() waits for the replies to messages in flight, and commits only those records', async () => {
   const { topic, ref, subscription } = await open({ batch: 10, inFlight: 2, args: { isHeld: true }, partitions: 2 })
   while (subscription.stats().inFlight < 2) await new Promise((resolve) => setTimeout(resolve, 5))
   const stopped = subscription.stop()
@@ -164,7 +164,7 @@ test('a stop waits for the answers to what was sent, and commits no more than th
   expect((await committed(topic))?.lag).toBe(980)
 })
 
-test('a stop does not wait for room in the mailbox of an actor that is stuck', async () => {
+test('stop() does not wait for space in the mailbox of a stuck actor', async () => {
   const records = [{ partition: 0, offset: 0, timestamp: 0, key: null, headers: null, bytes: null, value: 'a' }]
   const back: unknown[] = []
   const full = async (): Promise<void> => {
@@ -197,29 +197,29 @@ test('a stop does not wait for room in the mailbox of an actor that is stuck', a
   expect(back).toEqual(records)
 })
 
-test('one that fails on its way to the actor counts nothing as handled', async () => {
+test('a subscription that fails before delivering its records commits none of them', async () => {
   const { walrus, topic, ref } = await open({ records: 10 })
-  // No message can have this name, which it comes to with records in hand.
+  // `then` is not a valid message name, which the subscription discovers only after it has read records.
   const subscription = await walrus.subscribe(topic.name, ref, { group: 'h', method: 'then' as never })
   expect(await subscription.ended).toMatchObject({ reason: 'failed' })
   const { groups } = await topic.stats()
   expect(groups.find(({ group }) => group === 'h')?.lag).toBe(10)
 })
 
-test('what the actor answers is nobody’s business, also where it cannot be sent', async () => {
+test("the handler's return value is ignored, even if it cannot be sent", async () => {
   const { walrus, ref, topic, subscription } = await open({ args: { answersTimer: true }, batch: 100 })
   await handled(subscription, 1_000)
   expect(expectAll((await ref.ask.seen()).records, 1_000)).toBe(0)
   expect(subscription.stats()).toEqual({ delivered: 1_000, handled: 1_000, redelivered: 0, inFlight: 0 })
-  // The same in the subscription's own thread, by a handler that is not async.
-  const near = await walrus.spawn(defineActor(() => ({ onRecords: () => setTimeout(() => {}, 0) })))
-  const other = await walrus.subscribe(topic, near, { group: 'near' })
+  // The same holds for a synchronous handler in the subscription's own thread.
+  const local = await walrus.spawn(defineActor(() => ({ onRecords: () => setTimeout(() => {}, 0) })))
+  const other = await walrus.subscribe(topic, local, { group: 'near' })
   await handled(other, 1_000)
   expect(other.stats()).toEqual({ delivered: 1_000, handled: 1_000, redelivered: 0, inFlight: 0 })
   await other.stop()
 })
 
-test('a signal stops it, also one that waits for records', async () => {
+test('a signal stops a subscription, even while it waits for records', async () => {
   const stop = new AbortController()
   const { subscription } = await open({ records: 5, signal: stop.signal })
   await handled(subscription, 5)
@@ -227,7 +227,7 @@ test('a signal stops it, also one that waits for records', async () => {
   expect(await subscription.ended).toEqual({ reason: 'stopped' })
 })
 
-test('closing the log ends it', async () => {
+test('closing the log ends a subscription', async () => {
   const walrus = await openLog()
   const { subscription } = await open({ records: 5, walrus })
   await handled(subscription, 5)
@@ -235,7 +235,7 @@ test('closing the log ends it', async () => {
   expect(['closed', 'actor-ended']).toContain((await subscription.ended).reason)
 })
 
-test('another method, and a place to begin at', async () => {
+test('the method and from options choose the handler and the start offset', async () => {
   const walrus = shared()
   const topic = await walrus.topic<string>(newName(), { codec: 'utf8' })
   await append(topic, 0, 10)
@@ -247,7 +247,7 @@ test('another method, and a place to begin at', async () => {
   expect(await other.ended).toMatchObject({ reason: 'failed', error: { code: 'UNKNOWN_MESSAGE' } })
 })
 
-test('what cannot be is refused at once', async () => {
+test('subscribe() immediately rejects an unknown topic, an invalid ref and invalid options', async () => {
   const walrus = shared()
   const ref = await spawn(walrus)
   await expectRefusal(walrus.subscribe('none', ref, { group: 'g' }), 'UNKNOWN_TOPIC')
@@ -259,7 +259,7 @@ test('what cannot be is refused at once', async () => {
   }
 })
 
-test('is seen by inspect, in whichever thread it was made, until its end', async () => {
+test('inspect() lists the subscriptions of every thread until they end', async () => {
   const walrus = await openLog()
   const options = { records: 100, args: { isHeld: true }, batch: 10, inFlight: 2 }
   const { topic, ref, subscription } = await open({ ...options, walrus })
@@ -285,17 +285,17 @@ test('is seen by inspect, in whichever thread it was made, until its end', async
   expect(measured.get('walrus_subscription_lag_records')).toEqual([
     { value: 100, labels: { topic: topic.name, group: 'g' } },
   ])
-  const far = await walrus.spawn(url, { args: { isHeld: true } } as never)
-  await (far as unknown as ActorRef<{ follow(topic: string, group: string): void }>).ask.follow(topic.name, 'far')
+  const remote = await walrus.spawn(url, { args: { isHeld: true } } as never)
+  await (remote as unknown as ActorRef<{ follow(topic: string, group: string): void }>).ask.follow(topic.name, 'far')
   const { subscriptions } = await walrus.inspect()
   expect(subscriptions.map(({ group, thread }) => [group, thread])).toEqual([
     ['g', 0],
-    ['far', far.address.thread],
+    ['far', remote.address.thread],
   ])
   await walrus.kill(ref)
-  await walrus.kill(far)
+  await walrus.kill(remote)
   await subscription.ended
-  // The other one's thread settles it before it ends.
+  // The other subscription's thread closes it before exiting.
   while ((await walrus.inspect()).subscriptions.some(({ thread }) => thread !== 0));
   expect((await walrus.inspect()).subscriptions).toEqual([])
 })

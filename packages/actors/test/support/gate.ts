@@ -1,8 +1,8 @@
 import { setEnvironmentData } from 'node:worker_threads'
 
 /**
- * Shuts a gate for the threads that are started from now on: who calls `blockAtGate` (`workers/gate.js`) blocks his thread there,
- * until the function that is returned is called.
+ * Closes a gate for threads that start from now on. A thread that calls `blockAtGate` (`workers/gate.js`) blocks until the returned
+ * function is called.
  */
 export function shutGate(): () => void {
   const gate = new Int32Array(new SharedArrayBuffer(4))

@@ -2,8 +2,8 @@ import { createHook } from 'node:async_hooks'
 import { onTestFinished } from 'vitest'
 
 /**
- * Counts the intervals made from now on, until `onEnd` calls back, that keep the event loop alive. What the process holds as a whole
- * would not do: the test runner has timers of its own, which come and go meanwhile.
+ * Counts the intervals that keep the event loop alive, among those created between now and the `onEnd` callback. A count for the whole
+ * process would be unreliable, because the test runner starts and stops its own timers.
  */
 export function countHeldTimers(onEnd: (callback: () => void) => void = onTestFinished): () => number {
   const made: (NodeJS.Timeout & { _repeat: number | null; _destroyed: boolean })[] = []

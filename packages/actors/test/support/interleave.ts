@@ -2,32 +2,32 @@ import { createRequire, syncBuiltinESMExports } from 'node:module'
 import type { Region } from '@walrus-log/core'
 
 /**
- * Runs the shipped code of several threads in every order in which their atomic accesses can follow each other.
+ * Runs the production code of several threads in every possible interleaving of their atomic accesses.
  *
- * A side is an ordinary synchronous function. It cannot be halted in its middle, so it is run anew for each of its steps:
- * what its accesses gave before is replayed from a record, its next atomic access takes place, and at the one after that
- * it is thrown out of. A side's private state is thus a function of its record, and the search visits each pair of
- * records and memory once (depth first, from copies of the memory).
+ * A side is an ordinary synchronous function. It cannot be suspended, so it is rerun for each step: the results of its earlier accesses are
+ * replayed from a record, its next atomic access is performed, and the one after that aborts it with an exception. A side's private state
+ * is thus a function of its record, and the search visits each combination of records and memory once (depth first, using copies of the
+ * memory).
  *
- * Accesses to `Atomics.*` are steps. Accesses to the region of `steppedRegion`, and plain ones to `steppedWords`, are recorded, but happen together with
- * the atomic access before them, in one of two ways: `at-once`, as on a machine without store buffers, or `late`: a store
- * is seen by nobody else before its thread's next atomic store, which is the latest that the memory model allows.
+ * Each `Atomics.*` call is a step. Accesses to a `steppedRegion`, and plain accesses to `steppedWords`, are recorded, but happen together
+ * with the preceding atomic access. Stores become visible either `at-once`, as on a machine without store buffers, or `late`: at the
+ * thread's next atomic store, which is the latest that the memory model allows.
  */
 export interface Side {
   name: string
-  /** Makes all its own objects anew, and reads and writes shared memory only through `Atomics` and the region. */
+  /** Must create its own objects on every call, and access shared memory only through `Atomics` and the region. */
   run: () => unknown
 }
 
 export interface Exploration {
   sides: readonly Side[]
-  /** Shared memory that the sides use: copied at each step. */
+  /** The shared memory that the sides use. It is copied at each step. */
   words: readonly (Int32Array | BigInt64Array)[]
   region?: Uint32Array
-  /** What `steppedWords` was made of; all of it that the sides use is among `words`. */
+  /** The array passed to `steppedWords`. Every part of it that the sides use must also be in `words`. */
   plain?: Int32Array
   stores?: 'at-once' | 'late'
-  /** Called in each state in which all sides have ended, with what they returned. */
+  /** Called with the sides' return values in each state in which all sides have ended. */
   atEnd?: (results: unknown[]) => void
   /** Called in each state that is visited, between two steps. */
   always?: () => void
@@ -37,9 +37,9 @@ export interface Exploration {
 interface SideState {
   record: unknown[]
   pending: ReadonlyMap<number, number>
-  /** Both as text. Made once a step: it names the side in all states that the others' steps lead to. */
+  /** `record` and `pending` as text. Computed once per step, and reused in the keys of the states that other sides' steps lead to. */
   past: string
-  /** The word that it sleeps on, as `array:index`. */
+  /** The word that the side is waiting on, as `array:index`. */
   sleepsOn: string | undefined
   hasTimeout: boolean
   isWoken: boolean
@@ -67,7 +67,7 @@ function ownFunctions(): Record<string, (...values: never[]) => unknown> {
   return Object.fromEntries(names.map((name) => [name, Atomics[name]])) as never
 }
 
-/** The access that a side is at, for `steppedRegion` and the stepped `Atomics`. */
+/** The step in progress, used by `steppedRegion` and the stepped `Atomics`. */
 let current: Stepper | undefined
 
 class Stepper {
@@ -78,7 +78,7 @@ class Stepper {
   readonly #resumed: string | undefined
   #replayed = 0
   #hasStepped = false
-  said = ''
+  description = ''
 
   constructor(exploration: Exploration, side: SideState, others: SideState[], resumed: string | undefined) {
     this.#exploration = exploration
@@ -93,26 +93,32 @@ class Stepper {
     if (this.#replayed < record.length) return record[this.#replayed++]
     if (this.#hasStepped) throw HALT
     this.#hasStepped = true
-    const place = `${this.#exploration.words.indexOf(array)}:${index}`
+    const location = `${this.#exploration.words.indexOf(array)}:${index}`
     if (name !== 'load' && name !== 'notify' && name !== 'wait') this.#flush()
-    const result = this.#perform(name, array, index, place, values)
-    this.said = `${name} ${place}${values.length > 0 ? ` (${values.join(', ')})` : ''} = ${result}`
+    const result = this.#perform(name, array, index, location, values)
+    this.description = `${name} ${location}${values.length > 0 ? ` (${values.join(', ')})` : ''} = ${result}`
     this.#push(result)
     return result
   }
 
-  #perform(name: string, array: Int32Array | BigInt64Array, index: number, place: string, values: unknown[]): unknown {
+  #perform(
+    name: string,
+    array: Int32Array | BigInt64Array,
+    index: number,
+    location: string,
+    values: unknown[],
+  ): unknown {
     if (name === 'notify') {
-      const sleeping = this.#others.filter((side) => side.sleepsOn === place && !side.isWoken)
+      const sleeping = this.#others.filter((side) => side.sleepsOn === location && !side.isWoken)
       for (const side of sleeping) side.isWoken = true
       return sleeping.length
     }
     if (name !== 'wait') return (real[name] as (...all: unknown[]) => unknown)(array, index, ...values)
     if (this.#resumed !== undefined) return this.#resumed
     if (array[index] !== values[0]) return 'not-equal'
-    this.#side.sleepsOn = place
+    this.#side.sleepsOn = location
     this.#side.hasTimeout = values[1] !== undefined && values[1] !== Number.POSITIVE_INFINITY
-    this.said = `sleeps on ${place}`
+    this.description = `sleeps on ${location}`
     throw HALT
   }
 
@@ -135,7 +141,7 @@ class Stepper {
 
   store(key: number, value: number): void {
     const { record } = this.#side
-    // Stores are recorded as well: what a replay is past must not be stored again.
+    // Stores are recorded too, so that a replay does not repeat them.
     if (this.#replayed < record.length) {
       this.#replayed++
       return
@@ -160,7 +166,7 @@ class Stepper {
   }
 }
 
-/** Visits every state. Throws the first failure, with the steps that lead to it. Returns how many states there are. */
+/** Visits every state, and returns their number. Throws the first failure, with the steps that led to it. */
 export function explore(exploration: Exploration): number {
   const seen = new Set<string>()
   const first: SideState = {
@@ -196,13 +202,13 @@ function visit(exploration: Exploration, state: State, stack: State[], seen: Set
     loadMemory(exploration, state)
     exploration.always?.()
     state.sides.forEach((side, index) => {
-      for (const resumed of waysOn(side)) {
+      for (const resumed of continuations(side)) {
         canStep = true
         stack.push(step(exploration, state, index, resumed))
       }
     })
     if (canStep) return
-    if (!state.sides.every(({ hasEnded }) => hasEnded)) throw new Error('nobody can go on: a wake-up is lost')
+    if (!state.sides.every(({ hasEnded }) => hasEnded)) throw new Error('no side can continue: a wake-up is lost')
     loadMemory(exploration, state)
     exploration.atEnd?.(state.sides.map(({ result }) => result))
   } catch (error) {
@@ -211,8 +217,8 @@ function visit(exploration: Exploration, state: State, stack: State[], seen: Set
   }
 }
 
-/** How a side can go on: not at all, with its next access, or out of its sleep. */
-function waysOn(side: SideState): (string | undefined)[] {
+/** The ways in which a side can continue: not at all, with its next access, or by returning from its wait. */
+function continuations(side: SideState): (string | undefined)[] {
   if (side.hasEnded) return []
   if (side.sleepsOn === undefined) return [undefined]
   if (side.isWoken) return ['ok']
@@ -243,7 +249,7 @@ function step(exploration: Exploration, state: State, index: number, resumed: st
   current = undefined
   stepper.finish()
   side.past = `${side.record};${[...side.pending]}`
-  const path = { step: `${exploration.sides[index].name}: ${stepper.said}`, before: state.path }
+  const path = { step: `${exploration.sides[index].name}: ${stepper.description}`, before: state.path }
   if (failure !== undefined) throw new InterleavingError(failure, path)
   return { ...copyMemory(exploration), sides, path }
 }
@@ -273,7 +279,7 @@ function loadMemory(exploration: Exploration, state: State): void {
   if (state.region !== undefined) exploration.region!.set(state.region)
 }
 
-/** Puts the stepped functions in the place of `Atomics`' own; outside of a step these are still what is called. */
+/** Replaces the `Atomics` functions with stepped versions, which call the originals outside a step. */
 function install(): () => void {
   for (const name of Object.keys(real)) {
     if (name === 'isLockFree' || name === 'waitAsync') continue
@@ -288,7 +294,7 @@ function install(): () => void {
   return () => Object.assign(Atomics, real)
 }
 
-/** A region whose 32-bit accesses are the explored sides'. Lane code uses nothing else of a region. */
+/** A region whose 32-bit accesses are part of the exploration. Lane code uses no other view of a region. */
 export function steppedRegion(memory: Uint32Array): Region {
   const u32 = new Proxy(memory, {
     get: (target, index) => (current === undefined ? target[Number(index)] : current.load(Number(index))),
@@ -301,14 +307,14 @@ export function steppedRegion(memory: Uint32Array): Region {
   return { u32 } as Region
 }
 
-/** What each stepped array of words is made of. */
+/** The array that backs each stepped array of words. */
 const wordsOf = new WeakMap<Int32Array, Int32Array>()
 
-/** Plain accesses to words have numbers below those of the region. */
+/** Words have negative keys, to distinguish them from indexes into the region. */
 const keyOfWord = (index: number): number => -1 - index
 const indexOf = (key: number): number => -1 - key
 
-/** Words whose plain accesses are the explored sides' too: `memory` is the exploration's `plain`. */
+/** Words whose plain accesses are also part of the exploration. `memory` must be the exploration's `plain`. */
 export function steppedWords(memory: Int32Array): Int32Array {
   const words = new Proxy(memory, {
     get: (target, index) => {
@@ -325,7 +331,7 @@ export function steppedWords(memory: Int32Array): Int32Array {
   return words
 }
 
-/** Lets code that refuses to block the main thread run in this one: its waits are stepped, or end by themselves. */
+/** Allows code that refuses to block the main thread to run here. Its waits must be stepped, or end by themselves. */
 export function pretendWorkerThread(): () => void {
   const threads = createRequire(import.meta.url)('node:worker_threads') as { isMainThread: boolean }
   const before = threads.isMainThread

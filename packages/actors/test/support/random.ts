@@ -2,7 +2,7 @@ import { SEED } from '../../../core/test/support/random.js'
 
 export { SEED }
 
-/** A sequence of numbers in [0, 1) that depends on the seed and on what it is for (mulberry32). */
+/** A sequence of numbers in [0, 1), determined by the seed and by `purpose` (mulberry32). */
 export function randomOf(purpose: string): () => number {
   let state = SEED
   for (const character of purpose) state = Math.imul(state ^ character.charCodeAt(0), 0x9e37_79b1)

@@ -1,4 +1,4 @@
-/** Puts something else in a member's place, until the returned function is called. Unlike a spy it keeps nothing of its calls. */
+/** Replaces a member until the returned function is called. Unlike a spy, it does not record calls. */
 export function replace<Target extends object, Name extends keyof Target>(
   target: Target,
   name: Name,

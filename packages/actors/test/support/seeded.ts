@@ -3,13 +3,13 @@ import { SEED } from '../../../core/test/support/random.js'
 
 export { SEED }
 
-/** What a failing test says, so that it can be run again. */
+/** The hint that a failing test prints, so that the run can be repeated. */
 export const replay = `replay with WALRUS_TEST_SEED=${SEED}`
 
 /** Runs a property; a failure prints its seed and the smallest counterexample. */
 export function check<Values>(arbitrary: fc.Arbitrary<Values>, predicate: (values: Values) => void, runs = 200): void {
   const property = fc.property(arbitrary, (values) => {
-    // What an assertion returns is not a verdict.
+    // Discard the return value, which fast-check would treat as the result.
     predicate(values)
   })
   try {

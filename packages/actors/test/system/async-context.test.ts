@@ -5,7 +5,7 @@ import { startSystem } from './fixture.js'
 
 const user = new AsyncLocalStorage<string>()
 
-/** Says in whose context it handles what it is sent, also behind an `await` and in its timers. */
+/** Records the async context in which it handles messages, including after an `await` and in timers. */
 const witness = defineActor<{ note(): void; wait(): Promise<void>; seen(): (string | undefined)[] }>(({ timers }) => {
   const seen: (string | undefined)[] = [user.getStore()]
   const note = () => void seen.push(user.getStore())
@@ -23,8 +23,8 @@ const witness = defineActor<{ note(): void; wait(): Promise<void>; seen(): (stri
   }
 })
 
-describe('a message', () => {
-  test('is handled in no async context, whoever woke the thread, or started the system', async () => {
+describe('async context', () => {
+  test('a message is handled in an empty context, regardless of who woke the thread or started the system', async () => {
     const { system, events } = await user.run('starter', () => startSystem())
     const ref = user.run('spawner', () => system.spawn(witness))
     for (let round = 0; round < 20; round++) {
@@ -32,7 +32,7 @@ describe('a message', () => {
         user.run(name, async () => {
           ref.tell.note()
           await ref.ask.wait()
-          // Whoever asked goes on as who they are.
+          // The caller keeps its own context.
           expect(user.getStore()).toBe(name)
         }),
       )
@@ -44,7 +44,7 @@ describe('a message', () => {
     expect(events.all).not.toEqual([])
   })
 
-  test('of an event is told in none either', async () => {
+  test('onEvent is called in an empty context', async () => {
     const seen = new Set<string | undefined>()
     const { system } = await user.run('starter', () => startSystem({ onEvent: () => void seen.add(user.getStore()) }))
     const failing = defineActor(() => ({

@@ -3,7 +3,7 @@ import { defineActor } from '#actors/index.js'
 import { actorUrl, codeOf, type EndsModule, startSystem } from './fixture.js'
 
 describe('closing an actor system', () => {
-  test('stops actors behind their mailboxes, children before their parents', async () => {
+  test('stops actors after they have drained their mailboxes, including children in other threads', async () => {
     const { system, events } = await startSystem()
     const parent = await system.spawn<typeof import('../workers/actor-parent.js')>(actorUrl('parent'), {
       name: 'parent',
@@ -15,12 +15,12 @@ describe('closing an actor system', () => {
     await system.close()
     expect(await counted).toBe(100)
     const ended = events.all.flatMap((event) => (event.type === 'ended' ? [event.path] : []))
-    // Told by two threads, between which there is no order.
+    // The events come from two threads, so their order is undefined.
     expect(ended.sort()).toEqual(['/parent', '/parent/child'])
     expect(events.all.filter(({ type }) => type === 'thread-ended')).toHaveLength(2)
   })
 
-  test('lets nobody wait for room at an actor that has no more turns, and takes what is sent to it for lost', async () => {
+  test("releases senders that wait for a stuck actor's mailbox, and drops later messages to it", async () => {
     const { system } = await startSystem()
     const stuck = system.spawn(
       defineActor<{ work(): Promise<void> }>(() => ({ work: () => new Promise(() => {}) })),
@@ -34,7 +34,7 @@ describe('closing an actor system', () => {
     await stuck.ready()
   })
 
-  test('takes a deadline that is longer than any timer for no shorter one', async () => {
+  test('does not shorten a deadline that exceeds the range of a timer', async () => {
     const { system } = await startSystem()
     const busy = await system.spawn<EndsModule>(actorUrl('ends'), { args: undefined })
     const blocked = busy.ask.block(100)
@@ -42,7 +42,7 @@ describe('closing an actor system', () => {
     expect(await blocked).toBeUndefined()
   })
 
-  test('names who did not stop in time, and ends their threads', async () => {
+  test('names the actors that did not stop in time, and terminates their threads', async () => {
     const { system, events } = await startSystem()
     const stuck = await system.spawn<EndsModule>(actorUrl('ends'), { name: 'stuck', args: undefined })
     await stuck.ask.with({ timeout: 60_000 }).ping()
@@ -54,7 +54,7 @@ describe('closing an actor system', () => {
       actors: ['/stuck'],
     })
     expect(await unanswered).toMatch(/ACTOR_|CLOSED/)
-    // Told, or not to be told any more.
+    // The watch either resolved, or was rejected by the close.
     expect(await watched).toMatch(/^CLOSED$|no error/)
     expect(events.all.filter(({ type }) => type === 'thread-ended')).toHaveLength(1)
   })

@@ -5,7 +5,7 @@ import { actorUrl, codeOf, type EndsModule, type LateModule, startSystem, type W
 
 type Ends = EndsModule['default'] extends { types?: { protocol: infer P } } ? P : never
 
-/** One that is not restarted. */
+/** Spawns an actor that is not restarted. */
 function spawnEnds(system: ActorSystem, placement: 'pinned' | 'shared' = 'pinned'): Promise<ActorRef<Ends>> {
   return system.spawn<EndsModule>(actorUrl('ends'), {
     placement,
@@ -14,11 +14,11 @@ function spawnEnds(system: ActorSystem, placement: 'pinned' | 'shared' = 'pinned
   }) as Promise<ActorRef<Ends>>
 }
 
-describe('the end of an actor is told, whatever its cause', () => {
+describe('the end of an actor is reported for every cause', () => {
   const causes: [string, (ref: ActorRef<Ends>) => void, End['reason'], RegExp | undefined][] = [
     ['its own stop', (ref) => ref.tell.finish(), 'stopped', undefined],
     ['a throw', (ref) => ref.tell.throwIt(), 'failed', /thrown on purpose/],
-    ['a throw of what is no error of the language', (ref) => ref.tell.abortIt(), 'failed', /aborted/],
+    ['a thrown DOMException', (ref) => ref.tell.abortIt(), 'failed', /aborted/],
     ['a rejected promise', (ref) => ref.tell.rejectIt(), 'failed', /rejected on purpose/],
   ]
   for (const placement of ['pinned', 'shared'] as const) {
@@ -31,7 +31,7 @@ describe('the end of an actor is told, whatever its cause', () => {
         const end = await watched
         expect(end.reason, name).toBe(reason)
         expect(end.error?.message, name).toEqual(message === undefined ? undefined : expect.stringMatching(message))
-        // Told again to whoever comes later.
+        // A later watcher gets the same result.
         expect((await system.watch(ref)).reason, name).toBe(reason)
       }
     })
@@ -47,7 +47,7 @@ describe('the end of an actor is told, whatever its cause', () => {
     expect((await events.next('thread-ended')).end.reason).toBe('exited')
   })
 
-  test('an error outside of its turn', async () => {
+  test('an uncaught error outside its turn', async () => {
     const { system } = await startSystem()
     const ref = await spawnEnds(system)
     ref.tell.uncaught()
@@ -57,7 +57,7 @@ describe('the end of an actor is told, whatever its cause', () => {
     })
   })
 
-  test('an error outside of its turn, also to who watches and asks in a third thread', async () => {
+  test('an uncaught error outside its turn is also reported to watchers and askers in a third thread', async () => {
     const { system } = await startSystem()
     const ref = await spawnEnds(system)
     const other = await system.spawn<WatcherModule>(actorUrl('watcher'), { args: undefined })
@@ -65,14 +65,14 @@ describe('the end of an actor is told, whatever its cause', () => {
     expect(await seen).toEqual({ reason: 'failed', message: 'uncaught on purpose', asked: 'ACTOR_FAILED' })
   })
 
-  test('out of memory of its thread', async () => {
+  test('its thread runs out of memory', async () => {
     const { system } = await startSystem({ resourceLimits: { maxOldGenerationSizeMb: 32 } })
     const ref = await spawnEnds(system)
     ref.tell.useUpMemory()
     expect((await system.watch(ref)).reason).toBe('out-of-memory')
   })
 
-  test('kill, also of one that blocks its thread, which is seen before', async () => {
+  test('kill() ends an actor that blocks its thread, after a thread-blocked event', async () => {
     const { system, events } = await startSystem({ blockedMs: 50 })
     const ref = await spawnEnds(system)
     const ended = system.watch(ref)
@@ -82,7 +82,7 @@ describe('the end of an actor is told, whatever its cause', () => {
     expect((await ended).reason).toBe('killed')
   })
 
-  test('kill of one that blocks its thread and would be restarted, whose asks say that it was stopped', async () => {
+  test('kill() of a blocked actor prevents its restart, and its asks are rejected with ACTOR_STOPPED', async () => {
     const { system, events } = await startSystem({ blockedMs: 50 })
     const ref = await system.spawn<EndsModule>(actorUrl('ends'), { args: undefined })
     const asks = [ref.ask.with({ timeout: 60_000 }).block(3_600_000), ref.ask.with({ timeout: 60_000 }).ping()]
@@ -94,7 +94,7 @@ describe('the end of an actor is told, whatever its cause', () => {
     expect(events.all.filter(({ type }) => type === 'thread-started')).toHaveLength(1)
   })
 
-  test('kill by an actor of a third thread, of one that blocks its thread and would be restarted for ever', async () => {
+  test('an actor in a third thread can kill a blocked actor that has unlimited restarts', async () => {
     const { system, events } = await startSystem({ blockedMs: 50 })
     const supervision = { restartsMax: Number.POSITIVE_INFINITY }
     const ref = await system.spawn<EndsModule>(actorUrl('ends'), { args: undefined, supervision })
@@ -105,7 +105,7 @@ describe('the end of an actor is told, whatever its cause', () => {
   })
 
   test.each(['stop', 'kill'] as const)(
-    'asks of one that is told to %s say so while its thread ends, and after',
+    "after %s, asks are rejected with ACTOR_STOPPED during and after the thread's exit",
     async (how) => {
       const { system } = await startSystem()
       for (let round = 0; round < 5; round++) {
@@ -126,7 +126,7 @@ describe('the end of an actor is told, whatever its cause', () => {
     },
   )
 
-  test('a thread that was blocked, and goes on, is told of too', async () => {
+  test('a blocked thread that continues causes a thread-unblocked event', async () => {
     const open = shutGate()
     const { system, events } = await startSystem({ blockedMs: 50 })
     const ref = await spawnEnds(system, 'shared')
@@ -137,13 +137,13 @@ describe('the end of an actor is told, whatever its cause', () => {
     expect(await ref.ask.ping()).toBe(1)
   })
 
-  test('one whose thread ends is restarted in another one, at the same address', async () => {
+  test('an actor whose thread exits is restarted in a new thread, at the same address', async () => {
     const { system, events } = await startSystem()
     const ref = await system.spawn<EndsModule>(actorUrl('ends'), { args: undefined, supervision: { pauseMs: 1 } })
     const died = codeOf(ref.ask.exitThread(1))
     expect(await died).toBe('ACTOR_FAILED')
     await events.next('thread-started', ({ thread }) => thread === ref.address.thread)
-    // The first asks may find nobody yet, and say so at once.
+    // The first asks may arrive before the restart, and are rejected immediately.
     while ((await codeOf(ref.ask.ping())) !== 'no error but 1') await new Promise((resolve) => setImmediate(resolve))
     expect(await events.next('restarted')).toMatchObject({ address: ref.address, restarts: 1 })
     expect((await system.inspect()).actors).toMatchObject([{ restarts: 1 }])
@@ -151,13 +151,13 @@ describe('the end of an actor is told, whatever its cause', () => {
   })
 })
 
-describe('a thread of an actor’s own', () => {
+describe('a pinned thread', () => {
   const counting = defineActor(() => {
     let starts = 0
     return { next: () => ++starts }
   })
 
-  test('has it tried again where it cannot start there at once', async () => {
+  test("retries its actor's restart if the first attempt fails", async () => {
     const { system, events } = await startSystem()
     const starts = system.spawn(counting)
     const ref = await system.spawn<LateModule>(actorUrl('late'), {
@@ -169,7 +169,7 @@ describe('a thread of an actor’s own', () => {
     expect(await ref.ask.ping()).toBe(1)
   })
 
-  test('leaves its number to the next one where it ends as the actor starts', async () => {
+  test('frees its number for reuse if it exits while the actor is starting', async () => {
     const { system, events } = await startSystem()
     const starts = system.spawn(counting)
     for (let spawn = 0; spawn < 3; spawn++) {

@@ -13,14 +13,14 @@ const run = promisify(execFile)
 const worker = (name: string): string => fileURLToPath(new URL(`../workers/${name}.js`, import.meta.url))
 const SUMS = '435 435 435 435 435\n'
 
-// Threads begin with the process's flags too.
+// Threads inherit the process's flags.
 it.each([
   [
-    'whose timers and clock stand still, and that has added a method to all objects',
+    'with frozen timers and clock, and a method added to Object.prototype',
     ['--import', worker('still-timers'), '--import', 'data:text/javascript,Object.prototype.added=()=>{}'],
   ],
   [
-    'whose modules are linked as Jest does',
+    'whose modules are linked as in Jest',
     ['--experimental-vm-modules', '--experimental-import-meta-resolve', worker('linked-apart')],
   ],
 ])('a log and its actors work in a process %s', async (_, flags) => {
@@ -29,9 +29,9 @@ it.each([
   expect(stdout).toBe(SUMS)
 })
 
-// Node reserves some 10 GB of addresses for each memory of WebAssembly, and needs less than 20 GB for all else.
+// Node reserves about 10 GB of address space for each WebAssembly memory, and needs less than 20 GB for everything else.
 it.runIf(process.platform === 'linux')(
-  'a process with few addresses is told the flag of Node with which the log works there',
+  'with limited address space, the error names the Node flag that makes the log work',
   async () => {
     const tour = (...flags: string[]) => {
       const command = [process.execPath, ...flags, worker('tour'), path.join(temporaryDirectory(), 'log')]
@@ -47,7 +47,7 @@ it.runIf(process.platform === 'linux')(
 )
 
 it.skipIf(process.platform === 'win32')(
-  'a process that makes no code from text leaves a log that a second user of the same group may write, where the umask says so',
+  'the log works without code generation from strings, and its files are group-writable under umask 002',
   async () => {
     const parent = temporaryDirectory()
     const command = [
@@ -65,7 +65,7 @@ it.skipIf(process.platform === 'win32')(
   },
 )
 
-it('an opening that fails after it has taken the lock releases it', async () => {
+it('open() releases the lock if it fails after acquiring it', async () => {
   const directory = temporaryDirectory()
   const core = createRequire(import.meta.url).resolve('@walrus-log/core')
   const fileSystem = program({
@@ -79,7 +79,7 @@ it('an opening that fails after it has taken the lock releases it', async () => 
       }`,
   })('failing.js')
   let failures = 0
-  // Each call of the opening fails in turn, until there is none left.
+  // Fail each call in turn, until open() succeeds.
   for (;;) {
     const walrus = await Walrus.open(directory, { fileSystem: `${fileSystem}?${failures + 1}` }).catch(({ cause }) => {
       expect(cause).toMatchObject({ message: 'on purpose' })

@@ -1,7 +1,7 @@
 import { onTestFinished } from 'vitest'
 import { type ActorRef, ActorSystem, type ActorSystemEvent, type ActorSystemOptions } from '#actors/index.js'
 
-/** A module of an actor among the tests' workers. */
+/** The URL of an actor module in the `workers` folder. */
 export const actorUrl = (name: string): URL => new URL(`../workers/actor-${name}.js`, import.meta.url)
 
 export interface Tally {
@@ -16,7 +16,7 @@ export type EndsModule = typeof import('../workers/actor-ends.js')
 export type LateModule = typeof import('../workers/actor-late.js')
 export type WatcherModule = typeof import('../workers/actor-watcher.js')
 
-/** A system that is closed at the latest when the test ends, and what it has told. */
+/** Starts a system that is closed when the test ends, and collects its events. */
 export async function startSystem(
   options: ActorSystemOptions = {},
 ): Promise<{ system: ActorSystem; events: SystemEvents }> {
@@ -33,7 +33,7 @@ export async function startSystem(
   return { system, events }
 }
 
-/** What was told, to look at and to wait for. */
+/** Collects a system's events, so that tests can inspect and await them. */
 export class SystemEvents {
   readonly all: ActorSystemEvent[] = []
   #waiting: { is: (event: ActorSystemEvent) => boolean; resolve: (event: ActorSystemEvent) => void }[] = []
@@ -47,22 +47,22 @@ export class SystemEvents {
     })
   }
 
-  /** The first of its kind that was told, or will be. */
+  /** Resolves with the first matching event, past or future. */
   next<Type extends ActorSystemEvent['type']>(
     type: Type,
     is: (event: Extract<ActorSystemEvent, { type: Type }>) => boolean = () => true,
   ): Promise<Extract<ActorSystemEvent, { type: Type }>> {
     type Wanted = Extract<ActorSystemEvent, { type: Type }>
     const matches = (event: ActorSystemEvent): boolean => event.type === type && is(event as Wanted)
-    const told = this.all.find(matches)
-    if (told !== undefined) return Promise.resolve(told as Wanted)
+    const earlier = this.all.find(matches)
+    if (earlier !== undefined) return Promise.resolve(earlier as Wanted)
     return new Promise((resolve) => {
       this.#waiting.push({ is: matches, resolve: resolve as (event: ActorSystemEvent) => void })
     })
   }
 }
 
-/** Of an error that is expected. */
+/** Returns the code of an expected error. */
 export async function codeOf(promise: Promise<unknown>): Promise<unknown> {
   return promise.then(
     (value) => `no error but ${String(value)}`,

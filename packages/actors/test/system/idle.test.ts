@@ -12,10 +12,10 @@ import { actorUrl, startSystem, type TallyModule } from './fixture.js'
 
 type NurseryModule = typeof import('../workers/actor-nursery.js')
 
-/** Of no ask in this test there is a deadline: its timer would be a turn of its own. */
+/** Asks in this test have no timeout, because its timer would cause an extra turn. */
 const NO_DEADLINE = { timeout: Number.POSITIVE_INFINITY }
 
-/** The turns that each thread's loop has taken, once all threads sleep. */
+/** Returns each thread's turn count, once all threads are asleep. */
 async function turnsAtRest(system: ActorSystem): Promise<number[]> {
   const words = new Int32Array(system.handle().buffers.control)
   const threads = Array.from({ length: words[HEADER_THREADS_AT] }, (_, thread) => threadAt(thread))
@@ -24,14 +24,14 @@ async function turnsAtRest(system: ActorSystem): Promise<number[]> {
     threads.every((at) => Atomics.load(words, at + THREAD_DOORBELL_AT) === DOORBELL_SLEEPING)
   for (;;) {
     const before = turns()
-    // Twice: one that was seen asleep may have been rung by another one that was looked at later.
+    // Check twice: a thread that was seen asleep may have been woken by a thread that was checked later.
     if (areAsleep() && areAsleep() && before.every((count, thread) => count === turns()[thread])) return before
     await nextTurn()
   }
 }
 
 describe('a thousand idle actors', () => {
-  test('take no turn, on shared threads, on their own, and where a loop blocks', async () => {
+  test('use no turns, on shared threads, pinned threads or threads with a blocking loop', async () => {
     const { system } = await startSystem({ sharedThreadsMax: 2 })
     for (let shared = 0; shared < 2; shared++) {
       const nursery = await system.spawn<NurseryModule>(actorUrl('nursery'), { placement: 'shared' })
@@ -46,7 +46,7 @@ describe('a thousand idle actors', () => {
     expect(before).toHaveLength(5)
     expect(await turnsAtRest(system)).toEqual(before)
 
-    // They are there all the same, and the count is of their turns.
+    // Verify that the actors are alive, and that the counter does count their turns.
     for (const ref of [evented, blocking]) expect(await ref.ask.with(NO_DEADLINE).total()).toBe(1)
     const after = await turnsAtRest(system)
     for (const { thread } of [evented.address, blocking.address]) expect(after[thread]).toBeGreaterThan(before[thread])

@@ -17,18 +17,18 @@ export default defineActor<Tally, { start: number }>(({ args, self, spawn, walru
 `
 const ZERO_TS = `export const zero: number = 0 as number\n`
 
-/** Both placements: a shared actor's thread has others' modules too. */
+/** Supports both placements, because a shared thread also loads other actors' modules. */
 async function total(system: ActorSystem, url: URL, placement: 'pinned' | 'shared' = 'pinned'): Promise<number> {
   const spawned = await system.spawn(url as never, { placement, args: { start: 40 } } as never)
   const tally = spawned as unknown as ActorRef<Tally & { isRef(value: unknown): boolean }>
   tally.tell.add(2)
-  // There is one copy of this package in the thread.
+  // The thread has loaded only one copy of this package.
   expect(await tally.ask.isRef(tally)).toBe(true)
   return tally.ask.total()
 }
 
-describe('an actor is a module of the user’s', () => {
-  test('in TypeScript, under its own name or that of what its build would make', async () => {
+describe('an actor module', () => {
+  test('can be written in TypeScript, and named by its .ts or .js extension', async () => {
     const url = program({ 'tally.actor.ts': TALLY_TS, 'zero.ts': ZERO_TS })
     const { system } = await startSystem()
     expect(await total(system, url('tally.actor.ts'))).toBe(42)
@@ -36,7 +36,7 @@ describe('an actor is a module of the user’s', () => {
     expect(await total(system, url('tally.actor.js'), 'shared')).toBe(42)
   })
 
-  test('that imports its neighbours in each way that TypeScript allows', async () => {
+  test('can import other modules in every way that TypeScript allows', async () => {
     const url = program({
       'tsconfig.json': '{ /* a comment */ "compilerOptions": { "paths": { "~/*": ["./*"] } } }',
       'tally.actor.ts': TALLY_TS.replace('./zero.ts', './first.js'),
@@ -63,14 +63,14 @@ describe('an actor is a module of the user’s', () => {
     }
     await system.close()
   `
-  test('under tsx', () => {
+  test('loads under tsx', () => {
     const url = program({ 'tally.actor.ts': TALLY_TS, 'zero.ts': ZERO_TS, 'main.ts': MAIN_TS })
     const tsx = pathToFileURL(createRequire(import.meta.url).resolve('tsx')).href
     expect(run(['--import', tsx], url('main.ts'))).toEqual(['42\n42\n42\n42', expect.not.stringMatching('Error')])
   })
 
-  test('with the tools of what the process was started with, where its hooks do not reach threads', () => {
-    // esbuild, as tsx has it, which brings no hooks.
+  test('is compiled with the tools that the process preloaded, if their hooks do not reach threads', () => {
+    // Use tsx's copy of esbuild, which installs no hooks.
     const tsx = createRequire(import.meta.url).resolve('tsx/package.json')
     const esbuild = pathToFileURL(createRequire(tsx).resolve('esbuild')).href
     const main = MAIN_TS.replace(': ActorSystem', '')
@@ -81,7 +81,7 @@ describe('an actor is a module of the user’s', () => {
   })
 
   const stripsTypes = Boolean((process.features as { typescript?: unknown }).typescript)
-  test.runIf(stripsTypes)('under Node itself, which says what it cannot strip', () => {
+  test.runIf(stripsTypes)("loads with Node's type stripping, and unsupported syntax is reported", () => {
     const url = program({
       'tally.actor.ts': TALLY_TS,
       'zero.ts': ZERO_TS,
@@ -100,11 +100,11 @@ describe('an actor is a module of the user’s', () => {
       `,
     })
     expect(run([], url('main.ts'))).toEqual(['42\n42\n42\n42', expect.not.stringMatching('Error')])
-    const [said] = run([], url('color.ts'))
-    expect(said).toMatch(/SPAWN_FAILED .*color\.actor\.ts: Node only strips its types: .*enum/)
+    const [stdout] = run([], url('color.ts'))
+    expect(stdout).toMatch(/SPAWN_FAILED .*color\.actor\.ts: Node only strips its types: .*enum/)
   })
 
-  test('in CommonJS, as a compiler makes it', async () => {
+  test('can be compiled CommonJS', async () => {
     const url = program({
       'tally.actor.cjs': `
         Object.defineProperty(exports, '__esModule', { value: true })
@@ -119,7 +119,7 @@ describe('an actor is a module of the user’s', () => {
     expect(await total(system, url('tally.actor.cjs'))).toBe(42)
   })
 
-  test('and where it cannot be used, the error names the file', async () => {
+  test('that cannot be loaded or started causes an error that names the file', async () => {
     const url = program({
       'syntax.js': 'export default defineActor((}',
       'throws.js': 'throw new RangeError("at load")',
@@ -152,7 +152,7 @@ describe('an actor is a module of the user’s', () => {
       expect(error.file).toContain(name)
       if (cause !== undefined) expect((error.cause as Error).message).toMatch(cause)
     }
-    // What did not start ends a turn after it was told of.
+    // An actor that failed to start ends one turn after the failure is reported.
     while ((await system.inspect()).actors.some(({ state }) => state === 'stopping'));
     expect((await system.inspect()).actors).toEqual([])
   })

@@ -7,9 +7,10 @@ import { ActorSystem as OtherSystem } from '#actors/system/actor-system.js'
 import { Walrus as OtherWalrus } from '#actors/walrus/walrus.js'
 import { openLog, TestThread } from '../log/fixture.js'
 
-// Where two packages of a program each bring their own copy of this one, both are in the same threads. Here: the bundle, and the modules.
+// If two dependencies each bring a copy of this package, both copies run in the same threads. Here they are the bundle and the unbundled
+// modules.
 
-test('a thread takes part in a system, though another copy of the package has one too', async () => {
+test('a thread can attach to a system while another copy of the package runs its own system', async () => {
   const systems = [await ActorSystem.start(), await OtherSystem.start()]
   onTestFinished(async () => void (await Promise.all(systems.map((system) => system.close()))))
   for (const system of systems) {
@@ -23,26 +24,26 @@ test('a thread takes part in a system, though another copy of the package has on
   }
 })
 
-test('a consumer in another thread keeps its place, though another copy of the package has a log too', async () => {
+test('a consumer in another thread stays in its group while another copy of the package has a log open', async () => {
   const logs: Walrus[] = []
   for (const Copy of [Walrus, OtherWalrus, OtherWalrus]) logs.push(await openLog(undefined, {}, Copy))
   const topics = await Promise.all(logs.map((log) => log.topic<string>('t', { codec: 'utf8' })))
-  const handed = logs.map(() => new Int32Array(new SharedArrayBuffer(400)))
-  const threads = logs.map((log, place) => {
-    const consumer = { topic: 't', group: 'g', checkpoint: 'each', log: handed[place].buffer }
+  const delivered = logs.map(() => new Int32Array(new SharedArrayBuffer(400)))
+  const threads = logs.map((log, index) => {
+    const consumer = { topic: 't', group: 'g', checkpoint: 'each', log: delivered[index].buffer }
     return new TestThread('consumer', { handle: log.handle(), ...consumer })
   })
   for (const thread of threads) await thread.next()
-  for (const [place, topic] of topics.entries()) {
+  for (const [index, topic] of topics.entries()) {
     for (let count = 1; count <= 3; count++) {
       await topic.producer().append(String(count))
-      while (Atomics.load(handed[place], 0) < count) await new Promise((resolve) => setImmediate(resolve))
+      while (Atomics.load(delivered[index], 0) < count) await new Promise((resolve) => setImmediate(resolve))
     }
     expect((await topic.stats()).groups).toMatchObject([{ group: 'g', members: 1 }])
   }
 })
 
-test('a thread that takes part too late is refused, and ends, though the program listens to threads itself', async () => {
+test('a thread that attaches too late is refused and exits, even if the application listens for worker messages', async () => {
   const own = vi.fn()
   process.on('workerMessage', own)
   onTestFinished(() => void process.off('workerMessage', own))

@@ -7,7 +7,7 @@ import { onTestFinished } from 'vitest'
 
 const PACKAGES = { '@walrus-log/actors': '../../', 'walrus-log': '../../../../' }
 
-/** A user's program: a directory that has these packages among its modules, and the files given. */
+/** Creates a user's project: a directory with these packages in `node_modules`, and the given files. */
 export function program(files: Record<string, string>): (name: string) => URL {
   const directory = mkdtempSync(path.join(tmpdir(), 'walrus-actors-'))
   onTestFinished(() => rmSync(directory, { recursive: true, force: true }))
@@ -21,7 +21,7 @@ export function program(files: Record<string, string>): (name: string) => URL {
   return (name) => pathToFileURL(path.join(directory, name))
 }
 
-/** What it prints, and what it says on stderr. It runs in its own directory. */
+/** Runs a script in its own directory. */
 export function run(flags: readonly string[], url: URL): [stdout: string, stderr: string] {
   const file = fileURLToPath(url)
   const { stdout, stderr } = spawnSync(process.execPath, [...flags, file], {

@@ -13,15 +13,15 @@ async function calculator() {
   return { system, ref, ...wrapped }
 }
 
-describe('an object in an actor', () => {
-  test('is used like one of this thread, but for its promises', async () => {
+describe('a remote object', () => {
+  test('is used like a local object, except that results are promises', async () => {
     const { remote } = await calculator()
     expect(await remote.add(1, 2)).toBe(3)
     expect(await remote.calls).toBe(1)
     await expect(remote.fail('on purpose')).rejects.toMatchObject({ name: 'RangeError', message: 'on purpose' })
   })
 
-  test('is not wrapped by a log, and it says what does', async () => {
+  test('cannot be wrapped using a log instead of an actor system', async () => {
     const { ref } = await calculator()
     const log = { spawn: async () => ref, actors: async () => undefined }
     expect(() => wrapRemote(log as never, ref as never)).toThrow(expect.objectContaining({ field: 'spawner' }))
@@ -43,8 +43,8 @@ describe('an object in an actor', () => {
     await expect(remote.each([1], callback)).rejects.toMatchObject({ code: 'E_MINE', message: 'called back' })
   })
 
-  test('takes proxies, and throws this package’s errors, where the process has loaded another copy of it later', async () => {
-    // As a program has it that installs the package: with a core of its own, and the same comlink.
+  test("still accepts proxies and throws this package's errors after another copy of the package is loaded", async () => {
+    // This copy is like an installed package: it has its own core, but shares comlink.
     const copy = await import(new URL('../../../../dist/actors/bundle/index.js', import.meta.url).href)
     expect(copy.WalrusError).not.toBe(WalrusError)
     const { remote } = await calculator()
@@ -57,7 +57,7 @@ describe('an object in an actor', () => {
     expect(await remote.refuse().catch((thrown: unknown) => thrown)).toBeInstanceOf(WalrusError)
   })
 
-  test('rejects what is not sent with the error itself', async () => {
+  test('rejects a call that cannot be sent with the original error', async () => {
     const { remote, close } = await calculator()
     close()
     const error = await remote.add(1, 2).catch((thrown: unknown) => thrown)
@@ -65,7 +65,7 @@ describe('an object in an actor', () => {
     expect(error).toMatchObject({ code: 'ACTOR_STOPPED' })
   })
 
-  test('calls back what was given as a proxy, in its own thread, and gives proxies itself', async () => {
+  test("runs proxied callbacks in the caller's thread, and can return proxies", async () => {
     const { remote } = await calculator()
     const seen: number[] = []
     await remote.each(
@@ -78,7 +78,7 @@ describe('an object in an actor', () => {
     expect(await counter()).toBe(2)
   })
 
-  test('refuses a callback that is no proxy by its place in the call, and says what to do', async () => {
+  test('rejects a callback that is not a proxy, and the error gives its position and the fix', async () => {
     const { remote } = await calculator()
     const refused = (call: Promise<unknown>) => call.catch((error: WalrusError) => error)
     const callback = async () => {}
@@ -105,7 +105,7 @@ describe('an object in an actor', () => {
     await expect(new remote()).rejects.toMatchObject({ name: 'RangeError', message: 'nothing to begin with' })
   })
 
-  test('is not harmed by what somebody still has of its earlier life, which leads nowhere', async () => {
+  test('rejects calls on proxies from before a restart, and is not affected by them', async () => {
     const { remote } = await calculator()
     const before = await remote.counter()
     expect(await before()).toBe(1)
@@ -117,7 +117,7 @@ describe('an object in an actor', () => {
     expect(await remote.calls).toBe(1)
   })
 
-  test('rejects the calls that it does not live to answer', async () => {
+  test('rejects pending calls when its actor is killed', async () => {
     const { system, ref, remote } = await calculator()
     const call = codeOf(remote.never())
     await remote.add(1, 1)
@@ -126,14 +126,14 @@ describe('an object in an actor', () => {
     expect(await codeOf(remote.add(1, 2))).toMatch(/^ACTOR_/)
   })
 
-  test('is let go of', async () => {
+  test('rejects calls after close()', async () => {
     const { remote, close } = await calculator()
     expect(await remote.add(1, 2)).toBe(3)
     close()
     expect(await codeOf(remote.add(1, 2))).toBe('ACTOR_STOPPED')
   })
 
-  test('refuses what cannot be sent', async () => {
+  test('rejects arguments that cannot be sent', async () => {
     const { remote } = await calculator()
     expect(await codeOf(remote.each([1], (() => {}) as never))).toBe('INVALID_ARGUMENT')
   })

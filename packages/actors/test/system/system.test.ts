@@ -5,7 +5,7 @@ import { type ActorRef, ActorSystem, defineActor } from '#actors/index.js'
 import { actorUrl, codeOf, startSystem, type Tally, type TallyModule } from './fixture.js'
 
 describe('an actor system', () => {
-  test('spawns modules in threads of their own, which answer, are found and are stopped', async () => {
+  test('spawns a module in its own thread, where the actor can be asked, found and stopped', async () => {
     const { system } = await startSystem()
     const tally = await system.spawn<TallyModule>(actorUrl('tally'), { name: 'tally', args: { start: 3 } })
     expect(tally.tell.add(4)).toBe(true)
@@ -24,7 +24,7 @@ describe('an actor system', () => {
     expect(await next.ask.total()).toBe(0)
   })
 
-  test('has blocking actors, and shared ones, which do not differ to whoever uses them', async () => {
+  test('runs blocking and shared actors, which behave the same for callers', async () => {
     const { system } = await startSystem({ sharedThreadsMax: 2 })
     const refs: ActorRef<Tally>[] = []
     for (const options of [
@@ -42,7 +42,7 @@ describe('an actor system', () => {
     expect(threads[1]).toBe(threads[3])
   })
 
-  test('has blocking threads that are shared, and bulkheads, which nobody else comes into', async () => {
+  test("supports shared blocking threads, and reserves a bulkhead's thread for its own actors", async () => {
     const { system } = await startSystem({ sharedThreadsMax: 1 })
     const threadOf = async (options: object): Promise<number> => {
       const ref = await system.spawn<TallyModule>(actorUrl('tally'), { ...options, args: { start: 0 } })
@@ -69,7 +69,7 @@ describe('an actor system', () => {
     expect(await codeOf(threadOf({ placement: 'pinned', bulkhead: 'slow' }))).toBe('INVALID_ARGUMENT')
   })
 
-  test('finds actors of its own thread by their names, of which each is one actor’s', async () => {
+  test('finds actors in its own thread by name, and keeps names unique', async () => {
     const { system } = await startSystem()
     const one = defineActor<{ hello(): string }>(() => ({ hello: () => 'hello' }))
     const ref = system.spawn(one, { name: 'one' })
@@ -83,7 +83,7 @@ describe('an actor system', () => {
     expect(await system.spawn(one, { name: 'one' }).ask.hello()).toBe('hello')
   })
 
-  test('rejects what is asked of it while it is closed, and throws none of it', async () => {
+  test('rejects calls while it is closing, and never throws synchronously', async () => {
     const { system } = await startSystem()
     const ref = await system.spawn<TallyModule>(actorUrl('tally'), { args: { start: 0 } })
     const starting = [1, 2, 3].map((start) =>
@@ -102,7 +102,7 @@ describe('an actor system', () => {
       system.inspect(),
     ]
     expect(new Set(await Promise.all(calls.map(codeOf)))).toEqual(new Set(['CLOSED']))
-    // Until its stop arrives, an actor still answers.
+    // An actor still replies until the stop request reaches it.
     expect(await ended).toMatchObject({ reason: 'stopped' })
     expect(['ACTOR_STOPPED', 'CLOSED']).toContain(await codeOf(ref.ask.total()))
     for (const code of await Promise.all(starting)) {
@@ -115,7 +115,7 @@ describe('an actor system', () => {
     await system.close()
   })
 
-  test('lets no subscriber’s error reach who changes the name', async () => {
+  test("does not propagate a registry subscriber's error to the caller that changed the name", async () => {
     const { system } = await startSystem()
     const thrown: unknown[] = []
     const onThrown = (error: unknown) => thrown.push(error)
@@ -137,11 +137,11 @@ describe('an actor system', () => {
     await system.stop(ref)
     expect(await system.find('one')).toBeUndefined()
     expect(names).toEqual([false, true, false])
-    // Node tells of rejections behind all that is due.
+    // Node reports unhandled rejections only after the pending microtasks have run.
     while (thrown.length < 3) await new Promise((resolve) => setImmediate(resolve))
   })
 
-  test('takes timeouts that are longer than those of Node’s timers', async () => {
+  test("accepts timeouts that exceed the range of Node's timers", async () => {
     const { system } = await startSystem()
     const warnings: Error[] = []
     const onWarning = (warning: Error) => warnings.push(warning)
@@ -156,7 +156,7 @@ describe('an actor system', () => {
     expect(warnings).toEqual([])
   })
 
-  test('leaves the event loop its turns where its actors have messages without end', async () => {
+  test('does not starve the event loop when its actors always have messages', async () => {
     const { system } = await startSystem()
     let isOver = false
     let messages = 0
@@ -177,7 +177,7 @@ describe('an actor system', () => {
     expect(messages).toBeGreaterThan(before)
   })
 
-  test('takes actors that are defined in its own thread', async () => {
+  test('runs actors that are defined in its own thread', async () => {
     const { system } = await startSystem()
     const other = await system.spawn<TallyModule>(actorUrl('tally'), { args: { start: 0 } })
     const sum = system.spawn(
@@ -191,22 +191,22 @@ describe('an actor system', () => {
     expect(await sum.ask.of(other, 5)).toBe(5)
   })
 
-  test('is one for all threads that attach to it, each as often as it likes', async () => {
+  test('is shared by all threads that attach to it, and a thread can attach repeatedly', async () => {
     const { system } = await startSystem()
     const tally = await system.spawn<TallyModule>(actorUrl('tally'), { name: 'tally', args: { start: 0 } })
     const worker = new Worker(new URL('../workers/system-attached.js', import.meta.url), {
       workerData: system.handle(),
     })
     const exited = new Promise((resolve) => worker.once('exit', resolve))
-    const [said] = await new Promise<[unknown]>((resolve) => worker.once('message', (message) => resolve([message])))
-    expect(said).toEqual({ total: 10, spawned: 1, isSame: true, kind: 'attached', after: 'CLOSED', asked: 'CLOSED' })
+    const [report] = await new Promise<[unknown]>((resolve) => worker.once('message', (message) => resolve([message])))
+    expect(report).toEqual({ total: 10, spawned: 1, isSame: true, kind: 'attached', after: 'CLOSED', asked: 'CLOSED' })
     expect(await exited).toBe(0)
     expect(await tally.ask.total()).toBe(10)
     const spawned = await system.find<Tally>('from-attached')
     expect(await spawned!.ask.total()).toBe(1)
   })
 
-  test('takes notice of an attached thread that is terminated', async () => {
+  test('notices when an attached thread is terminated', async () => {
     const { system, events } = await startSystem()
     const worker = new Worker(new URL('../workers/system-attached.js', import.meta.url), {
       workerData: { ...system.handle(), staysIn: true },
@@ -221,7 +221,7 @@ describe('an actor system', () => {
     expect(await codeOf(inside!.ask.total())).toMatch(/^ACTOR_/)
   })
 
-  test('refuses asks of an attached thread’s actors as those of actors that were stopped, where it has left in order', async () => {
+  test("rejects asks with ACTOR_STOPPED after the actor's attached thread has detached cleanly", async () => {
     const { system, events } = await startSystem()
     const worker = new Worker(new URL('../workers/system-attached.js', import.meta.url), {
       workerData: { ...system.handle(), staysIn: true },
@@ -235,7 +235,7 @@ describe('an actor system', () => {
     await once(worker, 'exit')
   })
 
-  test('lets a thread go at once that is just leaving as it is closed', async () => {
+  test('immediately releases a thread that is detaching when the system closes', async () => {
     const { system } = await startSystem()
     const worker = new Worker(new URL('../workers/system-attached.js', import.meta.url), {
       workerData: { ...system.handle(), staysIn: 'for long' },
@@ -280,7 +280,7 @@ describe('an actor system', () => {
     expect((await system.inspect()).actors).toEqual([])
   })
 
-  test('tells of its actors and of dead letters, of the latter at most once a second for each thread', async () => {
+  test('emits lifecycle events, and at most one dead-letter event per second and thread', async () => {
     const { system, events } = await startSystem()
     const tally = await system.spawn<TallyModule>(actorUrl('tally'), { name: 'tally', args: { start: 0 } })
     expect(await codeOf(tally.ask.fail())).toBe('ACTOR_FAILED')
@@ -296,7 +296,7 @@ describe('an actor system', () => {
     expect(types.filter((type) => type !== 'dead-letters')).toEqual(['spawned', 'failed', 'restarted', 'ended'])
   })
 
-  test('refuses what it does not know, and everything after it is closed', async () => {
+  test('rejects invalid arguments, and every call after it is closed', async () => {
     await expect(ActorSystem.start({ sharedThreadsMax: 0 })).rejects.toMatchObject({ field: 'sharedThreadsMax' })
     await expect(ActorSystem.attach({} as never)).rejects.toMatchObject({ code: 'INVALID_ARGUMENT', field: 'handle' })
     const system = await ActorSystem.start()

@@ -4,7 +4,7 @@ import { expect, test, vi } from 'vitest'
 import { threadFlags } from '#actors/runtime/threads/thread-flags.js'
 import { program, run } from './program.js'
 
-test("the package's threads lose preloads and the flags that a Worker refuses, but keep Yarn's", () => {
+test("the package's threads drop preloads and the flags that a Worker rejects, but keep Yarn's", () => {
   const yarn = '--require "/my app/.pnp.cjs" --experimental-loader file:///my%20app/.pnp.loader.mjs'
   const NODE_OPTIONS = `-r "/an agent.js" ${yarn} --title app --import=tsx --dns-result-order ipv4first`
   expect(threadFlags('package', { execArgv: ['--import', 'tsx'], env: { NODE_OPTIONS, A: 'b' } })).toEqual({
@@ -27,12 +27,12 @@ test('a relative preload is found after the process has changed its directory', 
   expect(threadFlags('actors', process)).toEqual({ execArgv })
 })
 
-test('an import under the fake timers of node:test warns', () => {
+test("importing the package under node:test's fake timers emits a warning", () => {
   const url = program({ 'main.js': "(await import('node:test')).mock.timers.enable()\nawait import('walrus-log')" })
   expect(run([], url('main.js'))[1]).toContain('WALRUS_FAKE_TIMERS')
 })
 
-test("a preload runs only in the main thread and in actors' threads, and its messages disturb nothing", () => {
+test("a preload runs only in the main thread and in actors' threads, and its messages are ignored", () => {
   const url = program({
     'preload.cjs': `
       require('node:fs').writeSync(1, 'preload\\n')

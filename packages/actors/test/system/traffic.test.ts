@@ -6,12 +6,12 @@ import { COUNTERS, SENDERS } from '../workers/actor-counting.js'
 import { seededNumbers } from '../workers/seeded.js'
 import { actorUrl, startSystem } from './fixture.js'
 
-/** `WALRUS_TEST_MESSAGES=5000000 npx vitest run <file>` sends as many. */
+/** `WALRUS_TEST_MESSAGES=5000000 npx vitest run <file>` sets the number of messages. */
 const MESSAGES = Number(process.env['WALRUS_TEST_MESSAGES'] ?? 150_000)
 const SHARED = 24
 const PINNED = 3
 const ACTORS = SHARED + PINNED
-/** One kill in so many messages. */
+/** The number of messages between kills. */
 const KILL_EVERY = Math.max(Math.floor(MESSAGES / 40), 1)
 
 type CountingModule = typeof import('../workers/actor-counting.js')
@@ -28,8 +28,8 @@ function spawnCounting(system: ActorSystem, index: number): Promise<ActorRef<Cou
   })
 }
 
-/** Actors throw, are killed and spawned again, or take their thread with them, and are restarted in another one. */
-test('messages among dozens of actors that die at random are handled in order, or dead, and none twice', async () => {
+/** Actors throw, are killed and respawned, or exit their thread and are restarted in a new one. */
+test('while dozens of actors die at random, each message is handled once and in order, or becomes a dead letter', async () => {
   const memory = new SharedArrayBuffer(ACTORS * SENDERS * COUNTERS * 4)
   const counters = new Int32Array(memory)
   for (let at = 1; at < counters.length; at += COUNTERS) counters[at] = -1
@@ -54,7 +54,7 @@ test('messages among dozens of actors that die at random are handled in order, o
     for (let turn = 0; turn < MESSAGES / SENDERS; turn++) {
       await tell(sender, random(ACTORS))
       if (sent % KILL_EVERY === 0) await kill(sender, random(ACTORS))
-      // Others have their turn, and so has this thread's event loop.
+      // Yield to the other senders and to the event loop.
       if (turn % 256 === 0) await new Promise((resolve) => setImmediate(resolve))
     }
   }
@@ -63,7 +63,7 @@ test('messages among dozens of actors that die at random are handled in order, o
     deaths++
     const ref = refs[index]
     if (random(2) === 0) return tell(sender, index, index < SHARED ? 'throw' : 'exit')
-    // Another sender is about to put a new actor in its place: with two of them, messages would be handled side by side.
+    // Another sender is already replacing this actor. Two replacements would handle messages concurrently.
     if (killed.has(ref)) return
     killed.add(ref)
     await system.kill(ref)

@@ -19,8 +19,8 @@ async function systemAtWork() {
   return system
 }
 
-describe('an actor system is shown', () => {
-  test('to Prometheus, through prom-client', async () => {
+describe('the metrics of an actor system', () => {
+  test('are exported to Prometheus through prom-client', async () => {
     const system = await systemAtWork()
     const registry = new Registry()
     const end = actorMetrics(system, { registry })
@@ -33,7 +33,7 @@ describe('an actor system is shown', () => {
     expect((await registry.metrics()).trim()).toBe('')
   })
 
-  test('to Prometheus as OpenMetrics has it, each time', async () => {
+  test('follow the OpenMetrics format on every scrape', async () => {
     const system = await systemAtWork()
     const registry = new Registry<OpenMetricsContentType>()
     registry.setContentType(Registry.OPENMETRICS_CONTENT_TYPE)
@@ -45,7 +45,7 @@ describe('an actor system is shown', () => {
     }
   })
 
-  test('no more once it is closed, beside the metrics of others', async () => {
+  test('disappear once it is closed, without affecting other metrics', async () => {
     const system = await systemAtWork()
     const registry = new Registry()
     actorMetrics(system, { registry })
@@ -56,7 +56,7 @@ describe('an actor system is shown', () => {
     expect(text).not.toMatch(/^walrus/m)
   })
 
-  test('with the log that it stands beside, and the groups that read it', async () => {
+  test("include its log and the log's consumer groups", async () => {
     const walrus = await openLog()
     const topic = await walrus.topic('trips')
     const producer = topic.producer()
@@ -78,7 +78,7 @@ describe('an actor system is shown', () => {
     expect(delivered).toMatch(/^walrus_group_dead_letters_total\{topic="trips",group="mailing"\} 1$/m)
   })
 
-  test('without the counters of a thread that did not answer, which would count anew after it', async () => {
+  test('omit the counters of an unresponsive thread, which would otherwise appear to reset', async () => {
     const system = await systemAtWork()
     const snapshot = await system.inspect()
     const threads = snapshot.threads.map((thread) => ({ ...thread, isSilent: true, busyMs: 0, actors: 0 }))
@@ -87,7 +87,7 @@ describe('an actor system is shown', () => {
     expect(measured.get('walrus_actor_thread_busy_seconds_total')).toEqual([])
   })
 
-  test('to OpenTelemetry', async () => {
+  test('are exported to OpenTelemetry', async () => {
     const system = await systemAtWork()
     const exporter = new InMemoryMetricExporter(AggregationTemporality.CUMULATIVE)
     const reader = new PeriodicExportingMetricReader({ exporter, exportIntervalMillis: 2 ** 30 })

@@ -9,7 +9,7 @@ import { actorUrl, codeOf, startSystem } from './fixture.js'
 type Appender = typeof import('../workers/actor-appender.js')
 
 describe('a log with actors', () => {
-  test('spawns, finds, watches, stops and shows them, as the design has it', async () => {
+  test('spawns, watches, inspects and stops them', async () => {
     const walrus = await openLog()
     const tally = await walrus.spawn<typeof import('../modules/tally.actor.js')>(
       new URL('../modules/tally.actor.js', import.meta.url),
@@ -27,7 +27,7 @@ describe('a log with actors', () => {
     expect(await ended).toEqual({ reason: 'stopped' })
   })
 
-  test('gives it to them, in whichever thread they live, and settles what they have sent before it is closed', async () => {
+  test('is available to actors in any thread, and flushes their appends before it closes', async () => {
     const walrus = await openLog()
     const topic = await walrus.topic<string>('t', { codec: 'utf8', partitions: 1 })
     const pinned = await walrus.spawn<Appender>(actorUrl('appender'), { name: 'pinned', args: undefined })
@@ -37,8 +37,8 @@ describe('a log with actors', () => {
     const worker = new Worker(new URL('../workers/log-actors-attached.js', import.meta.url), {
       workerData: walrus.handle(),
     })
-    const said = await new Promise((resolve, reject) => worker.once('message', resolve).once('error', reject))
-    expect(said).toMatchObject({ pinned: { offset: 2 }, own: { offset: 3 }, inspected: ['/pinned'] })
+    const report = await new Promise((resolve, reject) => worker.once('message', resolve).once('error', reject))
+    expect(report).toMatchObject({ pinned: { offset: 2 }, own: { offset: 3 }, inspected: ['/pinned'] })
     await new Promise((resolve) => worker.once('exit', resolve))
     pinned.tell.sendAtEnd('from onStop')
     await pinned.ask.append('c')
@@ -53,11 +53,11 @@ describe('a log with actors', () => {
     expect(values).toEqual(['a', 'b', 'from attached', 'own', 'c', 'from onStop'])
   })
 
-  test('stands among them with its own threads, which nobody else can name, find or count', async () => {
+  test('lists its own threads in the actor tree, under a reserved name that find() and the metrics ignore', async () => {
     const walrus = await openLog(undefined, { writerThreadsMax: 2, durability: 'disk' })
     const topic = await walrus.topic<string>('t', { codec: 'utf8', partitions: 2 })
     for (const partition of [0, 0, 1, 1]) await topic.producer({ partition }).append('record')
-    // The reader pool's first task.
+    // Give the reader pool its first task.
     await walrus.topics()
     const named = await walrus.spawn(
       defineActor(() => ({})),
@@ -89,7 +89,7 @@ describe('a log with actors', () => {
     expect(measurementsOf(snapshot).get('walrus_actor_handled_total')).toMatchObject([{ labels: { actor: '/log' } }])
   })
 
-  test('stands among them without a writer where it is only read, and with its opener as the writer where that writes', async () => {
+  test("lists no writer if it is read-only, and the opener's thread as the writer if writers are inline", async () => {
     const inline = await openLog(undefined, { writers: 'inline' })
     await (await inline.topic<string>('t', { codec: 'utf8' })).producer().append('record')
     const pool = { name: 'reader-pool' }
@@ -99,7 +99,7 @@ describe('a log with actors', () => {
     expect((await reading.inspect()).actors).toMatchObject([{ path: '/$log', children: [pool] }])
   })
 
-  test('is closed with all its threads, also where it has refused what an actor of the opener’s had sent', async () => {
+  test("stops all its threads on close, even if it refused a record from an actor in the opener's thread", async () => {
     const events: string[] = []
     const walrus = await openLog(undefined, { onEvent: ({ type }) => void events.push(type) })
     await walrus.spawn<TallyModule>(actorUrl('tally'), { placement: 'shared', args: undefined })
@@ -119,7 +119,7 @@ describe('a log with actors', () => {
     expect(events).toContain('thread-ended')
   })
 
-  test('takes definitions too, which are found by their names', async () => {
+  test('also spawns definitions, and finds them by name', async () => {
     const walrus = await openLog()
     const echo = await walrus.spawn(
       defineActor<{ echo(word: string): string }, { end: string }>(({ args }) => ({ echo: (word) => word + args.end })),
@@ -130,7 +130,7 @@ describe('a log with actors', () => {
     expect(await walrus.find('echo')).toBe(echo)
   })
 
-  test('is missed by actors of a system without one as they use it, and not before', async () => {
+  test('is not required by actors of a standalone system until they use context.walrus', async () => {
     const { system } = await startSystem()
     const pinned = await system.spawn<Appender>(actorUrl('appender'), { args: undefined })
     const { cause } = await pinned.ask.append('a').catch((error) => error)
@@ -138,7 +138,7 @@ describe('a log with actors', () => {
     expect(cause.message).toMatch(/has no log.*walrus\.spawn/)
   })
 
-  test('refuses actors that block their thread, which would never hear from it', async () => {
+  test('cannot be used by actors with a blocking loop, because its replies could never reach them', async () => {
     const walrus = await openLog()
     const supervision = { onFailure: 'resume' } as const
     const blocking = await walrus.spawn<Appender>(actorUrl('appender'), {
@@ -153,12 +153,12 @@ describe('a log with actors', () => {
     }
   })
 
-  test('has no thread more for actors that never were', async () => {
+  test('starts no actor threads until an actor is spawned', async () => {
     const walrus = await openLog()
     expect((await walrus.inspect()).threads).toMatchObject([{ kind: 'opener', actors: 0 }])
   })
 
-  test('refuses actors once it is closed', async () => {
+  test('refuses to spawn actors once it is closed', async () => {
     const walrus = await openLog()
     await walrus.close()
     expect(await codeOf(walrus.spawn<TallyModule>(actorUrl('tally'), { args: undefined }))).toBe('CLOSED')

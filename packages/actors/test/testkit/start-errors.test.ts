@@ -17,7 +17,7 @@ test.each([0, 1])('an ask that times out says why the actor in thread %i fails t
   })
 })
 
-test('a journaled actor whose name makes no topic ends at once, and its asks say why', async () => {
+test('a journaled actor whose name is not a valid topic name ends immediately, and its asks say why', async () => {
   const system = new TestSystem({ walrus: new TestLog() })
   const definition = defineJournaledActor<{ count(): number }, number, number>({
     initial: 0,

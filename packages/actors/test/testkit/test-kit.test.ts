@@ -34,7 +34,7 @@ async function valuesOf<Value>(topic: Topic<Value>): Promise<Value[]> {
 }
 
 describe('topics', () => {
-  test('records are read back with the virtual date, also from a time on', () =>
+  test('records have virtual timestamps, and can be read from a given time', () =>
     withTestKit(async ({ walrus, advance }) => {
       const topic = await jobsOf(walrus)
       const producer = topic.producer()
@@ -47,7 +47,7 @@ describe('topics', () => {
       expect(read).toEqual([['b', START_MS + DAY_MS]])
     }))
 
-  test('a record of several megabytes and many small ones arrive whole', () =>
+  test('a record of several megabytes and many small records arrive intact', () =>
     withTestKit(async ({ walrus }) => {
       const topic = await jobsOf(walrus)
       const producer = topic.producer()
@@ -84,7 +84,7 @@ describe('topics', () => {
 })
 
 describe('scheduled records', () => {
-  test.each(['crash', 'restart'] as const)('each is appended once at its time, across a %s', (end) =>
+  test.each(['crash', 'restart'] as const)('each is appended once when it is due, across a %s', (end) =>
     withTestKit(async (kit) => {
       const appended: unknown[] = []
       const start = async () => {
@@ -117,7 +117,7 @@ describe('scheduled records', () => {
     }),
   )
 
-  test('those of a deleted topic never reach its successor', () =>
+  test('records scheduled for a deleted topic never reach a new topic of the same name', () =>
     withTestKit(async ({ walrus, advance }) => {
       await (await jobsOf(walrus)).schedule('a', { afterMs: DAY_MS })
       await walrus.deleteTopic('jobs')
@@ -129,7 +129,7 @@ describe('scheduled records', () => {
 })
 
 describe('consumers', () => {
-  test('retries come at their times, also across a crash, and end in the dead letters', () =>
+  test('retries run on schedule, even across a crash, and end with a dead letter', () =>
     withTestKit(async (kit) => {
       const triesMs: number[] = []
       const fail = (): never => {
@@ -150,7 +150,7 @@ describe('consumers', () => {
       expect(await valuesOf(await kit.walrus.topic('dead'))).toEqual(['a'])
     }))
 
-  test('two consumers share the partitions, and one without follow ends by itself', () =>
+  test('two consumers share the partitions, and a consumer with follow: false ends by itself', () =>
     withTestKit(async ({ walrus, settle }) => {
       const topic = await walrus.topic<number>('numbers', { partitions: 2, codec: 'json' })
       const seen: number[][] = [[], []]
@@ -168,7 +168,7 @@ describe('consumers', () => {
       ])
     }))
 
-  test('the time limit and the rate of each are virtual', () =>
+  test('the timeout and rate limit of each() use virtual time', () =>
     withTestKit(async ({ walrus, advance, sleep }) => {
       const topic = await jobsOf(walrus)
       await topic.producer().appendBatch(['a', 'b', 'slow', 'c'])
@@ -185,7 +185,7 @@ describe('consumers', () => {
       expect(await valuesOf(await walrus.topic('dead'))).toEqual(['slow'])
     }))
 
-  test.each(['crash', 'restart'] as const)('a call that a %s cuts off is redelivered', (end) =>
+  test.each(['crash', 'restart'] as const)('a record whose handler is interrupted by a %s is redelivered', (end) =>
     withTestKit(async (kit) => {
       const steps: string[] = []
       const start = async () =>
@@ -232,7 +232,7 @@ describe('administration', () => {
       await expect(topic.alter({ partitions: 1 })).rejects.toMatchObject({ field: 'partitions' })
     }))
 
-  test('a group is reset or deleted once it has no members', () =>
+  test('a group can be reset or deleted once it has no members', () =>
     withTestKit(async (kit) => {
       let topic = await jobsOf(kit.walrus)
       const seen: string[] = []
@@ -251,7 +251,7 @@ describe('administration', () => {
       expect(seen.join('')).toBe('abbab')
     }))
 
-  test('a pause outlasts a crash, and a reset beside a paused consumer counts from the resumption', () =>
+  test('a pause survives a crash, and a reset during the pause takes effect on resume', () =>
     withTestKit(async (kit) => {
       let topic = await jobsOf(kit.walrus)
       const seen: string[] = []
@@ -274,7 +274,7 @@ describe('administration', () => {
       expect(seen.join('')).toBe('abbc')
     }))
 
-  test('each starts no call in a paused group, however long another one runs', () =>
+  test('each() starts no new call in a paused group, however long a running call takes', () =>
     withTestKit(async (kit) => {
       const topic = await jobsOf(kit.walrus)
       const seen: string[] = []
@@ -299,7 +299,7 @@ describe('administration', () => {
       expect(seen).toEqual(['a', 'b'])
     }))
 
-  test('a record on which a subscribed actor always fails is skipped by a pause and a reset', () =>
+  test('a record on which a subscribed actor always fails can be skipped by pausing and resetting the group', () =>
     withTestKit(async (kit) => {
       const topic = await jobsOf(kit.walrus)
       const seen: string[] = []
@@ -347,7 +347,7 @@ describe('entities and actors', () => {
     ),
   )
 
-  test('reminders run at their times, and those of an outage run after it', () =>
+  test('reminders run when due, and those missed during an outage run after it', () =>
     withTestKit(async (kit) => {
       const rungMs: number[] = []
       const alarm = defineJournaledActor<{ set(days: number): void; ring(): void }, null, never>({
@@ -380,13 +380,13 @@ describe('entities and actors', () => {
       expect((await kit.walrus.inspect()).threads).toHaveLength(1)
     }))
 
-  test('the topics of entities refuse a trim', () =>
+  test('entity topics cannot be trimmed', () =>
     withTestKit(async ({ walrus }) => {
       await (await counters(walrus)).get('a').ask.add(1)
       await expect((await walrus.topic('counters')).trim({ before: 'end' })).rejects.toThrow('could destroy state')
     }))
 
-  test('a crash runs no hook and settles nothing, and the old log refuses new calls', () =>
+  test('a crash runs no hooks and settles no promises, and the old log refuses new calls', () =>
     withTestKit(async (kit) => {
       const ends: string[] = []
       const old = kit.walrus
@@ -405,7 +405,7 @@ describe('entities and actors', () => {
       await expect(old.topics()).rejects.toMatchObject({ code: 'CLOSED' })
     }))
 
-  test.each([1, 2, 3, 4, 5])("the next process's records do not wake a crashed one (seed %i)", (seed) =>
+  test.each([1, 2, 3, 4, 5])("a crashed process is not woken by the next process's records (seed %i)", (seed) =>
     withTestKit(
       async (kit) => {
         const counter = defineJournaledActor<{ add(): Promise<void> }, number, number>({
@@ -415,7 +415,7 @@ describe('entities and actors', () => {
         })
         const errors: unknown[] = []
         const note = (error: unknown): void => void errors.push(error)
-        for (let life = 0; life < 4; life++) {
+        for (let incarnation = 0; incarnation < 4; incarnation++) {
           const jobs = await kit.walrus.topic('jobs', { codec: 'json', partitions: 4 })
           jobs
             .consumer('work')
@@ -453,7 +453,7 @@ describe('the clock', () => {
     expect(process.listenerCount('beforeExit')).toBe(listeners)
   })
 
-  /** What depends on ids and on the order of events. */
+  /** Returns a result that depends on random ids and on the order of events. */
   async function story(kit: TestKit): Promise<unknown[]> {
     const entities = await counters(kit.walrus)
     const order: unknown[] = []
@@ -465,27 +465,27 @@ describe('the clock', () => {
     return order
   }
 
-  test('a seed repeats its run, also beside another kit', async () => {
+  test('the same seed gives the same run, even while another kit is running', async () => {
     const alone = [await withTestKit(story, { seed: 1 }), await withTestKit(story, { seed: 2 })]
     expect(await Promise.all([1, 2].map((seed) => withTestKit(story, { seed })))).toEqual(alone)
     const [one, other] = alone.map((order) => order.slice(0, 8))
     expect(one).not.toEqual(other)
   })
 
-  test('a real log works beside a kit', async () => {
+  test('a real log works while a kit is running', async () => {
     const topic = await jobsOf(await openLog())
     const appended = topic.producer().append('a')
     const real = appended.then(() => topic.producer().append('b')).then(() => valuesOf(topic))
     expect(await withTestKit(({ hold }) => hold(real))).toEqual(['a', 'b'])
   })
 
-  test('fake timers of the test framework do not disturb it', async () => {
+  test("the test framework's fake timers do not affect the kit", async () => {
     vi.useFakeTimers()
     onTestFinished(() => void vi.useRealTimers())
     expect((await withTestKit(story)).at(-1)).toEqual([expect.any(String), 3, START_MS + 2 * MINUTE_MS])
   })
 
-  test('it stands still while held I/O runs', () =>
+  test('time does not advance while held I/O is running', () =>
     withTestKit(async (kit) => {
       const topic = await jobsOf(kit.walrus)
       const endsMs: number[] = []
@@ -499,7 +499,7 @@ describe('the clock', () => {
       await expect(kit.hold(Promise.reject(new Error('refused')))).rejects.toThrow('refused')
     }))
 
-  test('until advances just as far as needed, and reports a promise that stays pending', () =>
+  test('until() advances only as far as needed, and reports a promise that stays pending', () =>
     withTestKit(async ({ until, sleep }) => {
       expect(await until(sleep(MINUTE_MS).then(Date.now))).toBe(START_MS + MINUTE_MS)
       expect(Date.now()).toBe(START_MS + MINUTE_MS)
@@ -507,7 +507,7 @@ describe('the clock', () => {
     }))
 })
 
-test('mistakes and unsupported calls are refused with what to do', async () => {
+test('invalid and unsupported calls are rejected with an explanation', async () => {
   const invalid = (field: string) => ({ code: 'INVALID_ARGUMENT', field })
   await expect(withTestKit(() => {}, { seed: 0.5 })).rejects.toMatchObject(invalid('seed'))
   await expect(withTestKit({} as never)).rejects.toMatchObject(invalid('test'))
@@ -525,7 +525,7 @@ test('mistakes and unsupported calls are refused with what to do', async () => {
   await expect(ended.settle()).rejects.toMatchObject({ code: 'CLOSED' })
 })
 
-test.each([undefined, 500])('a retry without a pause is reported soon (eventsMax: %s)', async (eventsMax) => {
+test.each([undefined, 500])('a retry loop without a pause is reported quickly (eventsMax: %s)', async (eventsMax) => {
   let attempts = 0
   const fail = (): never => {
     attempts++

@@ -18,7 +18,7 @@ const greeter = defineActor<Greeter, ActorRef<{ greeted(name: string): void; may
 )
 
 describe('a probe', () => {
-  it('stands for an actor: keeps what it is told, and answers as the test says', async () => {
+  it('stands in for an actor: it records messages, and replies as the test directs', async () => {
     const system = new TestSystem()
     const probe = system.probe<{ greeted(name: string): void; mayI(name: string): boolean }>()
     const ref = system.spawn(greeter, { args: probe.ref })
@@ -31,7 +31,7 @@ describe('a probe', () => {
     expect(system.nowMs).toBe(100)
   })
 
-  it('keeps no system from closing, whatever it was told and has not answered', async () => {
+  it('does not prevent the system from closing, even with unanswered asks', async () => {
     const system = new TestSystem()
     const probe = system.probe<{ greeted(name: string): void; mayI(name: string): boolean }>()
     const ref = system.spawn(greeter, { args: probe.ref })
@@ -44,7 +44,7 @@ describe('a probe', () => {
     expect(system.nowMs).toBe(0)
   })
 
-  it('says what came in place of what was expected, with the seed', async () => {
+  it('reports the message that arrived instead of the expected one, and the seed', async () => {
     const system = new TestSystem({ seed: 7 })
     const probe = system.probe()
     probe.ref.tell.other(1)
@@ -58,7 +58,7 @@ describe('a probe', () => {
 })
 
 describe('a system of simulated threads', () => {
-  /** Senders in other threads, whose messages come in an order that the seed chooses. */
+  /** Returns the order in which messages from three other threads arrive with this seed. */
   const orderOf = async (seed: number): Promise<string[]> => {
     const system = new TestSystem({ threads: 4, seed })
     const got: string[] = []
@@ -77,7 +77,7 @@ describe('a system of simulated threads', () => {
     return got
   }
 
-  it('runs the same way with the same seed, and another with another', async () => {
+  it('repeats its order with the same seed, and varies it with other seeds', async () => {
     const first = await orderOf(1)
     expect(first).toHaveLength(60)
     expect(await orderOf(1)).toEqual(first)
@@ -91,7 +91,7 @@ describe('a system of simulated threads', () => {
     }
   })
 
-  /** What is left of two increments by actors in threads of their own, each of which asks for the value and then sets it. */
+  /** Returns the result of two racing increments: actors in separate threads each read the value and then set it. */
   const sumOf = async (seed: number): Promise<number> => {
     const system = new TestSystem({ threads: 3, seed })
     let value = 0
@@ -112,16 +112,16 @@ describe('a system of simulated threads', () => {
     return value
   }
 
-  it('finds the race between two async handlers with some seeds, each time with the same ones', async () => {
+  it('exposes a race between two async handlers with some seeds, reproducibly', async () => {
     const seeds = Array.from({ length: 200 }, (_, seed) => seed)
     const sums: number[] = []
     for (const seed of seeds) sums.push(await sumOf(seed))
     for (const sum of [1, 2]) expect(sums.filter((each) => each === sum).length).toBeGreaterThan(10)
-    // Beside each other, as they were not before.
+    // Running the seeds concurrently gives the same results.
     expect(await Promise.all(seeds.map(sumOf))).toEqual(sums)
   })
 
-  it('holds up an async handler for long with some seeds, while other threads go on', async () => {
+  it('delays an async handler for a long time with some seeds, while other threads continue', async () => {
     const winners = new Set<string>()
     for (let seed = 0; seed < 300; seed++) {
       const system = new TestSystem({ threads: 3, seed })
@@ -143,7 +143,7 @@ describe('a system of simulated threads', () => {
     expect([...winners].sort()).toEqual(['brief', 'long'])
   })
 
-  it('gives no thread a second turn before the async handlers of the first one went on', async () => {
+  it("resumes a thread's async handlers before giving it another turn", async () => {
     for (let seed = 0; seed < 100; seed++) {
       const system = new TestSystem({ threads: 2, seed })
       const order: string[] = []
@@ -169,7 +169,7 @@ describe('a system of simulated threads', () => {
     }
   })
 
-  it('lets nothing out of a thread that has ended, though its async handlers go on', async () => {
+  it('drops messages from a thread that has died, even though its async handlers continue', async () => {
     const system = new TestSystem({ threads: 2 })
     const probe = system.probe<{ say(word: string): void }>()
     const talker = defineActor<{ go(): Promise<void> }, typeof probe.ref>(({ args }) => ({
@@ -186,28 +186,25 @@ describe('a system of simulated threads', () => {
     await probe.expectNoMessage()
   })
 
-  it.each([0, 1])(
-    'hands over to thread %i what an actor in another thread would get, and refuses what would be',
-    async (at) => {
-      const system = new TestSystem({ threads: 2 })
-      const probe = system.probe<{ take(value: unknown): void }>(at)
-      const { tell } = system.refIn(0, probe.ref)
-      const twice = { n: 1 }
-      tell.take([twice, twice, Buffer.from('text'), Object.assign(new RangeError('no'), { code: 'E_NO' })])
-      const { args } = await probe.expectMessage('take')
-      const [first, second, bytes, error] = args[0] as [object, object, Buffer, Error]
-      expect([first, second]).toEqual([twice, twice])
-      expect(first).not.toBe(second)
-      expect(bytes.toString()).toBe('text')
-      expect(error).toMatchObject({ name: 'RangeError', code: 'E_NO' })
-      class List extends Array {}
-      const cyclic: object[] = []
-      cyclic.push(cyclic)
-      for (const value of [new List(), cyclic]) {
-        expect(() => tell.take(value)).toThrow(expect.objectContaining({ code: 'INVALID_ARGUMENT' }))
-      }
-    },
-  )
+  it.each([0, 1])('copies and validates messages to thread %i as real threads would', async (at) => {
+    const system = new TestSystem({ threads: 2 })
+    const probe = system.probe<{ take(value: unknown): void }>(at)
+    const { tell } = system.refIn(0, probe.ref)
+    const twice = { n: 1 }
+    tell.take([twice, twice, Buffer.from('text'), Object.assign(new RangeError('no'), { code: 'E_NO' })])
+    const { args } = await probe.expectMessage('take')
+    const [first, second, bytes, error] = args[0] as [object, object, Buffer, Error]
+    expect([first, second]).toEqual([twice, twice])
+    expect(first).not.toBe(second)
+    expect(bytes.toString()).toBe('text')
+    expect(error).toMatchObject({ name: 'RangeError', code: 'E_NO' })
+    class List extends Array {}
+    const cyclic: object[] = []
+    cyclic.push(cyclic)
+    for (const value of [new List(), cyclic]) {
+      expect(() => tell.take(value)).toThrow(expect.objectContaining({ code: 'INVALID_ARGUMENT' }))
+    }
+  })
 
   it('finds actors by the names that they were spawned with', async () => {
     const system = new TestSystem({ threads: 2 })
@@ -220,7 +217,7 @@ describe('a system of simulated threads', () => {
     }
   })
 
-  it('refuses asks behind a stop as stopped, whenever they come', async () => {
+  it('rejects every ask that follows a stop with ACTOR_STOPPED', async () => {
     for (let seed = 1; seed <= 20; seed++) {
       const system = new TestSystem({ seed })
       const url = system.define(defineActor<{ ping(): string }>(() => ({ ping: () => 'pong' })))
@@ -236,7 +233,7 @@ describe('a system of simulated threads', () => {
     }
   })
 
-  it('says which actors keep it from closing, and what they have in hand', async () => {
+  it('reports which actors prevent it from closing, and what they are running', async () => {
     const never = () => new Promise<void>(() => {})
     const idle = defineActor<object>(() => ({}))
     const endless = defineActor<object>(() => ({ onStop: never }))
@@ -261,7 +258,7 @@ describe('a system of simulated threads', () => {
     )
   })
 
-  it('says which actors have something in hand when a promise has not settled in time', async () => {
+  it('reports which actors are busy when a promise has not settled in time', async () => {
     const system = new TestSystem({ threads: 2, seed: 7 })
     const definition = defineActor<{ hang(): void }>(() => ({ hang: () => new Promise<void>(() => {}) as never }))
     const hanging = system.spawnIn(1, definition, { name: 'hanging' })
@@ -270,7 +267,7 @@ describe('a system of simulated threads', () => {
     )
   })
 
-  it('lets time pass only as it is told', async () => {
+  it('advances time only on request', async () => {
     const system = new TestSystem()
     let ticks = 0
     const clock = defineActor(({ timers }) => {

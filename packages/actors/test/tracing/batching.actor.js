@@ -4,7 +4,7 @@ import { AsyncLocalStorageContextManager } from '@opentelemetry/context-async-ho
 import { BasicTracerProvider, BatchSpanProcessor } from '@opentelemetry/sdk-trace-base'
 import { defineActor } from '@walrus-log/actors'
 
-/** Has an SDK that exports only when it is flushed, to the file that `args` names. */
+/** Sets up an SDK that exports only when flushed, to the file named by `args`. */
 export default defineActor(({ args }) => {
   /** @type {import('@opentelemetry/sdk-trace-base').SpanExporter} */
   const exporter = {

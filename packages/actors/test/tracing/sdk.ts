@@ -23,7 +23,7 @@ export class Sdk {
     })
   }
 
-  /** Those that have ended. */
+  /** The finished spans. */
   get spans(): ReadableSpan[] {
     return this.#exporter.getFinishedSpans()
   }
@@ -41,7 +41,7 @@ export class Sdk {
     })
   }
 
-  /** The names of a span's ancestors and its own. */
+  /** The names of a span's ancestors, followed by its own name. */
   pathOf(span: ReadableSpan): string[] {
     const parent = this.spans.find((other) => other.spanContext().spanId === span.parentSpanContext?.spanId)
     return [...(parent === undefined ? [] : this.pathOf(parent)), span.name]

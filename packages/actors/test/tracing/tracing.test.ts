@@ -52,12 +52,12 @@ async function recordsOf(topic: Topic<unknown>): Promise<LogRecord<unknown>[]> {
   return records
 }
 
-describe('the headers', () => {
-  test.each(MALFORMED)('%j is no traceparent', (traceparent) => {
+describe('trace headers', () => {
+  test.each(MALFORMED)('%j is not a valid traceparent', (traceparent) => {
     expect(parseTrace(traceparent, 'a=b')).toBeUndefined()
   })
 
-  test('headers that are bytes, as Kafka clients give them, continue their trace', async () => {
+  test('binary headers, as Kafka clients send them, continue their trace', async () => {
     new Sdk()
     const topic = await newTopic()
     const headers = { traceparent: Buffer.from(TRACEPARENT), tracestate: Buffer.from('a=b') }
@@ -69,7 +69,7 @@ describe('the headers', () => {
     expect(seen).toEqual([TRACE_ID, 'a=b'])
   })
 
-  test('a later version is read as far as it is known, and a bad tracestate is dropped alone', () => {
+  test("a later version's known fields are parsed, and an invalid tracestate is dropped without the traceparent", () => {
     const traceparent = TRACEPARENT
     expect(parseTrace(`01${traceparent.slice(2)}-more`, 'a=b , ,c@d=e')).toEqual({
       traceparent,
@@ -81,7 +81,7 @@ describe('the headers', () => {
 })
 
 describe('a producer', () => {
-  test('adds the trace by each of its calls, also if the SDK was registered later', async () => {
+  test('adds the trace context in every append and send method, even if the SDK is registered after the producer was created', async () => {
     const topic = await newTopic()
     const producer = topic.producer()
     const sdk = new Sdk()
@@ -113,7 +113,7 @@ describe('a producer', () => {
     expect(trace.getSpanContext(extracted)?.spanId).toBe(single.spanContext().spanId)
   })
 
-  test('keeps a traceparent that the application has set, and options that are inherited, as those of a read record are', async () => {
+  test('keeps a traceparent that the application has set, and options inherited from a prototype', async () => {
     const topic = await newTopic()
     const sdk = new Sdk()
     await topic.producer().append(0, { key: 'key', timestamp: 1234 })
@@ -128,7 +128,7 @@ describe('a producer', () => {
     expect([traceIdOf(copy), copy.toJSON().key, copy.timestamp]).toEqual([id, 'key', 1234])
   })
 
-  test('refuses bad options in a trace as it does outside, and its span says so', async () => {
+  test('rejects invalid options inside a trace too, and records the error in its span', async () => {
     const producer = (await newTopic()).producer()
     const sdk = new Sdk()
     const bad = [null, 5, { headers: 'text' }, { headers: [1] }, { headers: new Date() }, { key: 5 }]
@@ -142,7 +142,7 @@ describe('a producer', () => {
 })
 
 describe('a consumer', () => {
-  test('handles a record with a malformed or missing traceparent in no trace, not even its own', async () => {
+  test("handles a record with a malformed or missing traceparent outside any trace, including the caller's", async () => {
     const topic = await newTopic()
     const producer = topic.producer()
     const given = [TRACEPARENT, ...MALFORMED, undefined]
@@ -155,7 +155,7 @@ describe('a consumer', () => {
     expect(seen).toEqual(given.map((_, index) => (index === 0 ? TRACE_ID : undefined)))
   })
 
-  test('passes on tracestate, and the decision not to sample', async () => {
+  test('propagates tracestate and the decision not to sample', async () => {
     const [from, to] = [await newTopic(), await newTopic()]
     const traceparent = `${TRACEPARENT.slice(0, -2)}00`
     await from.producer().append(0, { headers: { traceparent, tracestate: 'a=b,c=d' } })
@@ -214,7 +214,7 @@ describe('an actor', () => {
   const spawnRelay = (): Promise<Relay> =>
     walrus.spawn(new URL('./relay.actor.js', import.meta.url), { placement: 'shared' }) as Promise<Relay>
 
-  test('handles each message in its own trace, and its hooks and timers in none', async () => {
+  test("handles each message in the sender's trace, and runs hooks and timers outside any trace", async () => {
     const sdk = new Sdk()
     const seen: Record<string, unknown> = {}
     const see = (name: string): void => {
@@ -239,7 +239,7 @@ describe('an actor', () => {
     expect(sdk.pathOf(sdk.named('process later')[0])).toEqual(['request', 'ask later', 'process later'])
   })
 
-  test('that fails, at once or later, says so in its span and in that of the ask', async () => {
+  test("that fails, synchronously or not, records the error in its own span and in the ask's span", async () => {
     const sdk = new Sdk()
     const definition = defineActor(() => ({
       now() {
@@ -262,7 +262,7 @@ describe('an actor', () => {
     })
   })
 
-  test('in a thread without an SDK passes on the trace of each ask', async () => {
+  test('in a thread without an SDK propagates the trace of each ask', async () => {
     const sdk = new Sdk()
     const [relay, to] = [await spawnRelay(), await walrus.spawn(noter)]
     const answers: unknown[] = []
@@ -276,7 +276,7 @@ describe('an actor', () => {
     expect(sdk.pathOf(sdk.named('process note')[0])).toEqual(['request', 'ask relay', 'process note'])
   })
 
-  test('in a thread without an SDK passes on the trace of each record', async () => {
+  test('in a thread without an SDK propagates the trace of each record', async () => {
     const sdk = new Sdk()
     const from = await newTopic()
     const id = await sdk.request('request', () => from.producer().append(0))
@@ -315,7 +315,7 @@ describe('an actor', () => {
   })
 })
 
-test('commands of entities that become durable together continue in their own traces, and reminders in none', async () => {
+test('entity commands that become durable together continue in their own traces, and reminders run outside any trace', async () => {
   const sdk = new Sdk()
   const reminded: unknown[] = []
   const definition = defineJournaledActor<{ add(): unknown; due(): void }, number, number>({
@@ -344,7 +344,7 @@ test('commands of entities that become durable together continue in their own tr
   expect(spans).toMatchObject([{ attributes }, { attributes }])
 })
 
-test('the span of a call that times out ends with that error, although the call never ends', async () => {
+test('the span of a handler that times out ends with the timeout error, even if the handler never returns', async () => {
   const sdk = new Sdk()
   const topic = await newTopic()
   await sdk.request('request', () => topic.producer().append(1))
@@ -365,7 +365,7 @@ test.each(['evented', 'blocking'] as const)('a thread exports its batched spans 
   await expect.poll(() => existsSync(file) && readFileSync(file, 'utf8'), { timeout: 60_000 }).toBe('process work')
 })
 
-test('without an SDK, no module of OpenTelemetry is loaded, no header is added, and no context is tracked', () => {
+test('without an SDK, no OpenTelemetry module is loaded, no header is added, and no context is tracked', () => {
   const url = program({
     'hooks.js': `
       import { writeSync } from 'node:fs'

@@ -11,7 +11,7 @@ import { Ref, refs } from '../workers/transport-refs.js'
 
 const AT = 64
 
-/** A sender and a receiver that have met, without the lane between them. */
+/** A paired encoder and decoder, without a lane between them. */
 class Pair {
   readonly encoder = new MessageEncoder(refs, 'args')
   readonly decoder = new MessageDecoder(refs)
@@ -25,13 +25,13 @@ class Pair {
     const region = Region.allocate(AT + this.encoder.bytes + 8)
     this.encoder.write(region, AT)
     const sent = this.decoder.decode(region, AT, this.encoder.bytes, this.encoder.encoding)
-    // What was received does not lie where the next message will.
+    // Overwrite the region, to verify that decoded values do not refer to it.
     region.u8.fill(0xee)
     return sent
   }
 }
 
-/** Any character of Unicode. fast-check's own unit for that, `binary`, makes a map of all of them first, which takes a second. */
+/** Any Unicode character. fast-check's `binary` unit would first build a table of all of them, which takes a second. */
 const unit = fc
   .oneof(fc.integer({ min: 0, max: 0xd7ff }), fc.integer({ min: 0xe000, max: 0x10_ffff }))
   .map((codePoint) => String.fromCodePoint(codePoint))
@@ -68,7 +68,7 @@ const { value: anyValue } = fc.letrec<{ value: unknown }>((tie) => ({
   ),
 }))
 
-/** Maps and sets by what is in them, zeros by their sign, and no key has a meaning. An assertion takes much longer, and says more. */
+/** Compares maps and sets by content and zeros by sign, and treats no key specially. `expect` is much slower, so it only reports a mismatch. */
 function expectSame(received: unknown, sent: unknown): void {
   if (isDeepStrictEqual(received, sent)) return
   expect(received).toStrictEqual(sent)
@@ -76,7 +76,7 @@ function expectSame(received: unknown, sent: unknown): void {
 }
 
 describe('messages', () => {
-  it('arrive as they were sent, whatever came before', () => {
+  it('arrive unchanged, regardless of earlier messages', () => {
     const pair = new Pair()
     check(
       fc.array(anyValue, { maxLength: 4 }),
@@ -88,7 +88,7 @@ describe('messages', () => {
     )
   })
 
-  it('leave all types of extensions to an application that uses msgpackr', () => {
+  it('do not use any msgpackr extension type that an application might register', () => {
     class Own {
       readonly text = 'own'
     }
@@ -99,13 +99,13 @@ describe('messages', () => {
     expect(new Pair().send([{ ref }])).toStrictEqual([{ ref }])
   })
 
-  it('keep a date that is none', () => {
-    // Apart from the others: `isDeepStrictEqual` finds two of them different.
+  it('preserve an invalid date', () => {
+    // Tested separately, because `isDeepStrictEqual` considers two invalid dates different.
     const [date] = new Pair().send([new Date(Number.NaN)])
     expect(date).toStrictEqual(new Date(Number.NaN))
   })
 
-  it('arrive where thousands of shapes follow each other, in any order', () => {
+  it('arrive unchanged across thousands of different object shapes', () => {
     const pair = new Pair()
     for (let round = 0; round < 3; round++) {
       for (let shape = 0; shape < 3000; shape++) {
@@ -115,7 +115,7 @@ describe('messages', () => {
     }
   })
 
-  it('keep numbers that are no numbers, and zeros that are negative', () => {
+  it('preserve NaN, infinity and negative zero', () => {
     const pair = new Pair()
     const odd = new Float64Array(new Uint32Array([1, 0x7ff9_5741]).buffer)[0]
     for (const value of [Number.NaN, odd, -0, 0, 2 ** 31, -(2 ** 31), 2 ** 53, 1e-300, Number.POSITIVE_INFINITY]) {
@@ -125,7 +125,7 @@ describe('messages', () => {
     expect(pair.send([undefined, null, true, false, 5])).toStrictEqual([undefined, null, true, false, 5])
   })
 
-  it('bring errors with code, fields, stack and cause', () => {
+  it('carry errors with their code, fields, stack and cause', () => {
     const cause = Object.assign(new RangeError('inner'), { code: 'INNER' })
     const error = Object.assign(new Error('outer', { cause }), { code: 'OUTER', offset: 5 })
     const [{ received }] = new Pair().send([{ received: error }]) as [{ received: Error }]
@@ -134,7 +134,7 @@ describe('messages', () => {
     expect(received.cause).toMatchObject({ name: 'RangeError', message: 'inner', code: 'INNER' })
   })
 
-  it('leave the sender`s objects as they are, and no prototype changed', () => {
+  it('treat __proto__ as an ordinary key, and change no prototype', () => {
     const value = JSON.parse('{"__proto__": {"isAdmin": true}, "bytes": 1}')
     const [received] = new Pair().send([value, new Uint8Array(5000)]) as [object]
     expect((received as { isAdmin?: boolean }).isAdmin).toBeUndefined()
@@ -144,7 +144,7 @@ describe('messages', () => {
   })
 })
 
-describe('one small object', () => {
+describe('a message that is one small object', () => {
   const key = fc.constantFrom('', '0', '17', 'a', 'b', 'c', 'constructor', 'toString', '__proto__', 'ключ', '"odd"\n')
   const member = fc.oneof(
     fc.integer(),
@@ -156,7 +156,7 @@ describe('one small object', () => {
     fc.constant([1]),
   )
 
-  it('arrives as it was sent, with its members in their order', () => {
+  it('arrives unchanged, with its keys in order', () => {
     const pair = new Pair()
     check(
       fc.dictionary(key, member, { maxKeys: 10, noNullPrototype: true }),
@@ -169,7 +169,7 @@ describe('one small object', () => {
     )
   })
 
-  it('arrives also when there is code for its shape, and it ends where others go on', () => {
+  it('arrives unchanged once code is generated for its shape, even if the shape is a prefix of another', () => {
     const pair = new Pair()
     for (let number = 0; number < 50; number++) {
       const short = { id: number / 2, text: `é${number}`, 'odd key': -0 }
@@ -178,7 +178,7 @@ describe('one small object', () => {
     }
   })
 
-  it('arrives where its shape was forgotten among thousands of others', () => {
+  it('arrives unchanged after its shape was evicted by thousands of others', () => {
     const pair = new Pair()
     for (let round = 0; round < 3; round++) {
       for (let shape = 0; shape < 1500; shape++) {
@@ -188,7 +188,7 @@ describe('one small object', () => {
     }
   })
 
-  it('has no member that its prototype was given', () => {
+  it('does not include inherited properties', () => {
     const pair = new Pair()
     expect(pair.send([{ a: 1, inherited: 2 }])).toStrictEqual([{ a: 1, inherited: 2 }])
     const inherited = { value: 3, enumerable: true, configurable: true, writable: true }
@@ -210,7 +210,7 @@ cyclic['self'] = { cyclic }
 const transferred = new Uint8Array(16)
 structuredClone(transferred.buffer, { transfer: [transferred.buffer] })
 
-describe('what cannot be sent is refused by the name of its field', () => {
+describe('an unsendable value is rejected with the path of its field', () => {
   it.each([
     ['args[0]', 'a function (named)', [function named() {}]],
     ['args[1].socket', 'an instance of Socket', [1, { socket: new Socket() }]],
@@ -227,7 +227,7 @@ describe('what cannot be sent is refused by the name of its field', () => {
     expect(pair.send([{ after: 'that' }])).toEqual([{ after: 'that' }])
   })
 
-  it('what contains itself', () => {
+  it('a circular reference is reported as such', () => {
     expect(() => new Pair().send([cyclic])).toThrow(/^.{1,200}… is a value that contains itself/)
   })
 })

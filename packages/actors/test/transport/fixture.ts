@@ -15,7 +15,7 @@ import {
 } from '#actors/system/transport/layout.js'
 import { refs } from '../workers/transport-refs.js'
 
-/** This thread's end of a system, with asks and nothing else of a kernel. */
+/** A minimal kernel for this thread, which supports only tells and asks. */
 export class StubKernel {
   readonly memory: ActorMemory
   readonly transport: LaneTransport
@@ -61,7 +61,7 @@ export class StubKernel {
   }
 }
 
-/** What thread 0 does for a thread that starts, in a few words. */
+/** A simplified version of what thread 0 does when a thread starts. */
 export function enterThread(memory: ActorMemory, thread: number): void {
   const at = threadAt(thread)
   memory.words[HEADER_THREADS_AT] = Math.max(memory.words[HEADER_THREADS_AT], thread + 1)

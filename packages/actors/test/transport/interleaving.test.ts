@@ -20,7 +20,7 @@ beforeAll(() => {
 })
 afterAll(() => restore())
 
-// One lane and one actor behind it, in a few words. A lane's own words stand at 0 to 5, as in every lane's record.
+// A minimal layout for one lane and one receiving actor. The lane's own words are at 0 to 5, as in a real lane record.
 const TAIL = 0
 const HEAD = 8
 const SENDER_BELL = 9
@@ -30,7 +30,7 @@ const WORDS = 16
 
 const BYTES = 8
 
-/** As `LaneTransport` has it: the bits say where to look, the bell that there is something. */
+/** As in `LaneTransport`: the bits identify the lane, and the doorbell signals that there is work. */
 function show(words: Int32Array, bitsAt: number, bellAt: number): void {
   setBit(words, bitsAt, 0)
   ring(words, bellAt)
@@ -40,7 +40,7 @@ function take(words: Int32Array, bitsAt: number): boolean {
   return Atomics.load(words, bitsAt) !== 0 && Atomics.exchange(words, bitsAt, 0) !== 0
 }
 
-/** The receiver's bell is not what is looked at here: it waits for the tail itself. */
+/** The receiver's doorbell is not under test, so the receiver waits on the tail directly. */
 function publish(words: Int32Array): void {
   Atomics.add(words, TAIL, 1)
   Atomics.notify(words, TAIL)
@@ -52,13 +52,13 @@ function waitForTail(words: Int32Array, seen: number): number {
 }
 
 describe('credit, under every interleaving', () => {
-  const send = (words: Int32Array, count: number, credits: number, looksAgain: boolean) => (): void => {
+  const send = (words: Int32Array, count: number, credits: number, rechecks: boolean) => (): void => {
     const credit = new Credit(0, 1, credits * BYTES, 0, CELL, words)
     for (let sent = 0; sent < count; sent++) {
       credit.refusedBytes = BYTES
       while (!credit.takes(BYTES)) {
         credit.want()
-        if (looksAgain && credit.takes(BYTES)) break
+        if (rechecks && credit.takes(BYTES)) break
         sleepUntilRung(words, SENDER_BELL, () => Atomics.load(words, ROOM) !== 0)
         take(words, ROOM)
       }
@@ -73,15 +73,15 @@ describe('credit, under every interleaving', () => {
       for (; begun < tail; begun++) if (addBegun(words, CELL, BYTES)) show(words, ROOM, SENDER_BELL)
     }
   }
-  const sides = (words: Int32Array, count: number, credits: number, looksAgain = true) => [
-    { name: 'sender', run: send(words, count, credits, looksAgain) },
+  const sides = (words: Int32Array, count: number, credits: number, rechecks = true) => [
+    { name: 'sender', run: send(words, count, credits, rechecks) },
     { name: 'receiver', run: receive(words, count) },
   ]
 
   it.each([
     { count: 2, credits: 1 },
     { count: 3, credits: 2 },
-  ])('wakes a sender that waits: $count messages, of which $credits may be under way', ({ count, credits }) => {
+  ])('wakes a waiting sender: $count messages, at most $credits in flight', ({ count, credits }) => {
     const words = new Int32Array(WORDS)
     const states = explore({
       sides: sides(words, count, credits),
@@ -92,21 +92,21 @@ describe('credit, under every interleaving', () => {
     expect(states).toBeGreaterThan(500)
   })
 
-  it('would not wake a sender that does not look again, which the search finds', () => {
+  it('loses a wake-up if the sender does not recheck, and the search detects it', () => {
     const words = new Int32Array(WORDS)
     expect(() => explore({ sides: sides(words, 2, 1, false), words: [words] })).toThrow('a wake-up is lost')
   })
 })
 
-describe('room in a lane, under every interleaving', () => {
+describe('waiting for lane space, under every interleaving', () => {
   const RING = 2
   const free = (words: Int32Array): number => RING - (words[TAIL] - Atomics.load(words, HEAD))
 
-  const send = (words: Int32Array, count: number, looksAgain: boolean) => (): void => {
+  const send = (words: Int32Array, count: number, rechecks: boolean) => (): void => {
     for (let sent = 0; sent < count; sent++) {
       while (RING - (sent - Atomics.load(words, HEAD)) < 1) {
         wantHead(words, 0, sent - RING / 2)
-        if (looksAgain && RING - (sent - Atomics.load(words, HEAD)) >= 1) break
+        if (rechecks && RING - (sent - Atomics.load(words, HEAD)) >= 1) break
         sleepUntilRung(words, SENDER_BELL, () => Atomics.load(words, ROOM) !== 0)
         take(words, ROOM)
       }
@@ -121,12 +121,12 @@ describe('room in a lane, under every interleaving', () => {
       if (isHeadWanted(words, 0, head)) show(words, ROOM, SENDER_BELL)
     }
   }
-  const sides = (words: Int32Array, count: number, looksAgain = true) => [
-    { name: 'sender', run: send(words, count, looksAgain) },
+  const sides = (words: Int32Array, count: number, rechecks = true) => [
+    { name: 'sender', run: send(words, count, rechecks) },
     { name: 'receiver', run: receive(words, count) },
   ]
 
-  it('wakes a sender that found it full', () => {
+  it('wakes a sender that found the lane full', () => {
     const words = new Int32Array(WORDS)
     const states = explore({
       sides: sides(words, 3),
@@ -140,15 +140,15 @@ describe('room in a lane, under every interleaving', () => {
     expect(states).toBeGreaterThan(500)
   })
 
-  it('would not where the sender does not look again, which the search finds', () => {
+  it('loses a wake-up if the sender does not recheck, and the search detects it', () => {
     const words = new Int32Array(WORDS)
     expect(() => explore({ sides: sides(words, 3, false), words: [words] })).toThrow('a wake-up is lost')
   })
 })
 
-describe('a thread that takes another one`s place, under every interleaving', () => {
-  /** A word of the header that nothing else uses: the life whose end the sender was told. */
-  const TOLD = 20
+describe('a replacement thread, under every interleaving', () => {
+  /** An otherwise unused header word. It holds the incarnation whose end has been reported to the sender. */
+  const REPORTED = 20
   const memoryOf = (): ActorMemory => {
     const memory = new ActorMemory({
       control: new SharedArrayBuffer((threadAt(1) + 1) * 4),
@@ -160,14 +160,14 @@ describe('a thread that takes another one`s place, under every interleaving', ()
   }
   const replace = (memory: ActorMemory) => (): void => {
     Atomics.store(memory.words, threadAt(0) + THREAD_STATE_AT, THREAD_ENDED)
-    Atomics.store(memory.words, TOLD, 1)
+    Atomics.store(memory.words, REPORTED, 1)
     enter(memory, 0)
   }
   const open = (memory: ActorMemory, isStateFirst: boolean) => (): [number, number | undefined] => {
-    const told = Atomics.load(memory.words, TOLD)
-    if (isStateFirst) return [told, memory.isThere(0) ? memory.lifeOf(0) : undefined]
+    const reported = Atomics.load(memory.words, REPORTED)
+    if (isStateFirst) return [reported, memory.isThere(0) ? memory.lifeOf(0) : undefined]
     const life = memory.lifeOf(0)
-    return [told, memory.isThere(0) ? life : undefined]
+    return [reported, memory.isThere(0) ? life : undefined]
   }
   const search = (isStateFirst: boolean): void => {
     const memory = memoryOf()
@@ -178,16 +178,16 @@ describe('a thread that takes another one`s place, under every interleaving', ()
       ],
       words: [memory.words],
       atEnd: ([, opened]) => {
-        const [told, life] = opened as [number, number | undefined]
-        // A lane to a life whose end was told already would never be counted.
-        if (life !== undefined) expect(life).toBeGreaterThan(told)
+        const [reported, life] = opened as [number, number | undefined]
+        // Messages on a lane to an incarnation whose end was already reported would never be counted.
+        if (life !== undefined) expect(life).toBeGreaterThan(reported)
       },
     })
   }
 
-  it('is found by senders that look at its state first', () => search(true))
+  it('is identified correctly by senders that read its state first', () => search(true))
 
-  it('is taken for the dead one where they look at its life first, which the search finds', () => {
+  it('is mistaken for the dead thread by senders that read its incarnation first, and the search detects it', () => {
     expect(() => search(false)).toThrow('to be greater than')
   })
 })

@@ -10,16 +10,16 @@ const ENTRY = new URL('../workers/transport-traffic.js', import.meta.url)
 const PINNED = { placement: 'pinned', loop: 'evented', name: 'traffic' } as const
 const BLOCKING = { ...PINNED, loop: 'blocking' } as const
 
-/** What a receiving thread has noted of a sending one, in words. */
+/** The counters that a receiving thread keeps in shared memory for one sender. */
 interface Tally {
   life: number
   last: number
   handled: number
-  /** A new life of the sender did not begin with its first message. */
+  /** Set if a new incarnation of the sender did not begin with its first message. */
   torn: number
   twice: number
   damaged: number
-  /** Messages before which some were missing. */
+  /** The number of gaps in the message numbers. */
   gaps: number
 }
 
@@ -46,7 +46,7 @@ function tallyOf(receiver: number, sender: number): Tally {
   return { life, last, handled, torn, twice, damaged, gaps }
 }
 
-/** Kills a thread, and resolves when another one takes messages in its place. */
+/** Kills a thread, and resolves once its replacement accepts messages. */
 async function killAndReplace(thread: number): Promise<void> {
   const known = kernel.ended.length
   host.kill(thread)
@@ -57,11 +57,11 @@ async function killAndReplace(thread: number): Promise<void> {
 const ask = (thread: number, method: string, ...args: unknown[]) =>
   kernel.ask(addressOf(thread), method, ...args) as Promise<{ number: number; dead: number; isWaiting: boolean }>
 
-describe('a receiver that is killed again and again', () => {
+describe('a receiver that is killed repeatedly', () => {
   it.each([
     { name: 'evented', options: PINNED },
     { name: 'blocking', options: BLOCKING },
-  ])('$name: each message is handled or counted as dead, in order, none twice', async ({ options }) => {
+  ])('$name: each message is handled once and in order, or counted as a dead letter', async ({ options }) => {
     const random = seededNumbers(SEED)
     const receiver = await host.place(options)
     const senders = [await host.place(PINNED), await host.place(BLOCKING)]
@@ -84,7 +84,7 @@ describe('a receiver that is killed again and again', () => {
       const tally = tallyOf(receiver, sender)
       expect(tally, replay).toMatchObject({ twice: 0, damaged: 0 })
       expect(tally.gaps, replay).toBeLessThanOrEqual(kills)
-      // A thread that is killed between its note and its word that it has begun leaves one that is both.
+      // If the thread is killed between recording a message and calling `begun`, that message counts as both handled and dead.
       const both = tally.handled + dead - number
       expect(both, `${tally.handled} handled, ${dead} dead, ${number} sent; ${replay}`).toBeGreaterThanOrEqual(0)
       expect(both, replay).toBeLessThanOrEqual(kills)
@@ -93,8 +93,8 @@ describe('a receiver that is killed again and again', () => {
   })
 })
 
-describe('a sender that is killed again and again', () => {
-  it('leaves whole messages, without a gap, and its successor goes on with the same lane', async () => {
+describe('a sender that is killed repeatedly', () => {
+  it('leaves only complete messages, without gaps, and its successor reuses the lane', async () => {
     const random = seededNumbers(SEED + 1)
     const receiver = await host.place(PINNED)
     const sender = await host.place(PINNED)

@@ -21,7 +21,7 @@ import { replace } from '../support/replace.js'
 import { refs } from '../workers/transport-refs.js'
 import { addressOf, enterThread } from './fixture.js'
 
-/** One thread of a system, which takes its turns when it is told to, in this one. */
+/** One thread of a system, simulated in the test's thread. It takes a turn only when asked. */
 class End {
   readonly transport: LaneTransport
   readonly messages: { method: string; args: unknown[]; from: number; receipt: number; bytes: number }[] = []
@@ -46,7 +46,7 @@ class End {
     this.transport.endTurn()
   }
 
-  /** Begins with everything that it was told, and returns it. */
+  /** Marks all received messages as begun, and returns their arguments. */
   take(): unknown[][] {
     this.turn()
     const taken = this.messages.splice(0)
@@ -77,7 +77,7 @@ afterEach(() => {
 const tell = (to = addressOf(1), ...args: unknown[]): boolean => sender.transport.tell(to, 'note', args, 0)
 
 describe('a mailbox', () => {
-  it('takes what it is bound to, and as much again as its actor has begun with', () => {
+  it('accepts messages up to its limit, and more once its actor has begun handling them', () => {
     const to = addressOf(1, 1000)
     let sent = 0
     while (tell(to, sent)) sent++
@@ -89,7 +89,7 @@ describe('a mailbox', () => {
     expect(tell(to, sent)).toBe(true)
   })
 
-  it('that is empty takes a message that is larger', () => {
+  it('that is empty accepts a message larger than its limit', () => {
     const to = addressOf(1, 100)
     expect(tell(to, 'x'.repeat(1000))).toBe(true)
     expect(tell(to, 1)).toBe(false)
@@ -98,9 +98,9 @@ describe('a mailbox', () => {
     expect(tell(to, 1)).toBe(true)
   })
 
-  it('has room for the next question as soon as the answer to the last one is there', () => {
+  it('has space for the next ask as soon as the previous reply arrives', () => {
     const to = addressOf(1, 100)
-    // A lane's first entry is not its first message.
+    // Open the reverse lane first, because a lane's first entry is not a message.
     receiver.transport.control(0, ['begins'])
     receiver.turn()
     sender.turn()
@@ -109,14 +109,14 @@ describe('a mailbox', () => {
     while (receiver.transport.receive());
     const { from, receipt, bytes } = receiver.messages[0]
     receiver.transport.begun(from, receipt, bytes)
-    // The first message of a turn goes at once, before the turn is over.
+    // The first message of a turn is published immediately, before the turn ends.
     receiver.transport.answer(0, 1, 'heard')
     sender.turn()
     expect(sender.controls).toHaveLength(2)
     expect(tell(to, 'x'.repeat(1000))).toBe(true)
   })
 
-  it('wakes who waits for room when half of it is free, or its thread has ended', async () => {
+  it('wakes a waiting sender when half of it is free, or when its thread has ended', async () => {
     const to = addressOf(1, 800)
     while (tell(to, 1));
     let woken = 0
@@ -137,8 +137,8 @@ describe('a mailbox', () => {
   })
 })
 
-describe('a thread that waits for room', () => {
-  it('is woken only when what it wants to send is taken, however long that is', async () => {
+describe('a thread that waits for space', () => {
+  it("is woken only when its message fits, whatever the message's size", async () => {
     const to = addressOf(1, BIG_MAILBOX)
     const random = randomOf('room')
     let woken = 0
@@ -164,16 +164,16 @@ describe('a thread that waits for room', () => {
     expect(woken).toBeGreaterThan(20)
   })
 
-  it('lets all others see first what it has written to them', () => {
+  it('publishes its messages to other threads before it blocks', () => {
     enterThread(memory, 2)
     const third = new End(memory, 2)
     for (let number = 0; number < 3; number++) tell(addressOf(2), number)
     const to = addressOf(1, 100)
     while (tell(to, 1));
-    const heard: unknown[][] = []
+    const received: unknown[][] = []
     const restoreThread = pretendWorkerThread()
     const restoreWait = replace(Atomics, 'wait', () => {
-      heard.push(...third.take())
+      received.push(...third.take())
       receiver.take()
       return 'ok'
     })
@@ -183,12 +183,12 @@ describe('a thread that waits for room', () => {
       restoreWait()
       restoreThread()
     }
-    expect(heard).toEqual([[0], [1], [2]])
+    expect(received).toEqual([[0], [1], [2]])
   })
 })
 
 describe('a lane', () => {
-  it('refuses users` messages where it is full, never the system`s, and keeps their order', async () => {
+  it('refuses user messages when full, never refuses system messages, and keeps their order', async () => {
     const to = addressOf(1, BIG_MAILBOX)
     let sent = 0
     while (tell(to, sent)) sent++
@@ -205,7 +205,7 @@ describe('a lane', () => {
     expect(tell(to, sent)).toBe(true)
   })
 
-  it('gets a larger ring where it keeps filling, gives the old one back, and loses nothing', () => {
+  it('moves to a larger ring if it keeps filling up, frees the old ring, and loses nothing', () => {
     const to = addressOf(1, BIG_MAILBOX)
     const first = memory.words[laneAt(0, 1) + LANE_RING_AT]
     let sent = 0
@@ -219,11 +219,11 @@ describe('a lane', () => {
     expect(taken.map(([number]) => number)).toEqual(Array.from({ length: sent }, (_, number) => number))
     tell(to, 'last')
     sender.transport.endTurn()
-    // One chunk of cells, a ring of 256 KiB.
+    // One chunk of credit cells, and a ring of 256 KiB.
     expect(free - memory.chunks.free()).toBe(64 * 1024 + 256 * 1024)
   })
 
-  it('brings shapes of messages that were refused to the receiver all the same', () => {
+  it('delivers object shapes that first appeared in refused messages', () => {
     const to = addressOf(1, 200)
     while (tell(to, 1));
     for (let shape = 0; shape < 10; shape++) expect(tell(to, { [`shape ${shape}`]: shape })).toBe(false)
@@ -236,8 +236,8 @@ describe('a lane', () => {
     }
   })
 
-  it('brings shapes of messages that were packed already as they were refused', () => {
-    // Room for a byte, not for a message.
+  it('delivers object shapes that first appeared in messages refused after encoding', () => {
+    // Leaves a few free bytes, but not enough for a message.
     const to = addressOf(1, 210)
     while (tell(to, 1));
     const shapes = Array.from({ length: 10 }, (_, shape) => [
@@ -254,7 +254,7 @@ describe('a lane', () => {
     }
   })
 
-  it('carries messages that are longer than it, in memory of their own, or in parts where there is none', async () => {
+  it('carries messages larger than its ring in separate memory, or in fragments if no memory is free', async () => {
     const to = addressOf(1, BIG_MAILBOX)
     const long = 'long '.repeat(40_000)
     const body = new Uint8Array(200_000).map((_, index) => index)
@@ -278,7 +278,7 @@ describe('a lane', () => {
     expect(await send()).toEqual([[{ long, body }]])
   })
 
-  it('refuses a message that is longer than any may be', () => {
+  it('rejects a message that exceeds the maximum size', () => {
     const parts = Array.from({ length: 5 }, () => new Uint8Array(60 * 1024 * 1024))
     expect(() => tell(addressOf(1, BIG_MAILBOX), parts)).toThrow(
       expect.objectContaining({ code: 'INVALID_ARGUMENT', field: 'args' }),
@@ -286,7 +286,7 @@ describe('a lane', () => {
     expect(tell(addressOf(1, BIG_MAILBOX), 'after')).toBe(true)
   })
 
-  it('brings shapes of objects that it has first seen in a message that was too long', () => {
+  it('delivers object shapes that first appeared in an oversized message', () => {
     const to = addressOf(1, BIG_MAILBOX)
     const part = new Uint8Array(60 * 1024 * 1024)
     expect(() => tell(to, { parts: [part, part, part, part, part] })).toThrow(
@@ -297,7 +297,7 @@ describe('a lane', () => {
     expect(receiver.take()).toEqual([[{ parts: ['after'] }]])
   })
 
-  it('goes on after a getter that throws, or that sends a message itself, which is refused', () => {
+  it('keeps working after rejecting a message whose getter throws or sends another message', () => {
     const to = addressOf(1, BIG_MAILBOX)
     const throwing = {
       get member(): never {
@@ -320,22 +320,22 @@ describe('a lane', () => {
   })
 })
 
-describe('the credit of an actor that has ended', () => {
-  it('is another one’s when all is counted, or its thread has ended with what was on its way', () => {
+describe('the credit cell of an actor that has ended', () => {
+  it('is reused only once its messages in flight are accounted for, such as when its thread ends', () => {
     const cells = new CreditCells(memory, 0, 1)
     const credit = cells.take(1, 0, 1, 100)
     credit.sent += 10
     cells.give(1, credit)
-    const places = new Set<number>()
-    for (let slot = 1; slot <= 100; slot++) places.add(cells.take(1, slot, 1, 100).at)
-    expect(places).not.toContain(credit.at)
+    const positions = new Set<number>()
+    for (let slot = 1; slot <= 100; slot++) positions.add(cells.take(1, slot, 1, 100).at)
+    expect(positions).not.toContain(credit.at)
     cells.giveAllLeaving(1)
     expect(cells.take(1, 101, 1, 100).at).toBe(credit.at)
   })
 })
 
-describe('a thread that takes part no more', () => {
-  it('writes nothing into what was its lanes, and has nobody wait for room', async () => {
+describe('a thread whose transport is closed', () => {
+  it('writes nothing to its former lanes, and releases senders that wait for space', async () => {
     const to = addressOf(1, 100)
     while (tell(to, 'before'));
     const woken = new Promise<void>((resolve) => sender.transport.whenRoom(to, resolve))
@@ -354,7 +354,7 @@ describe('a thread that takes part no more', () => {
 })
 
 describe('a thread that has ended', () => {
-  it('takes everything, which is counted', () => {
+  it('accepts every message, and counts it as a dead letter', () => {
     const to = addressOf(1, BIG_MAILBOX)
     for (let number = 0; number < 5; number++) tell(to, number)
     sender.transport.endTurn()
@@ -368,7 +368,7 @@ describe('a thread that has ended', () => {
     expect(sender.transport.isGone(1)).toBe(true)
   })
 
-  it('as it was about to move to a larger ring: its successor goes on in the old one', () => {
+  it('just before moving to a larger ring leaves its successor to continue in the old ring', () => {
     const to = addressOf(1, BIG_MAILBOX)
     tell(to, 'before')
     sender.transport.endTurn()
@@ -387,7 +387,7 @@ describe('a thread that has ended', () => {
     expect(receiver.take()).toEqual([['behind']])
   })
 
-  it('without a word to another holds up nothing that its successor says to that one', () => {
+  it("without sending anything does not block its successor's messages", () => {
     const to = addressOf(1, BIG_MAILBOX)
     tell(to, 'by the first')
     sender.transport.endTurn()
@@ -402,7 +402,7 @@ describe('a thread that has ended', () => {
     expect(receiver.take()).toEqual([['by the third']])
   })
 
-  it('and whose lanes were let go of opens none again, whatever bit is left, until its number has the next one', () => {
+  it('has no lanes reopened by a stale ready bit until its number is reused', () => {
     const next = (...args: unknown[]): boolean => receiver.transport.tell(addressOf(0), 'note', args, 0)
     next('first')
     receiver.transport.endTurn()

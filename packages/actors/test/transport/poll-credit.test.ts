@@ -1,11 +1,11 @@
 import { expect, test } from 'vitest'
 import { PollCredit } from '#actors/system/threads/poll-credit.js'
 
-/** Steps of one go, after which the event loop has its turn. */
+/** The number of polling steps between two turns of the event loop. */
 const STEPS = 1500
 
-/** Polls in vain until it is told to sleep. Returns how many steps that took. */
-function pollInVain(credit: PollCredit): number {
+/** Polls without finding work until the credit runs out. Returns the number of steps. */
+function pollWithoutWork(credit: PollCredit): number {
   for (let steps = STEPS; ; steps += STEPS) if (!credit.mayGoOn(STEPS)) return steps
 }
 
@@ -16,28 +16,28 @@ function cycle(credit: PollCredit, atMs: number, sleepMs: number, workMs: number
   return credit.mayPoll(atMs + sleepMs + workMs)
 }
 
-test('a thread that is woken now and then never polls', () => {
+test('a thread that is woken only occasionally never polls', () => {
   const credit = new PollCredit()
   for (let atMs = 0; atMs < 1000; atMs += 2) expect(cycle(credit, atMs, 1.9, 0.1)).toBe(false)
 })
 
-test('a thread that was woken soon after it fell asleep polls, until that is in vain', () => {
+test('a thread that was woken soon after going to sleep polls until polling finds no work', () => {
   const credit = new PollCredit()
   expect(credit.mayPoll(0)).toBe(false)
   expect(cycle(credit, 0, 0.05, 0.01)).toBe(true)
   credit.found(STEPS, 1)
   expect(credit.mayPoll(1.1)).toBe(true)
-  expect(pollInVain(credit)).toBeLessThan(50_000)
+  expect(pollWithoutWork(credit)).toBeLessThan(50_000)
   expect(credit.mayPoll(2)).toBe(false)
   expect(cycle(credit, 2, 5, 0.1)).toBe(false)
   expect(cycle(credit, 8, 0.05, 0.1)).toBe(true)
 })
 
-test('polling in vain costs little more than the work beside it, however often the thread is woken', () => {
+test('unsuccessful polling costs little more than the useful work, however often the thread is woken', () => {
   const credit = new PollCredit()
   let steps = 0
   let atMs = 0
-  for (; atMs < 10_000; atMs += 0.25) if (cycle(credit, atMs, 0.24, 0.01)) steps += pollInVain(credit)
-  // At some 75,000 steps a millisecond.
+  for (; atMs < 10_000; atMs += 0.25) if (cycle(credit, atMs, 0.24, 0.01)) steps += pollWithoutWork(credit)
+  // Assumes about 75,000 steps per millisecond.
   expect(steps / 75_000).toBeLessThan(0.25 * atMs)
 })

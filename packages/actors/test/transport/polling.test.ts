@@ -3,12 +3,12 @@ import { EventedLoop } from '#actors/system/threads/evented-loop.js'
 import { ActorMemory } from '#actors/system/transport/actor-memory.js'
 import type { LaneTransport } from '#actors/system/transport/lane-transport.js'
 
-test('a thread that is not to poll looks for work once before it sleeps, however soon it was woken', async () => {
+test('with polling disabled, a thread checks for work only once before it sleeps, however soon it was woken', async () => {
   const memory = ActorMemory.allocate(undefined, false)
-  let looks = 0
+  let checks = 0
   let turns = 0
   const hasWork = (): boolean => {
-    looks++
+    checks++
     return false
   }
   const receive = (): boolean => {
@@ -23,7 +23,7 @@ test('a thread that is not to poll looks for work once before it sleeps, however
     memory.ring(0)
   }
   loop.close()
-  // Each turn looks once behind itself, and once more when it has announced its sleep.
-  expect(looks).toBeLessThanOrEqual(2 * turns)
+  // The loop checks once after each turn, and once more after announcing that it will sleep.
+  expect(checks).toBeLessThanOrEqual(2 * turns)
   expect(turns).toBeGreaterThan(1)
 })

@@ -36,7 +36,7 @@ afterEach(async () => {
   kernel.loop.close()
 })
 
-/** Resolves with what this thread's kernel is told of a thread's end. */
+/** Resolves with the notice that this thread's kernel receives when `thread` ends. */
 async function endOf(thread: number) {
   kernel.loop.ref()
   while (!kernel.ended.some((end) => end.thread === thread)) await new Promise((resolve) => setImmediate(resolve))
@@ -44,14 +44,14 @@ async function endOf(thread: number) {
   return kernel.ended.find((end) => end.thread === thread)!
 }
 
-describe('threads of a system', () => {
+describe('the threads of a system', () => {
   it.each([PINNED, BLOCKING, SHARED])('start and answer: $name', async (options) => {
     const thread = await host.place(options)
     expect(await kernel.ask(addressOf(thread), 'thread')).toBe(thread)
     expect(await kernel.ask(addressOf(thread), 'echo', { a: [1, undefined] })).toEqual([{ a: [1, undefined] }])
   })
 
-  it('get messages whole whose getters send others meanwhile', async () => {
+  it('receive a message intact even if its getters send other messages', async () => {
     const thread = await host.place(PINNED)
     const to = addressOf(thread)
     for (const others of [[], [1, 2], [new Uint8Array(10)]]) {
@@ -73,14 +73,14 @@ describe('threads of a system', () => {
     expect(await kernel.ask(to, 'echo', { c: 1 })).toEqual([{ c: 1 }])
   })
 
-  it('are shared in turn once there are as many as there may be', async () => {
+  it('are assigned round-robin once sharedThreadsMax is reached', async () => {
     const threads = []
     for (let index = 0; index < 6; index++) threads.push(await host.place(SHARED))
     expect(new Set(threads).size).toBe(2)
     expect(threads.slice(2)).toEqual([threads[0], threads[1], threads[0], threads[1]])
   })
 
-  it('are placed by any thread, through thread 0', async () => {
+  it('can be started from any thread, through thread 0', async () => {
     const first = await host.place(PINNED)
     const second = (await kernel.ask(addressOf(first), 'place', PINNED)) as number
     expect(second).not.toBe(first)
@@ -89,7 +89,7 @@ describe('threads of a system', () => {
     while ((await kernel.ask(addressOf(second), 'total')) !== 1);
   })
 
-  it('say why they ended', async () => {
+  it('report why they ended', async () => {
     const ends: Record<string, unknown> = {}
     for (const [method, argument] of [
       ['exit', 3],
@@ -110,7 +110,7 @@ describe('threads of a system', () => {
     })
   })
 
-  it('end as they are told, at once where they are blocked', async () => {
+  it('end when released, and can be killed while blocked', async () => {
     const stopped = await host.place(BLOCKING)
     host.release(stopped, false)
     expect(await endOf(stopped)).toMatchObject({ end: { reason: 'stopped' }, deadLetters: 0 })
@@ -119,13 +119,13 @@ describe('threads of a system', () => {
     await kernel.tell(addressOf(killed), 'block', 60_000)
     for (let count = 0; count < 10; count++) await kernel.tell(addressOf(killed), 'add')
     host.release(killed, true)
-    // Whether it had begun with the first one by then is the scheduler's choice.
+    // Whether the thread had begun the first message depends on OS scheduling.
     const { end, deadLetters } = await endOf(killed)
     expect(end).toEqual({ reason: 'killed' })
     expect([10, 11]).toContain(deadLetters)
   })
 
-  it('end in order for their kernels where nothing lived in them any more, whatever ends them', async () => {
+  it('are reported to kernels as stopped once released, however they actually end', async () => {
     const thread = await host.place(PINNED)
     await kernel.tell(addressOf(thread), 'exit', 3)
     host.release(thread, false)
@@ -133,14 +133,14 @@ describe('threads of a system', () => {
     expect(events.at(-1)).toMatchObject({ type: 'thread-ended', end: { reason: 'exited' } })
   })
 
-  it('are told of each other`s ends', async () => {
+  it('are notified when another thread ends', async () => {
     const [witness, dying] = [await host.place(PINNED), await host.place(PINNED)]
     await kernel.tell(addressOf(dying), 'exit', 0)
     await endOf(dying)
     expect(await kernel.ask(addressOf(witness), 'ended')).toEqual([{ thread: dying, reason: 'exited', deadLetters: 0 }])
   })
 
-  it('are replaced at the same number, and take messages again', async () => {
+  it('are replaced under the same number, and accept messages again', async () => {
     const [other, thread] = [await host.place(PINNED), await host.place(PINNED)]
     for (let round = 0; round < 3; round++) {
       await kernel.ask(addressOf(thread), 'add')
@@ -157,7 +157,7 @@ describe('threads of a system', () => {
     }
   })
 
-  it('leave nothing: numbers and memory are used again', async () => {
+  it('leak nothing: their numbers and memory are reused', async () => {
     const other = await host.place(PINNED)
     let free = 0
     for (let round = 0; round < 5; round++) {
@@ -175,7 +175,7 @@ describe('threads of a system', () => {
     expect(memory.chunks.free()).toBe(free)
   })
 
-  it('attach where they are the user`s own', async () => {
+  it("include the user's own workers once they attach", async () => {
     const own = new Worker(new URL('../workers/transport-attached.js', import.meta.url), {
       workerData: { buffers: memory.buffers },
     })
@@ -187,26 +187,26 @@ describe('threads of a system', () => {
     await exit
   })
 
-  it('are reported where an actor blocks them, once each time, and go on', async () => {
+  it('are reported once each time an actor blocks them, and then continue', async () => {
     const open = shutGate()
     const thread = await host.place(PINNED)
     const answer = kernel.ask(addressOf(thread), 'blockAtGate')
     while (!events.some(({ type }) => type === 'thread-blocked')) await pause(5)
-    // Long enough for some more reports of the same.
+    // Long enough for duplicate reports to appear.
     await pause(400)
     open()
     expect(await answer).toBeUndefined()
-    // On a busy machine it may have been kept from its turn before that too: then it was told to go on in between.
-    const told = events.filter(({ type }) => type === 'thread-blocked' || type === 'thread-unblocked')
+    // On a busy machine, the thread may also have been stalled earlier. Blocked and unblocked events must then alternate.
+    const reported = events.filter(({ type }) => type === 'thread-blocked' || type === 'thread-unblocked')
     const each = [
       { type: 'thread-blocked', thread, name: 'pinned', ms: 100 },
       { type: 'thread-unblocked', thread, name: 'pinned' },
     ]
-    expect(told).toEqual(told.map((_event, index) => each[index % 2]))
+    expect(reported).toEqual(reported.map((_event, index) => each[index % 2]))
     expect(await kernel.ask(addressOf(thread), 'total')).toBe(0)
   })
 
-  it('keep no process alive while nobody waits for them', async () => {
+  it('do not keep the process alive while nothing is pending', async () => {
     const timers = (): number => process.getActiveResourcesInfo().filter((name) => name === 'Timeout').length
     const before = timers()
     const thread = await host.place(PINNED)
@@ -214,7 +214,7 @@ describe('threads of a system', () => {
     while (timers() > before) await new Promise((resolve) => setImmediate(resolve))
   })
 
-  it('that cannot start reject whoever wanted them', async () => {
+  it('that cannot start cause place() to reject', async () => {
     const broken = new ThreadHost(memory, kernel.transport, {
       entry: new URL('../workers/nowhere.js', import.meta.url),
     })

@@ -19,7 +19,7 @@ afterEach(async () => {
 })
 
 describe('two threads', () => {
-  it('tell in order, a million times, each message once', async () => {
+  it('exchange a million tells, each once and in order', async () => {
     await open()
     const to = addressOf(1)
     for (let number = 0; number < 1_000_000; number++) {
@@ -28,7 +28,7 @@ describe('two threads', () => {
     expect(await kernel.ask(to, 'total')).toEqual({ count: 1_000_000, sum: 499_999_500_000 })
   })
 
-  it('tell small objects', async () => {
+  it('exchange small objects', async () => {
     await open()
     const to = addressOf(1)
     for (let id = 0; id < 200_000; id++) {
@@ -40,7 +40,7 @@ describe('two threads', () => {
     expect(await kernel.ask(to, 'total')).toMatchObject({ count: 200_000 })
   })
 
-  it('answer what they are asked, with all that a message can hold', async () => {
+  it('exchange asks and replies with every supported type of value', async () => {
     await open()
     const to = addressOf(1)
     const value = {

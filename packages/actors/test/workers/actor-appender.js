@@ -25,7 +25,7 @@ export default defineActor(
         last = value
       },
       onStop() {
-        // Not waited for: the thread settles it.
+        // Not awaited: the thread flushes it before exiting.
         if (last !== undefined) producer?.send(last)
       },
     }

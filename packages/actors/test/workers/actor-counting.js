@@ -3,8 +3,8 @@ import { getEnvironmentData } from 'node:worker_threads'
 import { defineActor } from '#actors/index.js'
 
 /**
- * Gets numbered messages of several senders, and writes into memory that outlives its thread what it has handled: for each
- * actor and sender how many, the number that came last, and how many were out of order. Told to die, it dies.
+ * Receives numbered messages from several senders. For each actor and sender, it records in shared memory how many it has
+ * handled, the last number, and how many were out of order. It throws or exits its thread on request.
  *
  * @typedef {{ count(sender: number, number: number, end?: 'throw' | 'exit'): void }} Counting
  */

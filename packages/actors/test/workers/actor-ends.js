@@ -3,7 +3,7 @@ import { defineActor } from '#actors/index.js'
 import { blockAtGate } from './gate.js'
 
 /**
- * Ends in every way that there is.
+ * Has a method for each way in which an actor can end.
  *
  * @typedef {{
  *   finish(): void, throwIt(): void, abortIt(): void, rejectIt(): Promise<void>, exitThread(code: number): void, useUpMemory(): void,

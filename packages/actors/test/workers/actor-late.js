@@ -2,7 +2,7 @@
 import { defineActor } from '#actors/index.js'
 
 /**
- * Asks, each time that it starts, the how many-th start it is, and may fail at one, or end its thread.
+ * Counts its starts through another actor. It can throw at a chosen start, or exit its thread while starting.
  *
  * @typedef {{ next(): number }} Starts
  * @typedef {{ exitThread(): void, ping(): number }} Late

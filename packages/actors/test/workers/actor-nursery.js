@@ -3,7 +3,7 @@ import { defineActor } from '#actors/index.js'
 import tally from './actor-tally.js'
 
 /**
- * Has very many children.
+ * Spawns large numbers of children.
  *
  * @typedef {{ fill(count: number): Promise<void>, spawnAndStop(times: number): Promise<void>, heap(): number }} Nursery
  */
@@ -13,7 +13,7 @@ export default defineActor(
     async fill(count) {
       let last
       for (let child = 0; child < count; child++) last = spawn(tally, { args: { start: child } })
-      // Without a deadline, whose timer would wake the thread later.
+      // No timeout, because its timer would wake the thread later.
       await last?.ask.with({ timeout: Number.POSITIVE_INFINITY }).total()
     },
     async spawnAndStop(times) {

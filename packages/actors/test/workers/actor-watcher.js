@@ -2,7 +2,7 @@
 import { defineActor } from '#actors/index.js'
 
 /**
- * Watches and asks an actor of another thread, neither of which is the opener's.
+ * Watches and asks an actor in another thread. Neither actor runs in the opener's thread.
  *
  * @typedef {import('#actors/index.js').End} End
  * @typedef {import('#actors/index.js').ActorRef<import('./actor-ends.js').Ends>} EndsRef

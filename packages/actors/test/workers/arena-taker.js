@@ -3,7 +3,7 @@ import { Arena } from '#actors/runtime/memory/arena.js'
 import { ARENA_CHUNK_BYTES } from '#actors/runtime/memory/layout.js'
 import { seededNumbers } from './seeded.js'
 
-// Takes and gives runs of all sizes, and notes in shared words whose each chunk is: nobody may find it another's.
+// Allocates and frees runs of all sizes. It records each chunk's owner in shared memory, to detect a chunk that is allocated twice.
 const { words, owners, bytes, id, seed, rounds } = workerData
 const arena = new Arena(words, bytes)
 const random = seededNumbers(seed + id)
@@ -20,7 +20,7 @@ for (const run of held) give(run)
 parentPort?.postMessage({ taken, refused })
 
 function take() {
-  // Mostly short runs; one in sixteen is longer than a word of bits.
+  // Mostly short runs; one in sixteen spans more than one word of the bitmap.
   const chunks = random(16) === 0 ? 33 + random(40) : 1 + random(12)
   const runBytes = chunks * ARENA_CHUNK_BYTES - random(ARENA_CHUNK_BYTES)
   const at = arena.take(runBytes)

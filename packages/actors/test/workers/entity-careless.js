@@ -6,11 +6,11 @@ const never = () => new Promise(() => {})
 
 /** @type {(value?: unknown) => void} */
 let go
-const gone = new Promise((resolve) => {
+const gate = new Promise((resolve) => {
   go = resolve
 })
 
-/** Leaves errors uncaught, and ends its thread. */
+/** Causes uncaught errors, and exits its thread. */
 export default defineJournaledActor({
   initial: 0,
   apply: (count) => count + 1,
@@ -28,7 +28,7 @@ export default defineJournaledActor({
     rejectAndReturn() {
       void Promise.reject(new Error('an untraced rejection'))
     },
-    wait: () => gone,
+    wait: () => gate,
     go: () => go(),
     thread: () => threadId,
     count: () => state(),

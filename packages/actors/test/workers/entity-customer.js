@@ -3,7 +3,7 @@ import { threadId } from 'node:worker_threads'
 import { defineJournaledActor } from '#actors/index.js'
 
 /**
- * Counts on from the number that is there, so that an event which is missing, out of order or there twice makes it fail.
+ * Numbers its events consecutively, so that a missing, reordered or duplicate event makes it fail.
  *
  * @typedef {{ count: number, cents: number }} State
  * @typedef {{ n: number, cents: number }} Event

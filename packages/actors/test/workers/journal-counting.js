@@ -1,7 +1,7 @@
 // @ts-check
 
 /**
- * Counts on from the number that is there; events out of order, missing or twice make its recovery fail.
+ * Numbers its events consecutively, so that a missing, reordered or duplicate event makes recovery fail.
  *
  * @typedef {{ numbers: number, sum: number, last: number }} Counted
  * @typedef {{ add(): Counted, addTwo(): Counted, look(): Counted, fail(): void }} Counting

@@ -2,7 +2,7 @@
 import { defineJournaledActor } from '#actors/index.js'
 
 /**
- * Sums a topic's numbers, each once: what it has counted and how far it came is one event.
+ * Sums a topic's numbers exactly once, by storing the sum and the next offsets in one event.
  *
  * @typedef {{ sum: number, next: Record<number, number> }} Followed
  * @typedef {{
@@ -14,7 +14,7 @@ import { defineJournaledActor } from '#actors/index.js'
 /** @type {import('#actors/index.js').JournaledOptions<Follower, Followed, Followed, undefined>} */
 const follower = {
   initial: { sum: 0, next: {} },
-  // The event is what has come to it, whole: small enough, and easy to see in the log.
+  // The event is the complete new state, which is small and easy to inspect in the log.
   apply: (_state, event) => event,
   snapshotEvery: 25,
   keepEvents: false,

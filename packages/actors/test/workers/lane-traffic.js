@@ -6,8 +6,8 @@ import { MESSAGE_FRAMING } from '#actors/runtime/messages/message-lane.js'
 import { seededNumbers } from './seeded.js'
 
 /**
- * Entries that both ends of a lane can make from the same seed: length, kind, number, seed, then words that follow from
- * number and place. Nothing that is torn, old or another lane's looks like one.
+ * Entries that both ends of a lane can generate from the same seed: length, kind, number, seed, then words derived from the
+ * number and the word's index. A torn or stale entry, or an entry from another lane, fails the check.
  *
  * @typedef {object} Traffic
  * @property {Int32Array} words
@@ -20,7 +20,7 @@ import { seededNumbers } from './seeded.js'
  */
 
 const KIND = 0x5445_5354
-/** Each side is slow for a while, then fast, so that the lane is full for a while, then empty. */
+/** Each side alternates between slow and fast phases, so that the lane is sometimes full and sometimes empty. */
 const PHASE_ENTRIES = 4096
 const SLOW_TURNS = 300
 
@@ -34,7 +34,7 @@ const sizeOf = (random, bytesMax) => 16 + random((bytesMax - 16) / 8 + 1) * 8
 function work(number, isSlow) {
   if (!isSlow) return
   for (let turn = 0; turn < SLOW_TURNS; turn++) number = Math.imul(number, 31) + turn
-  if (number === 0.5) throw new Error('never, but the loop stays')
+  if (number === 0.5) throw new Error('unreachable; keeps the loop from being optimized away')
 }
 
 /** @param {import('@walrus-log/core').Region} region @param {number} at @param {number} bytes @param {number} seed @param {number} number */
@@ -52,15 +52,15 @@ export function writeEntry(region, at, bytes, seed, number) {
 export function checkEntry(region, at, bytes, seed, number) {
   const { u32 } = region
   const word = at >>> 2
-  let isSound =
+  let isIntact =
     u32[word] === bytes && u32[word + 1] === KIND && u32[word + 2] === number >>> 0 && u32[word + 3] === seed
-  for (let index = 4; isSound && index < bytes >>> 2; index++)
-    isSound = u32[word + index] === wordOf(seed, number, index)
-  if (!isSound)
+  for (let index = 4; isIntact && index < bytes >>> 2; index++)
+    isIntact = u32[word + index] === wordOf(seed, number, index)
+  if (!isIntact)
     throw new Error(`entry ${number} of seed ${seed} at ${at} is not what was sent: ${u32.slice(word, word + 4)}`)
 }
 
-/** Sends entries from number 0 to `count` - 1; blocks where the lane is full. @param {Traffic} traffic @param {number} count */
+/** Sends entries from number 0 to `count` - 1; blocks while the lane is full. @param {Traffic} traffic @param {number} count */
 export function sendAll({ words, region, place, seed, entryBytesMax, receiverBell, senderBell }, count) {
   const lane = new LaneWriter(region, new AtomicWords(words), place, MESSAGE_FRAMING)
   const random = seededNumbers(seed)
@@ -68,11 +68,11 @@ export function sendAll({ words, region, place, seed, entryBytesMax, receiverBel
   for (let number = 0, bytes = sizeOf(random, bytesMax); number < count; ) {
     let at = lane.claim(bytes)
     if (at < 0) {
-      // With what is left before the ring's end, an entry may need twice its size.
+      // Including the padding at the end of the ring, an entry may need twice its size.
       sleepUntilRung(words, senderBell, () => lane.freeBytes() >= 2 * bytesMax)
       continue
     }
-    // As many as there is room for go out together, at most eight.
+    // Publish up to eight entries together, as space allows.
     const together = 1 + (number & 7)
     for (let sent = 0; sent < together && number < count && at + bytes <= lane.limit; sent++) {
       writeEntry(region, at, bytes, seed, number)
@@ -86,7 +86,7 @@ export function sendAll({ words, region, place, seed, entryBytesMax, receiverBel
   }
 }
 
-/** Receives and checks `count` entries; blocks where the lane is empty. Returns how often it slept. @param {Traffic} traffic @param {number} count */
+/** Receives and checks `count` entries; blocks while the lane is empty. Returns how often it slept. @param {Traffic} traffic @param {number} count */
 export function receiveAll({ words, region, place, seed, entryBytesMax, receiverBell, senderBell }, count) {
   const lane = new LaneReader(region, new AtomicWords(words), place, MESSAGE_FRAMING)
   const random = seededNumbers(seed)
@@ -102,7 +102,7 @@ export function receiveAll({ words, region, place, seed, entryBytesMax, receiver
       checkEntry(region, at, sizeOf(random, bytesMax), seed, number)
       work(number, (number & PHASE_ENTRIES) !== 0)
       number++
-      // Some are given back one by one, others all together.
+      // Release every 32 entries, as well as at the end.
       if ((number & 31) === 0) release()
     }
     release()

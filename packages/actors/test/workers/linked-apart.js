@@ -2,8 +2,8 @@ import { readFileSync } from 'node:fs'
 import { fileURLToPath, pathToFileURL } from 'node:url'
 import vm from 'node:vm'
 
-// Runs the module that its first argument names, and links files as Jest does with ES modules: two imports at the same time are linked side by
-// side, and neither waits for a module that the other one is still linking.
+// Runs the module named by the first argument, and links ES modules as Jest does: two concurrent imports are linked independently, and
+// neither waits for a module that the other is still linking.
 
 /** @type {Map<string, vm.Module | Promise<vm.Module>>} */
 const modules = new Map()

@@ -3,7 +3,7 @@ import { parentPort, workerData } from 'node:worker_threads'
 import { Walrus } from '#actors/index.js'
 import appender from './actor-appender.js'
 
-// A user's own thread: uses an actor of the log's, and has one of its own.
+// A user's own thread. It calls one of the log's actors, and spawns an actor of its own.
 const walrus = await Walrus.attach(workerData)
 const found = /** @type {any} */ (await walrus.find('pinned'))
 const pinned = await found.ask.append('from attached')

@@ -1,16 +1,16 @@
 import { parentPort, workerData } from 'node:worker_threads'
 import { Walrus, WalrusError } from '#actors/index.js'
 
-// Takes part in a log as it is told by messages: attached by `handle`, or as the opener of `directory`.
+// Attaches to a log by `handle`, or opens `directory`, and then runs the commands that it receives as messages.
 /** @typedef {{ do: string, topic: string, options?: object, count?: number }} Order */
 
 const { handle, directory, options, name, forgets } = workerData
 const walrus = handle ? await Walrus.attach(handle) : await Walrus.open(directory, { durability: 'os', ...options })
 /** @type {(answer: unknown) => void} */
-const say = (answer) => parentPort?.postMessage(answer)
-if (!handle) say(walrus.handle())
+const reply = (answer) => parentPort?.postMessage(answer)
+if (!handle) reply(walrus.handle())
 if (forgets) {
-  // Attached many times over, and never closed.
+  // Attach many times, and never close.
   for (let times = 1; times < forgets; times++) await Walrus.attach(handle)
   const producer = (await walrus.topic('t')).producer()
   await producer.append(`${name}:0`)
@@ -20,7 +20,7 @@ if (forgets) {
       await obey(order)
     } catch (error) {
       const isWalrusError = error instanceof WalrusError
-      say({ error: { .../** @type {object} */ (error), message: String(error), isWalrusError } })
+      reply({ error: { .../** @type {object} */ (error), message: String(error), isWalrusError } })
     }
   })
 }
@@ -32,21 +32,21 @@ async function obey(order) {
       await walrus.close()
       return parentPort?.close()
     case 'topics':
-      return say((await walrus.topics()).map((topic) => topic.name))
+      return reply((await walrus.topics()).map((topic) => topic.name))
     case 'topic':
-      return say((await walrus.topic(order.topic, order.options)).config)
+      return reply((await walrus.topic(order.topic, order.options)).config)
     case 'delete':
-      return say(await walrus.deleteTopic(order.topic))
+      return reply(await walrus.deleteTopic(order.topic))
     case 'stats':
-      return say(walrus.stats())
+      return reply(walrus.stats())
     case 'append':
-      return say(await append(order))
+      return reply(await append(order))
     case 'append one by one':
-      return say(appendOneByOne((await walrus.topic(order.topic)).producer(), order))
+      return reply(appendOneByOne((await walrus.topic(order.topic)).producer(), order))
     case 'append and send':
-      return say(await appendAndSend(order))
+      return reply(await appendAndSend(order))
     case 'read':
-      return say(await read(order))
+      return reply(await read(order))
     case 'follow':
       return follow(order)
     case 'send forever':
@@ -55,7 +55,7 @@ async function obey(order) {
   }
 }
 
-/** Sends, and appends each hundredth; the offsets of those. @param {Order} order */
+/** Uses `append` for every hundredth record and `send` for the rest. Returns the appends' offsets. @param {Order} order */
 async function append({ topic, count = 0 }) {
   const producer = (await walrus.topic(topic)).producer()
   const offsets = []
@@ -82,7 +82,7 @@ function appendOneByOne(producer, { count = 0 }) {
 async function appendAndSend({ topic, count = 0 }) {
   const producer = (await walrus.topic(topic)).producer()
   const appends = Array.from({ length: count }, (_none, index) => producer.append(`${index}`.padEnd(1000)))
-  say('appended')
+  reply('appended')
   while (!producer.send('last')) producer.readySync()
   await producer.flush()
   return { appended: (await Promise.all(appends)).length }
@@ -100,7 +100,7 @@ async function read({ topic, options, count }) {
 /** @param {Order} order */
 async function follow({ topic }) {
   const batches = (await walrus.topic(topic)).read({ follow: true })
-  say('following')
+  reply('following')
   for await (const _batch of batches);
 }
 
@@ -110,8 +110,8 @@ async function sendForever({ topic }) {
   for (let index = 0; ; index++) {
     const value = `${name}:${index}:${'x'.repeat((index * 7) % 500)}`
     while (!producer.send(value)) await producer.ready()
-    if (index === 100) say('sending')
-    // So that the thread hears of what happens elsewhere.
+    if (index === 100) reply('sending')
+    // Yield, so that the thread receives events from other threads.
     if (index % 50 === 0) await new Promise((resolve) => setImmediate(resolve))
   }
 }

@@ -4,8 +4,8 @@ import { Walrus, WalrusError } from '#actors/index.js'
 import { say } from './say.js'
 import { seededNumbers } from './seeded.js'
 
-// Closes a log amid everything that can be under way, at a moment that the seed decides. Says what was acknowledged and
-// what every call that did not end well was told; then the process has to end by itself.
+// Closes a log at a seeded random moment, while every kind of operation is in flight. Reports the acknowledged records and the error of
+// every failed call. The process must then exit by itself.
 
 /** @typedef {import('#actors/index.js').Topic<string>} Topic */
 
@@ -151,7 +151,7 @@ if (isMainThread) {
   })
   process.disconnect()
 } else {
-  // The log closes under this thread, or just before it would have closed it.
+  // Either the opener closes the log under this thread, or this thread closes it at about the same time.
   if (random() < 0.3) {
     await new Promise((resolve) => setTimeout(resolve, random() * 1500))
     isOver = true

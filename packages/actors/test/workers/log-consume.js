@@ -1,8 +1,8 @@
 import fs from 'node:fs'
 import { Walrus } from '#actors/index.js'
 
-// Consumes a topic in a group with two consumers, and writes down each record as it is handed out, with a call to the
-// system: what is written outlives a kill. Tells its parent how far it is.
+// Consumes a topic with two consumers in one group. Each record is logged with a synchronous write, which survives a kill. Reports its
+// progress to the parent.
 const { directory, group, checkpoint, file } = JSON.parse(process.argv[2])
 const walrus = await Walrus.open(directory)
 const topic = await walrus.topic('t')

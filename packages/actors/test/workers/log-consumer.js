@@ -1,8 +1,8 @@
 import { parentPort, workerData } from 'node:worker_threads'
 import { Walrus } from '#actors/index.js'
 
-// Consumes a topic of numbers in a group, and writes down in shared memory what it was handed: the count in word 0, then
-// the numbers. What it wrote last before it was ended is what it had in hand.
+// Consumes a topic of numbers in a group, and records them in shared memory: the count in word 0, then the numbers. The last number written
+// is the record that was being handled when the thread ended.
 const { handle, topic: name = 't', group, checkpoint, log, end } = workerData
 const words = new Int32Array(log)
 const walrus = await Walrus.attach(handle)
@@ -19,7 +19,7 @@ else {
       const count = Atomics.load(words, 0)
       words[1 + count] = Number(value)
       Atomics.store(words, 0, count + 1)
-      // Loops of several threads on few cores: a turn for whoever wants to be heard.
+      // Yield, so that messages are received even when several threads share few cores.
       if (count % 16 === 0) await new Promise((resolve) => setImmediate(resolve))
       if (end === 'throw' && count === 20) throw new Error('on purpose')
       if (end === 'exit' && count === 20) process.exit(3)

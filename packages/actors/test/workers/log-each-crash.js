@@ -1,7 +1,7 @@
 import { setImmediate } from 'node:timers/promises'
 import { Walrus } from '#actors/index.js'
 
-// Handles a topic in which the record 'bad' ends the process, in the way that it is told.
+// Consumes a topic in which the record 'bad' ends the process, as specified by `how`.
 const { directory, how } = JSON.parse(process.argv[2])
 const walrus = await Walrus.open(directory)
 const topic = await walrus.topic('t')

@@ -2,8 +2,8 @@ import fs from 'node:fs'
 import { setImmediate } from 'node:timers/promises'
 import { Walrus } from '#actors/index.js'
 
-// Has two consumers deliver a topic of numbers, and writes down each try with a call to the system: what is written outlives a
-// kill. A multiple of 10 fails twice, and one of 50 always. Tells its parent of each try, and ends when all is handled.
+// Handles a topic of numbers with two consumers. Each attempt is logged with a synchronous write, which survives a kill. Multiples of 10
+// fail twice, and multiples of 50 always fail. Reports each attempt to the parent, and exits when all records are handled.
 const { directory, parallel, file } = JSON.parse(process.argv[2])
 const walrus = await Walrus.open(directory)
 const topic = await walrus.topic('t')

@@ -1,5 +1,5 @@
 // @ts-check
-// A process whose entities are asked without a pause, until somebody kills it. It says what it sends with an id, and what is answered.
+// Asks entities continuously until it is killed. Reports each message that it sends with an id, and each reply.
 import { Walrus } from '#actors/index.js'
 
 const { directory, durability, options, keys, run } = JSON.parse(process.argv[2])
@@ -15,7 +15,7 @@ for (let round = 0; ; round++) {
   await new Promise((resolve) => process.send?.({ sent: messages.filter(({ id }) => id !== undefined) }, resolve))
   await Promise.all(
     messages.map(async ({ key, id }) => {
-      // Cents count the messages with an id.
+      // `cents` counts the messages that have an id.
       const count = await customers
         .get(key)
         .ask.with({ id, timeout: 60_000 })

@@ -3,8 +3,8 @@ import path from 'node:path'
 import { getEnvironmentData, isMainThread, workerData } from 'node:worker_threads'
 import { NodeFileSystem } from '@walrus-log/core'
 
-// A FileSystem over the host's own that fails, blocks or dies at a chosen call in a writer's threads. What it does is
-// said in shared words (`faults.ts` has their meaning), since it is loaded in threads that nobody else gets into.
+// Wraps the real file system, and fails, blocks or dies at a chosen call in a writer's threads. It is controlled through shared memory (see
+// `faults.ts`), because tests cannot otherwise reach those threads.
 
 /** @typedef {import('@walrus-log/core').FileSystem} FileSystem */
 /** @typedef {import('@walrus-log/core').OpenFile} OpenFile */
@@ -18,8 +18,8 @@ const LOG_NUMBERS = 5
 const KIND_NAMES = ['create', 'write', 'sync', 'truncate', 'syncDirectory', 'rename', 'remove', 'look']
 const SYSCALLS = ['open', 'write', 'fdatasync', 'ftruncate', 'fsync', 'rename', 'unlink', 'read']
 const CODES = ['', 'ENOSPC', 'EIO']
-// A writer's thread is started with what it goes on with, its sync thread without; the pool's threads have neither. The
-// main thread writes where the log is to have no writer's thread, and leaves files alone otherwise.
+// A writer thread has `resume` in its data, a sync thread has `sync`, and pool threads have neither. The main thread counts as a writer: it
+// writes if writers are inline, and otherwise touches no files.
 const data = /** @type {{ resume?: unknown, sync?: unknown } | undefined} */ (workerData?.data)
 const role = isMainThread || data?.resume !== undefined ? 1 : data?.sync !== undefined ? 2 : 4
 
@@ -55,7 +55,7 @@ function hit(kind, file) {
       throw new Error('a bug in the file system')
     case 2:
       if (words[THEN] > 0) {
-        // The writer is then to die at one of the next calls, in the middle of what it does about the failure.
+        // Make the writer die at one of the next calls, while it is handling this failure.
         words.set([4, 1, 255, words[THEN], 1, 0])
         words[THEN] = 0
       }

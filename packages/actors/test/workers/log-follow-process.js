@@ -1,5 +1,5 @@
 // @ts-check
-// A process that appends numbers and has an actor follow them, until somebody kills it. It says how far that came.
+// Appends numbers to a topic that an actor subscribes to, until it is killed. Reports the actor's progress.
 import { Walrus } from '#actors/index.js'
 
 const { directory } = JSON.parse(process.argv[2])

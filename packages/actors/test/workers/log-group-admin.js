@@ -1,7 +1,7 @@
 import { workerData } from 'node:worker_threads'
 import { Walrus } from '@walrus-log/actors'
 
-// Resets one group to a time, deletes another, and ends.
+// Resets one group to a timestamp, deletes another, and exits.
 const walrus = await Walrus.attach(workerData)
 const topic = await walrus.topic('t')
 await topic.resetGroup('reset', { to: new Date(0) })

@@ -5,8 +5,8 @@ import { NodeFileSystem } from '@walrus-log/core'
 const PAUSE = new Int32Array(new SharedArrayBuffer(4))
 
 /**
- * The host's own file system, but for whoever lists a partition's directory: while there is a file `hold` in the log's
- * directory, he waits, and says so with a file `held`.
+ * The real file system, except that listing a partition's directory blocks while a file `hold` exists in the log's directory. A blocked
+ * caller creates a file `held`.
  */
 class HeldFileSystem extends NodeFileSystem {
   /** @override @param {string} directory @returns {string[]} */

@@ -1,7 +1,7 @@
 import { Walrus } from '#actors/index.js'
 
-// Ingests until it is killed: several producers, topics of both durabilities, segments so small that they roll all the
-// time. Says of each acknowledged record where it is, before it goes on to the next.
+// Ingests until it is killed, with several producers, both durabilities, and segments small enough to roll constantly. Reports the offsets
+// of each round's acknowledged records before starting the next round.
 const { directory, run } = JSON.parse(process.argv[2])
 const walrus = await Walrus.open(directory, { writerThreadsMax: 2 })
 
@@ -22,11 +22,11 @@ async function ingest(durability, number) {
     const batch = producer.appendBatch([value(0), value(1), value(2)])
     index += 3
     if (producer.send(value(0))) index++
-    const said = []
-    for (const [at, append] of appends) said.push({ ...(await append), index: at })
-    for (const [by, ack] of (await batch).entries()) said.push({ ...ack, index: first + by })
+    const acks = []
+    for (const [at, append] of appends) acks.push({ ...(await append), index: at })
+    for (const [by, ack] of (await batch).entries()) acks.push({ ...ack, index: first + by })
     process.send?.(
-      said.map(({ partition, offset, index: at }) => ({
+      acks.map(({ partition, offset, index: at }) => ({
         topic: durability,
         run,
         producer: number,

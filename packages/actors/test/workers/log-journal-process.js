@@ -1,5 +1,5 @@
 // @ts-check
-// A process with journaled actors that are asked without a pause, until somebody kills it. It says what they have answered.
+// Asks journaled actors continuously until it is killed, and reports their replies.
 import { Walrus } from '#actors/index.js'
 
 const { directory, durability, actors } = JSON.parse(process.argv[2])
@@ -26,7 +26,7 @@ async function askOn(actor, ref) {
       )
     }
     await Promise.allSettled(asks)
-    // One failure now and then: a restart amid the others' asks.
+    // Fail occasionally, to cause a restart while the other actors are busy.
     if (round % 20 === 19) await ref.ask.fail().catch(() => {})
   }
 }

@@ -2,7 +2,7 @@ import { isMainThread, parentPort, workerData } from 'node:worker_threads'
 import { Walrus } from '#actors/index.js'
 
 /**
- * Keeps all records of a topic, whose values begin with their offset, and asks each for its value when all are read.
+ * Keeps all records of a topic whose values begin with their offset, and reads their values only after the last batch.
  * @param {import('#actors/index.js').Topic<string>} topic
  */
 export async function keepRecords(topic) {

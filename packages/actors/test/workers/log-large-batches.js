@@ -1,6 +1,6 @@
 import { Walrus } from '#actors/index.js'
 
-// Appends batches of four values of 700 KiB until it is killed, and says of each that it is there.
+// Appends batches of four 700 KiB values until it is killed, and reports each acknowledged batch.
 const { directory, ...options } = JSON.parse(process.argv[2])
 const walrus = await Walrus.open(directory, { durability: 'os', ...options })
 const topic = await walrus.topic('t', { codec: 'bytes' })

@@ -1,7 +1,7 @@
 import { parentPort, workerData } from 'node:worker_threads'
 import { Walrus } from '#actors/index.js'
 
-// Appends values of these lengths, each filled with its own place.
+// Appends values of the given lengths, each filled with its index.
 const walrus = await Walrus.attach(workerData.handle)
 const producer = (await walrus.topic('t')).producer()
 /** @type {number[]} */

@@ -2,8 +2,7 @@ import fs from 'node:fs'
 import { Walrus } from '#actors/index.js'
 import { say } from './say.js'
 
-// Opens and closes what can be opened, many times over, and says after each part what the process still holds.
-// Needs --expose-gc.
+// Repeatedly opens and closes each kind of resource, and reports after each part what the process still holds. Needs --expose-gc.
 const { directory, opens, rounds } = JSON.parse(process.argv[2])
 const warnings = /** @type {string[]} */ ([])
 process.on('warning', ({ name, message }) => void warnings.push(`${name}: ${message}`))
@@ -27,19 +26,19 @@ async function held() {
   return { heap: heapUsed, external, rss, ...counts() }
 }
 
-/** A run that leaves more on the heap for each time is run again. */
+/** A run is repeated if the heap grows by more than this per iteration. */
 const HEAP_BYTES_ONCE = 1024
 const RUNS_MAX = 3
 
 /** @param {string} part @param {number} times @param {() => Promise<void>} action @param {number} [first] */
 async function measure(part, times, action, first = times / 10) {
-  // What is made once and kept is made by the first few; compiled code is, too.
+  // Warm up, so that one-time allocations and compiled code are not counted.
   for (let time = 0; time < first; time++) await action()
   let before = await held()
   let after = await heldAfter(times, action, before)
-  // Some of it is made late (code that is compiled again, a table that grows), and adds to one run; what leaks adds to each.
-  const isMuch = () => times > opens && (after.heap - before.heap) / times > HEAP_BYTES_ONCE
-  for (let run = 1; run < RUNS_MAX && isMuch(); run++) {
+  // Late one-time allocations (recompiled code, a growing table) affect only one run, but a leak affects every run.
+  const hasGrown = () => times > opens && (after.heap - before.heap) / times > HEAP_BYTES_ONCE
+  for (let run = 1; run < RUNS_MAX && hasGrown(); run++) {
     before = after
     after = await heldAfter(times, action, before)
   }
@@ -53,8 +52,9 @@ async function heldAfter(times, action, before) {
   /** @param {ReturnType<typeof counts>} now */
   const isMore = ({ resources, descriptors }) => resources > before.resources || descriptors > before.descriptors
   if (!isMore(after)) return after
-  // What is only late, on a busy machine, goes; what has leaked stays.
-  for (let look = 0; look < 1000 && isMore(counts()); look++) await new Promise((resolve) => setTimeout(resolve, 100))
+  // On a busy machine, resources may be released late. Only leaked resources remain after waiting.
+  for (let check = 0; check < 1000 && isMore(counts()); check++)
+    await new Promise((resolve) => setTimeout(resolve, 100))
   return held()
 }
 

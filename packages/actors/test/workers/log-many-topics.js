@@ -2,8 +2,8 @@ import fs from 'node:fs'
 import path from 'node:path'
 import { Walrus } from '#actors/index.js'
 
-// Appends to many topics in rounds, until some rounds in a row have taken one sync each. Then it says how many rounds there
-// were, and where each segment's data ended before those. It stays until it is killed, or exits by itself without `close`.
+// Appends to many topics in rounds, until several consecutive rounds have needed only one sync each. It then reports the number of rounds,
+// and where each segment's data ended before those rounds. It waits to be killed, or exits without calling `close`.
 const { directory, topics, sharedRounds, writers, stays } = JSON.parse(process.argv[2])
 const walrus = await Walrus.open(directory, { writers, writerThreadsMax: 1 })
 const names = Array.from({ length: topics }, (_, topic) => `t${topic}`)

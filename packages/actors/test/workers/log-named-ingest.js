@@ -1,7 +1,7 @@
 import { Walrus } from '#actors/index.js'
 
-// Goes on under a name until it is killed, from where the name had come, or from before that: what it repeats is there
-// once. Says of each record, or batch, that it is acknowledged.
+// Appends with named producers until it is killed, resuming at or before their last sequence; repeated records must be deduplicated.
+// Reports the acknowledged sequences.
 const { directory, back } = JSON.parse(process.argv[2])
 const walrus = await Walrus.open(directory, { durability: 'disk', writerThreadsMax: 2 })
 const topic = await walrus.topic('t', { codec: 'utf8', partitions: 2, segmentBytes: 16 << 10 })

@@ -1,7 +1,7 @@
 import { parentPort, workerData } from 'node:worker_threads'
 import { Walrus } from '#actors/index.js'
 
-// Opens the name, appends, and appends once more when it is told to.
+// Opens a named producer, appends, and appends once more on request.
 const { handle, topic: name, values } = workerData
 const walrus = await Walrus.attach(handle)
 const topic = await walrus.topic(name)

@@ -1,7 +1,7 @@
 import { Walrus } from '#actors/index.js'
 import { say } from './say.js'
 
-// Opens the log in the directory and says how that went.
+// Opens the log in the directory, and reports the outcome.
 const { directory } = JSON.parse(process.argv[2])
 try {
   const walrus = await Walrus.open(directory)

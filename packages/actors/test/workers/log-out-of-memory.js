@@ -2,7 +2,7 @@ import { setEnvironmentData } from 'node:worker_threads'
 import { Walrus } from '#actors/index.js'
 import { say } from './say.js'
 
-// Appends while a writer's thread runs out of memory at its third write; says how its end was told, and what is there.
+// Appends while a writer thread runs out of memory at its third write. Reports the writer's exit reason, and how many records are stored.
 const { directory } = JSON.parse(process.argv[2])
 const faults = new Int32Array(new SharedArrayBuffer(4096))
 setEnvironmentData('walrus-test-faults', faults.buffer)
@@ -13,7 +13,7 @@ const walrus = await Walrus.open(directory, {
 })
 const topic = await walrus.topic('t', { codec: 'json' })
 const producer = topic.producer()
-// Out of memory, in the writer, at a write, the third, once.
+// Action: out of memory; role: writer; call: write; at the third call; once.
 faults.set([5, 1, 2, 3, 1])
 let appended = 0
 for (let index = 0; index < 60; index++) if ((await producer.append(index)).offset === index) appended++

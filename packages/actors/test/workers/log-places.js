@@ -3,8 +3,8 @@ import fs from 'node:fs'
 import path from 'node:path'
 import { Walrus } from '#actors/index.js'
 
-// A log in a place that is full, read-only or gone. Runs in a namespace of its own, where it may mount what it likes. Says on its
-// standard output what became of it, as JSON.
+// Uses a log whose directory is full, read-only or deleted. Runs in its own namespace, so that it can mount file systems. Prints the
+// outcome as JSON.
 
 const { place, what } = /** @type {{ place: string, what: 'full' | 'read-only' | 'gone' }} */ (
   JSON.parse(process.argv[2])
@@ -27,7 +27,7 @@ async function read(topic) {
 }
 
 /**
- * Appends until so many were refused, several at a time. Says what was acknowledged where.
+ * Appends four records at a time until a limit is reached. Returns the acknowledged values by offset, and the error codes.
  *
  * @param {import('#actors/index.js').Topic<string>} topic
  * @param {{ name: string, refusals?: number, count?: number }} limits
@@ -83,7 +83,7 @@ async function full() {
   const { kept, codes } = await append(topic, { name: 'before', refusals: 40 })
   const wasWhole = isSame(await read(topic), kept)
   fs.rmSync(filler)
-  // The first after a failure may find it not mended yet.
+  // The first appends after a failure may be rejected until the partition is repaired.
   const after = await append(topic, { name: 'after', count: 40 })
   Object.assign(kept, after.kept)
   const isWholeAfter = isSame(await read(topic), kept)
@@ -128,7 +128,7 @@ async function gone() {
   const topic = await topicOf(walrus)
   await append(topic, { name: 'before', count: 20 })
   fs.rmSync(directory, { recursive: true })
-  // The system would write and sync what is open, without a name by which anybody finds it again.
+  // The OS would keep writing and syncing the open files, although they are unlinked and cannot be found again.
   const { kept, codes } = await append(topic, { name: 'after', refusals: 8 })
   const readCode = await codeOf(() => read(topic))
   await walrus.close()

@@ -1,7 +1,7 @@
 import { Walrus } from '#actors/index.js'
 import { say } from './say.js'
 
-// A process that appends, and then ends in one of the ways in which processes end.
+// Appends, and then exits in the way that `mode` specifies.
 const { directory, mode, writers } = JSON.parse(process.argv[2])
 const walrus = await Walrus.open(directory, { durability: 'os', writers })
 const topic = await walrus.topic('t', { codec: 'utf8' })
@@ -10,7 +10,7 @@ await producer.append('appended')
 await say('acknowledged')
 if (mode === 'follow') {
   const abort = new AbortController()
-  // Nothing but the reader keeps the process alive: this timer does not.
+  // The timer is unreferenced, so only the reader keeps the process alive.
   setTimeout(() => {
     process.send?.('still here')
     abort.abort()

@@ -1,7 +1,7 @@
 import { parentPort, workerData } from 'node:worker_threads'
 import { Walrus } from '#actors/index.js'
 
-// Follows a topic of an open log until it has seen `count` records; says how many it saw, and where one was missing.
+// Follows a topic of an open log until it has seen `count` records. Reports the count and any gaps.
 const { handle, topic, count, readAhead, from } = workerData
 const walrus = await Walrus.attach(handle)
 const open = await walrus.topic(topic)

@@ -2,14 +2,14 @@ import fs from 'node:fs'
 import { Walrus } from '#actors/index.js'
 import { say } from './say.js'
 
-// Calls that need a new thread in a process that can open hardly any more files, and then can again. Its limit has to be low.
+// Makes calls that need a new thread, first with almost no free file descriptors and then with enough. Needs a low descriptor limit.
 const { directory } = JSON.parse(process.argv[2])
 const walrus = await Walrus.open(directory, { durability: 'os', writerThreadsMax: 1 })
 const topic = await walrus.topic('t', { codec: 'json' })
 await topic.producer().append(1)
 
 const sum = new URL('./scan-sum.js', import.meta.url)
-/** The scan's threads are kept. Those of a backup end, and what they had open is there again at any time after that. */
+/** Scan comes first because its threads persist. A backup's threads exit, and free their descriptors at an unpredictable time. */
 const calls = {
   scan: () => walrus.scan(topic, sum, { reduce: (total) => total, args: { factor: 1 } }),
   backup: () => walrus.backup(`${directory}-copy`),
@@ -20,7 +20,7 @@ for (const [name, call] of Object.entries(calls)) {
   try {
     for (;;) held.push(fs.openSync('/dev/null', 'r'))
   } catch {}
-  // Enough for the topic's settings, and not for a thread.
+  // Free enough descriptors to read the topic's settings, but not to start a thread.
   for (const descriptor of held.splice(-2)) fs.closeSync(descriptor)
   const without = await call().then(
     () => 'done',

@@ -1,6 +1,6 @@
 import { Walrus } from '#actors/index.js'
 
-// A process that writes to a log, and does what it is told: { call, ... } over IPC, answered one by one.
+// Writes to a log on command. It receives `{ call, ... }` over IPC, and replies to each request.
 const { directory, options, topic, topicOptions } = JSON.parse(process.argv[2])
 const walrus = await Walrus.open(directory, options)
 let open = await walrus.topic(topic, topicOptions)

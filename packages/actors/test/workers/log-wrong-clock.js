@@ -1,6 +1,6 @@
 import { Walrus } from '#actors/index.js'
 
-// Fills ten segments of ten records, of which nine are full. Its process is started with a clock that is wrong.
+// Writes nine full segments of ten records, and part of a tenth. The process is started with a wrong clock.
 const { directory } = JSON.parse(process.argv[2])
 const walrus = await Walrus.open(directory, { durability: 'disk' })
 const topic = await walrus.topic('t', { codec: 'utf8', segmentEntries: 10 })

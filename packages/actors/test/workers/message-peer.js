@@ -5,7 +5,7 @@ import { CLIENT_DOORBELL_AT, clientAt, HOST_CLIENT } from '#actors/runtime/memor
 import { SharedMemory } from '#actors/runtime/memory/shared-memory.js'
 import { answerClient } from '#actors/runtime/messages/control-channel.js'
 
-// Answers calls over lanes, until the thread is ended.
+// Answers calls over lanes until the thread is terminated.
 const { buffers, client } = workerData
 const memory = new SharedMemory(buffers)
 
@@ -31,6 +31,6 @@ doorbell.listen({
     return true
   },
 })
-// A port that is listened to keeps the thread alive.
+// A message listener keeps the thread alive.
 parentPort?.on('message', () => {})
 parentPort?.postMessage('ready')

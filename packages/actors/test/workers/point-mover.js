@@ -2,7 +2,7 @@ import { parentPort, workerData } from 'node:worker_threads'
 import { PARTITION_WRITTEN_AT, PARTITION_WRITTEN_SELECT_AT, partitionAt } from '#actors/runtime/memory/layout.js'
 import { SharedMemory } from '#actors/runtime/memory/shared-memory.js'
 
-// Moves a point as fast as it can, until it has been told to stop; its three parts belong together.
+// Updates a point as fast as possible until told to stop. Its three fields are related, so a torn read is detectable.
 const { buffers, slot, stop, movesMin } =
   /** @type {{ buffers: import('#actors/runtime/memory/shared-memory.js').SharedBuffers, slot: number, stop: Int32Array, movesMin: number }} */ (
     workerData

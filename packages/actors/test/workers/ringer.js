@@ -1,7 +1,7 @@
 import { workerData } from 'node:worker_threads'
 import { ring } from '#actors/runtime/lanes/doorbell.js'
 
-// Adds to the work word and rings, as often as it was told.
+// Increments the work word and rings the doorbell, `rings` times.
 const { words, bell, work, rings } = /** @type {{ words: Int32Array, bell: number, work: number, rings: number }} */ (
   workerData
 )

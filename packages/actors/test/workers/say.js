@@ -1,6 +1,6 @@
 /**
- * Sends a message to the process that started this one, and waits until it is on its way: a channel that is closed
- * just behind a long message would lose it.
+ * Sends a message to the parent process, and waits until it is flushed. Closing the channel right after a long message
+ * would otherwise lose it.
  * @param {unknown} message
  * @returns {Promise<void>}
  */

@@ -1,5 +1,5 @@
 /**
- * Fails in the way that it is told.
+ * Fails in the way that `args` specifies.
  *
  * @param {Iterable<Iterable<unknown>>} batches
  * @param {{ args: string }} info

@@ -1,7 +1,7 @@
 import { threadId } from 'node:worker_threads'
 
 /**
- * Sums numbers, and says in which threads.
+ * Sums numbers, and reports the thread that it ran in.
  *
  * @param {Iterable<Iterable<{ value: number, offset: number, partition: number }>>} batches
  * @param {{ topic: string, partition: number, args: { factor: number } }} info

@@ -1,7 +1,7 @@
 /**
- * A small generator of numbers (mulberry32), so that two threads that know the seed know all that follows.
+ * A small random number generator (mulberry32). Two threads with the same seed get the same sequence.
  * @param {number} seed
- * @returns {(below: number) => number} whole numbers from 0 to `below` - 1
+ * @returns {(below: number) => number} integers from 0 to `below` - 1
  */
 export function seededNumbers(seed) {
   let state = seed >>> 0

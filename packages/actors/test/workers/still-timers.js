@@ -1,4 +1,4 @@
-// A test's fake timers, which move only by hand, and a clock that stands still, beside a log that was imported before.
+// Installs fake timers that never fire and a frozen clock, after the package has been imported.
 import '#actors/index.js'
 
 const neverRuns = () => ({ ref() {}, unref() {} })

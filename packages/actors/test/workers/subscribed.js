@@ -11,7 +11,7 @@ import { defineActor } from '#actors/index.js'
  * }} Subscribed
  */
 
-/** Of all lives in this thread, so that a test sees what failed too. @type {Seen[]} */
+/** Shared by all incarnations in this thread, so that the records survive a restart. @type {Seen[]} */
 const records = []
 let calls = 0
 let largest = 0

@@ -41,7 +41,7 @@ if (staysIn) {
   await again.close()
   await system.close()
   const after = await system.find('tally').catch((error) => error.code)
-  // The thread's lanes are another one's by now.
+  // This thread no longer owns its lanes.
   for (let n = 0; n < 100; n++) /** @type {any} */ (tally).tell.add(2)
   const asked = await ask.total().catch((/** @type {{ code: string }} */ error) => error.code)
   parentPort?.postMessage({ total, spawned, isSame: tally === same, kind: threads[2]?.kind, after, asked })

@@ -3,7 +3,7 @@ import fs from 'node:fs'
 import { ActorSystem, defineActor } from '#actors/index.js'
 import { say } from './say.js'
 
-// A process with actors, which does what it is told, says what it sees, and then has nothing more to do.
+// Runs the scenario named by `part`, reports the result, and then has nothing left to do.
 const { part, count, cpuMsMax } = JSON.parse(process.argv[2])
 const url = (/** @type {string} */ name) => new URL(`./actor-${name}.js`, import.meta.url)
 const below = (/** @type {string} */ name) => (process.platform === 'linux' ? fs.readdirSync(name).length : 0)
@@ -21,13 +21,13 @@ async function held() {
 /** @param {Awaited<ReturnType<typeof held>>} before */
 async function heldAfter(before) {
   let after = await held()
-  // What is only late, on a busy machine, goes; what has leaked stays.
+  // On a busy machine, resources may be released late. Only leaked resources remain after waiting.
   const isMore = () => after.descriptors > before.descriptors || after.threads > before.threads
-  for (let look = 0; look < 1000 && isMore(); look++) after = await held()
+  for (let check = 0; check < 1000 && isMore(); check++) after = await held()
   return after
 }
 
-/** How much of the processor this process uses in three seconds in which it has nothing to do. */
+/** The CPU time that this process uses in three idle seconds. */
 async function idleCpuMs() {
   const before = process.cpuUsage()
   await new Promise((resolve) => setTimeout(resolve, 3000))
@@ -37,7 +37,7 @@ async function idleCpuMs() {
 
 /** @type {Record<string, () => Promise<void>>} */
 const parts = {
-  /** Ends by itself, though its actors live, watch and have timers. */
+  /** Exits by itself, although its actors are alive and have timers. */
   async idle() {
     const tally = await system.spawn(url('tally'), { args: { start: 1 } })
     void system.spawn(
@@ -49,14 +49,14 @@ const parts = {
     await say({ total: await /** @type {any} */ (tally).ask.total() })
   },
 
-  /** An ask is answered before it ends. */
+  /** A pending ask is answered before the process exits. */
   async asks() {
     const ends = /** @type {any} */ (await system.spawn(url('ends')))
     ends.tell.block(300)
     ends.ask.ping().then((/** @type {number} */ answer) => say({ answer }))
   },
 
-  /** Waits for room at an actor of its own thread, which is to be restarted after a pause. */
+  /** Waits for mailbox space of an actor in the same thread, which is restarted after a pause. */
   async waits() {
     const failing = system.spawn(
       defineActor(() => ({
@@ -78,7 +78,7 @@ const parts = {
     await say({ waits })
   },
 
-  /** Lives until it is told that it need not. */
+  /** Stays alive until `unref()` is called. */
   async held() {
     system.ref()
     setTimeout(() => {
@@ -95,20 +95,20 @@ const parts = {
     await say({ resources, listeners: process.listenerCount('workerMessage') })
   },
 
-  /** Says how much of the processor so many actors have used that do nothing. */
+  /** Reports the CPU time used by `count` idle actors. */
   async quiet() {
     const parent = /** @type {any} */ (await system.spawn(url('nursery'), { placement: 'shared' }))
     await parent.ask.with({ timeout: 120_000 }).fill(count)
     const { threads } = await system.inspect()
     await new Promise((resolve) => setTimeout(resolve, 1000))
     let cpuMs = await idleCpuMs()
-    // Garbage of the start, or a compiler that is late, uses it once; who looks for work uses it each time.
+    // Garbage collection after startup or late compilation affects one measurement, but polling would affect all of them.
     for (let again = 0; again < 4 && cpuMs >= cpuMsMax; again++) cpuMs = await idleCpuMs()
     const actors = threads.reduce((sum, thread) => sum + thread.actors, 0)
     await say({ actors, cpuMs })
   },
 
-  /** Spawns and stops, shared ones by the thousand and some in threads of their own. */
+  /** Spawns and stops thousands of shared actors, and a few pinned ones. */
   async leaks() {
     const parent = /** @type {any} */ (await system.spawn(url('nursery'), { placement: 'shared' }))
     const round = async (/** @type {number} */ times) => {

@@ -1,4 +1,4 @@
-// Uses a log and actors once in every way, in the directory of its argument, and prints the sums that came back.
+// Exercises each feature of the log and of actors once, in the directory given as its argument, and prints the resulting sums.
 import { Walrus } from '#actors/index.js'
 import totalActor from './tour-total.js'
 
@@ -31,9 +31,9 @@ const local = await walrus.spawn(totalActor)
 const remote = /** @type {typeof local} */ (await walrus.spawn(new URL('./tour-total.js', import.meta.url)))
 const actors = [local, remote]
 for (const { tell } of actors) for (const value of values) tell.add(value)
-const told = await Promise.all(actors.map(({ ask }) => ask.total()))
+const totals = await Promise.all(actors.map(({ ask }) => ask.total()))
 
 await trips.trim({ before: 3 })
 await walrus.backup(`${directory}.backup`)
 await walrus.close()
-process.stdout.write(`${[read, consumed, scanned, ...told].join(' ')}\n`)
+process.stdout.write(`${[read, consumed, scanned, ...totals].join(' ')}\n`)

@@ -3,7 +3,7 @@ import { blockAtGate } from './gate.js'
 import { refs } from './transport-refs.js'
 
 /**
- * The smallest kernel that answers: one actor, whose methods are these.
+ * A minimal kernel with a single actor, whose handlers are `methods`.
  * @param {import('#actors/system/kernel/contract.js').KernelServices} services
  * @returns {import('#actors/system/threads/actor-thread.js').ThreadKernel}
  */

@@ -5,7 +5,7 @@ import { ActorMemory } from '#actors/system/transport/actor-memory.js'
 import { LaneTransport } from '#actors/system/transport/lane-transport.js'
 import { refs } from './transport-refs.js'
 
-/** A thread whose only actor answers what it is asked, and counts what it is told. */
+/** A thread whose only actor replies to asks and counts tells. */
 const { buffers, thread } = workerData
 const memory = new ActorMemory(buffers)
 let count = 0

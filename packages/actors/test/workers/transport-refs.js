@@ -1,6 +1,6 @@
 // @ts-check
 
-/** Stands for the kernel's refs. */
+/** A stand-in for the kernel's refs. */
 export class Ref {
   /** @param {import('#actors/system/kernel/address.js').Address} address */
   constructor(address) {

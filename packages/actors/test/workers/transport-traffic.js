@@ -4,8 +4,8 @@ import { runActorThread } from '#actors/system/threads/actor-thread.js'
 import { refs } from './transport-refs.js'
 
 /**
- * A thread that sends numbered messages to another one as fast as they are taken, and notes those that it gets. What has
- * to be known when a thread is gone stands in shared memory: see `dispatch.ts`.
+ * A thread that sends numbered messages to another thread as fast as they are accepted, and checks those that it receives. Its counters are
+ * in shared memory, so that they survive the thread: see `transport/kill.test.ts`.
  */
 const { tallies } = workerData.data.data
 const TALLY_WORDS = 16
@@ -46,13 +46,13 @@ runActorThread((services) => {
       }
       const [seen, thread, life, body] = /** @type {[number, number, number, any]} */ (args)
       const at = (outbox.thread * 64 + thread) * TALLY_WORDS
-      // Lives of the sender follow each other, and so do the numbers of each.
+      // The sender's incarnations must increase, and so must the numbers within each incarnation.
       if (life !== tallies[at]) {
         if (life < tallies[at] || seen !== 0) tallies[at + 3] = 1
         tallies[at] = life
         tallies[at + 1] = -1
       }
-      // A receiver that is new has missed some, never got one again.
+      // A new receiver may have missed messages, but must never get one twice.
       if (seen <= tallies[at + 1]) tallies[at + 4]++
       if (body !== undefined && (body.number !== seen || body.text.length !== seen % 97)) tallies[at + 5]++
       if (seen !== tallies[at + 1] + 1) tallies[at + 6]++

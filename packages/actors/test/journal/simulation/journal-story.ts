@@ -10,7 +10,7 @@ interface Message {
   readonly method: keyof List
   readonly tag: string
   readonly id: string | undefined
-  /** Its first sending: by whom, and whether that has its answer. */
+  /** The process that first sent the message. */
   readonly by: Process
   isAnsweredAtOnce: boolean
   sendings: number
@@ -20,15 +20,15 @@ interface Message {
 }
 
 /**
- * Sends messages to lists while processes and threads die, stand still, leave and join, appends fail, states are compacted, and
- * answers and inboxes are trimmed by their bytes. It checks:
+ * Sends messages to lists while processes and threads die, stall, leave and join, appends fail, states are compacted, and answers and
+ * inboxes are trimmed by size. It checks that:
  *
- * - no answer is taken back: a tag is where its answer has said, and every list that was shown begins the last one;
- * - no tag is there twice, and the events of one command are there together;
- * - no answer shows less than was known when its message was sent;
- * - a message with an id is done once, and all its answers are the same;
- * - a sender's messages to a key keep their order;
- * - when nothing fails any more, every message of a living process is answered, and the group's lag comes down to 0.
+ * - no reply is contradicted later: each tag is at the index that its reply gave, and every list returned is a prefix of the final list;
+ * - no tag appears twice, and the events of one command are adjacent;
+ * - no reply is staler than the state that was known when its message was sent;
+ * - a message with an id is handled once, and all its replies are equal;
+ * - a sender's messages to a key stay in order;
+ * - once the faults stop, every message from a live process is answered, and the group's lag falls to 0.
  */
 export class JournalStory {
   readonly #world: World
@@ -37,10 +37,10 @@ export class JournalStory {
   readonly #trace: Trace | undefined
   readonly #processes: Process[]
   readonly #messages: Message[] = []
-  /** By key: how long the list is known to be. */
+  /** The highest list length observed so far, by key. */
   readonly #known = new Map<string, number>()
   readonly #open = new Map<Process, number>()
-  readonly #broken: unknown[] = []
+  readonly #violations: unknown[] = []
   #nowMs = 0
 
   constructor(world: World, random: Random, counts: TortureCounts, trace?: Trace) {
@@ -81,13 +81,13 @@ export class JournalStory {
     let name = 'process died'
     if (choice < 0.3) {
       process.link.isDead = true
-      this.#world.putOut(process.link)
+      this.#world.evict(process.link)
       this.#processes[index] = this.#start()
     } else if (choice < 0.55 && this.#processes.length > 1) {
-      // It goes on as if it still had its partitions, at once or later.
-      name = 'taken for dead'
+      // The process continues, now or after a pause, as if it still owned its partitions.
+      name = 'presumed dead'
       process.link.isPaused = this.#random() < 0.7
-      this.#world.putOut(process.link)
+      this.#world.evict(process.link)
     } else if (choice < 0.75) {
       name = 'compaction'
       this.#world.compact()
@@ -136,7 +136,7 @@ export class JournalStory {
       this.#trace?.(`${method} ${tag} to '${key}': ${answer}`)
       message.answer ??= answer
       message.isAnsweredAtOnce ||= isFirst && message.sendings === 1
-      assert.deepEqual(answer, message.answer, `${tag} has had two answers`)
+      assert.deepEqual(answer, message.answer, `${tag} got two different replies`)
       if (answer === -1) return
       const seen = typeof answer === 'number' ? answer : (answer as string[]).length
       assert(message.sendings > 1 || seen >= known, `${method} ${tag} has seen ${seen} of ${known} tags`)
@@ -145,17 +145,14 @@ export class JournalStory {
     const onRefusal = (error: Error & { code?: string }): void => {
       this.#trace?.(`${method} ${tag} to '${key}': ${error.code} ${error.cause}`)
       this.#count(`refused: ${error.code}`)
-      // The message may have been done, but never twice.
+      // The message may have been handled, but never twice.
       message.isOvertaken = error.code === 'UNKNOWN_OUTCOME' && this.#world.hasOvertakenSender()
       if (message.isOvertaken) return
       assert(['ACTOR_FAILED', 'ALREADY_DONE'].includes(error.code!), error)
-      assert(
-        error.code !== 'ALREADY_DONE' || method === 'addLater' || this.#hasFailing(key),
-        `${tag} has lost its answer`,
-      )
+      assert(error.code !== 'ALREADY_DONE' || method === 'addLater' || this.#hasFailing(key), `${tag} lost its reply`)
       assert(
         id === undefined || error.code === 'ACTOR_FAILED' || message.answer === undefined,
-        `${tag} has had an answer`,
+        `${tag} was rejected after it had a reply`,
       )
     }
     this.#open.set(process, (this.#open.get(process) ?? 0) + 1)
@@ -165,25 +162,25 @@ export class JournalStory {
         (answer) => process.link.isDead || onAnswer(answer),
         (error) => process.link.isDead || onRefusal(error),
       )
-      .catch((error) => this.#broken.push(error))
+      .catch((error) => this.#violations.push(error))
       .finally(() => this.#open.set(process, this.#open.get(process)! - 1))
   }
 
-  /** A handler that throws takes those along that wait at that moment. */
+  /** A handler that throws also fails the asks that are waiting at that moment. */
   #hasFailing(key: string): boolean {
     return this.#messages.some((message) => message.key === key && message.method === 'fail')
   }
 
-  async #rest(): Promise<void> {
-    await this.#goOnWhile(
+  async #drain(): Promise<void> {
+    await this.#runWhile(
       () => this.#processes.some((process) => this.#open.get(process)),
       'messages are never answered',
     )
   }
 
-  async #goOnWhile(holds: () => boolean, never: string): Promise<void> {
+  async #runWhile(holds: () => boolean, failure: string): Promise<void> {
     for (let rounds = 0; holds(); rounds++) {
-      assert(rounds < 300, never)
+      assert(rounds < 300, failure)
       do await this.#passTime(0)
       while (this.#stepSome())
       await this.#passTime(200)
@@ -200,8 +197,8 @@ export class JournalStory {
     const world = this.#world
     world.heal()
     for (const { link } of this.#processes) link.isPaused = false
-    await this.#rest()
-    // Entities that could not wake have had their pause then.
+    await this.#drain()
+    // Wait out the backoff of entities that failed to activate.
     await this.#passTime(10_000)
     for (const pass of ['first', 'last']) {
       const [process] = this.#processes
@@ -219,39 +216,44 @@ export class JournalStory {
       }
       if (pass === 'first')
         for (const message of this.#messages) if (message.id !== undefined) this.#send(process, message)
-      await this.#rest()
+      await this.#drain()
       for (const look of this.#messages.slice(-world.keys.length)) this.#send(process, look)
-      await this.#rest()
+      await this.#drain()
     }
-    // Asked once more, and alone, so that no other answer can push this one out.
+    // Ask again, one at a time, so that no other reply can cause this one to be trimmed.
     for (const look of this.#messages.slice(-world.keys.length).filter(({ isOvertaken }) => isOvertaken)) {
       this.#send(this.#processes[0], look)
-      await this.#rest()
+      await this.#drain()
     }
-    if (this.#broken.length > 0) throw this.#broken[0]
-    await this.#goOnWhile(() => world.lag() !== 0, 'the lag stays')
+    if (this.#violations.length > 0) throw this.#violations[0]
+    await this.#runWhile(() => world.lag() !== 0, 'the lag never reaches 0')
     for (const { key, answer } of this.#messages.slice(-world.keys.length))
       this.#check(key, answer as string[] | undefined)
   }
 
   #check(key: string, tags: string[] | undefined): void {
     assert(tags !== undefined, `'${key}' does not answer`)
-    assert.deepEqual(this.#world.events(key) ?? tags, tags, `the events of '${key}' are not its state`)
-    assert.equal(new Set(tags).size, tags.length, `a tag is there twice: ${tags}`)
+    assert.deepEqual(this.#world.events(key) ?? tags, tags, `the events of '${key}' do not match its state`)
+    assert.equal(new Set(tags).size, tags.length, `a tag appears twice: ${tags}`)
     const lastOf = new Map<Process, number>()
     for (const { method, tag, answer, by, isAnsweredAtOnce } of this.#messages.filter(
       (message) => message.key === key,
     )) {
-      const place = tags.indexOf(tag)
+      const position = tags.indexOf(tag)
       if (method === 'look') {
         if (answer !== undefined) assert.deepEqual(answer, tags.slice(0, (answer as string[]).length), `look ${tag}`)
         continue
       }
-      if (method === 'fail' || answer !== undefined) assert.equal(place, answer ?? -1, `${method} ${tag} in ${tags}`)
-      if (method === 'addTwo') assert.equal(tags.indexOf(`${tag}+`), place < 0 ? -1 : place + 1, `half of ${tag}`)
+      if (method === 'fail' || answer !== undefined) assert.equal(position, answer ?? -1, `${method} ${tag} in ${tags}`)
+      if (method === 'addTwo')
+        assert.equal(
+          tags.indexOf(`${tag}+`),
+          position < 0 ? -1 : position + 1,
+          `only one of the two events of ${tag} is stored`,
+        )
       if (!isAnsweredAtOnce || (method !== 'add' && method !== 'addTwo')) continue
-      assert(place > (lastOf.get(by) ?? -1), `${tag} has overtaken an earlier message: ${tags}`)
-      lastOf.set(by, place)
+      assert(position > (lastOf.get(by) ?? -1), `${tag} has overtaken an earlier message: ${tags}`)
+      lastOf.set(by, position)
     }
   }
 }

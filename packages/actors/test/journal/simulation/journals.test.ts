@@ -14,10 +14,10 @@ const WORLDS: Record<string, (random: Random) => World> = {
 }
 
 test.each(Object.keys(WORLDS))(
-  '%s take no answer back and do nothing twice, whatever fails',
+  '%s keep every acknowledged change and handle nothing twice under random faults',
   { timeout: 0 },
   async (name) => {
-    // Of the appends that are made to fail.
+    // Silence the warnings about injected append failures.
     const warnings = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
     onTestFinished(() => warnings.mockRestore())
     const { failed } = await runSeeds({ from: 1, seeds: 10, only: 'journal' }, (seed, counts, trace) => {
@@ -28,7 +28,7 @@ test.each(Object.keys(WORLDS))(
   },
 )
 
-test('a sender whose last answers were trimmed gets them by asking again', async () => {
+test('a sender whose last replies were trimmed gets them by asking again', async () => {
   const warnings = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
   onTestFinished(() => warnings.mockRestore())
   const random = randomOf(7077)

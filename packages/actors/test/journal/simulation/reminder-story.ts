@@ -90,23 +90,23 @@ interface Process {
   readonly system: TestSystem
   readonly link: Link
   readonly senders: Senders
-  /** Stops its runner in an orderly way, and starts another: at once, or when it has ended and `between` was called. */
+  /** Stops the runner gracefully and starts another: immediately, or, with `between`, after it has stopped and `between` has run. */
   restartRunner(between?: () => void): void
   open: number
 }
 
 const NAMES = ['a', 'b', 'c']
-const FOR_EVER = { timeout: Number.POSITIVE_INFINITY }
+const FOREVER = { timeout: Number.POSITIVE_INFINITY }
 
 /**
- * Sets, cancels and runs reminders and deletes entities, while processes die and stand still, appends and handlers fail, states are compacted
- * or lost altogether, and the date jumps both ways. The events are the record of what happened. It checks:
+ * Sets, cancels and runs reminders and deletes entities, while processes die and stall, appends and handlers fail, states are compacted or
+ * lost, and the clock jumps in both directions. The events are the record of what happened. It checks that:
  *
- * - a reminder rings once, or once a period, and early only as often as `runReminder` was called;
- * - one that was cancelled, replaced or deleted does not ring, nor one whose command failed;
- * - when nothing fails any more, all others ring;
- * - a deletion happens once, and leaves the state of the later events alone;
- * - once all have rung or are cancelled, none is listed, failing or overdue;
+ * - a reminder fires once, or once per period, and fires early at most as often as `runReminder` was called;
+ * - a reminder does not fire if it was cancelled, replaced or deleted, or if its command failed;
+ * - once the faults stop, all other reminders fire;
+ * - a deletion happens once, and does not affect the state built by later events;
+ * - once all reminders have fired or been cancelled, none is listed, failing or overdue;
  * - a subscription's record is handled once, even across deletions.
  */
 export class ReminderStory {
@@ -119,13 +119,13 @@ export class ReminderStory {
   readonly #keys: string[]
   readonly #timers = new Set<{ atMs: number; action: () => void }>()
   readonly #processes: Process[] = []
-  /** Tags of reminders without events that were acknowledged, by key; and of those whose commands failed. */
+  /** The tags of acknowledged reminders that were set without an event, by key. */
   readonly #quiet = new Map<string, string[]>()
   readonly #failed = new Set<string>()
   readonly #deletions = new Map<string, { sent: number; acknowledged: number }>()
   /** How often `runReminder` was called, by key and name. */
   readonly #runs = new Map<string, number>()
-  readonly #broken: unknown[] = []
+  readonly #violations: unknown[] = []
   #failureRate: number
   #nowMs = 0
   #dateShiftMs = Date.UTC(2030, 0, 1)
@@ -224,7 +224,7 @@ export class ReminderStory {
   #kill(index: number): void {
     const { link } = this.#processes[index]
     link.isDead = true
-    this.#log.putOut(link)
+    this.#log.evict(link)
     this.#processes[index] = this.#start()
   }
 
@@ -239,9 +239,9 @@ export class ReminderStory {
       'clock jumped': () => {
         this.#dateShiftMs += below(this.#random, 6_000) - 3_000
       },
-      'taken for dead': () => {
+      'presumed dead': () => {
         link.isPaused = this.#isShared
-        this.#log.putOut(link)
+        this.#log.evict(link)
       },
       'states lost': () => {
         for (const each of this.#processes.keys()) this.#kill(each)
@@ -254,7 +254,7 @@ export class ReminderStory {
     faults[name]()
   }
 
-  /** While the next runner starts. */
+  /** Deletes an entity or runs a reminder without a runner, racing with the start of the next runner. */
   #changeAlone(process: Process, link: Link): void {
     if (link.isDead) return
     const keyIndex = below(this.#random, this.#keys.length)
@@ -310,13 +310,13 @@ export class ReminderStory {
     } else if (choice < 0.76) this.#ask(process, key, 'cancel', name, id)
     else if (choice < 0.8) {
       this.#noteRun(key, name)
-      this.#await(process, process.senders.runReminder(key, name, FOR_EVER))
+      this.#await(process, process.senders.runReminder(key, name, FOREVER))
     } else if (choice < 0.88 || keyIndex % 2 === 0) {
       const offset = below(random, 2 + Math.floor(this.#tags / 8))
       this.#ask(process, key, 'record', `record ${offset}`, ['source', offset])
     } else {
       const deletions = this.#noteDeletion(key)
-      this.#await(process, process.senders.delete(key, FOR_EVER), () => deletions.acknowledged++)
+      this.#await(process, process.senders.delete(key, FOREVER), () => deletions.acknowledged++)
     }
   }
 
@@ -329,12 +329,12 @@ export class ReminderStory {
     then?: (answer: unknown) => void,
   ) {
     this.#trace?.(`${method} ${key} ${JSON.stringify(arg)} ${mark}`)
-    this.#await(process, process.senders.get(key).request(method, [arg], mark, FOR_EVER), then)
+    this.#await(process, process.senders.get(key).request(method, [arg], mark, FOREVER), then)
   }
 
   #await(process: Process, answer: Promise<unknown>, then?: (answer: unknown) => void): void {
     const onRefusal = (error: { code: string }): void => {
-      if (!['ACTOR_FAILED', 'ALREADY_DONE', 'UNKNOWN_OUTCOME'].includes(error.code)) this.#broken.push(error)
+      if (!['ACTOR_FAILED', 'ALREADY_DONE', 'UNKNOWN_OUTCOME'].includes(error.code)) this.#violations.push(error)
     }
     process.open++
     void answer.then(then, onRefusal).finally(() => process.open--)
@@ -347,7 +347,7 @@ export class ReminderStory {
     }
   }
 
-  async #rest(): Promise<void> {
+  async #drain(): Promise<void> {
     for (let rounds = 0; this.#processes.some(({ open }) => open > 0); rounds++) {
       assert(rounds < 300, 'messages are never answered')
       await this.#runFor(200, 200)
@@ -359,33 +359,33 @@ export class ReminderStory {
     this.#log.outageRate = 0
     this.#failureRate = 0
     for (const { link } of this.#processes) link.isPaused = false
-    await this.#rest()
-    // No message is sent meanwhile, so only the reminders activate their entities. It outlasts the longest backoff.
+    await this.#drain()
+    // Send no messages for longer than the maximum backoff, so that only reminders activate their entities.
     await this.#runFor(Math.max(this.#latestMs - thisClock.dateMs(), 0) + 100_000, 10_000)
     const endMs = thisClock.dateMs()
-    // In small steps, because with a small `awakeMax` each reminder needs a step of its own.
+    // Use small steps, because with a small `awakeMax` each reminder needs its own step.
     await this.#runFor(2_000, 20)
     const counts = new Map<string, unknown>()
     for (const key of this.#keys) this.#checkEvents(key, endMs)
     // Periodic reminders would change the count.
     for (const key of this.#keys) for (const name of NAMES) this.#ask(this.#processes[0], key, 'cancel', name)
-    await this.#rest()
+    await this.#drain()
     const stored = storedEntitiesOf('lists', this.#log.viewOf(new Link()).partitions, assert.fail as never, () => {})
     const listed = stored.reminders().then(({ reminders }) => assert.deepEqual(reminders, []))
     this.#await(this.#processes[0], listed)
-    await this.#rest()
+    await this.#drain()
     for (const { system } of this.#processes)
       for (const { reminders } of system.kernel(0).snapshot().actors)
         if (reminders !== undefined) assert.deepEqual(reminders, { topic: 'lists', failing: 0, overdue: 0 })
     this.#kill(0)
     for (const key of this.#keys)
       this.#ask(this.#processes[0], key, 'count', undefined, undefined, (count) => counts.set(key, count))
-    await this.#rest()
-    if (this.#broken.length > 0) throw this.#broken[0]
+    await this.#drain()
+    if (this.#violations.length > 0) throw this.#violations[0]
     for (const key of this.#keys) assert.equal(counts.get(key), this.#checkEvents(key, 0), `the state of ${key}`)
   }
 
-  /** Periodic reminders must have rung since `sinceMs`. Returns how many events follow the last deletion. */
+  /** Periodic reminders must have fired since `sinceMs`. Returns the number of events after the last deletion. */
   #checkEvents(key: string, sinceMs: number): number {
     const records = this.#log.partitions.flatMap(({ events }) => events.records)
     const pending = new Map<string, Plan>()
@@ -408,23 +408,24 @@ export class ReminderStory {
       count++
       if (event.op === 'set') pending.set(event.plan.name, event.plan)
       else if (event.op === 'cancel') pending.delete(event.name)
-      else if (event.op === 'record') assert(handled.size < handled.add(event.tag).size, `${event.tag} came twice`)
+      else if (event.op === 'record')
+        assert(handled.size < handled.add(event.tag).size, `${event.tag} was handled twice`)
       else {
         const { name, tag, at, everyMs = Number.POSITIVE_INFINITY, isSlow } = event.plan
         const periodOf = (timeMs: number): number => Math.floor((timeMs - at) / everyMs)
         const isPending = pending.get(name)?.tag === tag
         const periodNext = periodsNext.get(tag) ?? 0
-        assert(periodNext === 0 || everyMs !== Number.POSITIVE_INFINITY, `${tag} rang twice`)
+        assert(periodNext === 0 || everyMs !== Number.POSITIVE_INFINITY, `${tag} fired twice`)
         if (event.nowMs < at || periodOf(event.nowMs) < periodNext) {
           const left = runsLeft.get(`${key} ${name}`) ?? 0
-          assert(left > 0, `${tag} rang early, or twice in a period`)
+          assert(left > 0, `${tag} fired early, or twice in a period`)
           runsLeft.set(`${key} ${name}`, left - 1)
         }
         periodsNext.set(tag, Math.max(periodOf(event.nowMs), periodNext) + 1)
-        assert(!this.#failed.has(tag), `${tag} rang, though its command failed`)
-        assert(!erased.has(tag), `${tag} rang after a deletion`)
-        // A handler that has begun is not stopped.
-        assert(isPending || isSlow || name === tag, `${tag} rang, though it was cancelled or replaced`)
+        assert(!this.#failed.has(tag), `${tag} fired although its command failed`)
+        assert(!erased.has(tag), `${tag} fired after a deletion`)
+        // A handler that has already started is not aborted.
+        assert(isPending || isSlow || name === tag, `${tag} fired although it was cancelled or replaced`)
         rangMs.set(tag, event.nowMs)
         if (isPending && everyMs === Number.POSITIVE_INFINITY) pending.delete(name)
       }

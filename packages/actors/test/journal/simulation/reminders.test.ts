@@ -4,10 +4,10 @@ import { randomOf } from '../../../../core/test/support/random.js'
 import { ReminderStory } from './reminder-story.js'
 
 test.each(['on one host', 'in processes that share a log'])(
-  'reminders and deletions %s take effect once, whatever fails',
+  'reminders and deletions %s take effect once under random faults',
   { timeout: 0 },
   async (where) => {
-    // Of the appends and handlers that are made to fail.
+    // Silence the warnings about injected append and handler failures.
     const warnings = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
     onTestFinished(() => warnings.mockRestore())
     const { failed } = await runSeeds({ from: 1, seeds: 140, only: 'simulation/reminders' }, (seed, counts, trace) =>

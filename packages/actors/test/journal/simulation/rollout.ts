@@ -7,15 +7,15 @@ type Options = EntityType['options']
 
 const NEWEST = 3
 
-/** Each version stores tags and lists in a form of its own. */
+/** Each version stores tags and lists in its own format. */
 const wrap = (version: number, value: unknown): unknown => (version === 1 ? value : { [`v${version}`]: value })
 const isWrapped = (stored: unknown): stored is object => typeof stored === 'object' && !Array.isArray(stored)
 const contentOf = (stored: unknown): unknown => (isWrapped(stored) ? Object.values(stored)[0] : stored)
 
 /**
- * The world of entities, with runners of three versions that start in any order. In half of the worlds, commands take turns. Ids are
- * remembered by their age alone. Beside the story's checks: no version sees another one's form, no caller learns of the rollout, and
- * commands that take turns never overlap.
+ * The entity world, with runners of three versions that start in any order. Half of the worlds are non-reentrant. Message ids are kept by
+ * age only. In addition to the story's checks, no version may see another version's format, no caller may notice the rollout, and
+ * non-reentrant commands must never overlap.
  */
 export function rollout(random: Random, isShared: boolean): World {
   const reentrant = random() < 0.5
@@ -25,7 +25,7 @@ export function rollout(random: Random, isShared: boolean): World {
 
   const unwrap = (version: number, stored: unknown): unknown => {
     const form = isWrapped(stored) ? Object.keys(stored)[0] : 'v1'
-    if (form !== `v${version}`) broken.push(new Error(`a value in the form ${form} was taken for v${version}`))
+    if (form !== `v${version}`) broken.push(new Error(`a value in format ${form} was read as v${version}`))
     return contentOf(stored)
   }
 

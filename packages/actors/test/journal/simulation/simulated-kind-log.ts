@@ -14,13 +14,13 @@ import { CODECS, encodeHeaders } from '#actors/log/values/codec.js'
 import { unpack } from '#actors/log/values/msgpack.js'
 import { below, type Random } from '../../../../core/test/support/random.js'
 
-// The topics of a kind, in memory. Each call travels to the log and back, and the story says when either happens. What a process has sent may
-// arrive after its death. Calls of one writer keep their order; all others overtake each other.
+// The topics of an entity type, in memory. The story decides when each call reaches the log and when its reply returns. A call may arrive
+// after its process has died. The calls of one writer stay in order; all other calls may be reordered.
 
 /** One process's connection. */
 export class Link {
   isDead = false
-  /** It hears nothing meanwhile. */
+  /** A paused process receives no replies. */
   isPaused = false
 }
 
@@ -35,7 +35,7 @@ interface SimulatedRecord extends StoredRecord {
   readonly sequence: number
 }
 
-/** Of whoever has taken a partition. All other writers have 0. */
+/** The producer id of a partition's owner. All other writers use 0. */
 const OWNER_ID = 1
 
 export class StoredPartition {
@@ -45,7 +45,7 @@ export class StoredPartition {
   next = 0
   owner: object | undefined
   readers: (() => void)[] = []
-  /** A trim has removed records before a following reader got them. */
+  /** Whether a trim removed records before a tailing reader had read them. */
   hasOvertakenFollower = false
 }
 
@@ -59,22 +59,22 @@ interface Seat {
 export const TOPICS = ['events', 'states', 'answers', 'inbox'] as const
 
 export class SimulatedEntityLog {
-  /** Share of the appends that are refused. */
+  /** The fraction of appends that fail. */
   failureRate = 0
-  /** Share of the appends that are acknowledged without an offset. */
+  /** The fraction of appends that are acknowledged without an offset. */
   unknownRate = 0
-  /** Share of the appends to an inbox that run into the time limit, stored or not; and of the lookups in a cluster. */
+  /** The fraction of inbox appends (stored or not) and of cluster lookups that time out. */
   outageRate = 0
-  /** Share of an owner's records before which somebody else takes an offset. */
+  /** The fraction of an owner's records before which another writer uses an offset. */
   foreignRate = 0
   readonly partitions: Record<(typeof TOPICS)[number], StoredPartition>[]
   readonly #random: Random
   readonly #isShared: boolean
   readonly #busy = new Set<Channel>()
   #seats: Seat[] = []
-  readonly #holders: ({ seat: Seat; generation: number; isRevoked: boolean } | undefined)[] = []
+  readonly #assignments: ({ seat: Seat; generation: number; isRevoked: boolean } | undefined)[] = []
   #generation = 0
-  /** By partition: the latest one of the highest generation. */
+  /** For each partition, the latest cursor of the highest generation. */
   readonly #cursors: InboxCursor[] = []
 
   constructor(random: Random, partitions: number, isShared: boolean) {
@@ -88,7 +88,7 @@ export class SimulatedEntityLog {
     }))
   }
 
-  /** One call arrives at the log, or one reply at its process. False: none is under way. */
+  /** Delivers one call to the log, or one reply to its process. Returns false if nothing is in flight. */
   step(): boolean {
     const steps = [...this.#busy].flatMap((channel) => {
       if (channel.link.isDead) channel.replies.length = 0
@@ -99,27 +99,27 @@ export class SimulatedEntityLog {
     return steps.length > 0
   }
 
-  /** Removes some of the states that have a newer one. */
+  /** Removes some of the superseded states. */
   compact(): void {
     for (const { states } of this.partitions) {
       const newest = new Map(states.records.map(({ key, offset }) => [key!.join(), offset]))
       states.records = states.records.filter(
         ({ key, offset }) => newest.get(key!.join()) === offset || this.#random() < 0.2,
       )
-      // A tombstone goes once it is all that is left of its key.
+      // A tombstone is removed once its key has no earlier record.
       states.records = states.records.filter(
         ({ key, bytes }, at, all) => bytes !== null || all.findIndex((one) => one.key!.join() === key!.join()) < at,
       )
     }
   }
 
-  /** Messages in the inboxes that the group has not committed. */
+  /** The number of inbox messages that the group has not committed. */
   get lag(): number {
     return this.partitions.reduce((sum, { inbox }, at) => sum + inbox.next - (this.#cursors[at]?.offset ?? 0), 0)
   }
 
-  /** The group takes the process for dead. */
-  putOut(link: Link): void {
+  /** Evicts the process from the group, as if it had died. */
+  evict(link: Link): void {
     for (const seat of this.#seats) if (seat.link === link) this.#leave(seat)
   }
 
@@ -162,7 +162,7 @@ export class SimulatedEntityLog {
       take: () =>
         this.#call(link, () => {
           stored.owner = {}
-          // As in a cluster, where the opening of a name takes an offset.
+          // As in a cluster, opening a named producer uses an offset.
           if (this.#isShared) stored.next++
           return {
             ...this.#writer(link, stored, stored.owner),
@@ -233,7 +233,7 @@ export class SimulatedEntityLog {
       if (this.#random() >= this.outageRate) return store(all)
       const choice = below(this.#random, 4)
       if (choice === 1) store(all)
-      // It arrives after later ones.
+      // The append is stored late, after later appends.
       if (choice === 2) void this.#call(link, () => store(all))
       throw new WalrusError(choice === 0 ? 'NO_QUORUM' : 'UNKNOWN_OUTCOME', 'no answer in time')
     }
@@ -252,7 +252,7 @@ export class SimulatedEntityLog {
         const some = stored.records
           .filter(({ offset }) => offset >= next && offset < end)
           .slice(0, 1 + below(this.#random, 30))
-        // The records of a batch have no other offsets between them.
+        // The offsets within a batch are contiguous.
         return some.filter((record) => record.producerId === 0 || shiftOf(record) === shiftOf(some[0]))
       })
       signal?.throwIfAborted()
@@ -285,15 +285,15 @@ export class SimulatedEntityLog {
     const commits: Channel = { link, requests: [], replies: [] }
     const share = (): Held[] => {
       if (!this.#seats.includes(seat)) throw new WalrusError('CONSUMER_FENCED', 'it was put out')
-      return this.#holders.flatMap((holder, partition) => (holder?.seat === seat ? [{ ...holder, partition }] : []))
+      return this.#assignments.flatMap((holder, partition) => (holder?.seat === seat ? [{ ...holder, partition }] : []))
     }
     const release = ({ partition, generation }: Held): void => {
-      if (this.#holders[partition]?.generation === generation) this.#holders[partition] = undefined
-      this.#shareOut()
+      if (this.#assignments[partition]?.generation === generation) this.#assignments[partition] = undefined
+      this.#rebalance()
     }
     return this.#call(link, () => {
       if (!link.isDead) this.#seats.push(seat)
-      this.#shareOut()
+      this.#rebalance()
       return {
         share: () => this.#call(link, share),
         release: (held) => this.#call(link, () => release(held)),
@@ -312,17 +312,18 @@ export class SimulatedEntityLog {
 
   #leave(seat: Seat): void {
     this.#seats = this.#seats.filter((other) => other !== seat)
-    for (const [partition, holder] of this.#holders.entries())
-      if (holder?.seat === seat) this.#holders[partition] = undefined
+    for (const [partition, holder] of this.#assignments.entries())
+      if (holder?.seat === seat) this.#assignments[partition] = undefined
     this.#notify(seat)
-    this.#shareOut()
+    this.#rebalance()
   }
 
-  #shareOut(): void {
+  #rebalance(): void {
     for (const partition of this.partitions.keys()) {
-      const [holder, seat] = [this.#holders[partition], this.#seats[partition % this.#seats.length]]
+      const [holder, seat] = [this.#assignments[partition], this.#seats[partition % this.#seats.length]]
       if (seat === undefined || holder?.seat === seat || holder?.isRevoked) continue
-      if (holder === undefined) this.#holders[partition] = { seat, generation: ++this.#generation, isRevoked: false }
+      if (holder === undefined)
+        this.#assignments[partition] = { seat, generation: ++this.#generation, isRevoked: false }
       else holder.isRevoked = true
       this.#notify(holder?.seat ?? seat)
     }

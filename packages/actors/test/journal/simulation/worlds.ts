@@ -9,14 +9,14 @@ import { TestSystem } from '#actors/testkit/test-system.js'
 import { below, type Random } from '../../../../core/test/support/random.js'
 import { Link, SimulatedEntityLog } from './simulated-kind-log.js'
 
-/** Keeps the tags that it was given, in their order. A command answers with the place of its first tag. */
+/** Stores tags in order. A command replies with the index of its first tag. */
 export interface List {
   add(tag: string): number
   /** Two events, `tag` and `tag+`. */
   addTwo(tag: string): number
   addLater(tag: string): number
   addAndWait(tag: string): number
-  /** Adds only to a list of even length, and answers -1 otherwise. */
+  /** Adds the tag only if the list has an even length; otherwise replies -1. */
   addIfEven(tag: string): number
   look(): readonly string[]
   fail(tag: string): never
@@ -59,43 +59,43 @@ function listOf(keepEvents: boolean, mayFail = (): void => {}) {
   })
 }
 
-/** What a process is to the story. */
+/** A simulated process. */
 export interface Process {
   readonly system: TestSystem
   readonly link: Link
   ask(key: string, id: string | undefined, method: keyof List, tag: string): Promise<unknown>
-  /** Something that is no crash of the whole process: a thread dies, leaves or joins. Returns its name. */
+  /** Injects a fault short of a process crash: a thread dies, or a runner leaves or joins. Returns the fault's name. */
   upset(): string
 }
 
-/** Where journals are, and what runs them. */
+/** A simulated log, and the processes that run journaled actors or entities on it. */
 export interface World {
   readonly keys: readonly string[]
   readonly processes: number
   readonly hasIds: boolean
   start(seed: number): Process
-  /** The log does one thing. False: it has nothing to do. */
+  /** Advances the log by one step. Returns false if it is idle. */
   step(): boolean
-  /** Its process is dead, or is taken for dead. */
-  putOut(link: Link): void
+  /** Evicts a process that is dead or presumed dead. */
+  evict(link: Link): void
   compact(): void
-  /** Nothing fails from now on. */
+  /** Stops injecting faults. */
   heal(): void
-  /** Undefined where old ones are removed. */
+  /** Returns undefined if old events are trimmed. */
   events(key: string): unknown[] | undefined
-  /** Of the group that shares the partitions out. */
+  /** The lag of the consumer group that assigns the partitions. */
   lag(): number
   /** Whether a sender has found that answers were trimmed before it read them. */
   hasOvertakenSender(): boolean
 }
 
-const FOR_EVER = Number.POSITIVE_INFINITY
-const SUPERVISION = { pauseMs: 1, pauseMsMax: 4, restartsMax: FOR_EVER }
+const FOREVER = Number.POSITIVE_INFINITY
+const SUPERVISION = { pauseMs: 1, pauseMsMax: 4, restartsMax: FOREVER }
 
-/** Promises settle as far as they can, and no turn of the event loop is waited for. */
+/** Drains the microtask queue without waiting for a turn of the event loop. */
 export const settle = (): Promise<void> => new Promise((resolve) => queueMicrotask(() => process.nextTick(resolve)))
 
-/** Journaled actors, each with a topic of its own. */
+/** Journaled actors, each with its own topic. */
 export function ownJournals(random: Random): World {
   const log = new TestLog()
   log.isAutomatic = false
@@ -116,7 +116,7 @@ export function ownJournals(random: Random): World {
       return {
         system,
         link,
-        ask: (key, _id, method, tag) => refs[keys.indexOf(key)].ask.with({ timeout: FOR_EVER })[method](tag),
+        ask: (key, _id, method, tag) => refs[keys.indexOf(key)].ask.with({ timeout: FOREVER })[method](tag),
         upset: () => 'nothing',
       }
     },
@@ -126,7 +126,7 @@ export function ownJournals(random: Random): World {
       else append?.complete()
       return append !== undefined
     },
-    putOut() {
+    evict() {
       for (const topic of log.topics.values()) topic.owner = undefined
     },
     compact: () => {},
@@ -139,12 +139,12 @@ export function ownJournals(random: Random): World {
   }
 }
 
-/** Changes what the runners of a world run. */
+/** Customizes the definition and settings that a world's runners use. */
 export interface Variant {
   readonly settings?: Partial<EntitiesOptions>
   /** Called for each runner that starts. */
   optionsOf(plain: EntityType['options']): EntityType['options']
-  /** Called when nothing fails any more. Each process then starts one more runner. */
+  /** Called when the faults stop. Each process then starts one more runner. */
   heal(): void
   tagOf(event: unknown): unknown
 }
@@ -182,7 +182,7 @@ export function entities(random: Random, isShared: boolean, variant?: Variant): 
       const link = new Link()
       const runners = new Map<number, { ref: ActorRef<object>; link: Link }>()
       const run = (thread: number): void => {
-        // A thread dies alone, or with its process.
+        // A thread can die on its own, or with its process.
         const own = isShared ? link : threadLink(link)
         const ownOptions = variant?.optionsOf(options) ?? options
         const ref = system.spawnIn(
@@ -199,7 +199,7 @@ export function entities(random: Random, isShared: boolean, variant?: Variant): 
       return {
         system,
         link,
-        ask: (key, id, method, tag) => senders.get(key).request(method, [tag], id, { timeout: FOR_EVER }),
+        ask: (key, id, method, tag) => senders.get(key).request(method, [tag], id, { timeout: FOREVER }),
         upset() {
           const thread = isShared ? 0 : below(random, 4)
           const runner = runners.get(thread)
@@ -207,7 +207,7 @@ export function entities(random: Random, isShared: boolean, variant?: Variant): 
           if (runner !== undefined && thread > 0 && random() < 0.3) {
             dead.add(thread)
             runner.link.isDead = true
-            log.putOut(runner.link)
+            log.evict(runner.link)
             system.killThread(thread)
             return 'thread died'
           }
@@ -219,10 +219,10 @@ export function entities(random: Random, isShared: boolean, variant?: Variant): 
       }
     },
     step: () => log.step(),
-    putOut(link) {
+    evict(link) {
       for (const one of [link, ...(threadLinks.get(link) ?? [])]) {
         one.isDead ||= link.isDead
-        log.putOut(one)
+        log.evict(one)
       }
     },
     compact: () => log.compact(),
