@@ -17,7 +17,7 @@ test('a warning names each cause once, even in a cycle', () => {
   expect(emitted).toEqual(['no upload: the PUT failed (status 400): ExpiredToken'])
 })
 
-test('a flood of one kind is cut short and counted, and hides no other kind', () => {
+test('a flood of warnings of one kind is limited and counted, and does not suppress other kinds', () => {
   const { clock, emitted, warnings } = recorded()
   for (let round = 0; round < 2; round++) {
     for (let partition = 0; partition < 1000; partition++) warnings.warn('sync', `partition ${partition}`)

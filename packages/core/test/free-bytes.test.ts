@@ -3,7 +3,7 @@ import { freeBytes, freeOwnBytes, holdBytes } from '#core/free-bytes.js'
 
 const many = (): Uint8Array => new Uint8Array(100_000)
 
-test('bytes that are held are freed when the last hold of their memory ends', () => {
+test('freeing held bytes is deferred until the last hold on their buffer is released', () => {
   const bytes = many()
   const releases = [holdBytes(bytes), holdBytes(bytes.subarray(50_000))]
   freeBytes(bytes)
@@ -13,7 +13,7 @@ test('bytes that are held are freed when the last hold of their memory ends', ()
   expect(bytes).toHaveLength(0)
 })
 
-test('a hold frees nothing by itself', () => {
+test('releasing a hold does not free bytes by itself', () => {
   const bytes = many()
   holdBytes(bytes)()
   expect(bytes).toHaveLength(100_000)
@@ -21,7 +21,7 @@ test('a hold frees nothing by itself', () => {
   expect(bytes).toHaveLength(0)
 })
 
-test('fewer bytes are freed where they are all of their memory, and nobody else has that', () => {
+test('a small buffer is freed only by freeOwnBytes, and only if the view covers all of it', () => {
   const bytes = new Uint8Array(10_000)
   freeBytes(bytes)
   freeOwnBytes(bytes.subarray(1))

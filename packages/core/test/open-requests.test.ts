@@ -1,7 +1,7 @@
 import { OpenRequests } from '@walrus-log/core'
 import { expect, test } from 'vitest'
 
-test('an answer settles the request that it names, once', async () => {
+test('a reply settles the request with its id exactly once', async () => {
   const requests = new OpenRequests<string>(41)
   const sent: number[] = []
   const [first, second] = [requests.ask((id) => void sent.push(id)), requests.ask((id) => void sent.push(id))]
@@ -13,7 +13,7 @@ test('an answer settles the request that it names, once', async () => {
   expect(requests.count).toBe(0)
 })
 
-test('requests reject when whoever they were sent to is gone, or when they cannot be sent', async () => {
+test('requests reject if their recipient is gone or they cannot be sent', async () => {
   const requests = new OpenRequests<string, 'left' | 'right'>()
   const [left, right] = [requests.ask(() => 'left'), requests.ask(() => 'right')]
   requests.rejectAll(new Error('left is gone'), (to) => to === 'left')

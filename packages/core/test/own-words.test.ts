@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { ownWords } from '#core/own-words.js'
 
-test('what another thread sent is the same in words of this thread, and what is no plain object is taken as it is', () => {
+test('ownWords returns an equal copy of plain objects, and passes other values through unchanged', () => {
   const sent = structuredClone({
     type: 'open',
     place: { durability: 'disk', ['__proto__']: 'own' },

@@ -29,7 +29,7 @@ test('a value equals its twin from another realm, and no other value', () => {
   expect(isDeepEqual(new Set([1, { a: 1 }]), new Set([{ a: 1 }, 1]))).toBe(true)
 })
 
-test('the library has no check that depends on a realm, except as a shortcut before one that does not', () => {
+test('the library uses realm-dependent checks only as fast paths before realm-independent ones', () => {
   const dependent =
     /instanceof[ (](Object|Function|Promise|Date|Map|Set|RegExp|URL|AbortSignal|Buffer|DataView|\w*Array(Buffer)?|(Range|Syntax|Type|Aggregate)?Error)\b|isDeepStrictEqual\(/
   const found = ['core', 'actors', 'ingest', 'store', 'kafka', 'cluster'].flatMap((name) => {

@@ -1,7 +1,7 @@
 import { TimeLimit } from '@walrus-log/core'
 import { expect, test } from 'vitest'
 
-/** When a limit of 8 s expires. `during` is called in each step, and returns how late the timer fires. */
+/** Returns the time at which an 8 s limit expires. `during` is called at each step, and returns how late the timer fires. */
 function expiryMs(during: (limit: TimeLimit, nowMs: number) => number): number {
   const limit = new TimeLimit(8000, 0)
   for (let nowMs = 0; ; ) {
@@ -15,11 +15,11 @@ test('a limit expires on time when nothing happens', () => {
   expect(expiryMs(() => 0)).toBe(8000)
 })
 
-test.each([0, 3000, 7000])('a minute that the process sleeps from %i ms on does not count', (fromMs) => {
+test.each([0, 3000, 7000])('a one-minute suspension starting at %i ms does not count towards a limit', (fromMs) => {
   expect(expiryMs((_, nowMs) => (nowMs === fromMs ? 60_000 : 0))).toBe(69_000)
 })
 
-test('timers that are a little late do not extend a limit', () => {
+test('slightly late timers do not extend a limit', () => {
   expect(expiryMs(() => 100)).toBe(8100)
 })
 
@@ -31,7 +31,7 @@ test('a limit counts from the last progress', () => {
   expect(expiryMs(during)).toBe(58_000)
 })
 
-test('attempts that make progress and then fail do not extend a limit for ever', () => {
+test('attempts that make progress and then fail do not extend a limit indefinitely', () => {
   const during = (limit: TimeLimit, nowMs: number): number => {
     limit.progressed(nowMs)
     limit.attemptFailed()

@@ -16,8 +16,8 @@ test.each<[string, number, Record<string, string>, number]>([
   ["a container's quota", Infinity, { '/proc/self/cgroup': '0::/\n', '/sys/fs/cgroup/cpu.max': '150000 100000\n' }, 2],
   ['a cgroup without a quota', Infinity, nested, 64],
   ["an ancestor's quota", Infinity, { ...nested, '/sys/fs/cgroup/pods/cpu.max': '300000 100000\n' }, 3],
-  ['a quota of version 1', Infinity, version1(50_000), 1],
-  ['no quota of version 1', Infinity, version1(-1), 64],
-])('64 cores with %s', (_, memoryBytes, files, cores) => {
+  ['a cgroup v1 quota', Infinity, version1(50_000), 1],
+  ['cgroup v1 without a quota', Infinity, version1(-1), 64],
+])('the usable cores out of 64 are computed correctly with %s', (_, memoryBytes, files, cores) => {
   expect(coresWithin(64, memoryBytes, (file) => files[file] ?? '')).toBe(cores)
 })

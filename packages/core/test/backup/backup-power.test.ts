@@ -15,7 +15,7 @@ import { SimulatedDisk } from '../support/simulated-disk.js'
 const [LOG, COPY] = ['/disk/log', '/copy/log']
 const SMALL = { segmentBytes: 4096, segmentEntries: 2 }
 
-/** Runs a backup to its end, or to the death of its process. Returns whether it came to its end. */
+/** Runs a backup until it completes or its process dies. Returns whether it completed. */
 function backUp(disk: SimulatedDisk): boolean {
   try {
     const running = backupLog({ fs: disk, directory: LOG, target: COPY, verify: false, nowMs: 1 })
@@ -27,7 +27,7 @@ function backUp(disk: SimulatedDisk): boolean {
   }
 }
 
-/** Two sealed segments of two records, of which three are forgotten. */
+/** Two sealed segments of two records each. The first three records are trimmed. */
 function trimmedLog(): SimulatedDisk {
   const disk = new SimulatedDisk()
   for (const directory of [LOG, COPY]) disk.makeDirectory(directory)
@@ -42,7 +42,7 @@ function trimmedLog(): SimulatedDisk {
   return disk
 }
 
-/** What becomes of a segment that is sealed in the copy. */
+/** Ways in which the log can replace a segment that is already sealed in the backup. */
 const replacements: [string, (disk: SimulatedDisk, directory: string) => void][] = [
   [
     'was compacted',
@@ -51,7 +51,7 @@ const replacements: [string, (disk: SimulatedDisk, directory: string) => void][]
     },
   ],
   [
-    'takes writes again',
+    'was reopened for writes',
     (disk, directory) => {
       for (const name of [indexFileName(4), segmentFileName(5)]) disk.remove(`${directory}/${name}`)
       const log = openPartition(directory, { fs: disk })
@@ -62,7 +62,7 @@ const replacements: [string, (disk: SimulatedDisk, directory: string) => void][]
 ]
 
 test.each(replacements)(
-  'a copy is whole whenever the power goes, also while a segment is replaced that %s',
+  'a backup stays intact after a power failure at any call while it replaces a segment that %s',
   (_, replace) => {
     const disk = new SimulatedDisk()
     for (const directory of [LOG, COPY]) disk.makeDirectory(directory)
@@ -80,7 +80,7 @@ test.each(replacements)(
         again.callsLeft = calls
         isDone = backUp(again)
         again.losePower(randomOf(seed))
-        const what = `the power went at call ${calls}, seed ${seed}`
+        const what = `power lost at call ${calls}, seed ${seed}`
         const copy = { topic: 't', partition: 0, directory: `${COPY}/t/0` }
         finishStagedBackup(again, COPY)
         openPartition(copy.directory, { fs: again }).close()
@@ -90,7 +90,7 @@ test.each(replacements)(
   },
 )
 
-test('a backup that is run again after a kill at any call is on the disk as it ends', () => {
+test('a backup that is rerun after a kill at any call is durable when it completes', () => {
   const disk = trimmedLog()
   for (let calls = 0, isDone = false; !isDone; calls++) {
     const again = disk.clone()
@@ -98,7 +98,7 @@ test('a backup that is run again after a kill at any call is on the disk as it e
     isDone = backUp(again)
     again.restart()
     expect(backUp(again)).toBe(true)
-    // Of what nobody has synced, nothing is left.
+    // Lose everything that was not synced.
     again.losePower(() => 0.9)
     const directory = `${COPY}/t/0`
     const copied = openPartition(directory, { fs: again, ...SMALL })

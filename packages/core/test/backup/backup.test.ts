@@ -26,12 +26,12 @@ import { UnsyncedFileSystem } from '../support/unsynced-file-system.js'
 const disk = new UnsyncedFileSystem()
 const SMALL = { segmentBytes: 4096 }
 const LONG = 'x'.repeat(1500)
-/** One of so many steps of a backup is tried, and one of so many of its calls. */
+/** The strides at which tests interrupt a backup: every nth step, and every nth file system call. */
 const STEPS = strideOf(2)
 const CALLS = strideOf(5)
 
-/** A namespace's directory with a topic of one partition; another one for the copy. */
-function places(name = 't'): { directory: string; target: string; partition: string; copy: string } {
+/** Creates a namespace directory with a single-partition topic, and an empty directory for the backup. */
+function setUp(name = 't'): { directory: string; target: string; partition: string; copy: string } {
   const root = temporaryDirectory()
   const [directory, target] = ['log', 'copy'].map((place) => path.join(root, place))
   for (const place of [directory, target]) fs.mkdirSync(place)
@@ -51,14 +51,14 @@ function backup(directory: string, target: string, steps = Number.POSITIVE_INFIN
   return undefined
 }
 
-/** Appends one record a batch, all of which is acknowledged as far as anybody can tell. */
+/** Appends one record per batch and closes the log, so that all of them count as acknowledged. */
 function fill(partition: string, values: readonly string[]): void {
   const log = openPartition(partition, SMALL)
   for (const value of values) append(log, value)
   log.close()
 }
 
-/** Takes the last batch of a segment away, as a loss of power may where nobody synced it. */
+/** Tears the last batch of a segment, as a power failure may if the batch was not synced. */
 function loseEnd(partition: string, base: number): void {
   const file = path.join(partition, segmentFileName(base))
   fs.truncateSync(file, fs.statSync(file).size - 8)
@@ -74,9 +74,9 @@ const numbered = (from: number, to: number): string[] =>
   Array.from({ length: to - from }, (_, index) => `${from + index} ${LONG}`)
 
 describe('a backup', () => {
-  test('is of one generation of each segment, whenever compaction comes between', () => {
+  test('copies a single generation of each segment, whenever compaction runs', () => {
     for (let step = 1, isOver = false; !isOver; step += STEPS) {
-      const { directory, target, partition } = places()
+      const { directory, target, partition } = setUp()
       const log = openPartition(partition, { segmentEntries: 4 })
       for (let count = 0; count < 16; count++) appendKeyed(log, [{ key: `k${count % 3}`, value: `${count}` }])
       const running = backupLog({ fs: disk, directory, target, verify: true, nowMs: 1 })
@@ -90,9 +90,9 @@ describe('a backup', () => {
     }
   })
 
-  test('of a compacted topic has each key as it was or later, whatever is written and compacted meanwhile', () => {
+  test("of a compacted topic has each key's value from its start or later, despite concurrent writes and compaction", () => {
     for (let step = 1, isOver = false; !isOver; step += STEPS) {
-      const { directory, target, partition, copy } = places()
+      const { directory, target, partition, copy } = setUp()
       new TopicStore(disk, directory).open('t', { cleanup: 'compact' }, { durability: 'os' }, 1)
       const log = openPartition(partition, { segmentEntries: 4 })
       const appendTo = (end: number): void => {
@@ -115,8 +115,8 @@ describe('a backup', () => {
     }
   })
 
-  test('ends where the log did, also where that segment is sealed and compressed by the time it is copied', () => {
-    const { directory, target, partition, copy } = places()
+  test('ends at the offset that the log had at its start, even if that segment is sealed and compressed before it is copied', () => {
+    const { directory, target, partition, copy } = setUp()
     const log = openPartition(partition, SMALL)
     for (const value of numbered(0, 3)) append(log, value)
     const running = backupLog({ fs: disk, directory, target, verify: true, nowMs: 1 })
@@ -128,8 +128,8 @@ describe('a backup', () => {
     expect(reopenedValues(copy, SMALL)).toEqual(numbered(0, 3))
   })
 
-  test('takes in a compacted segment whose index a crash has left under another name', () => {
-    const { directory, target, partition } = places()
+  test('copies a compacted segment whose index a crash left under its temporary name', () => {
+    const { directory, target, partition } = setUp()
     const log = openPartition(partition, { segmentEntries: 4 })
     for (let count = 0; count < 16; count++) appendKeyed(log, [{ key: `k${count % 3}`, value: `${count}` }])
     const index = path.join(partition, indexFileName(0))
@@ -142,9 +142,9 @@ describe('a backup', () => {
     expect(findings(target)).toEqual([])
   })
 
-  test('that ends at any point of taking in another generation is whole, and goes on', () => {
+  test('that dies while copying a new generation of a segment still opens, and the next run completes it', () => {
     for (let calls = 1, isOver = false; !isOver; calls += CALLS) {
-      const { directory, target, partition, copy } = places()
+      const { directory, target, partition, copy } = setUp()
       const log = openPartition(partition, { segmentEntries: 4 })
       for (let count = 0; count < 16; count++) appendKeyed(log, [{ key: `k${count % 3}`, value: `${count}` }])
       backup(directory, target)
@@ -164,8 +164,8 @@ describe('a backup', () => {
     }
   })
 
-  test('is a log with the same records, and the next one copies only what is new', () => {
-    const { directory, target, partition, copy } = places()
+  test('is a log with the same records, and the next run copies only new data', () => {
+    const { directory, target, partition, copy } = setUp()
     fill(partition, numbered(0, 10))
     expect(backup(directory, target)).toMatchObject({ topics: 1, partitions: 1, records: 10, kept: 0 })
     expect(findings(target)).toEqual([])
@@ -178,8 +178,8 @@ describe('a backup', () => {
     expect(reopenedValues(copy, SMALL)).toEqual(numbered(0, 14))
   })
 
-  test('that is stopped anywhere leaves a log that opens, and the next one goes on from there', () => {
-    const { directory, target, partition, copy } = places()
+  test('that is stopped at any step leaves a log that opens, and the next run resumes it', () => {
+    const { directory, target, partition, copy } = setUp()
     fill(partition, numbered(0, 5))
     expect(backup(directory, target)).toBeDefined()
     fill(partition, numbered(5, 12))
@@ -199,8 +199,8 @@ describe('a backup', () => {
     expect(fs.existsSync(copy)).toBe(true)
   })
 
-  test('forgets what the log has forgotten, also where the two have no record in common any more', () => {
-    const { directory, target, partition, copy } = places()
+  test('drops the records that the log has trimmed, even if the two no longer overlap', () => {
+    const { directory, target, partition, copy } = setUp()
     fill(partition, numbered(0, 6))
     backup(directory, target)
     fill(partition, numbered(6, 12))
@@ -229,8 +229,8 @@ describe('a backup', () => {
     }
   })
 
-  test('holds no name back that has written, and says of none that it began later than its copy ends', () => {
-    const { directory, target, partition, copy } = places()
+  test('restores a registered producer with its last sequence number', () => {
+    const { directory, target, partition, copy } = setUp()
     fill(partition, ['a', 'b'])
     const { producer } = registerProducer(disk, path.join(directory, 't'), 'orders', [2])
     const log = openPartition(partition, { ...SMALL, producersSince: 2 })
@@ -246,8 +246,8 @@ describe('a backup', () => {
     restored.close()
   })
 
-  test('opens as its log does where that began anew behind what a loss of power took of its names', () => {
-    const { directory, target, partition, copy } = places()
+  test("opens although a power failure removed the log's segment files and the log started a new segment", () => {
+    const { directory, target, partition, copy } = setUp()
     fill(partition, ['a', 'b'])
     registerProducer(disk, path.join(directory, 't'), 'orders', [0])
     writeState(disk, partition, { offsetFirst: 2 })
@@ -261,8 +261,8 @@ describe('a backup', () => {
     expect(reopenedValues(copy, { ...SMALL, producersSince: since })).toEqual(['c'])
   })
 
-  test('takes nothing that it is not the past of', () => {
-    const { directory, target, partition, copy } = places()
+  test('refuses a target that holds different records', () => {
+    const { directory, target, partition, copy } = setUp()
     fill(partition, ['a'])
     fs.mkdirSync(copy, { recursive: true })
     fill(copy, ['z'])
@@ -270,8 +270,8 @@ describe('a backup', () => {
     expect(reopenedValues(copy, SMALL)).toEqual(['z'])
   })
 
-  test('has what came in place of a tail that the log has lost, be it as long as that', () => {
-    const { directory, target, partition, copy } = places()
+  test('replaces a tail that the log has lost, even if the new tail has the same length', () => {
+    const { directory, target, partition, copy } = setUp()
     fill(partition, ['a', 'b'])
     backup(directory, target)
     loseEnd(partition, 0)
@@ -280,28 +280,28 @@ describe('a backup', () => {
     expect(reopenedValues(copy, SMALL)).toEqual(['a', 'c'])
   })
 
-  test('refuses a log that lost segments and went on with others, and is left as it was', () => {
-    const { directory, target, partition, copy } = places()
+  test('refuses a log that lost segments and then diverged, and leaves the target unchanged', () => {
+    const { directory, target, partition, copy } = setUp()
     fill(partition, numbered(0, 8))
     backup(directory, target)
     for (const base of [4, 6]) fs.rmSync(path.join(partition, segmentFileName(base)))
     for (const base of [2, 4]) fs.rmSync(path.join(partition, indexFileName(base)))
     loseEnd(partition, 2)
-    // A segment of offsets 3 to 9, of which the copy has some in others.
+    // A new segment with offsets 3 to 9, which overlaps other segments in the backup.
     fill(partition, ['x'.repeat(3000), ...'yyyyyy'])
     expect(fs.existsSync(path.join(partition, segmentFileName(3)))).toBe(true)
     expect(refusal('INVALID_ARGUMENT', () => backup(directory, target)).field).toBe('target')
     expect(reopenedValues(copy, SMALL)).toEqual(numbered(0, 8))
   })
 
-  test('takes in a sealed segment that takes writes again', () => {
-    const { directory, target, partition, copy } = places()
+  test('copies a sealed segment that was reopened for writes', () => {
+    const { directory, target, partition, copy } = setUp()
     const log = openPartition(partition, SMALL)
     for (const value of ['a', 'b']) append(log, value)
     log.roll()
     log.close()
     backup(directory, target)
-    // An index that was damaged is removed by hand, as it is advised.
+    // Remove a damaged index manually, as the error message advises.
     for (const name of [indexFileName(0), segmentFileName(2)]) fs.rmSync(path.join(partition, name))
     fill(partition, ['c'])
     backup(directory, target)
@@ -309,8 +309,8 @@ describe('a backup', () => {
     expect(reopenedValues(copy, SMALL)).toEqual(['a', 'b', 'c'])
   })
 
-  test('of a topic that was deleted and made again is of the one that is there', () => {
-    const { directory, target, partition, copy } = places()
+  test('of a topic that was deleted and recreated contains only the new topic', () => {
+    const { directory, target, partition, copy } = setUp()
     fill(partition, ['old', 'older'])
     backup(directory, target)
     const store = new TopicStore(disk, directory)
@@ -322,9 +322,9 @@ describe('a backup', () => {
     expect(fs.readdirSync(target).sort()).toEqual([LOG_ID_FILE, 't'])
   })
 
-  test('never takes the place of another log, nor of the copy of one that was lost and begun anew', () => {
+  test('never overwrites the backup of another log, even one that was in the same directory', () => {
     for (const id of [undefined, '2'.repeat(32)]) {
-      const { directory, target, partition, copy } = places()
+      const { directory, target, partition, copy } = setUp()
       fill(partition, ['good', 'old'])
       backup(directory, target)
       fs.rmSync(directory, { recursive: true })
@@ -340,28 +340,28 @@ describe('a backup', () => {
     }
   })
 
-  test('has the places of all groups, also where their log is written anew and shortened meanwhile', () => {
-    const { directory, target, partition } = places()
+  test('contains the cursors of all groups, even if the cursor log is rewritten and trimmed during the run', () => {
+    const { directory, target, partition } = setUp()
     fill(partition, numbered(0, 20))
     new TopicStore(disk, directory).open('__cursors', { segmentBytes: 4096 }, { durability: 'disk' }, 1)
     const cursors = path.join(directory, '__cursors/0')
     const log = openPartition(cursors, SMALL)
-    const say = (group: string, offset: number, version?: number): void => {
+    const commit = (group: string, offset: number, version?: number): void => {
       const cursor = { group, topic: 't', createdMs: 1, partition: 0, offset, generation: 1 }
       const origin = { producerId: 0, producerEpoch: 0, sequenceFirst: 0, timestampMs: 0 }
       log.appendBatch(encodeBatch([{ value: encodeCursor(cursor, version) }], origin).region, 0)
       log.sync()
       log.acknowledgedOffset = log.offsetNext
     }
-    say('idle', 5)
-    for (let offset = 0; offset < 60; offset++) say('busy', offset % 20)
+    commit('idle', 5)
+    for (let offset = 0; offset < 60; offset++) commit('busy', offset % 20)
     backup(directory, target)
     const running = backupLog({ fs: disk, directory, target, verify: true, nowMs: 2 })
     running.next()
-    for (let offset = 0; offset < 60; offset++) say('busy', offset % 20)
+    for (let offset = 0; offset < 60; offset++) commit('busy', offset % 20)
     const before = log.offsetNext
-    say('idle', 5, 0)
-    say('busy', 19, before - 1)
+    commit('idle', 5, 0)
+    commit('busy', 19, before - 1)
     expect(trimCursorLog(disk, cursors, before)).toBeGreaterThan(0)
     while (!running.next().done);
     const table = new CursorTable()
@@ -377,9 +377,9 @@ describe('a backup', () => {
     log.close()
   })
 
-  test('keeps what the log has given up since, and takes in what comes behind that', () => {
+  test('keeps records that a repair has since skipped in the log, and copies the later ones', () => {
     for (const byte of [10, 300]) {
-      const { directory, target, partition, copy } = places()
+      const { directory, target, partition, copy } = setUp()
       fill(partition, numbered(0, 8))
       backup(directory, target)
       const file = path.join(partition, segmentFileName(2))
@@ -392,28 +392,28 @@ describe('a backup', () => {
       fill(partition, ['new'])
       backup(directory, target)
       expect(reopenedValues(copy, SMALL)).toEqual([...numbered(0, 8), 'new'])
-      // Where nothing better is there, the copy has what is left.
+      // A backup into an empty target copies the surviving records.
       const other = `${target}2`
       fs.mkdirSync(other)
       expect(backup(directory, other)).toMatchObject({ partitions: 1 })
     }
   })
 
-  test('keeps beside what the log has lost since', () => {
-    const { directory, target, partition, copy } = places()
+  test('moves records that the log has since lost into a .damaged file', () => {
+    const { directory, target, partition, copy } = setUp()
     fill(partition, ['a', 'b'])
     backup(directory, target)
     loseEnd(partition, 0)
     backup(directory, target)
     expect(reopenedValues(copy, SMALL)).toEqual(['a'])
-    const [beside] = fs.readdirSync(copy).filter((name) => name.includes('.damaged-'))
+    const [preserved] = fs.readdirSync(copy).filter((name) => name.includes('.damaged-'))
     fs.rmSync(path.join(copy, indexFileName(0)), { force: true })
-    fs.renameSync(path.join(copy, beside), path.join(copy, segmentFileName(0)))
+    fs.renameSync(path.join(copy, preserved), path.join(copy, segmentFileName(0)))
     expect(reopenedValues(copy, SMALL)).toEqual(['a', 'b'])
   })
 
-  test('that refuses one topic has written nothing of the others', () => {
-    const { directory, target, partition, copy } = places()
+  test('that refuses one topic writes nothing for the others', () => {
+    const { directory, target, partition, copy } = setUp()
     const other = path.join(directory, 'a', '0')
     new TopicStore(disk, directory).open('a', {}, { durability: 'os' }, 1)
     fill(other, ['old'])
@@ -428,8 +428,8 @@ describe('a backup', () => {
     expect(reopenedValues(path.join(target, 'a', '0'), SMALL)).toEqual(['old'])
   })
 
-  test('removes what an interrupted one has left of a topic that was made again', () => {
-    const { directory, target, partition } = places()
+  test('removes the staged files that an interrupted run left for a recreated topic', () => {
+    const { directory, target, partition } = setUp()
     fill(partition, ['old'])
     backup(directory, target)
     const store = new TopicStore(disk, directory)
@@ -443,8 +443,8 @@ describe('a backup', () => {
     expect(fs.readdirSync(target).sort()).toEqual([LOG_ID_FILE, 't'])
   })
 
-  test('does not take damage for records', () => {
-    const { directory, target, partition, copy } = places()
+  test('refuses to copy a corrupt segment', () => {
+    const { directory, target, partition, copy } = setUp()
     fill(partition, ['a'])
     backup(directory, target)
     fill(partition, numbered(1, 10))

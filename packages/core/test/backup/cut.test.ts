@@ -73,26 +73,29 @@ function backUp(options: Pick<BackupOptions, 'fs' | 'directory' | 'target' | 'fi
   for (const _ of backupLog({ ...options, verify: true, nowMs: 1 }));
 }
 
-test.each([256, 0])('a backup is one cut, at whichever call the log moves on, with %i files held open', (filesMax) => {
-  for (let call = 0, isOver = false; !isOver; call += 1 + Math.floor(call / 6)) {
-    const { directory, target, work, close } = service()
-    work(5)
-    let calls = 0
-    const busy: FileSystem = Object.assign(new UnsyncedFileSystem(), {
-      open(...args: Parameters<FileSystem['open']>) {
-        if (calls++ === call) work(7)
-        return disk.open(...args)
-      },
-    })
-    backUp({ fs: busy, directory, target, filesMax })
-    close()
-    requireCut(target, `at call ${call}`)
-    requireWholeBackup(disk, target)
-    isOver = calls <= call
-  }
-})
+test.each([256, 0])(
+  'a backup is a consistent cut, at whichever call the log changes, with %i files held open',
+  (filesMax) => {
+    for (let call = 0, isOver = false; !isOver; call += 1 + Math.floor(call / 6)) {
+      const { directory, target, work, close } = service()
+      work(5)
+      let calls = 0
+      const busy: FileSystem = Object.assign(new UnsyncedFileSystem(), {
+        open(...args: Parameters<FileSystem['open']>) {
+          if (calls++ === call) work(7)
+          return disk.open(...args)
+        },
+      })
+      backUp({ fs: busy, directory, target, filesMax })
+      close()
+      requireCut(target, `at call ${call}`)
+      requireWholeBackup(disk, target)
+      isOver = calls <= call
+    }
+  },
+)
 
-test('a backup ends although the log is trimmed and compacted after each piece', () => {
+test('a backup completes even if the log is trimmed and compacted after every step', () => {
   const { directory, target, work, close } = service()
   work(5)
   for (const _ of backupLog({ fs: disk, directory, target, verify: false, nowMs: 1 })) work(4)
@@ -100,7 +103,7 @@ test('a backup ends although the log is trimmed and compacted after each piece',
   requireCut(target, 'the backup')
 })
 
-test('a backup that was interrupted says so until the next one has ended', () => {
+test('an interrupted backup is marked as inconsistent until the next run completes', () => {
   const { directory, target, work, close } = service()
   work(5)
   close()
@@ -110,7 +113,7 @@ test('a backup that was interrupted says so until the next one has ended', () =>
   requireWholeBackup(disk, target)
 })
 
-test('the backup of an interrupted backup is no cut either', () => {
+test('a backup of an interrupted backup is also marked as inconsistent', () => {
   const { directory, target, work, close } = service()
   work(5)
   close()

@@ -15,7 +15,7 @@ const SMALL = { segmentBytes: 4096, segmentEntries: 2 }
 
 const run = (disk: SimulatedDisk) => backupLog({ fs: disk, directory: LOG, target: COPY, verify: false, nowMs: 1 })
 
-/** Undefined: its process has died. */
+/** Returns undefined if the process died. */
 function backUp(disk: SimulatedDisk): { copied: number } | undefined {
   try {
     const running = run(disk)
@@ -33,7 +33,7 @@ function write(disk: SimulatedDisk, topic: string, values: string, { createdMs =
   log.close()
 }
 
-/** What a restore of the backup would have. */
+/** The first offset and the values of each topic after a restore. */
 function restored(original: SimulatedDisk): Record<string, string> {
   const disk = original.clone()
   finishStagedBackup(disk, COPY)
@@ -94,7 +94,7 @@ function interrupt(disk: SimulatedDisk): void {
   running.return(undefined as never)
 }
 
-test('an interrupted backup is continued', () => {
+test('an interrupted backup is resumed', () => {
   const disk = changedLog()
   const { copied } = backUp(disk.clone())!
   interrupt(disk)
@@ -102,7 +102,7 @@ test('an interrupted backup is continued', () => {
   expect(backUp(disk)!.copied).toBeLessThan(copied)
 })
 
-test('what was staged for a backup that has changed since is dropped', () => {
+test('staged files are dropped if the backup has changed since they were staged', () => {
   const disk = changedLog()
   interrupt(disk)
   new TopicStore(disk, COPY).delete('grown', 2)

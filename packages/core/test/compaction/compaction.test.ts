@@ -26,7 +26,7 @@ const put = (key: string | null, value: string | null): Keyed => ({ key, value }
 const findings = (directory: string) => verifyPartition(nodeFs, { topic: 't', partition: 0, directory }).findings
 const short = (records: KeyedRecord[]) => records.map(({ offset, key, value }) => `${offset}:${key}=${value}`)
 
-/** Segments of at most three records; each list is a batch. */
+/** Builds a log with one batch per list. By default a segment holds at most three records. */
 function logOf(batches: Keyed[][], segmentEntries = 3): { directory: string; log: PartitionLog } {
   const directory = temporaryDirectory()
   const log = openPartition(directory, { segmentEntries })
@@ -43,14 +43,14 @@ const ab = [
 ]
 
 describe('compaction', () => {
-  it('leaves the newest record of each key, at its offset, in order, and all that is not sealed or is the newest sealed', () => {
+  it('keeps the newest record of each key at its offset, and skips the open segment and the newest sealed one', () => {
     const { directory, log } = logOf(ab)
     expect(compact(directory, log).rewritten).toBe(1)
     const left = ['4:b=2', '5:a=3', '6:d=1', '7:e=1', '8:f=1', '9:a=4', '10:b=3', '11:c=2']
     expect(short(readKeyed(directory, 0, 12))).toEqual(['3:c=1', ...left])
     expect(short(readKeyed(directory, 7, 12))).toEqual(left.slice(3))
     expect(findings(directory)).toEqual([])
-    // Those of the open segment count when it is sealed, and there is another behind it.
+    // Keys in the open segment count only once it is sealed and another segment follows it.
     appendKeyed(log, [put('x', '1')])
     appendKeyed(log, [put('x', '2'), put('x', '3'), put('x', '4')])
     expect(compact(directory, log).rewritten).toBe(1)
@@ -65,7 +65,7 @@ describe('compaction', () => {
     expect(findings(directory)).toEqual([])
   })
 
-  it('keeps records without a key, and tells an empty value from none', () => {
+  it('keeps records without a key, and distinguishes an empty value from null', () => {
     const { directory, log } = logOf([
       [put(null, '1'), put('a', ''), put(null, '2')],
       [put('a', ''), put(null, null), put('b', '')],
@@ -77,7 +77,7 @@ describe('compaction', () => {
     log.close()
   })
 
-  it('keeps a tombstone until its grace is over, and with it what it deletes never comes back', () => {
+  it('keeps a tombstone until its grace period ends, and the deleted record never reappears', () => {
     const { directory, log } = logOf([
       [put('a', '1'), put('b', '1'), put('c', '1')],
       [put('a', null), put('b', '2'), put('d', '1')],
@@ -96,7 +96,7 @@ describe('compaction', () => {
     log.close()
   })
 
-  it('keeps a tombstone for as long as a segment before it has lost something, and is left as it is', () => {
+  it('keeps a tombstone while an earlier segment has a gap and cannot be compacted', () => {
     const { directory, log } = logOf([
       [put('a', '1')],
       [put('b', '1')],
@@ -106,7 +106,7 @@ describe('compaction', () => {
       [put('f', '1')],
     ])
     log.close()
-    // The batch of b.
+    // Corrupt the batch of key b.
     new DamagedFile(path.join(directory, segmentFileName(0))).flipByte(64 + 120 + 100)
     fs.rmSync(path.join(directory, indexFileName(0)))
     openPartition(directory, { recovery: 'skip' }).close()
@@ -118,7 +118,7 @@ describe('compaction', () => {
     }
   })
 
-  it('waits until what is new is half of what is clean', () => {
+  it('waits until the new data is half the size of the compacted data', () => {
     const { directory, log } = logOf([])
     const values = Array.from({ length: 40 }, (_, n) => put(`k${n}`, 'v'.repeat(50)))
     for (const record of values) appendKeyed(log, [record])
@@ -131,7 +131,7 @@ describe('compaction', () => {
     log.close()
   })
 
-  it('goes on in several passes where there are more keys than are held at once', () => {
+  it('takes several passes if there are more keys than keysMax', () => {
     const random = randomOf(5)
     const batches = Array.from({ length: 60 }, (_, n) => [put(`k${below(random, 25)}`, `${n}`)])
     const { directory, log } = logOf(batches)
@@ -144,7 +144,7 @@ describe('compaction', () => {
     log.close()
   })
 
-  it('does not come under a reader’s feet, nor under those of one who goes on by another’s position', () => {
+  it('does not disrupt an active reader, or one that resumes from its position', () => {
     const { directory, log } = logOf(
       Array.from({ length: 40 }, (_, n) => [put(`k${n % 7}`, `${n}${'x'.repeat(700)}`)]),
       10,
@@ -161,13 +161,13 @@ describe('compaction', () => {
       compressAll(copy)
       while (reader.fill(highWatermark));
       reader.close()
-      // Of the segment that is open all is there; of those behind it, what is left.
+      // The reader sees every record that it read before compaction, and then the surviving ones.
       expect(reader.records.slice(0, before).map(({ offset }) => offset)).toEqual(
         Array.from({ length: before }, (_, n) => n),
       )
       const latest = new Map(reader.records.map(({ key, offset }) => [key, offset]))
       expect([...latest.values()].sort((left, right) => left - right)).toEqual([33, 34, 35, 36, 37, 38, 39])
-      const offsets = readOnFrom(copy, position!, highWatermark)
+      const offsets = resumeFrom(copy, position!, highWatermark)
       expect(offsets).toEqual(offsets.toSorted((left, right) => left - right))
       expect(offsets.every((offset) => offset >= position!.offset)).toBe(true)
       const left = [33, 34, 35, 36, 37, 38, 39].filter((offset) => offset >= position!.offset)
@@ -176,7 +176,7 @@ describe('compaction', () => {
     log.close()
   })
 
-  it('shows nothing that was deleted to one who begins anew with a reader that has the old file open', () => {
+  it('hides deleted records from a reader that restarts with the old file still open', () => {
     const { directory, log } = logOf([
       [put('a', '1'), put('b', '1'), put('c', '1')],
       [put('a', null), put('d', '1'), put('e', '1')],
@@ -194,7 +194,7 @@ describe('compaction', () => {
     log.close()
   })
 
-  it('keeps how far each named producer came, also where its records are gone and its file of producers with them', () => {
+  it("preserves each named producer's sequence, even if its records and the producers files are gone", () => {
     const directory = temporaryDirectory()
     const id = 2 ** 52 + 5
     const log = openPartition(directory, { segmentEntries: 3, producersSince: 0 })
@@ -219,7 +219,7 @@ describe('compaction', () => {
     }
   })
 
-  it('goes on after a trim, and starts anew where its state is not of the segments that are there', () => {
+  it('continues after a trim, and starts over if its state file is corrupt', () => {
     const { directory, log } = logOf(ab)
     compact(directory, log)
     publishState(nodeFs, directory, { offsetFirst: 6, producersSince: 0, epochFenced: 0 })
@@ -235,7 +235,7 @@ describe('compaction', () => {
     log.close()
   })
 
-  it('reads and leaves compressed segments, which may be compressed again', () => {
+  it('reads compressed segments, and writes raw ones that can be compressed again', () => {
     const { directory, log } = logOf(ab.map((batch) => batch.map(({ key, value }) => put(key, value!.repeat(300)))))
     compressAll(directory)
     expect(compressedBases(directory)).toEqual([0, 3, 6])
@@ -249,7 +249,7 @@ describe('compaction', () => {
     log.close()
   })
 
-  it('stops at damage, tells of it, and changes nothing behind it', () => {
+  it('throws at a corrupt segment and leaves no new files', () => {
     const { directory, log } = logOf(ab)
     const file = new DamagedFile(path.join(directory, segmentFileName(3)))
     const names = fs.readdirSync(directory)
@@ -261,11 +261,11 @@ describe('compaction', () => {
     log.close()
   })
 
-  it('leaves segments that can be gone on with, where all behind one of them was cut', () => {
+  it('leaves a segment that can become the last one when all later segments are removed', () => {
     const { directory, log } = logOf(ab)
     compact(directory, log)
     log.close()
-    // As a repair does it; the segment that is left is read, and takes writes again.
+    // Remove the later segments, as a repair does. Recovery then scans the remaining one.
     for (const base of [0, 3, 6, 9]) {
       fs.rmSync(path.join(directory, indexFileName(base)), { force: true })
       if (base > 0) fs.rmSync(path.join(directory, segmentFileName(base)))
@@ -279,7 +279,7 @@ describe('compaction', () => {
     expect(findings(directory)).toEqual([])
   })
 
-  it('takes away what it wrote where the disk has no room for the index', () => {
+  it('removes its partial output if the disk has no room for the index', () => {
     const { directory, log } = logOf(ab)
     const full = new TracedFileSystem(({ name, file }) => {
       if (name === 'create' && file.includes('.next-index')) throw Object.assign(new Error('full'), { code: 'ENOSPC' })
@@ -291,7 +291,7 @@ describe('compaction', () => {
     log.close()
   })
 
-  it('shows what is left to a person', () => {
+  it('leaves segments whose surviving records appear in a dump', () => {
     const { directory, log } = logOf(ab)
     compact(directory, log)
     const items = [...dumpSegment(nodeFs, path.join(directory, segmentFileName(3)))]
@@ -303,8 +303,8 @@ describe('compaction', () => {
   })
 })
 
-describe('a model', () => {
-  it('has, after compaction at any moment, the latest record of each key, none out of order, and none that was deleted', () => {
+describe('compaction against a model', () => {
+  it('keeps the latest record of each key in order and restores no deleted key, whenever it runs', () => {
     const key = fc.constantFrom('a', 'b', 'c', 'd', null)
     const record = fc.record({ key, value: fc.option(fc.constantFrom('', 'v', 'w'.repeat(90)), { freq: 4 }) })
     const step = fc.oneof(
@@ -344,7 +344,7 @@ describe('a model', () => {
   })
 })
 
-/** What a reader from `from` on has to find, whatever was compacted. */
+/** Checks the records that a reader must find from offset `from`, however much was compacted. */
 function checkAgainst(written: readonly Keyed[], found: readonly KeyedRecord[], from: number): void {
   const byOffset = new Map(found.map((record) => [record.offset, record]))
   const latest = new Map<string, number>()
@@ -363,7 +363,7 @@ function checkAgainst(written: readonly Keyed[], found: readonly KeyedRecord[], 
   expect(keys.map((key) => state.get(key) ?? null)).toEqual(keys.map((key) => written[latest.get(key)!].value))
 }
 
-function readOnFrom(directory: string, position: { offset: number }, highWatermark: number): number[] {
+function resumeFrom(directory: string, position: { offset: number }, highWatermark: number): number[] {
   const reader = new KeyedReader(directory, position.offset)
   reader.goOnFrom(position as never)
   while (reader.fill(highWatermark));
@@ -371,7 +371,7 @@ function readOnFrom(directory: string, position: { offset: number }, highWaterma
   return reader.records.map(({ offset }) => offset)
 }
 
-describe('a crash or a failure', () => {
+describe('a crash or a failure during compaction', () => {
   const DIRECTORY = '/disk/topic/0'
   const FAULTS = ['read error', 'write error', 'short write', 'metadata error', 'sync error', 'disk full'] as const
   const records = Array.from({ length: 24 }, (_, n) => put(`k${n % 3}`, n === 10 ? null : `${n}`))
@@ -385,7 +385,7 @@ describe('a crash or a failure', () => {
 
   const run = (disk: SimulatedDisk) => compact(DIRECTORY, { openBaseOffset: 18 }, { fs: disk, deleteGraceMs: 0 })
 
-  /** Opens twice, strictly: the same is there, and nothing is left over. */
+  /** Opens the log twice in strict mode, and checks that both find the same records and no temporary files. */
   function check(disk: SimulatedDisk): string[] {
     return disk.calmly(() => {
       const found = [0, 1].map(() => {
@@ -402,7 +402,7 @@ describe('a crash or a failure', () => {
         return short(read)
       })
       expect(found[1]).toEqual(found[0])
-      // Whatever it was, it can be gone on with, and comes to the same end.
+      // From any state, compaction can resume and reaches the same result.
       run(disk)
       return short(readKeyed(DIRECTORY, 0, 24, disk))
     })
@@ -429,7 +429,7 @@ describe('a crash or a failure', () => {
     expect(calls).toBeGreaterThan(40)
   })
 
-  it('of any kind, at any time, in any order, leaves what the model has', () => {
+  it('keeps the log equal to the model under random faults', () => {
     const seeds = Number(process.env['WALRUS_TORTURE_SEEDS'] ?? 6)
     const from = Number(process.env['WALRUS_TORTURE_FROM'] ?? 1)
     const counts = { passes: 0, deaths: 0, failures: 0 }
@@ -444,7 +444,7 @@ describe('a crash or a failure', () => {
     console.log(`${seeds} seeds from ${from}: ${JSON.stringify(counts)}`)
   }, 600_000)
 
-  /** Appends in peace; compacts, compresses, dies and loses power in between. */
+  /** Appends without faults, and in between compacts, compresses, crashes and loses power. */
   function story(seed: number, counts: { passes: number; deaths: number; failures: number }): void {
     const random = randomOf(seed)
     const disk = new SimulatedDisk(randomOf(seed ^ 0x5bd1_e995))
@@ -497,19 +497,22 @@ describe('a crash or a failure', () => {
     log.close()
   }
 
-  it.each(['error', 'short write', 'disk full'] as const)('by one %s at any call does as well', (fault) => {
-    let placed = 0
-    for (let call = 1; ; call++) {
-      const disk = diskOf(call)
-      disk.planned = { call, fault }
-      try {
-        run(disk)
-      } catch {}
-      if (disk.calls < call) break
-      if (!disk.wasPlaced) continue
-      placed++
-      expect(check(disk)).toEqual(end)
-    }
-    expect(placed).toBeGreaterThanOrEqual(fault === 'error' ? 40 : 5)
-  })
+  it.each(['error', 'short write', 'disk full'] as const)(
+    'caused by one %s at any call leaves every key’s latest record',
+    (fault) => {
+      let placed = 0
+      for (let call = 1; ; call++) {
+        const disk = diskOf(call)
+        disk.planned = { call, fault }
+        try {
+          run(disk)
+        } catch {}
+        if (disk.calls < call) break
+        if (!disk.wasPlaced) continue
+        placed++
+        expect(check(disk)).toEqual(end)
+      }
+      expect(placed).toBeGreaterThanOrEqual(fault === 'error' ? 40 : 5)
+    },
+  )
 })

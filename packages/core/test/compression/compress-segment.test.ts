@@ -21,7 +21,7 @@ import { UnsyncedFileSystem } from '../support/unsynced-file-system.js'
 const nodeFs = new UnsyncedFileSystem()
 const text = (n: number, bytes = 200): string => `${n}:${'{"origin":"SFO","delay":12}'.repeat(Math.ceil(bytes / 26))}`
 
-/** Segments of two records each, all but the last one sealed. */
+/** Builds a log with two records per segment. All segments but the last are sealed. */
 function logOf(count: number, bytes?: number): { directory: string; values: string[]; name: string } {
   const directory = temporaryDirectory()
   const values = Array.from({ length: count }, (_, n) => text(n, bytes))
@@ -32,7 +32,7 @@ function logOf(count: number, bytes?: number): { directory: string; values: stri
 }
 
 describe.each<Compression>(['lz4', 'zstd'])('a segment compressed by %s', (compression) => {
-  it('reads byte for byte as the raw one, from any position and in any length, and is smaller', () => {
+  it('is smaller than the raw one, and reads the same bytes at any position and length', () => {
     const directory = temporaryDirectory()
     const log = openPartition(directory, { segmentBytes: 64 * 1024 * 1024, segmentEntries: 12 })
     // Small batches, one that nearly fills a block, and one of several blocks.
@@ -64,7 +64,7 @@ describe.each<Compression>(['lz4', 'zstd'])('a segment compressed by %s', (compr
     expect(Buffer.compare(fs.readFileSync(name), raw)).toBe(0)
   })
 
-  it('is opened, read and appended behind as before, and the same again', () => {
+  it('can be reopened and read, and the log accepts appends after it', () => {
     const { directory, values } = logOf(7)
     expect(compressAll(directory, { compression })).toBe(3)
     for (let times = 0; times < 2; times++) expect(reopenedValues(directory)).toEqual(values)
@@ -77,8 +77,8 @@ describe.each<Compression>(['lz4', 'zstd'])('a segment compressed by %s', (compr
   })
 })
 
-describe('compressing', () => {
-  it('leaves alone what is not sealed, and what something is given up of', () => {
+describe('segment compression', () => {
+  it('skips unsealed segments and segments with gaps', () => {
     const { directory } = logOf(5)
     const open = fs.readFileSync(path.join(directory, segmentFileName(4)))
     expect(compressSegment(nodeFs, directory, 4, 'zstd')).toBe('unfit')
@@ -89,7 +89,7 @@ describe('compressing', () => {
     expect(compressSegment(nodeFs, directory, 0, 'zstd')).toBe('unfit')
   })
 
-  it('does without the zeros that a lost truncation left behind the data, and refuses anything else there', () => {
+  it('drops trailing zeros left by a lost truncation, and refuses any other trailing bytes', () => {
     const { directory, values, name } = logOf(5)
     fs.truncateSync(name, fs.statSync(name).size + 5000)
     fs.appendFileSync(name, 'x')
@@ -99,7 +99,7 @@ describe('compressing', () => {
     expect(reopenedValues(directory)).toEqual(values)
   })
 
-  it('keeps bytes that do not get smaller as they are', () => {
+  it('preserves incompressible data', () => {
     const directory = temporaryDirectory()
     const random = randomOf(3)
     const noise = String.fromCharCode(...Array.from({ length: 3000 }, () => 33 + below(random, 90)))
@@ -110,7 +110,7 @@ describe('compressing', () => {
     expect(reopenedValues(directory)).toEqual(['', noise])
   })
 
-  it('lets who has the raw file open read on in it, and who comes from there go on in the compressed one', () => {
+  it('lets a reader continue in the open raw file, or resume from its position in the compressed one', () => {
     const { directory, values } = logOf(9, 3000)
     const reader = new SegmentReader(nodeFs, directory)
     const region = Region.allocate(4096)
@@ -126,7 +126,7 @@ describe('compressing', () => {
     expect(readRecords(directory, 0, 9).map(({ value }) => value)).toEqual(values)
   })
 
-  it('refuses a source that has rotted before it is read, and one that rots while it is compressed: the raw file stays', () => {
+  it('refuses a source that is corrupted before or during compression, and keeps the raw file', () => {
     const { directory, name } = logOf(4)
     const file = new DamagedFile(name)
     for (let at = 0; at < file.length; at += 7) {
@@ -135,7 +135,7 @@ describe('compressing', () => {
       expect(fs.readdirSync(directory).filter((entry) => entry.endsWith('.tmp'))).toEqual([])
     }
     file.restore()
-    // At each look at the source, from that one on.
+    // Corrupt every read of the source from the nth on.
     for (let reads = 1; ; reads++) {
       let left = reads
       const rotting = new (class extends UnsyncedFileSystem {
@@ -167,7 +167,7 @@ describe('compressing', () => {
     }
   })
 
-  it('stops when it is told to, and leaves nothing behind', () => {
+  it('stops on request and leaves no temporary files', () => {
     const { directory, name } = logOf(4)
     const raw = fs.readFileSync(name)
     const names = fs.readdirSync(directory)
@@ -179,7 +179,7 @@ describe('compressing', () => {
   })
 })
 
-describe('a crash or a failure', () => {
+describe('a crash or a failure during compression', () => {
   const DIRECTORY = '/disk/topic/0'
   const values = Array.from({ length: 6 }, (_, n) => text(n, 900))
 
@@ -194,7 +194,7 @@ describe('a crash or a failure', () => {
     return disk
   }
 
-  /** Opens twice, strictly: the same is there, and nothing is left over. */
+  /** Opens the log twice in strict mode, and checks that both find the same records and no temporary files. */
   function check(disk: SimulatedDisk): boolean {
     return disk.calmly(() => {
       const outcomes = [0, 1].map(() => {
@@ -211,7 +211,7 @@ describe('a crash or a failure', () => {
   }
 
   it.each([false, true])(
-    'at any call leaves the raw file or the compressed one, whole (power lost: %s)',
+    'at any call leaves either the raw or the compressed file intact (power lost: %s)',
     (isPowerLost) => {
       const seen = new Set<boolean>()
       const dieAt = (call: number, seed: number): boolean => {
@@ -222,7 +222,7 @@ describe('a crash or a failure', () => {
           compressSegment(disk, DIRECTORY, 0, 'lz4')
           return false
         } catch {}
-        // What the loss of power leaves of a name that was not synced is the seed's choice.
+        // The seed decides whether an unsynced directory entry survives the power failure.
         if (isPowerLost) disk.losePower(randomOf(seed))
         else disk.restart()
         seen.add(check(disk))
@@ -233,29 +233,32 @@ describe('a crash or a failure', () => {
     },
   )
 
-  it.each(['error', 'short write', 'disk full'] as const)('by one %s at any call does as well', (fault) => {
-    let placed = 0
-    for (let call = 1; call < 80; call++) {
-      const disk = diskOf(call)
-      disk.calls = 0
-      disk.planned = { call, fault }
-      let hasFailed = false
-      try {
-        compressSegment(disk, DIRECTORY, 0, 'lz4')
-      } catch {
-        hasFailed = true
+  it.each(['error', 'short write', 'disk full'] as const)(
+    'caused by one %s at any call leaves the segment intact',
+    (fault) => {
+      let placed = 0
+      for (let call = 1; call < 80; call++) {
+        const disk = diskOf(call)
+        disk.calls = 0
+        disk.planned = { call, fault }
+        let hasFailed = false
+        try {
+          compressSegment(disk, DIRECTORY, 0, 'lz4')
+        } catch {
+          hasFailed = true
+        }
+        if (!disk.wasPlaced) continue
+        placed++
+        check(disk)
+        // A failed compression can be retried immediately.
+        if (hasFailed) disk.calmly(() => compressSegment(disk, DIRECTORY, 0, 'lz4'))
+        expect(check(disk)).toBe(true)
       }
-      if (!disk.wasPlaced) continue
-      placed++
-      check(disk)
-      // What failed can be done again at once.
-      if (hasFailed) disk.calmly(() => compressSegment(disk, DIRECTORY, 0, 'lz4'))
-      expect(check(disk)).toBe(true)
-    }
-    expect(placed).toBeGreaterThanOrEqual(fault === 'error' ? 20 : 3)
-  })
+      expect(placed).toBeGreaterThanOrEqual(fault === 'error' ? 20 : 3)
+    },
+  )
 
-  it('needs room beside the raw file, and without it changes nothing', () => {
+  it('caused by a full disk leaves the raw segment unchanged', () => {
     const disk = diskOf(1)
     disk.bytesFree = 0
     expect(() => compressSegment(disk, DIRECTORY, 0, 'lz4')).toThrow('ENOSPC')

@@ -17,10 +17,10 @@ import { UnsyncedFileSystem } from '../support/unsynced-file-system.js'
 const nodeFs = new UnsyncedFileSystem()
 const SEGMENT = 64
 const HEADS = 128
-/** One of so many bits is turned over, at least one in each byte. */
+/** Every nth bit is flipped, and at least one in each byte. */
 const BITS = strideOf(5)
 
-/** A log of one topic: segments 0 and 2 of two records each, compressed, and 4 of one, open. */
+/** A log with one topic. Segments 0 and 2 are compressed and hold two records each; segment 4 is open and holds one. */
 function logOf(bytes = 300) {
   const directory = temporaryDirectory()
   new TopicStore(nodeFs, directory).open('t', {}, { durability: 'disk' }, 1)
@@ -47,7 +47,7 @@ function found(partition: string, recovery: 'strict' | 'tail' | 'skip') {
 }
 
 describe('a compressed segment', () => {
-  it('is sound for verify, and no bit of it can be turned over unseen', () => {
+  it('passes verification, which detects any flipped bit', () => {
     const { directory, file } = logOf()
     expect(findings(directory)).toEqual([])
     const damaged = file(0)
@@ -65,7 +65,7 @@ describe('a compressed segment', () => {
     expect(findings(directory)).toEqual([])
   })
 
-  it('is read in full with either of its headers and either of its block tables', () => {
+  it('is fully readable if one copy of its headers or block table is corrupt', () => {
     const { directory, partition, values, file } = logOf()
     const damaged = file(0)
     const parts = [
@@ -89,10 +89,10 @@ describe('a compressed segment', () => {
     expect(compressedBases(partition)).toEqual([2])
   })
 
-  it('shows a reader what is damaged by file and byte of the raw segment, or as a gap', () => {
+  it('reports corruption to a reader as an error with file and offset, or as a gap', () => {
     const { partition, file, values } = logOf(200_000)
     const damaged = file(0)
-    // In the last block: the second record.
+    // Corrupt the last block, which holds the second record.
     damaged.flipByte(damaged.length - HEADS - 4 * 16 - 40)
     const log = openPartition(partition)
     log.close()
@@ -102,7 +102,7 @@ describe('a compressed segment', () => {
     expect([gaps, [...rest.values()]]).toEqual([['data-loss 1-2'], values.filter((_, n) => n !== 1)])
   })
 
-  it('is recovered without its index as a raw one is: gone on with, cut, or read around', () => {
+  it('without an index is recovered like a raw one in strict, tail and skip mode', () => {
     const { partition, file, values } = logOf(200_000)
     fs.rmSync(path.join(partition, indexFileName(0)))
     expect(found(partition, 'strict')).toEqual({ values, gaps: [] })
@@ -124,7 +124,7 @@ describe('a compressed segment', () => {
     expect(compressedBases(partition)).toEqual([])
   })
 
-  it('is gone on with raw where it is the last one and has no index', () => {
+  it('is decompressed for appends if it is the last segment and has no index', () => {
     const { partition, values } = logOf()
     for (const name of [segmentFileName(4), indexFileName(2)]) fs.rmSync(path.join(partition, name))
     const log = openPartition(partition)
@@ -134,7 +134,7 @@ describe('a compressed segment', () => {
     expect(found(partition, 'strict')).toEqual({ values: [...values.slice(0, 4), 'more'], gaps: [] })
   })
 
-  it('of which neither head is left is refused, and read around with skip', () => {
+  it('with both header copies corrupt is refused, or becomes a gap in skip mode', () => {
     const { partition, file, values } = logOf()
     const damaged = file(2)
     damaged.setByte(10, 77)
@@ -146,7 +146,7 @@ describe('a compressed segment', () => {
     expect(found(partition, 'skip')).toEqual({ values: rest, gaps: ['data-loss 2-4'] })
   })
 
-  it('of an unknown codec is refused by that name, by everyone', () => {
+  it('with an unknown codec is refused in every mode, and the error names the codec', () => {
     const { directory, partition, file } = logOf()
     const damaged = file(2)
     const bytes = damaged.bytes
@@ -162,7 +162,7 @@ describe('a compressed segment', () => {
     expect(fs.readFileSync(damaged.path)).toEqual(bytes)
   })
 
-  it('that says to stand for more than a segment can have is not read to that end', () => {
+  it('that declares more than the maximum segment size is refused', () => {
     const { partition, file } = logOf()
     const damaged = file(2)
     const bytes = damaged.bytes
@@ -174,7 +174,7 @@ describe('a compressed segment', () => {
     refusal('FORMAT_VERSION', () => openPartition(partition))
   })
 
-  it('is dumped as the raw one, and says how it is kept', () => {
+  it('is dumped like a raw one, with its codec and block count', () => {
     const { file } = logOf()
     const items = [...dumpSegment(nodeFs, file(0).path)]
     expect(items[0]).toMatchObject({ type: 'segment', baseOffset: 0, compression: 'zstd', blocks: 1 })

@@ -26,14 +26,14 @@ const action: fc.Arbitrary<Action> = fc.oneof(
   { weight: 1, arbitrary: fc.record({ type: fc.constant('stale'), which: fc.nat(20) }) },
 ) as fc.Arbitrary<Action>
 
-/** The machine with its surroundings: grants that are being written, members that are asked for partitions. */
+/** Drives a `GroupAssignment`, and simulates the grants and revocations that are in flight. */
 class Story {
   readonly #assignment: GroupAssignment
   readonly #partitions: number
   readonly #members: number[] = []
   readonly #writing: Grant[] = []
   readonly #asked: { member: number; partition: number }[] = []
-  /** The last generation that was granted of each partition, and to whom. */
+  /** The last generation granted for each partition. */
   readonly #generations: number[]
   #memberLast = 0
 
@@ -81,10 +81,10 @@ class Story {
         break
       }
     }
-    this.#expectOneHand()
+    this.#expectOneOwner()
   }
 
-  /** Whatever has happened: when all is answered, every partition has a hand, and the shares are equal give or take one. */
+  /** Completes all grants and revocations, then checks that every partition has an owner and that assignments differ by at most one. */
   settle(): void {
     const owned = (member: number): number => this.#assignment.held(member).filter(({ isRevoked }) => !isRevoked).length
     this.#next()
@@ -95,7 +95,7 @@ class Story {
       while (this.#writing.length > 0) this.#answer(0, true)
       while (this.#asked.length > 0) this.#release(0)
     }
-    // A member that had its share got no more.
+    // A member whose assignment was complete received no more partitions.
     expect(assigned.filter((member, index) => owned(member) > before[index])).toEqual([])
     if (this.#assignment.isPaused) {
       expect(this.#assignment.isVacant).toBe(true)
@@ -138,7 +138,7 @@ class Story {
     expect(this.#assignment.release(asked.member, asked.partition, held!.generation)).toBe(true)
   }
 
-  #expectOneHand(): void {
+  #expectOneOwner(): void {
     const seen = new Set<number>()
     for (const member of this.#members) {
       for (const { partition, generation } of this.#assignment.held(member)) {
@@ -152,7 +152,7 @@ class Story {
 }
 
 describe('an assignment', () => {
-  it('has each partition in one hand at a time, in rising generations, grants none while it is paused, and comes to equal shares', () => {
+  it('gives each partition one owner at a time in rising generations, grants none while paused, and ends balanced', () => {
     check(
       fc.tuple(fc.integer({ min: 1, max: 7 }), fc.array(action, { maxLength: 80, size: 'medium' })),
       ([partitions, actions]) => {
@@ -164,7 +164,7 @@ describe('an assignment', () => {
     )
   })
 
-  it('moves no more than it must', () => {
+  it('moves as few partitions as possible', () => {
     const assignment = new GroupAssignment([0, 0, 0, 0])
     assignment.join(1)
     const { grants } = assignment.next()
@@ -185,7 +185,7 @@ describe('an assignment', () => {
     assignment.release(1, 3, 1)
     for (const grant of assignment.next().grants) assignment.granted(grant)
     expect(assignment.held(2).map(({ partition }) => partition)).toEqual([2, 3])
-    // Two of three leave: what the third has stays where it is.
+    // Two of three members leave, and the third keeps its partitions.
     assignment.join(3)
     assignment.leave(3)
     expect(assignment.next()).toEqual({ grants: [], revocations: [] })

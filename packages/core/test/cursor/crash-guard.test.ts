@@ -7,7 +7,7 @@ import { refusal } from '../support/partition.js'
 
 const KEY = { group: 'g', topic: 't', createdMs: 1, partition: 0, generation: 1 }
 
-/** One partition, and the processes that own it one after the other. */
+/** One partition, and the successive processes that own it. */
 class Owners {
   cursor: Cursor = { offset: 0 }
   commits = 0
@@ -54,7 +54,7 @@ class Owners {
     return calls
   }
 
-  /** Runs to the end. A bad record crashes the process after its neighbours have started, and before they end. */
+  /** Handles all records. A bad record crashes the process while the calls that started with it are still running. */
   run(bad: number[], tries: number): { crashes: number; buried: number[] } {
     const result = { crashes: 0, buried: [] as number[] }
     for (let calls = this.start(); calls.length > 0; calls = this.start()) {
@@ -76,7 +76,7 @@ class Owners {
     return result
   }
 
-  /** Kills two owners, so that the third runs record 0 alone for the attempt that decides. */
+  /** Kills two owners, so that the third runs record 0 alone for the deciding attempt. */
   suspect(): Delivery<number> {
     for (const running of [4, 1]) {
       expect(this.start()).toHaveLength(running)
@@ -93,17 +93,17 @@ describe('a record that crashes its process', () => {
     [1, 4],
     [2, 5],
     [5, 8],
-  ])('with %i tries is buried after %i crashes, and none of its neighbours', (tries, crashes) => {
+  ])('with %i tries is dead-lettered after %i crashes, and no other record is', (tries, crashes) => {
     expect(new Owners(100).run([50], tries)).toEqual({ crashes, buried: [50] })
   })
 
-  it.each([1, 4, 64])('is found among others like it, with %i calls at a time', (parallel) => {
+  it.each([1, 4, 64])('is isolated among other crashing records, with %i parallel calls', (parallel) => {
     const bad = [0, 1, 70, 199]
     const { buried } = new Owners(200, { parallel, checkpoint: { every: 100 } }).run(bad, 3)
     expect(buried.sort((one, other) => one - other)).toEqual(bad)
   })
 
-  it('is found although later calls end while it runs', () => {
+  it('is isolated even if later calls complete while it runs', () => {
     const owners = new Owners(100)
     const [slow, ...others] = owners.start()
     for (let calls = others; calls.length > 0; calls = owners.start()) {
@@ -125,7 +125,7 @@ describe('a record that crashes its process', () => {
     expect(owners.start()).toMatchObject([{ offset: 2 }])
   })
 
-  it('waits to be admitted for the attempt that decides', () => {
+  it('waits for admission before its deciding attempt', () => {
     const owners = new Owners(10)
     owners.suspect()
     owners.deliveries.stop()
@@ -141,14 +141,14 @@ describe('a record that crashes its process', () => {
 })
 
 describe('healthy records', () => {
-  it('cost one more commit for an assignment, and leave a plain cursor', () => {
+  it('cost one extra commit per assignment, and leave a cursor without marks', () => {
     const [guarded, plain] = [true, false].map((countsCrashes) => new Owners(1000, { countsCrashes }))
     for (const owners of [guarded, plain]) owners.run([], 1)
     expect(guarded.commits).toBe(plain.commits + 1)
     expect(guarded.cursor.marks).toBeUndefined()
   })
 
-  it('run at full speed after a kill in steady work', () => {
+  it('run at full speed after a single kill under steady load', () => {
     const owners = new Owners(100)
     for (let round = 0; round < 2; round++) for (const call of owners.start()) owners.deliveries.handled(call)
     owners.start()
@@ -166,7 +166,7 @@ describe('healthy records', () => {
     }
   })
 
-  it('survive two kills in a row with one try', () => {
+  it('are not dead-lettered after two kills in a row, even with only one try', () => {
     const owners = new Owners(100)
     const call = owners.suspect()
     owners.deliveries.handled(call)
@@ -203,7 +203,7 @@ describe('healthy records', () => {
   })
 })
 
-describe('the suspicions of a cursor', () => {
+describe('the crash suspects of a cursor', () => {
   const plain: CursorMarks = { end: 15, open: [10, 14], retries: [], failed: 0, dead: 0 }
   const marks: CursorMarks = { ...plain, suspects: [10, RUNS_ALONE, 12, HAS_CRASHED], isWatched: true }
   const withMarks = (hex: string): Buffer => {
@@ -220,19 +220,19 @@ describe('the suspicions of a cursor', () => {
   })
 
   it.each([
-    ['are of a handled record', '05 00 00 03 00  0001 0100 0101'],
-    ['are unknown', '05 00 00 05 00  0000 0000 0000 0000 0001'],
-  ])('are refused where they %s', (_why, hex) => {
+    ['refer to a handled record', '05 00 00 03 00  0001 0100 0101'],
+    ['have unknown flags', '05 00 00 05 00  0000 0000 0000 0000 0001'],
+  ])('are refused if they %s', (_why, hex) => {
     expect(refusal('SEGMENT_CORRUPT', () => decodeCursor(withMarks(hex), 7)).offset).toBe(7)
   })
 
-  it('say nothing of records that are trimmed', () => {
+  it('are dropped for trimmed records', () => {
     expect(cursorWithin({ offset: 10, marks }, 11, 20).marks?.suspects).toEqual([12, HAS_CRASHED])
   })
 })
 
 describe('a rate limit', () => {
-  /** When calls start, if the scheduler is woken at these times. */
+  /** Returns the times at which calls start if the scheduler is woken at `timesMs`. */
   function startsAt(ratePerSecond: number, timesMs: number[]): number[] {
     const { deliveries } = new Owners(5000, { ratePerSecond, checkpoint: 'manual' })
     return timesMs.flatMap((nowMs) => {
@@ -247,11 +247,11 @@ describe('a rate limit', () => {
     })
   }
 
-  it('may be a fraction, counts retries, and saves up nothing while idle', () => {
+  it('may be fractional, counts retries, and accumulates no credit while idle', () => {
     expect(startsAt(0.5, [0, 1999, 2000, 60_000, 60_001, 62_000])).toEqual([0, 2000, 60_000, 62_000])
   })
 
-  it('reaches a rate that is finer than timers', () => {
+  it('reaches a rate above the timer resolution', () => {
     expect(
       startsAt(
         4000,

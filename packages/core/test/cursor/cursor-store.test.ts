@@ -16,7 +16,7 @@ import { dyingFileSystem } from '../support/traced-file-system.js'
 const SEGMENT_BYTES = 4096
 const GROUPS = 3
 
-/** A cursor log, and what was promised of it: the offset that each group committed last, and the one it tried last. */
+/** A cursor log, with each group's last acknowledged offset (`promised`) and last attempted offset (`tried`). */
 class Story {
   readonly promised = new Map<string, number>()
   readonly tried = new Map<string, number>()
@@ -36,7 +36,7 @@ class Story {
     this.promised.set(group, offset)
   }
 
-  /** As the host does it; `during` is what consumers commit meanwhile. */
+  /** Compacts as the host does. `during` makes the concurrent commits. */
   compact(during: () => void = () => {}): void {
     const end = this.#log.offsetNext
     readCursorLog(this.#fs, this.#log.directory, { from: this.#readTo, end }, this.#table)
@@ -66,7 +66,7 @@ function keyed({ group, offset }: { group: string; offset: number }): Omit<Curso
   return { group, topic: 't', createdMs: 1, partition: 0, generation: 1, offset }
 }
 
-/** What a later open finds; the log opens strictly. */
+/** Reopens the log in strict mode and returns each group's offset. */
 function found(fs: FileSystem, directory: string): Map<string, number> {
   const log = openPartition(directory, { fs, segmentBytes: SEGMENT_BYTES })
   const table = new CursorTable()
@@ -75,7 +75,7 @@ function found(fs: FileSystem, directory: string): Map<string, number> {
   return new Map([...table.entries()].map(({ group, offset }) => [group, offset]))
 }
 
-/** Commits over several segments and compactions, with commits of others in the middle of these. */
+/** Commits across several segments and compactions, including commits during a compaction. */
 function workload(story: Story): void {
   for (let commit = 0; commit < 60; commit++) {
     story.commit(`g${commit % GROUPS}`, commit)
@@ -84,15 +84,15 @@ function workload(story: Story): void {
   story.close()
 }
 
-function expectPromises(story: Story | undefined, cursors: Map<string, number>, what: string): void {
+function expectAcknowledged(story: Story | undefined, cursors: Map<string, number>, what: string): void {
   for (const [group, offset] of story?.promised ?? []) {
-    // What was being written when it died may be there or not.
+    // The commit that was in flight at the crash may or may not have survived.
     expect([offset, story!.tried.get(group)], `${group}, ${what}`).toContain(cursors.get(group))
   }
 }
 
 describe('a cursor log', () => {
-  it('keeps what was committed and stays short, however many commits there were', () => {
+  it('keeps all committed cursors and stays small, however many commits there were', () => {
     const root = temporaryDirectory()
     const fs = new NodeFileSystem()
     const sizes = [100, 1000].map((commits) => {
@@ -109,7 +109,7 @@ describe('a cursor log', () => {
     expect(Math.max(...sizes)).toBeLessThanOrEqual(3)
   })
 
-  it('loses no commit to a process that dies before any of its calls to the file system', () => {
+  it('loses no commit if the process dies at any file system call', () => {
     const root = temporaryDirectory()
     const fs = new NodeFileSystem()
     for (let fatal = 1; ; fatal += strideOf(7)) {
@@ -123,7 +123,7 @@ describe('a cursor log', () => {
         expect(error).toMatchObject({ code: 'EIO' })
       }
       const cursors = found(fs, directory)
-      expectPromises(story, cursors, `died before call ${fatal}`)
+      expectAcknowledged(story, cursors, `died before call ${fatal}`)
       expect(found(fs, directory), `died before call ${fatal}, opened again`).toEqual(cursors)
       if (!hasDied()) {
         expect(cursors).toEqual(story!.promised)
@@ -133,7 +133,7 @@ describe('a cursor log', () => {
     }
   })
 
-  it('loses no commit to a loss of power at any of its calls', () => {
+  it('loses no commit if the power fails at any file system call', () => {
     for (let fatal = 1; ; fatal += strideOf(7)) {
       const disk = new SimulatedDisk()
       const directory = path.join('/disk', '__cursors', '0')
@@ -152,12 +152,12 @@ describe('a cursor log', () => {
         state = (Math.imul(state, 1_664_525) + 1_013_904_223) >>> 0
         return state / 2 ** 32
       })
-      expectPromises(story, found(disk, directory), `power lost before call ${fatal}`)
+      expectAcknowledged(story, found(disk, directory), `power lost before call ${fatal}`)
       if (!hasDied) break
     }
   })
 
-  it('leaves alone what takes writes, what is not sealed, and what is needed', () => {
+  it('trims only sealed segments that end at or before the given offset', () => {
     const fs = new NodeFileSystem()
     const directory = path.join(temporaryDirectory(), '0')
     const story = new Story(fs, directory)

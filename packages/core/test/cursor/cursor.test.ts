@@ -14,8 +14,8 @@ const large = fc.maxSafeNat()
 
 const KEY = { group: 'g', topic: 't', createdMs: 1, partition: 0 }
 
-describe('a cursor as a record', () => {
-  it('reads as it was written, whatever its numbers', () => {
+describe('a cursor record', () => {
+  it('round-trips with any offset and generation', () => {
     check(fc.tuple(key, large, large, fc.nat()), ([of, offset, generation, at]) => {
       expect(decodeCursor(encodeCursor({ ...of, offset, generation }), at)).toEqual({
         ...of,
@@ -27,7 +27,7 @@ describe('a cursor as a record', () => {
     })
   })
 
-  it('is refused in another form, and where it is none', () => {
+  it('is refused if its format is unknown or it is malformed', () => {
     const value = encodeCursor({ ...KEY, offset: 1, generation: 1 })
     const other = value.slice()
     other[0] = 5
@@ -44,7 +44,7 @@ describe('a cursor as a record', () => {
   })
 })
 
-describe('a table of cursors', () => {
+describe('a cursor table', () => {
   const entries = fc.array(
     fc.record({
       group: fc.constantFrom('a', 'b'),
@@ -62,7 +62,7 @@ describe('a table of cursors', () => {
     return [...table.entries()].map((entry) => JSON.stringify(entry)).sort()
   }
 
-  it('is the same in whatever order, and however often, its entries are taken', () => {
+  it('is the same whatever the order and repetition of its entries', () => {
     check(fc.tuple(entries, fc.infiniteStream(fc.nat(1000))), ([list, order]) => {
       const versioned = list.map((entry, version) => ({ ...entry, version }))
       const shuffled = [...versioned, ...versioned]
@@ -73,7 +73,7 @@ describe('a table of cursors', () => {
     })
   })
 
-  it('counts nothing that a former holder wrote, and no copy of what was overtaken', () => {
+  it('ignores entries from an older generation and copies of superseded entries', () => {
     const table = new CursorTable()
     expect(table.maybeTake({ ...KEY, offset: 5, generation: 2, version: 10 })).toBe(true)
     expect(table.maybeTake({ ...KEY, offset: 9, generation: 1, version: 11 })).toBe(false)
@@ -85,8 +85,8 @@ describe('a table of cursors', () => {
   })
 })
 
-describe('a place for a cursor', () => {
-  it('is always within the data, and says why where it is not the old one', () => {
+describe('placeCursor', () => {
+  it('clamps a cursor to the available offsets, and reports why it moved', () => {
     check(fc.tuple(fc.nat(20), fc.nat(20), fc.nat(20)), ([offset, first, count]) => {
       const next = first + count
       const placed = placeCursor(offset, first, next)

@@ -11,7 +11,7 @@ import { DeliveryStory } from './delivery-story.js'
 const SEEDS = 300
 const KEY = { group: 'g', topic: 't', createdMs: 1, partition: 0, generation: 3 }
 
-/** With so many records without a key in partition 0. */
+/** Creates a scheduler with `count` keyless records in partition 0. */
 function deliveriesOf(count: number, rules: Partial<DeliveryRules>): RetryScheduler<number> {
   const deliveries = new RetryScheduler<number>({ parallel: 1, order: 'none', checkpoint: 'manual', ...rules })
   deliveries.assign(0, 1, { offset: 0 })
@@ -20,7 +20,7 @@ function deliveriesOf(count: number, rules: Partial<DeliveryRules>): RetrySchedu
 }
 
 describe('deliveries', () => {
-  it('skip no record, keep order and counts, and repeat no more than is promised, whatever the seed', {
+  it('skip no record, preserve order and try counts, and stay within the redelivery bound, for any seed', {
     timeout: 0,
   }, async () => {
     const { failed, counts } = await runSeeds({ from: 1, seeds: SEEDS, only: 'deliveries' }, (seed, counts, trace) =>
@@ -32,7 +32,7 @@ describe('deliveries', () => {
     if (counts.seeds >= SEEDS) expect([...counts.faults.keys()]).toEqual(expect.arrayContaining(kinds))
   })
 
-  it('let records that fail for ever and those that are new take turns', () => {
+  it('alternate between new records and records that always fail', () => {
     const deliveries = deliveriesOf(6, {})
     const begun: number[] = []
     while (begun.length < 8) {
@@ -49,7 +49,7 @@ describe('deliveries', () => {
     const calls: { delivery: Delivery<number>; endMs: number }[] = []
     const stepMs = callMs / 10
     let nowMs = 0
-    // A call starts and one ends at each step, so the partition is never idle by itself.
+    // One call starts and one ends at each step, so the partition only becomes idle by draining.
     for (; nowMs < callMs || !deliveries.drain(0); nowMs += stepMs) {
       expect(nowMs).toBeLessThan(4 * callMs)
       if (calls[0]?.endMs === nowMs) deliveries.handled(calls.shift()!.delivery)
@@ -100,7 +100,7 @@ describe('the marks of a cursor', () => {
   const bytesOf = (form: string, ofMarks: string): Buffer =>
     Buffer.concat([Buffer.from(`${form} ${FIXED} ${ofMarks}`.replaceAll(' ', ''), 'hex'), Buffer.from('g/t/1/0')])
 
-  it('are written as docs/internals/format.md says, and a cursor without them as released versions write it', () => {
+  it('are encoded as docs/internals/format.md specifies, and a cursor without marks keeps the released format', () => {
     const withMarks = bytesOf('02000000 10000000', 'ac02 05 01 02 01  00 02 c601 01  c801 02 ac02')
     expect(hexOf(encodeCursor({ ...KEY, offset: 1000, marks }))).toBe(hexOf(withMarks))
     expect(decodeCursor(withMarks, 7)).toEqual({ ...KEY, offset: 1000, version: 7, marks })
@@ -113,17 +113,17 @@ describe('the marks of a cursor', () => {
     ['are missing', '00000000', ''],
     ['reach beyond the record', 'ffffffff', '0000000000'],
     ['end within a number', '06000000', '0000000000 80'],
-    ['have fewer numbers than they say', '05000000', '0000000100'],
+    ['have fewer numbers than they declare', '05000000', '0000000100'],
     ['have a number beyond 2^53', '0d000000', '00 ffffffffffffffff01 000000'],
-    ['have an open record behind their end', '07000000', '0100000100 0002'],
+    ['have an open record after their end', '07000000', '0100000100 0002'],
     ['do not begin at the cursor', '07000000', '0500000100 0101'],
     ['have more open records than the bound', '09000000', '914e00000100 00914e'],
-    ['have a try of a record that is handled', '0a000000', '0500000101 0001 030100'],
-  ])('are refused where they %s', (_why, length, ofMarks) => {
+    ['have a retry for a handled record', '0a000000', '0500000101 0001 030100'],
+  ])('are refused if they %s', (_why, length, ofMarks) => {
     expect(refusal('SEGMENT_CORRUPT', () => decodeCursor(bytesOf(`02000000 ${length}`, ofMarks), 7)).offset).toBe(7)
   })
 
-  it('take 100 KB where as many records as may be wait for a try, with handled ones between them', () => {
+  it('take 100 KB when the maximum number of non-adjacent records await a retry', () => {
     const offsets = Array.from({ length: OPEN_RECORDS_MAX }, (_, index) => 100 * index)
     const open = offsets.flatMap((offset) => [offset, offset + 1])
     const retries = offsets.flatMap((offset) => [offset, 20, 1_800_000_000_000])
@@ -133,7 +133,7 @@ describe('the marks of a cursor', () => {
     expect(decodeCursor(value, 0).marks).toEqual(full)
   })
 
-  it('say nothing of records that are trimmed, or lost with the end of the partition', () => {
+  it('are dropped for records that were trimmed or lost from the end of the partition', () => {
     const cursor = { offset: 1000, marks }
     expect(cursorWithin(cursor, 1100, 2000)).toEqual({ offset: 1200, marks: { ...marks, open: [1200, 1201] } })
     expect(cursorWithin(cursor, 0, 1001)).toEqual({

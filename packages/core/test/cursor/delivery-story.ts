@@ -11,40 +11,40 @@ import { type DeliveryRules, RetryScheduler } from '#core/cursor/retry-scheduler
 import type { TortureCounts, Trace } from '../simulation/run-seeds.js'
 import { below, type Random, randomOf } from '../support/random.js'
 
-// The members of one group run `RetryScheduler` over a topic, beside a model that knows of each record what became of it. Members
-// join, crash, and are taken for dead while they go on; commits fail, land unseen, or land late; records are trimmed and
-// compacted away; calls outlast a drain's halt; a new coordinator forgets what was revoked. Some records crash every member
-// that runs them; calls time out; members have rate limits, and stop with calls running.
-// The cursors go through their encoding and the real table, and the grants through the real assignment.
+// The members of one group run `RetryScheduler` over a topic, checked against a model that tracks the state of each record.
+// Members join, crash, and are declared dead while still running. Commits fail, succeed unacknowledged, or arrive late. Records are trimmed
+// and compacted, calls outlast a drain's halt, and a new coordinator forgets pending revocations. Some records crash every member that runs
+// them. Calls time out, and members have rate limits and stop with calls running.
+// Cursors go through the real encoding and table, and grants through the real assignment.
 
 interface StoredRecord {
   offset: number
   key: string | undefined
   bytes: number
-  /** No call of it ends before its member has crashed. */
+  /** Crashes every member that runs it. */
   isPoison?: boolean
 }
 
-/** What is known of a partition's records, by offset. One that is not in it was never tried. */
+/** The state of a partition's records, by offset. A record that is absent was never tried. */
 type Fates = Map<number, 'handled' | { tries: number; dueMs: number }>
 
-/** A partition in one member's hands. */
+/** One member's ownership of a partition. */
 interface Tenure {
   partition: number
   generation: number
   fates: Fates
-  /** The next offset that its reader gives. */
+  /** The next offset to read. */
   next: number
-  /** Those that were offered and are not handled. */
+  /** Records that were offered but not yet handled. */
   open: StoredRecord[]
   running: Set<number>
-  /** The suspicions of the cursor that it was granted with, for records that this member has not started. */
+  /** Suspicions from the granted cursor, for records that this member has not started yet. */
   inherited: Map<number, number>
   /** Set once the partition is to move. */
   drain?: {
     /** When its first halt began. */
     sinceMs: number | undefined
-    /** The running calls that outlasted the last halt. Without any, it is halted. */
+    /** The running calls that outlasted the last halt. The partition is halted while this is empty. */
     overdue: Set<number>
     halts: number
   }
@@ -61,19 +61,19 @@ interface Member {
   rules: DeliveryRules & { openMax: number; openBytesMax: number }
   timeoutMs: number
   deadlines: CallDeadlines<Call>
-  /** When it started its calls. */
+  /** The start times of its calls. */
   startsMs: number[]
   deliveries: RetryScheduler<StoredRecord>
   tenures: Map<number, Tenure>
   calls: Call[]
   commit: Written | undefined
-  /** Tries that it has begun; that have ended; and that had ended as its last durable commit began. */
+  /** Counts of tries: begun, ended, and ended before the last durable commit began. */
   begun: number
   ended: number
   durable: number
 }
 
-/** A commit on its way, with what was known of each of its partitions. */
+/** A commit in flight, with a snapshot of the model for each of its partitions. */
 interface Written {
   commit: Commit
   fates: Fates[]
@@ -89,16 +89,16 @@ export class DeliveryStory {
   readonly #partitions: { records: StoredRecord[]; first: number; next: number }[]
   #assignment: GroupAssignment
   readonly #table = new CursorTable()
-  /** What each record of the cursor log stands for. */
+  /** The model's snapshot for each record of the cursor log. */
   readonly #fates: Fates[] = []
   readonly #late: Written[] = []
   readonly #countsCrashes: boolean
-  /** Timeouts, rates and stops cut calls short, so most stories leave them out, and reach the long drains. */
+  /** Timeouts, rate limits and stops shorten calls, so most stories disable them in order to reach long drains. */
   readonly #hasLimits: boolean
   #members: Member[] = []
   #joined = 0
   #nowMs = 1_800_000_000_000
-  /** Nothing fails any more. */
+  /** Set once fault injection has stopped. */
   #isCalm = false
 
   constructor(seed: number, counts: TortureCounts, trace?: Trace) {
@@ -141,7 +141,7 @@ export class DeliveryStory {
     else this.#commit(member)
   }
 
-  /** With one member left and nothing failing, every record is handled or buried, and the cursors come to the ends. */
+  /** With one member left and no faults, every record must be handled or dead-lettered, and each cursor must reach its partition's end. */
   #finish(): void {
     for (const member of this.#members.slice(this.#below(2))) this.#crash(member)
     for (const { number } of this.#members) if (this.#assignment.memberCount === 0) this.#assignment.join(number)
@@ -150,7 +150,7 @@ export class DeliveryStory {
     const isDone = (): boolean =>
       this.#partitions.every(({ next }, partition) => this.#cursor(partition)?.offset === next)
     for (let rounds = 0; !isDone(); rounds++) {
-      assert(rounds < 5000, 'all records are handled at last')
+      assert(rounds < 5000, 'all records are eventually handled')
       if (this.#members.length === 0) this.#join()
       const [member] = this.#members
       this.#grant()
@@ -160,7 +160,7 @@ export class DeliveryStory {
       this.#endCall(member)
       if (this.#members.length === 0) continue
       this.#commit(member)
-      // Only as far as it asks for, so that a time which it does not ask for never comes.
+      // Advance only to the requested wake time, so that a missing wake request stalls the story.
       const { wakeMs } = member.deliveries
       if (Number.isFinite(wakeMs)) this.#nowMs = Math.max(this.#nowMs, Math.ceil(wakeMs))
     }
@@ -195,17 +195,17 @@ export class DeliveryStory {
     if (member.commit !== undefined) this.#late.push(member.commit)
   }
 
-  /** As `close` does it: the running calls are cut off, and the fates, which each cursor is checked against, stay. */
+  /** Stops a member as `close` does. Running calls are abandoned, and the model's record states do not change. */
   #stop(member: Member): void {
     this.#count('stop', member.calls.length > 0)
     member.deliveries.stop()
     if (!this.#commitAll(member)) return this.#crash(member)
-    assert.deepEqual(this.#marksOf(member), [], 'a stop counts as no crash')
+    assert.deepEqual(this.#marksOf(member), [], 'a stop does not count as a crash')
     this.#members = this.#members.filter((other) => other !== member)
     this.#assignment.leave(member.number)
   }
 
-  /** The records that the next owners would blame for a crash of this member now. */
+  /** The records that the next owners would blame if this member crashed now. */
   #marksOf({ tenures }: Member): string[] {
     return [...tenures.values()].flatMap(({ partition, generation, inherited }) => {
       const cursor = this.#cursor(partition)!
@@ -216,7 +216,7 @@ export class DeliveryStory {
     })
   }
 
-  /** A new coordinator learns from the members what they have, and not what was revoked. */
+  /** A new coordinator learns which partitions the members own, but not which were revoked. */
   #failOver(): void {
     const former = this.#assignment
     this.#assignment = new GroupAssignment(this.#partitions.map((_, each) => this.#cursor(each)?.generation ?? 0))
@@ -256,7 +256,7 @@ export class DeliveryStory {
     }
   }
 
-  /** As a consumer's session does it. */
+  /** Rebalances as a consumer's session does. */
   #rebalance(member: Member): void {
     const { deliveries, tenures, number } = member
     const shares = this.#assignment.held(number)
@@ -270,8 +270,11 @@ export class DeliveryStory {
         assert.equal(deliveries.drain(partition), tenure.running.size === 0)
         if (tenure.running.size > 0 && this.#below(2) === 0) this.#outlastHalt(member)
         if (tenure.running.size > 0 || !this.#commitAll(member)) continue
-        assert.deepEqual(this.#fates[this.#cursor(partition)!.version], tenure.fates, 'moving repeats nothing')
-        assert(!this.#marksOf(member).some((mark) => mark.startsWith(`${partition}/`)), 'a move counts as no crash')
+        assert.deepEqual(this.#fates[this.#cursor(partition)!.version], tenure.fates, 'a move causes no redelivery')
+        assert(
+          !this.#marksOf(member).some((mark) => mark.startsWith(`${partition}/`)),
+          'a move does not count as a crash',
+        )
       }
       this.#count(share === undefined ? 'partition lost' : 'partition moved')
       deliveries.revoke(partition)
@@ -345,11 +348,15 @@ export class DeliveryStory {
     }
     const tenure = tenures.get(delivery.of.partition)!
     this.#trace?.(`member ${member.number} begins ${tenure.partition}/${delivery.offset}`)
-    assert(allowed.includes(delivery.item!), 'only a record begins whose turn and time have come')
+    assert(allowed.includes(delivery.item!), 'a record starts only when it is next in order and due')
     const fate = tenure.fates.get(delivery.offset)
-    assert.equal(delivery.tries, typeof fate === 'object' ? fate.tries : 0, 'a record has its count of tries')
+    assert.equal(delivery.tries, typeof fate === 'object' ? fate.tries : 0, 'the try count matches the model')
     if (delivery.isInterrupted) {
-      assert.equal(tenure.inherited.get(delivery.offset), RUNS_ALONE | HAS_CRASHED, 'one crash is no proof')
+      assert.equal(
+        tenure.inherited.get(delivery.offset),
+        RUNS_ALONE | HAS_CRASHED,
+        'one crash is not enough to blame a record',
+      )
       this.#count(delivery.item!.isPoison ? 'crash reported' : 'kills reported')
     } else {
       this.#checkRate(member)
@@ -362,7 +369,7 @@ export class DeliveryStory {
     member.begun++
   }
 
-  /** Whether the rate limit or the search for a crashing record can explain that a ready record waits. */
+  /** Whether the rate limit or crash isolation can explain why a ready record waits. */
   #mayHold({ deliveries, rules, startsMs, calls }: Member): boolean {
     const { ratePerSecond = Number.POSITIVE_INFINITY } = rules
     const nextMs = (startsMs.at(-1) ?? 0) + 1000 / ratePerSecond
@@ -397,7 +404,7 @@ export class DeliveryStory {
   #wake(member: Member): void {
     const { deliveries, tenures, deadlines, calls, timeoutMs } = member
     const overdue = calls.filter(({ startMs }) => this.#nowMs >= startMs + timeoutMs)
-    assert(overdue.length > 0 === deadlines.expiresMs <= this.#nowMs, 'a timer is asked for')
+    assert(overdue.length > 0 === deadlines.expiresMs <= this.#nowMs, 'a timer is requested for overdue calls')
     const expired = deadlines.takeExpired(this.#nowMs)
     assert(expired.length === overdue.length && expired.every((call) => overdue.includes(call)), 'calls expire in time')
     for (const call of expired) {
@@ -411,7 +418,7 @@ export class DeliveryStory {
       if (drain === undefined) continue
       const { isHalted } = deliveries.of(partition)
       if (drain.overdue.size > 0) {
-        assert(!isHalted, 'other keys go on while a long call runs')
+        assert(!isHalted, 'other keys continue while a long call runs')
         continue
       }
       drain.sinceMs ??= this.#nowMs
@@ -439,7 +446,7 @@ export class DeliveryStory {
     if (call === undefined) return
     const { item, isInterrupted } = call.delivery
     if (item!.isPoison && !isInterrupted) return this.#crash(member)
-    assert(member.deadlines.end(call), 'the outcome of a call in time counts')
+    assert(member.deadlines.end(call), 'the outcome of a timely call counts')
     this.#settle(member, call, isInterrupted || (!this.#isCalm && this.#below(3) === 0))
   }
 
@@ -462,7 +469,7 @@ export class DeliveryStory {
     else member.deliveries.handled(delivery)
   }
 
-  /** Ends the commit that is on its way, or begins one if it is due. */
+  /** Ends the commit in flight, or begins one if it is due. */
   #commit(member: Member): void {
     this.#wake(member)
     if (member.commit !== undefined) this.#endCommit(member, member.commit)
@@ -506,12 +513,12 @@ export class DeliveryStory {
     for (const [index, cursor] of commit.cursors.entries()) this.#write(cursor, fates[index])
   }
 
-  /** Each cursor has to say of each record that is there just what the model knew. */
+  /** Stores a cursor, and checks that it agrees with the model on every existing record. */
   #write(cursor: Commit['cursors'][number], fates: Fates): void {
     this.#trace?.(`cursor ${JSON.stringify(cursor)}`)
     const entry = decodeCursor(encodeCursor({ ...KEY, ...cursor }), this.#fates.length)
     for (const { offset } of this.#partitions[cursor.partition].records) {
-      assert.deepEqual(fateIn(entry, offset), fates.get(offset), `the cursor says what became of offset ${offset}`)
+      assert.deepEqual(fateIn(entry, offset), fates.get(offset), `the cursor matches the model at offset ${offset}`)
     }
     assert(entry.marks === undefined || openCount(entry.marks) <= 21, 'a cursor names no more records than the bound')
     this.#fates.push(fates)
@@ -540,7 +547,7 @@ function suspicionsIn({ marks }: Cursor): Map<number, number> {
   return new Map(suspects.flatMap((offset, index) => (index % 2 === 0 ? [[offset, suspects[index + 1]]] : [])))
 }
 
-/** As docs/internals/format.md has it. */
+/** Decodes a record's state from a cursor, following docs/internals/format.md. */
 function fateIn({ offset: cursor, marks }: Cursor, offset: number): ReturnType<Fates['get']> {
   const { end = cursor, open = [], retries = [] } = marks ?? {}
   if (offset >= end) return undefined

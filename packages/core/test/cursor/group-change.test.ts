@@ -7,7 +7,7 @@ const KEY = { group: 'g', topic: 't', createdMs: 1 }
 const START = { from: 'start' } as const
 const turn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve))
 
-/** A group of two partitions, whose only member has committed offset 5 in generation 1, and has left. */
+/** A group with two partitions, whose only member committed offset 5 in generation 1 and then left. */
 async function idleGroup() {
   const table = new CursorTable()
   let version = 0
@@ -46,7 +46,7 @@ describe.each([
 ])('%s of a group', (_what, offset) => {
   const shares = [0, 1].map((partition) => ({ partition, generation: 3, offset: offset ?? 0, isRevoked: false }))
 
-  test('fences the late commit of a former member, also once the group is in use again', async () => {
+  test('fences a late commit from a former member, even after the group is in use again', async () => {
     const { group, commit, offsets } = await idleGroup()
     await group.change(changeTo(offset))
     commit({ ...KEY, partition: 0, generation: 1, offset: 9 })
@@ -55,7 +55,7 @@ describe.each([
     expect(await group.share(2)).toEqual(shares)
   })
 
-  test('is refused for a member that began to join before it', async () => {
+  test('is refused if a member has already begun to join', async () => {
     const { group, offsets } = await idleGroup()
     const joined = group.join(2, START)
     const change = changeTo(offset)
@@ -66,7 +66,7 @@ describe.each([
   })
 
   test.each(['joins', 'claims its former partitions'])(
-    'comes before a member that %s during its write',
+    'takes effect before a member that %s while it is being written',
     async (how) => {
       const { group, disk } = await idleGroup()
       let sync = (): void => {}
@@ -84,7 +84,7 @@ describe.each([
     },
   )
 
-  test('may be repeated, but not once the group has moved on', async () => {
+  test('is idempotent, but is refused once the group has advanced', async () => {
     const { group, commit, offsets } = await idleGroup()
     await group.change(changeTo(offset))
     await group.change(changeTo(offset))
@@ -95,7 +95,7 @@ describe.each([
     expect(offsets()).toEqual([offset ?? 0, 7])
   })
 
-  test('is refused if it is meant for the whole group, and leaves out a cursor', async () => {
+  test('is refused if it targets the whole group but omits a cursor', async () => {
     const { group, offsets } = await idleGroup()
     const change = changeTo(offset)
     await expect(group.change({ ...change, cursors: change.cursors.slice(1) })).rejects.toMatchObject({
@@ -105,7 +105,7 @@ describe.each([
   })
 })
 
-test('a reset of one partition does not begin a group that has no cursors', async () => {
+test('a reset of one partition does not create a group that has no cursors', async () => {
   const { group, offsets } = await idleGroup()
   await group.change(changeTo(null))
   const reset = group.change({ ...KEY, cursors: [{ partition: 0, generation: null, offset: 2 }], isWhole: false })
@@ -121,7 +121,7 @@ describe('a pause', () => {
     pause: { isPaused, generation },
   })
 
-  test('may be repeated, but a late repeat undoes no later resumption, nor the other way round', async () => {
+  test('is idempotent, and a late retry of a pause or resume does not undo a later change', async () => {
     const { group, table } = await idleGroup()
     for (const change of [pause(true, 0), pause(true, 0), pause(false, 1), pause(false, 1)]) await group.change(change)
     await expect(group.change(pause(true, 0))).rejects.toMatchObject({ code: 'GROUP_ACTIVE' })
@@ -162,7 +162,7 @@ describe('a pause', () => {
     expect(isPaused(table, KEY)).toBe(false)
   })
 
-  test('is forgotten with its topic, and not with another one', async () => {
+  test('is removed with its own topic, but not with another', async () => {
     const { group, table } = await idleGroup()
     await group.change(pause(true, 0))
     table.forget(({ topic, createdMs }) => topic !== KEY.topic || createdMs !== KEY.createdMs)

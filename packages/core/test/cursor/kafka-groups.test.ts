@@ -50,7 +50,7 @@ class Log implements Cursors {
   }
 }
 
-/** A coordinator with the native group `g` of a topic with two partitions of 10 records. */
+/** Creates a coordinator with the native group `g`, on a topic with two partitions of 10 records. */
 function coordinator(log = new Log()) {
   const clock = { ms: 0 }
   let native: ConsumerGroup<GroupStart> | undefined
@@ -83,8 +83,8 @@ function coordinator(log = new Log()) {
   return { log, clock, leave, kafka, join, offsets, successor: () => coordinator(new Log(log.values)) }
 }
 
-describe("the records of Kafka's groups", () => {
-  test('read as they were written, with any text as id and metadata', () => {
+describe('the records of Kafka groups', () => {
+  test('round-trip with any text as group id and metadata', () => {
     const text = fc.oneof(fc.string({ unit: 'binary' }), fc.string({ unit: fc.constantFrom('/', 'a', '1', '\ufeff') }))
     check(fc.tuple(text, text, fc.maxSafeInteger(), fc.uint8Array()), ([group, metadata, offset, data]) => {
       const entries = [
@@ -109,7 +109,7 @@ describe("the records of Kafka's groups", () => {
     })
   })
 
-  test('keep the form that earlier releases read, unless a commit needs more', async () => {
+  test('use the format of earlier releases unless a commit needs a newer one', async () => {
     const { kafka, log } = coordinator()
     await kafka.commit('any text ✓', [at(5), at(5, 1, 'note'), at(-2, 2), at(-1, 3)])
     await kafka.commit('a/b', [at(5)])
@@ -123,7 +123,7 @@ describe("the records of Kafka's groups", () => {
     ])
   })
 
-  test('survive a shorter log, and are no native groups', async () => {
+  test('survive compaction of the cursor log, and are not listed as native groups', async () => {
     const { kafka, log } = coordinator()
     await kafka.save('a/b', Uint8Array.of(1))
     await kafka.save('a/b', Uint8Array.of(2))
@@ -140,7 +140,7 @@ describe("the records of Kafka's groups", () => {
     expect(groupsOf(next.log.table, undefined).map(({ group, topic }) => [group, topic])).toEqual([['a/b', 't']])
   })
 
-  test('are refused beyond their limits', async () => {
+  test('are refused if they exceed the size limits', async () => {
     const { kafka, log } = coordinator()
     const long = 'é'.repeat(GROUP_ID_BYTES_MAX / 2 + 1)
     expect(await kafka.commit(long, [at(1)])).toEqual(['invalid'])
@@ -152,8 +152,8 @@ describe("the records of Kafka's groups", () => {
   })
 })
 
-describe("a commit of Kafka's clients", () => {
-  test('shares its append with those of other groups, in the order of the calls', async () => {
+describe('a commit from a Kafka client', () => {
+  test('is batched into one append with the commits of other groups, in call order', async () => {
     const { kafka, log, offsets } = coordinator()
     const sync = log.stall()
     const first = kafka.commit('g', [at(1)])
@@ -165,7 +165,7 @@ describe("a commit of Kafka's clients", () => {
     expect(await offsets('g7')).toEqual([57])
   })
 
-  test('is answered only when it is durable, and fails with its append', async () => {
+  test('is acknowledged only once durable, and fails if its append fails', async () => {
     const { kafka, log, offsets } = coordinator()
     const { write } = log
     log.write = () => Promise.reject(new Error('disk full'))
@@ -199,13 +199,13 @@ describe("a commit of Kafka's clients", () => {
     expect((await offsets())[0]).toBe(placed)
   })
 
-  test('in any partition begins the group, so a native member skips nothing in the others', async () => {
+  test('in any partition creates the group, so a native member skips nothing in the other partitions', async () => {
     const { kafka, join } = coordinator()
     await kafka.commit('g', [at(7, 1)])
     expect((await join('end')).map(({ offset }) => offset)).toEqual([2, 7])
   })
 
-  test('is refused for the groups that entities and GET run on', async () => {
+  test('is refused for the groups reserved for entities and GET', async () => {
     const { kafka } = coordinator()
     const inbox = { ...at(1), topic: 'cart.inbox' }
     expect(await kafka.commit('entities', [inbox, at(1)])).toEqual(['reserved', null])
@@ -215,8 +215,8 @@ describe("a commit of Kafka's clients", () => {
   })
 })
 
-describe('one kind of member at a time', () => {
-  test("native members keep out Kafka's members, commits and deletions, in their topic only", async () => {
+describe('exclusion between native and Kafka members', () => {
+  test('native members block Kafka members, commits and deletions, but only in their own topic', async () => {
     const { kafka, leave, join } = coordinator()
     await join()
     expect(await kafka.claim('g', MEMBERS, SESSION_MS)).toBe('active')
@@ -228,7 +228,7 @@ describe('one kind of member at a time', () => {
     expect(await kafka.claim('g', MEMBERS, SESSION_MS)).toBeNull()
   })
 
-  test("Kafka's members keep out native ones until they leave", async () => {
+  test('Kafka members block native members until they leave', async () => {
     const { kafka, join } = coordinator()
     await kafka.claim('g', MEMBERS, SESSION_MS)
     expect(kafka.assignments(KEY)).toEqual([{ id: 1, partitions: [0, 1] }])
@@ -240,7 +240,7 @@ describe('one kind of member at a time', () => {
     expect((await join())[0].offset).toBe(5)
   })
 
-  test('a native member waits for the commit that is being written, and later ones wait for it', async () => {
+  test('a native join waits for the commit in flight, and blocks later claims', async () => {
     const { kafka, log, join } = coordinator()
     const sync = log.stall()
     const earlier = kafka.commit('g', [at(5)])
@@ -253,7 +253,7 @@ describe('one kind of member at a time', () => {
     expect((await joined)[0].offset).toBe(5)
   })
 
-  test('a claim outlives its coordinator by one session, and then ends for good', async () => {
+  test('a claim outlives its coordinator by one session timeout, and then expires permanently', async () => {
     const first = coordinator()
     await first.kafka.claim('g', MEMBERS, SESSION_MS)
     await first.kafka.save('g', Uint8Array.of(1))
@@ -262,12 +262,12 @@ describe('one kind of member at a time', () => {
     await expect(second.join()).rejects.toMatchObject(ACTIVE)
     second.clock.ms++
     await second.join()
-    // Its members cannot come back and commit what they had read before.
+    // The group's former members cannot return and commit stale offsets.
     expect(await second.kafka.load('g')).toBeNull()
     expect(await second.successor().join()).toHaveLength(2)
   })
 
-  test('a claim that is made again lasts, and is written only when its topics change', async () => {
+  test('a renewed claim stays valid, and is written only when its topics change', async () => {
     const first = coordinator()
     await first.kafka.claim('g', MEMBERS, SESSION_MS)
     const { kafka, log, clock, join } = first.successor()
@@ -278,7 +278,7 @@ describe('one kind of member at a time', () => {
   })
 })
 
-test('removing a group deletes its record and every cursor, even one that is committed just before', async () => {
+test('removing a group deletes its record and every cursor, including one committed just before', async () => {
   const { kafka, offsets } = coordinator()
   expect(await kafka.remove('g')).toBe('unknown')
   await kafka.save('g', Uint8Array.of(1))
@@ -289,7 +289,7 @@ test('removing a group deletes its record and every cursor, even one that is com
 describe('expiry', () => {
   const DAY_MS = 86_400_000
 
-  test('counts from the last commit, through a failover', async () => {
+  test('counts from the last commit, even across a failover', async () => {
     const { kafka, successor } = coordinator()
     await kafka.commit('g', [at(3)])
     expect(await kafka.idle(0, DAY_MS)).toEqual([])
@@ -313,7 +313,7 @@ describe('expiry', () => {
     expect(await offsets()).toEqual([5])
   })
 
-  test('leaves the cursors that native consumers have taken over', async () => {
+  test('keeps the cursors that native consumers have taken over', async () => {
     const { kafka, join, leave, successor } = coordinator()
     await Promise.all([kafka.commit('g', [at(3)]), kafka.commit('g', [{ ...at(7), topic: 'other' }])])
     expect(kafka.isKafka(KEY)).toBe(true)
@@ -325,7 +325,7 @@ describe('expiry', () => {
     expect((await next.fetch('g', null)).map(({ topic }) => topic)).toEqual(['t', 't'])
   })
 
-  test('leaves only tombstones, which a new group of that name overtakes', async () => {
+  test('leaves only tombstones, which a new group of the same name supersedes', async () => {
     const { log, kafka, successor } = coordinator()
     await kafka.save('g', Uint8Array.of(1))
     for (const offset of [3, 4, 5]) await kafka.commit('g', [at(offset)])
@@ -338,7 +338,7 @@ describe('expiry', () => {
   })
 })
 
-test('a claim that is made again does not search its topics once for each topic', async () => {
+test('renewing a claim does not scan the topic list once per topic', async () => {
   const { kafka } = coordinator()
   const members = [Array.from({ length: 1000 }, (_, index) => ({ topic: `t${index}`, partitions: [] }))]
   await kafka.claim('g', members, SESSION_MS)

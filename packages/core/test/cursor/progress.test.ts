@@ -20,7 +20,7 @@ const action: fc.Arbitrary<Action> = fc.oneof(
   { weight: 1, arbitrary: fc.record({ type: fc.constant('move'), partition: fc.nat(2) }) },
 ) as fc.Arbitrary<Action>
 
-/** A consumer with its cursors on a disk, and everything that it ever handed out. */
+/** Models a consumer, its durable cursors, and the records that it has delivered. */
 class Story {
   readonly #checkpoint: Checkpoint
   readonly #progress: ConsumerProgress
@@ -29,7 +29,7 @@ class Story {
   readonly #handled = [0, 0, 0]
   #generation = 1
   #commit: Commit | undefined
-  /** Counts of records handed out in all, and how many of them had been handed out before. */
+  /** The total number of records delivered, including redeliveries. */
   handedOut = 0
 
   constructor(checkpoint: Checkpoint) {
@@ -62,19 +62,19 @@ class Story {
         this.#move(next.partition)
         break
     }
-    this.#expectPromise()
+    this.#expectRedeliveryBound()
   }
 
   #ask(partition: number, wanted: number): void {
     this.#handle()
     if (this.#progress.isCommitDue) this.#commit ??= this.#progress.maybeBegin()
     for (let tries = 0; this.#progress.mayHandOut === 0; tries++) {
-      expect(tries, 'a commit that ends well makes way').toBeLessThan(3)
+      expect(tries, 'a successful commit unblocks delivery').toBeLessThan(3)
       this.#commit ??= this.#progress.maybeBegin()
       this.#endCommit(true)
     }
     const count = Math.min(wanted, this.#progress.mayHandOut)
-    // What 'each' promises: the successor is handed out, so all before it never comes again.
+    // The guarantee of 'each': once a record is delivered, no earlier record is redelivered.
     if (this.#checkpoint === 'each') expect(this.#durable).toEqual(this.#handled)
     this.#next[partition] += count
     this.#progress.handOut(partition, this.#next[partition], count)
@@ -102,7 +102,7 @@ class Story {
     this.#endCommit(true)
   }
 
-  /** The partition goes to another consumer, and comes back from where that found it. */
+  /** Moves the partition to another consumer and back, resuming from the durable cursor. */
   #move(partition: number): void {
     if (this.#progress.isInHand(partition)) return
     if (this.#checkpoint !== 'manual') this.#commitAll()
@@ -116,8 +116,8 @@ class Story {
     this.#progress.assign(partition, ++this.#generation, this.#durable[partition])
   }
 
-  /** If the process died now, so many records would be handed out a second time. */
-  #expectPromise(): void {
+  /** Checks how many records would be redelivered if the process died now. */
+  #expectRedeliveryBound(): void {
     let repeated = 0
     for (const partition of [0, 1, 2]) {
       expect(this.#durable[partition]).toBeLessThanOrEqual(this.#handled[partition])
@@ -129,7 +129,7 @@ class Story {
 
 describe('a consumer’s progress', () => {
   it.each<Checkpoint>(['each', { every: 1 }, { every: 7 }, 'manual'])(
-    'keeps its promise whenever it dies (%j)',
+    'stays within its redelivery bound at any crash point (%j)',
     (checkpoint) => {
       check(fc.array(action, { maxLength: 60 }), (actions) => {
         const story = new Story(checkpoint)
@@ -138,7 +138,7 @@ describe('a consumer’s progress', () => {
     },
   )
 
-  it('begins a commit in good time with { every }, so that handing out need not wait', () => {
+  it('begins a commit early with { every }, so that delivery never waits', () => {
     const progress = new ConsumerProgress({ every: 10 })
     progress.assign(0, 1, 0)
     const begun: number[] = []
@@ -155,7 +155,7 @@ describe('a consumer’s progress', () => {
     expect(begun).toEqual(Array.from({ length: 19 }, (_none, index) => (index + 1) * 5))
   })
 
-  it('counts nothing that goes through streams as handled until somebody says so, and holds up none of it', () => {
+  it('counts streamed records as handled only when told to, and never blocks them', () => {
     const progress = new ConsumerProgress({ every: 2 })
     for (const partition of [0, 1]) progress.assign(partition, 1, 0)
     progress.isStreamed = true
@@ -173,7 +173,7 @@ describe('a consumer’s progress', () => {
     }
     progress.handle()
     expect(progress.maybeBegin()).toBe(undefined)
-    // Who takes over the second partition goes on behind its fourth record.
+    // The next owner of the second partition resumes after its fourth record.
     progress.revoke(1)
     expect(progress.takeLost()).toBe(true)
     expect(progress.putBack()).toEqual([0])

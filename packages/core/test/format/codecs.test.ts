@@ -29,7 +29,7 @@ import { check, fc } from '../support/property.js'
 const u32 = fc.integer({ min: 0, max: 0xffff_ffff })
 const offset = fc.integer({ min: 0, max: OFFSET_MAX })
 const part = fc.option(fc.uint8Array({ maxLength: 80 }))
-// Any two are less than 2 ** 31 apart, which one batch may hold.
+// Any two timestamps are less than 2 ** 31 ms apart, so they fit in one batch.
 const timestamp = fc.integer({ min: 1_700_000_000_000 - 2 ** 30, max: 1_700_000_000_000 + 2 ** 30 - 1 })
 const record: fc.Arbitrary<RawRecord> = fc.record({ value: part, key: part, headers: part, timestamp })
 const records = fc.array(record, { minLength: 1, maxLength: 12 })
@@ -50,21 +50,21 @@ function plain(list: readonly RawRecord[]): unknown[] {
 }
 
 describe('records', () => {
-  it('come back as they went in: null and empty apart, keys, headers, times before the first', () => {
+  it('round-trip with keys, headers, null or empty parts, and timestamps before the first', () => {
     check(fc.tuple(records, origin), ([list, from]) => {
       const { region } = encodeBatch(list, from)
       expect(plain(decodeRecords(region, 0))).toEqual(plain(list))
     })
   })
 
-  it('keep an empty value, an empty key and empty headers apart from none', () => {
+  it('distinguish an empty value, key or headers from null', () => {
     const none: RawRecord = { value: null, key: null, headers: null, timestamp: 5 }
     const empty: RawRecord = { value: new Uint8Array(), key: new Uint8Array(), headers: new Uint8Array(), timestamp: 5 }
     const batch = encodeBatch([none, empty], { producerId: 0, producerEpoch: 0, sequenceFirst: 0, timestampMs: 5 })
     expect(decodeRecords(batch.region, 0)).toEqual([none, empty])
   })
 
-  it('are padded with zeros to 8 bytes, whatever lay there before', () => {
+  it('are padded with zeros to 8 bytes, whatever the buffer held before', () => {
     check(fc.tuple(records, origin), ([list, from]) => {
       const length = BATCH_HEADER_BYTES + list.reduce((bytes, each) => bytes + rawRecordBytes(each), 0)
       expect(length % 8).toBe(0)
@@ -92,10 +92,10 @@ describe('records', () => {
       timestampMs: 1,
     })
     const word = BATCH_HEADER_BYTES >>> 2
-    for (const lie of [17, 0x7fff_ffff, 0x8000_0000, 0xffff_fff0, 0xffff_fffe]) {
+    for (const invalid of [17, 0x7fff_ffff, 0x8000_0000, 0xffff_fff0, 0xffff_fffe]) {
       for (const field of [0, 1, 2]) {
         const before = region.u32[word + field]
-        region.u32[word + field] = lie
+        region.u32[word + field] = invalid
         expect(readRecord(region, BATCH_HEADER_BYTES, length, emptyRecordParts())).toBe(false)
         region.u32[word + field] = before
       }
@@ -103,7 +103,7 @@ describe('records', () => {
     expect(readRecord(region, length - 8, length, emptyRecordParts())).toBe(false)
   })
 
-  it('that are fewer or more than the count says are refused by the decoder', () => {
+  it('are refused by the decoder if their number differs from the record count', () => {
     const { region } = encodeBatch([{ value: new Uint8Array(4) }, { value: new Uint8Array(4) }], {
       producerId: 0,
       producerEpoch: 0,
@@ -116,7 +116,7 @@ describe('records', () => {
     expect(() => decodeRecords(region, 0)).toThrow(/record 2 reaches outside/)
   })
 
-  it('whose time is further than 2^31 ms from the first, or between two milliseconds, are refused, never rounded', () => {
+  it('are refused, not rounded, if their timestamp is fractional or more than 2^31 ms from the first', () => {
     const from = { producerId: 0, producerEpoch: 0, sequenceFirst: 0, timestampMs: 0 }
     const encode = (delta: number) =>
       encodeBatch(
@@ -137,7 +137,7 @@ describe('records', () => {
 })
 
 describe('batches', () => {
-  it('keep what producer and writer put into the header', () => {
+  it('preserve the header fields set by the producer and the writer', () => {
     check(fc.tuple(records, origin, stamp), ([list, from, by]) => {
       const { region, length } = encodeBatch(list, from)
       stampBatch(region, 0, by)
@@ -159,7 +159,7 @@ describe('batches', () => {
     })
   })
 
-  it('may be stamped again, and are sound under the last stamp', () => {
+  it('can be stamped again, and are valid with the last stamp', () => {
     check(fc.tuple(records, origin, stamp, stamp), ([list, from, first, second]) => {
       const { region, length } = encodeBatch(list, from)
       stampBatch(region, 0, first)
@@ -169,7 +169,7 @@ describe('batches', () => {
     })
   })
 
-  it('show every flipped bit', () => {
+  it('fail their check after any flipped bit', () => {
     const { region, length } = encodeBatch([{ value: new Uint8Array([1, 2, 3]), key: new Uint8Array(2) }], {
       producerId: 3,
       producerEpoch: 1,
@@ -185,7 +185,7 @@ describe('batches', () => {
     expect(checkBatch(region, 0, length)).toBe('sound')
   })
 
-  it('of which fewer bytes are there than they say are torn, and zeros are no batch', () => {
+  it('are reported as torn if truncated, and zeros are not mistaken for a batch', () => {
     const { region, length } = encodeBatch([{ value: new Uint8Array(20).fill(1) }], {
       producerId: 3,
       producerEpoch: 1,
@@ -200,21 +200,21 @@ describe('batches', () => {
     expect(checkBatch(Region.allocate(96), 0, 40)).toBe('zeros')
   })
 
-  it('whose stamped header has numbers that no batch has are refused by the header alone', () => {
+  it('with impossible header values are refused by the header check alone', () => {
     const batch = () =>
       encodeBatch([{ value: new Uint8Array(8) }], { producerId: 0, producerEpoch: 0, sequenceFirst: 0, timestampMs: 0 })
-    const lies: Record<string, (region: Region) => void> = {
+    const corruptions: Record<string, (region: Region) => void> = {
       'no records': (region) => (region.u32[40 >>> 2] = 0),
       'more records than its bytes hold': (region) => (region.u32[40 >>> 2] = 2),
-      'a length that is no multiple of 8': (region) => (region.u32[24 >>> 2] = 124),
+      'a length that is not a multiple of 8': (region) => (region.u32[24 >>> 2] = 124),
       'a length below the header': (region) => (region.u32[24 >>> 2] = 88),
       'a length beyond the largest batch': (region) => (region.u32[24 >>> 2] = 0xffff_fff8),
     }
-    for (const [lie, tell] of Object.entries(lies)) {
+    for (const [invalid, corrupt] of Object.entries(corruptions)) {
       const { region } = batch()
-      tell(region)
+      corrupt(region)
       stampBatch(region, 0, { baseOffset: 0, acknowledgedOffset: 0, leaseEpoch: 1, segmentId: 1 })
-      expect(checkBatchHeader(region, 0, 120), lie).toBe('bad-header')
+      expect(checkBatchHeader(region, 0, 120), invalid).toBe('bad-header')
     }
     const thinned = (bytes: number, keptCount: number) => {
       const { region, length } = encodeBatch([{ value: new Uint8Array(bytes) }], {
@@ -240,7 +240,7 @@ describe('batches', () => {
     expect(stampedAt(OFFSET_MAX - 1, 0)).toBe('sound')
     expect(stampedAt(OFFSET_MAX, 0), 'an offset beyond 2^53 - 1').toBe('bad-header')
     expect(stampedAt(2 ** 63, 0), 'an offset far beyond').toBe('bad-header')
-    expect(stampedAt(5, 6), 'an acknowledgement of itself').toBe('bad-header')
+    expect(stampedAt(5, 6), 'a batch that acknowledges itself').toBe('bad-header')
   })
 })
 
@@ -254,7 +254,7 @@ describe('segment headers', () => {
     partition: u32,
   })
 
-  it('come back as they went in', () => {
+  it('round-trip', () => {
     check(header, (value) => {
       const region = Region.allocate(64)
       encodeSegmentHeader(region, 0, value)
@@ -262,7 +262,7 @@ describe('segment headers', () => {
     })
   })
 
-  it('show every flipped bit and every missing byte', () => {
+  it('are refused after any flipped bit or truncation', () => {
     const region = Region.allocate(64)
     const value = { segmentId: 9, baseOffset: 5, leaseEpoch: 1, createdMs: 1e12, acknowledgedOffset: 5, partition: 2 }
     encodeSegmentHeader(region, 0, value)
@@ -272,13 +272,13 @@ describe('segment headers', () => {
       region.u8[bit >>> 3] ^= 1 << (bit & 7)
     }
     for (let bytes = 0; bytes < 64; bytes++) expect(decodeSegmentHeader(region, 0, bytes, 'f')).toBeUndefined()
-    // Of another kind of file, with the right checksum.
+    // The magic number of another file type, with a valid checksum.
     region.u8[0] ^= 1
     region.u32[60 >>> 2] = checksumSmall(region, 0, 60)
     expect(decodeSegmentHeader(region, 0, 64, 'f')).toBeUndefined()
   })
 
-  it('of another version, or with fields that this one does not know, are refused by name', () => {
+  it('with an unknown version or unknown fields are refused with FORMAT_VERSION', () => {
     for (const at of [4, 48, 59]) {
       const region = Region.allocate(64)
       const value = { segmentId: 9, baseOffset: 5, leaseEpoch: 1, createdMs: 1e12, acknowledgedOffset: 5, partition: 2 }
@@ -291,7 +291,7 @@ describe('segment headers', () => {
 })
 
 describe('numbers and checksums', () => {
-  it('keep every offset exactly', () => {
+  it('round-trip every offset exactly', () => {
     const region = Region.allocate(8)
     check(offset, (value) => {
       writeU64(region, 0, value)
@@ -300,7 +300,7 @@ describe('numbers and checksums', () => {
     })
   })
 
-  it('are the same CRC-32 by zlib, by table and word by word', () => {
+  it('yield the same CRC-32 from zlib, from the table and word by word', () => {
     check(fc.uint8Array({ maxLength: 200 }), (bytes) => {
       const region = Region.allocate(bytes.length)
       region.u8.set(bytes)

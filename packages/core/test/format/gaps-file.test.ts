@@ -17,11 +17,11 @@ const bytes = encodeGaps(sample)
 const decode = (source: Uint8Array) => decodeGaps(source, 'some.gaps')
 
 describe('gaps files', () => {
-  it('come back as they went in', () => {
+  it('round-trip', () => {
     expect(decode(bytes)).toEqual(sample)
   })
 
-  it('show every flipped bit and every missing byte', () => {
+  it('are refused after any flipped bit or truncation', () => {
     const damaged = Buffer.from(bytes)
     for (let bit = 0; bit < damaged.length * 8; bit++) {
       damaged[bit >>> 3] ^= 1 << (bit & 7)
@@ -33,13 +33,13 @@ describe('gaps files', () => {
     }
   })
 
-  it('of another version, or with fields that this one does not know, are refused by name', () => {
+  it('with an unknown version or unknown fields are refused with FORMAT_VERSION', () => {
     for (const at of [GAPS_VERSION_AT, GAPS_RESERVED_AT, GAPS_RESERVED_AT + 3]) {
       refusal('FORMAT_VERSION', () => decode(withRightCheck(bytes, GAPS_CHECK_AT, (copy) => copy.writeUInt8(2, at))))
     }
   })
 
-  it('whose checksum is right are refused where they are another kind of file, or say another count', () => {
+  it('with a valid checksum are refused if the magic number or entry count is wrong', () => {
     for (const [at, value] of [
       [0, 0],
       [GAPS_ENTRY_COUNT_AT, 1],
@@ -51,19 +51,19 @@ describe('gaps files', () => {
     }
   })
 
-  it('that are sound, and name what their segment cannot have, are refused', () => {
-    const lies: Record<string, SegmentGap[]> = {
+  it('with a valid checksum are refused if their ranges are impossible', () => {
+    const cases: Record<string, SegmentGap[]> = {
       'offsets before the segment': [gap(99, 101, 64, 128)],
       'offsets that overlap': [gap(100, 103, 64, 128), gap(102, 104, 128, 256)],
-      'offsets that fall': [gap(105, 103, 64, 128)],
+      'decreasing offsets': [gap(105, 103, 64, 128)],
       'positions that overlap': [gap(100, 101, 64, 128), gap(101, 102, 120, 256)],
-      'positions that fall': [gap(100, 101, 128, 64)],
+      'decreasing positions': [gap(100, 101, 128, 64)],
       nothing: [gap(100, 100, 64, 64)],
       'offsets beyond 2^53 - 1': [gap(100, OFFSET_MAX + 1, 64, 128)],
       'positions beyond 2^53 - 1': [gap(100, 101, 64, OFFSET_MAX + 1)],
     }
-    for (const [lie, gaps] of Object.entries(lies)) {
-      expect(() => decode(encodeGaps({ ...sample, gaps })), lie).toThrow(/SEGMENT_CORRUPT/)
+    for (const [name, gaps] of Object.entries(cases)) {
+      expect(() => decode(encodeGaps({ ...sample, gaps })), name).toThrow(/SEGMENT_CORRUPT/)
     }
   })
 })

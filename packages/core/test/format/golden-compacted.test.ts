@@ -16,7 +16,7 @@ import { NodeFileSystem } from '#core/storage/node-file-system.js'
 import { GOLDEN_BASE_OFFSET, GOLDEN_DIRECTORY, makeGolden } from '../support/golden.js'
 import { makeXxh3 } from '../support/xxh3.js'
 
-// The golden segment after compaction, where a later segment has another record of its key `k`: see golden.test.ts.
+// The golden segment (see golden.test.ts) after compaction, given that a later segment has a newer record for the key `k`.
 const DIRECTORY = fileURLToPath(new URL('../golden-compacted/', import.meta.url))
 const NAMES = [segmentFileName(GOLDEN_BASE_OFFSET), indexFileName(GOLDEN_BASE_OFFSET)]
 
@@ -41,21 +41,21 @@ const [segment, index] = NAMES.map((name) => fs.readFileSync(path.join(DIRECTORY
 const xxh3 = await makeXxh3()
 const none = 0xffff_ffff
 
-it('the golden segment after compaction holds, read by hand after the specification, what is left of it', () => {
+it('the compacted golden segment matches the specification field by field', () => {
   const word = (at: number) => segment.readUInt32LE(at)
   const wide = (at: number) => Number(segment.readBigUInt64LE(at))
-  // Segment header: another generation.
+  // Segment header, with the next generation.
   const header = Buffer.from(raw.subarray(0, 64))
   header.writeUInt32LE(1, 44)
   header.writeUInt32LE(crc32(header.subarray(0, 60)), 60)
   expect(segment.subarray(0, 64)).toEqual(header)
-  // Nothing is left of the first batch: what it spans, and whose segment it was in.
+  // The first batch has no records left. Its header keeps the offset range and the segment id.
   expect([wide(64), wide(72), word(80), word(84), word(88)]).toEqual([1000, 1000, 3, 0x1122_3344, 96])
   expect([word(96), word(100)]).toEqual([xxh3(segment.subarray(104, 160)), crc32(segment.subarray(64, 100))])
   expect([word(104), word(108)]).toEqual([1, 8])
   expect([segment.readDoubleLE(112), segment.readDoubleLE(120)]).toEqual([1_700_000_000_010, 1_700_000_000_010])
   expect([wide(128), wide(136), word(144), word(148), wide(152)]).toEqual([0, 0, 0, 0, 0])
-  // Of the second, its first record: 16 bytes, headers of 4 and 4 of padding, and the table of one offset.
+  // The second batch keeps its first record (16 bytes, 4 of headers, 4 of padding), followed by a table with one offset.
   expect([wide(160), wide(168), word(176), word(180), word(184)]).toEqual([1001, 1001, 3, 0x1122_3344, 96 + 24 + 8])
   expect([word(192), word(196)]).toEqual([xxh3(segment.subarray(200, 288)), crc32(segment.subarray(160, 196))])
   expect([word(200), word(204)]).toEqual([2, 8 | 3])
@@ -66,7 +66,7 @@ it('the golden segment after compaction holds, read by hand after the specificat
   expect([word(280), word(284), segment.length]).toEqual([0, 0, 288])
 })
 
-it('the golden segment after compaction holds the same for our own decoder', () => {
+it('the compacted golden segment decodes to the expected values', () => {
   const region = Region.allocate(segment.length)
   region.u8.set(segment)
   expect(decodeSegmentHeader(region, 0, segment.length, 'f')?.generation).toBe(1)
@@ -87,7 +87,7 @@ it('the golden segment after compaction holds the same for our own decoder', () 
   expect(index.readUInt32LE(80)).toBe(1)
 })
 
-it('the golden segment after compaction is what today’s code writes, to the byte', () => {
+it('the current code reproduces the compacted golden segment byte for byte', () => {
   for (const [place, name] of NAMES.entries()) {
     expect(fs.readFileSync(path.join(fresh, name))).toEqual([segment, index][place])
   }

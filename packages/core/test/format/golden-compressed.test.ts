@@ -11,8 +11,8 @@ import { segmentFileName } from '#core/segment/segment-name.js'
 import { NodeFileSystem } from '#core/storage/node-file-system.js'
 import { GOLDEN_BASE_OFFSET, GOLDEN_DIRECTORY, makeGolden } from '../support/golden.js'
 
-// The golden segment, compressed: see golden.test.ts. What a compressor makes of the same bytes may change with its
-// version; that these files are read must not.
+// The golden segment (see golden.test.ts), compressed. A compressor's output may change between versions, but these files must stay
+// readable.
 const DIRECTORY = fileURLToPath(new URL('../golden-compressed/', import.meta.url))
 const CODECS = { lz4: 1, zstd: 2 } as const
 
@@ -31,8 +31,8 @@ describe.each(['lz4', 'zstd'] as const)('the golden segment compressed by %s', (
   const file = path.join(DIRECTORY, `${name}.log`)
   const bytes = fs.readFileSync(file)
 
-  it('holds, read by hand after the specification, the raw one, and not a byte more', () => {
-    // Segment header: the raw one's but for the version and its check.
+  it('matches the specification field by field, with no extra bytes', () => {
+    // Segment header: the same as the raw one, except for the version and checksum.
     const header = Buffer.from(raw.subarray(0, 64))
     header.writeUInt32LE(2, 4)
     header.writeUInt32LE(crc32(header.subarray(0, 60)), 60)
@@ -44,18 +44,18 @@ describe.each(['lz4', 'zstd'] as const)('the golden segment compressed by %s', (
     expect([bytes.readBigUInt64LE(80), bytes.readBigUInt64LE(88)]).toEqual([BigInt(raw.length), BigInt(bytes.length)])
     expect(bytes.subarray(96, 124).every((byte) => byte === 0)).toBe(true)
     expect(word(124)).toBe(crc32(bytes.subarray(64, 124)))
-    // Block table: one block, which is all of the batches.
+    // Block table: one block that holds all the batches.
     const stored = bytes.subarray(144, 144 + word(132))
     expect([word(128), word(136), word(140)]).toEqual([raw.length - 64, crc32(stored), 1])
     const block = new Uint8Array(raw.length - 64)
     expect(codecOf(CODECS[name])!.codec.decompress(stored, block)).toBe(true)
     expect(Buffer.compare(block, raw.subarray(64))).toBe(0)
-    // The same once more, the other way round.
-    const behind = [bytes.subarray(128, 144), bytes.subarray(64, 128), bytes.subarray(0, 64)]
-    expect(bytes.subarray(144 + stored.length)).toEqual(Buffer.concat(behind))
+    // The trailer repeats the table and both headers in reverse order.
+    const trailer = [bytes.subarray(128, 144), bytes.subarray(64, 128), bytes.subarray(0, 64)]
+    expect(bytes.subarray(144 + stored.length)).toEqual(Buffer.concat(trailer))
   })
 
-  it('holds the same for our own reader', () => {
+  it('reads back as the raw segment', () => {
     const opened = CompressedFile.open(new NodeFileSystem().open(file, 'read'), file)!
     const found = Buffer.alloc(raw.length)
     expect([opened.size(), opened.read(found, 0, raw.length, 0), opened.damagedParts(file)]).toEqual([

@@ -28,8 +28,8 @@ import { GOLDEN_BASE_OFFSET, GOLDEN_DIRECTORY, makeGolden } from '../support/gol
 import { temporaryDirectory } from '../support/temporary.js'
 import { makeXxh3 } from '../support/xxh3.js'
 
-// The golden files are what programs of this version have on their disks. They are never made anew for a change of the
-// code; `WALRUS_MAKE_GOLDEN=1 npx vitest run <this file>` made them, and makes those of a format version to come.
+// The golden files represent data that users already have on disk. Never regenerate them to accommodate a code change.
+// For a new format version, create them with `WALRUS_MAKE_GOLDEN=1 npx vitest run <this file>`.
 if (process.env['WALRUS_MAKE_GOLDEN']) {
   for (const name of fs.readdirSync(GOLDEN_DIRECTORY)) fs.rmSync(path.join(GOLDEN_DIRECTORY, name))
   makeGolden(GOLDEN_DIRECTORY)
@@ -41,7 +41,7 @@ const SPECIFICATION = fs.readFileSync(new URL('../../../../docs/internals/format
 const none = 0xffff_ffff
 const xxh3 = await makeXxh3()
 
-/** Reads fields one behind the other, by the tables of docs/internals/format.md alone, so that no byte is left out. */
+/** Reads fields sequentially, following only the tables in docs/internals/format.md, so that no byte is skipped. */
 class Bytes {
   at = 0
   readonly #bytes: Buffer
@@ -66,7 +66,7 @@ class Bytes {
 }
 
 describe('the golden segment', () => {
-  it('holds, read by hand after the specification, what was put into it, and not a byte more', () => {
+  it('matches the specification field by field, with no extra bytes', () => {
     const bytes = new Bytes(segment)
     const { u32, i32, u64, f64, text, zeros } = bytes
     // Segment header.
@@ -100,7 +100,7 @@ describe('the golden segment', () => {
     expect(bytes.at).toBe(segment.length)
   })
 
-  it('holds the same for our own decoder', () => {
+  it('decodes to the expected values', () => {
     const region = Region.allocate(segment.length)
     region.u8.set(segment)
     expect(decodeSegmentHeader(region, 0, segment.length, 'f')).toEqual({
@@ -144,7 +144,7 @@ describe('the golden segment', () => {
 describe('the golden index', () => {
   const producerChecksums = Buffer.concat([segment.subarray(96, 100), segment.subarray(216, 220)])
 
-  it('holds, read by hand after the specification, what its segment is, and not a byte more', () => {
+  it('matches the specification field by field, with no extra bytes', () => {
     const bytes = new Bytes(index)
     const { u32, u64, f64, text, zeros } = bytes
     expect([text(4), u32(), u32(), u32(), u64(), u64(), u64()]).toEqual(['WLIX', 1, 0x1122_3344, 1, 1000, 3, 328])
@@ -158,7 +158,7 @@ describe('the golden index', () => {
     expect(bytes.at).toBe(index.length)
   })
 
-  it('holds the same for our own decoder', () => {
+  it('decodes to the expected values', () => {
     expect(decodeIndex(index, 'f')).toEqual({
       segmentId: 0x1122_3344,
       baseOffset: 1000,
@@ -176,10 +176,10 @@ describe('the golden index', () => {
 })
 
 describe('the golden partition state', () => {
-  it('holds, read by hand after the specification, what was put into it, and not a byte more', () => {
+  it('matches the specification field by field, with no extra bytes', () => {
     const bytes = new Bytes(state)
     const { u32, u64, text, zeros } = bytes
-    // Its second update has the number 4: slot 0 was written first, then slot 1.
+    // The second update has sequence number 4. Slot 0 was written first, then slot 1.
     for (let slot = 0; slot < 2; slot++) {
       expect(bytes.at).toBe(slot * 4096)
       expect([text(4), u32(), u64(), u64(), u64(), zeros(28)]).toEqual(['WLPS', 1, 1002, 4, 0, true])
@@ -189,7 +189,7 @@ describe('the golden partition state', () => {
     expect(bytes.at).toBe(state.length)
   })
 
-  it('holds the same for our own decoder', () => {
+  it('decodes to the expected values', () => {
     expect(decodePartitionState(state, 'f')).toEqual({
       offsetFirst: 1002,
       producersSince: 0,
@@ -201,25 +201,25 @@ describe('the golden partition state', () => {
 })
 
 describe('the specification', () => {
-  it('has tables that leave out no byte of the structures that they describe', () => {
+  it('has tables that cover every byte of their structures', () => {
     const sizes: number[] = []
     for (const [, field, bytes] of SPECIFICATION.matchAll(/^\| +(\d+) \| +(\d+) \| .*\|$/gm)) {
       if (field === '0') sizes.push(0)
       expect(sizes[sizes.length - 1], `table ${sizes.length}`).toBe(Number(field))
       sizes[sizes.length - 1] += Number(bytes)
     }
-    // Segment, batch and record header; index header and entry, and the part of an open segment's index; gaps and producers
-    // header, each with its entries; compression header and block entry; stub and extent; compaction state; partition state; a WAL's frame
-    // and entry; watermarks and an entry; a cursor.
+    // In order: segment, batch and record header; index header, entry and part; gaps header and entry; producers header and its two
+    // entries; compression header and block entry; stub and extent; compaction state; partition state; WAL frame and entry; watermarks
+    // header and entry; cursor.
     expect(sizes).toEqual([64, 96, 16, 96, 24, 16, 32, 32, 48, 24, 24, 64, 16, 72, 20, 64, 64, 32, 40, 64, 64, 32])
   })
 
-  it('shows the golden segment as it is', () => {
+  it('contains an exact hex dump of the golden segment', () => {
     const shown = [...SPECIFICATION.matchAll(/^[0-9a-f]{3} {2}((?:[0-9a-f]{2} )*[0-9a-f]{2}) {3}/gm)]
     expect(shown.map(([, line]) => line.replaceAll(' ', '')).join('')).toBe(segment.toString('hex'))
   })
 
-  it('is what today’s code writes, to the byte', () => {
+  it('has golden files that the current code reproduces byte for byte', () => {
     const directory = temporaryDirectory()
     makeGolden(directory)
     expect(fs.readdirSync(directory).sort()).toEqual([...NAMES].sort())

@@ -61,11 +61,11 @@ function sample(change: Partial<SegmentIndex> = {}): SegmentIndex {
 }
 
 describe('index files', () => {
-  it('come back as they went in', () => {
+  it('round-trip', () => {
     check(index, (value) => expect(decodeIndex(encodeIndex(value), 'f')).toEqual(value))
   })
 
-  it('show every flipped bit', () => {
+  it('are refused after any flipped bit', () => {
     const bytes = encodeIndex(sample())
     for (let bit = 0; bit < bytes.length * 8; bit++) {
       bytes[bit >>> 3] ^= 1 << (bit & 7)
@@ -83,14 +83,14 @@ describe('index files', () => {
     refusal('SEGMENT_CORRUPT', () => decodeIndex(new Uint8Array(INDEX_BYTES_MAX + 1), 'f'))
   })
 
-  it('of another version, or with fields that this one does not know, are refused by name', () => {
+  it('with an unknown version or unknown fields are refused with FORMAT_VERSION', () => {
     for (const at of [4, 84, 91]) {
       const bytes = withRightCheck(encodeIndex(sample()), 92, (copy) => copy.writeUInt8(2, at))
       refusal('FORMAT_VERSION', () => decodeIndex(bytes, 'f'))
     }
   })
 
-  it('whose checksum is right are refused where they are another kind of file, or longer than any can be', () => {
+  it('with a valid checksum are refused if the magic number is wrong or they exceed the maximum size', () => {
     const other = withRightCheck(encodeIndex(sample()), 92, (bytes) => bytes.writeUInt8(0, 0))
     refusal('SEGMENT_CORRUPT', () => decodeIndex(other, 'f'))
     const count = (INDEX_BYTES_MAX - INDEX_HEADER_BYTES) / INDEX_ENTRY_BYTES
@@ -102,21 +102,21 @@ describe('index files', () => {
     refusal('SEGMENT_CORRUPT', () => decodeIndex(long(count + 1), 'f'))
   })
 
-  it('that are sound, and name what their segment cannot have, are refused', () => {
-    const lies: Record<string, Partial<SegmentIndex>> = {
+  it('with a valid checksum are refused if their offsets or positions are impossible', () => {
+    const cases: Record<string, Partial<SegmentIndex>> = {
       'offsets beyond 2^53 - 1': { baseOffset: OFFSET_MAX, entries: Float64Array.of() },
       'data that ends inside the header': { dataBytes: 63, entries: Float64Array.of() },
       'data beyond the largest segment': { dataBytes: 2 ** 40 },
       'an entry before the segment': { entries: Float64Array.of(99, 64, 0) },
-      'an entry behind the last record': { entries: Float64Array.of(110, 64, 0) },
+      'an entry after the last record': { entries: Float64Array.of(110, 64, 0) },
       'an entry inside the segment header': { entries: Float64Array.of(100, 56, 0) },
-      'an entry behind the data': { entries: Float64Array.of(100, 4096, 0) },
-      'an entry between two aligned bytes': { entries: Float64Array.of(100, 68, 0) },
-      'offsets that fall': { entries: Float64Array.of(105, 64, 0, 100, 128, 0) },
-      'positions that fall': { entries: Float64Array.of(100, 128, 0, 105, 64, 0) },
+      'an entry after the data': { entries: Float64Array.of(100, 4096, 0) },
+      'an unaligned entry': { entries: Float64Array.of(100, 68, 0) },
+      'decreasing offsets': { entries: Float64Array.of(105, 64, 0, 100, 128, 0) },
+      'decreasing positions': { entries: Float64Array.of(100, 128, 0, 105, 64, 0) },
     }
-    for (const [lie, change] of Object.entries(lies)) {
-      expect(() => decodeIndex(encodeIndex(sample(change)), 'f'), lie).toThrow(/SEGMENT_CORRUPT/)
+    for (const [name, change] of Object.entries(cases)) {
+      expect(() => decodeIndex(encodeIndex(sample(change)), 'f'), name).toThrow(/SEGMENT_CORRUPT/)
     }
   })
 })
@@ -126,7 +126,7 @@ describe('parts of an index', () => {
   const segment = { segmentId: 1, baseOffset: 100 }
   const bytes = Buffer.concat([encodeIndexPart(1, whole.subarray(0, 6)), encodeIndexPart(1, whole.subarray(6))])
 
-  it('make one index, up to the first byte that is missing or wrong', () => {
+  it('combine into one index, up to the first truncated or corrupt part', () => {
     expect(decodeIndexParts(bytes, segment)).toEqual(whole)
     const firstBytes = 16 + 2 * INDEX_ENTRY_BYTES
     for (let length = 0; length < bytes.length; length++) {
@@ -138,7 +138,7 @@ describe('parts of an index', () => {
     }
   })
 
-  it('say nothing of another segment, nor of places that a segment cannot have', () => {
+  it('are ignored if they belong to another segment or have impossible positions', () => {
     expect(decodeIndexParts(bytes, { ...segment, segmentId: 2 })).toHaveLength(0)
     expect(decodeIndexParts(bytes, { ...segment, baseOffset: 101 })).toHaveLength(0)
     expect(decodeIndexParts(encodeIndexPart(1, Float64Array.of(100, 64, 0, 105, 64, 1)), segment)).toHaveLength(0)

@@ -13,8 +13,8 @@ const bytes = encodeProducers({ segmentId: 7, baseOffset: 0, offsetEnd: 20, prod
 const changed = (change: (copy: Buffer) => unknown) =>
   decodeProducers(withRightCheck(bytes, PRODUCERS_CHECK_AT, change), 'some.producers')
 
-describe('files of producers', () => {
-  it('show every flipped bit', () => {
+describe('producers files', () => {
+  it('are refused after any flipped bit', () => {
     const damaged = Buffer.from(bytes)
     for (let bit = 0; bit < damaged.length * 8; bit++) {
       damaged[bit >>> 3] ^= 1 << (bit & 7)
@@ -23,12 +23,12 @@ describe('files of producers', () => {
     }
   })
 
-  it('of another version, or with fields that this one does not know, are refused by name', () => {
+  it('with an unknown version or unknown fields are refused with FORMAT_VERSION', () => {
     for (const at of [4, 32, 43]) refusal('FORMAT_VERSION', () => changed((copy) => copy.writeUInt8(2, at)))
   })
 
-  it('whose checksum is right are refused where they are another kind of file, or say other counts', () => {
-    const lies: [string, (copy: Buffer) => unknown][] = [
+  it('with a valid checksum are refused if the magic number or a count is wrong', () => {
+    const cases: [string, (copy: Buffer) => unknown][] = [
       ['is not a producers file', (copy) => copy.writeUInt8(0, 0)],
       ['has data after its last producer', (copy) => copy.writeUInt32LE(1, PRODUCERS_COUNT_AT)],
       ['ends within a producer', (copy) => copy.writeUInt32LE(3, PRODUCERS_COUNT_AT)],
@@ -38,6 +38,7 @@ describe('files of producers', () => {
         (copy) => copy.writeUInt32LE(0, PRODUCERS_HEADER_BYTES + PRODUCER_BYTES - 4),
       ],
     ]
-    for (const [lie, change] of lies) expect(refusal('SEGMENT_CORRUPT', () => changed(change)).message).toContain(lie)
+    for (const [message, change] of cases)
+      expect(refusal('SEGMENT_CORRUPT', () => changed(change)).message).toContain(message)
   })
 })

@@ -1,17 +1,17 @@
 import { expect, test } from 'vitest'
 import { allocateMapped, Region } from '#core/format/region.js'
 
-test('memory of a log is large enough that the system has it back, however small it was asked for', () => {
-  // glibc keeps what is smaller in its heap once some of that size was freed.
+test('allocateMapped always allocates more than 32 MiB, so that freed memory returns to the operating system', () => {
+  // glibc serves smaller allocations from its heap once one of that size has been freed.
   expect(allocateMapped(8).byteLength).toBeGreaterThan(32 * 1024 * 1024)
   expect(allocateMapped(64 * 1024 * 1024).byteLength).toBe(64 * 1024 * 1024)
 })
 
 test.each([
-  ['memory of its own', () => Region.allocate(16 * 1024)],
+  ['private memory', () => Region.allocate(16 * 1024)],
   ['shared memory', () => new Region(new SharedArrayBuffer(16 * 1024))],
   ['shared memory that is hashed in place', () => Region.allocateHashed(16 * 1024)],
-])('bytes are copied into %s whole, and nothing beside them, however they lie there', (_, make) => {
+])('put copies exactly the given bytes into %s, at any alignment', (_, make) => {
   const source = new Uint8Array(8 * 1024).map((_, index) => 1 + (index % 251))
   for (const length of [0, 1, 8, 31, 32, 33, 128, 129, 760, 4096, 4097, 8000]) {
     for (let shift = 0; shift < 8; shift++) {

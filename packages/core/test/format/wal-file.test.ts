@@ -6,7 +6,7 @@ import { Region } from '#core/format/region.js'
 import { decodeWalFile, FrameBuilder, type WalEntry } from '#core/format/wal-file.js'
 import { refusal } from '../support/partition.js'
 
-/** A file that every version to come has to read: a frame that lists a ticket, and one with a write. */
+/** Every future version must read this file. It has one frame that lists a ticket, and one with a write. */
 const GOLDEN = new URL('../golden-wal/3-16909060', import.meta.url)
 const FILE_ID = 0x0102_0304
 const TICKET = 3 * 2 ** 40 + 5
@@ -42,13 +42,13 @@ it('writes and reads the golden WAL file', () => {
   })
 })
 
-it('has the ticket at byte 48 of a state slot', () => {
+it('stores the ticket at byte 48 of a state slot', () => {
   const bytes = Buffer.from(encodePartitionState({ ...STATE_NONE, ticket: TICKET }))
   expect(bytes.readBigUInt64LE(48)).toBe(BigInt(TICKET))
   expect(decodePartitionState(new Uint8Array(bytes), 'state').ticket).toBe(TICKET)
 })
 
-it('notices any flipped byte: as damage before an intact frame, and as a torn write in the last', () => {
+it('detects any flipped byte, as corruption before an intact frame and as a torn write in the last frame', () => {
   for (let at = 0; at < encode().length; at++) {
     const bytes = encode()
     bytes[at] ^= 0x10
@@ -57,19 +57,19 @@ it('notices any flipped byte: as damage before an intact frame, and as a torn wr
   }
 })
 
-it('takes a file that is cut anywhere for torn', () => {
+it('treats a WAL file that is truncated at any byte as torn', () => {
   for (let length = 0; length < encode().length; length++)
     expect(decode(encode().subarray(0, length))).toMatchObject({ damageAt: undefined })
 })
 
-it('does not take a frame inside a record, or of another file, for its own', () => {
+it('ignores a frame that is embedded in a record or belongs to another file', () => {
   const torn = encode({ position: 192, bytes: encode() })
   torn[SECOND_AT] = 0
   expect(decode(torn)).toMatchObject({ entries: [{ position: 0 }], damageAt: undefined })
   expect(decode(encode(), FILE_ID + 1).entries).toEqual([])
 })
 
-it('takes an entry that is out of bounds for damage', () => {
+it('treats an out-of-bounds WAL entry as corruption', () => {
   const writes = [8, 2 ** 32].map((position) => ({ position, bytes: BYTES }))
   for (const write of [...writes, { position: 64, bytes: new Uint8Array(65_544) }])
     expect(decode(encode(write))).toMatchObject({ entries: [{ position: 0 }], damageAt: SECOND_AT })

@@ -36,12 +36,12 @@ function entry(): Region {
   return region
 }
 
-// The bytes of version 1, which programs of this version have on their disks and exchange with others.
+// The bytes of format version 1, which users already have on disk and share between processes.
 const HEADER_GOLDEN = `574c574d01000000443322116712000000008056febc7842${'00'.repeat(36)}`
 const ENTRY_GOLDEN =
   '07000000000100000000000000010000' + '00200000000000000500000000000000' + '030000004433221101000000'
 
-test('the header and an entry are, byte by byte, what docs/internals/format.md says', () => {
+test('the watermarks header and an entry match docs/internals/format.md byte for byte', () => {
   const header = Buffer.from(encodeWatermarksHeader(HEADER))
   expect(header.toString('hex', 0, 60)).toBe(HEADER_GOLDEN)
   expect(header.readUInt32LE(60)).toBe(crc32(header.subarray(0, 60)))
@@ -52,7 +52,7 @@ test('the header and an entry are, byte by byte, what docs/internals/format.md s
   expect(bytes.readUInt32LE(60)).toBe(crc32(bytes.subarray(0, 60)))
 })
 
-test('what was written is read, and nothing of it with any bit flipped', () => {
+test('the watermarks header and an entry round-trip, and are rejected after any flipped bit', () => {
   const region = entry()
   expect(decodeWatermark(region, 0)).toEqual(WATERMARK)
   const header = Region.allocate(WATERMARK_BYTES)
@@ -65,7 +65,7 @@ test('what was written is read, and nothing of it with any bit flipped', () => {
   }
 })
 
-test('an entry of which a part is another one is not taken', () => {
+test('a torn watermark entry is never read as a mix of old and new values', () => {
   const old = entry()
   const next = entry()
   encodeWatermark(next, { ...WATERMARK, offset: 9, position: 64 })
@@ -78,12 +78,12 @@ test('an entry of which a part is another one is not taken', () => {
   }
 })
 
-test('a topic that is made again has other keys', () => {
+test('a recreated topic has different watermark keys', () => {
   const keys = [watermarkKey('t', 1, 0), watermarkKey('t', 2, 0), watermarkKey('t', 1, 1), watermarkKey('u', 1, 0)]
   expect(new Set(keys).size).toBe(4)
 })
 
-test('an opening keeps what the one before said; a file that is damaged is made anew', () => {
+test('opening the watermarks file keeps its entries, or recreates the file if it is corrupt', () => {
   const directory = temporaryDirectory()
   const disk = new NodeFileSystem()
   expect(openWatermarks(disk, directory, HEADER)).toEqual(new Map())

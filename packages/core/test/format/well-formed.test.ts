@@ -16,13 +16,13 @@ const RECORDS = [
 ]
 const FIRST = BATCH_HEADER_BYTES / 4
 
-describe('The records of a batch', () => {
-  it('are well formed as they are encoded', () => {
+describe('the records of a batch', () => {
+  it('are well formed after encoding', () => {
     expect(areRecordsWellFormed(encodeBatch(RECORDS, ORIGIN).region, 0)).toBe(true)
   })
 
   it.each([0, 1, 2].flatMap((field) => [32, 2 ** 31, 2 ** 32 - 2].map((length) => [field, length])))(
-    'are not where length %i of the first one is %i',
+    'are malformed if length field %i of the first record is %i',
     (field, length) => {
       const { region } = encodeBatch(RECORDS, ORIGIN)
       region.u32[FIRST + field] = length
@@ -30,7 +30,7 @@ describe('The records of a batch', () => {
     },
   )
 
-  it('are not where bytes are left over', () => {
+  it('are malformed if bytes are left over', () => {
     const { region } = encodeBatch(RECORDS.slice(0, 1), ORIGIN)
     region.u32[FIRST] = 1
     expect(areRecordsWellFormed(region, 0)).toBe(false)
@@ -41,7 +41,7 @@ describe('The records of a batch', () => {
     [[1, 1], false],
     [[2, 1], false],
     [[0, 5], false],
-  ])('that compaction has left at %j of five offsets: %s', (deltas, isWellFormed) => {
+  ])('that compaction left at %j of five offsets are well formed: %s', (deltas, isWellFormed) => {
     const { region: whole, length } = encodeBatch(RECORDS, ORIGIN)
     const region = Region.allocate(length + 8)
     region.u8.set(whole.u8.subarray(0, length))

@@ -8,7 +8,7 @@ import { makeXxh3 } from '../support/xxh3.js'
 const BYTES = 3 * 1024 * 1024
 const theirs = await makeXxh3()
 
-/** The same bytes in memory that is hashed in place and in memory that is hashed by way of a copy. */
+/** The same bytes in regions that are hashed in place and in one that is hashed through a copy. */
 function regions(): { name: string; region: Region }[] {
   const inPlace = Region.allocateHashed(BYTES)
   for (let at = 0; at < BYTES; at += 4) inPlace.u32[at >>> 2] = Math.imul(at + 1, 0x9e37_79b1) ^ (at >>> 7)
@@ -17,12 +17,12 @@ function regions(): { name: string; region: Region }[] {
   part.u8.set(inPlace.u8)
   return [
     { name: 'in place', region: inPlace },
-    { name: 'in place, of a part of a memory', region: part },
-    { name: 'by way of a copy', region: copied },
+    { name: 'in place, in part of a buffer', region: part },
+    { name: 'through a copy', region: copied },
   ]
 }
 
-/** Around every length at which the algorithm goes another way, and where the copy goes another way. */
+/** Lengths around every threshold at which the algorithm or the copy takes a different path. */
 function lengths(): number[] {
   const lengths: number[] = []
   for (let length = XXH3_BYTES_MIN; length <= 1300; length++) lengths.push(length)
@@ -34,7 +34,7 @@ function lengths(): number[] {
 
 describe('the checksum of a batch', () => {
   for (const { name, region } of regions()) {
-    it(`is what another implementation of XXH3 says, for every length: ${name}`, () => {
+    it(`matches an independent XXH3 implementation at every length: ${name}`, () => {
       for (const length of lengths()) {
         for (const from of [0, 40, 1_000_008]) {
           const mine = region.hash(from, from + length)
@@ -44,20 +44,20 @@ describe('the checksum of a batch', () => {
     })
   }
 
-  it('changes with every single bit of a batch', () => {
+  it('changes if any single bit is flipped', () => {
     const region = Region.allocateHashed(64 * 1024)
     region.u8.fill(0x5a)
     for (const length of [72, 136, 248, 1096]) {
-      const sound = region.hash(40, 40 + length)
+      const original = region.hash(40, 40 + length)
       for (let bit = 0; bit < length * 8; bit++) {
         region.u8[40 + (bit >>> 3)] ^= 1 << (bit & 7)
-        expect(region.hash(40, 40 + length)).not.toBe(sound)
+        expect(region.hash(40, 40 + length)).not.toBe(original)
         region.u8[40 + (bit >>> 3)] ^= 1 << (bit & 7)
       }
     }
   })
 
-  it('is computed by the code whose text is in the repository', async () => {
+  it('is computed by code that matches xxh3.wat', async () => {
     const compiled = await compileText(new URL('../../src/format/xxh3.wat', import.meta.url))
     expect(Buffer.from(compiled).toString('base64')).toBe(XXH3_CODE)
   })

@@ -16,108 +16,111 @@ import {
 import { freshPlace, temporaryDirectory } from '../support/temporary.js'
 import { dyingFileSystem, recordingFileSystem } from '../support/traced-file-system.js'
 
-/** Notes what the workload has a right to find again. */
-interface Promises {
+/** The values that the workload appended, and those that must survive because they were synced. */
+interface Progress {
   synced: string[]
   appended: string[]
 }
 
-function appendTo(log: ReturnType<typeof openPartition>, promises: Promises, value: string): void {
-  promises.appended.push(value)
+function appendTo(log: ReturnType<typeof openPartition>, progress: Progress, value: string): void {
+  progress.appended.push(value)
   append(log, value)
 }
 
-function sync(log: ReturnType<typeof openPartition>, promises: Promises): void {
+function sync(log: ReturnType<typeof openPartition>, progress: Progress): void {
   log.sync()
-  promises.synced = [...promises.appended]
+  progress.synced = [...progress.appended]
   log.acknowledgedOffset = log.offsetNext
 }
 
-/** Appends, rolls, seals and reopens, several times over. */
-function workload(fs: FileSystem, directory: string, promises: Promises): void {
+/** Appends, rolls, seals and reopens several times. */
+function workload(fs: FileSystem, directory: string, progress: Progress): void {
   for (let round = 0; round < 3; round++) {
     const log = openPartition(directory, { fs, segmentEntries: 3 })
     for (let value = 0; value < 5; value++) {
-      appendTo(log, promises, `${round}.${value}`)
-      if (value % 2 === 0) sync(log, promises)
+      appendTo(log, progress, `${round}.${value}`)
+      if (value % 2 === 0) sync(log, progress)
     }
-    // As if killed, every other time: the reserve stays, and what recovery has to do differs.
+    // Simulate a kill in every other round. That leaves the preallocated space, so recovery takes a different path.
     if (round % 2 === 0) log.abandon()
     else log.close()
   }
 }
 
-/** The same with segments that are sealed later, after several rolls, as by another thread. */
-function workloadSealedLate(fs: FileSystem, directory: string, promises: Promises): void {
+/** A workload whose segments are sealed several rolls later, as the sync thread would do. */
+function workloadSealedLate(fs: FileSystem, directory: string, progress: Progress): void {
   const rolled: RolledSegment[] = []
   const log = openPartition(directory, { fs, segmentEntries: 2, onRolled: (segment) => rolled.push(segment) })
   for (let value = 0; value < 9; value++) {
-    appendTo(log, promises, `${value}`)
+    appendTo(log, progress, `${value}`)
     if (value % 4 !== 3) continue
     while (rolled.length > 0) {
       sealSegment(fs, directory, rolled[0], 0)
       rolled.shift()
     }
-    sync(log, promises)
+    sync(log, progress)
   }
   log.close()
 }
 
-/** The same with a failed write's consequences: everything behind the last sync is taken back. */
-function workloadCut(fs: FileSystem, directory: string, promises: Promises): void {
+/** A workload with a failed write, which truncates everything after the last sync. */
+function workloadCut(fs: FileSystem, directory: string, progress: Progress): void {
   const log = openPartition(directory, { fs, segmentEntries: 3 })
-  for (const value of ['a', 'b']) appendTo(log, promises, value)
-  sync(log, promises)
+  for (const value of ['a', 'b']) appendTo(log, progress, value)
+  sync(log, progress)
   const durable = { baseOffset: log.openBaseOffset, position: log.positionWritten, offset: log.offsetNext }
-  for (const value of ['c', 'd', 'e', 'f', 'g']) appendTo(log, promises, value)
+  for (const value of ['c', 'd', 'e', 'f', 'g']) appendTo(log, progress, value)
   log.abandon()
   cutPartition(fs, directory, durable, 0)
-  promises.appended = [...promises.synced]
+  progress.appended = [...progress.synced]
   const again = openPartition(directory, { fs, segmentEntries: 3 })
-  for (const value of ['C', 'D']) appendTo(again, promises, value)
-  sync(again, promises)
+  for (const value of ['C', 'D']) appendTo(again, progress, value)
+  sync(again, progress)
   again.close()
 }
 
-describe('a process that dies before any of its calls to the file system', () => {
+describe('a process that dies at any file system call', () => {
   const workloads = { workload, workloadSealedLate, workloadCut }
 
-  it.each(Object.entries(workloads))('leaves what opens strictly, whole and in order (%s)', (name, run) => {
-    const root = temporaryDirectory()
-    for (let fatal = 1; ; fatal++) {
-      const directory = freshPlace(root)
-      const { fs: dying, hasDied } = dyingFileSystem(fatal)
-      const promises: Promises = { synced: [], appended: [] }
-      let failure: unknown
-      try {
-        run(dying, directory, promises)
-      } catch (error) {
-        failure = error
+  it.each(Object.entries(workloads))(
+    'leaves a log that opens in strict mode, with all synced records in order (%s)',
+    (name, run) => {
+      const root = temporaryDirectory()
+      for (let fatal = 1; ; fatal++) {
+        const directory = freshPlace(root)
+        const { fs: dying, hasDied } = dyingFileSystem(fatal)
+        const progress: Progress = { synced: [], appended: [] }
+        let failure: unknown
+        try {
+          run(dying, directory, progress)
+        } catch (error) {
+          failure = error
+        }
+        const values = reopenedValues(directory)
+        const what = `${name}, died before call ${fatal}`
+        expect(values.slice(0, progress.synced.length), what).toEqual(progress.synced)
+        if (name !== 'workloadCut') expect(values, what).toEqual(progress.appended.slice(0, values.length))
+        expect(new Set(values).size, what).toBe(values.length)
+        expect(reopenedValues(directory), `${what}, opened again`).toEqual(values)
+        if (!hasDied()) {
+          expect(failure).toBeUndefined()
+          expect(values).toEqual(progress.appended)
+          expect(fatal).toBeGreaterThan(20)
+          break
+        }
+        expect(failure).toMatchObject({ code: 'EIO' })
       }
-      const values = reopenedValues(directory)
-      const what = `${name}, died before call ${fatal}`
-      expect(values.slice(0, promises.synced.length), what).toEqual(promises.synced)
-      if (name !== 'workloadCut') expect(values, what).toEqual(promises.appended.slice(0, values.length))
-      expect(new Set(values).size, what).toBe(values.length)
-      expect(reopenedValues(directory), `${what}, opened again`).toEqual(values)
-      if (!hasDied()) {
-        expect(failure).toBeUndefined()
-        expect(values).toEqual(promises.appended)
-        expect(fatal).toBeGreaterThan(20)
-        break
-      }
-      expect(failure).toMatchObject({ code: 'EIO' })
-    }
-  })
+    },
+  )
 
-  it('in the middle of a recovery, at any call, leaves it to be done again with the same result', () => {
+  it('during recovery leaves a log that recovers to the same result', () => {
     const root = temporaryDirectory()
     const make = (): string => {
       const directory = freshPlace(root)
       const log = openPartition(directory, { segmentEntries: 2, onRolled: () => {} })
       for (const value of ['a', 'b', 'c', 'd', 'e', 'f', 'g']) append(log, value)
       log.abandon()
-      // A torn tail in the second of four segments that nobody sealed, and an index that was being written.
+      // A torn tail in the second of four unsealed segments, and a partly written index.
       fs.writeFileSync(path.join(directory, `${indexFileName(0)}.tmp`), 'half an ind')
       fs.truncateSync(path.join(directory, segmentFileName(2)), 64 + 120 + 50)
       return directory
@@ -138,8 +141,8 @@ describe('a process that dies before any of its calls to the file system', () =>
   })
 })
 
-describe('the order of calls', () => {
-  it('makes a segment durable before its index, the index before its name, the name before anything is built on it', () => {
+describe('the order of file system calls', () => {
+  it('syncs a segment before its index, the index before its rename, and the directory before the next segment', () => {
     const { fs: recording, calls } = recordingFileSystem()
     const directory = path.join(temporaryDirectory(), '0')
     const log = openPartition(directory, { fs: recording, segmentEntries: 1 })
@@ -150,7 +153,7 @@ describe('the order of calls', () => {
     const [first, index, second] = [segmentFileName(0), indexFileName(0), segmentFileName(1)]
     expect(calls).toEqual([
       'makeDirectory 0',
-      // Whoever had the directory before may have removed what was in it.
+      // A previous user of the directory may have removed files from it.
       'syncDirectory 0',
       'create partition.state.tmp',
       'write partition.state.tmp',
@@ -163,7 +166,7 @@ describe('the order of calls', () => {
       `write ${first}`,
       `sync ${first}`,
       'syncDirectory 0',
-      // The reserve goes as the segment is full, and once more, durably, as it is sealed.
+      // The preallocated space is released when the segment fills, and again, durably, when it is sealed.
       `truncate ${first}`,
       `truncate ${first}`,
       `sync ${first}`,
@@ -183,7 +186,7 @@ describe('the order of calls', () => {
     ])
   })
 
-  it('syncs what a recovery keeps, and the directory, before anything is appended', () => {
+  it('syncs the recovered data and the directory before any append', () => {
     const directory = temporaryDirectory()
     const log = openPartition(directory)
     append(log, 'a')
@@ -191,7 +194,7 @@ describe('the order of calls', () => {
     const { fs: recording, calls } = recordingFileSystem()
     const again = openPartition(directory, { fs: recording })
     const name = path.basename(directory)
-    // Header, batch and length are written once more: an earlier sync may have failed, and left what only looks clean.
+    // Header, batch and length are rewritten, because a failed sync may have left unwritten pages marked as clean.
     const ofFile = ['write', 'write', 'truncate', 'sync'].map((call) => `${call} ${segmentFileName(0)}`)
     expect(calls).toEqual([`makeDirectory ${name}`, ...ofFile, `syncDirectory ${name}`])
     expect(readValues(directory, again)).toEqual(['a'])

@@ -17,7 +17,7 @@ const cut = (directory: string, durable: ReturnType<typeof point>) =>
   cutPartition(new NodeFileSystem(), directory, durable, 0)
 
 describe('cutting a partition', () => {
-  it('takes back everything behind any durable point, and the log goes on in a new segment', () => {
+  it('removes everything after any durable point, and the log continues in a new segment', () => {
     for (let keep = 0; keep <= 9; keep++) {
       const directory = temporaryDirectory()
       const log = openPartition(directory, { segmentEntries: 4, onRolled: () => {} })
@@ -39,7 +39,7 @@ describe('cutting a partition', () => {
     }
   })
 
-  it('takes back the seal too of a segment that was sealed in the background beyond the durable point', () => {
+  it('also reverts a background seal beyond the durable point', () => {
     const directory = temporaryDirectory()
     const rolled: RolledSegment[] = []
     const log = openPartition(directory, { segmentEntries: 3, onRolled: (segment) => rolled.push(segment) })
@@ -53,7 +53,7 @@ describe('cutting a partition', () => {
     expect(segmentsAndIndexes(directory)).toEqual([indexFileName(0), segmentFileName(0)])
   })
 
-  it('leaves a segment alone that was sealed at the durable point', () => {
+  it('does not change a segment that was sealed at the durable point', () => {
     const directory = temporaryDirectory()
     const log = openPartition(directory, { segmentEntries: 2 })
     for (const value of ['a', 'b', 'c']) append(log, value)
@@ -66,7 +66,7 @@ describe('cutting a partition', () => {
     expect(reopenedValues(directory)).toEqual(['a', 'b'])
   })
 
-  it('gives the same when it is done twice', () => {
+  it('is idempotent', () => {
     const directory = temporaryDirectory()
     const log = openPartition(directory, { segmentEntries: 2 })
     append(log, 'a')
@@ -78,7 +78,7 @@ describe('cutting a partition', () => {
     expect(reopenedValues(directory)).toEqual(['a'])
   })
 
-  it('refuses a durable point that the file does not reach', () => {
+  it('refuses a durable point beyond the end of the file', () => {
     const directory = temporaryDirectory()
     const log = openPartition(directory, { segmentBytes: 4096 })
     append(log, 'a')

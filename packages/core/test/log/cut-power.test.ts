@@ -8,15 +8,15 @@ import { SimulatedDisk } from '../support/simulated-disk.js'
 
 const DIRECTORY = '/disk/topic/0'
 
-/** Says what it is told, in order, and then that nothing more is lost. */
+/** A random source that returns `numbers` in order, and then a value at which nothing is lost. */
 function scripted(...numbers: number[]): () => number {
   return () => numbers.shift() ?? 0.1
 }
 
-/** What the directories above the partition's ask for: nothing of them is lost. */
+/** The random values consumed by the partition's parent directories, chosen so that they lose nothing. */
 const ABOVE = [0.1, 0, 0.1, 0, 0.1, 0]
 
-/** Segment 0 is acknowledged; those behind it are not, of which the last is open. All has reached the platter. */
+/** Writes an acknowledged segment 0, then unacknowledged segments, of which the last is open. Everything is synced. */
 function segments(disk: SimulatedDisk, refused: string[], onRolled?: () => void): KnownGood {
   const log = openPartition(DIRECTORY, { fs: disk, segmentEntries: 1, ...(onRolled && { onRolled }) })
   appendSynced(log, 'kept')
@@ -32,21 +32,21 @@ function valuesAfter(disk: SimulatedDisk): string[] {
   return readValues(DIRECTORY, openPartition(DIRECTORY, { fs: disk }), disk)
 }
 
-/** Whether each of so many changes of the partition's directory reaches the platter, in each combination. */
+/** Every combination of surviving and lost changes to the partition's directory. */
 function fates(changes: number): number[][] {
   return Array.from({ length: 2 ** changes }, (_none, lost) => {
     return Array.from({ length: changes }, (_, change) => ((lost >> change) & 1 ? 0.9 : 0.1))
   })
 }
 
-describe('a segment that is full', () => {
-  it('is there where a later one is, though nobody has synced the first', () => {
+describe('a full segment', () => {
+  it('survives a power failure if a later segment does, even without a directory sync', () => {
     const disk = new SimulatedDisk()
     const log = openPartition(DIRECTORY, { fs: disk, segmentBytes: 4096, segmentEntries: 1, onRolled: () => {} })
     append(log, 'a')
     append(log, 'b')
     log.abandon()
-    // The system has written back all but the names.
+    // The OS has written back the file contents, but not the directory entries.
     for (const base of [0, 1]) disk.open(`${DIRECTORY}/${segmentFileName(base)}`, 'write').sync()
     for (const fate of fates(2)) {
       const again = disk.clone()
@@ -55,7 +55,7 @@ describe('a segment that is full', () => {
     }
   })
 
-  it('is there where its index is, whenever the process that seals it dies', () => {
+  it('survives a power failure if its index does, at whichever call sealing dies', () => {
     const disk = new SimulatedDisk()
     let rolled: RolledSegment | undefined
     const onRolled = (segment: RolledSegment): void => {
@@ -63,7 +63,7 @@ describe('a segment that is full', () => {
       else rolled = segment
     }
     const log = openPartition(DIRECTORY, { fs: disk, segmentBytes: 4096, segmentEntries: 1, onRolled })
-    // Since the second segment was made, nobody has synced the directory.
+    // The directory has not been synced since the second segment was created.
     for (const value of ['a', 'b', 'c']) append(log, value)
     log.abandon()
     for (let calls = 0, isDone = false; !isDone; calls++) {
@@ -83,8 +83,8 @@ describe('a segment that is full', () => {
   })
 })
 
-describe('what was acknowledged without a sync', () => {
-  it('is on the disk behind a cut for a sync that failed, though the system took the pages for clean', () => {
+describe('data acknowledged without a sync', () => {
+  it('is durable after the cut that follows a failed sync, although the OS marked its pages clean', () => {
     const disk = new SimulatedDisk(() => 0.9)
     const log = openPartition(DIRECTORY, { fs: disk, segmentEntries: 2, onRolled: () => {} })
     const values = ['a', 'b', 'c'].map((value) => value.padEnd(2000))
@@ -105,8 +105,8 @@ describe('what was acknowledged without a sync', () => {
   })
 })
 
-describe('what a recovery hands out', () => {
-  it('is on the disk, though the process before had tried to sync it in vain and the system took the pages for clean', () => {
+describe('recovered data', () => {
+  it("is durable even if the previous process's sync failed and the OS marked its pages clean", () => {
     const disk = new SimulatedDisk(() => 0.9)
     const log = openPartition(DIRECTORY, { fs: disk, segmentBytes: 4096 })
     append(log, 'found')
@@ -120,23 +120,23 @@ describe('what a recovery hands out', () => {
   })
 })
 
-describe('what was refused and cut', () => {
-  it('stays away though the power goes, also where the sync of its removal failed first and was tried again', () => {
+describe('refused data that was cut', () => {
+  it('does not reappear after a power failure, even if the directory sync failed and was retried', () => {
     const disk = new SimulatedDisk()
     const durable = segments(disk, ['refused'])
     disk.rates.set('directory sync error', 2)
     expect(() => cutPartition(disk, DIRECTORY, durable, 0)).toThrow(/EIO/)
     disk.rates.clear()
     cutPartition(disk, DIRECTORY, durable, 0)
-    // No change of a directory that was not synced has reached the platter.
+    // Lose every directory change that was not synced.
     disk.losePower(scripted(...ABOVE, 0.1, 0))
     expect(valuesAfter(disk)).toEqual(['kept'])
   })
 
   it.each([
-    ['the next open finds it cut already', (disk: SimulatedDisk) => openPartition(DIRECTORY, { fs: disk }).abandon()],
-    ['the seal is made again', (disk: SimulatedDisk, point: RolledSegment) => sealSegment(disk, DIRECTORY, point, 0)],
-  ])('stays away though the power goes, where the sync of the cut failed and %s', (_, goOn) => {
+    ['the log is reopened', (disk: SimulatedDisk) => openPartition(DIRECTORY, { fs: disk }).abandon()],
+    ['the seal is retried', (disk: SimulatedDisk, point: RolledSegment) => sealSegment(disk, DIRECTORY, point, 0)],
+  ])('does not reappear after a power failure if the sync of the cut failed and %s', (_, proceed) => {
     const disk = new SimulatedDisk(() => 0.9)
     const log = openPartition(DIRECTORY, { fs: disk })
     appendSynced(log, 'kept')
@@ -148,7 +148,7 @@ describe('what was refused and cut', () => {
     disk.rates.set('sync error', 2)
     expect(() => sealSegment(disk, DIRECTORY, point, 0)).toThrow(/EIO/)
     disk.rates.clear()
-    goOn(disk, point)
+    proceed(disk, point)
     disk.losePower(() => 0.9)
     expect(valuesAfter(disk)).toEqual(['kept'])
   })
@@ -156,26 +156,23 @@ describe('what was refused and cut', () => {
   it.each([
     ['sealed', undefined],
     ['not sealed', () => {}],
-  ])(
-    'leaves no index without its segment and no hole, in whatever order a directory takes its changes: %s',
-    (_, onRolled) => {
-      const disk = new SimulatedDisk()
-      const durable = segments(disk, ['refused', 'refused too'], onRolled)
-      // The process dies at every call of the cut, and of the changes that wait some are lost.
-      for (let calls = 0, isDone = false; !isDone; calls++) {
-        for (const fate of fates(4)) {
-          const again = disk.clone()
-          again.callsLeft = calls
-          try {
-            cutPartition(again, DIRECTORY, durable, 0)
-            isDone = true
-          } catch (error) {
-            expect(error).toMatchObject({ code: 'EIO' })
-          }
-          again.losePower(scripted(...ABOVE, 0.9, 0, ...fate))
-          expect(valuesAfter(again)[0], `died at call ${calls}, ${fate}`).toBe('kept')
+  ])('leaves no orphaned index and no hole, whichever directory changes survive: %s', (_, onRolled) => {
+    const disk = new SimulatedDisk()
+    const durable = segments(disk, ['refused', 'refused too'], onRolled)
+    // Kill the process at each call of the cut, and lose some of the pending directory changes.
+    for (let calls = 0, isDone = false; !isDone; calls++) {
+      for (const fate of fates(4)) {
+        const again = disk.clone()
+        again.callsLeft = calls
+        try {
+          cutPartition(again, DIRECTORY, durable, 0)
+          isDone = true
+        } catch (error) {
+          expect(error).toMatchObject({ code: 'EIO' })
         }
+        again.losePower(scripted(...ABOVE, 0.9, 0, ...fate))
+        expect(valuesAfter(again)[0], `died at call ${calls}, ${fate}`).toBe('kept')
       }
-    },
-  )
+    }
+  })
 })

@@ -25,7 +25,7 @@ interface Placed {
   offset: number
 }
 
-/** A closed segment of `BATCHES`; `isAcknowledged` says after which batch the writer learns of its acknowledgement. */
+/** Writes and closes a segment of `BATCHES`. `isAcknowledged` selects the batches after which the log is synced and acknowledged. */
 function segmentOfBatches(isAcknowledged: (batch: number) => boolean): {
   directory: string
   file: DamagedFile
@@ -42,15 +42,15 @@ function segmentOfBatches(isAcknowledged: (batch: number) => boolean): {
   return { directory, batches, file: new DamagedFile(path.join(directory, segmentFileName(0))) }
 }
 
-/** Names and bytes of all that is in the directory. */
+/** The contents of each file in the directory, by name. */
 function contents(directory: string): Record<string, string> {
   return Object.fromEntries(
     fs.readdirSync(directory).map((name) => [name, fs.readFileSync(path.join(directory, name), 'base64')]),
   )
 }
 
-describe('one damaged byte, anywhere', () => {
-  it('in front of batches that knew it as acknowledged is refused by file, byte and offset, and nothing is changed', () => {
+describe('one corrupt byte', () => {
+  it('in a batch that later batches prove acknowledged is reported with file, position and offset, and nothing is changed', () => {
     const { directory, file, batches } = segmentOfBatches(() => true)
     const last = batches[batches.length - 1]
     for (let at = SEGMENT_HEADER_BYTES; at < last.position; at++) {
@@ -63,7 +63,7 @@ describe('one damaged byte, anywhere', () => {
     }
   })
 
-  it('in the last batch is cut with it, for nothing tells it from a torn write', () => {
+  it('in the last batch truncates that batch, because it is indistinguishable from a torn write', () => {
     const { directory, file, batches } = segmentOfBatches(() => true)
     const last = batches[batches.length - 1]
     for (let at = last.position; at < last.end; at++) {
@@ -86,20 +86,20 @@ describe('one damaged byte, anywhere', () => {
     }
   })
 
-  it("is where the log ends from then on with recovery: 'tail'", () => {
+  it("truncates the log at the corrupt batch with recovery: 'tail'", () => {
     const { directory, file, batches } = segmentOfBatches(() => true)
     for (let at = SEGMENT_HEADER_BYTES; at < file.length; at++) {
       const batch = batches.findIndex(({ end }) => at < end)
       file.flipByte(at)
-      const whole = BATCHES.slice(0, batch).flat()
-      expect(reopenedValues(directory, { recovery: 'tail' }), `byte ${at}`).toEqual(whole)
-      expect(reopenedValues(directory), `byte ${at}, then strictly`).toEqual(whole)
-      // The more is kept beside, the longer the next one looks for a name.
+      const intact = BATCHES.slice(0, batch).flat()
+      expect(reopenedValues(directory, { recovery: 'tail' }), `byte ${at}`).toEqual(intact)
+      expect(reopenedValues(directory), `byte ${at}, then strictly`).toEqual(intact)
+      // Remove the preserved files, which would make each search for a free name slower.
       for (const name of fs.readdirSync(directory)) if (!isInUse(name)) fs.rmSync(path.join(directory, name))
     }
   })
 
-  it('is shown to a reader who checks, and by no means returned', () => {
+  it('is reported to a reader that verifies checksums, and never returned as data', () => {
     const { directory, file, batches } = segmentOfBatches(() => true)
     for (let at = 0; at < file.length; at++) {
       file.flipByte(at)
@@ -112,8 +112,8 @@ describe('one damaged byte, anywhere', () => {
   })
 })
 
-describe('whole batches behind damage', () => {
-  it('that were never acknowledged are a reordered write: the tail is cut from the damage on', () => {
+describe('intact batches after corruption', () => {
+  it('that were never acknowledged indicate a reordered write, so the log is truncated at the corruption', () => {
     const { directory, file, batches } = segmentOfBatches(() => false)
     for (const [batch, { position, end }] of batches.entries()) {
       for (const damage of [() => file.flipByte(position + 100), () => file.zeroFrom(position, end)]) {
@@ -124,8 +124,8 @@ describe('whole batches behind damage', () => {
     }
   })
 
-  it('prove as much as they knew: damage before that point is corruption, damage behind it a torn tail', () => {
-    // Acknowledged up to the end of the third batch, of which the fourth and the fifth know.
+  it('prove corruption below their acknowledged offset, while damage above it is a torn tail', () => {
+    // The first three batches are acknowledged, and the stamps of the fourth and fifth record that.
     const { directory, file, batches } = segmentOfBatches((batch) => batch === 2)
     for (const [batch, { position, offset }] of batches.entries()) {
       file.flipByte(position + 100)
@@ -137,7 +137,7 @@ describe('whole batches behind damage', () => {
     }
   })
 
-  it('prove it too where a batch was taken out without a trace, or stands there twice', () => {
+  it('also expose a batch that was removed or duplicated', () => {
     const { directory, file, batches } = segmentOfBatches(() => true)
     for (const [batch, { position, end, offset }] of batches.entries()) {
       if (batch === batches.length - 1) break
@@ -162,8 +162,8 @@ describe('whole batches behind damage', () => {
   })
 })
 
-describe("two damaged indexes at the end of a log, whose last segment is sealed as it is behind a cut, with recovery 'tail'", () => {
-  it('are both out of the way of a strict opening afterwards', () => {
+describe('two corrupt indexes at the end of a log whose last segment is sealed', () => {
+  it("no longer block a strict open after recovery: 'tail'", () => {
     const directory = temporaryDirectory()
     const log = openPartition(directory, { segmentEntries: 1 })
     for (const value of ['a', 'b', 'c', 'lost']) appendSynced(log, value)
@@ -191,7 +191,7 @@ describe('damage in a segment that is neither sealed nor the last', () => {
 
   const second = 64 + 120
 
-  it('is corruption where a later segment knew it as acknowledged', () => {
+  it('is corruption if a later segment proves that the data was acknowledged', () => {
     const { directory, files } = threeSegments(true)
     for (const [place, file] of files.slice(0, 2).entries()) {
       file.flipByte(second + 100)
@@ -201,21 +201,21 @@ describe('damage in a segment that is neither sealed nor the last', () => {
     }
   })
 
-  it('is a torn tail where none did, and takes the later segments with it', () => {
+  it('is a torn tail if no later segment proves an acknowledgement, and the later segments are removed', () => {
     for (const place of [0, 1]) {
       const { directory, files } = threeSegments(false)
       files[place].flipByte(second + 100)
-      const whole = ['a', 'b', 'c', 'd'].slice(0, place * 2 + 1)
+      const intact = ['a', 'b', 'c', 'd'].slice(0, place * 2 + 1)
       const log = openPartition(directory)
-      expect(readValues(directory, log)).toEqual(whole)
+      expect(readValues(directory, log)).toEqual(intact)
       expect(log.bases).toEqual([0, 2].slice(0, place + 1))
       appendSynced(log, 'after')
       log.close()
-      expect(reopenedValues(directory)).toEqual([...whole, 'after'])
+      expect(reopenedValues(directory)).toEqual([...intact, 'after'])
     }
   })
 
-  it('is corruption or a torn tail in the same way where its end is just not there', () => {
+  it('is classified the same way if the end of the segment is missing', () => {
     for (const isAcknowledged of [true, false]) {
       for (const damage of ['cut', 'zeros']) {
         const { directory, files } = threeSegments(isAcknowledged)
@@ -233,7 +233,7 @@ describe('damage in a segment that is neither sealed nor the last', () => {
     }
   })
 
-  it('is corruption or a torn tail in the same way where its header is not there', () => {
+  it('is classified the same way if the segment header is missing', () => {
     for (const isAcknowledged of [true, false]) {
       const { directory, files } = threeSegments(isAcknowledged)
       files[1].zeroFrom(0)
@@ -242,7 +242,7 @@ describe('damage in a segment that is neither sealed nor the last', () => {
     }
   })
 
-  it("cuts in mode 'tail', takes every later segment with it, and keeps what had been acknowledged beside", () => {
+  it("truncates the log in mode 'tail', and preserves the acknowledged data of all removed segments in separate files", () => {
     const { directory, files } = threeSegments(true)
     files[0].zeroFrom(0)
     const before = [0, 2, 4].map((base) => fs.readFileSync(path.join(directory, segmentFileName(base))))

@@ -28,14 +28,14 @@ import { dyingFileSystem, TracedFileSystem } from '../support/traced-file-system
 
 const VALUES = ['a', 'b', 'c', 'd', 'e', 'f', 'g']
 
-/** Four segments of two records, of which the last one is open with one. */
+/** Three full segments of two records each, and an open one with one record. */
 function filled(directory: string, system: FileSystem = new NodeFileSystem()): PartitionLog {
   const log = openPartition(directory, { fs: system, segmentEntries: 2 })
   for (const value of VALUES) appendSynced(log, value)
   return log
 }
 
-/** The same; the full ones are to be sealed by somebody else. */
+/** Like `filled`, but leaves the full segments unsealed. */
 function unsealed(directory: string): { log: PartitionLog; rolled: RolledSegment[] } {
   const rolled: RolledSegment[] = []
   const log = openPartition(directory, { segmentEntries: 2, onRolled: (segment) => rolled.push(segment) })
@@ -58,7 +58,7 @@ const DAMAGES: ((file: DamagedFile) => void)[] = [
 const basesOf = (directory: string) => segmentBases(fs.readdirSync(directory))
 
 describe('a trim', () => {
-  it('moves the first offset exactly, and frees whole segments but for the last sealed one', () => {
+  it('sets the first offset exactly, and removes fully trimmed segments except the last sealed one', () => {
     for (let first = 0; first <= VALUES.length; first++) {
       const directory = temporaryDirectory()
       const log = filled(directory)
@@ -73,7 +73,7 @@ describe('a trim', () => {
     }
   })
 
-  it('frees full segments that are not sealed yet, but for the last one', () => {
+  it('removes full segments that are not sealed yet, except the last one', () => {
     for (let first = 0; first <= VALUES.length; first++) {
       const directory = temporaryDirectory()
       const log = unsealed(directory).log
@@ -87,7 +87,7 @@ describe('a trim', () => {
     }
   })
 
-  it('leaves nothing that an open is refused for, whatever is damaged of what it has forgotten', () => {
+  it('lets the log open even if a trimmed segment is corrupt', () => {
     for (const isSealed of [false, true]) {
       for (const damage of DAMAGES) {
         const directory = temporaryDirectory()
@@ -107,13 +107,13 @@ describe('a trim', () => {
     }
   })
 
-  it('leaves nothing of a segment that is sealed at the same time, whichever comes first', () => {
+  it('that races with a seal leaves no files of the trimmed segments', () => {
     const system = new NodeFileSystem()
     for (let call = 1, calls = 1; call <= calls; call++) {
       const directory = temporaryDirectory()
       const { log, rolled } = unsealed(directory)
       calls = 0
-      // Another thread's trim comes before that call of the seal.
+      // Another thread trims just before this file system call of the seal.
       const sealing = new TracedFileSystem(() => {
         if (++calls === call) trim(system, directory, log, 5)
       })
@@ -128,7 +128,7 @@ describe('a trim', () => {
     }
   })
 
-  it('leaves nothing of a large segment that goes before it is sealed', () => {
+  it('leaves no files of a large segment that is removed before its seal', () => {
     const directory = temporaryDirectory()
     const rolled: RolledSegment[] = []
     const log = openPartition(directory, { segmentBytes: 2 ** 25, onRolled: (segment) => rolled.push(segment) })
@@ -142,7 +142,7 @@ describe('a trim', () => {
     log.close()
   })
 
-  it('does not make up for a segment that is missing above it', () => {
+  it('does not hide a missing segment that still has untrimmed records', () => {
     const directory = temporaryDirectory()
     const { log, rolled } = unsealed(directory)
     trim(new NodeFileSystem(), directory, log, 1)
@@ -151,7 +151,7 @@ describe('a trim', () => {
     expect(() => sealUnlessForgotten(new NodeFileSystem(), directory, rolled[0], START_MS, () => 1)).toThrow('ENOENT')
   })
 
-  it('that dies before any of its calls has happened or not, and leaves nothing behind at the next open', () => {
+  it('is atomic if the process dies at any call, and the next open removes the leftovers', () => {
     for (let fatal = 1; ; fatal++) {
       const directory = temporaryDirectory()
       const log = filled(directory)
@@ -162,7 +162,7 @@ describe('a trim', () => {
         expect(error).toMatchObject({ code: 'EIO' })
       }
       log.abandon()
-      // Dies in the open that follows, too, at each of its calls.
+      // Also kill the following open at each of its calls.
       for (let again = 1; again < 20; again++) {
         const { fs: dyingAgain, hasDied: hasDiedAgain } = dyingFileSystem(again)
         try {
@@ -185,7 +185,7 @@ describe('a trim', () => {
     }
   })
 
-  it('never lets offsets or the lease epoch begin anew, whatever a loss of power leaves', () => {
+  it('never lets offsets or the lease epoch go backwards after a power failure', () => {
     const directory = '/disk/topic/0'
     const actions = fc.array(
       fc.oneof(
@@ -246,7 +246,7 @@ describe('a trim', () => {
     )
   })
 
-  it('behind a log that lost its end moves back with it, durably: what is appended then stays', () => {
+  it('past the end of a log that lost its tail is durably moved back, so that new appends stay visible', () => {
     const directory = temporaryDirectory()
     filled(directory).close()
     writeState(new NodeFileSystem(), directory, { offsetFirst: 100 })
@@ -268,13 +268,13 @@ function readRecordsOf(disk: FileSystem, directory: string, log: PartitionLog): 
 }
 
 describe('the state file', () => {
-  it('of which nothing is whole is refused by name, and made nothing of where damage may be cut', () => {
+  it("without an intact slot is refused with its path, and reset in mode 'tail'", () => {
     const directory = temporaryDirectory()
     filled(directory).close()
     writeState(new NodeFileSystem(), directory, { offsetFirst: 3 })
     const file = path.join(directory, STATE_FILE)
-    const whole = fs.readFileSync(file)
-    for (const damaged of [whole.subarray(0, 40), whole.map((byte) => byte ^ 0x10), Buffer.alloc(0)]) {
+    const intact = fs.readFileSync(file)
+    for (const damaged of [intact.subarray(0, 40), intact.map((byte) => byte ^ 0x10), Buffer.alloc(0)]) {
       fs.writeFileSync(file, damaged)
       expect(refusal('SEGMENT_CORRUPT', () => openPartition(directory)).file).toBe(file)
     }
@@ -285,8 +285,8 @@ describe('the state file', () => {
   })
 })
 
-describe('retention by what a directory holds', () => {
-  it('counts records, bytes and age of whole segments', () => {
+describe('retention on a partition directory', () => {
+  it('applies record, byte and age limits to whole segments', () => {
     const directory = freshPlace(temporaryDirectory())
     const log = filled(directory)
     const open = { baseOffset: log.openBaseOffset, position: log.positionWritten, offset: log.offsetNext }
@@ -295,7 +295,7 @@ describe('retention by what a directory holds', () => {
     expect(decide({})).toEqual({ offsetFirst: 0, dueMs: undefined })
     expect(decide({ records: 5 }).offsetFirst).toBe(2)
     expect(decide({ records: 6 }).offsetFirst).toBe(0)
-    // The last sealed one stays, whatever is asked.
+    // The last sealed segment is kept under any limit.
     expect(decide({ records: 0 }).offsetFirst).toBe(4)
     const bytes = fs.statSync(path.join(directory, '00000000000000000000.log')).size
     expect(decide({ bytes: 2 * bytes + open.position }).offsetFirst).toBe(2)

@@ -41,7 +41,7 @@ const step = fc.oneof(
   fc.record({ restore: fc.nat() }),
 )
 
-test('a position never passes for valid once its records are lost, whichever copies are restored', () => {
+test('a position is never considered valid once its records are lost, whichever backups are restored', () => {
   fc.assert(
     fc.property(fc.array(step, { maxLength: 16 }), (steps) => {
       let now = 1
@@ -62,7 +62,7 @@ test('a position never passes for valid once its records are lost, whichever cop
         const seen = seenAt(history, records.length)
         const found = commonEnd(log.history, seen, records.length)
         const isComplete = seen.length === 0 || seen[0].offset <= shared
-        // A copy that is behind in the same epoch has not diverged.
+        // A copy that lags within the same epoch has not diverged.
         if (isComplete && shared < log.records.length) expect(found).toBe(shared)
         if (shared < records.length && shared < log.records.length) expect(found).toBeLessThan(records.length)
         for (let offset = 0; offset < Math.min(records.length, log.records.length); offset++)
@@ -97,18 +97,18 @@ test('a history stays short, and keeps its divergences and the validity of old p
   expect(isSameRecord(history, 15, 2)).toBe(true)
 })
 
-test('an epoch without records passes its divergence on', () => {
+test('an epoch without records passes its divergence to the next epoch', () => {
   const history = withEpoch(withEpoch(firstHistory(1), { id: 2, offset: 10, leaderEpoch: 7 }), { id: 3, offset: 10 })
   expect(history).toEqual([...firstHistory(1), { id: 3, offset: 10, leaderEpoch: 7 }])
 })
 
-test('ids and leader epochs rise when the clock has gone back', () => {
+test('epoch ids and leader epochs increase even if the clock goes backwards', () => {
   expect(nextEpochId(firstHistory(5000), 10)).toBe(5001)
   expect(leaderEpochAfterLoss(9, 0)).toBe(10)
   expect(leaderEpochAfterLoss(9, Date.UTC(2090, 0))).toBeLessThan(2 ** 31)
 })
 
-test('any damage of the file counts as a loss, and leaves earlier records valid', () => {
+test('any corruption of the history file counts as a loss, and leaves earlier records valid', () => {
   const directory = fs.mkdtempSync(path.join(os.tmpdir(), 'walrus-history-'))
   onTestFinished(() => fs.rmSync(directory, { recursive: true }))
   const files = new NodeFileSystem()
@@ -126,7 +126,7 @@ test('any damage of the file counts as a loss, and leaves earlier records valid'
   expect([15, 20].map((offset) => isSameRecord(after, offset, 50))).toEqual([true, false])
 })
 
-test("a cluster's leader epochs end where its backup does, or at a rescue, when one host opens it", () => {
+test("when a single host opens a cluster's backup, the leader epochs end at a rescue or at the end of the backup", () => {
   const day = (number: number): number => Date.UTC(2026, 0, number)
   const [failover, rescue] = [
     { id: day(3), offset: 10 },
@@ -136,6 +136,6 @@ test("a cluster's leader epochs end where its backup does, or at a rescue, when 
   const leaderEpoch = leaderEpochAfterLoss(known.leaderEpoch, day(5))
   known = withOpening({ ...known, loss: 'restore' }, { createdMs: day(1), ends: [30], leaderEpoch, nowMs: day(5) })
   const divergences = asDivergences(known.partitions[0], day(1), known.clusterEpochId)
-  // The last one is lease 4 after a start of the whole cluster on the second day.
+  // 86_404 is lease epoch 4 after a restart of the whole cluster on the second day.
   expect([2, 3, 86_404].map((epoch) => endOfLeaderEpoch(divergences, epoch))).toEqual([20, 30, 30])
 })

@@ -24,7 +24,7 @@ import { temporaryDirectory } from '../support/temporary.js'
 
 const VALUES = ['a', 'b', 'c', 'd', 'e', 'f', 'g']
 
-/** Segments 0, 2 and 4 of two records, sealed, and 6 of one, open. */
+/** Sealed segments 0, 2 and 4 with two records each, and open segment 6 with one. */
 function partitionOfFour(): { directory: string; log: (base: number) => string; index: (base: number) => string } {
   const directory = temporaryDirectory()
   const log = openPartition(directory, { segmentEntries: 2 })
@@ -51,7 +51,7 @@ function rewriteHeader(file: string, change: Partial<SegmentHeader>): void {
 }
 
 describe('an index', () => {
-  it('that is damaged is refused, and made anew where it is removed, of the last sealed segment or an earlier one', () => {
+  it('that is corrupt is refused for the last sealed segment, and any index is rebuilt once removed', () => {
     for (const base of [0, 2, 4]) {
       const { directory, index } = partitionOfFour()
       const before = fs.readFileSync(index(base))
@@ -67,7 +67,7 @@ describe('an index', () => {
     }
   })
 
-  it("that is damaged is made anew in mode 'tail', for the segment itself is whole", () => {
+  it("that is corrupt is rebuilt in mode 'tail' if its segment is intact", () => {
     const { directory, index } = partitionOfFour()
     const before = fs.readFileSync(index(4))
     new DamagedFile(index(4)).cutAt(50)
@@ -75,7 +75,7 @@ describe('an index', () => {
     expect(fs.readFileSync(index(4))).toEqual(before)
   })
 
-  it('of another segment, or of the same one in another life, is refused', () => {
+  it('with the wrong segment id, base offset or generation is refused', () => {
     const { directory, index } = partitionOfFour()
     const own = fs.readFileSync(index(4))
     fs.copyFileSync(index(2), index(4))
@@ -88,7 +88,7 @@ describe('an index', () => {
     }
   })
 
-  it('that says more bytes than its segment has, or fewer, is refused', () => {
+  it('that declares more or fewer bytes than its segment has is refused', () => {
     for (const dataBytes of [64 + 240 + 8, 64 + 120]) {
       const { directory, index, log } = partitionOfFour()
       rewriteIndex(index(4), { dataBytes, entries: new Float64Array() })
@@ -97,7 +97,7 @@ describe('an index', () => {
     }
   })
 
-  it('that leaves whole batches out is refused, and these stay', () => {
+  it('that omits intact batches is refused, and the batches are kept', () => {
     const { directory, index, log } = partitionOfFour()
     const before = fs.readFileSync(log(4))
     rewriteIndex(index(4), { dataBytes: 64 + 120, recordCount: 1, entries: new Float64Array() })
@@ -105,14 +105,14 @@ describe('an index', () => {
     expect(fs.readFileSync(log(4))).toEqual(before)
   })
 
-  it('that says less than its compressed segment has is refused, be it zeros', () => {
+  it('that declares fewer bytes than its compressed segment has is refused, even if the rest is zeros', () => {
     const { directory, index } = partitionOfFour()
     expect(compressAll(directory)).toBe(3)
     rewriteIndex(index(4), { dataBytes: 64 + 240 - 4 })
     expect(() => openPartition(directory)).toThrow(/continues past byte 300/)
   })
 
-  it("that the disk does not read is no damaged one: mode 'tail' leaves it where it is", () => {
+  it("that fails with an I/O error is not treated as corrupt in mode 'tail'", () => {
     const { directory, index } = partitionOfFour()
     const files = new NodeFileSystem()
     const open = files.open.bind(files)
@@ -124,7 +124,7 @@ describe('an index', () => {
     expect(reopenedValues(directory)).toEqual(VALUES)
   })
 
-  it('that says more or fewer records than lead to the next segment is refused', () => {
+  it("whose record count does not match the next segment's base offset is refused", () => {
     for (const recordCount of [1, 3, 500]) {
       const { directory, index, log } = partitionOfFour()
       rewriteIndex(index(4), { recordCount, entries: new Float64Array() })
@@ -134,13 +134,13 @@ describe('an index', () => {
     }
   })
 
-  it('of unbelievable size is refused without being read into memory', () => {
+  it('of implausible size is refused without being read into memory', () => {
     const { directory, index } = partitionOfFour()
     fs.truncateSync(index(4), 2 ** 40)
     expect(() => openPartition(directory)).toThrow(/SEGMENT_CORRUPT.*is not a valid index file/)
   })
 
-  it('without its segment is refused; below the first segment it is what a trim left, and goes', () => {
+  it('without its segment is refused, or removed if it is left over from a trim', () => {
     const { directory, log, index } = partitionOfFour()
     writeState(new NodeFileSystem(), directory, { offsetFirst: 2 })
     fs.rmSync(log(0))
@@ -156,7 +156,7 @@ describe('an index', () => {
     tail.close()
   })
 
-  it('whose segment kept its reserve of zeros, since the power went, is believed, and the zeros go', () => {
+  it('is trusted if a power failure left preallocated zeros in its segment, and the zeros are truncated', () => {
     const { directory, log } = partitionOfFour()
     const { size } = fs.statSync(log(4))
     new DamagedFile(log(4)).append(Buffer.alloc(5000))
@@ -168,7 +168,7 @@ describe('an index', () => {
 })
 
 describe('a segment', () => {
-  it('of another partition is refused in every mode, and left as it is', () => {
+  it('of another partition is refused in every mode, and left unchanged', () => {
     for (const recovery of ['strict', 'tail', 'skip'] as const) {
       const { directory, log } = partitionOfFour()
       rewriteHeader(log(6), { partition: 3 })
@@ -178,7 +178,7 @@ describe('a segment', () => {
     }
   })
 
-  it('that lies there a second time under another name is refused in every mode', () => {
+  it('that is duplicated under another name is refused in strict and tail mode', () => {
     for (const base of [7, 3, 100]) {
       for (const recovery of ['strict', 'tail'] as const) {
         const { directory, log } = partitionOfFour()
@@ -188,7 +188,7 @@ describe('a segment', () => {
     }
   })
 
-  it('that is missing between sealed ones is refused by whoever reads it, with the first missing offset', () => {
+  it('that is missing between sealed ones causes a read error with the first missing offset', () => {
     const { directory, log, index } = partitionOfFour()
     fs.rmSync(log(2))
     fs.rmSync(index(2))
@@ -200,7 +200,7 @@ describe('a segment', () => {
     opened.close()
   })
 
-  it('without its index and without its end is not hidden by the sealed ones behind it', () => {
+  it('that has lost its index and its tail is detected even if sealed segments follow', () => {
     const { directory, log, index } = partitionOfFour()
     fs.rmSync(index(2))
     fs.truncateSync(log(2), 64 + 120)
@@ -210,7 +210,7 @@ describe('a segment', () => {
     expect(left).toEqual([indexFileName(0), segmentFileName(0), segmentFileName(2)])
   })
 
-  it('that has lost its header is refused, though something else of it was given up before', () => {
+  it('that has lost its header is refused, even if it already has an accepted gap', () => {
     const { directory, log, index } = partitionOfFour()
     new DamagedFile(log(4)).flipByte(64 + 100)
     fs.rmSync(index(4))
@@ -220,19 +220,19 @@ describe('a segment', () => {
     expect(() => openPartition(directory)).toThrow(/has no valid segment header/)
   })
 
-  it('that another one was renamed to is refused by a reader', () => {
+  it('that was overwritten by another segment is refused by a reader', () => {
     const { directory, log } = partitionOfFour()
     fs.copyFileSync(log(2), log(4))
     expect(() => readRecords(directory, 4, 7)).toThrow(/SEGMENT_CORRUPT.*no header of that segment/)
     const stale = fs.readFileSync(log(2))
     const own = fs.readFileSync(log(0))
-    // The header of one life, the batches of another.
+    // The header of one segment with the batches of another.
     fs.writeFileSync(log(2), Buffer.concat([own.subarray(0, 64), stale.subarray(64)]))
     rewriteHeader(log(2), { baseOffset: 2 })
     expect(() => readRecords(directory, 2, 7)).toThrow(/SEGMENT_CORRUPT.*a batch that does not belong there/)
   })
 
-  it('of another format version is refused in every mode, and left as it is', () => {
+  it('of another format version is refused in every mode, and left unchanged', () => {
     for (const recovery of ['strict', 'tail', 'skip'] as const) {
       const { directory, log } = partitionOfFour()
       const bytes = fs.readFileSync(log(6))
@@ -246,7 +246,7 @@ describe('a segment', () => {
 })
 
 describe('a partition directory', () => {
-  it('may hold files of others, which are neither read nor touched', () => {
+  it('may contain unrelated files, which are left untouched', () => {
     const { directory } = partitionOfFour()
     const foreign = [
       'notes.tmp',
@@ -262,7 +262,7 @@ describe('a partition directory', () => {
     for (const name of foreign) expect(fs.readFileSync(path.join(directory, name), 'utf8')).toBe(name)
   })
 
-  it('loses the index that was being written when the process ended', () => {
+  it('has a partly written index removed when it is opened', () => {
     const { directory, index } = partitionOfFour()
     fs.writeFileSync(`${index(6)}.tmp`, 'half')
     expect(reopenedValues(directory)).toEqual(VALUES)
@@ -271,7 +271,7 @@ describe('a partition directory', () => {
 })
 
 describe('a value', () => {
-  it('that holds a whole copy of the segment is a value, before damage and behind it', () => {
+  it('that contains a copy of its segment is never mistaken for batches, even after corruption', () => {
     const directory = temporaryDirectory()
     const log = openPartition(directory)
     append(log, 'a')

@@ -33,7 +33,7 @@ function throughFile(table: ProducerTable): ProducerTable {
 }
 
 describe('a Kafka producer', () => {
-  test('gets the offset of the original for an exact repeat, and is refused anything else that is not next', () => {
+  test('gets the original offset for an exact retry, and is refused any other out-of-sequence batch', () => {
     const table = new ProducerTable()
     table.add(ID, FIRST, 0, 3, 100, 0)
     table.add(ID, FIRST, 3, 2, 200, 0)
@@ -48,7 +48,7 @@ describe('a Kafka producer', () => {
       expect(table.check(ID, FIRST, first, count)).toBe(OUT_OF_SEQUENCE)
   })
 
-  test('has a repeat of an older batch recognised, across the wrap and a file, but not a batch that was never stored', () => {
+  test('has old retries recognized across a sequence wrap and a reload, but not batches that were never stored', () => {
     const table = new ProducerTable()
     const sequenceOf = (index: number): number => kafkaSequenceAfter(LAST_SEQUENCE - 20, 2 * index)
     for (let index = 0; index < 100; index++) table.add(ID, FIRST, sequenceOf(index), 2, 2 * index, 2 * index)
@@ -68,14 +68,14 @@ describe('a Kafka producer', () => {
     expect([table.check(ID, SECOND, 0, 1), table.check(ID, SECOND, 1, 1)]).toEqual([103, ADMIT])
   })
 
-  test('has no batch of an old epoch taken for one of the new, also where the sequence has wrapped to 0', () => {
+  test("does not have an old epoch's batch mistaken for a duplicate in the new epoch after a sequence wrap", () => {
     const table = new ProducerTable()
     table.add(ID, FIRST, LAST_SEQUENCE, 1, 100, 0)
     table.add(ID, SECOND, 0, 1, 101, 0)
     expect(table.check(ID, SECOND, LAST_SEQUENCE, 1)).toBe(OUT_OF_SEQUENCE)
   })
 
-  test.each([1, 3])('has its sequence wrap after a batch of %i, also across a file', (count) => {
+  test.each([1, 3])('wraps its sequence after a batch of %i, even across a reload', (count) => {
     const table = new ProducerTable()
     table.add(ID, FIRST, LAST_SEQUENCE, count, 100, 0)
     const restored = throughFile(table)
@@ -83,9 +83,9 @@ describe('a Kafka producer', () => {
     expect(restored.check(ID, FIRST, count - 1, 1)).toBe(ADMIT)
   })
 
-  test('that is unknown must begin at sequence 0, unless it is old enough to have been forgotten', () => {
+  test('that is unknown must begin at sequence 0, unless it is old enough to have expired', () => {
     const table = new ProducerTable()
-    // Each quarter of an hour in turn, across the wrap of the hour in the id.
+    // Try every quarter of an hour, until after the hour encoded in the id has wrapped.
     for (let issuedMs = NOW_MS; issuedMs < NOW_MS + 260 * HOUR_MS; issuedMs += HOUR_MS / 4) {
       const id = newKafkaProducerId(issuedMs, Buffer.alloc(6, 0xff))
       expect(isKafkaProducerId(id)).toBe(true)
@@ -97,17 +97,17 @@ describe('a Kafka producer', () => {
     expect(table.check(ID, FIRST, 0, 1, NOW_MS)).toBe(ADMIT)
   })
 
-  test('is forgotten with the other producers without a name', () => {
+  test('expires together with the other unnamed producers', () => {
     const table = new ProducerTable()
     table.add(ID, FIRST, 0, 1, 10, 0)
     table.add(ID + 1, FIRST, 0, 1, 20, 0)
-    // A name may have an id in the same range.
+    // A named producer may have an id in the same range.
     table.add(ID + 2, 1, 0, 1, 5, 0)
     table.forgetNameless(20)
     expect(table.states().map(({ id }) => id)).toEqual([ID + 1, ID + 2])
   })
 
-  test('is forgotten when it is among the longest idle of too many, but never with an unacknowledged batch', () => {
+  test('is evicted in least recently used order when the table is full, but never with an unacknowledged batch', () => {
     let table = new ProducerTable()
     for (let offset = 0; offset < 3 * KAFKA_PRODUCERS_MAX; offset += 2) {
       if (offset === KAFKA_PRODUCERS_MAX) table = throughFile(table)
@@ -139,7 +139,7 @@ function runClients(seed: number): void {
   const network: Sent[] = []
   let table = new ProducerTable()
   const clients = [0, 1, 2].map((index) => {
-    // One is about to wrap.
+    // The first client's sequence is about to wrap.
     const sequence = index === 0 ? LAST_SEQUENCE - below(random, 20) : 0
     if (sequence > 0) table.add(ID, FIRST, sequence - 1, 1, 0, 0)
     return { id: ID + index, epoch: FIRST, sequence, values: [] as string[], inFlight: [] as Sent[] }
@@ -181,6 +181,6 @@ function runClients(seed: number): void {
   }
 }
 
-test("each record of Kafka's producers is stored once, in order, at its acknowledged offset", () => {
+test('each record from a Kafka producer is stored once, in order, at its acknowledged offset', () => {
   for (let seed = SEED; seed < SEED + 100; seed++) runClients(seed)
 })

@@ -8,7 +8,7 @@ import { SimulatedDisk } from '../support/simulated-disk.js'
 
 const DIRECTORY = '/disk/t/0'
 
-/** Seven records, so many a segment. The byte at `at` of the segment that begins with `base` is another one. */
+/** Writes seven records, then flips a bit in byte `at` of the segment whose base offset is `base`. */
 function damagedLog({ segmentEntries, base, at }: { segmentEntries: number; base: number; at: number }): SimulatedDisk {
   const disk = new SimulatedDisk()
   const log = openPartition(DIRECTORY, { fs: disk, segmentEntries })
@@ -21,7 +21,7 @@ function damagedLog({ segmentEntries, base, at }: { segmentEntries: number; base
   return disk
 }
 
-/** Segments by their names, and what was kept of each, without zeros at the end. */
+/** The name and contents of each segment file and preserved copy, without trailing zeros. */
 function segmentsIn(disk: SimulatedDisk): [string, Buffer][] {
   return disk.list(DIRECTORY).flatMap((name): [string, Buffer][] => {
     if (!name.includes('.log')) return []
@@ -32,10 +32,10 @@ function segmentsIn(disk: SimulatedDisk): [string, Buffer][] {
 
 const damages = [
   { where: 'the header of a sealed segment', segmentEntries: 2, base: 2, at: 9, end: 2 },
-  { where: 'a batch of the segment that takes writes', segmentEntries: 9, base: 0, at: 200, end: 1 },
+  { where: 'a batch of the open segment', segmentEntries: 9, base: 0, at: 200, end: 1 },
 ]
 
-test("mode 'tail' cuts nothing off that it could not keep beside, for another reason than a full disk", () => {
+test("mode 'tail' truncates nothing if a write error prevents it from preserving a copy", () => {
   const disk = damagedLog(damages[1])
   const before = segmentsIn(disk)
   let refused = 0
@@ -56,7 +56,7 @@ test("mode 'tail' cuts nothing off that it could not keep beside, for another re
 })
 
 test.each(damages)(
-  "what mode 'tail' cuts off though it was acknowledged is in its place or beside, whenever the power goes: $where",
+  "mode 'tail' preserves the acknowledged data that it truncates, whenever the power fails: $where",
   (damage) => {
     const disk = damagedLog(damage)
     const before = segmentsIn(disk)
@@ -71,7 +71,7 @@ test.each(damages)(
           expect(error).toMatchObject({ code: 'EIO' })
         }
         again.losePower(randomOf(seed))
-        // It goes on where it was interrupted.
+        // Recovery resumes where it was interrupted.
         const log = openPartition(DIRECTORY, { fs: again, recovery: 'tail' })
         expect(log.offsetNext).toBe(damage.end)
         log.close()

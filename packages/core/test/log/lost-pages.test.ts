@@ -27,24 +27,27 @@ function overwrite(fs: SimulatedDisk, directory: string, position: number, bytes
   fs.open(path.join(directory, segmentFileName(0)), 'write').write(bytes, 0, bytes.length, position)
 }
 
-test.each([1000, 5])('strict opens an unsynced topic after any power failure, with %i records a segment', (entries) => {
-  let refusedOtherwise = 0
-  for (let seed = 0; seed < 30; seed++) {
-    const { fs } = unsyncedLog(entries)
-    fs.syncDirectory(DIRECTORY)
-    fs.losePower(randomOf(seed))
-    try {
-      openPartition(DIRECTORY, { fs: fs.clone() })
-    } catch {
-      refusedOtherwise++
+test.each([1000, 5])(
+  'strict mode opens an unsynced topic after any power failure, with %i records per segment',
+  (entries) => {
+    let refusedOtherwise = 0
+    for (let seed = 0; seed < 30; seed++) {
+      const { fs } = unsyncedLog(entries)
+      fs.syncDirectory(DIRECTORY)
+      fs.losePower(randomOf(seed))
+      try {
+        openPartition(DIRECTORY, { fs: fs.clone() })
+      } catch {
+        refusedOtherwise++
+      }
+      const log = openPartition(DIRECTORY, { fs, mayBeUnsynced: true })
+      expect(readValues(DIRECTORY, log, fs), `seed ${seed}`).toEqual(VALUES.slice(0, log.offsetNext))
     }
-    const log = openPartition(DIRECTORY, { fs, mayBeUnsynced: true })
-    expect(readValues(DIRECTORY, log, fs), `seed ${seed}`).toEqual(VALUES.slice(0, log.offsetNext))
-  }
-  expect(refusedOtherwise).toBeGreaterThan(0)
-})
+    expect(refusedOtherwise).toBeGreaterThan(0)
+  },
+)
 
-test('strict opens an unsynced topic with idempotent producers whose power failed between a trim and a seal', () => {
+test('strict mode opens an unsynced topic with idempotent producers after a power failure between a trim and a seal', () => {
   for (let seed = 0; seed < 200; seed++) {
     const { fs } = unsyncedLog(5)
     fs.syncDirectory(DIRECTORY)
@@ -62,15 +65,15 @@ test('strict opens an unsynced topic with idempotent producers whose power faile
 test.each([
   ['damage that is not zeros', Uint8Array.of(1, 2, 3), false, 0],
   ['zeros in a log that was closed', new Uint8Array(512), true, 0],
-  ['zeros in what was synced', new Uint8Array(512), false, 5],
-])('strict still refuses %s', (_, bytes, isClosed, acknowledged) => {
+  ['zeros in synced data', new Uint8Array(512), false, 5],
+])('strict mode still refuses %s', (_, bytes, isClosed, acknowledged) => {
   const { fs, log } = unsyncedLog()
   if (isClosed) log.close()
   overwrite(fs, DIRECTORY, 1024, bytes)
   expect(() => openPartition(DIRECTORY, { fs, mayBeUnsynced: true, acknowledged })).toThrow('SEGMENT_CORRUPT')
 })
 
-test.each([false, true])('a reader takes dropped pages from the write-ahead log (skip: %s)', (skip) => {
+test.each([false, true])('a reader recovers dropped pages from the write-ahead log (skip: %s)', (skip) => {
   const { fs, partitions } = new WalFixture(new SimulatedDisk(), path.resolve('/log')).fill()
   const [{ directory, ends, values }] = partitions
   overwrite(fs, directory, ends[0].position + 200, new Uint8Array(1024))

@@ -11,7 +11,7 @@ import { temporaryDirectory } from '../support/temporary.js'
 const VALUES = ['a', 'b', 'c', 'd', 'e']
 const ACKNOWLEDGED = { acknowledged: VALUES.length }
 
-/** Segments 0 and 2 of two records, sealed, and 4 of one. */
+/** Sealed segments 0 and 2 with two records each, and open segment 4 with one. */
 function partitionOfFive(): { directory: string; file: (name: string) => string } {
   const directory = temporaryDirectory()
   const log = openPartition(directory, { segmentEntries: 2 })
@@ -20,7 +20,7 @@ function partitionOfFive(): { directory: string; file: (name: string) => string 
   return { directory, file: (name) => path.join(directory, name) }
 }
 
-/** What a reader who is shown gaps gets, and where the log goes on. */
+/** Opens the log in skip mode, and returns its values, gaps and next offset. */
 function skipped(directory: string) {
   const log = openPartition(directory, { ...ACKNOWLEDGED, recovery: 'skip' })
   const { values, gaps } = readOver(directory, log, { fs: new NodeFileSystem(), skip: true })
@@ -31,7 +31,7 @@ function skipped(directory: string) {
 const findings = (directory: string) =>
   verifyPartition(new NodeFileSystem(), { topic: 't', partition: 0, directory, ...ACKNOWLEDGED }).findings
 
-describe('a log whose end is gone, and that is whole otherwise', () => {
+describe('an otherwise intact log that has lost its end', () => {
   const losses: [string, (file: (name: string) => string) => void, string[]][] = [
     ['its last segment', (file) => fs.rmSync(file(segmentFileName(4))), ['a', 'b', 'c', 'd']],
     ['the records of its last segment', (file) => fs.truncateSync(file(segmentFileName(4)), 64), ['a', 'b', 'c', 'd']],
@@ -44,7 +44,7 @@ describe('a log whose end is gone, and that is whole otherwise', () => {
     ],
   ]
 
-  it.each(losses)('is refused without %s, unless the user gives them up', (_, lose, left) => {
+  it.each(losses)('is refused without %s, unless the user accepts the loss', (_, lose, left) => {
     const { directory, file } = partitionOfFive()
     lose(file)
     const before = segmentsAndIndexes(directory)
@@ -58,19 +58,19 @@ describe('a log whose end is gone, and that is whole otherwise', () => {
     tail.close()
   })
 
-  it.each(losses)('shows the gap to readers without %s, and gives none of its offsets again', (_, lose, left) => {
+  it.each(losses)('reports a gap to readers without %s, and reuses no offset', (_, lose, left) => {
     const { directory, file } = partitionOfFive()
     lose(file)
     expect(skipped(directory)).toEqual({ values: left, gaps: [`data-loss ${left.length}-5`], next: 5 })
     openPartition(directory, ACKNOWLEDGED).close()
   })
 
-  it('is refused without any segment', () => {
+  it('is refused if it has no segment left', () => {
     const { directory } = partitionOfFive()
     for (const name of segmentsAndIndexes(directory)) fs.rmSync(path.join(directory, name))
     refusal('SEGMENT_CORRUPT', () => openPartition(directory, ACKNOWLEDGED))
     expect(findings(directory)).toMatchObject([{ kind: 'missing', offset: 0, offsetTo: 5 }])
-    // Who goes on without them begins where they ended, for good.
+    // Once the loss is accepted, the log permanently starts at its former end.
     openPartition(directory, { ...ACKNOWLEDGED, recovery: 'skip' }).close()
     const log = openPartition(directory, ACKNOWLEDGED)
     expect([log.offsetFirst, log.offsetNext]).toEqual([5, 5])
@@ -80,8 +80,8 @@ describe('a log whose end is gone, and that is whole otherwise', () => {
   })
 })
 
-describe('a log whose first segment is gone', () => {
-  it('is refused; who opens it all the same takes it as it is from then on', () => {
+describe('a log whose first segment is missing', () => {
+  it('is refused until it has been opened once in tail or skip mode', () => {
     for (const recovery of ['tail', 'skip'] as const) {
       const { directory, file } = partitionOfFive()
       for (const name of [segmentFileName(0), indexFileName(0)]) fs.rmSync(file(name))

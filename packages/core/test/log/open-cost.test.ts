@@ -11,7 +11,7 @@ import { CountingFileSystem } from '../support/counting-file-system.js'
 import { append, openPartition } from '../support/partition.js'
 import { temporaryDirectory } from '../support/temporary.js'
 
-/** A namespace of so many topics, without the time that a disk takes to make them. */
+/** Fakes a namespace with many topics, which would be slow to create on a real disk. */
 class TopicsInMemory extends CountingFileSystem {
   readonly #names: string[]
 
@@ -43,7 +43,7 @@ class TopicsInMemory extends CountingFileSystem {
   }
 }
 
-/** Copies of one sealed segment, each in a file of half a gigabyte that takes no room; behind them an unsealed tail. */
+/** Creates sealed segments in sparse files of 512 MiB each, followed by an unsealed tail. */
 function sparsePartition(segments: number): string {
   const directory = path.join(temporaryDirectory(), '0')
   const log = openPartition(directory, { segmentEntries: 1 })
@@ -58,7 +58,7 @@ function sparsePartition(segments: number): string {
   return directory
 }
 
-it('the cost of an open follows the unsealed tail, not the data: 20 GB as 2 GB', () => {
+it('opening a 20 GB partition costs the same as opening a 2 GB one', () => {
   const costs = [4, 40].map((segments) => {
     const directory = sparsePartition(segments)
     const counting = new CountingFileSystem()
@@ -70,7 +70,7 @@ it('the cost of an open follows the unsealed tail, not the data: 20 GB as 2 GB',
   expect(costs[1]).toEqual(costs[0])
 })
 
-it('a namespace is opened without a look at its topics, and listed with one at each', () => {
+it('opening a namespace reads no topic, and listing it reads each topic once', () => {
   const directory = '/data/default'
   const topics = 10_000
   const counting = new TopicsInMemory(topics)

@@ -25,7 +25,7 @@ import { TracedFileSystem } from '../support/traced-file-system.js'
 
 const values = (count: number, from = 0): string[] => Array.from({ length: count }, (_, index) => `v${from + index}`)
 
-/** The index that a scan of the segment's file gives. */
+/** Builds a segment's index by scanning its file. */
 function indexByScan(directory: string, base: number) {
   const name = path.join(directory, segmentFileName(base))
   const file = new NodeFileSystem().open(name, 'read')
@@ -46,7 +46,7 @@ function indexByScan(directory: string, base: number) {
 const reopened = (directory: string): string[] => reopenedValues(directory).map((value) => value.replaceAll('.', ''))
 
 describe('a partition log', () => {
-  it('has blocks written behind small batches that are synced, never more than the segment has bytes', () => {
+  it("zero-fills blocks ahead of small synced batches, in proportion to the segment's size", () => {
     const directory = temporaryDirectory()
     const name = path.join(directory, segmentFileName(0))
     let writes = 0
@@ -57,7 +57,7 @@ describe('a partition log', () => {
     for (let index = 0; index < 200; index++) {
       log.fillAhead()
       appendSynced(log, `v${index}`.padEnd(1000, '.'))
-      // Each batch and the header are a write, and so is each block ahead.
+      // The header, each batch and each zero-filled block take one write.
       const blocksAhead = writes - (index + 2)
       expect(blocksAhead).toBeLessThanOrEqual(Math.ceil((2 * log.positionWritten) / 4096))
     }
@@ -67,7 +67,7 @@ describe('a partition log', () => {
     expect(reopened(directory)).toEqual(values(200))
   })
 
-  it('takes what there is room for, though there is none for blocks ahead', () => {
+  it('still accepts appends if there is no space to zero-fill ahead', () => {
     const directory = temporaryDirectory()
     let isFull = false
     const fs = new TracedFileSystem(({ name }) => {
@@ -84,7 +84,7 @@ describe('a partition log', () => {
     expect(reopened(directory)).toEqual(values(50))
   })
 
-  it('gives consecutive offsets, and every one of them can be read, also from the middle of a batch', () => {
+  it('assigns consecutive offsets, and can be read from any of them, even in the middle of a batch', () => {
     const directory = temporaryDirectory()
     const log = openPartition(directory)
     let next = 0
@@ -100,7 +100,7 @@ describe('a partition log', () => {
     log.close()
   })
 
-  it('shows a reader nothing at or beyond the watermark', () => {
+  it('returns no record at or beyond the watermark', () => {
     const directory = temporaryDirectory()
     const log = openPartition(directory)
     for (const value of values(5)) append(log, value)
@@ -110,9 +110,9 @@ describe('a partition log', () => {
     log.close()
   })
 
-  it('rolls before the batch that would make a segment too long, and that one goes first into the next', () => {
+  it('rolls before a batch that would overflow the segment', () => {
     const directory = temporaryDirectory()
-    // A batch of one two-letter record has 96 + 16 + 8 bytes; five of them and the header fit.
+    // A batch with one two-letter record takes 96 + 16 + 8 bytes, so the header and five batches fit.
     const log = openPartition(directory, { segmentBytes: 64 + 5 * 120 })
     for (const value of values(13)) append(log, value)
     expect(log.bases).toEqual([0, 5, 10])
@@ -121,7 +121,7 @@ describe('a partition log', () => {
     log.close()
   })
 
-  it('rolls by entries, and never tears a batch', () => {
+  it('rolls by record count, and never splits a batch', () => {
     const directory = temporaryDirectory()
     const log = openPartition(directory, { segmentEntries: 10 })
     let next = 0
@@ -134,7 +134,7 @@ describe('a partition log', () => {
     log.close()
   })
 
-  it('gives a batch that is larger than a segment a segment of its own', () => {
+  it('puts a batch that exceeds the segment size into its own segment', () => {
     const directory = temporaryDirectory()
     const log = openPartition(directory, { segmentBytes: 4096 })
     append(log, 'small')
@@ -146,7 +146,7 @@ describe('a partition log', () => {
     expect(openPartition(directory).offsetNext).toBe(3)
   })
 
-  it('seals with an index that says what a scan of the segment says, digest included', () => {
+  it('seals a segment with an index that matches a full scan, including the digest', () => {
     const directory = temporaryDirectory()
     const log = openPartition(directory, { segmentBytes: 400_000 })
     for (let batch = 0; batch < 300; batch++) append(log, ...values(3, batch), 'y'.repeat(batch * 40))
@@ -159,7 +159,7 @@ describe('a partition log', () => {
     log.close()
   })
 
-  it('may roll at any time: an empty segment just stays', () => {
+  it('may roll at any time, and rolling an empty segment does nothing', () => {
     const directory = temporaryDirectory()
     const log = openPartition(directory)
     log.roll()
@@ -172,7 +172,7 @@ describe('a partition log', () => {
     log.close()
   })
 
-  it('leaves sealing to the caller who asks for it; until then the segment can be read, and a reopening seals it', () => {
+  it('leaves sealing to onRolled, keeps unsealed segments readable, and seals them on reopening', () => {
     const directory = temporaryDirectory()
     const rolled: RolledSegment[] = []
     const log = openPartition(directory, { segmentEntries: 2, onRolled: (segment) => rolled.push(segment) })
@@ -189,7 +189,7 @@ describe('a partition log', () => {
     again.close()
   })
 
-  it('goes on where it was, however it was left, and gives each opening that writes a higher lease epoch', () => {
+  it('resumes after a close or a crash, with a higher lease epoch for each writer', () => {
     const directory = temporaryDirectory()
     for (let round = 0; round < 6; round++) {
       const log = openPartition(directory, { segmentEntries: 4 })
@@ -204,7 +204,7 @@ describe('a partition log', () => {
     log.close()
   })
 
-  it('reserves the file ahead of the data, and gives the rest back when it closes', () => {
+  it('preallocates the file, and releases the unused space on close', () => {
     const directory = temporaryDirectory()
     const file = path.join(directory, segmentFileName(0))
     const log = openPartition(directory, { segmentBytes: 1 << 30 })
@@ -221,7 +221,7 @@ describe('a partition log', () => {
     last.close()
   })
 
-  it('reserves no more than it has, so that a small partition opens quickly after a crash', () => {
+  it('at most doubles the file when it preallocates, so that a small partition opens quickly after a crash', () => {
     const directory = temporaryDirectory()
     const file = path.join(directory, segmentFileName(0))
     const log = openPartition(directory, { segmentBytes: 1 << 30 })
@@ -240,7 +240,7 @@ describe('a partition log', () => {
     again.close()
   })
 
-  it('reserves a whole segment at once only after a full one', () => {
+  it('preallocates a whole segment only if the previous one was full', () => {
     const directory = temporaryDirectory()
     const segmentBytes = 8 * PREALLOCATE_BYTES_MIN
     const log = openPartition(directory, { segmentBytes })
@@ -252,7 +252,7 @@ describe('a partition log', () => {
     log.close()
   })
 
-  it('resumes from a known-good point: what is before it is not read, what is behind it is shown', () => {
+  it('resumes from a known-good point, and reports only the batches after it', () => {
     const directory = temporaryDirectory()
     const log = openPartition(directory, { segmentEntries: 5 })
     for (const value of values(7)) append(log, value)
@@ -276,7 +276,7 @@ describe('a partition log', () => {
     )
   })
 
-  it('refuses to resume where a segment was damaged that was sealed behind the known-good point', () => {
+  it('refuses to resume if a sealed segment after the known-good point is corrupt', () => {
     const directory = temporaryDirectory()
     const log = openPartition(directory, { segmentEntries: 5 })
     for (const value of values(12)) append(log, value)
@@ -288,7 +288,7 @@ describe('a partition log', () => {
     expect(error.message).toMatch(/is damaged after it was sealed/)
   })
 
-  it('seals a segment that it resumed in its middle with the index of all of it', () => {
+  it('writes a complete index for a segment that it resumed partway', () => {
     const directory = temporaryDirectory()
     const log = openPartition(directory)
     append(log, ...values(3))
@@ -321,13 +321,13 @@ describe('a partition log', () => {
     )
   })
 
-  it('leaves sealed segments but the last to others where the partition is in use, in modes that mend too', () => {
+  it('does not touch earlier sealed segments while the partition is in use, even in tail or skip mode', () => {
     for (const recovery of ['tail', 'skip'] as const) {
       const directory = temporaryDirectory()
       const log = openPartition(directory, { segmentEntries: 2 })
       for (const value of values(7)) append(log, value)
       log.close()
-      // As it is in the middle of a compaction: not the index of the segment that is there.
+      // The index does not match its segment, as in the middle of a compaction.
       const index = new DamagedFile(path.join(directory, indexFileName(0)))
       index.flipByte(20)
       const damaged = index.bytes
@@ -337,7 +337,7 @@ describe('a partition log', () => {
     }
   })
 
-  it('keeps the acknowledged offset of its stamps at or below the offset that it gives', () => {
+  it("never stamps an acknowledged offset above the batch's own offset", () => {
     const log = openPartition(temporaryDirectory())
     log.acknowledgedOffset = 1
     expect(() => append(log, 'a')).toThrow(/acknowledgedOffset <= offsetStaged/)

@@ -11,16 +11,16 @@ const SEGMENT_BYTES = 2048
 
 type Action =
   | { type: 'append'; bytes: number }
-  /** Makes all durable, and acknowledges it. */
+  /** Syncs and acknowledges everything. */
   | { type: 'sync' }
-  /** Seals the oldest segment that waits for it. */
+  /** Seals the oldest unsealed full segment. */
   | { type: 'seal' }
-  /** The process ends and another begins; the disk keeps its power. */
+  /** Restarts the process without a power failure. */
   | { type: 'reopen'; isKilled: boolean }
-  /** A failed write: everything that is not acknowledged is taken back. */
+  /** Truncates everything that is unacknowledged, as after a failed write. */
   | { type: 'takeBack' }
   | { type: 'losePower' }
-  /** The process dies at that call from now on, in whatever it does then, and the power goes with it. */
+  /** Fails the power after this many more file system calls. */
   | { type: 'dieAfter'; calls: number }
 
 const action: fc.Arbitrary<Action> = fc.oneof(
@@ -33,13 +33,13 @@ const action: fc.Arbitrary<Action> = fc.oneof(
   { weight: 2, arbitrary: fc.record({ type: fc.constant('dieAfter'), calls: fc.integer({ min: 0, max: 25 }) }) },
 ) as fc.Arbitrary<Action>
 
-/** A writer and its disk, and what the writer promised. */
+/** A writer, its disk, and a model of the records that it has acknowledged. */
 class Story {
   readonly #disk = new SimulatedDisk()
   readonly #random: Random
   #log: PartitionLog
   #rolled: RolledSegment[] = []
-  /** Everything in the log, as the writer knows it, and how much of it is acknowledged. */
+  /** All values written to the log. The first `#acknowledged` of them must survive. */
   #written: string[] = []
   #acknowledged = 0
   #durable = { baseOffset: 0, position: 0, offset: 0 }
@@ -116,7 +116,7 @@ class Story {
     this.#reopen(this.#acknowledged)
   }
 
-  /** Opens strictly, and checks that what is there is what was written, in order, up to `least` at least. */
+  /** Opens in strict mode, and checks that the log is a prefix of the written values with at least `least` records. */
   #reopen(least: number): void {
     this.#rolled = []
     this.#log = this.#open()
@@ -124,7 +124,7 @@ class Story {
     expect(found.length).toBeGreaterThanOrEqual(least)
     expect(found).toEqual(this.#written.slice(0, found.length))
     this.#written = found
-    // What a recovery hands out has to stay.
+    // Recovered records must survive later failures.
     this.#acknowledgeAll()
   }
 
@@ -149,13 +149,13 @@ function randomOf(seed: number): Random {
   let state = seed | 0
   return () => {
     state = (Math.imul(state, 1_664_525) + 1_013_904_223) | 0
-    // The low bits of such a generator are poor; the high ones do.
+    // Use the high bits, because the low bits of a linear congruential generator are weak.
     return (state >>> 8) / 2 ** 24
   }
 }
 
-describe('a disk that loses its power, again and again', () => {
-  it('keeps all that was acknowledged, in order and once, and opens strictly each time', () => {
+describe('a log under repeated power failures', () => {
+  it('keeps every acknowledged record once and in order, and always opens in strict mode', () => {
     const stories = fc.tuple(fc.integer(), fc.array(action, { maxLength: 60 }))
     check(
       stories,

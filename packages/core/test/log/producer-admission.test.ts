@@ -10,7 +10,7 @@ import {
 import { check, fc } from '../support/property.js'
 
 describe('a producer', () => {
-  test('begins with sequence 0, and goes on where it ended', () => {
+  test('starts at sequence 0, and must continue without a gap', () => {
     const table = new ProducerTable()
     expect(table.check(1, 1, 1, 1)).toBe(OUT_OF_SEQUENCE)
     expect(table.check(1, 1, 0, 3)).toBe(ADMIT)
@@ -21,7 +21,7 @@ describe('a producer', () => {
     expect(table.lastSequence(2)).toBe(-1)
   })
 
-  test('is told where a batch is that it sends again, also cut otherwise', () => {
+  test('gets the original offset for a retried batch, even with different batch boundaries', () => {
     const table = new ProducerTable()
     table.add(1, 1, 0, 3, 100, 0)
     table.add(1, 1, 3, 2, 103, 0)
@@ -30,13 +30,13 @@ describe('a producer', () => {
     expect(table.check(1, 1, 1, 1)).toBe(101)
     expect(table.check(1, 1, 1, 4)).toBe(101)
     expect(table.check(1, 1, 6, 4)).toBe(201)
-    // Its records are not beside one another.
+    // These records are not adjacent in the log.
     expect(table.check(1, 1, 4, 2)).toBe(200.5)
-    // Half of it is there, half of it is not.
+    // Only half of this batch is stored.
     expect(table.check(1, 1, 8, 4)).toBe(OUT_OF_SEQUENCE)
   })
 
-  test('of an older epoch is refused whatever it sends, and the newer one goes on behind it', () => {
+  test('of an older epoch is always fenced, and the newer epoch continues its sequence', () => {
     const table = new ProducerTable()
     table.add(1, 1, 0, 3, 100, 0)
     table.fence(1, 2)
@@ -51,7 +51,7 @@ describe('a producer', () => {
     expect(table.epochOf(1)).toBe(2)
   })
 
-  test('has all that is not acknowledged remembered, and of the rest the latest batches', () => {
+  test('has the offsets of all unacknowledged batches remembered, but only of the latest acknowledged ones', () => {
     const table = new ProducerTable()
     for (let batch = 0; batch < 1000; batch++) table.add(1, 1, batch, 1, batch, 500)
     for (const batch of [500, 700, 999]) expect(table.check(1, 1, batch, 1)).toBe(batch)
@@ -74,7 +74,7 @@ const step: fc.Arbitrary<Step> = fc.oneof(
     arbitrary: fc.record({
       kind: fc.constant('send' as const),
       id: fc.integer({ min: 1, max: 3 }),
-      /** How far before its next sequence the batch begins; below 0 is a gap. */
+      /** How far before the next sequence the batch starts. A negative value leaves a gap. */
       back: fc.oneof(fc.constant(0), fc.integer({ min: -2, max: 40 })),
       epochBack: fc.oneof({ weight: 4, arbitrary: fc.constant(0) }, { weight: 1, arbitrary: fc.constant(1) }),
       count: fc.integer({ min: 1, max: 4 }),
@@ -85,11 +85,11 @@ const step: fc.Arbitrary<Step> = fc.oneof(
   { weight: 1, arbitrary: fc.constant({ kind: 'reopen' as const }) },
 )
 
-test('any sends, retries, gaps and openings leave each record once, in order, and every answer is true', () => {
+test('any mix of sends, retries, gaps and reopens stores each record once and in order, and gets correct answers', () => {
   check(
     fc.array(step, { maxLength: 120 }),
     (steps) => {
-      // The model is the log itself: which record of which producer stands at which offset.
+      // The model is the log itself: the producer and sequence at each offset.
       const log: string[] = []
       const sent = new Map<number, number[]>()
       const epochs = new Map<number, number>()
@@ -134,7 +134,7 @@ test('any sends, retries, gaps and openings leave each record once, in order, an
         } else {
           const places = own.slice(first, first + count)
           const isTogether = places.every((offset, index) => offset === places[0] + index)
-          // Only what is old, or lies apart, may be forgotten.
+          // The offset may be unknown only for old batches or non-adjacent records.
           expect(isTogether && current.back < RECENT_BATCHES).toBe(false)
           expect(answer === DUPLICATE || log[answer - 0.5].startsWith(`${id} `)).toBe(true)
         }

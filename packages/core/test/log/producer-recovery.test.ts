@@ -29,7 +29,7 @@ const options = { segmentBytes: 4096, producersSince: 0 }
 const open = (directory: string, more: Partial<PartitionLogOptions> = {}): PartitionLog =>
   openPartition(directory, { ...options, ...more })
 
-/** Appends a batch of `count` records of the named producer, behind its last. */
+/** Appends a batch of `count` records with the producer's next sequence numbers. */
 function send(log: PartitionLog, id: number, count = 1, epoch = 1): number {
   const records = Array.from({ length: count }, () => ({ value: new Uint8Array(300) }))
   const sequenceFirst = log.producers.lastSequence(id) + 1
@@ -42,7 +42,7 @@ function send(log: PartitionLog, id: number, count = 1, epoch = 1): number {
 const producersFiles = (directory: string): string[] =>
   fs.readdirSync(directory).filter((name) => name.endsWith('.producers'))
 
-/** A partition of several sealed segments and a tail, in which two producers have written. */
+/** Writes several sealed segments and a tail, with batches from two producers. */
 function written(directory: string): { offsetsOfA: number[] } {
   const log = open(directory)
   const offsetsOfA: number[] = []
@@ -55,7 +55,7 @@ function written(directory: string): { offsetsOfA: number[] } {
   return { offsetsOfA }
 }
 
-/** A partition whose segments a kill left unsealed, behind a durable trim of all that `A` wrote: 6 records. */
+/** Writes 6 records from `A`, trims them durably, and simulates a kill that leaves the segments unsealed. */
 function writtenAndTrimmed(directory: string): void {
   const log = open(directory, { onRolled: () => {} })
   for (let round = 0; round < 3; round++) send(log, A, 2)
@@ -65,7 +65,7 @@ function writtenAndTrimmed(directory: string): void {
   log.abandon()
 }
 
-/** Opens with a process that dies before its `fatal`th call. Returns whether it came to that. */
+/** Opens the log in a process that dies before its `fatal`th call. Returns whether it died. */
 function dies(directory: string, fatal: number): boolean {
   const { fs: dying, hasDied } = dyingFileSystem(fatal)
   try {
@@ -86,8 +86,8 @@ function expectRecovered(directory: string, offsetsOfA: number[], more: Partial<
   log.close()
 }
 
-describe('how far named producers came', () => {
-  test('is kept where none has written, so that such a partition opens when its begin is forgotten', () => {
+describe('the sequence state of named producers', () => {
+  test('is saved even if empty, so that the partition opens after a trim', () => {
     const directory = temporaryDirectory()
     const log = open(directory, { segmentEntries: 2 })
     for (let record = 0; record < 7; record++) append(log, 'of nobody')
@@ -100,18 +100,18 @@ describe('how far named producers came', () => {
     again.close()
   })
 
-  test('is known at the next open, without a look at sealed segments', () => {
+  test('is restored on open without reading sealed segments', () => {
     const directory = temporaryDirectory()
     const { offsetsOfA } = written(directory)
     const files = producersFiles(directory)
     expect(files.length).toBeGreaterThan(3)
-    // All sealed segments but the last are beyond reading.
+    // Make all sealed segments but the last unreadable.
     const sealed = fs.readdirSync(directory).filter((name) => name.endsWith('.index'))
     for (const name of sealed.slice(0, -1)) fs.truncateSync(path.join(directory, name.replace('.index', '.log')), 0)
     expectRecovered(directory, offsetsOfA)
   })
 
-  test('is found out from the batches where files are missing or damaged, and kept again', () => {
+  test('is rebuilt from the batches and saved again if its files are missing or corrupt', () => {
     const directory = temporaryDirectory()
     const { offsetsOfA } = written(directory)
     const files = producersFiles(directory)
@@ -130,7 +130,7 @@ describe('how far named producers came', () => {
     expect(producersFiles(directory)).toEqual(files)
   })
 
-  test('is not guessed where the batches that would tell are gone', () => {
+  test('is never guessed if both its files and the batches are gone', () => {
     const directory = temporaryDirectory()
     written(directory)
     const bases = fs.readdirSync(directory).filter((name) => name.endsWith('.log'))
@@ -140,18 +140,18 @@ describe('how far named producers came', () => {
     expect(() => open(directory)).toThrow('SEGMENT_CORRUPT')
     expect(() => open(directory, { producersSince: 1000 })).not.toThrow()
     open(directory, { recovery: 'tail' }).close()
-    // What was gone on without is not asked for again.
+    // Once the loss is accepted, a strict open succeeds.
     open(directory).close()
   })
 
-  test('counts from where a partition goes on that was left without any segment, whatever an open dies at', () => {
+  test('restarts at the first offset if all segments are lost, even if an open dies at any call', () => {
     for (let fatal = 1, hasDied = true; hasDied; fatal++) {
       const directory = temporaryDirectory()
       const log = open(directory)
       send(log, A, 3)
       writeState(new NodeFileSystem(), directory, { offsetFirst: 2 })
       log.abandon()
-      // What a loss of power takes of a topic that nobody synced.
+      // A power failure may remove all segments of a topic that was never synced.
       for (const base of segmentBases(fs.readdirSync(directory))) fs.rmSync(path.join(directory, segmentFileName(base)))
       hasDied = dies(directory, fatal)
       const again = open(directory)
@@ -166,7 +166,7 @@ describe('how far named producers came', () => {
     }
   })
 
-  test('is taken back with what is cut, and no file speaks for what comes instead', () => {
+  test('is rolled back by a cut, and no stale file describes the records written afterwards', () => {
     const directory = temporaryDirectory()
     const log = open(directory)
     for (let round = 0; round < 8; round++) send(log, A, 2)
@@ -183,7 +183,7 @@ describe('how far named producers came', () => {
     last.close()
   })
 
-  test('is kept with the only full segment, be it forgotten, where the one behind it takes writes again', () => {
+  test('keeps the only full segment, even if trimmed, when the next one is reopened for writes', () => {
     const directory = temporaryDirectory()
     const log = open(directory, { segmentEntries: 2 })
     send(log, A, 2)
@@ -199,7 +199,7 @@ describe('how far named producers came', () => {
     again.close()
   })
 
-  test('is kept behind a trim where power took the last segment, and the disk has no room for an index', () => {
+  test('survives a trim and the loss of the last segment, even with no disk space for an index', () => {
     const directory = temporaryDirectory()
     const log = open(directory, { segmentEntries: 2, onRolled: () => {} })
     send(log, A, 2)
@@ -217,7 +217,7 @@ describe('how far named producers came', () => {
     again.close()
   })
 
-  test('goes on in the segment before one that power took, where the disk has no room to seal it', () => {
+  test('continues in the previous segment if the last one is lost and there is no disk space to seal', () => {
     const directory = temporaryDirectory()
     const log = open(directory, { segmentEntries: 2, onRolled: () => {} })
     send(log, A, 2)
@@ -235,7 +235,7 @@ describe('how far named producers came', () => {
     again.abandon()
   })
 
-  test('is not what a cut segment said once, where it comes to the same end with other records', () => {
+  test('is not taken from a stale file when a truncated segment refills to the same end offset', () => {
     const directory = temporaryDirectory()
     const log = open(directory, { segmentEntries: 4 })
     send(log, A, 2)
@@ -256,7 +256,7 @@ describe('how far named producers came', () => {
     last.close()
   })
 
-  test('is what the files hold, wherever a kill cuts the tail', () => {
+  test('matches the surviving batches, wherever a kill truncates the tail', () => {
     check(
       fc.record({ rounds: fc.integer({ min: 1, max: 40 }), cut: fc.integer({ min: 0, max: 2000 }) }),
       ({ rounds, cut }) => {
@@ -280,7 +280,7 @@ describe('how far named producers came', () => {
     )
   })
 
-  test('is still known after kills at every call of recoveries, behind a trim of all that the name wrote', () => {
+  test("survives kills at every call of recovery after all of a producer's records are trimmed", () => {
     for (let first = 1, isKilled = true; isKilled; first++) {
       const directory = path.join(temporaryDirectory(), '0')
       writtenAndTrimmed(directory)
@@ -297,7 +297,7 @@ describe('how far named producers came', () => {
     }
   })
 
-  test('keeps forgotten segments until something else tells, be it that the disk is full', () => {
+  test('keeps trimmed segments while a full disk prevents saving it', () => {
     const directory = path.join(temporaryDirectory(), '0')
     writtenAndTrimmed(directory)
     const full = new TracedFileSystem(({ name, file }) => {
@@ -315,7 +315,7 @@ describe('how far named producers came', () => {
     expect(segmentBases(fs.readdirSync(directory)).length).toBe(2)
   })
 
-  test('is told by what stands behind a gap too, and no strict open asks for it again once the gap is accepted', () => {
+  test('includes the batches after an accepted gap, and is then rebuilt by a strict open', () => {
     const disk = new NodeFileSystem()
     for (const isRepaired of [false, true]) {
       const directory = path.join(temporaryDirectory(), '0')
@@ -324,13 +324,13 @@ describe('how far named producers came', () => {
       for (let round = 0; round < 6; round++) send(log, A)
       const batchBytes = (log.positionWritten - SEGMENT_HEADER_BYTES) / 6
       log.close()
-      // In the header of the third batch, by which batches are found without a look at what is in them.
+      // Corrupt the third batch's header, which the rebuild uses to walk the batches without reading their contents.
       const file = new DamagedFile(path.join(directory, segmentFileName(0)))
       file.flipByte(SEGMENT_HEADER_BYTES + 2 * batchBytes + 9)
       const place = { topic: 't', partition: 0, directory }
       if (isRepaired) repairPartition(disk, place, verifyPartition(disk, place), 'skip', START_MS)
       else open(directory, { recovery: 'skip' }).close()
-      // Whoever accepted the gap may have died before they wrote down how far names came.
+      // The process that accepted the gap may have died before it saved the producer state.
       for (const name of producersFiles(directory)) fs.rmSync(path.join(directory, name))
       const again = open(directory)
       expect([again.offsetNext, again.producers.lastSequence(A)]).toEqual([6, 5])
@@ -338,7 +338,7 @@ describe('how far named producers came', () => {
     }
   })
 
-  test('is still known behind a trim where the header of the segment is given up that has the last .producers file', () => {
+  test('survives a trim even if the segment with the last .producers file loses its header', () => {
     const directory = temporaryDirectory()
     const log = open(directory, { segmentEntries: 2 })
     send(log, A, 2)
@@ -347,7 +347,7 @@ describe('how far named producers came', () => {
     writeState(new NodeFileSystem(), directory, { offsetFirst: 2 })
     expect(removeForgotten(new NodeFileSystem(), directory, log.openBaseOffset)).toBe(1)
     log.close()
-    // As where an older version has trimmed the log.
+    // An older version would have removed this file during the trim.
     fs.rmSync(path.join(directory, producersFileName(0)))
     new DamagedFile(path.join(directory, segmentFileName(2))).flipByte(0)
     for (const recovery of ['skip', 'strict'] as const) {
@@ -357,7 +357,7 @@ describe('how far named producers came', () => {
     }
   })
 
-  test('is known to be nothing where a name was opened and has not written, whatever is trimmed', () => {
+  test('stays empty after a trim for a producer that was registered but never wrote', () => {
     const directory = temporaryDirectory()
     const log = open(directory)
     for (let round = 0; round < 40; round++) append(log, 'x'.repeat(300))
@@ -369,7 +369,7 @@ describe('how far named producers came', () => {
     again.close()
   })
 
-  test('costs nothing where no name was ever used', () => {
+  test('needs no files if no named producer was ever used', () => {
     const directory = temporaryDirectory()
     const log = open(directory, { producersSince: undefined })
     for (let round = 0; round < 40; round++) append(log, 'x'.repeat(300))
@@ -378,7 +378,7 @@ describe('how far named producers came', () => {
   })
 })
 
-test('a file of producers comes back as it was written, and one that is cut short is refused', () => {
+test('a producers file round-trips, and is refused if truncated', () => {
   const file = {
     segmentId: 0xffff_fff1,
     baseOffset: 7,
@@ -395,7 +395,7 @@ test('a file of producers comes back as it was written, and one that is cut shor
   }
 })
 
-test('a file of producers is what docs/internals/format.md says', () => {
+test('a producers file matches docs/internals/format.md', () => {
   const recent = [{ sequenceFirst: 5, recordCount: 3, baseOffset: 2 ** 33 }]
   const producers = [{ id: A, epoch: 9, sequenceNext: 8, recent }]
   const bytes = Buffer.from(
@@ -413,10 +413,10 @@ test('a file of producers is what docs/internals/format.md says', () => {
   expect(check).toBe(crc32(bytes))
 })
 
-describe('a registry', () => {
+describe('a producer registry', () => {
   const disk = new NodeFileSystem()
 
-  test('raises the epoch with each opening, and keeps ids apart', () => {
+  test('raises the epoch with each registration, and gives each name its own id', () => {
     const directory = temporaryDirectory()
     expect(loadRegistry(disk, directory)).toBeUndefined()
     const first = registerProducer(disk, directory, 'a', [5, 0])
@@ -434,7 +434,7 @@ describe('a registry', () => {
     expect(registerProducer(disk, directory, '__proto__', [3, 9]).producer).toEqual({ ...other.producer, epoch: 2 })
   })
 
-  test('refuses names that are none, and a file that is not its own', () => {
+  test('refuses invalid names, a corrupt file and an unknown version', () => {
     const directory = temporaryDirectory()
     for (const name of ['', 'x'.repeat(1001), '\ud800']) {
       expect(() => registerProducer(disk, directory, name, [0])).toThrow('INVALID_ARGUMENT')
@@ -448,7 +448,7 @@ describe('a registry', () => {
     expect(() => loadRegistry(disk, directory)).toThrow('FORMAT_VERSION')
   })
 
-  test('refuses a name more than a topic may have, and one that was opened as often as it can be', () => {
+  test("refuses names beyond the topic's limit, and a name whose epoch is exhausted", () => {
     const directory = temporaryDirectory()
     const write = (producers: Record<string, { id: number; epoch: number }>): void => {
       const registry = { since: [0], producers }
@@ -463,7 +463,7 @@ describe('a registry', () => {
     expect(() => registerProducer(disk, directory, 'worn', [0])).toThrow(/INVALID_ARGUMENT.*opened too often/)
   })
 
-  test('refuses a file that holds something else, be its checksum right', () => {
+  test('refuses a file with the wrong structure, even if its checksum is valid', () => {
     const directory = temporaryDirectory()
     const file = path.join(directory, 'producers.json')
     const odd = [

@@ -19,8 +19,8 @@ function watermarkOf(log: PartitionLog, offset = log.offsetNext): Watermark {
 const readable = (directory: string, watermark?: Watermark, options: Partial<ReadableOptions> = {}) =>
   findReadable({ fs: new NodeFileSystem(), directory, partition: 0, watermark, isLive: false, skip: false, ...options })
 
-describe('without a living writer', () => {
-  test('all that is below the watermark may be read, and nothing that is behind it', () => {
+describe('without a live writer', () => {
+  test('only records below the watermark are readable', () => {
     const directory = temporaryDirectory()
     const log = openPartition(directory)
     append(log, 'a', 'b')
@@ -35,7 +35,7 @@ describe('without a living writer', () => {
     })
   })
 
-  test('the records end where a loss of power has torn them, whatever the watermark says', () => {
+  test('the readable records end at a torn write, even below the watermark', () => {
     const directory = temporaryDirectory()
     const log = openPartition(directory)
     append(log, 'a')
@@ -46,14 +46,14 @@ describe('without a living writer', () => {
     log.abandon()
     const file = path.join(directory, segmentFileName(0))
     const image = fs.readFileSync(file)
-    // The disk has kept a later page, and not this one.
+    // The disk kept a later page but lost this one.
     fs.writeFileSync(file, image.fill(0, positionWritten, positionWritten + 200))
     expect(readable(directory, watermark)).toMatchObject({ offset: 1, position: positionWritten })
     fs.truncateSync(file, positionWritten + 100)
     expect(readable(directory, watermark)).toMatchObject({ offset: 1, position: positionWritten })
   })
 
-  test('what was synced and is gone is damage, and no end', () => {
+  test('missing synced records are reported as corruption', () => {
     const directory = temporaryDirectory()
     const log = openPartition(directory)
     appendSynced(log, 'a')
@@ -66,7 +66,7 @@ describe('without a living writer', () => {
     expect(readable(directory, watermark, { skip: true })).toMatchObject({ offset: 1 })
   })
 
-  test('a watermark that is older than the batches vouches for none of a later epoch', () => {
+  test('a stale watermark does not cover batches of a later epoch', () => {
     const directory = temporaryDirectory()
     const first = openPartition(directory)
     append(first, 'a')
@@ -74,14 +74,14 @@ describe('without a living writer', () => {
     const stale = { ...watermarkOf(first), offset: 10 }
     first.abandon()
     const second = openPartition(directory)
-    // What the second writer wrote here, nobody has said to be acknowledged.
+    // Nothing marks the second writer's record as acknowledged.
     append(second, 'c')
     expect(second.leaseEpoch).toBeGreaterThan(stale.leaseEpoch)
     second.abandon()
     expect(readable(directory, stale)).toMatchObject({ offset: 2 })
   })
 
-  test('what a later batch knows as acknowledged is so, also where the watermark is behind', () => {
+  test('records that a later batch proves acknowledged are readable, even if the watermark lags', () => {
     const directory = temporaryDirectory()
     const log = openPartition(directory)
     const watermark = watermarkOf(log)
@@ -93,7 +93,7 @@ describe('without a living writer', () => {
     expect(readable(directory, watermark)).toMatchObject({ offset: 2 })
   })
 
-  test('without a watermark all counts that the next opening would have', () => {
+  test('and without a watermark, everything that recovery would keep is readable', () => {
     const directory = temporaryDirectory()
     const log = openPartition(directory)
     append(log, 'a')
@@ -104,7 +104,7 @@ describe('without a living writer', () => {
     expect(openPartition(directory).offsetNext).toBe(2)
   })
 
-  test('sealed segments count by their indexes, and end at the watermark all the same', () => {
+  test('sealed segments are measured by their indexes, but are still limited by the watermark', () => {
     const directory = temporaryDirectory()
     const log = openPartition(directory, SMALL)
     let early: Watermark | undefined
@@ -118,18 +118,18 @@ describe('without a living writer', () => {
     expect(readable(directory, end)).toMatchObject({ offset: 10 })
     expect(readable(directory)).toMatchObject({ offset: 10 })
     expect(readable(directory, early)).toMatchObject({ offset: 5 })
-    // A watermark of the disk's past that a later one has replaced: stamps speak for those that nobody vouches for.
+    // With a stale watermark, only the batch stamps show which records were acknowledged.
     expect(readable(directory, { ...end, offset: 0, leaseEpoch: 0 }).offset).toBeLessThan(10)
   })
 
-  test('a partition that is not there, or empty, has nothing', () => {
+  test('a missing or empty partition has no readable records', () => {
     const directory = temporaryDirectory()
     expect(readable(path.join(directory, 'nowhere'))).toMatchObject({ offsetFirst: 0, offset: 0 })
     expect(readable(directory)).toMatchObject({ offsetFirst: 0, offset: 0 })
   })
 })
 
-test("a living writer's word holds without a look at the files", () => {
+test("a live writer's watermark is trusted without reading the files", () => {
   const directory = temporaryDirectory()
   const log = openPartition(directory)
   append(log, 'a')

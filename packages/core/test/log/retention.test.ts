@@ -33,24 +33,24 @@ function offsetsOf(first: number, segments: readonly Segment[]): { bases: number
   return { bases, next }
 }
 
-/** The rule in words: the oldest goes while what is left of records or bytes is enough, or it is old. */
+/** The reference rule: remove the oldest segment while it has expired or the remaining records or bytes still reach the limit. */
 function modelOf(segments: readonly Segment[], removable: number, retention: Retention, nowMs: number): number {
   const sum = (rest: readonly Segment[], of: 'records' | 'bytes') => rest.reduce((total, each) => total + each[of], 0)
   let gone = 0
   while (gone < removable) {
     const rest = segments.slice(gone + 1)
-    const mayGo =
+    const isRemovable =
       (retention.ms !== undefined && nowMs - segments[gone].lastMs >= retention.ms) ||
       (retention.bytes !== undefined && sum(rest, 'bytes') >= retention.bytes) ||
       (retention.records !== undefined && sum(rest, 'records') >= retention.records)
-    if (!mayGo) break
+    if (!isRemovable) break
     gone++
   }
   return gone
 }
 
 describe('retention', () => {
-  it('lets go what the model lets go, and says when the next segment comes of age', () => {
+  it('removes the same segments as the model, and reports when the next one expires', () => {
     check(
       partition,
       ({ first, segments, open, retention, nowMs }) => {
@@ -70,7 +70,7 @@ describe('retention', () => {
         expect(plan.offsetFirst).toBe(bases[gone] ?? next)
         if (plan.dueMs !== undefined) {
           expect(plan.dueMs).toBeGreaterThan(nowMs)
-          // Nothing but time passes: then, and not before, there is more to let go.
+          // If only time passes, the next segment expires exactly at `dueMs`.
           expect(planRetention(state, retention, plan.dueMs - 1).offsetFirst).toBe(plan.offsetFirst)
           expect(planRetention(state, retention, plan.dueMs).offsetFirst).toBeGreaterThan(plan.offsetFirst)
         } else if (retention.ms !== undefined) expect(gone).toBe(removable)
@@ -79,7 +79,7 @@ describe('retention', () => {
     )
   })
 
-  it('never touches the last sealed segment, the one that takes writes, nor anything behind an unsealed one', () => {
+  it('never removes the last sealed segment, the open one, or any segment after an unsealed one', () => {
     check(partition, ({ first, segments, open }) => {
       const { bases, next } = offsetsOf(first, segments)
       const openBase = bases[open] ?? next

@@ -8,7 +8,7 @@ import { temporaryDirectory } from '../support/temporary.js'
 const DAY_MS = 86_400_000
 const NOW_MS = Date.UTC(2030, 0, 1)
 
-/** One record in each segment, written and dated when the clock said so. Returns the first offset that a retention leaves at `nowMs`. */
+/** Writes one single-record segment at each time in `clock`. Returns a function that plans a retention of `ms` at the time `atMs`. */
 function written(clock: number[], known: { topicCreatedMs?: number; openSinceMs?: number } = {}) {
   const directory = temporaryDirectory()
   let nowMs = clock[0]
@@ -21,21 +21,21 @@ function written(clock: number[], known: { topicCreatedMs?: number; openSinceMs?
 }
 
 describe('retention by time', () => {
-  it('takes segments of a clock that was ahead for as old as the next one whose date can be true', () => {
+  it('gives segments dated in the future the age of the next plausibly dated segment', () => {
     const ahead = NOW_MS + 700 * DAY_MS
     const retain = written([ahead, ahead + 1, ahead + 2, NOW_MS, NOW_MS + DAY_MS, NOW_MS + DAY_MS])
     expect(retain(7 * DAY_MS, NOW_MS + 6 * DAY_MS)).toEqual({ offsetFirst: 0, dueMs: NOW_MS + 7 * DAY_MS })
-    // The segment of `NOW_MS` was sealed a day later, and its record is of that time.
+    // The segment created at `NOW_MS` was sealed a day later, but its record is dated `NOW_MS`.
     expect(retain(7 * DAY_MS, NOW_MS + 7 * DAY_MS).offsetFirst).toBe(4)
   })
 
-  it('does not take segments for old because their clock began in 1970', () => {
+  it('does not expire segments early because the clock was reset to 1970', () => {
     const retain = written([60_000, 61_000, 62_000, NOW_MS, NOW_MS + DAY_MS, NOW_MS + DAY_MS])
     expect(retain(7 * DAY_MS, NOW_MS + 6 * DAY_MS)).toEqual({ offsetFirst: 0, dueMs: NOW_MS + 7 * DAY_MS })
     expect(retain(7 * DAY_MS, NOW_MS + 7 * DAY_MS).offsetFirst).toBe(4)
   })
 
-  it('does not take segments for older than their topic', () => {
+  it('never treats a segment as older than its topic', () => {
     const early = NOW_MS - 300 * DAY_MS
     const clock = [early, early, early, NOW_MS, NOW_MS]
     expect(written(clock)(7 * DAY_MS, NOW_MS).offsetFirst).toBe(3)
@@ -43,7 +43,7 @@ describe('retention by time', () => {
     expect(retain(7 * DAY_MS, NOW_MS)).toEqual({ offsetFirst: 0, dueMs: NOW_MS + 7 * DAY_MS })
   })
 
-  it('goes by how long the last segment is known where no date can be true', () => {
+  it('counts from when the last segment was opened if no date is plausible', () => {
     for (const wrong of [60_000, NOW_MS + 700 * DAY_MS]) {
       const retain = written([wrong, wrong, wrong, wrong], { openSinceMs: NOW_MS })
       expect(retain(7 * DAY_MS, NOW_MS + 1)).toEqual({ offsetFirst: 0, dueMs: NOW_MS + 7 * DAY_MS })
@@ -51,11 +51,11 @@ describe('retention by time', () => {
     }
   })
 
-  it('removes nothing while the clock is behind all that was written', () => {
+  it('removes nothing while the clock is earlier than every record', () => {
     expect(written([NOW_MS, NOW_MS, NOW_MS, NOW_MS])(DAY_MS, 60_000).offsetFirst).toBe(0)
   })
 
-  it('goes by the times that producers gave, where the clock was right', () => {
+  it("uses the producers' timestamps if the clock was correct", () => {
     const directory = temporaryDirectory()
     const log = openPartition(directory, { segmentEntries: 1, now: () => NOW_MS })
     for (let n = 0; n < 4; n++) log.appendBatch(textBatch(['x'], 1000).region, 0)
@@ -67,7 +67,7 @@ describe('retention by time', () => {
 })
 
 describe('compaction', () => {
-  it('keeps a tombstone for its grace and no longer, whatever the clock said as it was written', () => {
+  it('keeps a tombstone for exactly its grace period, even if the clock was wrong when it was written', () => {
     for (const wrong of [60_000, NOW_MS + 700 * DAY_MS]) {
       let nowMs = wrong
       const directory = temporaryDirectory()
@@ -86,7 +86,7 @@ describe('compaction', () => {
       ])
       appendKeyed(log, [{ key: 'f', value: '1' }])
       const options = { deleteGraceMs: DAY_MS, openSinceMs: NOW_MS }
-      // This pass writes down when tombstones are due, by the wrong clock.
+      // This pass records when the tombstones expire, using the wrong clock.
       compact(directory, log, { ...options, nowMs, openSinceMs: nowMs })
       nowMs = NOW_MS
       expect(compact(directory, log, { ...options, nowMs })).toMatchObject({ dueMs: NOW_MS + DAY_MS })

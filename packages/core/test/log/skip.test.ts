@@ -12,7 +12,7 @@ import { dyingFileSystem } from '../support/traced-file-system.js'
 const VALUES = ['a', 'bb', 'ccc', 'dddd', 'eeeee', 'ffffff', 'ggggggg']
 const RECORDS = new Map(VALUES.entries())
 
-/** Two segments of three records and one of the last; sealed or not, as `onRolled` says. */
+/** Writes two full segments of three records, sealed if `isSealed`, and a third with one record. */
 function partition(directory: string, isSealed: boolean): void {
   const onRolled = isSealed ? undefined : () => {}
   const log = openPartition(directory, { segmentEntries: 3, segmentBytes: 4096, onRolled })
@@ -32,12 +32,12 @@ function open(directory: string, recovery: 'strict' | 'skip' = 'skip') {
 }
 
 describe("recovery: 'skip'", () => {
-  it.each([false, true])('keeps every whole batch, whichever byte of the data is damaged (sealed: %s)', (isSealed) => {
+  it.each([false, true])('keeps every intact batch, whichever byte is corrupt (sealed: %s)', (isSealed) => {
     const root = temporaryDirectory()
     const original = freshPlace(root)
     partition(original, isSealed)
     for (const base of [0, 3, 6]) {
-      // A little of the reserve behind the data is looked at as well.
+      // Also corrupt some of the preallocated space after the data.
       const ends = recordEnds(original, base)
       const length = Math.min(logFile(original, base).length, ends.at(-1)! + 40)
       for (let at = 0; at < length; at += strideOf(at < 200 ? 5 : 13)) {
@@ -46,21 +46,21 @@ describe("recovery: 'skip'", () => {
         fs.cpSync(original, directory, { recursive: true })
         logFile(directory, base).flipByte(at, 1 << (at & 7))
         const first = open(directory)
-        // The batch hit is missing, or nothing is, where only the header was hit.
+        // Only the corrupt batch is lost. Corruption in the segment header loses nothing.
         const hit = at < 64 || at >= ends.at(-1)! ? undefined : base + ends.findIndex((end) => at < end)
         const isTail = hit === VALUES.length - 1
         const kept = new Map([...RECORDS].filter(([offset]) => offset !== hit))
         expect(first.values, what).toEqual(kept)
         expect(first.gaps, what).toEqual(hit === undefined || isTail ? [] : [`data-loss ${hit}-${hit + 1}`])
         expect(open(directory), `${what}, again`).toEqual(first)
-        // What was given up is no longer damage, unless nobody has looked at that sealed segment.
+        // A strict open accepts a recorded gap. Recovery records none in sealed segments that it does not scan.
         if (!isSealed || base === 6 || (base === 3 && at < 64)) expect(open(directory, 'strict'), what).toEqual(first)
         fs.rmSync(directory, { recursive: true })
       }
     }
   })
 
-  it('shows one gap for what lies between two whole batches, and goes on appending behind everything', () => {
+  it('reports one gap per damaged range, and appends after the last offset', () => {
     const directory = temporaryDirectory()
     partition(directory, false)
     const file = logFile(directory, 0)
@@ -71,14 +71,14 @@ describe("recovery: 'skip'", () => {
     expect(readOver(directory, log).gaps).toEqual(['data-loss 1-2', 'data-loss 3-6'])
     expect(appendSynced(log, 'after')).toBe(7)
     log.close()
-    // The damaged bytes are still what they were.
+    // The damaged bytes are unchanged.
     expect(file.bytes.subarray(64, file.length)).toEqual(file.bytes.subarray(64))
     const strict = open(directory, 'strict')
     expect(strict.gaps).toEqual(['data-loss 1-2', 'data-loss 3-6'])
     expect([...strict.values.values()]).toEqual(['a', 'ccc', 'ggggggg', 'after'])
   })
 
-  it('takes a segment of whose file the disk has kept the name alone for a gap', () => {
+  it('treats an empty segment file as a gap', () => {
     const directory = temporaryDirectory()
     partition(directory, false)
     logFile(directory, 0).cutAt(0)
@@ -87,7 +87,7 @@ describe("recovery: 'skip'", () => {
     expect(open(directory, 'strict')).toEqual(found)
   })
 
-  it('refuses strictly what was damaged after a gap was accepted', () => {
+  it('leaves strict mode to refuse new damage after an accepted gap', () => {
     const directory = temporaryDirectory()
     partition(directory, false)
     const [first] = recordEnds(directory, 0)
@@ -99,7 +99,7 @@ describe("recovery: 'skip'", () => {
     expect(open(directory).gaps).toEqual(['data-loss 0-2'])
   })
 
-  it('finds out anew where the file with the gaps is damaged; strictly, that is refused', () => {
+  it('rebuilds a corrupt gaps file, which strict mode refuses', () => {
     const directory = temporaryDirectory()
     const log = openPartition(directory)
     for (const value of VALUES) appendSynced(log, value)
@@ -116,7 +116,7 @@ describe("recovery: 'skip'", () => {
     }
   })
 
-  it('shows what is missing at the end of a sealed segment that was cut, and lets no offset come twice', () => {
+  it('reports the truncated end of a sealed segment as a gap, and reuses no offset', () => {
     const directory = temporaryDirectory()
     const log = openPartition(directory, { segmentEntries: 3 })
     for (const value of VALUES.slice(0, 3)) appendSynced(log, value)
@@ -129,7 +129,7 @@ describe("recovery: 'skip'", () => {
     expect(open(directory, 'strict')).toEqual(found)
   })
 
-  it('shows missing segments as gaps: between others, and the last one by the index that was left', () => {
+  it('reports a missing segment as a gap if it lies between others or its index remains', () => {
     for (const [missing, gap] of [
       [3, 'data-loss 3-6'],
       [0, undefined],
@@ -149,7 +149,7 @@ describe("recovery: 'skip'", () => {
     expect(open(directory, 'strict')).toEqual(found)
   })
 
-  it('leaves a gap as long as the bytes could have held where nothing whole is left of a segment', () => {
+  it('skips as many offsets as a completely corrupt segment could have held', () => {
     const directory = temporaryDirectory()
     partition(directory, true)
     logFile(directory, 6).garbageFrom(0)
@@ -160,7 +160,7 @@ describe("recovery: 'skip'", () => {
     expect(open(directory, 'strict')).toEqual(found)
   })
 
-  it('cuts a torn tail as ever, without a gap', () => {
+  it('still truncates a torn tail, without a gap', () => {
     const directory = temporaryDirectory()
     partition(directory, true)
     logFile(directory, 6).cutAt(100)
@@ -168,7 +168,7 @@ describe("recovery: 'skip'", () => {
     expect([found.gaps, found.offsetNext, fs.existsSync(path.join(directory, gapsFileName(6)))]).toEqual([[], 6, false])
   })
 
-  it('keeps later segments that nobody knew as acknowledged', () => {
+  it('keeps later segments even if they were never acknowledged', () => {
     const directory = temporaryDirectory()
     const log = openPartition(directory, { segmentEntries: 2, onRolled: () => {} })
     for (const value of VALUES) append(log, value)
@@ -177,15 +177,15 @@ describe("recovery: 'skip'", () => {
     expect(open(directory).gaps).toEqual(['data-loss 1-2'])
   })
 
-  it('that is interrupted at any call is done again with the same result', () => {
+  it('gives the same result if it is interrupted at any call and rerun', () => {
     const root = temporaryDirectory()
     const original = freshPlace(root)
     partition(original, false)
     logFile(original, 0).flipByte(64 + 130)
     logFile(original, 3).flipByte(20)
-    const whole = freshPlace(root)
-    fs.cpSync(original, whole, { recursive: true })
-    const expected = open(whole)
+    const uninterrupted = freshPlace(root)
+    fs.cpSync(original, uninterrupted, { recursive: true })
+    const expected = open(uninterrupted)
     expect(expected.gaps).toEqual(['data-loss 1-2'])
     for (let fatal = 1; ; fatal++) {
       const directory = freshPlace(root)
@@ -202,8 +202,8 @@ describe("recovery: 'skip'", () => {
   })
 })
 
-describe('a reader that skips', () => {
-  it('shows damage of sealed segments that no recovery looks at; without skip it is refused', () => {
+describe('a reader in skip mode', () => {
+  it('reports corruption in sealed segments as a gap, while a normal reader throws', () => {
     const directory = temporaryDirectory()
     partition(directory, true)
     logFile(directory, 0).flipByte(64 + 130)
@@ -214,7 +214,7 @@ describe('a reader that skips', () => {
     log.close()
   })
 
-  it('is told that what lies before the first segment was trimmed', () => {
+  it('reports the offsets before the first segment as trimmed', () => {
     const directory = temporaryDirectory()
     partition(directory, true)
     for (const name of [segmentFileName(0), indexFileName(0)]) fs.rmSync(path.join(directory, name))
@@ -223,7 +223,7 @@ describe('a reader that skips', () => {
     expect([...found.values.keys()]).toEqual([3, 4, 5, 6])
   })
 
-  it('is shown a gap up to the watermark, and the rest of it when there is more behind', () => {
+  it('reports a gap only up to the watermark', () => {
     const directory = temporaryDirectory()
     const log = openPartition(directory)
     for (const value of VALUES) appendSynced(log, value)

@@ -20,7 +20,7 @@ const DIRECTORY = '/disk/t/0'
 const VALUES = ['a', 'b', 'c', 'd', 'e', 'f', 'g']
 const real = new NodeFileSystem()
 
-/** A disk with a state file that was updated `updates` times, to offsets 1, 2, …; all of it is on the platter. */
+/** A disk whose state file was durably updated `updates` times, to offsets 1, 2, …. */
 function diskWith(updates: number, random?: () => number): SimulatedDisk {
   const disk = new SimulatedDisk(random)
   disk.calmly(() => {
@@ -33,7 +33,7 @@ function diskWith(updates: number, random?: () => number): SimulatedDisk {
 
 const stateOf = (disk: SimulatedDisk): number => disk.calmly(() => loadState(disk, DIRECTORY).offsetFirst)
 
-/** Magic, version, first offset 3, and the CRC-32 of these bytes and 44 zeros. */
+/** A slot in the old format: magic, version, first offset 3, 44 zeros and a CRC-32. */
 function oldSlot(change: (slot: Buffer) => unknown = () => {}): Buffer {
   const slot = Buffer.alloc(STATE_SLOT_BYTES)
   slot.write('574c505301000000030000000000000000', 'hex')
@@ -42,7 +42,7 @@ function oldSlot(change: (slot: Buffer) => unknown = () => {}): Buffer {
   return slot
 }
 
-/** Numbers in [0, 1) for a disk to choose by. */
+/** Numbers in [0, 1) that drive the simulated disk's random choices. */
 const chances = fc.array(fc.double({ min: 0, max: 0.999, noNaN: true }), { minLength: 1 })
 const chooser = (numbers: readonly number[]) => {
   let at = 0
@@ -50,7 +50,7 @@ const chooser = (numbers: readonly number[]) => {
 }
 
 describe('an update of the state file', () => {
-  it('that a process died in stays as the next one found it, though the power goes then', () => {
+  it('that was interrupted keeps the state that the next process saw, even after a power failure', () => {
     for (let dieAt = 1; dieAt < 12; dieAt++) {
       const disk = diskWith(3, () => 0.9)
       disk.callsLeft = dieAt
@@ -67,7 +67,7 @@ describe('an update of the state file', () => {
     }
   })
 
-  it('that dies before any of its calls, with the power or without, leaves what was or what is to be', () => {
+  it('that dies at any call leaves the old or the new state, with or without a power failure', () => {
     check(
       fc.tuple(fc.nat(4), fc.nat(12), fc.boolean(), chances),
       ([updates, dieAt, isPowerLost, odds]) => {
@@ -77,7 +77,7 @@ describe('an update of the state file', () => {
         let isDone = false
         try {
           writeState(disk, DIRECTORY, { offsetFirst: 100 })
-          // The second copy may have died unseen.
+          // The write of the second slot may have failed silently.
           isDone = true
         } catch (error) {
           expect(error).toMatchObject({ code: 'EIO' })
@@ -85,7 +85,7 @@ describe('an update of the state file', () => {
         if (isPowerLost) disk.losePower(random)
         else disk.restart()
         expect(isDone ? [100] : [updates, 100]).toContain(stateOf(disk))
-        // And again, with what is there now.
+        // A further update must succeed from this state.
         const before = stateOf(disk)
         disk.dieAt = undefined
         disk.calmly(() => writeState(disk, DIRECTORY, { offsetFirst: 200 }))
@@ -96,9 +96,9 @@ describe('an update of the state file', () => {
     )
   })
 
-  it('that fails is not there after a loss of power either, once another process has found the state of before', () => {
+  it('that failed does not appear after a power failure once another process has read the old state', () => {
     for (const updates of [0, 1, 2]) {
-      // Its sync fails, and what it wrote is on the platter all the same.
+      // The sync fails, but the write reaches the disk anyway.
       const disk = diskWith(updates, () => 0.1)
       disk.rates.set('sync error', 2)
       expect(() => writeState(disk, DIRECTORY, { offsetFirst: 100 })).toThrow(/EIO/)
@@ -111,7 +111,7 @@ describe('an update of the state file', () => {
     }
   })
 
-  it('that fails in any of its calls is not there, neither now nor after a loss of power that comes at once', () => {
+  it('that fails at any call leaves the old state, and a later update is durable', () => {
     check(
       fc.tuple(
         fc.nat(4),
@@ -132,7 +132,7 @@ describe('an update of the state file', () => {
         } catch (error) {
           expect(['EIO', 'ENOSPC']).toContain((error as { code?: string }).code)
         }
-        // Who reads it in this process must not remove files for a state that no disk may have.
+        // Otherwise this process could remove files based on a state that is not durable.
         expect(stateOf(disk)).toBe(updates)
         disk.calmly(() => writeState(disk, DIRECTORY, { offsetFirst: 200 }))
         disk.losePower(random)
@@ -142,7 +142,7 @@ describe('an update of the state file', () => {
     )
   })
 
-  it('makes no file, and takes no room', () => {
+  it('needs no free disk space', () => {
     const disk = diskWith(1)
     disk.bytesFree = 0
     for (let offsetFirst = 2; offsetFirst < 6; offsetFirst++) writeState(disk, DIRECTORY, { offsetFirst })
@@ -151,16 +151,16 @@ describe('an update of the state file', () => {
 })
 
 describe('a state file', () => {
-  it('with any one bit turned over still says the newest state', () => {
+  it('with any single flipped bit still yields the newest state', () => {
     const directory = temporaryDirectory()
     ensureState(real, directory)
     writeState(real, directory, { offsetFirst: 3 })
     writeState(real, directory, { offsetFirst: 70 })
     const file = path.join(directory, STATE_FILE)
-    const sound = fs.readFileSync(file)
+    const intact = fs.readFileSync(file)
     for (const slotAt of [0, STATE_BYTES / 2]) {
       for (let bit = 0; bit < STATE_SLOT_BYTES * 8; bit++) {
-        const bytes = Buffer.from(sound)
+        const bytes = Buffer.from(intact)
         bytes[slotAt + (bit >> 3)] ^= 1 << (bit & 7)
         fs.writeFileSync(file, bytes)
         expect(loadState(real, directory)).toMatchObject({ offsetFirst: 70 })
@@ -170,17 +170,17 @@ describe('a state file', () => {
     }
   })
 
-  it('cut to any length, or without a sound slot, is refused by name', () => {
+  it('with the wrong length or no intact slot is refused with its path', () => {
     const directory = temporaryDirectory()
     const file = path.join(directory, STATE_FILE)
-    const sound = encodePartitionState({ offsetFirst: 5, producersSince: 0, epochFenced: 0 })
+    const intact = encodePartitionState({ offsetFirst: 5, producersSince: 0, epochFenced: 0 })
     for (const length of [0, 1, 63, 64, 65, 4096, 4159, 4160, STATE_BYTES - 1, STATE_BYTES + 1]) {
-      fs.writeFileSync(file, Buffer.concat([sound, Buffer.alloc(1)]).subarray(0, length))
+      fs.writeFileSync(file, Buffer.concat([intact, Buffer.alloc(1)]).subarray(0, length))
       expect(refusal('SEGMENT_CORRUPT', () => loadState(real, directory)).file).toBe(file)
     }
     fs.writeFileSync(file, Buffer.alloc(STATE_BYTES))
     refusal('SEGMENT_CORRUPT', () => loadState(real, directory))
-    // Of another kind, with the right checksum; and one slot as it was written before, with more behind it.
+    // A wrong magic number with a valid checksum, and an old-format slot with trailing bytes.
     const other = oldSlot((slot) => slot.writeUInt8(0, 0))
     for (const bytes of [other, Buffer.concat([oldSlot(), Buffer.alloc(8)])]) {
       fs.writeFileSync(file, bytes)
@@ -188,7 +188,7 @@ describe('a state file', () => {
     }
   })
 
-  it('of one slot, as it was written before, is read, and has two after the next open', () => {
+  it('in the old single-slot format is read, and upgraded to two slots by the next open', () => {
     const directory = temporaryDirectory()
     const log = openPartition(directory, { segmentEntries: 2 })
     for (const value of VALUES) appendSynced(log, value)
@@ -203,10 +203,10 @@ describe('a state file', () => {
   })
 })
 
-describe('the offset from which on names may have written', () => {
+describe('producersSince', () => {
   const SINCE_AT = 24
 
-  it('is kept by whoever moves the first offset, and goes back with it', () => {
+  it('is preserved when the first offset advances, and is lowered when the first offset falls below it', () => {
     const directory = temporaryDirectory()
     ensureState(real, directory)
     const states: Partial<PartitionState>[] = [
@@ -228,7 +228,7 @@ describe('the offset from which on names may have written', () => {
     ])
   })
 
-  it('stands behind the sequence, and is above no first offset', () => {
+  it('is stored after the sequence number, and is refused if it exceeds the first offset', () => {
     const bytes = Buffer.from(encodePartitionState({ offsetFirst: 7, producersSince: 5, epochFenced: 3 }))
     for (const slot of [0, 4096]) expect(bytes.readBigUInt64LE(slot + SINCE_AT)).toBe(5n)
     const directory = temporaryDirectory()
@@ -242,7 +242,7 @@ describe('the offset from which on names may have written', () => {
 })
 
 describe('on a full disk', () => {
-  /** Four segments of two records, of which the last has one; then no byte is free. */
+  /** Writes three full segments and one with a single record, then leaves no free space. */
   function fullDisk(): SimulatedDisk {
     const disk = new SimulatedDisk()
     const log = openPartition(DIRECTORY, { fs: disk, segmentEntries: 2, segmentBytes: 4096 })
@@ -252,7 +252,7 @@ describe('on a full disk', () => {
     return disk
   }
 
-  it('a partition is opened, trimmed, and opened again', () => {
+  it('a partition can be opened, trimmed and reopened', () => {
     for (let first = 1; first <= VALUES.length; first++) {
       const disk = fullDisk()
       const log = openPartition(DIRECTORY, { fs: disk, segmentEntries: 2, segmentBytes: 4096 })
@@ -267,7 +267,7 @@ describe('on a full disk', () => {
     }
   })
 
-  it('that fills up at any byte, a partition with what it has acknowledged is opened and trimmed', () => {
+  it('a partition keeps its acknowledged records and can be trimmed, at whichever byte the space ran out', () => {
     const probe = new SimulatedDisk()
     probe.bytesFree = 1 << 20
     const story = (disk: SimulatedDisk): string[] => {

@@ -18,7 +18,7 @@ function storeIn(directory = path.join(temporaryDirectory(), 'default'), system 
   return { directory, store, open }
 }
 
-/** Does not tell names apart by the case of their letters below `root`, as most file systems of Macs do not. */
+/** Ignores case in names below `root`, as most macOS file systems do. */
 class CaselessFileSystem extends NodeFileSystem {
   readonly #root: string
 
@@ -41,7 +41,7 @@ class CaselessFileSystem extends NodeFileSystem {
 }
 
 describe('a topic', () => {
-  it('is created with what was asked and defaults for the rest, and comes back the same', () => {
+  it('is created with the requested settings and defaults for the rest, and reloads unchanged', () => {
     const { directory, open } = storeIn()
     const created = open('trips', { partitions: 3, codec: 'json', durability: { everyMs: 50 } })
     expect(created).toEqual({
@@ -60,7 +60,7 @@ describe('a topic', () => {
     expect(JSON.parse(fs.readFileSync(path.join(directory, 'trips', 'topic.json'), 'utf8')).version).toBe(1)
   })
 
-  it('takes new settings when it is opened with them, and keeps those that are left out', () => {
+  it('adopts the settings that it is opened with, and keeps the omitted ones', () => {
     const { directory, open } = storeIn()
     open('trips', { segmentEntries: 10 })
     expect(open('trips', { segmentBytes: 8192, codec: undefined })).toMatchObject({
@@ -70,7 +70,7 @@ describe('a topic', () => {
     expect(storeIn(directory).store.get('trips')).toMatchObject({ segmentBytes: 8192, segmentEntries: 10 })
   })
 
-  it('keeps retention that is left out, takes another one whole, and none with an empty one', () => {
+  it('keeps its retention if omitted, replaces it entirely if given, and clears it if empty', () => {
     const { directory, open } = storeIn()
     open('trips', { retention: { ms: 5, bytes: 6 }, segmentMs: 7 })
     expect(open('trips')).toMatchObject({ retention: { ms: 5, bytes: 6 }, segmentMs: 7 })
@@ -79,7 +79,7 @@ describe('a topic', () => {
     expect(storeIn(directory).store.get('trips')).toMatchObject({ retention: {}, segmentMs: null })
   })
 
-  it('refuses another partition count or codec by name', () => {
+  it('refuses a different partition count or codec, and names the field', () => {
     const { open } = storeIn()
     open('trips', { partitions: 2, codec: 'utf8' })
     expect(refusal('TOPIC_MISMATCH', () => open('trips', { partitions: 3 })).field).toBe('partitions')
@@ -87,14 +87,14 @@ describe('a topic', () => {
     expect(open('trips', { partitions: 2, codec: 'utf8' }).partitions).toBe(2)
   })
 
-  it('that is not there is unknown', () => {
+  it('that does not exist is reported as UNKNOWN_TOPIC', () => {
     const { store } = storeIn()
     refusal('UNKNOWN_TOPIC', () => store.get('trips'))
     refusal('UNKNOWN_TOPIC', () => store.delete('trips', START_MS))
     expect(store.list()).toEqual([])
   })
 
-  it('cannot have settings that make no sense; nothing is created then', () => {
+  it('with invalid settings is refused, and nothing is created', () => {
     const { directory, open } = storeIn()
     const wrong: [keyof TopicRequest, unknown[]][] = [
       ['partitions', [0, -1, 1.5, 4097, Number.NaN, '1', null]],
@@ -115,7 +115,7 @@ describe('a topic', () => {
     expect(fs.existsSync(path.join(directory, 'trips'))).toBe(false)
   })
 
-  it('whose settings were damaged is refused by file', () => {
+  it('with a corrupt settings file is refused', () => {
     const { directory, open, store } = storeIn()
     open('trips')
     const file = path.join(directory, 'trips', 'topic.json')
@@ -130,23 +130,23 @@ describe('a topic', () => {
     expect(refusal('FORMAT_VERSION', () => store.get('trips')).file).toBe(file)
   })
 
-  it('whose settings have one wrong byte is refused as damaged, also where that is the version, and can be mended', () => {
+  it('with one corrupt byte in its settings, even in the version, is refused as corrupt and can be repaired', () => {
     const { directory, open, store } = storeIn()
     open('trips', { partitions: 3 })
     const file = path.join(directory, 'trips', 'topic.json')
-    const whole = fs.readFileSync(file)
-    const version = whole.indexOf('1', whole.indexOf('version'))
-    for (const at of [version, 0, 7, whole.length >> 1, whole.length - 1]) {
-      const damaged = Buffer.from(whole)
+    const intact = fs.readFileSync(file)
+    const version = intact.indexOf('1', intact.indexOf('version'))
+    for (const at of [version, 0, 7, intact.length >> 1, intact.length - 1]) {
+      const damaged = Buffer.from(intact)
       damaged[at] ^= 2
       fs.writeFileSync(file, damaged)
       refusal('SEGMENT_CORRUPT', () => store.get('trips'))
       store.accept('trips')
-      expect(fs.readFileSync(file), `byte ${at}`).toEqual(whole)
+      expect(fs.readFileSync(file), `byte ${at}`).toEqual(intact)
     }
   })
 
-  it('whose settings are long, and of another version, is refused at once', () => {
+  it('with a large settings file of another version is refused with FORMAT_VERSION', () => {
     const { directory, open, store } = storeIn()
     open('trips')
     const file = path.join(directory, 'trips', 'topic.json')
@@ -154,7 +154,7 @@ describe('a topic', () => {
     refusal('FORMAT_VERSION', () => store.get('trips'))
   })
 
-  it('whose settings have an unbelievable length is refused without being read into memory', () => {
+  it('with an implausibly large settings file is refused without reading it into memory', () => {
     const { directory, open, store } = storeIn()
     open('trips')
     const file = path.join(directory, 'trips', 'topic.json')
@@ -162,7 +162,7 @@ describe('a topic', () => {
     expect(refusal('SEGMENT_CORRUPT', () => store.get('trips')).file).toBe(file)
   })
 
-  it('whose settings are no longer what was written is refused, though they could be settings', () => {
+  it('whose settings file was edited is refused, even if the settings are valid', () => {
     const { directory, open, store } = storeIn()
     open('trips')
     const file = path.join(directory, 'trips', 'topic.json')
@@ -179,7 +179,7 @@ describe('a topic', () => {
   })
 })
 
-describe('names', () => {
+describe('topic names', () => {
   const refused = [
     '',
     '.',
@@ -198,7 +198,7 @@ describe('names', () => {
     'x'.repeat(201),
   ]
 
-  it('that are no safe name of a directory are refused, never cleaned', () => {
+  it('that are unsafe as directory names are refused, not sanitized', () => {
     const { directory, open, store } = storeIn()
     for (const name of refused) {
       expect(refusal('INVALID_ARGUMENT', () => open(name)).field, JSON.stringify(name)).toBe('topic')
@@ -209,7 +209,7 @@ describe('names', () => {
     expect(fs.existsSync(directory)).toBe(false)
   })
 
-  it('that a file beside the topics has are refused, and nothing is made', () => {
+  it("that collide with the namespace's own files are refused, and nothing is created", () => {
     const { directory, store, open } = storeIn()
     for (const name of ['LOCK', 'watermarks', 'watermarks.tmp', 'stats.json', 'stats.json.tmp']) {
       expect(refusal('INVALID_ARGUMENT', () => open(name)).field, name).toBe('topic')
@@ -219,7 +219,7 @@ describe('names', () => {
     open('stats')
   })
 
-  it('that the file system takes for those of another topic are refused, or both would write the same files', () => {
+  it('that differ only in case from an existing topic are refused on a case-insensitive file system', () => {
     const directory = path.join(temporaryDirectory(), 'default')
     const { store, open } = storeIn(directory, new CaselessFileSystem(directory))
     open('trips')
@@ -231,7 +231,7 @@ describe('names', () => {
     expect(store.list().map(({ name }) => name)).toEqual(['trips'])
   })
 
-  it('are those of the directories: one that was renamed by hand has another topic name', () => {
+  it('follow the directory name, so renaming the directory renames the topic', () => {
     const { directory, store, open } = storeIn()
     open('trips')
     fs.renameSync(path.join(directory, 'trips'), path.join(directory, 'journeys'))
@@ -239,7 +239,7 @@ describe('names', () => {
     refusal('UNKNOWN_TOPIC', () => store.get('trips'))
   })
 
-  it('of letters, digits, dots, dashes and underscores up to 200 long are taken', () => {
+  it('of up to 200 letters, digits, dots, dashes and underscores are accepted', () => {
     const { store, open } = storeIn()
     const taken = ['a', '0', '_x', 'A.b-c_d', 'x'.repeat(200)]
     for (const name of taken) open(name)
@@ -249,8 +249,8 @@ describe('names', () => {
   })
 })
 
-describe('deletion', () => {
-  it('removes the topic with all it has, and the name is free again', () => {
+describe('topic deletion', () => {
+  it("removes all of the topic's files and frees its name", () => {
     const { directory, store, open } = storeIn()
     open('trips')
     fs.mkdirSync(store.partitionDirectory('trips', 0))
@@ -261,7 +261,7 @@ describe('deletion', () => {
     expect(store.get('trips').codec).toBe('json')
   })
 
-  it('that was interrupted is not seen, hinders nothing, and is finished later', () => {
+  it('that was interrupted hides the topic, frees its name, and is finished later', () => {
     const { directory, store, open } = storeIn()
     open('trips')
     open('stays')
@@ -273,7 +273,7 @@ describe('deletion', () => {
     expect(fs.readdirSync(directory).sort()).toEqual(['stays', 'trips'])
   })
 
-  it('that dies after any of the files is finished by the next open, and frees all of its space', () => {
+  it('that dies after removing any number of files is finished by the next open', () => {
     for (let left = 0; left < 6; left++) {
       const { directory, open } = storeIn()
       open('trips', { partitions: 2 })
@@ -303,7 +303,7 @@ describe('deletion', () => {
     }
   })
 
-  it('stays gone when the power goes after a process that died in it was followed by one that finished it', () => {
+  it('survives a power failure after a second process has finished it', () => {
     const disk = new SimulatedDisk()
     const directory = '/data/default'
     const store = new TopicStore(disk, directory)
@@ -318,7 +318,7 @@ describe('deletion', () => {
     expect(disk.exists(`${directory}/trips`)).toBe(false)
   })
 
-  it('takes the records along where its directory, or a partition’s, is a link to another disk', () => {
+  it('removes the data behind a symlinked topic or partition directory', () => {
     const { directory, store, open } = storeIn()
     const disk = temporaryDirectory()
     open('trips', { partitions: 2 })
@@ -338,7 +338,7 @@ describe('deletion', () => {
     expect(fs.readdirSync(disk, { recursive: true }).sort()).toEqual(['1', 'whole'])
   })
 
-  it('waits for the disk that a link leads to', () => {
+  it('is deferred while the target of a symlink is unavailable', () => {
     const { directory, store } = storeIn()
     fs.mkdirSync(directory, { recursive: true })
     const disk = path.join(temporaryDirectory(), 'disk')
@@ -350,7 +350,7 @@ describe('deletion', () => {
     expect([fs.readdirSync(directory), fs.readdirSync(disk)]).toEqual([[], []])
   })
 
-  it('leaves directories alone that are no topics', () => {
+  it('does not touch directories that are not topics', () => {
     const { directory, store, open } = storeIn()
     open('trips')
     fs.mkdirSync(path.join(directory, 'my backup'))
@@ -362,8 +362,8 @@ describe('deletion', () => {
   })
 })
 
-describe('a topic is there or not', () => {
-  it('whichever call its creation, its change and its deletion died before', () => {
+describe('creating, changing and deleting a topic', () => {
+  it('is atomic if the process dies at any call', () => {
     for (let fatal = 1; ; fatal++) {
       const { directory } = storeIn()
       const { fs: dying, hasDied } = dyingFileSystem(fatal)
@@ -383,7 +383,7 @@ describe('a topic is there or not', () => {
     }
   })
 
-  it('since its settings are durable before they have their name, and its directory entry after', () => {
+  it('syncs the settings before their rename, and the directory after each rename', () => {
     const { fs: recording, calls } = recordingFileSystem()
     const directory = path.join(temporaryDirectory(), 'default')
     const store = new TopicStore(recording, directory)

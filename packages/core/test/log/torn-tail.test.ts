@@ -11,7 +11,7 @@ import { temporaryDirectory } from '../support/temporary.js'
 /** Batches of one to three records, with every length of padding. */
 const BATCHES = [['a'], ['bb', 'ccc'], ['dddd'], ['eeeee', 'ffffff', 'ggggggg'], ['hhhhhhhh'], ['']]
 
-/** Tears fall at bytes so far apart, and at those around the end of each batch. */
+/** Tears are tried at every nth byte, and around the end of each batch. */
 const STRIDE = strideOf(7)
 
 function tearsOf(length: number, ends: number[], from = 0): number[] {
@@ -21,7 +21,7 @@ function tearsOf(length: number, ends: number[], from = 0): number[] {
   )
 }
 
-/** A closed segment of `BATCHES`, and the byte where each batch ends. Nothing says what was acknowledged. */
+/** Writes and closes a segment of `BATCHES`, and returns the position at which each batch ends. */
 function segmentOfBatches(acknowledged: boolean): { directory: string; file: DamagedFile; ends: number[] } {
   const directory = temporaryDirectory()
   const log = openPartition(directory)
@@ -35,58 +35,61 @@ function segmentOfBatches(acknowledged: boolean): { directory: string; file: Dam
   return { directory, file: new DamagedFile(path.join(directory, segmentFileName(0))), ends }
 }
 
-/** Reopens after the whole batches before `at` should be all that is left, appends, and reopens twice more. */
-function expectWholeBatchesBefore(directory: string, ends: number[], at: number, what: string): void {
-  const whole = BATCHES.slice(0, ends.filter((end) => end <= at).length).flat()
+/** Checks that exactly the complete batches before `at` survive, then appends and reopens twice more. */
+function expectIntactBatchesBefore(directory: string, ends: number[], at: number, what: string): void {
+  const intact = BATCHES.slice(0, ends.filter((end) => end <= at).length).flat()
   const log = openPartition(directory)
-  expect(readValues(directory, log), what).toEqual(whole)
-  expect(log.offsetNext).toBe(whole.length)
+  expect(readValues(directory, log), what).toEqual(intact)
+  expect(log.offsetNext).toBe(intact.length)
   appendSynced(log, 'after')
   log.close()
-  expect(reopenedValues(directory), `${what}, reopened`).toEqual([...whole, 'after'])
-  expect(reopenedValues(directory), `${what}, reopened twice`).toEqual([...whole, 'after'])
+  expect(reopenedValues(directory), `${what}, reopened`).toEqual([...intact, 'after'])
+  expect(reopenedValues(directory), `${what}, reopened twice`).toEqual([...intact, 'after'])
 }
 
 describe('a torn tail', () => {
-  // Later batches prove nothing of a batch that is gone with them, acknowledged or not.
-  it.each([true, false])('cut at any byte leaves exactly the whole batches before it (stamps say so: %s)', (stamps) => {
-    const { directory, file, ends } = segmentOfBatches(stamps)
-    for (const at of tearsOf(file.length, ends)) {
-      file.cutAt(at)
-      expectWholeBatchesBefore(directory, ends, at, `cut at ${at}`)
-    }
-  })
+  // Truncation also removes the later batches that could prove an acknowledgement, so the stamps make no difference.
+  it.each([true, false])(
+    'truncated at any byte leaves exactly the complete batches before it (acknowledged: %s)',
+    (stamps) => {
+      const { directory, file, ends } = segmentOfBatches(stamps)
+      for (const at of tearsOf(file.length, ends)) {
+        file.cutAt(at)
+        expectIntactBatchesBefore(directory, ends, at, `cut at ${at}`)
+      }
+    },
+  )
 
-  it('of zeros from any byte on, as a file has that was given its size ahead, leaves the whole batches before it', () => {
+  it('of zeros from any byte on, as in a preallocated file, leaves the complete batches before it', () => {
     const { directory, file, ends } = segmentOfBatches(true)
     for (const at of tearsOf(file.length, ends)) {
       file.zeroFrom(at)
-      // A batch whose last bytes are its padding does not miss them.
-      const whole = ends.findIndex((end) => end > at)
-      const isWhole = whole >= 0 && file.original.subarray(at, ends[whole]).every((byte) => byte === 0)
-      expectWholeBatchesBefore(directory, ends, isWhole ? ends[whole] : at, `zeros from ${at}`)
+      // A batch stays intact if the zeroed bytes were already zero, such as its padding.
+      const intact = ends.findIndex((end) => end > at)
+      const isIntact = intact >= 0 && file.original.subarray(at, ends[intact]).every((byte) => byte === 0)
+      expectIntactBatchesBefore(directory, ends, isIntact ? ends[intact] : at, `zeros from ${at}`)
     }
   })
 
-  it('of garbage from any byte on leaves the whole batches before it', () => {
+  it('of garbage from any byte on leaves the complete batches before it', () => {
     const { directory, file, ends } = segmentOfBatches(true)
     for (const at of tearsOf(file.length - 1, ends, SEGMENT_HEADER_BYTES)) {
       file.garbageFrom(at)
-      expectWholeBatchesBefore(directory, ends, at, `garbage from ${at}`)
+      expectIntactBatchesBefore(directory, ends, at, `garbage from ${at}`)
     }
   })
 
-  it('of garbage behind the last batch, or behind zeros, goes, and nothing before it', () => {
+  it('of garbage after the last batch is removed, even if zeros precede it', () => {
     const { directory, file, ends } = segmentOfBatches(true)
     for (const tail of [Buffer.alloc(1, 1), Buffer.alloc(95, 7), Buffer.alloc(5000, 9)]) {
       for (const zeros of [0, 3, 8, 96, 4096]) {
         file.append(Buffer.concat([Buffer.alloc(zeros), tail]))
-        expectWholeBatchesBefore(directory, ends, file.length, `${zeros} zeros, ${tail.length} bytes of garbage`)
+        expectIntactBatchesBefore(directory, ends, file.length, `${zeros} zeros, ${tail.length} bytes of garbage`)
       }
     }
   })
 
-  it('says how many bytes it cost', () => {
+  it('has its length reported in cutBytes', () => {
     const { directory, file, ends } = segmentOfBatches(true)
     file.cutAt(ends[4] + 50)
     const log = openPartition(directory)
@@ -95,7 +98,7 @@ describe('a torn tail', () => {
   })
 })
 
-describe('a torn creation', () => {
+describe('a torn segment creation', () => {
   const FIRST = 3
 
   /** A sealed segment of three records, and a second one whose creation the test tears. */
@@ -108,7 +111,7 @@ describe('a torn creation', () => {
     return { directory, second: path.join(directory, segmentFileName(FIRST)) }
   }
 
-  it('is undone at any length of the file, with bytes or with zeros', () => {
+  it('is undone wherever the header is truncated or zeroed', () => {
     for (const zeros of [false, true]) {
       for (let at = 0; at < SEGMENT_HEADER_BYTES; at += STRIDE) {
         const { directory, second } = twoSegments()
@@ -135,7 +138,7 @@ describe('a torn creation', () => {
     expect(reopenedValues(directory)).toEqual(['a'])
   })
 
-  it('is none where a batch follows the header, even one whose first bytes are zeros', () => {
+  it('is not assumed if a batch follows the corrupt header, even one that starts with zeros', () => {
     const directory = temporaryDirectory()
     const log = openPartition(directory)
     append(log, 'a')
@@ -148,7 +151,7 @@ describe('a torn creation', () => {
     }
   })
 
-  it('is none where a batch further on knew a record of the segment as acknowledged', () => {
+  it('is not assumed if a later batch proves that a record of the segment was acknowledged', () => {
     const directory = temporaryDirectory()
     const log = openPartition(directory)
     for (let batch = 0; batch < 10; batch++) appendSynced(log, 'x'.repeat(100))
@@ -162,7 +165,7 @@ describe('a torn creation', () => {
     tail.close()
   })
 
-  it('is one where whole batches further on were never acknowledged: the disk wrote them first', () => {
+  it('is assumed if the later intact batches were never acknowledged', () => {
     const directory = temporaryDirectory()
     const log = openPartition(directory)
     for (let batch = 0; batch < 10; batch++) append(log, 'x'.repeat(100))

@@ -28,7 +28,7 @@ function send(log: PartitionLog): void {
   log.appendBatch(encodeBatch([{ value: new Uint8Array(9) }], { ...origin, timestampMs: START_MS }).region, 0)
 }
 
-/** The name has written the first 6 of 9 records. The first segment of 4 is trimmed away. */
+/** Writes 9 records, the first 6 from a named producer, and trims the first segment of 4. */
 function trimmed(): { directory: string; places: KnownGood[] } {
   const directory = path.join(temporaryDirectory(), '0')
   registerProducer(disk, path.dirname(directory), 'a', [0])
@@ -46,7 +46,7 @@ function trimmed(): { directory: string; places: KnownGood[] } {
   return { directory, places }
 }
 
-/** Opens strictly, writes something, and opens once more. */
+/** Returns the producer's last sequence after a strict open, and checks that it survives an append and a reopen. */
 function lastOf(directory: string): number {
   const log = open(directory)
   const last = log.producers.lastSequence(A)
@@ -58,8 +58,8 @@ function lastOf(directory: string): number {
   return last
 }
 
-describe('how far a name came behind a trim is still known', () => {
-  test('where the log is cut at any batch that is left', () => {
+describe("a named producer's last sequence survives a trim", () => {
+  test('and a cut at any remaining batch', () => {
     for (let offset = 5; offset < 9; offset++) {
       const { directory, places } = trimmed()
       cutPartition(disk, directory, places[offset - 1], START_MS)
@@ -67,30 +67,30 @@ describe('how far a name came behind a trim is still known', () => {
     }
   })
 
-  test('where all is cut that is left', () => {
+  test('and a cut of all remaining batches', () => {
     const { directory } = trimmed()
     cutPartition(disk, directory, { baseOffset: 4, position: SEGMENT_HEADER_BYTES, offset: 4 }, START_MS)
     expect(lastOf(directory)).toBe(3)
   })
 
-  test('where power goes between the seal of the last full segment and its index', () => {
+  test("and a power failure before the last full segment's index is written", () => {
     for (const isOfOlderVersion of [false, true]) {
       const { directory } = trimmed()
       fs.rmSync(path.join(directory, segmentFileName(8)))
       fs.rmSync(path.join(directory, indexFileName(4)))
-      // Where a trim took the file with its segment, the only one left is that of the last segment.
+      // Older versions removed the producers file with its trimmed segment, leaving only that of the last segment.
       if (isOfOlderVersion) fs.rmSync(path.join(directory, producersFileName(0)))
       expect(lastOf(directory)).toBe(5)
     }
   })
 
-  test('where its last file is damaged', () => {
+  test('and corruption of the last producers file', () => {
     const { directory } = trimmed()
     new DamagedFile(path.join(directory, producersFileName(4))).flipByte(30)
     expect(lastOf(directory)).toBe(5)
   })
 
-  test('in a copy that is cut back to its first offset', () => {
+  test('in a backup that is cut back to its first offset', () => {
     const [directory, target] = [temporaryDirectory(), temporaryDirectory()]
     const store = new TopicStore(disk, directory)
     store.open('t', {}, { durability: 'os' }, 1)
@@ -107,7 +107,7 @@ describe('how far a name came behind a trim is still known', () => {
     expect(lastOf(copy)).toBe(3)
   })
 
-  test('in a copy, whenever the trim comes between', () => {
+  test('that happens at any step of a backup', () => {
     for (let step = 0, isOver = false; !isOver; step++) {
       const root = temporaryDirectory()
       const [directory, target] = ['log', 'copy'].map((place) => path.join(root, place))
@@ -125,7 +125,7 @@ describe('how far a name came behind a trim is still known', () => {
       expect(removeForgotten(disk, partition, log.openBaseOffset)).toBe(1)
       while (running.next().done !== true);
       log.close()
-      // What is copied before the first step goes on to the end that the log has by then.
+      // A backup that starts after the trim also contains the last three records.
       expect([5, 8], `step ${step}`).toContain(lastOf(path.join(target, 't', '0')))
     }
   })

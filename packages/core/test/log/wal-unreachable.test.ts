@@ -17,7 +17,7 @@ for (const [what, link] of [
     const fixture = new WalFixture(new BlockingFileSystem(), log).fill()
     fixture.abandon()
     const [{ directory, ends, values }] = fixture.partitions
-    // As a power loss may leave it: only the first record was synced here.
+    // Simulate a power failure that left only the first record in the segment.
     fs.truncateSync(path.join(directory, segmentFileName(0)), ends[0].position)
     fs.renameSync(path.join(log, link), mounted)
     fs.symlinkSync(mounted, path.join(log, link), 'junction')

@@ -30,7 +30,7 @@ type Fixture = WalFixture<SimulatedDisk>
 const start = (count = 3, options: Partial<WalOptions> = {}): Fixture =>
   new WalFixture(new SimulatedDisk(), LOG, count, options)
 
-/** No sector that was not synced reaches the disk, but the removal of a WAL file does. */
+/** Loses every unsynced sector, but keeps the removal of WAL files. */
 function losePower(fixture: Fixture): Fixture {
   fixture.abandon()
   fixture.fs.syncDirectory(path.join(LOG, WAL_FOLDER))
@@ -44,8 +44,8 @@ function valuesOf(fs: SimulatedDisk, directory: string, recovery: RecoveryMode =
   return readValues(directory, log, fs)
 }
 
-/** After a replay, each partition has exactly what it has acknowledged, and no ticket. */
-function expectWhole({ fs, partitions }: Fixture): void {
+/** Replays the WAL, and checks that each partition has exactly its acknowledged records and no ticket. */
+function expectRecovered({ fs, partitions }: Fixture): void {
   expect(replayWal(fs, LOG, START_MS)).toMatchObject({ kept: [], failures: [] })
   for (const { directory, values, acknowledged } of partitions) {
     expect(loadTicket(fs, directory)).toBeUndefined()
@@ -78,15 +78,15 @@ describe('a write-ahead log', () => {
   it('makes a round of many partitions durable with one sync', () => {
     const fixture = start(20).fill()
     expect(syncsDuring(fixture.fs, () => fixture.round())).toEqual([path.basename(fixture.files[0])])
-    expectWhole(losePower(fixture))
+    expectRecovered(losePower(fixture))
     expect(fixture.files).toEqual([])
   })
 
-  it('is in a folder that no topic can have', () => {
+  it('uses a folder name that is not a valid topic name', () => {
     expect(isName(WAL_FOLDER)).toBe(false)
   })
 
-  it('takes partitions that keep waiting together, and not those that take turns', () => {
+  it('admits partitions that repeatedly sync together, but not those that sync in turn', () => {
     const fixture = start(8, { scoreToEnter: undefined })
     for (let turn = 0; turn < 20; turn++) for (const partition of fixture.partitions) fixture.round([partition])
     expect([fixture.wal.tickets, fixture.files, fixture.wal.dueInMs]).toEqual([0, [], Number.POSITIVE_INFINITY])
@@ -110,31 +110,31 @@ describe('a write-ahead log', () => {
     expect(fixture.partitions.filter(({ directory }) => loadTicket(fixture.fs, directory))).toHaveLength(60)
   })
 
-  it('leaves a large write, and what follows it before its sync, to the segment', () => {
+  it('leaves a large write, and later writes before its sync, to the segment', () => {
     const fixture = start().fill()
     const [partition] = fixture.partitions
     partition.append('large'.padEnd(70_000, '.'))
     expect(syncsDuring(fixture.fs, () => fixture.round([partition]))).toContain(segmentFileName(0))
     expect(fileBytes(fixture.fs, fixture.files[0])).toBeLessThan(20_000)
-    expectWhole(losePower(fixture.round()))
+    expectRecovered(losePower(fixture.round()))
   })
 
-  it('does not answer for a write that bypassed it after the request', () => {
+  it('does not acknowledge a write that bypassed it after the sync request', () => {
     const fixture = start().fill()
     const [partition] = fixture.partitions
     partition.append('small')
     partition.requestSync()
     partition.append('large'.padEnd(70_000, '.'))
-    expectWhole(losePower(fixture.wait()))
+    expectRecovered(losePower(fixture.wait()))
   })
 
-  it("leaves a new segment's first write to a real sync", () => {
+  it("leaves a new segment's first write to a segment sync", () => {
     const fixture = start().fill()
     fixture.partitions[0].roll()
-    expectWhole(losePower(fixture.round()))
+    expectRecovered(losePower(fixture.round()))
   })
 
-  it('keeps a ticket through a trim and a fence, and they keep theirs', () => {
+  it('shares the state file with a trim and a fence, and neither overwrites the other', () => {
     const { fs, partitions } = start().fill()
     const [{ directory, log }] = partitions
     const held = loadTicket(fs, directory)
@@ -144,12 +144,12 @@ describe('a write-ahead log', () => {
     expect(loadState(fs, directory)).toMatchObject({ offsetFirst: 1, epochFenced: 7 })
   })
 
-  it('ends up without tickets, files and timers when it is idle', () => {
+  it('releases all tickets, files and timers when idle', () => {
     const fixture = start().fill().wait(10_000)
     expect([fixture.wal.tickets, fixture.files, fixture.wal.dueInMs]).toEqual([0, [], Number.POSITIVE_INFINITY])
     losePower(fixture)
     for (const { directory } of fixture.partitions) expect(loadTicket(fixture.fs, directory)).toBeUndefined()
-    expectWhole(fixture)
+    expectRecovered(fixture)
   })
 
   it('keeps busy partitions through a checkpoint, and removes the old file', () => {
@@ -158,7 +158,7 @@ describe('a write-ahead log', () => {
     fixture.wait()
     expect([fixture.wal.counts.checkpoints, fixture.wal.tickets, fixture.files.length]).toEqual([1, 3, 1])
     expect(fixture.files).not.toContain(first)
-    expectWhole(losePower(fixture))
+    expectRecovered(losePower(fixture))
   })
 
   it('keeps the old file until the new one has synced its list of tickets', () => {
@@ -171,7 +171,7 @@ describe('a write-ahead log', () => {
     expect([fixture.wait().files.length, fixture.wal.tickets]).toEqual([1, 3])
   })
 
-  it('keeps two files of a bounded size while a partition holds up the checkpoint', () => {
+  it('stays at two files of bounded size while a partition blocks the checkpoint', () => {
     const fixture = start(3, { checkpointBytes: 5000 }).fill()
     const [stuck, busy] = fixture.partitions
     stuck.syncSegments = () => {}
@@ -181,21 +181,21 @@ describe('a write-ahead log', () => {
     for (let write = 0; write < 120; write++) busy.append('a'.padEnd(60_000, '.'))
     expect(busy.log!.wal!.requestSync()).toBe(false)
     busy.requestSync()
-    expectWhole(losePower(fixture))
+    expectRecovered(losePower(fixture))
   })
 
-  it('goes on with its checkpoints beside a partition that cannot leave', () => {
+  it('continues to checkpoint while one partition cannot release its ticket', () => {
     const fixture = start(3, { checkpointBytes: 5000 }).fill()
     const [stuck, busy] = fixture.partitions
     stuck.abandon()
     for (let round = 0; round < 60; round++) fixture.round([busy]).wait(100)
     expect(fixture.wal.counts.checkpoints).toBeGreaterThan(5)
     expect(fixture.files.length).toBeLessThanOrEqual(3)
-    expectWhole(losePower(fixture))
+    expectRecovered(losePower(fixture))
   })
 
   for (const fault of ['sync error', 'write error', 'disk full'] as const)
-    it(`refuses no record when it fails: ${fault}`, () => {
+    it(`falls back to segment syncs without refusing a record when it fails: ${fault}`, () => {
       const errors: unknown[] = []
       const fixture = start(3, { onError: (error) => errors.push(error) }).fill()
       for (const partition of fixture.partitions) {
@@ -207,7 +207,7 @@ describe('a write-ahead log', () => {
       expect([errors.length, fixture.wal.tickets, fixture.files]).toEqual([1, 0, []])
       expect(fixture.round().wal.tickets).toBe(0)
       expect(fixture.wait(10_000).round().wal.tickets).toBe(3)
-      expectWhole(losePower(fixture))
+      expectRecovered(losePower(fixture))
     })
 
   it("restores a segment's dropped pages after its sync has failed, and keeps its file until then", () => {
@@ -218,38 +218,38 @@ describe('a write-ahead log', () => {
     expect([failed.log, fixture.files.length]).toEqual([undefined, 1])
     failed.cut()
     expect(fixture.wait(1000).files).toEqual([])
-    expectWhole(losePower(fixture))
+    expectRecovered(losePower(fixture))
   })
 
-  it('does not trust a sync after one that has failed when the partition closes', () => {
+  it('does not trust the sync on close if an earlier sync of the partition failed', () => {
     const fixture = start().fill()
     const { log } = fixture.partitions[0]
     fixture.fs.coming.set('sync error', 0)
     expect(() => log!.sync()).toThrow('EIO')
     log!.close()
-    expectWhole(losePower(fixture))
+    expectRecovered(losePower(fixture))
   })
 
-  it('syncs full segments too when the partition closes', () => {
+  it('also syncs full segments when the partition closes', () => {
     const fixture = start().fill()
     fixture.partitions[0].roll()
     fixture.partitions[0].close()
-    expectWhole(losePower(fixture))
+    expectRecovered(losePower(fixture))
   })
 
-  it('replays for an abandoned partition when it closes', () => {
+  it('replays the entries of an abandoned partition on close', () => {
     const fixture = start().fill()
     const [abandoned, ...others] = fixture.partitions
     abandoned.abandon()
     for (const partition of others) partition.close()
     fixture.wal.close()
     expect(fixture.files).toEqual([])
-    expectWhole(losePower(fixture))
+    expectRecovered(losePower(fixture))
   })
 })
 
 describe('a replay', () => {
-  it('can lose power before any of its calls', () => {
+  it('can be rerun after a power failure at any call', () => {
     const fixture = losePower(start().fill())
     for (let calls = 0, isDone = false; !isDone; calls++) {
       const fs = fixture.fs.clone()
@@ -261,11 +261,11 @@ describe('a replay', () => {
       }
       isDone = !fs.isDead
       fs.losePower(calls % 2 === 0 ? randomOf(calls) : () => 0.1)
-      expectWhole({ ...fixture, fs } as Fixture)
+      expectRecovered({ ...fixture, fs } as Fixture)
     }
   })
 
-  it('is made up for by the open of a partition for which it has failed', () => {
+  it('that failed for a partition is completed when that partition is opened', () => {
     const { fs, partitions } = losePower(start().fill())
     fs.coming.set('sync error', 0)
     expect(replayWal(fs, LOG, START_MS).failures).toMatchObject([{ directory: partitions[0].directory }])
@@ -274,7 +274,7 @@ describe('a replay', () => {
     expect(valuesOf(fs, partitions[0].directory)).toEqual(partitions[0].values)
   })
 
-  it("of one writer leaves another's files and tickets alone", () => {
+  it("for one writer does not touch another writer's files and tickets", () => {
     const fixture = start()
     const other = new Wal({
       fs: fixture.fs,
@@ -305,23 +305,23 @@ describe('a replay', () => {
     expect(valuesOf(fs, path.join(LOG, 'renamed', '0'))).toEqual(partitions[0].values)
   })
 
-  it('brings back nothing that was truncated', () => {
+  it('does not restore truncated records', () => {
     const fixture = start().fill()
     const [partition] = fixture.partitions
     partition.giveUp(partition.ends[1])
     partition.cut()
-    // A full disk has no room for the index, so the segment takes writes again.
+    // A full disk has no room for the index, so the segment is reopened for writes.
     fixture.fs.remove(path.join(partition.directory, indexFileName(0)))
     partition.open(fixture.wal)
-    expectWhole(losePower(fixture.round().wait().round()))
+    expectRecovered(losePower(fixture.round().wait().round()))
   })
 
   for (const [name, reset] of [
     [
-      'a new beginning',
+      'a partition reset',
       (fs, directory) => beginPartition(fs, directory, { offset: 0, producers: [], offsetPurged: 0 }),
     ],
-    ['files put aside', (fs, directory) => putAside(fs, directory, 1, START_MS)],
+    ['the files are moved aside', (fs, directory) => putAside(fs, directory, 1, START_MS)],
   ] satisfies [string, (fs: SimulatedDisk, directory: string) => void][])
     it(`is not needed, even if the WAL is lost, after ${name}`, () => {
       const { fs, files, partitions } = losePower(start().fill())
@@ -372,7 +372,7 @@ describe('a replay', () => {
 })
 
 describe('a write-ahead log that is lost or damaged', () => {
-  /** The frames are the listing and three rounds; `left` is what `tail` and `skip` keep. */
+  /** The frames are the ticket list and three rounds. `left` is the number of records that `tail` keeps. */
   const cases: [string, (fixture: Fixture) => void, left: number][] = [
     ['is missing', ({ fs, files }) => fs.remove(files[0]), 1],
     ['has a damaged frame before an intact one', ({ fs, files }) => flipBit(fs, files[0], 3500), 2],
@@ -380,7 +380,7 @@ describe('a write-ahead log that is lost or damaged', () => {
   ]
 
   for (const [what, damage, left] of cases) {
-    it(`is acknowledged damage if it ${what}`, () => {
+    it(`counts as corruption of acknowledged data if it ${what}`, () => {
       const fixture = losePower(start().fill())
       const { fs, partitions } = fixture
       damage(fixture)
@@ -392,7 +392,7 @@ describe('a write-ahead log that is lost or damaged', () => {
       refusal('SEGMENT_CORRUPT', () => viewTopic(fs, LOG, 't0'))
       expect(valuesOf(fs, tail.directory, 'tail')).toEqual(tail.values.slice(0, left))
       expect(valuesOf(fs, tail.directory)).toEqual(tail.values.slice(0, left))
-      // What comes after the damage is kept too.
+      // Skip mode also keeps the records after the damage.
       expect(openPartition(skip.directory, { fs, recovery: 'skip' }).offsetNext).toBe(damaged === 0 ? 1 : 4)
       expect(loadTicket(fs, skip.directory)).toBeUndefined()
     })
@@ -416,14 +416,14 @@ describe('a write-ahead log that is lost or damaged', () => {
   })
 })
 
-describe('a process that only reads', () => {
+describe('a read-only process', () => {
   const COPY = path.resolve('/copy')
   function backUp(fs: SimulatedDisk): void {
     fs.makeDirectory(COPY)
     Array.from(backupLog({ fs, directory: LOG, target: COPY, verify: true, nowMs: START_MS }))
   }
 
-  it('refuses segments that lack what the WAL has, until a repair has replayed it', () => {
+  it('refuses segments that lack records from the WAL until a repair has replayed it', () => {
     const { fs } = losePower(start().fill())
     for (const read of [() => viewTopic(fs, LOG, 't0'), () => viewTopic(fs, LOG, 't0', true), () => backUp(fs)])
       expect(refusal('SEGMENT_CORRUPT', read).message).toContain('only in the write-ahead log')
@@ -432,7 +432,7 @@ describe('a process that only reads', () => {
     expect(viewTopic(fs, LOG, 't0').partitions[0].readable.offset).toBe(4)
   })
 
-  it('accepts segments that have everything, and backs them up without WAL and tickets', () => {
+  it('accepts complete segments, and backs them up without the WAL or tickets', () => {
     const { fs, partitions } = start().fill()
     expect(findingsOf(fs)).toEqual([])
     backUp(fs)
@@ -442,7 +442,7 @@ describe('a process that only reads', () => {
     expect(valuesOf(fs, copy)).toEqual(partitions[0].values)
   })
 
-  it('updates a backup that was left open for writing, whose own WAL is then void', () => {
+  it("updates a backup that was left open for writing, and invalidates the backup's own WAL", () => {
     const fixture = start().fill()
     const { fs, partitions } = fixture
     backUp(fs)

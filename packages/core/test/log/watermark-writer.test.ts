@@ -51,7 +51,7 @@ function setUp(partitions: number) {
   }
 }
 
-describe('the writer of watermarks', () => {
+describe('the watermark writer', () => {
   it.each([
     [200, 200, 1],
     [600, 600, 3],
@@ -67,7 +67,7 @@ describe('the writer of watermarks', () => {
     expect(offsets()).toEqual([...slots.keys()])
   })
 
-  it('keeps the entries of other threads and of earlier openings that lie between its own', () => {
+  it('preserves interleaved entries from other threads and earlier opens', () => {
     const { slots, offsets, writerOf } = setUp(4)
     const earlier = writerOf(imageOf(4))
     earlier.set(slots[1], watermark(11))
@@ -97,7 +97,7 @@ describe('the writer of watermarks', () => {
     expect([writer.flush(), offsets()]).toEqual([true, [2]])
   })
 
-  it('takes over the lock of a thread that died while it wrote', () => {
+  it('takes over the lock of a thread that died while writing', () => {
     const { slots, writes, offsets, writerOf } = setUp(2)
     const [image, left] = [imageOf(2), imageOf(2)]
     writes.before = () => left.set(image)

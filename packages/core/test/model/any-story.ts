@@ -5,7 +5,7 @@ import { type Action, GROUPS, KEYS, NAMES, perform, TIMES } from './commands.js'
 import type { LogInUse } from './log-in-use.js'
 import type { Model } from './model.js'
 
-/** The sync fails more often than others: what a log does then is the hardest to get right. */
+/** Sync errors are weighted higher, because they are the hardest to handle correctly. */
 const FAULTS: Fault[] = [
   'sync error',
   'sync error',
@@ -22,7 +22,7 @@ const FAULTS: Fault[] = [
 const topic = fc.nat(11)
 const type = <Type extends Action['type']>(of: Type) => fc.constant(of)
 
-/** What a story begins with: nothing can be done without a topic. */
+/** The first action of every story, since most other actions need a topic. */
 export const anyTopic = fc.record({
   type: type('create'),
   topic,
@@ -32,8 +32,8 @@ export const anyTopic = fc.record({
 })
 
 /**
- * Any list of actions, such as a log may meet them. `random` leaves some kinds out and has others come often: what takes five
- * of one kind in a row, or none of another, would hardly ever come about else.
+ * Generates a list of actions. `random` disables some kinds and boosts others. Otherwise, bugs that need five actions of one kind in a row,
+ * or none of another, would almost never occur.
  */
 export function anyStory(random: Random): fc.Arbitrary<Iterable<fc.Command<Model, LogInUse>>> {
   const part = fc.nat(1000)
@@ -120,7 +120,7 @@ export function anyStory(random: Random): fc.Arbitrary<Iterable<fc.Command<Model
     [6, fc.record({ type: type('fail'), fault: fc.constantFrom(...FAULTS), calls: fc.nat(4) })],
     [2, fc.record({ type: type('fill'), bytes: fc.oneof(fc.nat(3000), fc.constant(Number.MAX_SAFE_INTEGER)) })],
   ]
-  // A command's place in the list decides how likely it is.
+  // An action's weight is the number of times that it appears in the list.
   const chosen = weighted.flatMap(([weight, arbitrary]) => {
     const chance = random()
     const times = chance < 0.5 ? 0 : chance < 0.8 ? weight : 4 * weight

@@ -10,13 +10,13 @@ import type { PartitionInUse } from './partition-in-use.js'
 import { require, requireEqual } from './read-partition.js'
 import type { TopicInUse } from './topic-in-use.js'
 
-/** Something that is done with a log. Plain data: a story is a list of them, whoever makes it. */
+/** One operation on a log. Actions are plain data, so any generator can build a story from them. */
 export type Action =
   | { type: 'create'; topic: number; partitions: number; isPowerSafe: boolean; segmentEntries: number }
   | { type: 'delete'; topic: number }
-  /** With a key, the records have keys, one after the other of a few; without bytes, they are tombstones then. */
+  /** With `key`, the records cycle through a few keys, and are tombstones if `bytes` is 0. */
   | { type: 'append'; topic: number; records: number; bytes: number; time: number; key?: number }
-  /** A named producer's next batch, or one that it has sent before. */
+  /** Sends a named producer's next batch, or retries an earlier one. */
   | { type: 'send'; topic: number; name: number; records: number; again?: number; isOld?: boolean; hasHole?: boolean }
   | { type: 'open name'; topic: number; name: number }
   | { type: 'sync'; topic: number }
@@ -25,22 +25,22 @@ export type Action =
   | { type: 'take back'; topic: number }
   | { type: 'replace writer'; topic: number }
   | { type: 'read'; topic: number; from: number }
-  /** A reader goes on where it stands, for so many windows. */
+  /** Continues the current reader for `windows` reads. */
   | { type: 'read on'; topic: number; windows: number }
   | { type: 'read by time'; topic: number; time: number }
   | { type: 'trim'; topic: number; part: number }
   | { type: 'retain'; topic: number; records?: number; bytes?: number; ms?: number }
-  /** Some sealed segments of records with keys, for compaction to find. */
+  /** Appends sealed segments of keyed records, to give compaction work. */
   | { type: 'append segments'; topic: number; segments: number; records: number; key: number }
-  /** Takes what newer records of a key supersede, unless it is stopped before. `beside`: the writer fails at that call of it. */
+  /** Compacts for at most `steps` steps. With `beside`, the writer fails at that file system call of the compaction. */
   | { type: 'compact'; topic: number; graceMs: number; steps: number; beside?: number }
   | { type: 'compress'; topic: number; choice: number; beside?: number }
-  /** Copies the whole log, and does something else behind so many steps of that. */
+  /** Backs up the whole log, and performs `meanwhile` after `steps` steps. */
   | { type: 'back up'; steps: number; meanwhile?: Meanwhile }
   /** Reads some records for a group, and commits. */
   | { type: 'consume'; topic: number; group: number; records: number }
   | { type: 'seek'; topic: number; group: number; part: number; isStale: boolean }
-  /** Resets a group in all partitions, or with null deletes it. Then a former member commits. */
+  /** Resets a group in all partitions, or deletes it if `part` is null. A former member then commits. */
   | { type: 'change group'; topic: number; group: number; part: number | null }
   | { type: 'compact cursors' }
   | { type: 'damage'; topic: number; repair: 'cut' | 'skip'; dieAfter: number }
@@ -48,13 +48,13 @@ export type Action =
   | { type: 'kill'; mode: 'strict' | 'tail' }
   | { type: 'lose power'; mode: 'strict' | 'tail' }
   | { type: 'write back' }
-  /** The process dies at that call from now on, in whatever it does then. */
+  /** Kills the process after this many more file system calls. */
   | { type: 'die after'; calls: number; isPowerLost: boolean }
-  /** That fault comes, at that call from now on of those that it can hit. */
+  /** Injects the fault after this many more calls that it can affect. */
   | { type: 'fail'; fault: Fault; calls: number }
   | { type: 'fill'; bytes: number }
 
-/** What leaves nothing behind that is written and not acknowledged: a backup that nobody tells of that would copy it. */
+/** Actions that can run during a backup. They leave no unacknowledged writes, which a backup without a watermark would copy. */
 export type Meanwhile = Extract<
   Action,
   { type: 'append segments' | 'compact' | 'compress' | 'trim' | 'compact cursors' }
@@ -64,10 +64,10 @@ export const NAMES = ['anna', 'bert', 'carl']
 const TOPICS = ['orders', 'trips', 'users']
 export const KEYS = 3
 export const GROUPS = ['billing', 'search']
-/** Times lie before any that a log makes by itself. */
+/** The upper bound of generated timestamps, which is earlier than any time on the log's own clock. */
 export const TIMES = 1000
 
-/** Does it. Whatever does not fit what there is does nothing. */
+/** Performs an action, or does nothing if the action does not apply to the current state. */
 export function perform(action: Action, log: LogInUse): void {
   const { disk } = log
   log.actions++
@@ -153,7 +153,7 @@ function performFallibly(action: Fallible, log: LogInUse): void {
       return trim(partition, within(partition, action.part))
     case 'append segments':
       for (let segment = 0; segment < action.segments; segment++) {
-        // Every third has tombstones.
+        // Every third segment has tombstones.
         const key = action.key + segment
         const records = recordsOf(log, action.records, segment % 3 === 1 ? 0 : 40, log.now() % TIMES, key)
         partition.append(encoded(records, { producerId: 7, producerEpoch: 1, sequenceFirst: 0 }), records)
@@ -191,7 +191,7 @@ function performFallibly(action: Fallible, log: LogInUse): void {
   }
 }
 
-/** An offset from the first one to the acknowledged end, by a share of a thousand. */
+/** The offset that lies `part` thousandths of the way from the first offset to the acknowledged end. */
 function within({ model: { first, acknowledged } }: PartitionInUse, part: number): number {
   return first + Math.floor(((acknowledged - first + 0.999) * part) / 1000)
 }
@@ -248,9 +248,9 @@ function send(
 
 function requireVerdict(answer: number, verdict: Verdict, what: string, isCompacted: boolean): void {
   if (verdict.type === 'duplicate') {
-    // What compaction has left of batches may not tell all of them.
-    const isSaid = answer === verdict.base || (answer === DUPLICATE && (isCompacted || !verdict.isRemembered))
-    require(isSaid, `${what}: ${answer}, a duplicate of ${verdict.base} expected`)
+    // After compaction, the surviving batches may not reveal the original offset.
+    const isCorrect = answer === verdict.base || (answer === DUPLICATE && (isCompacted || !verdict.isRemembered))
+    require(isCorrect, `${what}: ${answer}, a duplicate of ${verdict.base} expected`)
     return
   }
   const expected = { admit: ADMIT, fenced: FENCED, sequence: OUT_OF_SEQUENCE }[verdict.type]

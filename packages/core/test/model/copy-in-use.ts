@@ -11,12 +11,12 @@ import type { TopicInUse } from './topic-in-use.js'
 
 const COPY = '/copy/space'
 
-/** A backup that is brought up to date now and then, on the same disk, and must be a log that the original could have been. */
+/** An incremental backup on the same disk. It must always be a possible state of the original log. */
 export class CopyInUse {
   readonly #disk: SimulatedDisk
   readonly #directory: string
   readonly #now: () => number
-  /** What it held as the last backup ended; undefined where another one has begun since. */
+  /** The contents when the last backup completed, or undefined if another one has started since. */
   #held: { topics: readonly TopicInUse[]; text: string } | undefined
 
   constructor(disk: SimulatedDisk, directory: string, now: () => number) {
@@ -25,7 +25,7 @@ export class CopyInUse {
     this.#now = now
   }
 
-  /** All that is whole in the files is acknowledged. `meanwhile` is done behind the first `steps` steps. */
+  /** Updates the backup, and runs `meanwhile` after `steps` steps. All intact batches in the files must be acknowledged. */
   bringUp(topics: readonly TopicInUse[], steps: number, meanwhile: () => void): void {
     const partitions = topics.flatMap((topic) => topic.partitions)
     const ends = new Map(partitions.map((partition) => [partition, partition.model.acknowledged]))
@@ -33,7 +33,7 @@ export class CopyInUse {
     try {
       this.#run(steps, meanwhile)
     } catch (error) {
-      // By no promise a topic that asks for no sync keeps what was copied: then its copy is of another past.
+      // An unsynced topic may lose records that were already copied, so that its backup has diverged.
       const mayDiffer = partitions.some(({ hasLostEnd }) => hasLostEnd)
       if (!mayDiffer || !isWalrusError(error) || error.code !== 'INVALID_ARGUMENT') throw error
       this.#disk.removeTree(COPY)
@@ -52,14 +52,14 @@ export class CopyInUse {
     for (let step = 0; running.next().done !== true; step++) if (step === steps) meanwhile()
   }
 
-  /** Behind a loss of power: it is durable as soon as the backup has ended. */
+  /** Checks that the last completed backup has survived a power failure. */
   requireHeld(): void {
     if (this.#held === undefined) return
     const { topics, text } = this.#held
-    this.#disk.calmly(() => requireEqual(this.#describe(topics), text, 'what a backup holds'))
+    this.#disk.calmly(() => requireEqual(this.#describe(topics), text, 'contents of the backup'))
   }
 
-  /** Opens a copy of the copy, and compares it with the model where `ends` say how far each partition had come. */
+  /** Opens a clone of the backup and returns its contents. If given each partition's acknowledged end, also compares it with the model. */
   #describe(topics: readonly TopicInUse[], ends?: ReadonlyMap<PartitionInUse, number>): string {
     const disk = this.#disk.clone()
     const reports = [...verifyLog({ fs: disk, directory: COPY, nowMs: this.#now() })]
@@ -95,7 +95,7 @@ export class CopyInUse {
   }
 }
 
-/** Each is as it was written, and those that are missing have a newer one of their key in the copy too. */
+/** Checks that each record is as written, and that each missing one is superseded by a newer record in the backup. */
 function requireRecords({ model }: PartitionInUse, records: readonly FoundRecord[], from: number, to: number): void {
   const found = new Map(records.map((record) => [record.offset, record]))
   for (let offset = Math.max(from, model.first); offset < to; offset++) {

@@ -12,7 +12,7 @@ import type { TopicInUse } from './topic-in-use.js'
 
 export const CURSOR_SEGMENT_BYTES = 4096
 
-/** The cursors of all groups, in a log of their own, as the host keeps them. */
+/** The cursors of all groups, stored in their own log as the host stores them. */
 export class CursorsInUse {
   readonly partition: PartitionInUse
   readonly #model: Model
@@ -45,7 +45,7 @@ export class CursorsInUse {
     this.#table.forget(({ topic }) => topic === name)
   }
 
-  /** Before anybody can append to it: what a group handled and a crash took back must not count for what comes. */
+  /** Moves back cursors that point past the end after a crash. This must precede any append, or groups would skip the new records. */
   place({ config, partitions }: TopicInUse): void {
     for (const entry of [...this.#table.entries()]) {
       if (entry.topic !== config.name || entry.createdMs !== config.createdMs) continue
@@ -80,7 +80,7 @@ export class CursorsInUse {
     }
   }
 
-  /** Where a group stands, as it would go on. */
+  /** The offset at which a group would resume. */
   at(topic: TopicInUse, group: string, partition: number): number {
     const cursor = this.#modelOf(topic.model, group, partition)
     const { first, acknowledged } = topic.partitions[partition].model
@@ -102,7 +102,7 @@ export class CursorsInUse {
     return cursor
   }
 
-  /** Commits durably. `isStale`: by a member that the partition was taken from meanwhile, which must not count. */
+  /** Commits durably. With `isStale`, the commit comes from a fenced member and must be ignored. */
   commit(topic: TopicInUse, group: string, partition: number, offset: number, isStale = false): void {
     const { name, createdMs } = topic.config
     const key = { group, topic: name, createdMs, partition }
@@ -114,7 +114,7 @@ export class CursorsInUse {
   }
 
   /**
-   * Resets the group's cursors, or with nulls deletes them. The commits that its former members write afterwards must not count.
+   * Resets the group's cursors, or deletes them if the offsets are null. Later commits from its former members must be ignored.
    * A group without cursors cannot be reset.
    */
   change(topic: TopicInUse, group: string, offsets: readonly (number | null)[]): void {
@@ -166,7 +166,7 @@ export class CursorsInUse {
     this.#catchUp()
   }
 
-  /** Makes the cursor log short, in the steps of the host. */
+  /** Compacts the cursor log with the same steps as the host. */
   compact(): void {
     this.partition.makeSure()
     this.#catchUp()

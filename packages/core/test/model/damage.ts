@@ -19,8 +19,8 @@ import { readPartition, require, requireEqual } from './read-partition.js'
 import type { TopicInUse } from './topic-in-use.js'
 
 /**
- * Turns over a bit of a copy of the partition: verify sees it, whoever opens in whatever mode is told nothing wrong, and a
- * repair, even one that dies on its way and is run again, leaves what opens strictly, and takes writes as any other log does.
+ * Flips a bit in a clone of the partition. Checks that verify detects it, that no recovery mode returns wrong data, and that a repair, even
+ * if interrupted and rerun, leaves a writable log that opens in strict mode.
  */
 export function damageAndMend(
   log: LogInUse,
@@ -36,12 +36,12 @@ export function damageAndMend(
   openCopy(disk, partition, 'strict').close()
   cutCopy(disk.clone(), partition, topic.ids, dieAfter)
   const place = { topic: topic.config.name, partition: number, directory }
-  requireEqual(verifyPartition(disk, place).findings.length, 0, 'findings in a sound partition')
+  requireEqual(verifyPartition(disk, place).findings.length, 0, 'findings in an intact partition')
   const rotten = disk.rot(directory, log.random)
   if (rotten === undefined) return
-  const what = `bit in byte ${rotten.at} of ${rotten.name}`
+  const what = `flipped bit in byte ${rotten.at} of ${rotten.name}`
   const report = verifyPartition(disk, place)
-  require(report.findings.length > 0, `verify does not see a ${what}`)
+  require(report.findings.length > 0, `verify does not detect a ${what}`)
   const { ids } = topic
   for (const mode of ['strict', 'tail', 'skip'] as const) openDamaged(disk.clone(), partition, { mode, ids, what })
   disk.callsLeft = dieAfter
@@ -54,12 +54,12 @@ export function damageAndMend(
   const left = verifyPartition(disk, place)
   repairPartition(disk, place, left, repair, log.now())
   const still = verifyPartition(disk, place).findings.map(({ what: found }) => found)
-  requireEqual(still.join(), '', `what is found after a repair of a ${what}`)
-  openDamaged(disk, partition, { mode: 'strict', ids, what: `mended ${what}`, isMended: true })
-  goOn(disk, partition, `mended ${what}`)
+  requireEqual(still.join(), '', `findings after a repair of a ${what}`)
+  openDamaged(disk, partition, { mode: 'strict', ids, what: `repaired ${what}`, isRepaired: true })
+  checkWritable(disk, partition, `repaired ${what}`)
 }
 
-/** Ends a copy at one of its batches, as a cluster does: of what is left, and of what is trimmed, it still knows who sent it. */
+/** Cuts a clone at one of its batches, as a cluster does, and checks the producers' sequences, including those of trimmed records. */
 function cutCopy(disk: SimulatedDisk, partition: PartitionInUse, ids: Map<string, number>, choice: number): void {
   const { model, options } = partition
   const { directory } = options
@@ -73,7 +73,7 @@ function cutCopy(disk: SimulatedDisk, partition: PartitionInUse, ids: Map<string
     position = from + batchLength(region, at)
   })
   file.close()
-  // Nobody cuts a segment that was compressed, or compacted to fewer batches.
+  // Compressed segments, and segments that lost batches to compaction, are never cut.
   if (isCompressed(file) || reached !== offset) return
   cutPartition(disk, directory, { baseOffset, position, offset }, 0)
   const log = openCopy(disk, partition, 'strict')
@@ -88,7 +88,7 @@ function cutCopy(disk: SimulatedDisk, partition: PartitionInUse, ids: Map<string
 function openDamaged(
   disk: SimulatedDisk,
   partition: PartitionInUse,
-  { mode, ids, what, isMended }: { mode: RecoveryMode; ids: Map<string, number>; what: string; isMended?: boolean },
+  { mode, ids, what, isRepaired }: { mode: RecoveryMode; ids: Map<string, number>; what: string; isRepaired?: boolean },
 ) {
   const { directory } = partition.options
   let isOpen = false
@@ -100,20 +100,20 @@ function openDamaged(
     for (const { offset, value } of records) {
       requireEqual(value, partition.model.record(offset)?.value, `${what}, mode ${mode}, value at ${offset}`)
     }
-    // What somebody can read of a name must not be taken from it a second time.
+    // A producer's record that is still readable must not be accepted a second time.
     const offsets = new Set(records.map(({ offset }) => offset))
     for (const [name, id] of ids) {
       const last = partition.model.lastSequenceAmong(name, offsets)
-      require(log.producers.lastSequence(id) >= last, `${what}, mode ${mode}: ${name} had come to ${last}`)
+      require(log.producers.lastSequence(id) >= last, `${what}, mode ${mode}: ${name} had reached sequence ${last}`)
     }
     log.close()
   } catch (error) {
-    if (isMended || !isCorrupt(error) || (isOpen && mode === 'skip')) throw error
+    if (isRepaired || !isCorrupt(error) || (isOpen && mode === 'skip')) throw error
   }
 }
 
-/** Writes up to where the segment ended before, and begins another; what the next opening finds is what the writer knew. */
-function goOn(disk: SimulatedDisk, partition: PartitionInUse, what: string): void {
+/** Appends up to the segment's former end and rolls, then checks that a reopened log has the writer's state. */
+function checkWritable(disk: SimulatedDisk, partition: PartitionInUse, what: string): void {
   const { directory, partition: number, now } = partition.options
   const place = { topic: 't', partition: number, directory }
   const log = openCopy(disk, partition, 'strict', now() % 2 === 0 ? { onRolled: () => {} } : {})
@@ -125,10 +125,10 @@ function goOn(disk: SimulatedDisk, partition: PartitionInUse, what: string): voi
   const known = describe(log)
   log.abandon()
   const again = openCopy(disk, partition, 'strict')
-  requireEqual(describe(again), known, `what is found behind a ${what} that took writes`)
+  requireEqual(describe(again), known, `state after writes to a log with a ${what}`)
   again.close()
   const findings = verifyPartition(disk, place).findings.map(({ what: found }) => found)
-  requireEqual(findings.join(), '', `findings behind a ${what} that took writes`)
+  requireEqual(findings.join(), '', `findings after writes to a log with a ${what}`)
 }
 
 function describe({ offsetFirst, offsetNext, producers }: PartitionLog): string {

@@ -8,7 +8,7 @@ export function isCorrupt(error: unknown): boolean {
   return isWalrusError(error) && error.code === 'SEGMENT_CORRUPT'
 }
 
-/** As a writer knows it: no sync has failed then, and what is acknowledged is not written anew with each attempt. */
+/** Whether the disk was full outside a sync. As in the real writer, retries then need not rewrite acknowledged data. */
 export function isForLackOfRoom(error: unknown): boolean {
   return isDiskFull(error) && (error as { syscall?: unknown }).syscall !== 'fdatasync'
 }

@@ -7,9 +7,8 @@ import { isCorrupt, isSystemError } from './failures.js'
 import type { PartitionInUse } from './partition-in-use.js'
 import { require } from './read-partition.js'
 
-// What others do with a partition than its writer, in the steps of the host and of its pool of threads.
+// Partition maintenance outside the writer, with the same steps as the host and its thread pool.
 
-/** Trims to a first offset. */
 export function trim(partition: PartitionInUse, before: number): void {
   partition.makeSure()
   forget(partition, before)
@@ -23,16 +22,16 @@ export function retain(partition: PartitionInUse, retention: Retention, nowMs: n
   forget(partition, offsetFirst)
 }
 
-/** Each record that goes has a reason to, be it another than the one before it has. */
+/** Checks that at least one limit justifies the removal of each record. */
 function checkPlan({ model }: PartitionInUse, first: number, { records, ms, bytes }: Retention, nowMs: number): void {
-  require(first <= model.acknowledged, 'retention lets go what is not acknowledged')
+  require(first <= model.acknowledged, 'retention removes unacknowledged records')
   if (bytes !== undefined) return
   for (let offset = model.first; offset < first; offset++) {
     const isSurplus = records !== undefined && model.acknowledged - offset > records
     const isOld = ms !== undefined && model.record(offset)!.timestamp + ms <= nowMs
-    // Of one that a compaction may have taken nothing is left that could be young.
-    const isLetGo = isSurplus || isOld || model.mayBeGone(offset)
-    require(isLetGo, `retention lets go ${offset}, which is young`)
+    // A record that compaction may have removed no longer counts towards the segment's age.
+    const isRemovable = isSurplus || isOld || model.mayBeGone(offset)
+    require(isRemovable, `retention removes offset ${offset}, which has not expired`)
   }
 }
 
@@ -43,14 +42,14 @@ function forget({ model, options, point }: PartitionInUse, before: number): void
   model.firstTried.add(first)
   if (first > known) {
     writeState(disk, directory, { offsetFirst: first })
-    // It is later than any attempt whose end nobody knew.
+    // This write supersedes all earlier attempts with an unknown outcome.
     model.firstTried.clear()
   }
   model.first = Math.max(first, model.first)
   removeForgotten(disk, directory, point.baseOffset)
 }
 
-/** Takes older records of a key away, in as many steps as it may make. `beside`: see `besideWriter`. */
+/** Compacts for at most `steps` steps. For `beside`, see `besideWriter`. */
 export function compact(partition: PartitionInUse, graceMs: number, steps: number, beside?: number): void {
   partition.makeSure()
   const { model, options, point } = partition
@@ -69,7 +68,7 @@ export function compact(partition: PartitionInUse, graceMs: number, steps: numbe
   })
 }
 
-/** Compresses one of the segments that are none of the writer's business any more. */
+/** Compresses one of the segments that the writer no longer uses. */
 export function compress(partition: PartitionInUse, choice: number, beside?: number): void {
   partition.makeSure()
   const { disk, directory } = partition.options
@@ -80,14 +79,14 @@ export function compress(partition: PartitionInUse, choice: number, beside?: num
   })
 }
 
-/** Does what another thread does with sealed segments; at that call of it, the writer takes back what it has, and opens its files again. */
+/** Runs maintenance on sealed segments. After `calls` file system calls, the writer discards its unacknowledged data and reopens its files. */
 function besideWriter(partition: PartitionInUse, calls: number | undefined, action: () => void): void {
   const { model, options, readers } = partition
   if (calls !== undefined) options.disk.meanwhile = { calls, action: () => tryTakeBack(partition) }
   try {
     action()
   } catch (error) {
-    // What nobody has synced may be damaged where the system has dropped its pages: then it is told, and left as it is.
+    // Unsynced data may be corrupt if the OS dropped its pages. Maintenance then reports it and changes nothing.
     if (!partition.mayBeDamaged || !isCorrupt(error)) throw error
   } finally {
     options.disk.meanwhile = undefined
@@ -99,7 +98,7 @@ function tryTakeBack(partition: PartitionInUse): void {
   try {
     partition.takeBack()
   } catch (error) {
-    // Tried again with whatever comes next.
+    // The next action retries it.
     if (!isSystemError(error) && !(partition.mayBeDamaged && isCorrupt(error))) throw error
   }
 }

@@ -20,8 +20,8 @@ const LOG_ID = 'a'.repeat(32)
 const SEGMENT_BYTES = 4096
 
 /**
- * A whole log on a disk that fails: topics, named producers, cursors, in one thread, in the steps of the host and its
- * writers. Knows its model, and compares the two whenever a process has ended, and whenever anything is read.
+ * A complete log on a faulty disk, with topics, named producers and cursors. It follows the steps of the host and its writers on one
+ * thread, and is compared with its model after every restart and on every read.
  */
 export class LogInUse {
   readonly disk: SimulatedDisk
@@ -29,10 +29,10 @@ export class LogInUse {
   readonly topics = new Map<string, TopicInUse>()
   readonly cursors: CursorsInUse
   readonly copy: CopyInUse
-  /** Recoveries that were checked. */
+  /** The number of recoveries checked. */
   recoveries = 0
   actions = 0
-  /** How the next process opens. */
+  /** The recovery mode of the next open. */
   mode: RecoveryMode = 'strict'
   readonly random: Random
   readonly #store: TopicStore
@@ -52,7 +52,7 @@ export class LogInUse {
     return ++this.#clock
   }
 
-  /** Does something, and after a failure what a log does then. */
+  /** Runs an action, and handles any failure as a real log would. */
   attempt(action: () => void): void {
     let failure: unknown
     try {
@@ -61,17 +61,17 @@ export class LogInUse {
     } catch (error) {
       failure = error
     }
-    if (failure !== undefined && !isSystemError(failure) && !this.#isOfDroppedPages(failure)) throw failure
+    if (failure !== undefined && !isSystemError(failure) && !this.#isCausedByDroppedPages(failure)) throw failure
     if (this.disk.isDead) this.#endProcess(this.disk.isPowerLostWithProcess)
-    // Who is told of damage opens the log anew, as far as it goes.
+    // Reported corruption leads to a restart, which recovers as much as possible.
     else if (isCorrupt(failure)) this.#endProcess(false)
     else if (this.#isOpen && failure !== undefined) this.#makeSure()
   }
 
   #isOpen = false
 
-  /** Pages that the system dropped may be missing where nobody asked for a sync, and nowhere else. */
-  #isOfDroppedPages(error: unknown): boolean {
+  /** Dropped pages can explain corruption only in data that was never required to be synced. */
+  #isCausedByDroppedPages(error: unknown): boolean {
     return isCorrupt(error) && [...this.#allPartitions()].some(({ mayBeDamaged }) => mayBeDamaged)
   }
 
@@ -80,13 +80,13 @@ export class LogInUse {
     for (const { partitions } of this.topics.values()) yield* partitions
   }
 
-  /** What a failure left half done is done before anything else, where the disk lets it. */
+  /** Finishes the work that a failure interrupted, if the disk allows it. */
   #makeSure(): void {
     for (const partition of this.#allPartitions()) {
       try {
         partition.makeSure()
       } catch (error) {
-        if (!isSystemError(error) && !this.#isOfDroppedPages(error)) throw error
+        if (!isSystemError(error) && !this.#isCausedByDroppedPages(error)) throw error
         if (this.disk.isDead) return this.#endProcess(this.disk.isPowerLostWithProcess)
         if (isCorrupt(error)) return this.#endProcess(false)
       }
@@ -110,13 +110,13 @@ export class LogInUse {
     this.#restart()
   }
 
-  /** A few times with whatever faults there are, then in peace. */
+  /** Tries to open three times with faults enabled, then once without. */
   #restart(): void {
     for (let attempt = 0; attempt < 3; attempt++) {
       try {
         return this.#openAll()
       } catch (error) {
-        if (!isSystemError(error) && !this.#isOfDroppedPages(error)) throw error
+        if (!isSystemError(error) && !this.#isCausedByDroppedPages(error)) throw error
         if (this.disk.isDead && this.disk.isPowerLostWithProcess) {
           for (const partition of this.#allPartitions()) partition.end(true)
           this.disk.losePower(this.random)
@@ -128,12 +128,12 @@ export class LogInUse {
     this.disk.calmly(() => this.#openRepaired())
   }
 
-  /** What a sync that failed has cost of a topic that asks for none may lie amid what is sealed: the advice is a repair. */
+  /** In an unsynced topic, a failed sync may corrupt sealed segments. The documented remedy is a repair. */
   #openRepaired(): void {
     try {
       this.#openAll()
     } catch (error) {
-      if (!this.#isOfDroppedPages(error)) throw error
+      if (!this.#isCausedByDroppedPages(error)) throw error
       for (const topic of this.topics.values())
         for (const partition of topic.partitions) partition.repair(topic.config.name)
       this.#openAll()
@@ -151,7 +151,7 @@ export class LogInUse {
     this.#isOpen = true
   }
 
-  /** Topics are there or not, whole; those in the making or on their way out may be either. */
+  /** Checks that the topics on disk match the model. One that was being created or deleted may or may not exist. */
   #settleTopics(found: readonly TopicConfig[]): void {
     const { model } = this
     const names = new Set(found.map(({ name }) => name))
@@ -163,7 +163,7 @@ export class LogInUse {
     for (const config of found) {
       if (config.name === CURSORS) continue
       const topic = model.topics.get(config.name)
-      require(topic?.createdMs === config.createdMs, `topic ${config.name} of ${config.createdMs} is there`)
+      require(topic?.createdMs === config.createdMs, `topic ${config.name} of ${config.createdMs} should not exist`)
       if (this.topics.get(config.name)?.model !== topic) this.#use(config, topic!)
     }
     for (const name of model.topics.keys()) require(names.has(name), `topic ${name} is gone`)
@@ -199,7 +199,7 @@ export class LogInUse {
       topic.ids.set(name, id)
     }
     for (const [name, { epoch }] of model.names) {
-      require(epoch === 0 || registry?.producers[name] !== undefined, `the name ${name} is gone`)
+      require(epoch === 0 || registry?.producers[name] !== undefined, `producer ${name} is missing from the registry`)
     }
     for (const [number, partition] of partitions.entries()) {
       const since = registry?.since[number] ?? undefined
@@ -248,7 +248,7 @@ export class LogInUse {
     this.cursors.forgetTopic(config.name)
   }
 
-  /** A call that failed has made its topic, or taken it away, or not; or it has closed some of the log: another process finds out. */
+  /** Restarts the process if a failed call left a topic's existence unknown, or left part of the log closed. */
   #finishTopicChange(): void {
     const { making, deleting } = this.model
     const isOpen = [...this.#allPartitions()].every(({ isClosed }) => !isClosed)
@@ -263,7 +263,7 @@ export class LogInUse {
     this.copy.bringUp([...this.topics.values()], steps, meanwhile)
   }
 
-  /** Opens a producer under its name: what was opened under it before is fenced, and told nothing. */
+  /** Opens a named producer, which silently fences earlier producers of that name. */
   openName(topic: TopicInUse, name: string): void {
     const { config, partitions, model, ids } = topic
     const known = model.names.get(name) ?? { epoch: 0, epochMax: 0 }
@@ -286,7 +286,7 @@ export class LogInUse {
     }
   }
 
-  /** Closes everything in order, and looks at every byte. `isFresh`: on a disk that was well since the open. */
+  /** Closes the log cleanly and verifies every byte. `isFresh` means that no fault has occurred since it was opened. */
   closeAndVerify(isFresh = false): void {
     for (const partition of this.#allPartitions()) partition.close()
     this.disk.calmly(() => {
@@ -295,10 +295,9 @@ export class LogInUse {
         ...report.findings,
         ...report.partitions.flatMap((partition) => partition.findings),
       ])
-      // Where the write of a state's second copy failed, or a segment could neither be made nor taken away, verify says so, and
-      // the next open mends it.
+      // A failed write of the second state slot, or a failed creation or removal of a segment, leaves a finding that the next open repairs.
       const counted = findings.filter(({ kind }) => isFresh || (kind !== 'state' && kind !== 'header'))
-      requireEqual(counted.map(({ file, what }) => `${file} ${what}`).join(), '', 'findings in a sound log')
+      requireEqual(counted.map(({ file, what }) => `${file} ${what}`).join(), '', 'findings in an intact log')
     })
     for (const partition of this.#allPartitions()) partition.end(false)
     this.#isOpen = false

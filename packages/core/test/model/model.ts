@@ -1,9 +1,9 @@
-// What a log promises, in plain memory: no file, no format, no clock. Everything that a model knows was said to it by whoever
-// used the log; what a crash may have taken, or not, is a set of choices that the next look at the log narrows down.
+// An in-memory model of a log's guarantees, without files, formats or clocks. It learns only from the operations on the log.
+// A crash leaves a set of possible outcomes, which the next read of the log narrows down.
 
 export interface ModelRecord {
   key?: string
-  /** Null: a tombstone of its key. */
+  /** Null for a tombstone. */
   value: string | null
   timestamp: number
 }
@@ -11,35 +11,35 @@ export interface ModelRecord {
 export interface ModelBatch {
   base: number
   records: readonly ModelRecord[]
-  /** Who sent it, where it was a named producer. */
+  /** Set if a named producer sent the batch. */
   origin?: { name: string; epoch: number; sequence: number }
 }
 
-/** So many batches of a name are remembered with their offsets. */
+/** The number of recent batches per producer whose offsets the log must remember. */
 const REMEMBERED = 16
 
 export type Verdict = { type: 'admit' } | { type: 'fenced' } | { type: 'sequence' } | Duplicate
 export interface Duplicate {
   type: 'duplicate'
   base: number
-  /** Whether the offset has to be said; otherwise it is enough to say that it is there. */
+  /** Whether the log must return the original offset, rather than only report a duplicate. */
   isRemembered: boolean
 }
 
 export class PartitionModel {
-  /** Everything that was ever written and not refused, what is forgotten too. */
+  /** Every batch that was written and not refused, including trimmed ones. */
   batches: ModelBatch[] = []
-  /** Acknowledged: survives the end of the process. */
+  /** Records below this offset must survive a process crash. */
   acknowledged = 0
-  /** Survives a loss of power. */
+  /** Records below this offset must survive a power failure. */
   durable = 0
   first = 0
-  /** Compaction has been begun: of a key, the newest record is promised, and that not where it is a tombstone. */
+  /** Set once compaction has started. Only the newest record of each key is then guaranteed, unless it is a tombstone. */
   isCompacted = false
-  /** First offsets of attempts whose end nobody knows. */
+  /** The target offsets of trims whose outcome is unknown. */
   readonly firstTried = new Set<number>()
 
-  /** Where a log goes on that has lost all of its files. */
+  /** The offset at which the log continues after losing all of its files. */
   #begin = 0
 
   get next(): number {
@@ -47,7 +47,7 @@ export class PartitionModel {
     return last === undefined ? this.#begin : last.base + last.records.length
   }
 
-  /** All files are lost, which no promise forbade: offsets go on from the first that was not forgotten. */
+  /** Records a permitted loss of all files. Offsets continue from the first untrimmed one. */
   loseAll(offset: number): void {
     this.batches = []
     this.#begin = offset
@@ -59,17 +59,17 @@ export class PartitionModel {
     return batch
   }
 
-  /** Keys of records that are lost, where compaction may have taken away older ones in favour of these. */
+  /** The keys of lost records. Compaction may already have removed the older records that these superseded. */
   readonly #keysLost = new Set<ModelRecord['key']>()
 
-  /** A disk that had dropped pages without a word has lost what is not below `offset`: a part of it may have been taken for synced. */
+  /** Records that silently dropped pages lost everything from `offset` on. Some of it may have been treated as synced. */
   loseFrom(offset: number): void {
     for (const { base, records } of this.batches) {
       if (base >= offset) for (const { key } of records) this.#keysLost.add(key)
     }
   }
 
-  /** What is not below `offset` is taken back. */
+  /** Removes the records from `offset` on. */
   cutAt(offset: number): void {
     this.batches = this.batches.filter(({ base, records }) => base + records.length <= offset)
   }
@@ -79,7 +79,7 @@ export class PartitionModel {
     return batch?.records[offset - batch.base]
   }
 
-  /** Whether a reader may miss the record who reads up to `end`. */
+  /** Whether the record may be absent for a reader that reads up to `end`. */
   mayBeGone(offset: number, end = this.acknowledged): boolean {
     const { key, value } = this.record(offset)!
     if (!this.isCompacted || key === undefined) return false
@@ -89,12 +89,12 @@ export class PartitionModel {
     return false
   }
 
-  /** Ends of batches, and 0: a log may end there and nowhere else. */
+  /** Whether `offset` is a batch boundary, the only place at which a log may end. */
   canEndAt(offset: number): boolean {
     return offset === this.#begin || this.batches.some(({ base, records }) => base + records.length === offset)
   }
 
-  /** The name's next sequence, as it was where the log had come to `end`. */
+  /** The producer's next sequence at the time when the log ended at `end`. */
   sequenceNext(name: string, end = Number.POSITIVE_INFINITY): number {
     let next = 0
     for (const { base, origin, records } of this.batches) {
@@ -103,7 +103,7 @@ export class PartitionModel {
     return next
   }
 
-  /** The last sequence that the name gave any of these records; -1: none is of it. */
+  /** The producer's highest sequence among these offsets, or -1 if it wrote none of them. */
   lastSequenceAmong(name: string, offsets: ReadonlySet<number>): number {
     let last = -1
     for (const { base, records, origin } of this.batchesOf(name)) {
@@ -114,7 +114,7 @@ export class PartitionModel {
     return last
   }
 
-  /** How far a name came is forgotten with the records that said so, where no promise had made these durable. */
+  /** Forgets a producer's sequences for trimmed batches that were never guaranteed to be durable. */
   loseProgress(name: string, sequenceNext: number, durable: number): void {
     for (const batch of this.batches) {
       const { base, records, origin } = batch
@@ -127,7 +127,7 @@ export class PartitionModel {
     return this.batches.filter(({ origin }) => origin?.name === name)
   }
 
-  /** What is to become of a named producer's batch. */
+  /** The expected verdict on a named producer's batch. */
   judge(name: string, epoch: number, epochNow: number, sequence: number, count: number): Verdict {
     const next = this.sequenceNext(name)
     if (epoch < epochNow) return { type: 'fenced' }
@@ -141,13 +141,13 @@ export class PartitionModel {
 
 export interface CursorModel {
   offset: number
-  /** Offsets of commits whose end nobody knows. */
+  /** The offsets of commits whose outcome is unknown. */
   tried: Set<number>
 }
 
 export class TopicModel {
   readonly partitions: PartitionModel[]
-  /** Epoch of each name, and how high a failed opening may have brought it. */
+  /** Each producer's epoch, and the highest epoch that a failed registration may have stored. */
   readonly names = new Map<string, { epoch: number; epochMax: number }>()
   /** By group and partition. */
   readonly cursors = new Map<string, CursorModel>()
@@ -165,7 +165,7 @@ export class TopicModel {
 
 export class Model {
   readonly topics = new Map<string, TopicModel>()
-  /** A topic that was being made, or taken away, as the process died. */
+  /** The topic that was being created, or deleted, when the process died. */
   making: TopicModel | undefined
   deleting: string | undefined
 }

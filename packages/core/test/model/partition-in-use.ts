@@ -21,45 +21,45 @@ export interface PartitionInUseOptions {
   partition: number
   segmentBytes: number
   segmentEntries: number
-  /** What is acknowledged survives a loss of power; otherwise the end of the process only. */
+  /** Whether acknowledged records must survive a power failure, not only a process crash. */
   isPowerSafe: boolean
-  /** Its first offset moves as it is made shorter, which this model does not follow. */
+  /** The model does not track the first offset of a cursor log, which moves on compaction. */
   isCursorLog?: boolean
   now: () => number
   model: PartitionModel
 }
 
-/** Named producers, as the writer is told of them. */
+/** The writer's view of the named producers. */
 export interface Fences {
   since: number
   epochs: Map<number, number>
 }
 
-/** One partition in the hands of its writer, and what its model says of it. Does what a segment writer does, in one thread. */
+/** One partition and its model. Follows the steps of a segment writer on a single thread. */
 export class PartitionInUse {
   log: PartitionLog | undefined
   readonly options: PartitionInUseOptions
   readonly model: PartitionModel
   readonly readers: ReadersInUse
   fences: Fences | undefined
-  /** So many records have to be there when the process ends now. */
+  /** The minimum end offset that the next recovery must find. */
   least = 0
-  /** What is acknowledged and not durable may be gone, or be in the system's memory alone though it was synced again. */
+  /** Set if acknowledged, non-durable records may be lost, or may exist only in the page cache despite a later sync. */
   isDoubtful = false
-  /** Something acknowledged was lost since this was last asked. */
+  /** Set if acknowledged records were lost since the last backup. */
   hasLostEnd = false
   #rolled: RolledSegment[] = []
-  /** Durable, and without an index for lack of room. */
+  /** Durable segments that have no index because the disk was full. */
   #indexless: RolledSegment[] = []
-  /** Where the log ended as it was closed. */
+  /** The end offset when the log was closed. */
   #closedAt: number | undefined
-  /** A write or sync failed: nothing is taken before the files are cut. */
+  /** Set after a failed write or sync. The files must be cut before the next write. */
   #isPoisoned = false
-  /** A sync has failed, and the files were not cut since: see `cutPartition`. */
+  /** Set from a failed sync until the files are cut. See `cutPartition`. */
   #hasSyncFailed = false
-  /** Pages of sealed segments had been dropped as the power went. */
+  /** Set if sealed segments had dropped pages when the power failed. */
   #hasHoles = false
-  /** How the process has opened the log: its writers open it again in the same way. */
+  /** The recovery mode of this process, which its writers also use to reopen the log. */
   #mode: RecoveryMode = 'strict'
   /** The acknowledged point. */
   point: OpenPlace = { baseOffset: 0, position: 0, offset: 0 }
@@ -70,7 +70,7 @@ export class PartitionInUse {
     this.readers = new ReadersInUse(options)
   }
 
-  /** Opens after the end of a process, checks all that is there, and takes it for what there is. */
+  /** Recovers after a restart, checks the contents, and updates the model to match. */
   recover(recovery: RecoveryMode): void {
     const { disk } = this.options
     this.#mode = recovery
@@ -78,19 +78,19 @@ export class PartitionInUse {
     this.readers.beginAnew()
     this.#forgetLog()
     const { timesFull } = disk
-    this.log = this.#openAsFarAsPromised(mode)
+    this.log = this.#openWithFallback(mode)
     const wasFull = disk.timesFull !== timesFull || disk.bytesFree !== Number.POSITIVE_INFINITY
     disk.calmly(() => {
       const found = this.#describe(wasFull)
       this.log!.abandon()
       this.log = this.#open(mode)
-      requireEqual(this.#describe(wasFull), found, 'what a second recovery finds')
+      requireEqual(this.#describe(wasFull), found, 'state after a second recovery')
       this.#settle()
     })
   }
 
-  /** What cannot be opened strictly after a loss of power may be cut where no promise reaches that far. */
-  #openAsFarAsPromised(mode: RecoveryMode): PartitionLog {
+  /** Falls back to tail mode if a strict open fails on data that was never guaranteed to be durable. */
+  #openWithFallback(mode: RecoveryMode): PartitionLog {
     try {
       return this.#open(mode)
     } catch (error) {
@@ -100,8 +100,8 @@ export class PartitionInUse {
   }
 
   /**
-   * With damage behind it, what no promise has kept would become a gap, of which the model knows nothing: so would records
-   * that were refused, where the system had dropped a page among them.
+   * Avoids skip mode if pages may have been dropped. It would turn lost unsynced or refused records into gaps, which the model does not
+   * represent.
    */
   get #modeNow(): RecoveryMode {
     const { disk, directory } = this.options
@@ -121,7 +121,7 @@ export class PartitionInUse {
     rest: { knownGood?: OpenPlace; tidy?: boolean; hasSyncFailed?: boolean } = {},
   ): PartitionLog {
     const { disk: fs, directory, partition, segmentBytes, segmentEntries, now, isPowerSafe } = this.options
-    // As the namespace's watermarks say: known where the partition is opened for the first time in a process.
+    // The namespace's watermarks supply the acknowledged offset only on a process's first open of the partition.
     const isKnown = isPowerSafe && rest.tidy !== false && rest.knownGood === undefined
     const log = PartitionLog.open({
       fs,
@@ -144,9 +144,9 @@ export class PartitionInUse {
     const { disk, directory } = this.options
     const { offsetFirst, offsetNext, producers } = this.log!
     const all = disk.list(directory).sort()
-    // What is forgotten may go now or at a later open; what a full disk has no room for comes with a later one.
+    // Ignore trimmed segments, which this open or a later one may remove.
     const baseFirst = segmentBases(all).findLast((base) => base <= offsetFirst) ?? 0
-    // Where the disk was full, an index may find room later.
+    // If the disk was full, a later open may add an index.
     const kept = wasFull ? /\.(log|gaps)$/ : /\.(log|index|gaps)$/
     const names = all.filter((name) => kept.test(name) && Number.parseInt(name, 10) >= baseFirst)
     const { records } = readPartition(disk, directory, { from: offsetFirst, to: offsetNext })
@@ -156,7 +156,7 @@ export class PartitionInUse {
   #settle(): void {
     const { model, log, options } = this
     const { offsetNext, offsetFirst } = log!
-    require(offsetNext >= this.least, `${this.least} records had to be there, ${offsetNext} are`)
+    require(offsetNext >= this.least, `expected at least ${this.least} records, found ${offsetNext}`)
     if (log!.bases.length === 0 && offsetNext === offsetFirst && this.#mayLoseAll(offsetNext)) model.loseAll(offsetNext)
     if (offsetNext < model.acknowledged) this.hasLostEnd = true
     require(model.canEndAt(offsetNext), `the log ends at ${offsetNext}, in a batch`)
@@ -168,7 +168,7 @@ export class PartitionInUse {
     model.firstTried.clear()
     this.readers.checkRecords(offsetFirst, offsetNext)
     this.#hasHoles = false
-    // What recovery leaves is durable. But by what no promise forbids, it may take pages for synced that an earlier process lost.
+    // Recovered data is durable, except that an unsynced topic may mistake pages dropped in an earlier process for synced ones.
     if (options.isPowerSafe) options.disk.droppedIn.delete(options.directory)
     this.isDoubtful = options.disk.droppedIn.has(options.directory)
     if (!this.isDoubtful) model.durable = offsetNext
@@ -177,13 +177,13 @@ export class PartitionInUse {
     this.acknowledge()
   }
 
-  /** Whether damage may be met that no promise forbids: pages were dropped of what was acknowledged without a sync. */
+  /** Whether corruption is permitted, because pages that were acknowledged without a sync were dropped. */
   get mayBeDamaged(): boolean {
     const { disk, directory, isPowerSafe } = this.options
     return !isPowerSafe && (this.#hasHoles || disk.droppedIn.has(directory))
   }
 
-  /** Whether nothing was promised to survive, or nothing of it is left that is not forgotten, with no name to remember. */
+  /** Whether all files may be lost: nothing was durable, or all durable records are trimmed and none came from a named producer. */
   #mayLoseAll(offsetFirst: number): boolean {
     const { durable, batches } = this.model
     if (durable === 0 || this.options.isPowerSafe) return durable === 0
@@ -193,12 +193,12 @@ export class PartitionInUse {
   #checkFirst(offsetFirst: number): void {
     const { model, options } = this
     if (options.isCursorLog) return
-    // What lost its end behind its first offset begins where it ends.
+    // If the log was truncated below its first offset, it now starts at its end.
     const possible = [model.first, ...model.firstTried].map((first) => Math.min(first, model.next))
     require(possible.includes(offsetFirst), `the log begins at ${offsetFirst}, ${possible.join(' or ')} expected`)
   }
 
-  /** Everything written is acknowledged. */
+  /** Acknowledges everything written so far. */
   acknowledge(): void {
     const { log, model, options } = this
     const { openBaseOffset: baseOffset, positionWritten: position, offsetNext: offset } = log!
@@ -208,27 +208,27 @@ export class PartitionInUse {
     if (options.isPowerSafe) model.durable = offset
   }
 
-  /** Appends, and acknowledges where that needs no sync. */
+  /** Appends a batch, and acknowledges it if the topic needs no sync. */
   append(batch: EncodedBatch, records: readonly ModelRecord[], origin?: ModelBatch['origin']): void {
     this.makeSure()
     const log = this.log!
     this.#begin(() => {
       if (!log.fits(batchLength(batch.region, 0), batchRecordCount(batch.region, 0))) log.roll()
     })
-    // Known before it is written: a torn write may be whole all the same.
+    // Update the model first, because a failed write may still have stored the whole batch.
     this.model.add(records, origin)
     this.#poisonUnless('write', () => log.appendBatch(batch.region, 0))
     if (!this.options.isPowerSafe) this.acknowledge()
   }
 
-  /** Where the next segment could not be made, nothing was written, and nothing before it is in doubt: the writer just goes on. */
+  /** Runs a roll. If the new segment cannot be created, no data is in doubt, so the writer continues. */
   #begin(action: () => void): void {
     try {
       action()
     } catch (error) {
       if (!this.options.isPowerSafe) this.acknowledge()
       if (systemErrorCode(error) !== 'EEXIST') throw error
-      // What is left of a file that could neither be made nor taken away goes with a cut.
+      // A cut removes the leftover of a file whose creation and removal both failed.
       this.#isPoisoned = true
       throw Object.assign(error as Error, { code: 'EIO' })
     }
@@ -249,7 +249,7 @@ export class PartitionInUse {
     if (!this.options.isPowerSafe) this.acknowledge()
   }
 
-  /** Whether it was closed, and not only left without a log by a cut that failed. */
+  /** Whether the log was closed, as opposed to left unopened by a failed cut. */
   get isClosed(): boolean {
     return this.log === undefined && !this.#isPoisoned
   }
@@ -271,7 +271,7 @@ export class PartitionInUse {
     if (!this.isDoubtful && !this.options.isPowerSafe) this.model.durable = Math.max(this.model.durable, end)
   }
 
-  /** What recovery does not know is refused and taken back. */
+  /** Discards all unacknowledged records. */
   takeBack(): void {
     this.#isPoisoned = true
     this.makeSure()
@@ -287,7 +287,7 @@ export class PartitionInUse {
     }
   }
 
-  /** After a failure, the files are brought back to what is acknowledged before anything else is taken. */
+  /** After a failure, cuts the files back to the acknowledged point before any further write. */
   makeSure(): void {
     if (!this.#isPoisoned) return
     const { disk, directory, now, isPowerSafe } = this.options
@@ -298,14 +298,14 @@ export class PartitionInUse {
       this.model.cutAt(this.model.acknowledged)
       this.log = this.#open(this.#modeNow, { tidy: false, hasSyncFailed })
     } catch (error) {
-      // The cut syncs too, and may have failed there.
+      // The cut also syncs, and that sync may be what failed.
       if (!isForLackOfRoom(error)) this.#hasSyncFailed = true
       throw error
     }
-    this.#requireEnd(this.model.acknowledged, 'end of what was cut')
+    this.#requireEnd(this.model.acknowledged, 'end offset after the cut')
     this.#isPoisoned = false
     this.#hasSyncFailed = false
-    // All that is left was written once more, or synced for the first time.
+    // All remaining data has now been rewritten or synced.
     if (!this.isDoubtful) {
       disk.droppedIn.delete(directory)
       this.model.durable = this.model.acknowledged
@@ -319,7 +319,7 @@ export class PartitionInUse {
     requireEqual(offsetNext, offset, what)
   }
 
-  /** The writer's thread ends, and another goes on from what that one had written, or had said that it had. */
+  /** Replaces the writer thread. Its successor resumes from either the written or the acknowledged point. */
   replaceWriter(): void {
     this.makeSure()
     const { offsetNext: offset, openBaseOffset: baseOffset, positionWritten: position } = this.log!
@@ -329,17 +329,17 @@ export class PartitionInUse {
       try {
         this.log = this.#open(this.#modeNow, { knownGood, tidy: false })
       } catch (error) {
-        // Of dropped pages something may be missing that was not synced: it is refused then, as behind any failure.
+        // Dropped pages may have lost unsynced data, which is then refused as after any other failure.
         if (!isCorrupt(error) || !this.options.disk.droppedIn.has(this.options.directory)) throw error
         throw Object.assign(error as Error, { code: 'EIO' })
       }
     })
-    this.#requireEnd(offset, 'end of what a writer left')
+    this.#requireEnd(offset, 'end offset after replacing the writer')
     if (!this.isDoubtful) this.model.durable = offset
     this.acknowledge()
   }
 
-  /** The process ends; says what has to be there in the next one. */
+  /** Ends the process, and records what the next one must recover. */
   end(isPowerLost: boolean): void {
     const { model } = this
     const { disk, directory, isPowerSafe } = this.options
@@ -347,14 +347,14 @@ export class PartitionInUse {
     const inFiles = this.log?.offsetNext ?? this.#closedAt ?? model.acknowledged
     const written = this.#isPoisoned ? model.acknowledged : inFiles
     this.#closedAt = undefined
-    // The system may have forgotten dropped pages by the time that somebody reads them.
+    // The OS may evict dropped pages before they are read again.
     this.least = isPowerLost || hasDropped ? model.durable : written
     if (!isPowerSafe && (isPowerLost || hasDropped)) this.isDoubtful = true
     if (isPowerLost && this.mayBeDamaged) this.#hasHoles = true
     this.log = undefined
   }
 
-  /** An attempt to open failed: where a sync did, what was in the page cache alone may be gone. */
+  /** Records a failed open. If a sync failed, data that was only in the page cache may be lost. */
   openingFailed(): void {
     const { disk, directory, isPowerSafe } = this.options
     this.log = undefined
@@ -363,7 +363,7 @@ export class PartitionInUse {
     if (!isPowerSafe) this.isDoubtful = true
   }
 
-  /** What a person does who is told of damage, where the topic does not promise that there is none. */
+  /** Repairs the partition as an operator would, if corruption is permitted for this topic. */
   repair(topic: string): void {
     const { disk, directory, partition, now } = this.options
     if (!this.mayBeDamaged) return

@@ -17,19 +17,19 @@ export interface Range {
 export interface FoundRecords {
   records: FoundRecord[]
   gaps: Range[]
-  /** Where to go on. */
+  /** The position from which to continue. */
   next: ReadPosition | undefined
 }
 
 export interface ReadRange extends Range {
   timestampMs?: number
-  /** Where the reader stands already. */
+  /** The reader's current position, if it is resuming. */
   position?: ReadPosition
-  /** So many windows are read at most. */
+  /** The maximum number of windows to read. */
   windows?: number
 }
 
-/** Reads as readers do, checks that nothing overlaps and no hole goes untold, and gives what is not below `from`. */
+/** Reads the records in `range` as a real reader does, and checks that there is no overlap and no unreported gap. */
 export function readPartition(fs: FileSystem, directory: string, range: ReadRange, skip = false): FoundRecords {
   const records: FoundRecord[] = []
   const gaps: Range[] = []
@@ -52,15 +52,15 @@ export function readPartition(fs: FileSystem, directory: string, range: ReadRang
         continue
       }
       if (fill.gap !== undefined) {
-        requireEqual(fill.gap.from, offset, 'begin of a gap')
+        requireEqual(fill.gap.from, offset, 'start of a gap')
         gaps.push({ from: fill.gap.from, to: fill.gap.to })
         offset = fill.gap.to
       } else if (fill.bytes === 0) {
-        // A batch that `to` lies in is read whole.
+        // The batch that contains `to` is read in full, so `offset` may exceed it.
         require(offset >= range.to, `reading ends at ${offset}, before ${range.to}`)
         break
       }
-      // Compaction may have made one batch of that where the reader stood and those before it.
+      // Compaction may have merged the batch at the reader's position with earlier ones.
       if (fill.bytes > 0 && range.position !== undefined) offset = Math.min(offset, batchBaseOffset(region, 0))
       for (let at = 0; at < fill.bytes; at += batchLength(region, at)) {
         requireEqual(batchBaseOffset(region, at), offset, 'base offset of a batch')

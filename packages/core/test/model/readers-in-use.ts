@@ -3,37 +3,37 @@ import type { SimulatedDisk } from '../support/simulated-disk.js'
 import type { PartitionModel } from './model.js'
 import { type FoundRecord, type FoundRecords, readPartition, require, requireEqual } from './read-partition.js'
 
-/** Who reads a partition, and what its model says that they have to find. */
+/** Reads a partition and compares the results with its model. */
 export class ReadersInUse {
   readonly #place: { disk: SimulatedDisk; directory: string }
   readonly #model: PartitionModel
-  /** Where one stands that has been going on since the log was opened. */
-  #standing: ReadPosition | undefined
+  /** The position of a long-running reader that started when the log was opened. */
+  #position: ReadPosition | undefined
 
   constructor({ model, ...place }: { disk: SimulatedDisk; directory: string; model: PartitionModel }) {
     this.#place = place
     this.#model = model
   }
 
-  /** The process with all its readers has ended. */
+  /** Resets the readers after a restart. */
   beginAnew(): void {
-    this.#standing = undefined
+    this.#position = undefined
   }
 
-  /** Reads the records [from, to), and compares. */
+  /** Reads the records [from, to) and compares them with the model. */
   checkRecords(from: number, to: number): void {
     const { disk, directory } = this.#place
     this.#compare(readPartition(disk, directory, { from, to }), from, to)
   }
 
-  /** A reader takes so many windows more from where it stood, whatever has happened to the files since, in a thread that has none open. */
+  /** Reads `windows` more windows from the saved position with a new reader, however the files have changed since. */
   readOn(windows: number): void {
     const { disk, directory } = this.#place
     const { first, acknowledged } = this.#model
-    const from = Math.max(this.#standing?.offset ?? first, first)
-    const position = this.#standing?.offset === from ? this.#standing : undefined
+    const from = Math.max(this.#position?.offset ?? first, first)
+    const position = this.#position?.offset === from ? this.#position : undefined
     const found = readPartition(disk, directory, { from, to: acknowledged, position, windows })
-    this.#standing = found.next
+    this.#position = found.next
     this.#compare(found, from, found.next?.offset ?? from)
   }
 
@@ -51,7 +51,7 @@ export class ReadersInUse {
     }
   }
 
-  /** Finds the first record of that time or later, as who seeks by time does, and compares. */
+  /** Seeks to the first record at or after `timestampMs`, and compares the result with the model. */
   checkTime(timestampMs: number): void {
     const { disk, directory } = this.#place
     const { first, acknowledged } = this.#model

@@ -5,7 +5,7 @@ import { anyStory, anyTopic } from './any-story.js'
 import { type Action, perform } from './commands.js'
 import { LogInUse } from './log-in-use.js'
 
-/** Faults that come by chance, and how often at most. */
+/** The random faults and their maximum rates. */
 export const FAULT_RATES: [Fault, number][] = [
   ['read error', 0.01],
   ['write error', 0.03],
@@ -17,14 +17,14 @@ export const FAULT_RATES: [Fault, number][] = [
   ['look error', 0.01],
 ]
 
-/** What happened in the runs, those of shrinking included. */
+/** Totals over all runs, including those for shrinking. */
 export interface ModelCounts {
   actions: number
   recoveries: number
   faults: Map<string, number>
 }
 
-/** Runs one story, which the seed decides, and where it fails the shortest one that fails as well; throws with that. */
+/** Runs the story for `seed`. If it fails, throws with the shortest failing story that shrinking finds. */
 export function modelOnce(seed: number, counts: ModelCounts, trace?: (line: string) => void): void {
   const setting = fc.record({
     seed: fc.noShrink(fc.integer()),
@@ -34,7 +34,7 @@ export function modelOnce(seed: number, counts: ModelCounts, trace?: (line: stri
   const property = fc.property(setting, anyStory(randomOf(seed)), ({ seed: diskSeed, kinds, first }, story) => {
     const disk = new SimulatedDisk(randomOf(diskSeed))
     disk.trace = trace
-    // Some stories have no faults but the crashes, some a few kinds, some all.
+    // Stories range from crashes only to every kind of fault.
     const random = randomOf(diskSeed + 1)
     for (const [fault, rate] of FAULT_RATES) if (random() < kinds) disk.rates.set(fault, rate * random())
     const log = new LogInUse(disk, random)
@@ -49,7 +49,7 @@ export function modelOnce(seed: number, counts: ModelCounts, trace?: (line: stri
   fc.assert(property, { seed, numRuns: 1, endOnFailure: process.env['WALRUS_FIRST_FAILURE'] === '1' })
 }
 
-/** Runs a fixed list of actions on a disk that `place` has prepared; `seed` decides what a loss of power leaves. */
+/** Runs a fixed list of actions on a disk that `place` has prepared. `seed` decides what survives a power failure. */
 export function runActions(actions: readonly Action[], seed: number, place: (disk: SimulatedDisk) => void): LogInUse {
   const disk = new SimulatedDisk(randomOf(seed))
   place(disk)
@@ -59,7 +59,7 @@ export function runActions(actions: readonly Action[], seed: number, place: (dis
   return log
 }
 
-/** The power goes once more; then everything is looked at, closed, and looked at again. */
+/** Fails the power once more, then closes and verifies the log twice. */
 function end(log: LogInUse): void {
   log.losePower()
   log.copy.requireHeld()

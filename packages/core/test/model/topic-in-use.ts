@@ -2,17 +2,17 @@ import type { TopicConfig } from '#core/log/topics/topic-store.js'
 import type { TopicModel } from './model.js'
 import type { PartitionInUse } from './partition-in-use.js'
 
-/** An open topic, and what its model says of it. */
+/** An open topic and its model. */
 export interface TopicInUse {
   config: TopicConfig
   partitions: PartitionInUse[]
   model: TopicModel
   ids: Map<string, number>
-  /** Names that were opened in this process: nobody else writes under them. */
+  /** The producer names opened in this process. Only these may send batches. */
   opened: Set<string>
 }
 
-/** A topic as a story makes it. */
+/** The settings with which a story creates a topic. */
 export interface TopicWish {
   name: string
   partitions: number

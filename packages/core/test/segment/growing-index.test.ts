@@ -16,10 +16,10 @@ import { temporaryDirectory } from '../support/temporary.js'
 
 const VALUE = 'x'.repeat(100_000)
 const SEGMENT_BYTES = 64 * 1024 * 1024
-/** What a reader may read until it has the record that it looks for, window by window. */
+/** The most bytes that a reader may read before it reaches the record that it seeks. */
 const NEAR_BYTES = INDEX_PART_INTERVAL_BYTES + 2 * READ_CHUNK_BYTES
 
-/** The times of records rise, and fall back at every tenth. */
+/** Timestamps increase, except that every tenth one goes backwards. */
 const timeOf = (offset: number): number => START_MS + offset * 10 - (offset % 10 === 0 ? 35 : 0)
 
 function write(log: PartitionLog, records: number): void {
@@ -30,7 +30,7 @@ function write(log: PartitionLog, records: number): void {
 
 const open = (directory: string): PartitionLog => openPartition(directory, { segmentBytes: SEGMENT_BYTES })
 
-/** Reads on from there until it has `offset`, and returns how many bytes that took. */
+/** Reads from the located position up to `offset`, and returns the number of bytes read. */
 function bytesTo(
   directory: string,
   offset: number,
@@ -63,8 +63,8 @@ function expectNear(directory: string, { offsetNext }: PartitionLog): void {
   }
 }
 
-describe('in a segment that takes writes', () => {
-  it('any offset is found near it, while the log is open and as it is opened again', () => {
+describe('the index of an open segment', () => {
+  it('locates any offset with a bounded read, before and after reopening', () => {
     const directory = temporaryDirectory()
     let log = open(directory)
     write(log, 250)
@@ -78,7 +78,7 @@ describe('in a segment that takes writes', () => {
     log.close()
   })
 
-  it('the first record of any time is found near it, whatever the order of times', () => {
+  it('locates any timestamp with a bounded read, even if timestamps are out of order', () => {
     const directory = temporaryDirectory()
     const log = open(directory)
     write(log, 250)
@@ -90,7 +90,7 @@ describe('in a segment that takes writes', () => {
     log.close()
   })
 
-  it('no place is given that is not acknowledged yet', () => {
+  it('never returns an unacknowledged position', () => {
     const directory = temporaryDirectory()
     const log = open(directory)
     write(log, 250)
@@ -102,7 +102,7 @@ describe('in a segment that takes writes', () => {
     log.close()
   })
 
-  it('places are those of what is there now, where its end was cut and written anew', () => {
+  it('stays correct after the segment is truncated and rewritten', () => {
     const directory = temporaryDirectory()
     let log = open(directory)
     write(log, 100)
@@ -118,7 +118,7 @@ describe('in a segment that takes writes', () => {
     log.close()
   })
 
-  it('places are not those of a segment of the same name that was taken back', () => {
+  it('is ignored if it belongs to a removed segment of the same name', () => {
     const directory = temporaryDirectory()
     let log = open(directory)
     write(log, 100)
@@ -136,7 +136,7 @@ describe('in a segment that takes writes', () => {
     log.close()
   })
 
-  it('a roll leaves a sealed segment, and nothing else beside it', () => {
+  it('is replaced by the sealed index on a roll', () => {
     const directory = temporaryDirectory()
     const log = open(directory)
     write(log, 100)
@@ -150,24 +150,24 @@ describe('in a segment that takes writes', () => {
     log.close()
   })
 
-  it('a damaged list of places costs time, and no record', () => {
+  it('does not make any record unreachable if it is corrupt', () => {
     const directory = temporaryDirectory()
     const log = open(directory)
     write(log, 100)
     const file = path.join(directory, growingIndexFileName(0))
-    const whole = fs.readFileSync(file)
-    for (let byte = 0; byte < whole.length; byte += 13) {
-      const damaged = Buffer.from(whole)
+    const intact = fs.readFileSync(file)
+    for (let byte = 0; byte < intact.length; byte += 13) {
+      const damaged = Buffer.from(intact)
       damaged[byte] ^= 0x10
       fs.writeFileSync(file, damaged)
       bytesTo(directory, 90, 100, (reader) => reader.locate(90))
-      fs.writeFileSync(file, whole.subarray(0, byte))
+      fs.writeFileSync(file, intact.subarray(0, byte))
       bytesTo(directory, 90, 100, (reader) => reader.locate(90))
     }
     log.close()
   })
 
-  it('places are those of the file that is read, where the segment is compacted while they are looked up', () => {
+  it('matches the file being read, even if the segment is compacted during the lookup', () => {
     const directory = temporaryDirectory()
     const log = open(directory)
     for (let written = 0; written < 100; written++) {
@@ -192,7 +192,7 @@ describe('in a segment that takes writes', () => {
     log.close()
   })
 
-  it('appends go on where there is no room for its places, and later ones have these too', () => {
+  it('does not block appends on a full disk, and catches up later', () => {
     const directory = temporaryDirectory()
     let isFull = true
     class FullForIndexes extends CountingFileSystem {

@@ -11,7 +11,7 @@ interface Placed {
   timestampMax: number
 }
 
-/** Batches of the given value sizes and times, one record each, as they would lie in a segment. */
+/** Indexes single-record batches with the given value sizes and timestamps, laid out as in a segment. */
 function build(batches: readonly (readonly [bytes: number, timestampMs: number])[]): {
   placed: Placed[]
   builder: IndexBuilder
@@ -37,7 +37,7 @@ const batches = fc.array(
 )
 
 describe('the index builder', () => {
-  it('names the first batch, and then one at least every interval apart', () => {
+  it('indexes the first batch, and then batches that are at least one interval apart', () => {
     check(batches, (list) => {
       const { placed, builder } = build(list)
       const { entries } = builder.finish(segment)
@@ -49,7 +49,7 @@ describe('the index builder', () => {
     })
   })
 
-  it('finds for every offset the last named batch at or before it', () => {
+  it('finds the last indexed batch at or before any offset', () => {
     check(batches, (list) => {
       const { placed, builder } = build(list)
       const { entries } = builder.finish(segment)
@@ -63,7 +63,7 @@ describe('the index builder', () => {
     })
   })
 
-  it('finds for every time a batch before which all is earlier, and misses none at or behind it', () => {
+  it('finds a batch for any timestamp such that all preceding batches are earlier', () => {
     check(fc.tuple(batches, fc.integer({ min: -1100, max: 1100 })), ([list, timestampMs]) => {
       const { placed, builder } = build(list)
       const found = findTimestamp(builder.finish(segment).entries, timestampMs)!
@@ -71,7 +71,7 @@ describe('the index builder', () => {
     })
   })
 
-  it('counts batches, records and the range of times, negative ones too', () => {
+  it('records the batch count, record count and timestamp range, including negative timestamps', () => {
     const { builder } = build([
       [0, -5],
       [10, -9],

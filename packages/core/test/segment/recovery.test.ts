@@ -17,20 +17,20 @@ const TABLE: [RecoveryMode, Behind, ReturnType<typeof decideRecovery>][] = [
 const found = (batchCount: number, acknowledgedOffset: number): Witness => ({ batchCount, acknowledgedOffset })
 
 describe('the recovery decision', () => {
-  it.each(TABLE)('in mode %s with %s behind the damage is to %s', (mode, behind, action) => {
+  it.each(TABLE)('in mode %s with %s after the damage is to %s', (mode, behind, action) => {
     expect(decideRecovery(mode, behind)).toBe(action)
   })
 
-  it('takes nothing behind for a torn tail', () => {
+  it('treats damage with no later batches as a torn tail', () => {
     expect(classifyDamage(10, found(0, 0), found(0, 0))).toBe('nothing')
     expect(classifyDamage(10)).toBe('nothing')
   })
 
-  it('takes later batches that know nothing of the damaged record for writes that the disk reordered', () => {
+  it('assumes reordered writes if no later batch proves that the damaged record was acknowledged', () => {
     expect(classifyDamage(10, found(3, 10), found(0, 10))).toBe('unacknowledged')
   })
 
-  it('takes a later batch, in this segment or another, that knew the damaged record as acknowledged for proof', () => {
+  it('accepts a later batch in any segment as proof that the damaged record was acknowledged', () => {
     expect(classifyDamage(10, found(1, 11), found(0, 0))).toBe('acknowledged')
     expect(classifyDamage(10, found(0, 0), found(0, 11))).toBe('acknowledged')
     expect(classifyDamage(10, found(2, 4), found(0, 500))).toBe('acknowledged')

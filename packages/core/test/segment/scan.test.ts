@@ -53,8 +53,8 @@ function scan(parts: readonly Uint8Array[]): ScanResult & { positions: number[];
 }
 
 describe('a scan', () => {
-  it('reads on across the end of its window wherever a batch lies on it, by the byte', () => {
-    // The second batch begins from just before to just behind the window's end, which is 64 bytes into the file's second MiB.
+  it('reads a batch that crosses the end of its window at any alignment', () => {
+    // Move the start of the second batch across the end of the window, which is 64 bytes into the file's second MiB.
     for (let shift = -3 * 8; shift <= 16 * 8; shift += 8) {
       const first = READ_CHUNK_BYTES - BATCH_HEADER_BYTES - 24 + shift
       const result = scan([batchOf(first, 0), batchOf(4096, 1), batchOf(128, 2)])
@@ -64,18 +64,18 @@ describe('a scan', () => {
     }
   })
 
-  it('reads batches that are larger than its window, one behind the other', () => {
+  it('reads consecutive batches that are larger than its window', () => {
     const large = 2 * READ_CHUNK_BYTES + 8
     const result = scan([batchOf(large, 0), batchOf(3 * READ_CHUNK_BYTES, 1), batchOf(128, 2)])
     expect(result.damage).toBeUndefined()
     expect(result.offsetNext).toBe(3)
   })
 
-  it('finds a later batch on the end of its window, wherever it lies, by the byte', () => {
+  it('finds a batch after the damage that crosses the end of its window at any alignment', () => {
     const damaged = batchOf(4096, 0)
     damaged[2000] ^= 1
     for (let shift = -16 * 8; shift <= 16 * 8; shift += 8) {
-      // Behind the damage the search window begins 8 bytes into the damaged batch; zeros lie in between.
+      // The search window starts 8 bytes into the damaged batch. Zeros fill the space up to the next batch.
       const gap = READ_CHUNK_BYTES - 4096 + shift
       const result = scan([damaged, Buffer.alloc(gap), batchOf(256, 7, 3)])
       expect(result.damage).toMatchObject({ position: 64, reason: 'bad-checksum', offset: 0 })
@@ -84,7 +84,7 @@ describe('a scan', () => {
     }
   })
 
-  it('finds a whole batch that ends with the file, and none of which a byte is missing', () => {
+  it('finds a complete batch at the end of the file, but not a truncated one', () => {
     const damaged = batchOf(128, 0)
     damaged[127] ^= 1
     const last = batchOf(136, 1, 1)
@@ -94,9 +94,9 @@ describe('a scan', () => {
     }
   })
 
-  it('names what it found: torn, bad header, bad checksum, wrong offset, foreign, zeros with something behind', () => {
-    const whole = batchOf(128, 0)
-    const reason = (...parts: Uint8Array[]) => scan([whole, ...parts]).damage?.reason
+  it('reports the kind of damage: torn, bad header, bad checksum, wrong offset, foreign, or data after zeros', () => {
+    const intact = batchOf(128, 0)
+    const reason = (...parts: Uint8Array[]) => scan([intact, ...parts]).damage?.reason
     expect(reason()).toBeUndefined()
     expect(reason(Buffer.alloc(1)), 'one zero').toBeUndefined()
     expect(reason(Buffer.alloc(3 * READ_CHUNK_BYTES)), 'many zeros').toBeUndefined()
@@ -112,29 +112,29 @@ describe('a scan', () => {
     expect(reason(Buffer.alloc(READ_CHUNK_BYTES), Buffer.of(1))).toBe('after-zeros')
   })
 
-  it('counts the batch that stands where an earlier one was taken out among those behind the damage', () => {
+  it('counts a batch with a skipped offset among the batches after the damage', () => {
     const result = scan([batchOf(128, 0), batchOf(128, 2, 2)])
     expect(result.damage?.reason).toBe('wrong-offset')
     expect(result.later).toMatchObject({ batchCount: 1, offsetFirst: 2, acknowledgedOffset: 2 })
   })
 
-  it('takes no batch for a later one that is of another segment, or repeats offsets that are there', () => {
+  it('ignores later batches that belong to another segment or repeat earlier offsets', () => {
     const damaged = batchOf(128, 1)
     damaged[120] ^= 1
     const parts = [batchOf(128, 0), damaged, batchOf(128, 0), batchOf(128, 9, 9, SEGMENT_ID + 1)]
     expect(scan(parts).later).toMatchObject({ batchCount: 0, acknowledgedOffset: 0 })
   })
 
-  it('goes through bytes that look like batches again and again in time that grows with their number only', () => {
+  it('takes linear time on data that is full of false batch headers', () => {
     const damaged = batchOf(128, 0)
     damaged[120] ^= 1
-    // Each of these headers claims a body of 64 MiB; none is the segment's.
+    // Each of these headers claims a 64 MiB body, but belongs to another segment.
     const claims = batchOf(64 * READ_CHUNK_BYTES, 5, 0, SEGMENT_ID + 1).subarray(0, BATCH_HEADER_BYTES)
     const result = scan([damaged, ...Array.from({ length: 50_000 }, () => claims)])
     expect(result.later.batchCount).toBe(0)
   })
 
-  it('of a file without header finds the batches of any segment', () => {
+  it('of a file without a header finds the batches of any segment', () => {
     withFile([batchOf(128, 0, 0, 1), batchOf(128, 5, 4, 2)], (name) => {
       const file = new NodeFileSystem().open(name, 'read')
       expect(findBatches(file, undefined, 0)).toMatchObject({ batchCount: 2, acknowledgedOffset: 4 })

@@ -12,12 +12,12 @@ import { temporaryDirectory } from '../support/temporary.js'
 interface Written {
   directory: string
   file: DamagedFile
-  /** Where the second of its two batches begins. */
+  /** The position of the second of its two batches. */
   second: number
   rolled: RolledSegment
 }
 
-/** A segment of two batches that waits for its seal; its index is to be read from the file. */
+/** Writes an unsealed segment of two batches, whose index must be built from the file. */
 function written(): Written {
   const directory = temporaryDirectory()
   const log = openPartition(directory)
@@ -31,10 +31,10 @@ function written(): Written {
 
 describe('a seal', () => {
   it.each<[string, (written: Written) => void, (written: Written) => number]>([
-    ['the file ends before what was written', ({ file, second }) => file.cutAt(second), ({ second }) => second],
+    ['the file is truncated', ({ file, second }) => file.cutAt(second), ({ second }) => second],
     ['the segment has lost its header', ({ file }) => file.zeroFrom(0, SEGMENT_HEADER_BYTES), () => 0],
-    ['a batch was damaged since', ({ file, second }) => file.flipByte(second + 100), ({ second }) => second],
-  ])('is refused, and no index made, where %s', (_, damage, positionOf) => {
+    ['a batch is corrupt', ({ file, second }) => file.flipByte(second + 100), ({ second }) => second],
+  ])('is refused and writes no index if %s', (_, damage, positionOf) => {
     const segment = written()
     const { directory, file, rolled } = segment
     damage(segment)
@@ -43,7 +43,7 @@ describe('a seal', () => {
     expect(fs.existsSync(path.join(directory, indexFileName(0)))).toBe(false)
   })
 
-  it('is refused where the file ends before what was written, also where the index is known already', () => {
+  it('is refused if the file is truncated, even if the index is already known', () => {
     const { directory, file, second, rolled } = written()
     const index = sealSegment(new NodeFileSystem(), directory, rolled, 0)
     fs.rmSync(path.join(directory, indexFileName(0)))
@@ -55,7 +55,7 @@ describe('a seal', () => {
     expect(fs.existsSync(path.join(directory, indexFileName(0)))).toBe(false)
   })
 
-  it('is made of a segment whose index is read from its file', () => {
+  it('builds the index from the file if none is given', () => {
     const { directory, rolled } = written()
     const index = sealSegment(new NodeFileSystem(), directory, rolled, 0)
     expect(index).toMatchObject({ recordCount: 2, batchCount: 2, dataBytes: rolled.dataBytes })

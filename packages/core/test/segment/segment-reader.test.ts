@@ -15,7 +15,7 @@ function readerOf(directory: string): SegmentReader {
 }
 
 describe('a segment reader', () => {
-  it('fills its region with whole batches only, and says what it needs for one that is larger', () => {
+  it('fills its region with complete batches only, and reports the size needed for a larger one', () => {
     const directory = temporaryDirectory()
     const log = openPartition(directory)
     for (const bytes of [10, 10, 5000, 10, 900]) append(log, 'x'.repeat(bytes))
@@ -39,7 +39,7 @@ describe('a segment reader', () => {
     log.close()
   })
 
-  it('reads the same with a region of any size', () => {
+  it('returns the same records with a region of any size', () => {
     const directory = temporaryDirectory()
     const log = openPartition(directory, { segmentBytes: 1000 })
     for (let value = 0; value < 30; value++) append(log, `v${value}`, 'x'.repeat((value * 37) % 200))
@@ -51,7 +51,7 @@ describe('a segment reader', () => {
     log.close()
   })
 
-  it('reads nothing of the open segment that is behind what is acknowledged', () => {
+  it('never reads past the acknowledged position of the open segment', () => {
     const directory = temporaryDirectory()
     const log = openPartition(directory, { segmentBytes: 1 << 20 })
     const ends: number[] = []
@@ -82,7 +82,7 @@ describe('a segment reader', () => {
     log.close()
   })
 
-  it('says where the last acknowledged batch is damaged, and does not wait for its rest', () => {
+  it('reports corruption in the last acknowledged batch instead of waiting for more data', () => {
     const directory = temporaryDirectory()
     const log = openPartition(directory, { segmentBytes: 1 << 20 })
     append(log, 'whole')
@@ -103,7 +103,7 @@ describe('a segment reader', () => {
     }
   })
 
-  it('finds the batch of any offset by the index of its segment, near it', () => {
+  it('uses the segment index to locate a position near any offset', () => {
     const directory = temporaryDirectory()
     const log = openPartition(directory, { segmentBytes: 600_000 })
     for (let value = 0; value < 1000; value++) append(log, 'x'.repeat(2000))
@@ -118,7 +118,7 @@ describe('a segment reader', () => {
     log.close()
   })
 
-  it('refuses an offset that is no more there, and says which is the first', () => {
+  it('refuses a trimmed offset, and reports the first available one', () => {
     const directory = temporaryDirectory()
     const log = openPartition(directory, { segmentEntries: 2 })
     for (const value of ['a', 'b', 'c']) append(log, value)
@@ -132,7 +132,7 @@ describe('a segment reader', () => {
     expect(reader.locate(2)).toMatchObject({ baseOffset: 2, offset: 2 })
   })
 
-  it('goes on with the next segment where the one that was read to its end is gone', () => {
+  it('continues with the next segment if the one that it finished was removed', () => {
     const directory = temporaryDirectory()
     const log = openPartition(directory, { segmentEntries: 2 })
     for (const value of ['a', 'b', 'c']) append(log, value)
@@ -150,7 +150,7 @@ describe('a segment reader', () => {
     second.close()
   })
 
-  it('finds for a time a place before which all is earlier, in sealed segments and the open one', () => {
+  it('locates a position before which all timestamps are earlier, in sealed and open segments', () => {
     const directory = temporaryDirectory()
     const log = openPartition(directory, { segmentEntries: 4 })
     const times = Array.from({ length: 18 }, (_, index) => START_MS + index * 10 + (index % 3) * 25)
@@ -165,7 +165,7 @@ describe('a segment reader', () => {
     log.close()
   })
 
-  it('says that a file ends before the watermark, and where', () => {
+  it('reports the position at which a file ends short of the watermark', () => {
     const directory = temporaryDirectory()
     const log = openPartition(directory)
     for (const value of ['a', 'b', 'c']) append(log, value)
@@ -177,7 +177,7 @@ describe('a segment reader', () => {
     }
   })
 
-  it('refuses a whole batch that stands where another one belongs', () => {
+  it('refuses an intact batch at the wrong position', () => {
     const directory = temporaryDirectory()
     const log = openPartition(directory)
     for (const value of ['a', 'b', 'c']) append(log, value)
@@ -192,7 +192,7 @@ describe('a segment reader', () => {
     expect(error.message).toMatch(/a batch that does not belong there/)
   })
 
-  it('leaves the checksums to who wants to look at them himself', () => {
+  it('verifies checksums only when asked to', () => {
     const directory = temporaryDirectory()
     const log = openPartition(directory)
     append(log, 'damaged')

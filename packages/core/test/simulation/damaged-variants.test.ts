@@ -18,10 +18,10 @@ const VARIANTS = timesOf(200, 1000)
 const RECORDS = 14
 const LAST = segmentFileName(12)
 
-/** So many of them are opened where they would lie, on the system's own disk; the others in memory. */
+/** Every nth variant runs on the real file system, and the others in memory. */
 const REAL_EVERY = 20
 
-/** A partition's files: three sealed segments, of which one has gaps, and an open one. */
+/** A partition's files: three sealed segments, one of them with gaps, and an open one. */
 function original(): Map<string, Buffer> {
   const directory = temporaryDirectory()
   const options = { segmentEntries: 4, segmentBytes: 4096 }
@@ -38,7 +38,7 @@ function original(): Map<string, Buffer> {
   return new Map(fs.readdirSync(directory).map((name) => [name, fs.readFileSync(path.join(directory, name))]))
 }
 
-/** Damages the files in one to three ways. Returns what it did. */
+/** Damages the files in one to three ways, and returns a description of the damage. */
 function damage(files: Map<string, Buffer>, random: Random): string {
   const done: string[] = []
   for (let count = 1 + below(random, 3); count > 0 && files.size > 0; count--) {
@@ -78,7 +78,7 @@ function damage(files: Map<string, Buffer>, random: Random): string {
 
 type Outcome = 'opened' | 'read in part' | 'refused'
 
-/** Opens and reads; whatever is given is what was written, and holes are told. */
+/** Opens and reads the log, checking that every record is as written and every gap is reported. */
 function tryOut(fs: FileSystem, directory: string, recovery: RecoveryMode): Outcome {
   let isOpen = false
   try {
@@ -92,21 +92,22 @@ function tryOut(fs: FileSystem, directory: string, recovery: RecoveryMode): Outc
       log.close()
     }
   } catch (error) {
-    const isTold = isWalrusError(error) && ['SEGMENT_CORRUPT', 'FORMAT_VERSION'].includes(error.code)
-    if (!isTold || (isOpen && recovery === 'skip')) throw error
+    const isKnownError = isWalrusError(error) && ['SEGMENT_CORRUPT', 'FORMAT_VERSION'].includes(error.code)
+    if (!isKnownError || (isOpen && recovery === 'skip')) throw error
     return isOpen ? 'read in part' : 'refused'
   }
 }
 
 describe(`${VARIANTS} damaged variants of a partition (WALRUS_TEST_SEED=${SEED})`, () => {
-  it('are opened or refused by name in every mode, and nothing that is read is wrong or silently missing', () => {
-    const sound = original()
+  it('are opened or refused with a known error in every mode, and never yield wrong or silently missing records', () => {
+    const intact = original()
     const root = temporaryDirectory()
     const outcomes: Record<string, number> = {}
     for (let seed = SEED; seed < SEED + VARIANTS; seed++) {
-      const files = new Map(sound)
+      const files = new Map(intact)
       const what = damage(files, randomOf(seed))
-      const isChanged = files.size !== sound.size || [...files].some(([name, bytes]) => !sound.get(name)?.equals(bytes))
+      const isChanged =
+        files.size !== intact.size || [...files].some(([name, bytes]) => !intact.get(name)?.equals(bytes))
       for (const mode of ['strict', 'tail', 'skip'] as const) {
         const directory = path.join(root, `${seed}-${mode}`)
         const system = seed % REAL_EVERY === 0 ? new NodeFileSystem() : new SimulatedDisk()
@@ -121,17 +122,17 @@ describe(`${VARIANTS} damaged variants of a partition (WALRUS_TEST_SEED=${SEED})
             verifyPartition(system, { topic: 't', partition: 0, directory })
           }
           const outcome = tryOut(system, directory, mode)
-          // Whoever opens strictly keeps a last segment that nobody damaged.
+          // A strict open must keep an undamaged last segment.
           if (
             mode === 'strict' &&
             outcome === 'opened' &&
-            sound.get(LAST)!.equals(files.get(LAST) ?? Buffer.alloc(0))
+            intact.get(LAST)!.equals(files.get(LAST) ?? Buffer.alloc(0))
           ) {
             expect(system.exists(path.join(directory, LAST))).toBe(true)
           }
           const key = `${mode}: ${outcome}`
           outcomes[key] = (outcomes[key] ?? 0) + 1
-          // What was opened once opens strictly from then on, with the same.
+          // Once a variant has opened, it must open again, in strict mode unless it needed skip mode.
           if (outcome === 'opened')
             expect(tryOut(system, directory, mode === 'skip' ? 'skip' : 'strict')).toBe('opened')
         } catch (error) {

@@ -6,10 +6,10 @@ import { SimulatedDisk } from '../support/simulated-disk.js'
 import { strideOf } from '../support/stride.js'
 import { type Action, Story } from './story.js'
 
-/** With a number N, one of N calls of the whole log's workload is tried, and all of the partition's. */
+/** If set to N, faults are tried at every Nth call of the whole log's workload, and at every call of the partition's. */
 const EXHAUSTIVE = Number(process.env['WALRUS_EXHAUSTIVE'] ?? 0)
 
-/** Appends, syncs, rolls, seals late, reopens, resumes, takes back: all that a log's writer does. */
+/** Covers every operation of a writer: append, sync, roll, late seal, reopen, resume and rollback. */
 const WORKLOAD: Action[] = [
   { type: 'append', records: 2, bytes: 40 },
   { type: 'sync' },
@@ -37,7 +37,7 @@ const WORKLOAD: Action[] = [
   { type: 'sync' },
 ]
 
-/** All that can be done with a log: topics, names, forgetting, cursors, and what ends a process meanwhile. */
+/** Covers every operation on a log: topics, named producers, trims, cursors and restarts. */
 const LOG_WORKLOAD: LogAction[] = [
   { type: 'create', topic: 0, partitions: 1, isPowerSafe: true, segmentEntries: 4 },
   { type: 'create', topic: 1, partitions: 1, isPowerSafe: true, segmentEntries: 3 },
@@ -94,7 +94,7 @@ const LOG_WORKLOAD: LogAction[] = [
   { type: 'sync', topic: 0 },
 ]
 
-/** Each workload runs with a fault that `place` prepares; `seed` decides what a loss of power leaves. Returns the disk. */
+/** Runs with the fault that `place` sets up, and returns the disk. `seed` decides what survives a power failure. */
 type Workload = (seed: number, place: (disk: SimulatedDisk) => void) => SimulatedDisk
 
 const WORKLOADS: Record<string, Workload> = {
@@ -109,11 +109,11 @@ const WORKLOADS: Record<string, Workload> = {
   'a whole log': (seed, place) => runActions(LOG_WORKLOAD, seed, place).disk,
 }
 
-/** One of so many calls is tried; primes, so that these are not the same step of a repeated one. */
+/** Every nth call is tried. The strides are prime, so that they do not keep hitting the same step of a repeated sequence. */
 const STRIDES = { 'a partition': strideOf(13), 'a whole log': EXHAUSTIVE || 61 }
-/** Writes are few, and are tried more often by as much. */
+/** Writes are rare, so their stride is divided by this factor. */
 const WRITES_MORE_OFTEN = 5
-/** So many calls a workload has at least, and so many of them write. */
+/** The minimum number of calls, and of writes, in each workload. */
 const CALLS_MIN = { 'a partition': { all: 100, writes: 20 }, 'a whole log': { all: 500, writes: 20 } }
 
 interface Placement {
@@ -124,7 +124,7 @@ interface Placement {
   isEligible?: (call: string) => boolean
 }
 
-/** With the fault at call 1, 2, 3 … until the workload comes to its end before that call. Returns how many were placed. */
+/** Runs the workload with the fault at each selected call in turn. Returns the number of faults placed. */
 function everywhere({ run, stride, place, isPlaced, isEligible = () => true }: Placement): number {
   const calls: string[] = []
   // Up to the fault, each run makes the same calls as this one.
@@ -155,55 +155,51 @@ describe.each(['a partition', 'a whole log'] as const)('the fixed workload of %s
   const stride = STRIDES[name]
   const callsMin = CALLS_MIN[name]
 
-  it.each(['error', 'short write', 'disk full'] as const)(
-    'keeps every promise with one %s, at whichever call',
-    (fault) => {
-      const strideHere = fault === 'error' ? stride : Math.ceil(stride / WRITES_MORE_OFTEN)
-      const placed = everywhere({
-        run,
-        stride: strideHere,
-        place: (disk, call) => {
-          disk.planned = { call, fault }
-        },
-        isPlaced: (disk) => disk.wasPlaced,
-        isEligible: (call) => fault === 'error' || call === 'write',
-      })
-      console.log(`${name}, ${fault}: placed at ${placed} calls`)
-      expect(placed * strideHere).toBeGreaterThan(fault === 'error' ? callsMin.all : callsMin.writes)
-    },
-  )
+  it.each(['error', 'short write', 'disk full'] as const)('keeps every guarantee with one %s at any call', (fault) => {
+    const strideHere = fault === 'error' ? stride : Math.ceil(stride / WRITES_MORE_OFTEN)
+    const placed = everywhere({
+      run,
+      stride: strideHere,
+      place: (disk, call) => {
+        disk.planned = { call, fault }
+      },
+      isPlaced: (disk) => disk.wasPlaced,
+      isEligible: (call) => fault === 'error' || call === 'write',
+    })
+    console.log(`${name}, ${fault}: placed at ${placed} calls`)
+    expect(placed * strideHere).toBeGreaterThan(fault === 'error' ? callsMin.all : callsMin.writes)
+  })
 
-  it('keeps every promise where it cannot be told once whether a file is there, at whichever look', () => {
+  it('keeps every guarantee if any one existence check fails', () => {
     let placed = 0
-    for (let look = 1 + (SEED % stride); ; look += stride) {
+    for (let check = 1 + (SEED % stride); ; check += stride) {
       try {
         const disk = run(SEED, (fresh) => {
-          fresh.planned = { call: look, fault: 'look error' }
+          fresh.planned = { call: check, fault: 'look error' }
         })
         if (!disk.wasPlaced) break
       } catch (error) {
-        throw new Error(`at look ${look}, WALRUS_TEST_SEED=${SEED}: ${(error as Error).message}`, { cause: error })
+        throw new Error(`at existence check ${check}, WALRUS_TEST_SEED=${SEED}: ${(error as Error).message}`, {
+          cause: error,
+        })
       }
       placed++
     }
-    console.log(`${name}, look error: placed at ${placed} looks`)
+    console.log(`${name}, look error: placed at ${placed} existence checks`)
     expect(placed * stride).toBeGreaterThan(20)
   })
 
-  it.each([false, true])(
-    'keeps every promise when its process dies before any call (power lost: %s)',
-    (isPowerLost) => {
-      const placed = everywhere({
-        run,
-        stride,
-        place: (disk, call) => {
-          disk.dieAt = call
-          disk.isPowerLostWithProcess = isPowerLost
-        },
-        isPlaced: (disk) => disk.counts.has('process died'),
-      })
-      console.log(`${name}, process died, power lost ${isPowerLost}: placed at ${placed} calls`)
-      expect(placed * stride).toBeGreaterThan(callsMin.all)
-    },
-  )
+  it.each([false, true])('keeps every guarantee if its process dies at any call (power lost: %s)', (isPowerLost) => {
+    const placed = everywhere({
+      run,
+      stride,
+      place: (disk, call) => {
+        disk.dieAt = call
+        disk.isPowerLostWithProcess = isPowerLost
+      },
+      isPlaced: (disk) => disk.counts.has('process died'),
+    })
+    console.log(`${name}, process died, power lost ${isPowerLost}: placed at ${placed} calls`)
+    expect(placed * stride).toBeGreaterThan(callsMin.all)
+  })
 })

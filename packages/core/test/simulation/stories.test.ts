@@ -3,15 +3,15 @@ import type { Action } from '../model/commands.js'
 import { runActions } from '../model/run-model.js'
 import { strideOf, timesOf } from '../support/stride.js'
 
-/** Whatever a loss of power leaves, as far as so many seeds tell. */
+/** The number of power failure outcomes to try. */
 const SEEDS = 20
-/** Where there are several numbers of calls, one of so many seeds is tried, and others with the next number. */
+/** For stories with several crash points, each point uses every nth seed, starting at a different one. */
 const STRIDE = strideOf(5)
 
-/** Each is a bit anywhere in the files. */
+/** The number of random bit flips to try. */
 const DAMAGES = timesOf(5, 20)
 
-/** Runs a story with seeds, and with each number from 0 on until `end` as its `calls`. */
+/** Runs a story with several seeds for each value of `calls` from 0 to `end - 1`. */
 function everyTime(end: number, story: (calls: number) => Action[], seeds = SEEDS): void {
   const stride = end === 1 ? 1 : STRIDE
   for (let calls = 0; calls < end; calls++) {
@@ -21,22 +21,22 @@ function everyTime(end: number, story: (calls: number) => Action[], seeds = SEED
   }
 }
 
-describe('a log in a story that once broke a promise', () => {
-  it('does not bring back what a process cut as it died, once the next one has opened without it', () => {
+describe('a log in a regression story', () => {
+  it('does not restore records from an interrupted cut once it has reopened without them', () => {
     everyTime(8, (calls) => [
       { type: 'create', topic: 0, partitions: 1, isPowerSafe: true, segmentEntries: 2 },
       { type: 'append', topic: 0, records: 1, bytes: 0, time: 0 },
-      // In a second segment, so that the name of the first is durable.
+      // This starts a second segment, which makes the first one's directory entry durable.
       { type: 'append', topic: 0, records: 2, bytes: 0, time: 0 },
       { type: 'write back' },
       { type: 'die after', calls, isPowerLost: false },
       { type: 'take back', topic: 0 },
-      // The files are gone for who looks, and the disk may have them still.
+      // The files appear removed, but the removal may not be durable.
       { type: 'lose power', mode: 'strict' },
     ])
   })
 
-  it('can be backed up where a loss of power has taken what was forgotten and not synced', () => {
+  it('can be backed up after a power failure lost trimmed, unsynced records', () => {
     const story: Action[] = [
       { type: 'create', topic: 0, partitions: 1, isPowerSafe: false, segmentEntries: 4 },
       { type: 'append', topic: 0, records: 4, bytes: 961, time: 0 },
@@ -51,7 +51,7 @@ describe('a log in a story that once broke a promise', () => {
       expect(() => runActions(story, seed, () => {}), `seed ${seed}`).not.toThrow()
   })
 
-  it('opens, trims and goes on where the disk has no room for the indexes of full segments', () => {
+  it('opens, trims and accepts appends when the disk has no room for indexes', () => {
     everyTime(1, () => [
       { type: 'create', topic: 0, partitions: 1, isPowerSafe: false, segmentEntries: 2 },
       { type: 'fill', bytes: 312 },
@@ -62,7 +62,7 @@ describe('a log in a story that once broke a promise', () => {
     ])
   })
 
-  it('opens strictly after a repair that has lost how far names came, behind a trim', () => {
+  it('opens in strict mode after a trim and a repair that lost the producer state', () => {
     everyTime(1, () => [
       { type: 'create', topic: 0, partitions: 1, isPowerSafe: false, segmentEntries: 2 },
       { type: 'open name', topic: 0, name: 0 },
@@ -72,7 +72,7 @@ describe('a log in a story that once broke a promise', () => {
     ])
   })
 
-  it('opens again and again where a trim was kept, and no segment of what a name had sent', () => {
+  it('can be reopened repeatedly if a trim survived a power failure but no segment did', () => {
     everyTime(1, () => [
       { type: 'create', topic: 0, partitions: 1, isPowerSafe: false, segmentEntries: 9 },
       { type: 'open name', topic: 0, name: 0 },
@@ -89,7 +89,7 @@ describe('a log in a story that once broke a promise', () => {
     ])
   })
 
-  it('still knows how far names came where power takes all segments behind a trim', () => {
+  it('keeps the producer state if a power failure loses all segments after a trim', () => {
     everyTime(1, () => [
       { type: 'create', topic: 0, partitions: 1, isPowerSafe: false, segmentEntries: 2 },
       { type: 'open name', topic: 0, name: 0 },
@@ -102,7 +102,7 @@ describe('a log in a story that once broke a promise', () => {
     ])
   })
 
-  it('still knows how far names came where power takes what was not sealed behind a trim', () => {
+  it('keeps the producer state if a power failure loses the unsealed segments after a trim', () => {
     everyTime(1, () => [
       { type: 'create', topic: 0, partitions: 1, isPowerSafe: false, segmentEntries: 2 },
       { type: 'open name', topic: 0, name: 0 },
@@ -115,7 +115,7 @@ describe('a log in a story that once broke a promise', () => {
     ])
   })
 
-  it('finds again what it has found where power takes all that stood behind forgotten segments', () => {
+  it('recovers consistently if a power failure loses everything after the trimmed segments', () => {
     for (const records of [1, 2]) {
       everyTime(1, () => [
         { type: 'create', topic: 0, partitions: 1, isPowerSafe: false, segmentEntries: 2 },
@@ -129,7 +129,7 @@ describe('a log in a story that once broke a promise', () => {
     }
   })
 
-  it('opens strictly after a mending open that lost the header of a forgotten segment names had written to', () => {
+  it('opens in strict mode after a repairing open lost the header of a trimmed segment, with a named producer', () => {
     everyTime(1, () => [
       { type: 'create', topic: 0, partitions: 1, isPowerSafe: false, segmentEntries: 3 },
       { type: 'open name', topic: 0, name: 0 },
@@ -139,7 +139,7 @@ describe('a log in a story that once broke a promise', () => {
     ])
   })
 
-  it('opens strictly after a trim of all full segments, whatever an append then dies at', () => {
+  it('opens in strict mode after all full segments are trimmed, at whichever call an append died', () => {
     everyTime(24, (calls) => [
       { type: 'create', topic: 0, partitions: 1, isPowerSafe: false, segmentEntries: 2 },
       { type: 'open name', topic: 0, name: 0 },
@@ -152,7 +152,7 @@ describe('a log in a story that once broke a promise', () => {
     ])
   })
 
-  it('sees damage in a file of producers whose segment a trim took before power went', () => {
+  it('detects corruption in a producers file whose segment was trimmed before a power failure', () => {
     everyTime(
       14,
       (calls) => [
@@ -167,12 +167,12 @@ describe('a log in a story that once broke a promise', () => {
     )
   })
 
-  it('opens strictly after a repair that dies with the index of the only segment that a trim has left', () => {
+  it('opens in strict mode after a repair dies on the index of the only segment left by a trim', () => {
     everyTime(16, (dieAfter) => [
       { type: 'create', topic: 0, partitions: 1, isPowerSafe: false, segmentEntries: 2 },
       { type: 'open name', topic: 0, name: 0 },
       { type: 'append', topic: 0, records: 1, bytes: 0, time: 0 },
-      // As it makes the third segment.
+      // Die while creating the third segment.
       { type: 'die after', calls: 9, isPowerLost: false },
       { type: 'append segments', topic: 0, segments: 2, records: 1, key: 0 },
       { type: 'trim', topic: 0, part: 501 },
@@ -180,7 +180,7 @@ describe('a log in a story that once broke a promise', () => {
     ])
   })
 
-  it('opens strictly after a repair that dies behind the gap that it accepted, where a name had written', () => {
+  it('opens in strict mode after a repair dies just after accepting a gap, with a named producer', () => {
     for (let dieAfter = 0; dieAfter < 16; dieAfter++) {
       const story: Action[] = [
         { type: 'create', topic: 0, partitions: 1, isPowerSafe: false, segmentEntries: 2 },
@@ -189,12 +189,12 @@ describe('a log in a story that once broke a promise', () => {
         { type: 'append', topic: 0, records: 1, bytes: 28, time: 0 },
         { type: 'damage', topic: 0, repair: 'skip', dieAfter },
       ]
-      // With this seed the damage is in a batch, with others it may be anywhere.
+      // The first seed puts the damage in a batch. With the others it may be anywhere.
       for (const seed of [1_215_419_112, 1, 2, 3]) expect(() => runActions(story, seed, () => {})).not.toThrow()
     }
   })
 
-  it('opens strictly after a repair that dies at any call, behind a trim, once it is run again', () => {
+  it('opens in strict mode after a trim and a repair that dies at any call and is rerun', () => {
     everyTime(
       40,
       (calls) => [

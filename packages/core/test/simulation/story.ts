@@ -19,53 +19,55 @@ export const DIRECTORY = '/disk/topic/0'
 
 export type Action =
   | { type: 'append'; records: number; bytes: number }
-  /** Makes all durable, and acknowledges it. */
+  /** Syncs and acknowledges everything. */
   | { type: 'sync' }
-  /** Seals the oldest full segment that waits for it, as another thread would. */
+  /** Seals the oldest unsealed full segment, as the sync thread would. */
   | { type: 'seal' }
-  /** Compresses a segment that is none of the writer's business any more, as another thread would. */
+  /** Compresses a segment that the writer no longer uses, as another thread would. */
   | { type: 'compress' }
-  /** Ends the log and opens it again; killed, the process does not get to close it. */
+  /** Reopens the log. With `isKilled`, it is not closed first. */
   | { type: 'reopen'; isKilled: boolean }
-  /** The writer's thread ends and another goes on in the same process, from the last acknowledged point. */
+  /** Replaces the writer thread within the same process, resuming from the last acknowledged point. */
   | { type: 'resume' }
-  /** Everything that is not acknowledged is taken back. */
+  /** Discards all unacknowledged records. */
   | { type: 'takeBack' }
   | { type: 'writeBack' }
   | { type: 'losePower' }
-  /** The process dies at that call from now on, in whatever it does then. */
+  /** Kills the process after this many more file system calls. */
   | { type: 'dieAfter'; calls: number; isPowerLost: boolean }
-  /** So many bytes are left on the disk. */
+  /** Sets the free space on the disk. */
   | { type: 'fill'; bytes: number }
 
 interface WrittenBatch {
   values: string[]
-  /** What was acknowledged as it was stamped. */
+  /** The acknowledged offset in the batch's stamp. */
   acknowledged: number
 }
 
 const isIndex = (name: string): boolean => /\.index(\.tmp)?$/.test(name)
 
 /**
- * A writer and its disk, and what the writer promised. After every end of the process, and at the end, all promises are
- * checked: what was acknowledged is there, unchanged, in order, once; batches are whole; nothing is there that was not
- * written, or that was refused and taken out; a second recovery finds the same as the first.
+ * A writer, its disk, and a model of the records that it has acknowledged. These guarantees are checked after every restart and at the end:
+ * - Acknowledged records are present once, unchanged and in order.
+ * - Batches are complete.
+ * - No record is present that was never written, or that was refused and removed.
+ * - A second recovery finds the same as the first.
  */
 export class Story {
   readonly disk: SimulatedDisk
-  /** Recoveries that were checked. */
+  /** The number of recoveries checked. */
   recoveries = 0
   readonly #random: Random
   readonly #limits: { segmentBytes: number; segmentEntries: number }
   #log: PartitionLog | undefined
   #rolled: RolledSegment[] = []
-  /** Everything in the log, as the writer knows it. */
+  /** All batches that the writer has written to the log. */
   #written: WrittenBatch[] = []
   #acknowledged = 0
-  /** What the writer has said of it to others, the last one last. */
-  readonly #said: Watermark[] = []
+  /** The watermarks that the writer has published, oldest first. */
+  readonly #watermarks: Watermark[] = []
   #durable = { baseOffset: 0, position: 0, offset: 0 }
-  /** A write or sync failed: nothing is taken before the files are cut. */
+  /** Set after a failed write or sync. The files must be cut before the next write. */
   #isPoisoned = false
   #count = 0
 
@@ -86,7 +88,7 @@ export class Story {
     else this.#attempt(() => this.#do(action))
   }
 
-  /** The power goes once more; then everything is checked, and the log is closed. */
+  /** Fails the power once more, checks the recovery, and closes the log. */
   end(): void {
     this.#losePower()
     this.disk.calmly(() => {
@@ -95,14 +97,14 @@ export class Story {
     })
   }
 
-  /** What a failed call leaves to be done is done as the log's writer does it. */
+  /** Runs an action, and handles any failure as the real writer does. */
   #attempt(action: () => void): void {
     try {
       action()
     } catch (error) {
       if (!isSystemError(error)) throw error
       if (this.disk.isDead) this.#die()
-      else if (this.#log === undefined) this.#recoverSomehow()
+      else if (this.#log === undefined) this.#recoverUnlessPoisoned()
       else this.#poison()
     }
   }
@@ -115,7 +117,7 @@ export class Story {
     switch (action.type) {
       case 'append': {
         const values = Array.from({ length: action.records }, () => `${this.#count++}:${'x'.repeat(action.bytes)}`)
-        // Known before it is written: a torn write may be whole all the same.
+        // Update the model first, because a failed write may still have stored the whole batch.
         this.#written.push({ values, acknowledged: log.acknowledgedOffset })
         log.appendBatch(batchOf(values).region, 0)
         return
@@ -133,7 +135,7 @@ export class Story {
       case 'reopen':
         this.#log = undefined
         if (action.isKilled) log.abandon()
-        else closeSomehow(log)
+        else tryClose(log)
         return this.#recover(this.#leastOf(this.#recordCount))
       case 'resume':
         this.#log = undefined
@@ -144,7 +146,7 @@ export class Story {
     }
   }
 
-  /** What fails here is tried again later, and nothing else comes of it. */
+  /** A failed compression has no effect, and can be retried later. */
   #compress(log: PartitionLog): void {
     const sealed = new Set(basesWithSuffix(this.disk.list(DIRECTORY), INDEX_SUFFIX))
     const removable = countRemovable(log.bases, (base) => sealed.has(base), this.#durable.baseOffset)
@@ -157,7 +159,7 @@ export class Story {
     }
   }
 
-  /** Pages that were dropped may be forgotten as well, and with them what is not acknowledged. */
+  /** The number of records that must survive. Dropped pages may be evicted, which loses unacknowledged records. */
   #leastOf(records: number): number {
     return this.disk.droppedIn.size === 0 ? records : this.#acknowledged
   }
@@ -176,7 +178,7 @@ export class Story {
     this.#acknowledged = offset
     this.#log!.acknowledgedOffset = offset
     this.#durable = { baseOffset, position, offset }
-    this.#said.push({
+    this.#watermarks.push({
       offset,
       baseOffset,
       position,
@@ -192,7 +194,7 @@ export class Story {
     this.#attempt(() => this.#cut())
   }
 
-  /** Takes back what is not acknowledged. Where that fails, it is tried again before anything else. */
+  /** Discards unacknowledged records. If that fails, it is retried before the next action. */
   #cut(): void {
     const log = this.#log
     this.#log = undefined
@@ -214,9 +216,9 @@ export class Story {
     this.#restarted(this.#acknowledged)
   }
 
-  /** The process is gone; what it had written is there, unless the power went as well or nobody knows what a failure left. */
+  /** Handles a process crash. Written records must survive, unless the power also failed or a write had failed. */
   #die(): void {
-    // The last batch may have been in the making.
+    // The last batch may have been only partly written.
     const written = this.#isPoisoned ? this.#acknowledged : Math.max(this.#acknowledged, this.#recordsBut(1))
     const least = this.#leastOf(written)
     if (this.disk.isPowerLostWithProcess) return this.#losePower()
@@ -234,7 +236,7 @@ export class Story {
     this.#attemptRecovery(least)
   }
 
-  /** A few times with whatever faults there are, then in peace. */
+  /** Tries to recover three times with faults enabled, then once without. */
   #attemptRecovery(least: number): void {
     for (let attempt = 0; attempt < 3; attempt++) {
       try {
@@ -249,7 +251,7 @@ export class Story {
     this.disk.calmly(() => this.#recover(least))
   }
 
-  /** But for what a full disk has no room for, and a later open makes: the state file, indexes. */
+  /** Lists the files, except those that a full disk may defer to a later open: the state file and indexes. */
   #names(wasFull: boolean): string {
     return this.disk
       .list(DIRECTORY)
@@ -258,20 +260,20 @@ export class Story {
       .join()
   }
 
-  #recoverSomehow(): void {
+  #recoverUnlessPoisoned(): void {
     if (!this.#isPoisoned) this.#attemptRecovery(this.#acknowledged)
   }
 
-  /** Opens strictly, and checks what is there. What a recovery hands out has to stay. */
+  /** Opens in strict mode and checks the contents. Recovered records must survive from then on. */
   #recover(least: number, knownGood?: { baseOffset: number; position: number; offset: number }): void {
     this.#rolled = []
-    const whole = knownGood === undefined ? this.#look() : undefined
+    const intact = knownGood === undefined ? this.#checkReadOnly() : undefined
     const { timesFull } = this.disk
     this.#log = this.#open(knownGood)
     const wasFull = this.disk.timesFull !== timesFull
     this.disk.calmly(() => {
       const found = this.#check(this.#log!, least)
-      if (whole !== undefined) equal(whole, found, 'records that somebody sees who only looks')
+      if (intact !== undefined) equal(intact, found, 'records visible to a read-only process')
       if (knownGood === undefined) {
         this.#log!.abandon()
         const names = this.#names(wasFull)
@@ -288,23 +290,23 @@ export class Story {
   }
 
   /**
-   * What somebody may read who only looks, without a writer: by the last watermark all that is acknowledged and nothing
-   * else; by one of the past, which the disk may have kept, nothing that is not. Returns how many records are whole.
+   * Checks read-only access without a writer. The latest watermark must expose exactly the acknowledged records, and a stale one no
+   * unacknowledged records. Returns the number of intact records.
    */
-  #look(): number {
+  #checkReadOnly(): number {
     const readable = (watermark: Watermark | undefined): number =>
       findReadable({ fs: this.disk, directory: DIRECTORY, partition: 0, watermark, isLive: false, skip: false }).offset
-    let whole = 0
+    let intact = 0
     this.disk.calmly(() => {
-      const said = this.#said
-      if (said.length > 0) {
-        equal(readable(said.at(-1)), this.#acknowledged, 'records that are readable by the watermark')
-        const past = readable(said[this.recoveries % said.length])
-        if (past > this.#acknowledged) throw new Error(`${past} records are readable by a watermark of the past`)
+      const watermarks = this.#watermarks
+      if (watermarks.length > 0) {
+        equal(readable(watermarks.at(-1)), this.#acknowledged, 'records that are readable by the watermark')
+        const past = readable(watermarks[this.recoveries % watermarks.length])
+        if (past > this.#acknowledged) throw new Error(`${past} records are readable by a stale watermark`)
       }
-      whole = readable(undefined)
+      intact = readable(undefined)
     })
-    return whole
+    return intact
   }
 
   #open(knownGood?: { baseOffset: number; position: number; offset: number }): PartitionLog {
@@ -312,18 +314,18 @@ export class Story {
       ...this.#limits,
       knownGood,
       acknowledged: this.#acknowledged,
-      // The successor of a writer that died in this process knows the epoch of that.
-      leaseEpoch: knownGood && this.#said.at(-1)!.leaseEpoch + 1,
+      // A writer that replaces another in the same process knows its predecessor's epoch.
+      leaseEpoch: knownGood && this.#watermarks.at(-1)!.leaseEpoch + 1,
       onRolled: (segment) => this.#rolled.push(segment),
     })
   }
 
-  /** Returns how many records are there. */
+  /** Returns the number of records found. */
   #check(log: PartitionLog, least: number): number {
     equal(log.offsetFirst, 0, 'first offset')
     const { values, gaps } = readOver(DIRECTORY, log, { fs: this.disk, skip: false, regionBytes: 1024 })
     equal(gaps.length, 0, 'gaps')
-    if (values.size < least) throw new Error(`${least} records had to be there, ${values.size} are`)
+    if (values.size < least) throw new Error(`expected at least ${least} records, found ${values.size}`)
     let offset = 0
     for (const batch of this.#written) {
       if (offset === values.size) break
@@ -341,17 +343,17 @@ export class Story {
     })
   }
 
-  /** One bit of the closed log turns over: whoever opens it, in whatever mode, is not told anything wrong. */
+  /** Flips one bit of the closed log, and checks that no recovery mode returns wrong data. */
   rot(): void {
     const { disk } = this
     disk.calmly(() => {
       const total = this.#recordCount
       if (total === 0) return
-      equal(this.#verified(disk), 0, 'findings in a sound log')
+      equal(this.#verified(disk), 0, 'findings in an intact log')
       const rotten = disk.rot(DIRECTORY, this.#random)
       if (rotten === undefined) return
-      const what = `bit in byte ${rotten.at} of ${rotten.name}`
-      if (this.#verified(disk) === 0) throw new Error(`verify does not see a ${what}`)
+      const what = `flipped bit in byte ${rotten.at} of ${rotten.name}`
+      if (this.#verified(disk) === 0) throw new Error(`verify does not detect a ${what}`)
       this.#openRotten('strict', this.#written.at(-1)!.acknowledged, what)
       this.#openRotten('tail', 0, what)
       this.#openRotten('skip', total - this.#written.at(-1)!.values.length, what)
@@ -362,7 +364,7 @@ export class Story {
     return verifyPartition(disk, { topic: 't', partition: 0, directory: DIRECTORY }).findings.length
   }
 
-  /** `least`: so many records have to be there, or to be told as missing, unless the log is refused by name. */
+  /** Unless the log is refused as corrupt, at least `least` records must be present or reported as missing. */
   #openRotten(mode: RecoveryMode, least: number, what: string): void {
     const disk = this.disk.clone()
     const all = this.#written.flatMap(({ values }) => values)
@@ -391,8 +393,8 @@ function batchOf(values: readonly string[]): EncodedBatch {
   return encodeBatch(records, { producerId: 7, producerEpoch: 1, sequenceFirst: 0, timestampMs: 0 })
 }
 
-/** A close whose truncation fails leaves the reserve behind, which is none of a reader's business. */
-function closeSomehow(log: PartitionLog): void {
+/** Ignores a failed truncation on close. It leaves only preallocated space, which readers ignore. */
+function tryClose(log: PartitionLog): void {
   try {
     log.close()
   } catch (error) {
@@ -409,7 +411,7 @@ function equal(found: unknown, expected: unknown, what: string): void {
   if (found !== expected) throw new Error(`${what}: ${String(found)}, expected ${String(expected)}`)
 }
 
-/** A choice of actions, as a log may meet them. */
+/** Picks a weighted random action. */
 export function randomAction(random: Random): Action {
   const chance = random() * 100
   if (chance < 45)

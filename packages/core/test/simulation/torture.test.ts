@@ -5,11 +5,11 @@ import { SimulatedDisk } from '../support/simulated-disk.js'
 import { chooseFaults, countFaults, runSeeds, type TortureCounts, type Trace } from './run-seeds.js'
 import { randomAction, Story } from './story.js'
 
-/** Enough that each fault comes. */
+/** Enough seeds for every fault to occur. */
 const SEEDS = 30
 
-describe('a log on a disk that loses power, fails, fills up and rots', () => {
-  it('keeps every promise, in every recovery, whatever the seed', { timeout: 0 }, async () => {
+describe('a log under power failures, I/O errors, full disks and bit rot', () => {
+  it('keeps every guarantee in every recovery, for any seed', { timeout: 0 }, async () => {
     const { failed, counts } = await runSeeds(
       { from: 830_000_000, seeds: SEEDS, only: 'core' },
       (seed, counts, trace) => {
@@ -21,14 +21,14 @@ describe('a log on a disk that loses power, fails, fills up and rots', () => {
     if (counts.seeds >= SEEDS) expect([...counts.faults.keys()]).toContain('page dropped')
   })
 
-  it('has a backup follow where a loss of power has moved its beginning back', () => {
+  it('can be backed up after a power failure moved its first offset back', () => {
     const counts: TortureCounts = { seeds: 0, actions: 0, recoveries: 0, faults: new Map() }
     modelOnce(24_421, counts)
     expect(counts.actions).toBeGreaterThan(0)
   })
 })
 
-/** What is done to one partition, what fails, what is lost. */
+/** Runs one story of random actions and faults on a single partition. */
 function partitionOnce(seed: number, counts: TortureCounts, trace?: Trace): void {
   const random = randomOf(seed)
   const disk = new SimulatedDisk(randomOf(seed ^ 0x5bd1_e995))

@@ -22,12 +22,12 @@ export class WalPartition implements WalOwner {
   readonly directory: string
   /** Undefined after a failure, until `cut` succeeds. */
   log: PartitionLog | undefined
-  /** By offset: all that the files may contain. */
+  /** The values that the files may contain, by offset. */
   values: string[] = []
   /** The files must contain everything from `first` up to here. */
   acknowledged: KnownGood = { baseOffset: 0, position: 0, offset: 0 }
   first = 0
-  /** Where the batches since the last open end. */
+  /** The end of each batch written since the last open. */
   ends: KnownGood[] = []
   acknowledgedByWal = 0
   readonly #fs: FileSystem
@@ -42,7 +42,7 @@ export class WalPartition implements WalOwner {
     this.#sizes = sizes
   }
 
-  /** Opens strictly, which a crash must never prevent. Whatever it finds counts as acknowledged from then on. */
+  /** Opens in strict mode, which must succeed after any crash. Recovered records count as acknowledged from then on. */
   open(wal: Wal): void {
     this.#rolled = []
     this.#isSyncing = false
@@ -63,13 +63,13 @@ export class WalPartition implements WalOwner {
     const found = readRecords(this.directory, first, values.length, { fs: this.#fs })
     const isSame =
       found.length === values.length - first && found.every(({ offset, value }) => values[offset] === value)
-    assert(isSame, `${this.directory} has other records than were written`)
+    assert(isSame, `${this.directory} has records that differ from those written`)
   }
 
   append(value: string): void {
     this.#attempt((log) => {
-      // If a segment's first sync drops its header, and the first sector is then written again before the failure is reported,
-      // a crash leaves what `strict` refuses as a lost header. That is so without a WAL too.
+      // If a segment's first sync drops its header, and the first sector is rewritten before the failure is reported, a crash leaves a lost
+      // header, which `strict` refuses. This also happens without a WAL, so avoid it.
       const isFirstSync = this.#isSyncing && this.acknowledged.offset <= log.openBaseOffset
       if (isFirstSync && log.positionWritten < SECTOR_BYTES) return
       this.values.push(value)
@@ -134,13 +134,13 @@ export class WalPartition implements WalOwner {
     })
   }
 
-  /** Gives up the records from `point` on, as a follower does. Call `cut` next. */
+  /** Discards the records from `point` on, as a follower does. Call `cut` next. */
   giveUp(point: KnownGood): void {
     if (point.offset >= this.first && point.offset < this.acknowledged.offset) this.acknowledged = point
     this.abandon()
   }
 
-  /** Removes all that is not acknowledged. If this returns, none of it may ever come back. */
+  /** Removes all unacknowledged records. Once this returns, they must never reappear. */
   cut(): void {
     cutPartition(this.#fs, this.directory, this.acknowledged, START_MS)
     this.values.length = this.acknowledged.offset
@@ -156,7 +156,7 @@ export class WalPartition implements WalOwner {
     this.log = undefined
   }
 
-  /** Its topic was deleted. */
+  /** Resets the model after the topic was deleted. */
   reset(): void {
     this.values = []
     this.acknowledged = { baseOffset: 0, position: 0, offset: 0 }
@@ -174,6 +174,6 @@ export class WalPartition implements WalOwner {
   }
 }
 
-/** Whether the simulated disk has thrown it, as opposed to the engine or a check. */
+/** Whether the error came from the simulated disk, rather than from the engine or a check. */
 export const isFault = (error: unknown): boolean =>
   ['EIO', 'ENOSPC', 'EEXIST'].includes((error as { code: string }).code)

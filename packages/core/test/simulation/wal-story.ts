@@ -1,7 +1,7 @@
-// Two threads write many partitions through their WALs, on a disk that fails and loses power at any call. The promises:
+// Two threads write many partitions through their WALs, on a disk that fails and loses power at any call. The guarantees:
 // - A strict open always succeeds, with every acknowledged record, and with none that was truncated, refused or deleted.
-// - A process that only reads sees every acknowledged record, or refuses.
-// - A thread has two WAL files at most, and once it is idle or closed, no file, no ticket and no timer.
+// - A read-only process sees every acknowledged record, or throws.
+// - A thread has at most two WAL files. Once it is idle or closed, it has no file, ticket or timer.
 
 import assert from 'node:assert/strict'
 import path from 'node:path'
@@ -35,7 +35,7 @@ class WalStory {
   readonly #partitions: WalPartition[]
   readonly #writerOf = new Map<WalPartition, number>()
   readonly #wals: Wal[] = []
-  /** When each WAL has asked for its next turn. It gets no other. */
+  /** The time at which each WAL asked to be woken. It gets no turn before then. */
   readonly #wakeMs: number[] = []
   readonly #hasLargeWrites: boolean
   #nowMs = 0
@@ -63,7 +63,7 @@ class WalStory {
     disk.makeDirectory(NAMESPACE)
     this.#start(WRITERS)
     chooseFaults(disk, this.#random)
-    // Partitions must get far enough between two failures to enter.
+    // Lower the rates, so that partitions have time to enter the WAL between failures.
     for (const [fault, rate] of disk.rates) disk.rates.set(fault, rate / 4)
     try {
       for (let left = 100 + below(this.#random, 300); left > 0; left--) {
@@ -71,7 +71,7 @@ class WalStory {
         this.#act()
         if (disk.isDead) this.#crash()
         const files = disk.calmly(() => listWalFiles(disk, NAMESPACE))
-        // Each partition that cannot leave may keep two more.
+        // Each partition that cannot leave the WAL may keep two more files.
         const filesMax = 2 + 2 * this.#partitions.length
         for (const writer of WRITERS)
           assert(files.filter((file) => file.writer === writer).length <= filesMax, 'too many files')
@@ -122,7 +122,7 @@ class WalStory {
     for (const partition of chosen) partition.requestSync()
   }
 
-  /** Gives due WALs their turns and ends syncs. Returns whether there was anything to do in the last step. */
+  /** Runs the WALs that are due and completes syncs. Returns whether the last step had any work. */
   #progress(steps: number): boolean {
     let isBusy = true
     for (let step = 0; step < steps && isBusy; step++) {
@@ -193,7 +193,7 @@ class WalStory {
     }
   }
 
-  /** The process has died, and may die again while it recovers. */
+  /** Recovers from a process crash. The process may die again during recovery. */
   #crash(): void {
     const disk = this.#disk
     while (disk.isDead) {
@@ -214,7 +214,10 @@ class WalStory {
     for (const { directory, acknowledged } of this.#partitions) {
       try {
         const options = { directory, partition: 0, watermark: undefined, isLive: false, skip: false }
-        assert(findReadable({ fs: this.#disk, ...options }).offset >= acknowledged.offset, `${directory} looks short`)
+        assert(
+          findReadable({ fs: this.#disk, ...options }).offset >= acknowledged.offset,
+          `${directory} lacks acknowledged records`,
+        )
       } catch (error) {
         if (!isWalrusError(error) || !error.message.includes('only in the write-ahead log')) throw error
         this.#count('replay needed', 1)
@@ -261,7 +264,7 @@ class WalStory {
     for (const partition of this.#partitionsOf(writers)) this.#tolerate(() => this.#open(partition))
   }
 
-  /** The disk has stopped failing. */
+  /** Stops injecting faults, and checks that everything settles. */
   #end(): void {
     const disk = this.#disk
     disk.callsLeft = Number.POSITIVE_INFINITY
@@ -273,7 +276,7 @@ class WalStory {
       do {
         this.#repairAll()
         for (const partition of this.#partitions) partition.requestSync()
-        assert(!this.#progress(10_000), 'a WAL never rests')
+        assert(!this.#progress(10_000), 'a WAL never becomes idle')
       } while (this.#partitions.some(({ log }) => log === undefined))
     }
     settle()

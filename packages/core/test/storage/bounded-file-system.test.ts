@@ -6,7 +6,7 @@ import { append, openPartition, readRecords } from '../support/partition.js'
 import { check, fc } from '../support/property.js'
 import { SimulatedDisk } from '../support/simulated-disk.js'
 
-/** Counts the descriptors that are open, and the most that ever were. */
+/** Tracks the current and peak number of open descriptors. */
 class CountingFileSystem extends SimulatedDisk {
   opened = 0
   most = 0
@@ -23,7 +23,7 @@ class CountingFileSystem extends SimulatedDisk {
   }
 }
 
-it('files behave as if all of them were open, and never more than the limit are', () => {
+it('files behave as if all were open, while the number of descriptors stays within the limit', () => {
   const action = fc.record({
     file: fc.nat(5),
     kind: fc.constantFrom('write', 'writeMany', 'read', 'size', 'truncate', 'sync', 'close'),
@@ -64,7 +64,7 @@ it('files behave as if all of them were open, and never more than the limit are'
   })
 })
 
-it('gives back all descriptors at once, and opens a file again for who still has it', () => {
+it('close releases all descriptors, and a file that is still in use is reopened on demand', () => {
   const counting = new CountingFileSystem()
   const bounded = new BoundedFileSystem(counting, 8)
   const [file] = ['/a', '/b'].map((name) => bounded.open(name, 'create'))
@@ -76,7 +76,7 @@ it('gives back all descriptors at once, and opens a file again for who still has
   expect(counting.opened).toBe(0)
 })
 
-it('a hundred partitions take writes in turns on eight descriptors', () => {
+it('a hundred partitions can be written in turn with eight descriptors', () => {
   const root = '/disk'
   const counting = new CountingFileSystem()
   const bounded = new BoundedFileSystem(counting, 8)

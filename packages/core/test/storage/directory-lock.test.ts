@@ -16,12 +16,12 @@ const HOLDER = fileURLToPath(new URL('./lock-holder.mjs', import.meta.url))
 const BUILD = `${process.platform}-${process.arch}`
 const LOCKS = `fs-native-extensions/prebuilds/${BUILD}/fs-native-extensions.node`
 
-/** The container, on Linux, in which this process has its id. */
+/** On Linux, the host name and PID namespace of this process. */
 const SPACE = process.platform === 'linux' ? `${os.hostname()} ${fs.readlinkSync('/proc/self/ns/pid')}\n` : ''
 
 const textOf = (directory: string) => fs.readFileSync(path.join(directory, 'LOCK'), 'utf8')
 
-/** Another process that holds the directory by now. */
+/** Starts another process, and waits until it holds the directory's lock. */
 async function holderOf(directory: string): Promise<ChildProcess> {
   const holder = spawn(process.execPath, [HOLDER, directory], { stdio: ['pipe', 'pipe', 'inherit'] })
   onTestFinished(() => {
@@ -31,14 +31,14 @@ async function holderOf(directory: string): Promise<ChildProcess> {
   return holder
 }
 
-describe('the lock of a directory', () => {
-  it('holds off a second opener in the same process, until it is released', () => {
+describe('a directory lock', () => {
+  it('blocks a second opener in the same process until it is released', () => {
     const directory = temporaryDirectory()
     const lock = lockDirectory(directory)
     const error = refusal('LOCKED', () => lockDirectory(directory))
     expect(error).toMatchObject({ pid: process.pid })
     expect(error.message).toMatch(/held by this process/)
-    // The failed attempt must not have taken the lock away with its own descriptor.
+    // Closing the failed attempt's descriptor must not have released the lock.
     refusal('LOCKED', () => lockDirectory(directory))
     lock.release()
     lock.release()
@@ -47,12 +47,12 @@ describe('the lock of a directory', () => {
     next.release()
   })
 
-  it('is one of that directory only', () => {
+  it('applies only to its own directory', () => {
     const locks = [lockDirectory(temporaryDirectory()), lockDirectory(temporaryDirectory())]
     for (const lock of locks) lock.release()
   })
 
-  it('of another process holds off this one, and the error names it', async () => {
+  it('held by another process blocks this one, and the error names the holder', async () => {
     const directory = temporaryDirectory()
     const holder = await holderOf(directory)
     const error = refusal('LOCKED', () => lockDirectory(directory))
@@ -63,19 +63,21 @@ describe('the lock of a directory', () => {
     lockDirectory(directory).release()
   })
 
-  it('is seen from outside without being taken, where the system says so', async () => {
+  it('can be observed without taking it, on platforms that support this', async () => {
     const directory = temporaryDirectory()
     expect(isLockHeld(directory)).toBe(false)
     const holder = await holderOf(directory)
-    const isTold = process.platform === 'linux'
-    expect([isLockHeld(directory), lockHolder(directory)]).toEqual(isTold ? [true, holder.pid] : [false, undefined])
+    const isObservable = process.platform === 'linux'
+    expect([isLockHeld(directory), lockHolder(directory)]).toEqual(
+      isObservable ? [true, holder.pid] : [false, undefined],
+    )
     holder.stdin!.end()
     expect(String((await once(holder.stdout!, 'data'))[0])).toBe('released\n')
     expect([isLockHeld(directory), lockHolder(directory)]).toEqual([false, undefined])
   })
 
   it.runIf(process.platform === 'linux')(
-    'is seen where a file tells another device than its mount, as on btrfs',
+    'is detected even if a file reports a different device than its mount, as on btrfs',
     async () => {
       const directory = temporaryDirectory()
       const holder = await holderOf(directory)
@@ -93,7 +95,7 @@ describe('the lock of a directory', () => {
     },
   )
 
-  it('of a killed process does not hold, though its file lies there', async () => {
+  it('is released when its process is killed, although the file remains', async () => {
     const directory = temporaryDirectory()
     const holder = await holderOf(directory)
     holder.kill('SIGKILL')
@@ -104,21 +106,21 @@ describe('the lock of a directory', () => {
     lock.release()
   })
 
-  it('of this process holds off another', async () => {
+  it('held by this process blocks another', async () => {
     const directory = temporaryDirectory()
     const lock = lockDirectory(directory)
     const late = spawn(process.execPath, [HOLDER, directory], { stdio: ['ignore', 'ignore', 'pipe'] })
-    let said = ''
+    let message = ''
     late.stderr!.on('data', (chunk) => {
-      said += chunk
+      message += chunk
     })
     const [code] = await once(late, 'close')
     expect(code).not.toBe(0)
-    expect(said).toContain(`LOCKED: ${directory} is held by process ${process.pid}`)
+    expect(message).toContain(`LOCKED: ${directory} is held by process ${process.pid}`)
     lock.release()
   })
 
-  it('is not kept from its holder by what a file of that name says', () => {
+  it('does not depend on the contents of the LOCK file', () => {
     const directory = temporaryDirectory()
     fs.writeFileSync(path.join(directory, 'LOCK'), `${'9'.repeat(500)}`)
     const lock = lockDirectory(directory)
@@ -128,7 +130,7 @@ describe('the lock of a directory', () => {
     lock.release()
   })
 
-  it('of another container is not said to be held by this process, though its holder has the same id there', () => {
+  it('held in another container is not attributed to this process, even with the same pid', () => {
     const directory = temporaryDirectory()
     const lock = lockDirectory(directory)
     fs.writeFileSync(path.join(directory, 'LOCK'), `${process.pid}\nweb-1 pid:[1]\n`)
@@ -138,7 +140,7 @@ describe('the lock of a directory', () => {
     lock.release()
   })
 
-  it.skipIf(process.platform === 'win32')('lets in whoever the umask gives the right to', async () => {
+  it.skipIf(process.platform === 'win32')('creates its file with the permissions that the umask allows', async () => {
     const directory = temporaryDirectory()
     const holder = spawn('sh', ['-c', 'umask 002 && exec "$0" "$@"', process.execPath, HOLDER, directory])
     expect(String((await once(holder.stdout, 'data'))[0])).toBe('held\n')
@@ -151,7 +153,7 @@ describe('the lock of a directory', () => {
     ['ENOLCK', 'its file system has no file locks'],
     ['MODULE_NOT_FOUND', `there are no file locks for Node on ${process.platform}-${process.arch}`],
     ['ERR_DLOPEN_DISABLED', 'start it without --no-addons'],
-  ])('that cannot be taken (%s) refuses the directory, and says what is missing', (code, said) => {
+  ])('that is unsupported (%s) refuses the directory, and explains what is missing', (code, message) => {
     const directory = temporaryDirectory()
     const native = createRequire(import.meta.url)(LOCKS) as { tryLock(): void }
     vi.spyOn(native, 'tryLock').mockImplementation(() => {
@@ -160,13 +162,13 @@ describe('the lock of a directory', () => {
     onTestFinished(() => void vi.restoreAllMocks())
     const error = refusal('INVALID_ARGUMENT', () => lockDirectory(directory))
     expect(error.message).toContain(`${directory} cannot be locked`)
-    expect(error.message).toContain(said)
+    expect(error.message).toContain(message)
   })
 })
 
-describe('the native code of locks', () => {
+describe('the native locking addon', () => {
   it.each(['linux-x64', 'linux-arm64'])(
-    'for %s needs the C library alone, so that Alpine Linux loads it too',
+    'for %s links only against libc, so that it also loads on Alpine Linux',
     (build) => {
       const file = createRequire(import.meta.url).resolve(LOCKS.replace(BUILD, build))
       const libraries = fs.readFileSync(file, 'latin1').match(/\b(lib|ld-)[\w+.-]*\.so[\w.]*/g)

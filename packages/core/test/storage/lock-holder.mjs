@@ -1,4 +1,4 @@
-// Holds the directory of its argument until it is killed or its standard input ends.
+// Locks the directory given as its argument, until it is killed or its standard input ends.
 import { lockDirectory } from '../../dist/storage/directory-lock.js'
 
 const lock = lockDirectory(process.argv[2])

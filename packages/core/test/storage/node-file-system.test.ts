@@ -14,29 +14,26 @@ function created(name = path.join(temporaryDirectory(), 'file')) {
   return { name, file: system.open(name, 'create') }
 }
 
-/** Views of 0 to 12 bytes, and all their bytes in one. */
+/** Returns views of 0 to 12 bytes, and their concatenation. */
 function someViews(count: number): { views: Uint8Array[]; all: Buffer } {
   const views = Array.from({ length: count }, (_, index) => new Uint8Array(index % 13).fill(index % 251))
   return { views, all: Buffer.concat(views) }
 }
 
 describe('writing many views', () => {
-  it.each([0, 1, 2, 1023, 1024, 1025, 2048, 5000])(
-    'writes %d of them one behind the other, in calls of at most 1024',
-    (count) => {
-      const writev = vi.spyOn(fs, 'writevSync')
-      const { name, file } = created()
-      const { views, all } = someViews(count)
-      file.write(Buffer.from('head'), 0, 4, 0)
-      file.writeMany(views, 4)
-      file.close()
-      expect(fs.readFileSync(name)).toEqual(Buffer.concat([Buffer.from('head'), all]))
-      expect(writev.mock.calls.every(([, group]) => group.length <= 1024)).toBe(true)
-      expect(writev).toHaveBeenCalledTimes(Math.ceil(count / 1024))
-    },
-  )
+  it.each([0, 1, 2, 1023, 1024, 1025, 2048, 5000])('writes %d views consecutively, at most 1024 per call', (count) => {
+    const writev = vi.spyOn(fs, 'writevSync')
+    const { name, file } = created()
+    const { views, all } = someViews(count)
+    file.write(Buffer.from('head'), 0, 4, 0)
+    file.writeMany(views, 4)
+    file.close()
+    expect(fs.readFileSync(name)).toEqual(Buffer.concat([Buffer.from('head'), all]))
+    expect(writev.mock.calls.every(([, group]) => group.length <= 1024)).toBe(true)
+    expect(writev).toHaveBeenCalledTimes(Math.ceil(count / 1024))
+  })
 
-  it('goes on where the system took a part only, wherever that ends', () => {
+  it('continues after a short write of any length', () => {
     const writev = fs.writevSync
     const write = fs.writeSync
     const { views, all } = someViews(30)
@@ -45,7 +42,7 @@ describe('writing many views', () => {
         const bytes = Buffer.concat(group as Uint8Array[]).subarray(0, taken)
         return writev(descriptor, [bytes], position)
       })
-      // And of the rest no more than three bytes a call.
+      // Each follow-up write accepts at most three bytes.
       vi.spyOn(fs, 'writeSync').mockImplementation(((...[descriptor, source, offset, length, position]: number[]) =>
         write(descriptor, source as unknown as Uint8Array, offset, Math.min(length, 3), position)) as never)
       const { name, file } = created()
@@ -56,7 +53,7 @@ describe('writing many views', () => {
     }
   })
 
-  it('fails where the system takes nothing and says nothing', () => {
+  it('fails with EIO if a write accepts no bytes and reports no error', () => {
     vi.spyOn(fs, 'writevSync').mockReturnValue(0)
     vi.spyOn(fs, 'writeSync').mockReturnValue(0)
     const { file } = created()
@@ -69,7 +66,7 @@ describe('writing many views', () => {
 })
 
 describe('the file system', () => {
-  it('reads up to the end of the file, in as many calls as it takes', () => {
+  it('reads to the end of the file despite short reads', () => {
     const { file } = created()
     file.write(Buffer.from('0123456789'), 0, 10, 0)
     const read = fs.readSync
@@ -82,7 +79,7 @@ describe('the file system', () => {
     file.close()
   })
 
-  it('creates only what is not there, and opens only what is', () => {
+  it('refuses to create an existing file or to open a missing one', () => {
     const { name, file } = created()
     file.close()
     expect(() => system.open(name, 'create')).toThrow(expect.objectContaining({ code: 'EEXIST' }))
@@ -91,7 +88,7 @@ describe('the file system', () => {
     expect(system.exists(`${name}x`)).toBe(false)
   })
 
-  it('takes nothing for missing that the system could not look at, for it would be made anew', () => {
+  it('throws on an I/O error in exists instead of reporting the file as missing', () => {
     const { name, file } = created()
     file.close()
     expect([name, `${name}x`, path.join(name, 'below')].map((other) => system.exists(other))).toEqual([
@@ -112,14 +109,14 @@ describe('the file system', () => {
     }
   })
 
-  it('syncs the parent of each directory that it makes, and of one that was there, whose maker may have died', () => {
+  it('syncs the parent of each new directory, and of the last existing one in case its creator crashed', () => {
     const top = temporaryDirectory()
     const synced: string[] = []
     vi.spyOn(system, 'syncDirectory').mockImplementation((directory) => {
       synced.push(path.relative(top, directory))
     })
     system.makeDirectory(path.join(top, 'a/b/c'))
-    // From the top: none has anything in it before it is durable itself.
+    // Sync from the top down, so that each directory is durable before it has any entries.
     expect(synced).toEqual(['..', '', 'a', 'a/b'])
     synced.length = 0
     system.makeDirectory(path.join(top, 'a/b/d'))
@@ -129,9 +126,9 @@ describe('the file system', () => {
     expect(synced).toEqual(['a/b'])
   })
 
-  it('makes no directory where the system has none, and goes round in no circle for it', () => {
+  it('fails without looping if a directory cannot be created', () => {
     const make = vi.spyOn(fs, 'mkdirSync').mockImplementation(() => {
-      // What Linux says of a name below /proc, whose parent is there all the same.
+      // Linux returns this for a name below /proc, even though the parent exists.
       throw Object.assign(new Error('ENOENT'), { code: 'ENOENT' })
     })
     const top = temporaryDirectory()
@@ -144,7 +141,7 @@ describe('the file system', () => {
     expect(fs.readdirSync(top)).toEqual(['file'])
   })
 
-  it('takes a directory that cannot be synced for one that needs no sync, and no other failure', () => {
+  it('ignores EINVAL from a directory sync, but not other errors', () => {
     const directory = temporaryDirectory()
     const failWith = (code: string) =>
       vi.spyOn(fs, 'fsyncSync').mockImplementation(() => {
@@ -159,7 +156,7 @@ describe('the file system', () => {
 })
 
 describe('a sync', () => {
-  it('of a file that was removed fails, for nobody would find it again', () => {
+  it('of a removed file fails, because its data would be unreachable', () => {
     const { name, file } = created()
     file.write(Buffer.from('data'), 0, 4, 0)
     file.sync()
@@ -168,7 +165,7 @@ describe('a sync', () => {
     file.close()
   })
 
-  it('of a file that has another name now is as any other', () => {
+  it('of a renamed file succeeds', () => {
     const { name, file } = created()
     file.write(Buffer.from('data'), 0, 4, 0)
     fs.renameSync(name, `${name}.moved`)

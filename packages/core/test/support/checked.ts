@@ -1,6 +1,6 @@
 import { crc32 } from 'node:zlib'
 
-/** A copy of a small file's bytes after `change`, whose checksum, at `checkAt`, is right again: damage that only other checks see. */
+/** Applies `change` to a copy of a small file and fixes the checksum at `checkAt`, so that only other checks can detect the damage. */
 export function withRightCheck(bytes: Uint8Array, checkAt: number, change: (bytes: Buffer) => unknown): Buffer {
   const copy = Buffer.from(bytes)
   change(copy)

@@ -7,7 +7,7 @@ import type { FileSystem } from '#core/storage/file-system.js'
 import { NodeFileSystem } from '#core/storage/node-file-system.js'
 import { UnsyncedFileSystem } from './unsynced-file-system.js'
 
-/** Compresses every sealed segment of a partition. Returns how many. */
+/** Compresses every sealed segment of a partition, and returns the number compressed. */
 export function compressAll(
   directory: string,
   { fs = new UnsyncedFileSystem() as FileSystem, compression = 'zstd' as Compression } = {},
@@ -17,7 +17,7 @@ export function compressAll(
   return sealed.filter((base) => compressSegment(fs, directory, base, compression) === 'compressed').length
 }
 
-/** Base offsets of the segments that are compressed. */
+/** The base offsets of the compressed segments. */
 export function compressedBases(directory: string, fs: FileSystem = new NodeFileSystem()): number[] {
   return segmentBases(fs.list(directory)).filter((base) => {
     const file = openSegmentFile(fs, path.join(directory, segmentFileName(base)), 'read')

@@ -2,7 +2,7 @@ import path from 'node:path'
 import type { OpenFile } from '#core/storage/file-system.js'
 import { UnsyncedFileSystem } from './unsynced-file-system.js'
 
-/** Counts what is asked of the disk. */
+/** Counts file system calls and bytes read. */
 export class CountingFileSystem extends UnsyncedFileSystem {
   calls = 0
   bytesRead = 0

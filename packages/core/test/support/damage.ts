@@ -1,6 +1,6 @@
 import fs from 'node:fs'
 
-/** A file under the hands of whoever damages it. Each verb begins with the bytes that the file had at first. */
+/** Damages a file for a test. Each method starts from the file's original bytes. */
 export class DamagedFile {
   readonly path: string
   readonly original: Buffer
@@ -26,7 +26,7 @@ export class DamagedFile {
     this.#change((bytes) => bytes.writeUInt8(value, at))
   }
 
-  /** Changes the byte to one that it was not. */
+  /** XORs the byte with `mask`. */
   flipByte(at: number, mask = 0xff): void {
     this.setByte(at, this.original[at] ^ mask)
   }
@@ -35,7 +35,7 @@ export class DamagedFile {
     fs.writeFileSync(this.path, this.original.subarray(0, at))
   }
 
-  /** What a disk leaves that knew the file's length, but not yet its bytes. */
+  /** Simulates a crash after the file's length reached the disk but before its data did. */
   zeroFrom(at: number, to = this.length): void {
     this.#change((bytes) => bytes.fill(0, at, to))
   }
@@ -54,7 +54,7 @@ export class DamagedFile {
     fs.writeFileSync(this.path, Buffer.concat([this.original, bytes]))
   }
 
-  /** Takes the bytes [from, to) out, so that what follows moves forward. */
+  /** Removes the bytes [from, to), and shifts the rest down. */
   spliceOut(from: number, to: number): void {
     fs.writeFileSync(this.path, Buffer.concat([this.original.subarray(0, from), this.original.subarray(to)]))
   }

@@ -1,7 +1,7 @@
 import type { FileSystem, OpenFile } from '#core/storage/file-system.js'
 import { below, type Random } from './random.js'
 
-/** Gives a file system `startSync`. Each sync takes effect as it starts or as it ends, and ends when the test says so. */
+/** Adds `startSync` to a file system. Each sync takes effect at either its start or its end, and the test decides when it ends. */
 export class DeferredSyncs {
   readonly fs: FileSystem
   readonly #random: Random
@@ -28,7 +28,7 @@ export class DeferredSyncs {
     return end !== undefined
   }
 
-  /** Their process has died. */
+  /** Drops the syncs in flight, as when their process dies. */
   forget(): void {
     this.#pending = []
   }

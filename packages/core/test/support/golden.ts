@@ -5,7 +5,7 @@ import { OpenSegment } from '#core/segment/open-segment.js'
 import { sealSegment } from '#core/segment/seal.js'
 import { NodeFileSystem } from '#core/storage/node-file-system.js'
 
-/** Where the files lie that every version to come has to read. */
+/** The directory of the files that every future version must be able to read. */
 export const GOLDEN_DIRECTORY = fileURLToPath(new URL('../golden/', import.meta.url))
 export const GOLDEN_BASE_OFFSET = 1000
 
@@ -19,7 +19,7 @@ function batches(): EncodedBatch[] {
     encodeBatch([{ key: text('k'), value: text('hello') }], { ...origin, sequenceFirst: 7 }),
     encodeBatch(
       [
-        // A msgpack map of one pair, "h" and 1.
+        // The msgpack map { h: 1 }.
         { headers: Uint8Array.of(0x81, 0xa1, 0x68, 0x01), value: new Uint8Array() },
         { key: text('k'), value: null, timestamp: CREATED_MS + 5 },
       ],
@@ -28,7 +28,7 @@ function batches(): EncodedBatch[] {
   ]
 }
 
-/** Writes the golden segment, its index and a partition's state into `directory`; the same bytes each time. */
+/** Writes the golden segment, its index and the partition state into `directory`. The output is deterministic. */
 export function makeGolden(directory: string): void {
   const fs = new NodeFileSystem()
   const header = {
@@ -41,7 +41,7 @@ export function makeGolden(directory: string): void {
   }
   const segment = OpenSegment.create(fs, directory, header, 4096)
   for (const { region, length } of batches()) {
-    // Each is acknowledged before the next is stamped.
+    // Each batch is acknowledged before the next is stamped.
     segment.stage(region, 0, segment.offsetStaged, header.leaseEpoch)
     segment.writeStaged([region.u8.subarray(0, length)])
   }

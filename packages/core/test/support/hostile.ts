@@ -1,6 +1,6 @@
 import { MessageChannel } from 'node:worker_threads'
 
-// Values that no caller should pass and some caller will.
+// Invalid and hostile values for testing argument validation.
 
 class Instance {
   field = 1
@@ -25,7 +25,7 @@ function revoked(target: object): object {
   return proxy
 }
 
-/** A Uint8Array whose memory went elsewhere, as with a `postMessage` that transfers it. */
+/** A Uint8Array whose buffer was detached by a `postMessage` transfer. */
 export function detached(): Uint8Array {
   const bytes = new Uint8Array(8)
   const { port1, port2 } = new MessageChannel()
@@ -35,7 +35,7 @@ export function detached(): Uint8Array {
   return bytes
 }
 
-/** A view of a buffer that was made shorter than where the view begins. */
+/** A view whose buffer has shrunk below the view's offset. */
 function outOfBounds(): Uint8Array {
   const buffer = new (ArrayBuffer as unknown as new (length: number, options: object) => ArrayBuffer)(16, {
     maxByteLength: 16,
@@ -49,7 +49,7 @@ function shared(): Uint8Array {
   return new Uint8Array(new SharedArrayBuffer(8))
 }
 
-/** An object each of whose fields throws when it is read. */
+/** An object whose getters all throw. */
 const withGetters = (...names: string[]): object =>
   Object.defineProperties(
     {},
@@ -68,7 +68,7 @@ const withGetters = (...names: string[]): object =>
 
 const OPTION_NAMES = ['key', 'headers', 'from', 'partition', 'before', 'durability', 'max', 'checkpoint', 'producerId']
 
-/** By name; made anew for each call. */
+/** Factories by name, so that each call gets a fresh value. */
 export const HOSTILE: Record<string, () => unknown> = {
   undefined: () => undefined,
   null: () => null,

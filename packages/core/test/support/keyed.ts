@@ -10,7 +10,7 @@ import { NodeFileSystem } from '#core/storage/node-file-system.js'
 import { START_MS } from './partition.js'
 import { UnsyncedFileSystem } from './unsynced-file-system.js'
 
-/** A record of a key; null is none. */
+/** A record whose key and value may each be null. */
 export interface Keyed {
   key: string | null
   value: string | null
@@ -23,7 +23,7 @@ export interface KeyedRecord extends Keyed {
 const bytesOf = (text: string | null): Uint8Array | null => (text === null ? null : new TextEncoder().encode(text))
 const textOf = (bytes: Uint8Array | null): string | null => bytes && new TextDecoder().decode(bytes)
 
-/** Appends a batch, syncs and acknowledges it. */
+/** Appends, syncs and acknowledges a batch. */
 export function appendKeyed(log: PartitionLog, records: readonly Keyed[], origin: Partial<BatchOrigin> = {}): number {
   const raw = records.map(({ key, value }) => ({ key: bytesOf(key), value: bytesOf(value) }))
   const batch = encodeBatch(raw, {
@@ -55,7 +55,7 @@ export function compact(
   })
 }
 
-/** Reads on from a place, a fill at a time, and checks that offsets only grow. */
+/** Reads from an offset, one fill at a time, and checks that offsets always increase. */
 export class KeyedReader {
   readonly records: KeyedRecord[] = []
   offset: number
@@ -70,7 +70,7 @@ export class KeyedReader {
     this.offset = from
   }
 
-  /** Where it stands, as another reader could go on from. */
+  /** The current position, from which another reader could resume. */
   get position(): ReadPosition | undefined {
     return this.#next
   }
@@ -85,7 +85,7 @@ export class KeyedReader {
     this.#next = position
   }
 
-  /** False at the end. */
+  /** Returns false at the end of the log. */
   fill(highWatermark: number): boolean {
     const from = this.#next ?? this.#reader.locate(this.#from)
     const fill = this.#reader.fill(from, this.#region, highWatermark, true)

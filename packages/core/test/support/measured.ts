@@ -4,7 +4,7 @@ import { expect } from 'vitest'
 export const IS_MEASURING = process.env['WALRUS_TEST_TIER'] === 'resources'
 
 /**
- * A bound on the process's memory or processor time. Such figures depend on the garbage collector and the machine's load, so only
+ * Checks a bound on the process's memory or processor time. Such figures depend on the garbage collector and the machine's load, so only
  * `npm run bench:resources` prints and checks them.
  */
 export function measured(what: string, figure: number, max: number): void {

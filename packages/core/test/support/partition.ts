@@ -32,12 +32,12 @@ export function textBatch(values: readonly string[], timestampMs = START_MS): En
   return encodeBatch(records, { producerId: 7, producerEpoch: 1, sequenceFirst: 0, timestampMs })
 }
 
-/** Appends without any promise. Returns the batch's base offset. */
+/** Appends a batch without syncing or acknowledging it, and returns its base offset. */
 export function append(log: PartitionLog, ...values: string[]): number {
   return log.appendBatch(textBatch(values).region, 0)
 }
 
-/** Appends as a `disk` topic's writer does: synced, then acknowledged, which later stamps say. */
+/** Appends, syncs and acknowledges as a `disk` topic's writer does. Later stamps record the acknowledgement. */
 export function appendSynced(log: PartitionLog, ...values: string[]): number {
   const offset = append(log, ...values)
   log.sync()
@@ -50,7 +50,7 @@ export interface ReadRecord {
   value: string
 }
 
-/** All records from the segment that has `from` up to `highWatermark`, each batch's checksum checked. */
+/** Reads the records from `from` up to `highWatermark`, verifying each batch's checksum. */
 export function readRecords(
   directory: string,
   from: number,
@@ -82,7 +82,7 @@ export function readRecords(
   return records.filter(({ offset }) => offset >= from)
 }
 
-/** The values of the whole partition; their offsets have to be without a gap. */
+/** Reads all values of the partition, and checks that their offsets are contiguous. */
 export function readValues(
   directory: string,
   log: { offsetFirst: number; offsetNext: number },
@@ -96,7 +96,7 @@ export function readValues(
   return records.map(({ value }) => value)
 }
 
-/** Opens, reads everything and closes. */
+/** Opens the log, reads all values and closes it. */
 export function reopenedValues(directory: string, options: Partial<PartitionLogOptions> = {}): string[] {
   const log = openPartition(directory, options)
   const values = readValues(directory, log)
@@ -104,7 +104,7 @@ export function reopenedValues(directory: string, options: Partial<PartitionLogO
   return values
 }
 
-/** The error of that code that `action` throws. */
+/** Asserts that `action` throws an error with this code, and returns the error. */
 export function refusal(code: WalrusErrorCode, action: () => unknown): WalrusError {
   try {
     action()
@@ -115,8 +115,7 @@ export function refusal(code: WalrusErrorCode, action: () => unknown): WalrusErr
   throw new Error(`${code} was expected, nothing was thrown`)
 }
 
-/** Names of the files that hold a partition's records, in order. */
-/** Of the names in a directory: not kept beside by a recovery or a repair. */
+/** False for a damaged file that a recovery or repair has preserved. */
 export const isInUse = (name: string): boolean => !name.includes('.damaged-')
 
 export function segmentsAndIndexes(directory: string): string[] {

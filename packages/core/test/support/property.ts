@@ -1,10 +1,10 @@
 import fc from 'fast-check'
 import { SEED } from './random.js'
 
-/** Runs a property. A failure prints its seed; `WALRUS_TEST_SEED=<seed> npx vitest run <file>` runs the same again. */
+/** Checks a property. A failure prints its seed; replay it with `WALRUS_TEST_SEED=<seed> npx vitest run <file>`. */
 export function check<Values>(arbitrary: fc.Arbitrary<Values>, predicate: (values: Values) => void, runs = 200): void {
   const property = fc.property(arbitrary, (values) => {
-    // What an assertion returns is not a verdict.
+    // Discard the return value, which fast-check would treat as the verdict.
     predicate(values)
   })
   fc.assert(property, { seed: SEED, numRuns: runs })

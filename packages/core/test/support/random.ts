@@ -1,10 +1,10 @@
-/** Of all random tests. It is fixed, so a failure is about a change; `npm run torture` and `npm run faults` try other ones. */
+/** The seed of all random tests. It is fixed, so a failure points to a code change. `npm run torture` and `npm run faults` try others. */
 export const SEED = Number(process.env['WALRUS_TEST_SEED'] ?? 1)
 
-/** A number in [0, 1), from whoever decides what happens by chance. */
+/** Returns a random number in [0, 1). */
 export type Random = () => number
 
-/** A sequence that depends on the seed alone (mulberry32). */
+/** A deterministic generator (mulberry32). */
 export function randomOf(seed: number): Random {
   let state = Math.imul(seed ^ 0x9e37_79b1, 0x85eb_ca6b) | 0
   return () => {
@@ -15,7 +15,7 @@ export function randomOf(seed: number): Random {
   }
 }
 
-/** A whole number in [0, below). */
+/** A random integer in [0, limit). */
 export const below = (random: Random, limit: number): number => Math.floor(random() * limit)
 
 export const randomBytes = (random: Random, count: number): Buffer =>

@@ -9,14 +9,11 @@ import { NodeFileSystem } from '#core/storage/node-file-system.js'
 export interface Found {
   /** By offset. */
   values: Map<number, string>
-  /** As `reason from-to`. */
+  /** Formatted as `reason from-to`. */
   gaps: string[]
 }
 
-/**
- * Reads everything, gaps included, and checks that records and gaps follow one another without a hole and without an
- * overlap from the first offset to the last.
- */
+/** Reads all records and gaps, and checks that together they cover every offset exactly once. */
 export function readOver(
   directory: string,
   { offsetFirst, offsetNext }: { offsetFirst: number; offsetNext: number },

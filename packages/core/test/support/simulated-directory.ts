@@ -9,17 +9,17 @@ interface EntryChange {
   entry: Entry | undefined
 }
 
-/** What a loss of power took: files' sectors, and changes of directories. */
+/** The number of file sectors and directory changes lost in a power failure. */
 export interface PowerLoss {
   sectorsLost: number
   changesLost: number
 }
 
-/** A directory as programs see it, and as it is on the platter. */
+/** A directory's visible entries and its durable entries. */
 export class SimulatedDirectory {
   entries = new Map<string, Entry>()
   durable = new Map<string, Entry>()
-  /** Changes of entries since the last sync, oldest first; those that belong together are one array. */
+  /** Changes since the last sync, oldest first. Each inner array is atomic. */
   #pending: EntryChange[][] = []
 
   set(name: string, entry: Entry): void {
@@ -47,7 +47,7 @@ export class SimulatedDirectory {
     this.#pending.push(changes)
   }
 
-  /** Copies what programs see, what is on the platter and what is on its way; what belongs to several is one thing in the copy, too. */
+  /** Copies the visible, durable and pending state. An entry that is shared between them stays shared in the copy. */
   clone(copies = new Map<Entry, Entry>()): SimulatedDirectory {
     const copy = new SimulatedDirectory()
     copies.set(this, copy)
@@ -66,11 +66,11 @@ export class SimulatedDirectory {
     return copy
   }
 
-  /** Leaves of the directory and of all below it what reached the platter. */
+  /** Reverts this directory and everything below it to what reached the disk. */
   losePower(random: Random, settled = new Set<Entry>()): PowerLoss {
     settled.add(this)
     const loss: PowerLoss = { sectorsLost: 0, changesLost: 0 }
-    // Some systems keep the order of a directory's changes, some do not.
+    // Some file systems preserve the order of directory changes, and others do not.
     const isInOrder = random() < 0.5
     const reached = below(random, this.#pending.length + 1)
     for (const [at, changes] of this.#pending.entries()) {
@@ -92,7 +92,7 @@ export class SimulatedDirectory {
     return loss
   }
 
-  /** All files in it and below it, by their paths. */
+  /** Yields all files recursively, with their paths. */
   *files(directory = '/'): Generator<[string, SimulatedFile]> {
     for (const [name, entry] of this.entries) {
       const place = path.join(directory, name)

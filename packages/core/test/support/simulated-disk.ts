@@ -6,22 +6,22 @@ import { SECTOR_BYTES, SimulatedFile } from './simulated-file.js'
 
 export type { Random } from './random.js'
 
-/** What can go wrong. The first five may be planned for a certain call; all are counted. */
+/** The kinds of fault, all of which are counted. I/O errors and a full disk can also be planned for a specific call. */
 export type Fault =
   /** A call fails with EIO and has no effect. */
   | 'read error'
   | 'write error'
   | 'metadata error'
-  /** The first bytes of a write are written, then it fails with EIO. */
+  /** A write stores only its first bytes, then fails with EIO. */
   | 'short write'
   /** A sync fails with EIO; the dirty pages are dropped. */
   | 'sync error'
   | 'directory sync error'
-  /** The same where the system writes back by itself: the file's next sync says so, whoever makes it. */
+  /** A background write-back fails and drops the dirty pages. The file's next sync reports it. */
   | 'write-back error'
-  /** It cannot be told whether a file is there. */
+  /** An existence check fails. */
   | 'look error'
-  /** The disk is full: a write ends at some byte with ENOSPC, and no file can be made. */
+  /** The disk is full: a write stops at some byte with ENOSPC, and no file can be created. */
   | 'disk full'
   | 'process died'
   | 'power lost'
@@ -33,61 +33,62 @@ export type Fault =
 type Operation = 'read' | 'write' | 'metadata' | 'sync' | 'directory sync'
 
 /**
- * A disk in memory. Fault model:
- * - Of what was written and not synced, each sector reaches the platter or does not, on its own, at any time, in any of
- *   the versions that it had; so does the file's length. Changes of a directory reach it in order up to any point, or each
- *   on its own, whatever was synced of the files in it. What was synced is there.
- * - A process may die before any of its calls, with or without the power.
- * - Any call may fail; a failed sync drops the dirty pages. So does a write-back that nobody asked for, though not before the
- *   system's eyes: they can be read until the file's next sync says so. The disk may be full at any byte. Bits may rot.
- * Calls that change or read anything are numbered, so that a fault can be planned for each; looks whether a file is there have
- * numbers of their own.
+ * An in-memory disk. Fault model:
+ * - Each unsynced sector may reach the platter independently, at any time, in any version that it has had. So may the file's length.
+ * - Unsynced directory changes reach it either in order up to some point or independently, whether or not their files were synced.
+ * - Synced data survives.
+ * - A process may die before any call, with or without a power failure.
+ * - Any call may fail. A failed sync drops the dirty pages.
+ * - A failed background write-back also drops them, but they stay readable until the file's next sync reports the failure.
+ * - The disk may fill up at any byte, and bits may rot.
+ *
+ * Calls that read or change anything are numbered, so that a fault can be planned for each. Existence checks are numbered separately.
  */
 export class SimulatedDisk implements FileSystem {
-  /** Calls that are left until the process dies. */
+  /** The number of calls left before the process dies. */
   callsLeft = Number.POSITIVE_INFINITY
-  /** How likely a fault is, at each call that it can hit. */
+  /** The probability of each fault at every call that it can affect. */
   readonly rates = new Map<Fault, number>()
-  /** Faults that are sure to come, and how many calls that they can hit are left until then. */
+  /** Scheduled faults, with the number of applicable calls left before each one. */
   readonly coming = new Map<Fault, number>()
-  /** How often something found no room. */
+  /** How many operations failed for lack of space. */
   timesFull = 0
-  /** A fault that is to come at a certain call, counted from 1; `wasPlaced` says whether it could be. */
+  /** A fault planned for a specific call, counted from 1. `wasPlaced` reports whether it applied to that call. */
   planned: { call: number; fault: 'error' | 'disk full' | 'short write' | 'look error' } | undefined
   wasPlaced = false
-  /** Call, counted from 1, before which the process dies. */
+  /** The call, counted from 1, before which the process dies. */
   dieAt: number | undefined
-  /** Whether the power goes when the process dies; its owner sees to it. */
+  /** Whether the power fails when the process dies. The disk's owner must act on this. */
   isPowerLostWithProcess = false
   calls = 0
   looks = 0
-  /** What another thread does before the call that is so many from now. */
+  /** An action that simulates another thread, run after this many more calls. */
   meanwhile: { calls: number; action: () => void } | undefined
-  /** Directories with a segment of which pages were dropped since the power came: what can be read there need not be on the platter. */
+  /** Directories in which a segment had pages dropped since the last power failure. Readable data there may not be durable. */
   readonly droppedIn = new Set<string>()
-  /** Bytes that can still be written to sectors that took no room before. */
+  /** The free space, which only writes to unallocated sectors consume. */
   bytesFree = Number.POSITIVE_INFINITY
   readonly counts = new Map<Fault, number>()
-  /** Is told of each call, for whoever looks into a failure. */
+  /** Receives a line for each call, for debugging a failure. */
   trace: ((line: string) => void) | undefined
   readonly #random: Random
-  /** The parts of each path that was asked for: to take a path apart takes longer than to find its file. */
+  /** Caches split paths, because splitting a path is slower than looking up its file. */
   readonly #parts = new Map<string, string[]>()
   #root = new SimulatedDirectory()
-  #life = 0
+  #incarnation = 0
   #isCalm = false
 
-  /** `random` decides on faults that come by their rates. */
+  /** `random` decides when the faults in `rates` occur. */
   constructor(random: Random = () => 1) {
     this.#random = random
   }
 
-  /** Whether the process has died: whatever it calls from then on fails. */
+  /** Whether the process has died. All of its further calls fail. */
   get isDead(): boolean {
     return this.callsLeft < 0
   }
 
-  /** Runs without any fault, for those who check. */
+  /** Runs `action` with faults disabled, for checks. */
   calmly<Result>(action: () => Result): Result {
     const was = this.#isCalm
     this.#isCalm = true
@@ -98,16 +99,16 @@ export class SimulatedDisk implements FileSystem {
     }
   }
 
-  /** Another disk with the same files, on which nothing fails. */
+  /** Returns a disk with the same files and no faults configured. */
   clone(random = this.#random): SimulatedDisk {
     const copy = new SimulatedDisk(random)
     copy.#root = this.#root.clone()
     return copy
   }
 
-  /** A new process: whoever had files open has them no more. */
+  /** Starts a new process, which invalidates all open files. */
   restart(): void {
-    this.#life++
+    this.#incarnation++
     this.callsLeft = Number.POSITIVE_INFINITY
   }
 
@@ -122,10 +123,10 @@ export class SimulatedDisk implements FileSystem {
     this.#count('directory change lost', changesLost)
   }
 
-  /** Writes back some of what is dirty, as systems do in the background. */
+  /** Writes back some dirty pages, as the OS does in the background. */
   writeBack(random: Random): void {
     for (const [name, file] of this.#root.files()) {
-      if (file.dirty.size > 0 && this.#comes('write-back error')) this.#drop(name, file, true)
+      if (file.dirty.size > 0 && this.#occurs('write-back error')) this.#drop(name, file, true)
       else file.writeBack(random)
     }
   }
@@ -144,19 +145,19 @@ export class SimulatedDisk implements FileSystem {
     return left === 0 || (rate !== undefined && this.#random() < rate)
   }
 
-  /** Whether a fault comes now that has no call of its own. */
-  #comes(fault: Fault): boolean {
+  /** Whether a fault that is not tied to a numbered call occurs now. */
+  #occurs(fault: Fault): boolean {
     if (this.#isCalm || !this.#isDue(fault)) return false
     this.#count(fault)
     this.trace?.(`  ${fault}`)
     return true
   }
 
-  /** Turns over a bit of one of the directory's files, but for those that are not in their place yet. Returns its name and the byte. */
+  /** Flips a bit in one of the directory's live files. Returns the file's name and the byte position. */
   rot(directory: string, random: Random): { name: string; at: number } | undefined {
     const files: [string, SimulatedFile][] = []
     for (const [name, entry] of this.#directory(directory).entries) {
-      // What is being made, or was kept beside, is nobody's data.
+      // Temporary files and preserved damaged files hold no live data.
       if (name.endsWith('.tmp') || name.includes('.damaged-')) continue
       if (entry instanceof SimulatedFile && entry.cache.length > 0) files.push([name, entry])
     }
@@ -187,9 +188,9 @@ export class SimulatedDisk implements FileSystem {
 
   #handle(node: SimulatedFile, file: string): OpenFile {
     const name = path.basename(file)
-    const life = this.#life
+    const incarnation = this.#incarnation
     const step = (operation: Operation, what: string): Fault | undefined => {
-      if (life !== this.#life) throw systemError('EBADF', 'a file from before the end of its process')
+      if (incarnation !== this.#incarnation) throw systemError('EBADF', 'a file from before the end of its process')
       return this.#step(operation, `${what} ${name}`)
     }
     const write = (source: Uint8Array, position: number): void => {
@@ -218,7 +219,7 @@ export class SimulatedDisk implements FileSystem {
           return node.sync()
         }
         this.#drop(file, node, false)
-        // Some systems look for room only as they write back.
+        // Some file systems allocate space only at write-back.
         const isFull = this.bytesFree < SECTOR_BYTES
         if (isFull) this.timesFull++
         throw Object.assign(systemError(isFull ? 'ENOSPC' : 'EIO', 'the sync failed'), { syscall: 'fdatasync' })
@@ -232,13 +233,13 @@ export class SimulatedDisk implements FileSystem {
     }
   }
 
-  /** Chance that is there also where faults are planned. */
+  /** A random source that is also usable when the disk has the default one, which always returns 1. */
   readonly #chance: Random = () => {
     const number = this.#random()
     return number === 1 ? 0.5 : number
   }
 
-  /** How much of a write the disk has room for. */
+  /** Allocates space for a write, and returns the number of bytes that fit. */
   #takeSpace(node: SimulatedFile, bytes: number, position: number): number {
     for (let at = position; at < position + bytes; ) {
       const sector = Math.floor(at / SECTOR_BYTES)
@@ -262,7 +263,7 @@ export class SimulatedDisk implements FileSystem {
     const missing: string[] = []
     let at = path.resolve(directory)
     for (; this.#entry(at) === undefined; at = path.dirname(at)) missing.unshift(at)
-    // As `NodeFileSystem` does it: each is durable before there is anything in it.
+    // As in `NodeFileSystem`, each directory is durable before it has any entries.
     this.syncDirectory(path.dirname(at))
     for (const name of missing) {
       this.#step('metadata', `makeDirectory ${name}`)
@@ -297,7 +298,7 @@ export class SimulatedDisk implements FileSystem {
     if (entry instanceof SimulatedFile) this.bytesFree += entry.bytesTaken
   }
 
-  /** One call for each file and directory, of which any may be the last. */
+  /** Makes one call per file and directory, so a crash can interrupt it anywhere. */
   removeTree(directory: string): void {
     const entry = this.#entry(directory)
     if (entry === undefined) return
@@ -311,7 +312,7 @@ export class SimulatedDisk implements FileSystem {
     if (!this.#isCalm) this.looks++
     const isPlanned = !this.#isCalm && this.planned?.fault === 'look error' && this.planned.call === this.looks
     if (isPlanned) this.wasPlaced = true
-    if (isPlanned || this.#comes('look error')) throw systemError('EIO', `nobody knows whether ${file} is there`)
+    if (isPlanned || this.#occurs('look error')) throw systemError('EIO', `cannot check whether ${file} exists`)
     return this.#entry(file) !== undefined
   }
 
@@ -333,7 +334,7 @@ export class SimulatedDisk implements FileSystem {
     return entry
   }
 
-  /** Counts the call, and lets it fail where that is to be. Returns a fault that has effects before it fails. */
+  /** Counts a call and injects any fault that is due. A fault with side effects is returned for the caller to apply. */
   #step(operation: Operation, what: string): Fault | undefined {
     if (this.#isCalm) return undefined
     if (this.meanwhile !== undefined && --this.meanwhile.calls < 0) {

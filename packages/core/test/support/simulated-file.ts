@@ -1,22 +1,22 @@
 import { below, type Random } from './random.js'
 
-/** What a disk writes whole or not at all. */
+/** The unit that a disk writes atomically. */
 export const SECTOR_BYTES = 512
 
-/** A file as programs read it, and as it is on the platter. */
+/** A file's cached contents and its durable contents. */
 export class SimulatedFile {
   /** The page cache. */
   cache: Buffer = Buffer.alloc(0)
   platter: Buffer = Buffer.alloc(0)
-  /** Sectors that were written since they were last on their way to the platter. */
+  /** Sectors modified since their last write-back. */
   readonly dirty = new Set<number>()
-  /** Sectors that take room on the disk. */
+  /** Sectors that occupy disk space. */
   readonly allocated = new Set<number>()
-  /** What the disk gets back when the file is removed. */
+  /** The space that removing the file frees. */
   bytesTaken = 0
-  /** A write-back has failed, and no sync has said so yet. */
+  /** Set if a write-back has failed and no sync has reported it yet. */
   isFailureUnseen = false
-  /** The file was made shorter since that was last on its way to the platter. */
+  /** Set if the file was truncated since its last sync. */
   #isShortened = false
 
   clone(): SimulatedFile {
@@ -35,18 +35,18 @@ export class SimulatedFile {
     const end = position + source.length
     if (end > this.cache.length) this.cache = resized(this.cache, end)
     this.cache.set(source, position)
-    this.#soil(position, end)
+    this.#markDirty(position, end)
   }
 
   resize(length: number): void {
-    // Where a file was longer once, its old bytes may still be what a disk has that lost its power.
-    if (length > this.cache.length) this.#soil(this.cache.length, Math.min(length, this.platter.length))
+    // If the file was once longer, a power failure may expose its old bytes.
+    if (length > this.cache.length) this.#markDirty(this.cache.length, Math.min(length, this.platter.length))
     if (length <= this.cache.length) this.#isShortened = true
     this.cache = resized(this.cache, length)
     for (const sector of this.dirty) if (sector * SECTOR_BYTES >= length) this.dirty.delete(sector)
   }
 
-  #soil(from: number, to: number): void {
+  #markDirty(from: number, to: number): void {
     for (let sector = Math.floor(from / SECTOR_BYTES); sector * SECTOR_BYTES < to; sector++) {
       this.dirty.add(sector)
       this.allocated.add(sector)
@@ -58,26 +58,26 @@ export class SimulatedFile {
       this.platter = resized(this.platter, this.cache.length)
     }
     this.#isShortened = false
-    for (const sector of this.dirty) this.#bring(sector)
+    for (const sector of this.dirty) this.#persist(sector)
     this.dirty.clear()
   }
 
-  /** The system writes back what it likes, whenever it likes. */
+  /** Writes back a random subset of the dirty sectors. */
   writeBack(random: Random): void {
     for (const sector of [...this.dirty]) {
       if (random() < 0.5) continue
       if ((sector + 1) * SECTOR_BYTES > this.platter.length) {
         this.platter = resized(this.platter, Math.min((sector + 1) * SECTOR_BYTES, this.cache.length))
       }
-      this.#bring(sector)
+      this.#persist(sector)
       this.dirty.delete(sector)
     }
   }
 
   /**
-   * A sync that fails: some of the dirty pages got to the platter, the others never will, for they count as clean. The
-   * system may also forget them, if it `mayForget`, so that reads give what they were before. So it is with a length that became less.
-   * Returns how many were dropped.
+   * Simulates a failed sync, and returns the number of dropped sectors. Some dirty sectors reach the platter. The others never will,
+   * because they are marked clean, and a pending truncation may be lost in the same way. With `mayForget`, the OS may also evict the
+   * dropped sectors, so that reads return their old contents.
    */
   failSync(random: Random, mayForget = true): number {
     if (this.#isShortened && random() < 0.5)
@@ -87,10 +87,10 @@ export class SimulatedFile {
     let dropped = 0
     for (const sector of this.dirty) {
       if (random() < 0.3) {
-        if ((sector + 1) * SECTOR_BYTES <= this.platter.length) this.#bring(sector)
+        if ((sector + 1) * SECTOR_BYTES <= this.platter.length) this.#persist(sector)
         else if (sector * SECTOR_BYTES < this.cache.length) {
           this.platter = resized(this.platter, Math.min((sector + 1) * SECTOR_BYTES, this.cache.length))
-          this.#bring(sector)
+          this.#persist(sector)
         }
         continue
       }
@@ -104,13 +104,13 @@ export class SimulatedFile {
     return dropped
   }
 
-  /** Leaves of the file what reached the platter. */
+  /** Reverts the file to what reached the platter. */
   losePower(random: Random): { sectorsLost: number } {
     const isLengthOpen = this.cache.length > this.platter.length || this.#isShortened
     const length = isLengthOpen && random() < 0.5 ? this.cache.length : this.platter.length
     this.#isShortened = false
     const bytes = resized(this.platter, length)
-    // Now and then a whole file's sectors share one fate; else each has its own.
+    // Sometimes all dirty sectors of a file survive or none do. Otherwise each is decided independently.
     const chance = random()
     const odds = chance < 0.2 ? 0 : chance < 0.4 ? 1 : 0.5
     let sectorsLost = 0
@@ -127,7 +127,7 @@ export class SimulatedFile {
     return { sectorsLost }
   }
 
-  /** Turns a bit over. Returns the byte. */
+  /** Flips a random bit, and returns its byte position. */
   rot(random: Random): number {
     const at = below(random, this.cache.length)
     this.cache[at] ^= 1 << below(random, 8)
@@ -135,7 +135,7 @@ export class SimulatedFile {
     return at
   }
 
-  #bring(sector: number): void {
+  #persist(sector: number): void {
     const at = sector * SECTOR_BYTES
     this.cache.copy(this.platter, at, at, Math.min(at + SECTOR_BYTES, this.cache.length, this.platter.length))
   }

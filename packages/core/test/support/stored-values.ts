@@ -6,8 +6,8 @@ import { SegmentReader } from '#core/segment/segment-reader.js'
 import { NodeFileSystem } from '#core/storage/node-file-system.js'
 
 /**
- * The values of a topic as text, partition by partition, as a log that only reads would find them in the namespace's `directory`.
- * Read in this thread, because such a log takes longer to start than all of that.
+ * Returns a topic's values as text, partition by partition, as a read-only log would find them in the namespace's `directory`. It reads on
+ * this thread, which is faster than starting such a log.
  */
 export function storedValues(directory: string, topic: string): string[] {
   const fs = new NodeFileSystem()

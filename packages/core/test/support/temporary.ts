@@ -3,7 +3,7 @@ import os from 'node:os'
 import path from 'node:path'
 import { onTestFinished } from 'vitest'
 
-/** A directory of the running test's own, gone when it ends. */
+/** Creates a directory that is removed when the current test ends. */
 export function temporaryDirectory(): string {
   const directory = fs.mkdtempSync(path.join(os.tmpdir(), 'walrus-core-'))
   onTestFinished(() => fs.rmSync(directory, { recursive: true, force: true }))
@@ -12,7 +12,7 @@ export function temporaryDirectory(): string {
 
 let places = 0
 
-/** A place below `directory` that nobody has used; for the many runs of one test. */
+/** Returns an unused path below `directory`, for tests with many runs. */
 export function freshPlace(directory: string): string {
   return path.join(directory, String(places++))
 }

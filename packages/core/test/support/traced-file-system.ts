@@ -2,7 +2,7 @@ import path from 'node:path'
 import type { FileSystem, OpenFile } from '#core/storage/file-system.js'
 import { UnsyncedFileSystem } from './unsynced-file-system.js'
 
-/** A call that changes the disk or makes something durable, with the base name of what it is about. */
+/** A call that changes or syncs the disk, with the base name of its target. */
 export interface TracedCall {
   name:
     | 'create'
@@ -17,7 +17,7 @@ export interface TracedCall {
   file: string
 }
 
-/** The host's file system behind a gate: `before` sees each call and stops it by throwing. */
+/** Wraps the real file system. `before` sees each modifying call, and can fail it by throwing. */
 export class TracedFileSystem implements FileSystem {
   readonly #fs = new UnsyncedFileSystem()
   readonly #before: (call: TracedCall) => void
@@ -91,13 +91,13 @@ export class TracedFileSystem implements FileSystem {
   }
 }
 
-/** Writes the calls down as `create 0.log`; `calls` is the list so far. */
+/** Records each call in `calls`, in the form `create 0.log`. */
 export function recordingFileSystem(): { fs: FileSystem; calls: string[] } {
   const calls: string[] = []
   return { fs: new TracedFileSystem(({ name, file }) => calls.push(`${name} ${file}`)), calls }
 }
 
-/** Dies before the `fatal`th call, counted from 1: that one and all later ones throw, as for a process that is gone. */
+/** Simulates a process that dies before its `fatal`th call, counted from 1. That call and all later ones throw. */
 export function dyingFileSystem(fatal: number): { fs: FileSystem; hasDied: () => boolean } {
   let calls = 0
   const before = (): void => {

@@ -6,7 +6,7 @@ export interface Owner {
   /** The number of its host. */
   readonly host: number
   isOver: boolean
-  /** It is suspended, as by SIGSTOP, and its events wait. */
+  /** Set while the process is suspended, as by SIGSTOP. Its events wait. */
   isStopped: boolean
 }
 
@@ -16,10 +16,10 @@ const NO_OWNER: Owner = { host: 0, isOver: false, isStopped: false }
 export class ClockEvent implements Timer {
   constructor(
     public atMs: number,
-    /** Events of the same time run in the order in which they were scheduled. */
+    /** Events due at the same time run in the order in which they were scheduled. */
     readonly order: number,
     readonly owner: Owner,
-    /** Undefined once it is cancelled. */
+    /** Undefined once the event is cancelled. */
     public action: (() => void) | undefined,
   ) {}
 
@@ -29,8 +29,8 @@ export class ClockEvent implements Timer {
 }
 
 /**
- * The clock of all tests and simulations. Time passes only when they say so: synchronously with `take` and `advance`, or with `pass`
- * and `run`, which let all promises settle between two events. The methods of `Clock` are bound.
+ * The clock of all tests and simulations. Time advances only on request: synchronously with `take` and `advance`, or with `pass` and `run`,
+ * which let all promises settle between events. The methods of `Clock` are bound.
  */
 export class VirtualClock implements Clock {
   /** The date at time 0. Changing it makes the wall clock jump. */
@@ -45,7 +45,7 @@ export class VirtualClock implements Clock {
   readonly after = (ms: number, action: () => void): ClockEvent => this.afterFor(NO_OWNER, ms, action)
   readonly sleep = (ms: number): Promise<void> => new Promise((resolve) => this.after(ms, resolve))
 
-  // Tests replace these where they matter.
+  // Tests override these when they need to.
   soon = (action: () => void): void => void this.after(0, action)
   random = (): number => 0
   randomBytes = (count: number): Buffer => Buffer.alloc(count, 1)
@@ -77,7 +77,7 @@ export class VirtualClock implements Clock {
     return this.#events.filter(({ action }) => action !== undefined).length
   }
 
-  /** Removes the next event, and moves the time to it. The caller runs it. */
+  /** Removes the next event and advances the clock to its time. The caller runs the event. */
   take(): ClockEvent {
     const events = this.#events
     const first = events[0]
@@ -102,13 +102,13 @@ export class VirtualClock implements Clock {
     this.#nowMs = Math.max(this.#nowMs, nowMs)
   }
 
-  /** Moves the time forward, and all events with it. */
+  /** Advances the clock, and postpones all events by the same amount. */
   skip(ms: number): void {
     this.#nowMs += ms
     for (const event of this.#events) event.atMs += ms
   }
 
-  /** Runs all events of that period, including those that they schedule. */
+  /** Runs all events due in the next `ms`, including those that they schedule. */
   advance(ms: number): void {
     const endMs = this.#nowMs + ms
     while (this.nextMs <= endMs) this.take().action?.()
@@ -128,8 +128,8 @@ export class VirtualClock implements Clock {
     }
     work.then(settle, settle)
     for (await promisesSettle(); !isSettled; ) {
-      if (this.nextMs === Number.POSITIVE_INFINITY) throw new Error('it waits for something that never happens')
-      if (this.nextMs > endMs) throw new Error(`it has not ended within ${limitMs} simulated ms`)
+      if (this.nextMs === Number.POSITIVE_INFINITY) throw new Error('the work is pending, but no event is left')
+      if (this.nextMs > endMs) throw new Error(`the work did not settle within ${limitMs} simulated ms`)
       const { action } = this.take()
       if (action === undefined) continue
       action()

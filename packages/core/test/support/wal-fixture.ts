@@ -8,7 +8,7 @@ import { UnsyncedFileSystem } from './unsynced-file-system.js'
 
 const SIZES = { segmentBytes: 200_000, segmentEntries: 1000 }
 
-/** A WAL and topics `t0`, `t1` … of one partition each, on a clock that the test moves. */
+/** A WAL and single-partition topics `t0`, `t1`, …, with a clock that the test advances. */
 export class WalFixture<Disk extends FileSystem> {
   readonly fs: Disk
   readonly directory: string
@@ -42,19 +42,19 @@ export class WalFixture<Disk extends FileSystem> {
     return this
   }
 
-  /** Gives the WAL all the turns that are due after that time. */
+  /** Advances the clock by `ms`, and runs every WAL turn that is due. */
   wait(ms = 0): this {
     this.nowMs += ms
     while (this.wal.dueInMs === 0) this.wal.turn()
     return this
   }
 
-  /** Each partition gets one record that is synced in its segment, a ticket, and three records that only the WAL has synced. */
+  /** Gives each partition a ticket, one record synced in its segment, and three records synced only in the WAL. */
   fill(): this {
     return this.round().wait().round().round().round()
   }
 
-  /** As if the process had died. */
+  /** Simulates a process crash. */
   abandon(): void {
     this.wal.abandon()
     for (const partition of this.partitions) partition.abandon()

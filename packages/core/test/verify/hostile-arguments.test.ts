@@ -12,7 +12,7 @@ import { verifyPartition } from '#core/verify/verify-partition.js'
 import { HOSTILE } from '../support/hostile.js'
 import { temporaryDirectory } from '../support/temporary.js'
 
-// biome-ignore lint/suspicious/noExplicitAny: hostile callers know no types
+// biome-ignore lint/suspicious/noExplicitAny: these tests pass values of the wrong type
 type Any = any
 
 const system = new NodeFileSystem()
@@ -21,7 +21,7 @@ const PLACE = { topic: 't', partition: 0, directory: '/nowhere' }
 const TEXTS = ["''", "'../x'", 'NUL text', 'long text', 'lone surrogate']
 const PATHS = ["'../x'", 'long text', 'lone surrogate']
 
-/** Each call in each place of a value, with the values that are none to be refused there. */
+/** One call for each argument under test, with the hostile values that are valid for it. */
 const CALLS: Record<string, { call: (value: Any) => unknown; accepts?: string[] }> = {
   'dumpSegment(fs)': { call: (value) => [...dumpSegment(value, 'x')] },
   'dumpSegment(name)': { call: (value) => [...dumpSegment(system, value)], accepts: PATHS },
@@ -56,7 +56,7 @@ const CALLS: Record<string, { call: (value: Any) => unknown; accepts?: string[] 
 }
 
 describe.each(Object.entries(CALLS))('%s', (_name, { call, accepts = [] }) => {
-  it('refuses with INVALID_ARGUMENT all that it cannot take', () => {
+  it('refuses every invalid value with INVALID_ARGUMENT', () => {
     const wrong: string[] = []
     for (const [kind, make] of Object.entries(HOSTILE)) {
       if (accepts.includes(kind)) continue
@@ -80,12 +80,12 @@ describe("a topic's settings", () => {
     segmentBytes: [],
     segmentEntries: ['2**53'],
     segmentMs: ['null'],
-    // Copied, these are as empty as `{}`.
+    // Once copied, these are equivalent to `{}`.
     retention: ['empty object', 'no prototype', 'fake date', 'fake signal', 'fake bytes'],
     cleanup: [],
   }
 
-  it.each(Object.entries(FIELDS))('are refused before anything is made: %s', (field, accepts) => {
+  it.each(Object.entries(FIELDS))('are validated before anything is created: %s', (field, accepts) => {
     const directory = temporaryDirectory()
     const wrong: string[] = []
     for (const [kind, make] of Object.entries(HOSTILE)) {

@@ -24,12 +24,12 @@ import { strideOf } from '../support/stride.js'
 
 const DIRECTORY = '/disk/space'
 const PARTITION = `${DIRECTORY}/t/0`
-/** Whatever a loss of power leaves, as far as so many seeds tell. */
+/** The number of power failure outcomes to try. */
 const SEEDS = 6
-/** One of so many is tried, and others with the next call. */
+/** Each crash point uses every nth seed, starting at a different one. */
 const STRIDE = strideOf(3)
 
-/** A log of one topic, all of it on the platter: segments 0, 2 and 4 of two records, sealed, and 6 of one, open. */
+/** A fully synced log with one topic: sealed segments 0, 2 and 4 with two records each, and open segment 6 with one. */
 function logOf(): SimulatedDisk {
   const disk = new SimulatedDisk()
   disk.makeDirectory(DIRECTORY)
@@ -58,7 +58,7 @@ function kindsFound(disk: SimulatedDisk): string[] {
   return all.map(({ kind }) => kind)
 }
 
-/** Of each file, its bytes without zeros at the end: an open segment may have a reserve or not. */
+/** Each file's bytes without trailing zeros, since an open segment may or may not be preallocated. */
 function filesOf(disk: SimulatedDisk): Map<string, Buffer> {
   const files = new Map<string, Buffer>()
   for (const name of disk.list(PARTITION)) {
@@ -70,52 +70,49 @@ function filesOf(disk: SimulatedDisk): Map<string, Buffer> {
   return files
 }
 
-describe('a repair in whose middle or behind which the power goes', () => {
+describe('a repair with a power failure during or after it', () => {
   const damages: [string, (disk: SimulatedDisk) => void][] = [
     ['a batch', (disk) => flip(disk, segmentFileName(2), 64 + 100)],
     ['an index', (disk) => flip(disk, indexFileName(2), 20)],
-    ['a file of producers', (disk) => publishFile(disk, PARTITION, producersFileName(0), new Uint8Array(9))],
+    ['a producers file', (disk) => publishFile(disk, PARTITION, producersFileName(0), new Uint8Array(9))],
   ]
 
-  it.each(damages)(
-    'is there for good where it came to its end, can be made again, and keeps each byte of %s',
-    (_, damage) => {
-      for (const mode of ['skip', 'cut'] as const) {
-        const disk = logOf()
-        damage(disk)
-        expect(kindsFound(disk)).toHaveLength(1)
-        const before = filesOf(disk)
-        for (let calls = 0, isDone = false; !isDone; calls++) {
-          for (let seed = calls % STRIDE; seed < SEEDS; seed += STRIDE) {
-            const what = `${mode}, died at call ${calls}, seed ${seed}`
-            const again = disk.clone()
-            again.callsLeft = calls
-            try {
-              repair(again, mode, 77)
-              isDone = true
-            } catch (error) {
-              expect(error).toMatchObject({ code: 'EIO' })
-            }
-            again.losePower(randomOf(seed))
-            if (isDone) expect(kindsFound(again), what).toEqual([])
-            repair(again, mode, 78)
-            expect(kindsFound(again), what).toEqual([])
-            const after = filesOf(again)
-            for (const [name, bytes] of before) {
-              const kept = [name, `${name}.damaged-77`, `${name}.damaged-78`]
-              expect(
-                kept.some((each) => after.get(each)?.equals(bytes)),
-                `${what}: ${name}`,
-              ).toBe(true)
-            }
+  it.each(damages)('is durable once complete, can be rerun, and preserves every byte of %s', (_, damage) => {
+    for (const mode of ['skip', 'cut'] as const) {
+      const disk = logOf()
+      damage(disk)
+      expect(kindsFound(disk)).toHaveLength(1)
+      const before = filesOf(disk)
+      for (let calls = 0, isDone = false; !isDone; calls++) {
+        for (let seed = calls % STRIDE; seed < SEEDS; seed += STRIDE) {
+          const what = `${mode}, died at call ${calls}, seed ${seed}`
+          const again = disk.clone()
+          again.callsLeft = calls
+          try {
+            repair(again, mode, 77)
+            isDone = true
+          } catch (error) {
+            expect(error).toMatchObject({ code: 'EIO' })
+          }
+          again.losePower(randomOf(seed))
+          if (isDone) expect(kindsFound(again), what).toEqual([])
+          repair(again, mode, 78)
+          expect(kindsFound(again), what).toEqual([])
+          const after = filesOf(again)
+          for (const [name, bytes] of before) {
+            const kept = [name, `${name}.damaged-77`, `${name}.damaged-78`]
+            expect(
+              kept.some((each) => after.get(each)?.equals(bytes)),
+              `${what}: ${name}`,
+            ).toBe(true)
           }
         }
       }
-    },
-  )
+    }
+  })
 })
 
-it('opens strictly after a repair that dies at any call, behind a trim of a release that left no file of producers', () => {
+it('a log trimmed by a release that kept no producers file opens in strict mode after an interrupted repair is rerun', () => {
   const disk = new SimulatedDisk()
   disk.makeDirectory(DIRECTORY)
   new TopicStore(disk, DIRECTORY).open('t', { segmentBytes: 4096 }, { durability: 'disk' }, 1)
@@ -142,7 +139,7 @@ it('opens strictly after a repair that dies at any call, behind a trim of a rele
   }
 })
 
-it('writes a compressed segment anew for good, of which one part was damaged', () => {
+it('a repair durably rewrites a compressed segment with one corrupt header', () => {
   const disk = new SimulatedDisk()
   disk.makeDirectory(DIRECTORY)
   new TopicStore(disk, DIRECTORY).open('t', { segmentBytes: 4096 }, { durability: 'disk' }, 1)
@@ -161,7 +158,7 @@ it('writes a compressed segment anew for good, of which one part was damaged', (
   again.close()
 })
 
-it('repairs a log without its end for good, though the watermarks had more to say', () => {
+it('a repair of a log that lost its end durably removes the outdated watermark', () => {
   const disk = logOf()
   openWatermarks(disk, DIRECTORY, { opening: 1, pid: 1, openedMs: 1 })
   const entry = Region.allocate(WATERMARK_BYTES)
@@ -177,7 +174,7 @@ it('repairs a log without its end for good, though the watermarks had more to sa
   disk.syncDirectory(PARTITION)
   expect(kindsFound(disk)).toEqual(['batches'])
   repair(disk, 'cut', 77)
-  // Nothing that was not synced is left.
+  // Lose everything that was not synced.
   disk.losePower(() => 0.9)
   expect(kindsFound(disk)).toEqual([])
   expect(watermarkEntries(loadWatermarks(disk, DIRECTORY)!).has(key)).toBe(false)

@@ -19,7 +19,7 @@ import { UnsyncedFileSystem } from '../support/unsynced-file-system.js'
 
 const nodeFs = new UnsyncedFileSystem()
 
-/** A log of one topic: segments 0 and 2 of two records each, sealed, and 4 of one, open. */
+/** A log with one topic: sealed segments 0 and 2 with two records each, and open segment 4 with one. */
 function logOf(records = 5): { directory: string; partition: string; file: (name: string) => DamagedFile } {
   const directory = temporaryDirectory()
   new TopicStore(nodeFs, directory).open('t', { segmentBytes: 4096 }, { durability: 'disk' }, 1)
@@ -49,7 +49,7 @@ function values(partition: string): { values: string[]; gaps: string[] } {
 }
 
 describe('verify', () => {
-  it('finds every single flipped bit of data, index, gaps, settings and all else, and names the file that has it', () => {
+  it('detects a flipped bit in any kind of file, and names the file', () => {
     const { directory, partition, file } = logOf()
     file(segmentFileName(4)).garbageFrom(64 + 8)
     append(openPartition(partition, { recovery: 'skip', segmentEntries: 2 }), 'open')
@@ -73,7 +73,7 @@ describe('verify', () => {
       const damaged = new DamagedFile(name)
       const step = name.endsWith('.log') ? 3 : name.endsWith('partition.state') ? 29 : 1
       for (let bit = 0; bit < damaged.length * 8; bit += step * strideOf(7)) {
-        // What was given up may be whatever it is.
+        // The bytes in an accepted gap are not verified.
         if (name === path.join(partition, segmentFileName(2)) && bit >= 64 * 8 && bit < 184 * 8) continue
         damaged.flipByte(bit >>> 3, 1 << (bit & 7))
         expect(findings(directory)[0]?.file, `bit ${bit} of ${name}`).toBe(name)
@@ -83,7 +83,7 @@ describe('verify', () => {
     expect(findings(directory)).toEqual([])
   }, 600_000)
 
-  it('takes away, on demand, what the next open makes anew or does without, and keeps the original beside', () => {
+  it('removes corrupt files that the next open can rebuild or omit when asked to repair, and preserves the originals', () => {
     const { directory, partition, file } = logOf()
     writeState(nodeFs, partition, { offsetFirst: 1 })
     file('partition.state').flipByte(9)
@@ -98,7 +98,7 @@ describe('verify', () => {
     expect(values(partition)).toEqual({ values: ['0', '1', '2', '3', '4'], gaps: [] })
   })
 
-  it('mends a state of which one copy is whole, so that what was trimmed stays so', () => {
+  it('repairs a state file from its intact slot, so that trimmed records stay trimmed', () => {
     const { directory, partition, file } = logOf()
     writeState(nodeFs, partition, { offsetFirst: 1 })
     for (const at of [9, STATE_BYTES / 2 + 9, 2000]) {
@@ -111,7 +111,7 @@ describe('verify', () => {
     expect(readValues(partition, { offsetFirst: 1, offsetNext: 5 })).toEqual(['1', '2', '3', '4'])
   })
 
-  it('says where damage is, which offsets it has, and what to do', () => {
+  it('reports the position and offsets of corruption, with advice', () => {
     const { directory, file } = logOf()
     file(segmentFileName(0)).flipByte(64 + 100)
     expect(findings(directory)).toMatchObject([
@@ -120,7 +120,7 @@ describe('verify', () => {
     expect(findings(directory)[0].advice).toMatch(/--repair skip/)
   })
 
-  it('counts what is whole, changes nothing, and takes unsealed segments, reserves and what crashes leave for sound', () => {
+  it('counts intact data, changes nothing, and accepts unsealed segments, preallocated space and crash leftovers', () => {
     const { directory, partition } = logOf()
     fs.rmSync(path.join(partition, indexFileName(2)))
     fs.writeFileSync(path.join(partition, `${indexFileName(2)}.tmp`), 'half')
@@ -132,7 +132,7 @@ describe('verify', () => {
     expect(fs.readdirSync(partition)).toEqual(before)
   })
 
-  it('takes settings of the version before checksums for sound, and refuses those that anybody changed', () => {
+  it('accepts settings that predate checksums, and refuses settings with a wrong checksum', () => {
     const { directory } = logOf()
     const file = path.join(directory, 't', 'topic.json')
     const { check: _, ...settings } = JSON.parse(fs.readFileSync(file, 'utf8'))
@@ -147,7 +147,7 @@ describe('verify', () => {
     expect(verify(directory, 'skip', 78)).toMatchObject({ kept: [], remaining: [{ kind: 'settings' }] })
   })
 
-  it('finds missing, foreign and overlapping segments, and repairs none of the latter', () => {
+  it('detects missing and misplaced segments, and does not repair misplaced ones', () => {
     const missing = logOf()
     fs.rmSync(path.join(missing.partition, segmentFileName(2)))
     expect(findings(missing.directory).map(({ kind }) => kind)).toEqual(['batches', 'missing'])
@@ -158,13 +158,13 @@ describe('verify', () => {
     expect(fs.readdirSync(foreign.partition)).toEqual(before)
   })
 
-  it('finds that the settings of a topic are missing', () => {
+  it('detects a missing topic settings file', () => {
     const { directory, partition } = logOf()
     fs.rmSync(path.join(partition, '..', 'topic.json'))
     expect([...verifyLog({ fs: nodeFs, directory, nowMs: 0 })][0].findings).toMatchObject([{ kind: 'settings' }])
   })
 
-  it('refuses a topic that is not there', () => {
+  it('refuses an unknown topic', () => {
     const { directory } = logOf()
     refusal('UNKNOWN_TOPIC', () => [...verifyLog({ fs: nodeFs, directory, topics: ['nope'], nowMs: 0 })])
   })
@@ -178,7 +178,7 @@ describe('repair', () => {
       { skip: '0 1-2 2 3 4', cut: '0' },
     ],
     [
-      'the last batch of a sealed one',
+      'the last batch of a sealed segment',
       ({ file }) => file(segmentFileName(2)).cutAt(200),
       { skip: '0 1 2 3-4 4', cut: '0 1 2' },
     ],
@@ -191,7 +191,7 @@ describe('repair', () => {
       { skip: '0 1 2-4 4', cut: '0 1' },
     ],
     [
-      'two places',
+      'two segments',
       ({ file }) => {
         file(segmentFileName(0)).flipByte(100)
         file(segmentFileName(2)).flipByte(200)
@@ -200,7 +200,7 @@ describe('repair', () => {
     ],
   ]
 
-  it.each(damages)('of %s leaves a sound log, and the original beside', (_, damage, expected) => {
+  it.each(damages)('of %s leaves a valid log, and preserves the original files', (_, damage, expected) => {
     for (const mode of ['skip', 'cut'] as const) {
       const log = logOf()
       damage(log)
@@ -216,7 +216,7 @@ describe('repair', () => {
         (left, right) => Number.parseInt(left, 10) - Number.parseInt(right, 10),
       )
       expect(items.join(' '), mode).toBe(expected[mode])
-      // Every byte that was there is still there, under its name or another.
+      // Every original file still exists, under its own name or a .damaged name.
       for (const [name, bytes] of before) {
         const kept = [name, `${name}.damaged-77`].map((file) => path.join(log.partition, file))
         const isKept = kept.some((file) => fs.existsSync(file) && fs.readFileSync(file).equals(bytes))
@@ -230,7 +230,7 @@ describe('repair', () => {
 describe('dump', () => {
   const types = (items: Iterable<DumpItem>): string[] => Array.from(items, ({ type }) => type)
 
-  it('shows header, batches, records and end of a segment, an index, and gaps', () => {
+  it('shows the contents of a segment, an index and a gaps file', () => {
     const { partition, file } = logOf()
     const items = [...dumpSegment(nodeFs, path.join(partition, segmentFileName(2)))]
     expect(items.map(({ type }) => type)).toEqual(['segment', 'batch', 'record', 'batch', 'record', 'end'])
@@ -249,7 +249,7 @@ describe('dump', () => {
     ])
   })
 
-  it('goes on behind damage, whichever byte has it, also without a header and under another name', () => {
+  it('continues after corruption at any byte, even in a renamed file without a valid header', () => {
     const { partition, file } = logOf()
     const segment = file(segmentFileName(2))
     for (let at = 0; at < segment.length; at += 5) {
