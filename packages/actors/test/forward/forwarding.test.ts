@@ -4,7 +4,7 @@ import { readValues, temporaryDirectory } from '../log/fixture.js'
 
 const module = new URL('./kept-in-files.js', import.meta.url).href
 
-test('what a forwarding thread had under way when it died, or was not taken, is there once and in order', async () => {
+test('batches that were rejected, or in flight when the forwarding thread died, are stored once and in order', async () => {
   const directory = temporaryDirectory()
   const events: WalrusEvent['type'][] = []
   const walrus = await Walrus.open(undefined, {
@@ -14,7 +14,7 @@ test('what a forwarding thread had under way when it died, or was not taken, is 
   const topic = await walrus.topic<string>('numbers', { codec: 'utf8' })
   const producers = [topic.producer(), topic.producer()]
   const large = 'x'.repeat(2 * 1024 * 1024)
-  // More batches than any of these numbers, however many records go into one.
+  // Padding, so that there are enough batches to reach every number in `endsAt` and `refusesAt`.
   const rest = '.'.repeat(500)
   const sent = producers.map((_, index) => Array.from({ length: 3000 }, (_, number) => `${index} ${number} ${rest}`))
   sent[0].splice(1500, 0, `0 ${large}`)

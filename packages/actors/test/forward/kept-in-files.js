@@ -17,8 +17,9 @@ import {
 } from '@walrus-log/core'
 
 /**
- * A destination that outlives the thread that forwards to it: a partition's files. The thread dies as it has written each batch whose number stands
- * in `endsAt`, before anybody is told of it. Of what comes in one of its lives, `refusesAt` is not taken.
+ * A destination that stores one partition in files, and so outlives the forwarding thread. The thread exits after writing, but before
+ * acknowledging, each batch whose number is in `endsAt`. The appends numbered in `refusesAt`, counted from each start of the thread, are
+ * rejected.
  *
  * @type {import('#actors/index.js').MakeDestination}
  */
@@ -29,7 +30,7 @@ export default function keptInFiles(data) {
   const files = new NodeFileSystem()
   const partition = path.join(directory, '0')
   const counter = path.join(directory, 'written')
-  let taken = 0
+  let appendCount = 0
   fs.mkdirSync(partition, { recursive: true })
   const log = PartitionLog.open({
     fs: files,
@@ -81,7 +82,7 @@ export default function keptInFiles(data) {
     async append(_partition, { batch }) {
       const region = Region.allocate(batch.length)
       region.u8.set(batch)
-      if (refusesAt.includes(++taken)) throw new WalrusError('ASK_TIMEOUT', 'nobody answers; ask again')
+      if (refusesAt.includes(++appendCount)) throw new WalrusError('ASK_TIMEOUT', 'nobody answers; ask again')
       const records = batchRecordCount(region, 0)
       const [producer, epoch] = [batchProducerId(region, 0), batchProducerEpoch(region, 0)]
       const answer = log.producers.check(producer, epoch, batchSequenceFirst(region, 0), records)

@@ -5,14 +5,14 @@ import { expect, test } from 'vitest'
 import type { Topic } from '#actors/index.js'
 import { openLog, temporaryDirectory, workerUrl } from '../log/fixture.js'
 
-/** The group handles all that there is, and leaves. */
+/** Consumes and commits all records, then leaves the group. */
 async function handleAll(topic: Topic, group: string): Promise<void> {
   await using consumer = topic.consumer(group)
   await consumer.read()
   await consumer.commit()
 }
 
-/** Three records, which the groups `reset` and `deleted` have handled. */
+/** Opens a log with three records, which the groups `reset` and `deleted` have consumed. */
 async function handledLog(directory = temporaryDirectory()) {
   const walrus = await openLog(directory)
   const topic = await walrus.topic('t', { codec: 'json' })
@@ -23,7 +23,7 @@ async function handledLog(directory = temporaryDirectory()) {
 
 const lagsOf = async (topic: Topic): Promise<unknown> => (await topic.groups()).map(({ group, lag }) => [group, lag])
 
-test('a reset and a deletion last through a shorter cursor log, a backup and a restart', async () => {
+test('a group reset and a group deletion survive cursor log compaction, a backup and a restart', async () => {
   const { walrus, topic, directory } = await handledLog()
   await topic.resetGroup('reset', { to: 1 })
   await topic.deleteGroup('deleted')
@@ -32,11 +32,11 @@ test('a reset and a deletion last through a shorter cursor log, a backup and a r
   const backup = path.join(temporaryDirectory(), 'backup')
   await walrus.backup(backup)
   await walrus.close()
-  for (const place of [directory, backup])
-    expect(await lagsOf(await (await openLog(place)).topic('t'))).toEqual([['reset', 2]])
+  for (const location of [directory, backup])
+    expect(await lagsOf(await (await openLog(location)).topic('t'))).toEqual([['reset', 2]])
 })
 
-test('a read-only log shows groups and plans, and changes none', async () => {
+test('a read-only log lists groups and allows dry runs, but refuses to change a group', async () => {
   const { topic, directory } = await handledLog()
   const seen = await (await openLog(directory, { readOnly: true })).topic('t')
   await topic.deleteGroup('deleted')
@@ -56,7 +56,7 @@ test('an attached thread resets and deletes groups', async () => {
   expect(await lagsOf(topic)).toEqual([['reset', 3]])
 })
 
-test('a reset of more cursors than a commit puts into one batch is one batch', async () => {
+test('a reset is written as one batch, even if it has more cursors than a commit puts in one batch', async () => {
   const walrus = await openLog()
   const topic = await walrus.topic('t', { partitions: 260 })
   await handleAll(topic, 'g')
@@ -65,7 +65,7 @@ test('a reset of more cursors than a commit puts into one batch is one batch', a
   expect(walrus.stats().writers[0].batches - before).toBe(1)
 })
 
-test('a partition that was added while the group was stopped counts from its start, and is reset too', async () => {
+test('a partition added while the group was stopped counts as lag from its start, and is included in a reset', async () => {
   const { topic } = await handledLog()
   await topic.alter({ partitions: 2 })
   await topic.producer({ partition: 1 }).appendBatch([3, 4])
@@ -79,7 +79,7 @@ test('a partition that was added while the group was stopped counts from its sta
   expect(await topic.consumer('reset').read()).toEqual([])
 })
 
-test('a trimmed offset, the group of entities, and a deleted topic are refused', async () => {
+test('a reset is refused for a trimmed offset, for the entities group, and for a deleted topic', async () => {
   const { walrus, topic } = await handledLog()
   await topic.trim({ before: 2 })
   await expect(topic.resetGroup('reset', { to: 1 })).rejects.toMatchObject({ code: 'OFFSET_OUT_OF_RANGE', first: 2 })
@@ -95,7 +95,7 @@ test('a trimmed offset, the group of entities, and a deleted topic are refused',
   await expect(topic.resetGroup('reset', { to: 'end' })).rejects.toMatchObject({ code: 'UNKNOWN_TOPIC' })
 })
 
-test('a pause and its end last through a shorter cursor log, a backup and a restart', async () => {
+test('pausing and resuming a group survive cursor log compaction, a backup and a restart', async () => {
   const { walrus, topic, directory } = await handledLog()
   for (const group of ['reset', 'deleted']) await topic.pauseGroup(group)
   await topic.resumeGroup('deleted')
@@ -107,8 +107,8 @@ test('a pause and its end last through a shorter cursor log, a backup and a rest
   expect(await seen.describeGroup('reset')).toMatchObject({ isPaused: true })
   await expect(seen.resumeGroup('reset')).rejects.toMatchObject({ code: 'READ_ONLY' })
   await walrus.close()
-  for (const place of [directory, backup]) {
-    const again = await (await openLog(place)).topic('t')
+  for (const location of [directory, backup]) {
+    const again = await (await openLog(location)).topic('t')
     const consumer = again.consumer('reset')
     expect([await consumer.read(), await again.consumer('deleted').read()]).toMatchObject([[], [{ value: 3 }]])
     await again.resumeGroup('reset')

@@ -7,28 +7,28 @@ import { openLog, sendAll, temporaryDirectory } from '../log/fixture.js'
 
 const GROUPS = 40
 const RECORDS = 1000
-/** So many commits at most may come beside the work that makes the log shorter: how fast that is, is the machine's business. */
-const BESIDE_MAX = 2000
+/** Limit on commits during one compaction, so that the result does not depend on the machine's speed. */
+const CONCURRENT_COMMITS_MAX = 2000
 
-/** Returns what each commit waits for: nothing, unless too many came since the log began to be made shorter. */
-function notAhead(): () => Promise<void> | undefined {
-  let shorter: Promise<void> | undefined
-  let beside = 0
+/** Returns a function to await before each commit, which blocks once too many commits have overlapped the current compaction. */
+function throttleCommits(): () => Promise<void> | undefined {
+  let compaction: Promise<void> | undefined
+  let concurrentCommits = 0
   const { compactCursors } = GroupService.prototype
   const spy = vi.spyOn(GroupService.prototype, 'compactCursors').mockImplementation(function (this: GroupService) {
     const compacted = compactCursors.call(this)
-    beside = 0
-    shorter = compacted.then(
+    concurrentCommits = 0
+    compaction = compacted.then(
       () => {},
       () => {},
     )
     return compacted
   })
   onTestFinished(() => spy.mockRestore())
-  return () => (++beside > BESIDE_MAX ? shorter : undefined)
+  return () => (++concurrentCommits > CONCURRENT_COMMITS_MAX ? compaction : undefined)
 }
 
-test('tens of thousands of commits leave a small log, in which every group finds its place', async () => {
+test("the cursor log stays small over tens of thousands of commits, and keeps every group's cursor", async () => {
   const directory = temporaryDirectory()
   const walrus = await openLog(directory, {}, OwnModules)
   const topic = await walrus.topic<string>('t', { codec: 'utf8', partitions: 1 })
@@ -40,7 +40,7 @@ test('tens of thousands of commits leave a small log, in which every group finds
   await producer.flush()
   const cursors = path.join(directory, 'default', '__cursors', '0')
   const sizes: number[] = []
-  const wait = notAhead()
+  const wait = throttleCommits()
   await Promise.all(
     Array.from({ length: GROUPS }, async (_none, group) => {
       let seen = 0
@@ -57,7 +57,7 @@ test('tens of thousands of commits leave a small log, in which every group finds
     }),
   )
   await walrus.close()
-  // Each commit takes some 170 bytes: all of them would be 6.8 MB.
+  // A commit takes about 170 bytes, so without compaction the log would reach 6.8 MB.
   expect(Math.max(...sizes, bytesOf(cursors))).toBeLessThan(5 << 20)
   expect(firstOffset(cursors)).toBeGreaterThan(16_384)
   const again = await (await openLog(directory)).topic('t')
@@ -65,7 +65,7 @@ test('tens of thousands of commits leave a small log, in which every group finds
   expect(lags).toEqual(new Map(Array.from({ length: GROUPS }, (_none, group) => [`g${group}`, group])))
 })
 
-test('consumers that come and go without a commit leave a small log too', async () => {
+test('the cursor log is also compacted when consumers join and leave without committing', async () => {
   const directory = temporaryDirectory()
   const topic = await (await openLog(directory)).topic('t', { partitions: 64 })
   const cursors = path.join(directory, 'default', '__cursors', '0')
@@ -81,7 +81,7 @@ test('consumers that come and go without a commit leave a small log too', async 
 function bytesOf(directory: string): number {
   let bytes = 0
   for (const name of fs.readdirSync(directory)) {
-    // Files come and go.
+    // Compaction may delete the file at any time.
     bytes += fs.statSync(path.join(directory, name), { throwIfNoEntry: false })?.size ?? 0
   }
   return bytes

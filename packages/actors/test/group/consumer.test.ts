@@ -11,14 +11,14 @@ import { newName, sharedLog } from '../shared-log.js'
 
 const shared = sharedLog()
 
-/** A topic with values '0', '1', … in one partition, or each in partition `index % partitions`. */
+/** Creates a topic with the values '0', '1', …, each in partition `index % partitions`. */
 async function filled(walrus: Walrus, count: number, partitions = 1, name = 't'): Promise<Topic<string>> {
   const topic = await walrus.topic<string>(name, { codec: 'utf8', partitions })
   await append(topic, 0, count)
   return topic
 }
 
-/** The same in the log that most tests share. */
+/** Like `filled`, in the shared log. */
 const newTopic = (count: number, partitions = 1): Promise<Topic<string>> =>
   filled(shared(), count, partitions, newName())
 
@@ -36,7 +36,7 @@ const range = (from: number, to: number): string[] =>
 
 const turn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve))
 
-/** The next records of a loop, without leaving it. */
+/** Takes the next `count` values without closing the iterator. */
 async function take(records: AsyncIterator<{ value: string }>, count: number): Promise<string[]> {
   const values: string[] = []
   while (values.length < count) {
@@ -49,7 +49,7 @@ async function take(records: AsyncIterator<{ value: string }>, count: number): P
 
 describe('a consumer', () => {
   test.each<ConsumerOptions['checkpoint']>(['each', { every: 3 }, 'manual'])(
-    'with checkpoint %j hands out what is there in order, and goes on with what comes',
+    'with checkpoint %j delivers the existing records in order, then follows new ones',
     async (checkpoint) => {
       const topic = await newTopic(5)
       const consumer = topic.consumer('g', { checkpoint })
@@ -61,7 +61,7 @@ describe('a consumer', () => {
     },
   )
 
-  test('reads on after its log was closed and opened: behind what was handled', async () => {
+  test('resumes after the last handled record when the log is reopened', async () => {
     const directory = temporaryDirectory()
     for (let run = 0; run < 3; run++) {
       const walrus = await openLog(directory)
@@ -71,9 +71,9 @@ describe('a consumer', () => {
         values.push(value)
         if (values.length === 3) break
       }
-      // The third one was in hand, and comes again.
+      // The third record was in flight, so the next run redelivers it.
       expect(values).toEqual(range(run * 2, run * 2 + 3))
-      // These are open as the log is closed.
+      // These consumers are still open when the log closes.
       for (const checkpoint of ['each', { every: 3 }] as const) {
         const consumer = topic.consumer(typeof checkpoint === 'string' ? checkpoint : 'every', { checkpoint })
         expect(valuesOf(await consumer.read(2))).toEqual(range(run * 2, run * 2 + 2))
@@ -83,7 +83,7 @@ describe('a consumer', () => {
     }
   })
 
-  test('that waits for more has committed all that it has handled', async () => {
+  test('commits all handled records before it waits for more', async () => {
     const topic = await newTopic(0)
     await topic.producer().appendBatch(range(0, 3000))
     const consumer = topic.consumer('g', { checkpoint: { every: 1000 } })
@@ -95,7 +95,7 @@ describe('a consumer', () => {
     expect(await next).toEqual({ done: true, value: undefined })
   })
 
-  test('of one group knows nothing of another', async () => {
+  test('is independent of other groups', async () => {
     const topic = await newTopic(4)
     const [one, other] = [topic.consumer('one'), topic.consumer('other')]
     expect(valuesOf(await one.read(3))).toEqual(range(0, 3))
@@ -103,7 +103,7 @@ describe('a consumer', () => {
     expect(valuesOf(await one.read())).toEqual(range(3, 4))
   })
 
-  test('reads at once what is there, peeks without moving, and says how much is left', async () => {
+  test('reads the available records without waiting, peeks without advancing, and reports its lag', async () => {
     const topic = await newTopic(10)
     const consumer = topic.consumer('g', { checkpoint: 'each' })
     expect(await consumer.lag()).toBe(10)
@@ -115,13 +115,13 @@ describe('a consumer', () => {
     expect(valuesOf(await consumer.read())).toEqual(range(4, 10))
     expect(await consumer.read(1)).toEqual([])
     expect(await consumer.peek()).toEqual([])
-    // What read gave is in memory of its own.
+    // Later reads have not overwritten the records of the first.
     expect(valuesOf(first)).toEqual(range(0, 4))
     await append(topic, 10, 1)
     expect(valuesOf(await consumer.read(1))).toEqual(['10'])
   })
 
-  test('peeks no further than it may read, and not at what was trimmed since it last looked', async () => {
+  test('peeks at exactly the records that read would return, even after a trim', async () => {
     const topic = await newTopic(20)
     const consumer = topic.consumer('g', { checkpoint: { every: 6 } })
     for (let at = 0; at < 18; at += 6) {
@@ -137,7 +137,7 @@ describe('a consumer', () => {
     expect(valuesOf(await consumer.peek(2))).toEqual(valuesOf(await consumer.read(2)))
   })
 
-  test('reads across batches and windows as much as is wanted, and keeps it', async () => {
+  test('reads the requested number of records across batches and windows, and they stay valid', async () => {
     const topic = await shared().topic(newName())
     const producer = topic.producer()
     const value = new Uint8Array(40_000)
@@ -153,7 +153,7 @@ describe('a consumer', () => {
     )
   })
 
-  test('peeks beyond what is in memory, again and again, and reads the same', async () => {
+  test('peeks repeatedly beyond its buffer, and then reads the same records', async () => {
     const topic = await newTopic(0, 2)
     for (let index = 0; index < 60; index++) {
       await topic.producer({ partition: index % 2 }).append(`${index} ${'x'.repeat(60_000)}`)
@@ -172,7 +172,7 @@ describe('a consumer', () => {
     expect(new Set(read).size).toBe(60)
   })
 
-  test('gives what is whole before damage, and tells of that where nothing is', async () => {
+  test('returns the intact records before a corrupt batch, then rejects with SEGMENT_CORRUPT', async () => {
     const topic = await newTopic(0)
     for (let index = 0; index < 4; index++) await append(topic, index, 1)
     const file = segmentOf(shared().directory, topic.name)
@@ -188,7 +188,7 @@ describe('a consumer', () => {
     expect((await topic.stats()).groups).toMatchObject([{ lag: 2 }])
   })
 
-  test('reads of all its partitions, however much there is in one of them, or whatever is wrong with it', async () => {
+  test('reads from all its partitions, even if one has a backlog or is corrupt', async () => {
     const topic = await newTopic(400, 2)
     const consumer = topic.consumer('g')
     const read = [...(await consumer.read(10)), ...(await consumer.read(10))]
@@ -201,7 +201,7 @@ describe('a consumer', () => {
     expect(outcomes).toMatchObject([{ code: 'SEGMENT_CORRUPT' }, Array(10).fill({ partition: 1 })])
   })
 
-  test('reads by bytes, and at least one record however large', async () => {
+  test('limits a read by maxBytes, but returns at least one record', async () => {
     const topic = await newTopic(0)
     const producer = topic.producer()
     for (const length of [10, 10, 10, 3_000_000, 10]) await producer.append('x'.repeat(length))
@@ -215,7 +215,7 @@ describe('a consumer', () => {
     expect(await lengths(0)).toEqual([])
   })
 
-  test('begins where it is told only where the group has not begun', async () => {
+  test('applies the from option only if the group has no cursor yet', async () => {
     const topic = await newTopic(6)
     const end = topic.consumer('end', { from: 'end' })
     expect(await end.lag()).toBe(0)
@@ -228,7 +228,7 @@ describe('a consumer', () => {
     await expectRefusal(topic.consumer('beyond', { from: 8 }).read(), 'OFFSET_OUT_OF_RANGE', { first: 0, next: 7 })
   })
 
-  test('that joined at the end keeps that place, though it has handed out nothing', async () => {
+  test('that joined at the end stores that position even if it delivered nothing', async () => {
     const topic = await newTopic(3)
     const first = topic.consumer('g', { from: 'end' })
     await first.lag()
@@ -237,14 +237,14 @@ describe('a consumer', () => {
     expect(valuesOf(await topic.consumer('g', { from: 'end' }).read())).toEqual(range(3, 5))
   })
 
-  test('that begins at the end is given what is appended while it joins', async () => {
+  test('that starts at the end receives the records appended while it joins', async () => {
     const topic = await newTopic(3)
     const consumer = topic.consumer('g', { from: 'end' })
     await append(topic, 3, 2)
     expect(valuesOf(await consumer.read())).toEqual(range(3, 5))
   })
 
-  test('does not count what was trimmed among what is left', async () => {
+  test('excludes trimmed records from its lag', async () => {
     const topic = await newTopic(10)
     const consumer = topic.consumer('g')
     expect(valuesOf(await consumer.read(2))).toEqual(range(0, 2))
@@ -252,13 +252,13 @@ describe('a consumer', () => {
     expect(await consumer.lag()).toBe(3)
   })
 
-  test('that waits goes on where a seek takes it', async () => {
+  test('that is waiting for records continues from the target of a seek', async () => {
     const topic = await newTopic(3)
     const consumer = topic.consumer('g')
     const records = consumer[Symbol.asyncIterator]()
     expect(await take(records, 3)).toEqual(range(0, 3))
     const next = take(records, 2)
-    // Behind this it has looked, and waits.
+    // After this the consumer has found no records and is waiting.
     await consumer.lag()
     await turn()
     await consumer.seek(1)
@@ -286,7 +286,7 @@ describe('a consumer', () => {
     expect(valuesOf(await topic.consumer('g').read())).toEqual(range(3, 6))
   })
 
-  test('refuses a place that is not there, and stays where it was', async () => {
+  test('rejects an invalid position or option, and keeps its position', async () => {
     const topic = await newTopic(6, 2)
     const consumer = topic.consumer('g')
     await expectRefusal(consumer.seek(4), 'OFFSET_OUT_OF_RANGE', { first: 0, next: 3 })
@@ -299,18 +299,18 @@ describe('a consumer', () => {
     await expectRefusal(() => topic.consumer('g', { colour: 1 } as object), 'INVALID_ARGUMENT', { field: 'colour' })
   })
 
-  test('ends its loop at the end of what is there without follow', async () => {
+  test('with follow: false ends its loop after the last record', async () => {
     const topic = await newTopic(7, 2)
     const values: string[] = []
     for await (const { value } of topic.consumer('g', { follow: false })) values.push(value)
     expect(values.sort()).toEqual(range(0, 7))
-    // All of it is handled, and the consumer is still there.
+    // All records are handled, and the first consumer is still a member.
     const other = topic.consumer('g', { follow: false })
     for await (const { value } of other) values.push(value)
     expect(values).toHaveLength(7)
   })
 
-  test('repeats what was not committed with checkpoint manual, and nothing that was', async () => {
+  test('with checkpoint manual redelivers exactly the uncommitted records', async () => {
     const topic = await newTopic(6)
     const first = topic.consumer('g', { checkpoint: 'manual' })
     await first.read(2)
@@ -324,14 +324,14 @@ describe('a consumer', () => {
     expect(await topic.consumer('g', { checkpoint: 'manual' }).read()).toEqual([])
   })
 
-  test('gives no more at once than may be repeated', async () => {
+  test('returns at most one checkpoint interval of records per read', async () => {
     const topic = await newTopic(6)
     const consumer = topic.consumer('g', { checkpoint: { every: 4 } })
     expect(valuesOf(await consumer.read(6))).toEqual(range(0, 4))
     expect(valuesOf(await consumer.read(6))).toEqual(range(4, 6))
   })
 
-  test('takes a record back that is not handled', async () => {
+  test('redelivers records after putBack', async () => {
     const topic = await newTopic(3)
     const consumer = topic.consumer('g')
     expect(valuesOf(await consumer.read(2))).toEqual(range(0, 2))
@@ -340,7 +340,7 @@ describe('a consumer', () => {
     expect(valuesOf(await consumer.read(1))).toEqual(['1'])
   })
 
-  test('waits for a record where it is told to, until there is one, it is closed, or the wait is given up', async () => {
+  test('with wait: true waits until a record arrives, it is closed, or the signal aborts', async () => {
     const topic = await newTopic(0)
     const consumer = topic.consumer('g', { checkpoint: { every: 10 } })
     const waiting = consumer.read({ max: 2, wait: true })
@@ -348,38 +348,38 @@ describe('a consumer', () => {
     expect((await waiting).map(({ value }) => value)).toEqual(['a', 'b'])
     const stop = new AbortController()
     expect((await consumer.read({ wait: true, signal: stop.signal })).map(({ value }) => value)).toEqual(['c'])
-    const givenUp = consumer.read({ wait: true, signal: stop.signal })
+    const aborted = consumer.read({ wait: true, signal: stop.signal })
     stop.abort(new Error('enough'))
-    await expect(givenUp).rejects.toThrow('enough')
+    await expect(aborted).rejects.toThrow('enough')
     await expect(consumer.read({ wait: true, signal: stop.signal })).rejects.toThrow('enough')
     const ended = consumer.read({ wait: true })
     await consumer.close()
     expect(await ended).toEqual([])
   })
 
-  test('that gives up a wait counts nothing as handled that was given behind that', async () => {
+  test('does not mark the records of a later read as handled when a waiting read is aborted', async () => {
     const topic = await newTopic(3)
     const consumer = topic.consumer('g')
     await consumer.seek('end')
     const stop = new AbortController()
-    const givenUp = errorOf(consumer.read({ wait: true, signal: stop.signal }))
-    // Behind this it has looked, and waits.
+    const aborted = errorOf(consumer.read({ wait: true, signal: stop.signal }))
+    // After this the consumer has found no records and is waiting.
     await consumer.lag()
     await turn()
     stop.abort(new Error('enough'))
     const [, records] = await Promise.all([consumer.seek(0), consumer.read(2)])
     expect(valuesOf(records)).toEqual(range(0, 2))
-    expect((await givenUp).message).toBe('enough')
+    expect((await aborted).message).toBe('enough')
     await consumer.close()
     expect(valuesOf(await topic.consumer('g').read())).toEqual(range(0, 3))
   })
 
-  test('a read that does not wait takes no record if its signal aborts, however late, and peek ends too', async () => {
+  test('consumes no record when a read is aborted, however late, and rejects an aborted peek', async () => {
     const consumer = (await newTopic(3)).consumer('g', { checkpoint: 'manual' })
     await consumer.lag()
     const outcomes = new Set<string>()
     for (let ticks = 0; !outcomes.has('given'); ticks++) {
-      // What is read is at hand from now on, so the read takes a number of ticks.
+      // The peek buffers the records, so the read needs a fixed number of ticks.
       await consumer.peek()
       const stop = new AbortController()
       const read = consumer.read({ max: 2, signal: stop.signal }).then(valuesOf, ({ message }) => message)
@@ -397,28 +397,28 @@ describe('a consumer', () => {
     await consumer.close()
   })
 
-  test('takes back a part of what it gave, and commits the other', async () => {
+  test('puts back some of the delivered records and commits the rest', async () => {
     const topic = await shared().topic<number>(newName(), { codec: 'json', partitions: 2 })
     for (const partition of [0, 1]) await topic.producer({ partition }).appendBatch([0, 1, 2, 3])
-    const places = (records: readonly { partition: number; offset: number }[]) =>
+    const positions = (records: readonly { partition: number; offset: number }[]) =>
       records.map(({ partition, offset }) => `${partition}/${offset}`)
     const consumer = topic.consumer('g', { checkpoint: { every: 100 } })
     const given = await consumer.read()
     expect(given.length).toBe(8)
     const back = given.filter(({ partition, offset }) => offset >= (partition === 0 ? 1 : 3))
     await consumer.putBack(back)
-    // Once more changes nothing: they are not in hand.
+    // The second call has no effect, as the records are no longer in flight.
     await consumer.putBack(back)
     await consumer.commit()
     await consumer.close()
     const next = topic.consumer('g', { checkpoint: 'manual' })
-    expect(places(await next.read())).toEqual(places(back))
+    expect(positions(await next.read())).toEqual(positions(back))
     await next.close()
   })
 })
 
 test.each([1, 3])(
-  'a retry around read that puts back what failed does each record once (%i partitions)',
+  'a retry loop that puts back failed records handles each record once (%i partitions)',
   async (partitions) => {
     const topic = await newTopic(30, partitions)
     const done: string[] = []
@@ -430,7 +430,7 @@ test.each([1, 3])(
       }
       done.push(value)
     }
-    for (let lives = 0; done.length < 30; lives++) {
+    for (let runs = 0; done.length < 30; runs++) {
       await using consumer = topic.consumer('g', { checkpoint: { every: 100 } })
       for (let calls = 0; calls < 4; calls++) {
         const records = await consumer.read({ max: 5 })
@@ -442,14 +442,14 @@ test.each([1, 3])(
         }
       }
       await consumer.commit()
-      expect(lives).toBeLessThan(10)
+      expect(runs).toBeLessThan(10)
     }
     expect(failed.size).toBe(4)
     expect(done.sort((left, right) => Number(left) - Number(right))).toEqual(range(0, 30))
   },
 )
 
-describe('leaving a loop', () => {
+describe('leaving a consumer loop', () => {
   async function handle(
     consumer: Consumer<string>,
     until: string,
@@ -466,7 +466,7 @@ describe('leaving a loop', () => {
     return values
   }
 
-  test.each(['break', 'return', 'throw'] as const)('by %s gives the record in hand again', async (how) => {
+  test.each(['break', 'return', 'throw'] as const)('by %s redelivers the record in flight', async (how) => {
     const topic = await newTopic(5)
     const consumer = topic.consumer('g')
     const leave = async (until: string): Promise<string[]> => {
@@ -476,7 +476,7 @@ describe('leaving a loop', () => {
     expect(await leave('2')).toEqual(range(0, 3))
     expect(await leave('2')).toEqual(['2'])
     expect(await leave('3')).toEqual(range(2, 4))
-    // Whoever asks next gets it, be it by an array.
+    // The next call gets the record, even if it is peek or read.
     expect(await consumer.lag()).toBe(2)
     expect(valuesOf(await consumer.peek())).toEqual(range(3, 5))
     expect(valuesOf(await consumer.read(1))).toEqual(['3'])
@@ -485,7 +485,7 @@ describe('leaving a loop', () => {
     expect(valuesOf(await topic.consumer('g').read())).toEqual(['4'])
   })
 
-  test('before a commit counts the record in hand as handled', async () => {
+  test('and then committing marks the record in flight as handled', async () => {
     const topic = await newTopic(5)
     const consumer = topic.consumer('g')
     await handle(consumer, '2', 'break')
@@ -496,7 +496,7 @@ describe('leaving a loop', () => {
     expect(valuesOf(await topic.consumer('g').read())).toEqual(['4'])
   })
 
-  test('over a generator around the consumer gives the record in hand again', async () => {
+  test('through a wrapping generator redelivers the record in flight', async () => {
     const topic = await newTopic(5)
     const consumer = topic.consumer('g')
     async function* numbers(): AsyncGenerator<number> {
@@ -512,7 +512,7 @@ describe('leaving a loop', () => {
   })
 
   test.each([false, true])(
-    'at the end of a scope that closes the log repeats the record unless it is committed (%s)',
+    'in a scope that closes the log redelivers the record unless it was committed (consumer disposed: %s)',
     async (disposesOfConsumer) => {
       const directory = temporaryDirectory()
       async function scope(how: 'throw' | 'break' | 'commit'): Promise<string[]> {
@@ -535,7 +535,7 @@ describe('leaving a loop', () => {
     },
   )
 
-  test('gives what read gave again too, also where the consumer is closed or the log is', async () => {
+  test('by closing the consumer redelivers the records of the last read', async () => {
     const topic = await newTopic(6)
     for (const checkpoint of ['each', { every: 4 }, 'manual'] as const) {
       const group = JSON.stringify(checkpoint).replaceAll(/\W/g, '')
@@ -548,7 +548,7 @@ describe('leaving a loop', () => {
     }
   })
 
-  test('and going elsewhere in one partition skips nothing that is in hand of another', async () => {
+  test('after a seek in one partition does not skip the records in flight in another', async () => {
     const topic = await newTopic(4, 2)
     const consumer = topic.consumer('g')
     expect(await consumer.read()).toHaveLength(4)
@@ -557,7 +557,7 @@ describe('leaving a loop', () => {
     expect(valuesOf(await topic.consumer('g').read()).sort()).toEqual(range(1, 4))
   })
 
-  test('by an end of the process counts as nothing: what was in hand is in hand again', async () => {
+  test('by closing the log redelivers the record in flight after a restart', async () => {
     const directory = temporaryDirectory()
     const walrus = await openLog(directory)
     const topic = await filled(walrus, 3)
@@ -569,8 +569,8 @@ describe('leaving a loop', () => {
   })
 })
 
-describe('the end of a consumer', () => {
-  test('comes with UNKNOWN_TOPIC when its topic is deleted, and with CLOSED when its log is closed', async () => {
+describe('ending a consumer', () => {
+  test('by deleting its topic rejects with UNKNOWN_TOPIC, and by closing its log with CLOSED', async () => {
     const walrus = await openLog()
     const [doomed, kept] = [await walrus.topic('doomed'), await walrus.topic('kept')]
     const [first, second] = [doomed.consumer('g'), kept.consumer('g')]
@@ -585,7 +585,7 @@ describe('the end of a consumer', () => {
     await expectRefusal(second.peek(), 'CLOSED')
   })
 
-  test('comes with the reason of its signal, and gives up what it has', async () => {
+  test('by its signal rejects with the abort reason and releases its partitions', async () => {
     const topic = await newTopic(3)
     const abort = new AbortController()
     const consumer = topic.consumer('g', { signal: abort.signal })
@@ -608,7 +608,7 @@ describe('the end of a consumer', () => {
       end: (abort: AbortController, consumer: Consumer<string>) => [abort.abort(), consumer.close()],
     },
     { first: 'close', end: (abort: AbortController, consumer: Consumer<string>) => [consumer.close(), abort.abort()] },
-  ])('by its signal and close at once gives up what it has, $first first', async ({ end }) => {
+  ])('by its signal and close together releases its partitions, $first first', async ({ end }) => {
     const topic = await newTopic(3)
     const abort = new AbortController()
     const consumer = topic.consumer('g', { signal: abort.signal })
@@ -623,7 +623,7 @@ describe('the end of a consumer', () => {
     expect(valuesOf(await topic.consumer('g').read({ wait: true }))).toEqual(['3'])
   })
 
-  test('by close ends a loop that waits', async () => {
+  test('by close ends a waiting loop', async () => {
     const topic = await newTopic(1)
     const consumer = topic.consumer('g')
     const seen: string[] = []
@@ -638,7 +638,7 @@ describe('the end of a consumer', () => {
     await consumer.close()
   })
 
-  test('by close within a loop leaves the record in hand to the next one', async () => {
+  test('by close inside a loop leaves the record in flight to the next consumer', async () => {
     const topic = await newTopic(9)
     const consumer = topic.consumer('g', { checkpoint: { every: 100 } })
     const seen: string[] = []
@@ -651,7 +651,7 @@ describe('the end of a consumer', () => {
     expect(valuesOf(await topic.consumer('g').read())).toEqual(range(2, 9))
   })
 
-  test('by its signal within a loop comes behind the record in hand, which is handled', async () => {
+  test('by its signal inside a loop takes effect after the record in flight is handled', async () => {
     const topic = await newTopic(9)
     for (const checkpoint of ['each', { every: 100 }] as const) {
       const group = typeof checkpoint === 'string' ? checkpoint : 'every'
@@ -673,24 +673,24 @@ describe('the end of a consumer', () => {
     }
   })
 
-  test('by its signal still lets what is in hand be committed, or put back', async () => {
+  test('by its signal still allows the records in flight to be committed or put back', async () => {
     const topic = await newTopic(6)
-    const places: string[][] = []
+    const positions: string[][] = []
     for (const isDone of [true, false]) {
       const stop = new AbortController()
       const consumer = topic.consumer('g', { checkpoint: 'manual', signal: stop.signal })
-      places.push(valuesOf(await consumer.read(2)))
+      positions.push(valuesOf(await consumer.read(2)))
       stop.abort(new Error('enough'))
       await turn()
       await (isDone ? consumer.commit() : consumer.putBack())
       expect((await errorOf(consumer.read())).message).toBe('enough')
       await consumer.close()
     }
-    expect(places).toEqual([range(0, 2), range(2, 4)])
+    expect(positions).toEqual([range(0, 2), range(2, 4)])
     expect(valuesOf(await topic.consumer('g').read())).toEqual(range(2, 6))
   })
 
-  test('leaves nothing at its signal, also where it is asked for more', async () => {
+  test('leaves no listener on its signal, even after another read', async () => {
     const topic = await newTopic(1)
     const { signal } = new AbortController()
     const consumer = topic.consumer('g', { signal })
@@ -699,7 +699,7 @@ describe('the end of a consumer', () => {
     expect(getEventListeners(signal, 'abort')).toEqual([])
   })
 
-  test('leaves nothing of a topic for one that is made again under its name', async () => {
+  test('by deleting its topic leaves no cursor for a new topic of the same name', async () => {
     const topic = await newTopic(3)
     await topic.consumer('g').read()
     await shared().deleteTopic(topic.name)
@@ -708,8 +708,8 @@ describe('the end of a consumer', () => {
   })
 })
 
-describe('a partition that moves', () => {
-  test('to a consumer that is just finding nothing more is read at once', async () => {
+describe('a reassigned partition', () => {
+  test('is read immediately by a consumer that was about to wait', async () => {
     const topic = await filled(await openLog(undefined, {}, OwnModules), 2, 2)
     const first = topic.consumer('g')
     await first.lag()
@@ -717,10 +717,10 @@ describe('a partition that moves', () => {
     while ((await second.lag()) < 1) await turn()
     const records = first[Symbol.asyncIterator]()
     expect(await take(records, 1)).toEqual(['0'])
-    // The first asks for more, and commits for that until it has been told of what the second gives up.
-    let letGo = (): void => {}
+    // The first consumer asks for more. Its commit is held until it has been notified that the second released its partition.
+    let release = (): void => {}
     const isHeld = new Promise<void>((resolve) => {
-      letGo = resolve
+      release = resolve
     })
     const { write } = CursorWriter.prototype
     const writes = vi.spyOn(CursorWriter.prototype, 'write')
@@ -733,11 +733,11 @@ describe('a partition that moves', () => {
     const next = take(records, 1)
     await second.close()
     while (notices.mock.calls.length === 0) await turn()
-    letGo()
+    release()
     expect(await next).toEqual(['1'])
   })
 
-  test('is sought in only by the consumer that has it', async () => {
+  test('allows a seek only from the consumer that owns it', async () => {
     const topic = await newTopic(4, 2)
     const first = topic.consumer('g')
     await first.lag()
@@ -750,7 +750,7 @@ describe('a partition that moves', () => {
     expect(valuesOf(await second.read())).toEqual(['1', '3'])
   })
 
-  test('is given up when the loop is left that had a record of it in hand', async () => {
+  test('is released on leaving the loop that had one of its records in flight', async () => {
     const topic = await newTopic(2, 2)
     const first = topic.consumer('g')
     const others: Consumer<string>[] = []
@@ -758,21 +758,21 @@ describe('a partition that moves', () => {
       if (partition === 0) continue
       others.push(topic.consumer('g'))
       await others[0].lag()
-      // Behind this it knows which partition it is to give up.
+      // After this the first consumer knows which partition it must release.
       await first.lag()
       break
     }
     await append(topic, 2, 2)
     while ((await others[0].lag()) < 2) await turn()
     expect(valuesOf(await others[0].read())).toEqual(['1', '3'])
-    // What it has left is not among what it commits from here on.
+    // Later commits do not include the released partition.
     expect(valuesOf(await first.read())).toEqual(['0', '2'])
     await first.commit()
   })
 })
 
 describe('the cursor log', () => {
-  test('is nobody else’s, and not among the topics', async () => {
+  test('is hidden from the topic list, and cannot be opened or deleted', async () => {
     const walrus = await openLog()
     const topic = await filled(walrus, 2)
     await topic.consumer('g').read()
@@ -781,7 +781,7 @@ describe('the cursor log', () => {
     await expectRefusal(walrus.deleteTopic('__cursors'), 'INVALID_ARGUMENT', { field: 'topic' })
   })
 
-  test('is gone through once for the lags of all groups, however many topics they read', async () => {
+  test('is scanned once to compute the lag of all groups on all topics', async () => {
     const walrus = await openLog(undefined, {}, OwnModules)
     const entries = vi.spyOn(CursorTable.prototype, 'entries')
     onTestFinished(() => entries.mockRestore())
@@ -796,7 +796,7 @@ describe('the cursor log', () => {
     expect(entries).toHaveBeenCalledTimes(1)
   })
 
-  test('tells of every group and its lag', async () => {
+  test('provides the cursors and lag of every group', async () => {
     const directory = temporaryDirectory()
     const walrus = await openLog(directory)
     const topic = await filled(walrus, 6, 2)
@@ -824,7 +824,7 @@ describe('the cursor log', () => {
     expect((await again.stats()).groups).toEqual(groups.map((group) => ({ ...group, members: 0 })))
   })
 
-  test('puts a cursor back that is past the data, before anything is appended, and says so', async () => {
+  test('rewinds a cursor that is past the end of the data before any append, and emits an event', async () => {
     const directory = temporaryDirectory()
     const walrus = await openLog(directory)
     const topic = await filled(walrus, 0)
@@ -833,7 +833,7 @@ describe('the cursor log', () => {
     await consumer.read()
     await consumer.commit()
     await walrus.close()
-    // What a loss of power may leave of a topic with durability 'os': here the first records only.
+    // Simulate a power failure with durability 'os': only the first records survive.
     fs.truncateSync(segmentOf(path.join(directory, 'default'), 't'), endOfBatch(4))
     const events: WalrusEvent[] = []
     const again = await Walrus.open(directory, { durability: 'os', onEvent: (event) => events.push(event) })
@@ -848,8 +848,8 @@ describe('the cursor log', () => {
   })
 })
 
-/** The first segment of a topic. `directory` is the namespace's. */
+/** The path of a topic's first segment. `directory` is the namespace directory. */
 const segmentOf = (directory: string, name: string): string => path.join(directory, name, '0', `${'0'.repeat(20)}.log`)
 
-/** Where the first `count` batches end: each has a record of one digit, 96 + 16 + 8 bytes, behind the segment's 64. */
+/** The file position after `count` batches. The segment header has 64 bytes, and a batch with a one-digit record has 96 + 16 + 8. */
 const endOfBatch = (count: number): number => 64 + count * 120

@@ -18,7 +18,7 @@ interface Letter {
 
 const range = (length: number): number[] => Array.from({ length }, (_, index) => index)
 
-/** A topic, and one for its dead letters. The value of a letter is its number, in the order of `put`. */
+/** Creates a topic and its dead-letter topic. A letter's value is its sequence number in the order of `put`. */
 async function scene(options: TopicOptions = {}, walrus: Walrus = logOf()) {
   const origin = await walrus.topic<number>(newName(), { codec: 'json' })
   const letters = await walrus.topic<number>(`${origin.name}.dead`, { codec: 'json', ...options })
@@ -67,7 +67,7 @@ describe('dead letters', () => {
     [{ ends: [2, 1] }, [0, 1, 3]],
     [{ ends: [1] }, [0]],
     [{ key: 'a', error: 'timeout' }, [3]],
-  ])('that %j chooses are listed, redriven or discarded, and the others stay pending', async (filter, chosen) => {
+  ])('matching %j are listed, redriven or discarded, and the others stay pending', async (filter, chosen) => {
     const { letters, put, redriven } = await scene({ partitions: 2 })
     const others = range(5).filter((value) => !chosen.includes(value))
     await put(MIXED)
@@ -79,7 +79,7 @@ describe('dead letters', () => {
     expect([await pendingOf(letters), await redriven()]).toEqual([others, chosen])
   })
 
-  test('are counted by topic, group and error, as far as limit and examineMax allow', async () => {
+  test('are counted by topic, group and error, within limit and examineMax', async () => {
     const { origin, letters, put } = await scene({ partitions: 2 })
     await put(MIXED)
     await letters.producer({ partition: 1 }).append(-1)
@@ -99,7 +99,7 @@ describe('dead letters', () => {
     expect(await letters.deadLetters()).toMatchObject({ count: 0, pending: 0, errors: [] })
   })
 
-  test('of a deleted topic stay pending until they are discarded, and do not hold up those of another', async () => {
+  test('of a deleted topic stay pending until they are discarded, and do not block those of other topics', async () => {
     const { origin, letters, put, redriven } = await scene()
     await put([{ topic: 'gone' }, {}])
     await expectRefusal(letters.redrive(), 'UNKNOWN_TOPIC')
@@ -108,7 +108,7 @@ describe('dead letters', () => {
     expect([await pendingOf(letters), await redriven()]).toEqual([[], [1]])
   })
 
-  test('are not touched by a choice that cannot be meant, and their group cannot be paused', async () => {
+  test('are left unchanged by an invalid filter, and their group cannot be paused', async () => {
     const { letters, put } = await scene({ partitions: 2 })
     await put(MIXED)
     const bad = [{ error: '' }, { offset: 1 }, { partition: 2 }, { ends: [-1] }, { key: 1 }, { keys: 'a' }]
@@ -120,7 +120,7 @@ describe('dead letters', () => {
     expect(await pendingOf(letters)).toEqual([1, 2, 3, 4])
   })
 
-  test('go to one of two calls that run at the same time', async () => {
+  test('are redriven once when two calls run concurrently', async () => {
     const { letters, put, redriven } = await scene({ partitions: 3 })
     await put(range(450).map((number) => ({ partition: number % 3 })))
     const [one, other] = await Promise.all([letters.redrive({ limit: 200 }), letters.redrive()])
@@ -149,7 +149,7 @@ describe('dead letters', () => {
     expect(await redriven()).toEqual([2, 3, 4, 5])
   })
 
-  test('may be pending in 49,000 runs and no more, also after a restart', async () => {
+  test('may be pending in at most 49,000 separate ranges, which survive a restart', async () => {
     const directory = temporaryDirectory()
     const walrus = await openLog(directory)
     const { letters, put } = await scene({}, walrus)
@@ -165,7 +165,7 @@ describe('dead letters', () => {
     expect([list.pending, list.letters.map(({ record }) => record.value)]).toEqual([49_001, [2, 4]])
   })
 
-  test('are each redriven at most once by any sequence of choices, which leaves exactly the others pending', async () => {
+  test('are redriven at most once under any sequence of filters, and the unmatched ones stay pending', async () => {
     const [partition, key, error] = [fc.nat(1), fc.constantFrom('a', 'b', 'c'), fc.constantFrom('x', 'y')]
     const some = { requiredKeys: [], noNullPrototype: true }
     const step = fc.record({
@@ -210,6 +210,6 @@ test.each([
   ['failed with status code 404, id 404', 'failed with status code 404, id *'],
   [`${'x'.repeat(199)}😀`, `${'x'.repeat(199)}\ufffd`],
   ['', ''],
-])('the pattern of an error keeps its words and status codes, and nothing that varies (%#)', (error, pattern) => {
+])('an error pattern keeps the words and status codes, and masks the variable parts (%#)', (error, pattern) => {
   expect(errorPattern(error)).toBe(pattern)
 })

@@ -3,7 +3,7 @@ import { expect, test } from 'vitest'
 import { type DeadLetter, type LogRecord, type TestKit, withTestKit } from '#actors/index.js'
 import { openLog, readAll, startProcess, temporaryDirectory } from '../log/fixture.js'
 
-test('a record that ends a real process reaches the dead letters, and its neighbours do not', async () => {
+test('a record that crashes a real process becomes a dead letter, and the adjacent records do not', async () => {
   const directory = temporaryDirectory()
   const filling = await openLog(directory, { durability: 'disk' })
   const producer = (await filling.topic('t', { codec: 'utf8' })).producer()
@@ -25,7 +25,7 @@ test('a record that ends a real process reaches the dead letters, and its neighb
   expect((await (await walrus.topic('t')).stats()).groups).toMatchObject([{ lag: 0 }])
 })
 
-/** Runs a consumer for each topic in one process, and restarts it whenever a record 'bad' has run for 10 ms. Others take 50. */
+/** Runs one consumer per topic in one process, which crashes and restarts whenever the record 'bad' has run for 10 ms. Other records take 50 ms. */
 async function runUntilDone(kit: TestKit, topics: Record<string, string[]>, retryMs: number[]) {
   for (const [name, values] of Object.entries(topics))
     await (await kit.walrus.topic<string>(name, { codec: 'utf8' })).producer().appendBatch(values)
@@ -56,7 +56,7 @@ async function runUntilDone(kit: TestKit, topics: Record<string, string[]>, retr
   return { crashes, letters, handled: [...handled].sort() }
 }
 
-test('a record that crashes gets its tries, with their delays', () =>
+test('a record that crashes the process gets all its retries, with their delays', () =>
   withTestKit(async (kit) => {
     const startMs = Date.now()
     const result = await runUntilDone(kit, { t: ['a', 'bad', 'b'] }, [60_000, 60_000])
@@ -64,7 +64,7 @@ test('a record that crashes gets its tries, with their delays', () =>
     expect(Date.now() - startMs).toBeGreaterThan(120_000)
   }))
 
-test('the records of another consumer in the process are not blamed', () =>
+test('a crash is not blamed on the records of another consumer in the process', () =>
   withTestKit(async (kit) => {
     const result = await runUntilDone(kit, { t: ['bad', 'bad', 'bad'], other: ['a', 'b', 'c'] }, [])
     expect(result).toMatchObject({ letters: ['bad#1', 'bad#1', 'bad#1'], handled: ['a', 'b', 'c'] })
@@ -73,26 +73,28 @@ test('the records of another consumer in the process are not blamed', () =>
 test.each([
   [1000, ['x@0', 'suspect@1000', 'y@2000']],
   [100_000, ['x@0', 'suspect@30000', 'y@100000']],
-])('a suspect takes turns with the calls of another consumer, for a limited time: %i ms', (callMs, expected) =>
-  withTestKit(async (kit) => {
-    const topicOf = (name: string) => kit.walrus.topic<string>(name, { codec: 'utf8' })
-    await (await topicOf('t')).producer().append('suspect')
-    await (await topicOf('other')).producer().appendBatch(['x', 'y'])
-    for (let kills = 0; kills < 2; kills++) {
-      void (await topicOf('t')).consumer('g').each(() => new Promise(() => {}), { deadLetters: 'dead' })
+])(
+  "a record suspected of a crash waits a limited time for another consumer's calls (%i ms per call)",
+  (callMs, expected) =>
+    withTestKit(async (kit) => {
+      const topicOf = (name: string) => kit.walrus.topic<string>(name, { codec: 'utf8' })
+      await (await topicOf('t')).producer().append('suspect')
+      await (await topicOf('other')).producer().appendBatch(['x', 'y'])
+      for (let kills = 0; kills < 2; kills++) {
+        void (await topicOf('t')).consumer('g').each(() => new Promise(() => {}), { deadLetters: 'dead' })
+        await kit.settle()
+        await kit.crash()
+      }
+      const startMs = Date.now()
+      const calls: string[] = []
+      const deliver = ({ value }: LogRecord<string>): Promise<void> => {
+        calls.push(`${value}@${Date.now() - startMs}`)
+        return kit.sleep(callMs)
+      }
+      const other = (await topicOf('other')).consumer('g', { follow: false }).each(deliver)
       await kit.settle()
-      await kit.crash()
-    }
-    const startMs = Date.now()
-    const calls: string[] = []
-    const deliver = ({ value }: LogRecord<string>): Promise<void> => {
-      calls.push(`${value}@${Date.now() - startMs}`)
-      return kit.sleep(callMs)
-    }
-    const other = (await topicOf('other')).consumer('g', { follow: false }).each(deliver)
-    await kit.settle()
-    const own = (await topicOf('t')).consumer('g', { follow: false }).each(deliver, { deadLetters: 'dead' })
-    await kit.until(Promise.all([other, own]))
-    expect(calls).toEqual(expected)
-  }),
+      const own = (await topicOf('t')).consumer('g', { follow: false }).each(deliver, { deadLetters: 'dead' })
+      await kit.until(Promise.all([other, own]))
+      expect(calls).toEqual(expected)
+    }),
 )

@@ -9,10 +9,10 @@ const KILLS = timesOf(2, 30)
 const RECORDS = 70 * (KILLS + 1)
 const KEYS = 7
 const PARALLEL = 4
-/** Each of the two consumers may repeat as many tries as it runs at once. */
+/** Per kill, each of the two consumers may repeat the attempts that it had in flight. */
 const REPEATS_MAX = 2 * PARALLEL * KILLS
 
-test('kill -9 amid each: no record and no try is missed, keys keep their order, and few tries come again', async () => {
+test('kill -9 during each() loses no record or attempt, keeps the order per key, and repeats few attempts', async () => {
   const random = randomOf('kill each')
   const directory = temporaryDirectory()
   const file = path.join(directory, 'tries')

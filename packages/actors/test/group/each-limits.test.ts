@@ -2,7 +2,7 @@ import { describe, expect, test, vi } from 'vitest'
 import { type Deliver, type TestKit, type Topic, withTestKit } from '#actors/index.js'
 import { expectRefusal, readAll } from '../log/fixture.js'
 
-/** A record 'a1' has the key 'a'. */
+/** A record's key is the first character of its value. */
 async function topicOf({ walrus }: TestKit, values: string[], partitions = 1): Promise<Topic<string>> {
   const topic = await walrus.topic<string>('jobs', { codec: 'utf8', partitions })
   for (const value of values) await topic.producer().append(value, { key: value[0] })
@@ -11,8 +11,8 @@ async function topicOf({ walrus }: TestKit, values: string[], partitions = 1): P
 
 const never = (): Promise<never> => new Promise(() => {})
 
-/** Notes each call as 'value#attempt@ms', with the time since the first. */
-function noting(calls: string[], deliver: Deliver<string> = () => {}): Deliver<string> {
+/** Records each call as 'value#attempt@ms', where ms is the time since the first call. */
+function recording(calls: string[], deliver: Deliver<string> = () => {}): Deliver<string> {
   let firstMs: number | undefined
   return (record, context) => {
     firstMs ??= Date.now()
@@ -22,13 +22,13 @@ function noting(calls: string[], deliver: Deliver<string> = () => {}): Deliver<s
 }
 
 describe('timeoutMs', () => {
-  test('aborts the signal, fails the attempt, and lets the key go on past a call that ignores it', () =>
+  test('aborts the signal, fails the attempt, and unblocks the key even if the call ignores the signal', () =>
     withTestKit(async (kit) => {
       const topic = await topicOf(kit, ['a1', 'a2'])
       const calls: string[] = []
       const contexts: { signal: AbortSignal }[] = []
       const consumer = topic.consumer('g', { follow: false })
-      const deliver = noting(calls, ({ value }, context) => {
+      const deliver = recording(calls, ({ value }, context) => {
         contexts.push(context)
         // The first call succeeds too late, while the second runs.
         return value === 'a1' && kit.sleep(1500)
@@ -46,13 +46,13 @@ describe('timeoutMs', () => {
       ])
     }))
 
-  test('ends each where no try and no topic of dead letters is left', () =>
+  test('makes each() reject if there is no retry left and no dead-letter topic', () =>
     withTestKit(async (kit) => {
       const running = (await topicOf(kit, ['a1'])).consumer('g').each(never, { timeoutMs: 1000 })
       await expectRefusal(kit.until(running), 'HANDLER_TIMEOUT')
     }))
 
-  test('keeps a hung call from holding a rebalance or a stop', () =>
+  test('keeps a hung call from blocking a rebalance or a stop', () =>
     withTestKit(async (kit) => {
       const topic = await topicOf(kit, [], 2)
       for (const partition of [0, 1]) await topic.producer({ partition }).append(`${partition}`)
@@ -73,12 +73,15 @@ describe('timeoutMs', () => {
 })
 
 describe('ratePerSecond', () => {
-  test('spaces calls and retries, with no burst after idle time or a jump of the clock', () =>
+  test('spaces out calls and retries, with no burst after idle time or a clock jump', () =>
     withTestKit(async (kit) => {
       const topic = await topicOf(kit, ['a', 'b'])
       const calls: string[] = []
       const consumer = topic.consumer('g')
-      const deliver = noting(calls, ({ value }, { attempt }) => value === 'a' && attempt === 1 && Promise.reject('no'))
+      const deliver = recording(
+        calls,
+        ({ value }, { attempt }) => value === 'a' && attempt === 1 && Promise.reject('no'),
+      )
       const running = consumer.each(deliver, { parallel: 8, ratePerSecond: 0.5, retryMs: [0] })
       await kit.advance(60_000)
       await topic.producer().appendBatch(['c', 'd'])
@@ -92,13 +95,13 @@ describe('ratePerSecond', () => {
 })
 
 describe('close with deadlineMs', () => {
-  test('counts the calls that end in time, and cuts off the others without counting them', () =>
+  test('commits the calls that finish in time, and aborts the others without committing them', () =>
     withTestKit(async (kit) => {
       const topic = await topicOf(kit, ['a', 'b', 'c'])
       for (let stops = 0; stops < 5; stops++) {
         const calls: string[] = []
         const consumer = topic.consumer('g')
-        const deliver = noting(calls, ({ value }, { signal }) =>
+        const deliver = recording(calls, ({ value }, { signal }) =>
           value === 'a' ? kit.sleep(500) : new Promise((_resolve, reject) => signal.addEventListener('abort', reject)),
         )
         const running = consumer.each(deliver, { parallel: 2, deadLetters: 'dead' })
@@ -122,7 +125,7 @@ describe('close with deadlineMs', () => {
     }))
 })
 
-test('limits that make no sense are refused by name', () =>
+test('invalid limits are rejected with the name of the option', () =>
   withTestKit(async (kit) => {
     const topic = await topicOf(kit, [])
     for (const value of [0, -1, Number.NaN, Number.POSITIVE_INFINITY, '1']) {

@@ -14,7 +14,7 @@ import { newName, sharedLog } from '../shared-log.js'
 
 const shared = sharedLog()
 
-/** A record 'a1' has the key 'a'. */
+/** A record's key is the first character of its value. */
 async function topicOf(
   values: string[],
   partitions = 1,
@@ -31,7 +31,7 @@ async function append(topic: Topic<string>, values: string[]): Promise<void> {
   await Promise.all(values.map((value) => producer.append(value, { key: value[0] })))
 }
 
-/** A function for `each` whose calls end when the test says so. */
+/** A handler for `each` whose calls are finished by the test. */
 class Calls {
   readonly begun: string[] = []
   readonly signals: AbortSignal[] = []
@@ -43,7 +43,7 @@ class Calls {
     return new Promise((resolve, reject) => this.#running.set(value, { resolve, reject }))
   }
 
-  /** Resolves when exactly these run. */
+  /** Resolves once exactly these values are in flight. */
   are(...values: string[]): Promise<void> {
     return until(() => expect([...this.#running.keys()].sort()).toEqual(values))
   }
@@ -61,17 +61,17 @@ const until = (check: () => unknown): Promise<void> =>
 const groupOf = async (topic: Topic<string>) => (await topic.stats()).groups[0]
 const HOUR_MS = 3_600_000
 
-/** All that a new consumer of the group is given, with the number of each try. */
+/** Returns all values that a new consumer of the group receives. Retries are marked as 'value#attempt'. */
 async function rest(topic: Topic<string>, group = 'g'): Promise<string[]> {
-  const given: string[] = []
+  const delivered: string[] = []
   await topic.consumer(group, { follow: false }).each(({ value }, { attempt }) => {
-    given.push(attempt === 1 ? value : `${value}#${attempt}`)
+    delivered.push(attempt === 1 ? value : `${value}#${attempt}`)
   })
-  return given
+  return delivered
 }
 
 describe('each', () => {
-  test('gives all records in order, ends without follow, and has closed its consumer then', async () => {
+  test('delivers all records in order and, with follow: false, ends and closes its consumer', async () => {
     const topic = await topicOf(['a1', 'a2', 'b1', 'a3', 'c1'])
     expect(await rest(topic)).toEqual(['a1', 'a2', 'b1', 'a3', 'c1'])
     expect(await groupOf(topic)).toEqual({
@@ -86,7 +86,7 @@ describe('each', () => {
   test.each([
     ['key', ['a1', 'b1', 'c1'], ['a1', 'b2', 'c1']],
     ['none', ['a1', 'a2', 'b1'], ['a1', 'a2', 'b2']],
-  ] as const)('with order %s, a slow record holds up only those that wait for it', async (order, first, then) => {
+  ] as const)('with order %s, a slow record blocks only the records ordered after it', async (order, first, then) => {
     const topic = await topicOf(['a1', 'a2', 'b1', 'b2', 'c1', 'd1'])
     const calls = new Calls()
     const consumer = topic.consumer('g')
@@ -102,7 +102,7 @@ describe('each', () => {
     expect(await rest(topic)).toEqual(['a1', 'a2', 'b2', 'c1', 'd1'])
   })
 
-  test('with order partition, one record of each partition runs, and new records are followed', async () => {
+  test('with order partition, runs one record per partition at a time and follows new records', async () => {
     const topic = await topicOf([], 2)
     const calls = new Calls()
     const consumer = topic.consumer('g')
@@ -122,21 +122,21 @@ describe('each', () => {
     await running
   })
 
-  test('tries again, and puts the record aside with where it came from and why; its key goes on behind it', async () => {
+  test('retries a record, dead-letters it with its origin and error, and then continues with its key', async () => {
     const topic = await topicOf(['b1'])
     await topic.producer().append('a1', { key: 'a', headers: { trace: 7 }, timestamp: 1234 })
     await append(topic, ['a2'])
-    const given: string[] = []
+    const delivered: string[] = []
     const deadLetters = `${topic.name}.dead`
     const consumer = topic.consumer('g', { follow: false })
     await consumer.each(
       async ({ value }, { attempt }) => {
-        given.push(`${value}#${attempt}`)
+        delivered.push(`${value}#${attempt}`)
         if (value === 'a1') throw new TypeError('fetch failed', { cause: new Error('refused') })
       },
       { retryMs: [1, 0], deadLetters },
     )
-    expect(given).toEqual(['b1#1', 'a1#1', 'a1#2', 'a1#3', 'a2#1'])
+    expect(delivered).toEqual(['b1#1', 'a1#1', 'a1#2', 'a1#3', 'a2#1'])
     const error = 'TypeError: fetch failed (Error: refused)'
     const letter: DeadLetter = {
       topic: topic.name,
@@ -156,18 +156,18 @@ describe('each', () => {
     expect((await shared().inspect()).log?.groups).toContainEqual({ topic: topic.name, group: 'g', lag: 0, deliveries })
   })
 
-  test('makes the topic of its dead letters again each time that it is deleted', async () => {
+  test('recreates the dead-letter topic whenever it is deleted', async () => {
     const topic = await topicOf(['a1'])
     const deadLetters = `${topic.name}.dead`
     const consumer = topic.consumer('g')
     const running = consumer.each(() => Promise.reject('no'), { parallel: 3, deadLetters })
-    const buried = (count: number) =>
+    const untilDeadLetters = (count: number) =>
       Promise.race([running, until(() => expect(consumer.stats().deadLetters).toBe(count))])
-    await buried(1)
+    await untilDeadLetters(1)
     for (const count of [4, 7]) {
       await shared().deleteTopic(deadLetters)
       await append(topic, ['b', 'c', 'd'])
-      await buried(count)
+      await untilDeadLetters(count)
       expect((await readAll(await shared().topic(deadLetters))).map(({ value }) => value).sort()).toEqual([
         'b',
         'c',
@@ -177,7 +177,7 @@ describe('each', () => {
     await Promise.all([consumer.close(), running])
   })
 
-  test('gives each call its own signal, which aborts only while the call runs, whenever it is asked for', async () => {
+  test('gives each call its own signal, which aborts only while the call runs, even if it is accessed late', async () => {
     const topic = await topicOf(['a', 'b', 'c', 'd'])
     const contexts: DeliveryContext[] = []
     const consumer = topic.consumer('g')
@@ -194,13 +194,13 @@ describe('each', () => {
     expect(new Set([...contexts, ...contexts].map(({ signal }) => signal)).size).toBe(4)
   })
 
-  test('begins with a consumer that has its partitions before the topic of its dead letters is open', async () => {
+  test('works on a consumer that was assigned its partitions before the dead-letter topic opened', async () => {
     const topic = await topicOf(['a1', 'a2'])
     const consumer = topic.consumer('g', { follow: false })
     expect(await consumer.lag()).toBe(2)
-    const given: string[] = []
-    await consumer.each(({ value }) => void given.push(value), { deadLetters: `${topic.name}.dead` })
-    expect(given).toEqual(['a1', 'a2'])
+    const delivered: string[] = []
+    await consumer.each(({ value }) => void delivered.push(value), { deadLetters: `${topic.name}.dead` })
+    expect(delivered).toEqual(['a1', 'a2'])
   })
 
   test('without dead letters, rejects with the last error when the other calls have ended, and loses nothing', async () => {
@@ -217,11 +217,11 @@ describe('each', () => {
     expect((await rest(topic)).sort()).toEqual(['a1#2', 'c1'])
   })
 
-  test('keeps the count and the time of a try when the log is opened again', async () => {
+  test('keeps the attempt count and the retry time when the log is reopened', async () => {
     const directory = temporaryDirectory()
-    const given: string[] = []
+    const delivered: string[] = []
     const deliver = ({ value }: LogRecord<string>, { attempt }: { attempt: number }): void => {
-      given.push(`${value}#${attempt}`)
+      delivered.push(`${value}#${attempt}`)
       if (value === 'a1') throw new Error('no')
     }
     for (const values of [['a1', 'a2', 'b1'], ['c1']]) {
@@ -234,13 +234,13 @@ describe('each', () => {
       await walrus.close()
       expect((await ended).code).toBe('CLOSED')
     }
-    expect(given.sort()).toEqual(['a1#1', 'a1#2', 'b1#1', 'c1#1'])
+    expect(delivered.sort()).toEqual(['a1#1', 'a1#2', 'b1#1', 'c1#1'])
     const topic = await (await openLog(directory)).topic<string>('t')
     const later = vi.spyOn(Date, 'now').mockReturnValue(Date.now() + 2 * HOUR_MS)
     expect(await rest(topic).finally(() => later.mockRestore())).toEqual(['a1#3', 'a2'])
   })
 
-  test('begins no call while it is paused', async () => {
+  test('starts no call while paused', async () => {
     const topic = await topicOf(['a1', 'a2'])
     const calls = new Calls()
     const consumer = topic.consumer('g', { follow: false })
@@ -256,7 +256,7 @@ describe('each', () => {
     await running
   })
 
-  test('lets the calls that run end when its signal aborts, and counts them', async () => {
+  test('lets running calls finish when its signal aborts, and commits them', async () => {
     const topic = await topicOf(['a1', 'b1', 'c1'])
     const calls = new Calls()
     const stop = new AbortController()
@@ -271,7 +271,7 @@ describe('each', () => {
     expect(await rest(topic)).toEqual(['c1'])
   })
 
-  test('gives a partition to a new member when its calls have ended, with the tries that wait', async () => {
+  test('hands a partition and its pending retries to a new member once the running calls have finished', async () => {
     const topic = await topicOf([], 2)
     for (const partition of [0, 1])
       await topic.producer({ partition }).appendBatch(['x', 'y', 'z'].map((name) => name + partition))
@@ -293,7 +293,7 @@ describe('each', () => {
     await Promise.all([first.close(), second.close(), ...running])
   })
 
-  test('reads no more of a partition in which 10,000 records wait, goes on with the others, and keeps all tries', async () => {
+  test('stops reading a partition with 10,000 waiting records, continues with the others, and keeps all retries', async () => {
     const topic = await topicOf([], 2)
     await sendAll(topic.producer({ partition: 0 }), Array(10_050).fill('bad'))
     const deliver = ({ value }: LogRecord<string>): void => {
@@ -316,7 +316,7 @@ describe('each', () => {
     }
   })
 
-  test('has the cursor log made shorter after few commits of large cursors, which an attached thread is granted', async () => {
+  test('triggers cursor log compaction after a few commits of large cursors, even from an attached thread', async () => {
     const topic = await topicOf(['again'])
     await sendAll(topic.producer(), Array(9000).fill('later'))
     const deliver = ({ value }: LogRecord<string>): Promise<never> => Promise.reject(value)
@@ -325,7 +325,7 @@ describe('each', () => {
     await until(() => expect(first.stats().retrying).toBe(9001))
     await Promise.all([first.close(), failing])
 
-    // Each of these tries is a commit of 70 KB.
+    // Each of these attempts commits 70 KB.
     await using attached = await Walrus.attach(shared().handle())
     let tries = 0
     const retryMs = (): number | undefined => (++tries < 250 ? 0 : undefined)
@@ -336,7 +336,7 @@ describe('each', () => {
     expect((await groupOf(topic)).deliveries).toMatchObject({ retrying: 9001 })
   })
 
-  test('finds the few records that wait among many that are handled, and has them whole after 16 MiB of others', async () => {
+  test('redelivers a few waiting records intact across 16 MiB of handled ones', async () => {
     const topic = await topicOf(['a1'])
     await sendAll(topic.producer(), Array(9000).fill('x'.repeat(2000)))
     await topic.producer().flush()
@@ -353,7 +353,7 @@ describe('each', () => {
     expect(await rest(topic)).toEqual(['a1', 'a2', 'b1'])
   })
 
-  test('forgets the records that wait when they are trimmed, and all marks at a seek', async () => {
+  test('forgets waiting records when they are trimmed, and all delivery state on a seek', async () => {
     const topic = await topicOf(['a1', 'b1', 'c1', 'd1', 'e1'])
     const calls = new Calls()
     const consumer = topic.consumer('g')
@@ -380,7 +380,7 @@ describe('each', () => {
     expect(calls.signals[0].aborted).toBe(true)
   })
 
-  test('refuses what is wrong by name, leaves the group then, and has its consumer for itself', async () => {
+  test('rejects invalid options by name and leaves the group, and refuses other calls on its consumer', async () => {
     const topic = await topicOf(['a1'])
     const wrong = { parallel: 0, order: 'time', retryMs: [1, -1], deadLetters: topic.name, retries: 3 }
     for (const [field, value] of Object.entries(wrong)) {
@@ -410,17 +410,17 @@ describe('each', () => {
 })
 
 describe('redrive', () => {
-  /** Resolves to the topic of dead letters, when group g has put all of `topic` there. */
-  async function bury<Value>(topic: Topic<Value>): Promise<Topic<Value>> {
+  /** Makes group g dead-letter every record of `topic`, and returns the dead-letter topic. */
+  async function deadLetterAll<Value>(topic: Topic<Value>): Promise<Topic<Value>> {
     const deadLetters = `${topic.name}.dead`
     await topic.consumer('g', { follow: false }).each(() => Promise.reject('no'), { deadLetters })
     return shared().topic(deadLetters)
   }
 
-  test('puts each letter back once, into its partition, and for the group that gave it up alone', async () => {
+  test('appends each letter once to its original partition, for only the group that failed it', async () => {
     const topic = await topicOf([], 2)
     await topic.producer({ partition: 1 }).appendBatch(['a1', 'a2', 'a3'], { key: 'a', headers: { trace: 7 } })
-    const letters = await bury(topic)
+    const letters = await deadLetterAll(topic)
     await letters.producer().append('no letter')
     expect(await letters.redrive({ limit: 1 })).toEqual({ redriven: 1, skipped: 0 })
     await topic.producer({ partition: 1 }).append('b1')
@@ -447,9 +447,9 @@ describe('redrive', () => {
     expect(await rest(other, 'each')).toEqual(['copied'])
   })
 
-  test('ends although the records fail again at once', async () => {
+  test('terminates even if the records immediately fail again', async () => {
     const topic = await topicOf(Array.from({ length: 250 }, (_none, index) => `${index}`))
-    const letters = await bury(topic)
+    const letters = await deadLetterAll(topic)
     const consumer = topic.consumer('g')
     const running = consumer.each(() => Promise.reject('no'), { parallel: 50, deadLetters: letters.name })
     expect((await letters.redrive()).redriven).toBe(250)
@@ -461,21 +461,21 @@ describe('redrive', () => {
   test.each([
     ['json', '{broken'],
     ['utf8', null],
-  ] as const)('keeps the bytes of a %s value %j as they are', async (codec, stored) => {
+  ] as const)('preserves the bytes of the %s value %j', async (codec, stored) => {
     const topic = await shared().topic(newName(), { codec })
     const producer = topic.producer()
     expect(stored === null ? producer.send(null, { key: 'a' }) : producer.sendEncoded(Buffer.from(stored))).toBe(true)
     await producer.close()
-    await (await bury(topic)).redrive()
-    const given: (string | null)[] = []
+    await (await deadLetterAll(topic)).redrive()
+    const delivered: (string | null)[] = []
     const consumer = topic.consumer('g', { follow: false })
-    await consumer.each(({ bytes }) => given.push(bytes && Buffer.from(bytes).toString()))
-    expect(given).toEqual([stored])
+    await consumer.each(({ bytes }) => delivered.push(bytes && Buffer.from(bytes).toString()))
+    expect(delivered).toEqual([stored])
   })
 
-  test('refuses a letter whose topic is gone or compacted, and keeps it', async () => {
+  test('refuses and keeps a letter whose topic is deleted or compacted', async () => {
     const topic = await topicOf(['a1'])
-    const letters = await bury(topic)
+    const letters = await deadLetterAll(topic)
     await shared().topic(topic.name, { cleanup: 'compact' })
     await expectRefusal(letters.redrive(), 'INVALID_ARGUMENT')
     await shared().deleteTopic(topic.name)

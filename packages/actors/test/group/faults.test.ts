@@ -6,7 +6,7 @@ import { type Fault, Faults } from '../log/faults.js'
 import { errorOf, openLog, TestThread, temporaryDirectory } from '../log/fixture.js'
 
 const faults = new Faults()
-/** Few: a writer that dies too often within a minute is given up. */
+/** Kept small, because a writer that dies too often within a minute is not restarted. */
 const RECORDS = 3
 
 async function openFaulty(directory: string): Promise<{ walrus: Walrus; topic: Topic<string> }> {
@@ -15,7 +15,7 @@ async function openFaulty(directory: string): Promise<{ walrus: Walrus; topic: T
   return { walrus, topic }
 }
 
-/** Takes all records of the topic, asking again where it is refused; the codes of refusals. */
+/** Consumes all records, retrying failed calls. Returns the values and the error codes. */
 async function consume(topic: Topic<string>, group: string): Promise<{ values: string[]; codes: string[] }> {
   const consumer = topic.consumer(group)
   await consumer.lag()
@@ -23,7 +23,7 @@ async function consume(topic: Topic<string>, group: string): Promise<{ values: s
   const records = consumer[Symbol.asyncIterator]()
   const values: string[] = []
   const codes: string[] = []
-  const insist = async <Result>(action: () => Promise<Result>): Promise<Result> => {
+  const retrying = async <Result>(action: () => Promise<Result>): Promise<Result> => {
     for (;;) {
       try {
         return await action()
@@ -33,8 +33,8 @@ async function consume(topic: Topic<string>, group: string): Promise<{ values: s
       }
     }
   }
-  while (values.length < RECORDS) values.push((await insist(() => records.next())).value!.value)
-  await insist(() => consumer.commit())
+  while (values.length < RECORDS) values.push((await retrying(() => records.next())).value!.value)
+  await retrying(() => consumer.commit())
   faults.heal()
   await consumer.close()
   return { values, codes }
@@ -42,12 +42,12 @@ async function consume(topic: Topic<string>, group: string): Promise<{ values: s
 
 let fault: Fault
 
-describe('with checkpoint each, nothing is handed out twice and nothing is skipped when the cursor’s', () => {
+describe('with checkpoint each, no record is repeated or skipped', () => {
   test.each<[string, Omit<Fault, 'at'>, string[]]>([
-    ['write finds no room', { action: 'ENOSPC', kinds: ['write'] }, ['DISK_FULL']],
-    ['sync fails', { action: 'EIO', kinds: ['sync'] }, ['SEGMENT_POISONED']],
-    ['writer dies before any of its calls', { action: 'exit 1' }, []],
-  ])('%s', async (_name, kind, codesWanted) => {
+    ['a cursor write hits a full disk', { action: 'ENOSPC', kinds: ['write'] }, ['DISK_FULL']],
+    ['a cursor sync fails', { action: 'EIO', kinds: ['sync'] }, ['SEGMENT_POISONED']],
+    ['the writer dies before any file system call', { action: 'exit 1' }, []],
+  ])('when %s', async (_name, kind, codesWanted) => {
     const directory = temporaryDirectory()
     const { walrus, topic } = await openFaulty(directory)
     for (let index = 0; index < RECORDS; index++) await topic.producer().append(String(index))
@@ -70,7 +70,7 @@ describe('with checkpoint each, nothing is handed out twice and nothing is skipp
   })
 })
 
-test('a cursor before the first offset that exists goes on with that one, and says so, beside a topic whose settings are damaged', async () => {
+test('a cursor before the first offset moves to that offset and emits an event, even if another topic has corrupt settings', async () => {
   const directory = temporaryDirectory()
   const walrus = await openLog(directory)
   const topic = await walrus.topic<string>('t', { codec: 'utf8', segmentEntries: 2 })
@@ -94,7 +94,7 @@ test('a cursor before the first offset that exists goes on with that one, and sa
   ])
 })
 
-test('a cursor log that is damaged is told to those who consume, and hinders nobody else', async () => {
+test('a corrupt cursor log fails consumers, but not producers', async () => {
   const directory = temporaryDirectory()
   const walrus = await openLog(directory)
   const topic = await walrus.topic<string>('t', { codec: 'utf8' })
@@ -105,7 +105,7 @@ test('a cursor log that is damaged is told to those who consume, and hinders nob
   await walrus.close()
   const file = path.join(directory, 'default', '__cursors', '0', `${'0'.repeat(20)}.log`)
   const bytes = fs.readFileSync(file)
-  // In the first batch, which the second one knew as acknowledged.
+  // Corrupt the first batch, which the second batch records as acknowledged.
   bytes[64 + 100] ^= 1
   fs.writeFileSync(file, bytes)
   const again = await openLog(directory)
@@ -114,10 +114,10 @@ test('a cursor log that is damaged is told to those who consume, and hinders nob
   expect(await errorOf(same.consumer('g').read())).toMatchObject({ code: 'SEGMENT_CORRUPT', file })
 })
 
-test('a consumer that could not join its group does so when it is asked again', async () => {
+test('a consumer that failed to join its group joins on the next call', async () => {
   const { topic } = await openFaulty(temporaryDirectory())
   await topic.producer().append('0')
-  // There is a cursor log from here on: what fails is a write to it.
+  // Create the cursor log first, so that the fault hits a write to it.
   await topic.consumer('first').lag()
   let fired = 0
   for (let at = 1; at < 40; at++) {
@@ -136,7 +136,7 @@ test('a consumer that could not join its group does so when it is asked again', 
   expect(fired).toBeGreaterThan(0)
 })
 
-test('a consumer in an attached thread is told when its log is closed', async () => {
+test('a consumer in an attached thread fails with CLOSED when the log is closed', async () => {
   const walrus = await openLog()
   await walrus.topic('t', { codec: 'utf8' })
   const log = new SharedArrayBuffer(64)

@@ -14,7 +14,7 @@ test.each<[ConsumerOptions['checkpoint'], number]>([
   ['each', 1],
   [{ every: 40 }, 40],
 ])(
-  'kill -9 at any moment, with checkpoint %j: nothing is missed, and no more comes again than is promised',
+  'kill -9 with checkpoint %j loses no record, and redelivers no more than the documented limit',
   async (checkpoint, repeatsMax) => {
     const random = randomOf(`kill ${JSON.stringify(checkpoint)}`)
     const directory = temporaryDirectory()
@@ -30,15 +30,15 @@ test.each<[ConsumerOptions['checkpoint'], number]>([
       const file = path.join(directory, `handed-${run}`)
       const child = startProcess('consume', { directory, group: 'g', checkpoint, file })
       const killAfter = 1 + Math.floor(random() * 200)
-      let heard = 0
+      let messageCount = 0
       child.on('message', () => {
-        if (++heard === killAfter) child.kill('SIGKILL')
+        if (++messageCount === killAfter) child.kill('SIGKILL')
       })
       await once(child, 'close')
       expect(child.signalCode).toBe('SIGKILL')
-      takeRun(counts, handedOut(file), repeatsMax)
+      checkRun(counts, readDelivered(file), repeatsMax)
     }
-    // Nothing was skipped: in each partition, what was handed out is all there is up to the last of it.
+    // Nothing was skipped: the records delivered from each partition form a prefix of it.
     for (let partition = 0; partition < PARTITIONS; partition++) {
       const own = [...counts.keys()].filter((value) => value % PARTITIONS === partition).sort((a, b) => a - b)
       expect(own).toEqual(own.map((_value, index) => index * PARTITIONS + partition))
@@ -47,8 +47,8 @@ test.each<[ConsumerOptions['checkpoint'], number]>([
   },
 )
 
-/** What each consumer of a run was handed, in order. */
-function handedOut(file: string): number[][] {
+/** Returns the values delivered to each consumer of a run, in order. */
+function readDelivered(file: string): number[][] {
   const lines = fs.readFileSync(file, 'utf8').trimEnd().split('\n')
   return ['0', '1'].map((name) =>
     lines
@@ -59,12 +59,12 @@ function handedOut(file: string): number[][] {
 }
 
 /**
- * Counts a run's records. In `counts`, what may come again is marked by a negative count: what a consumer was handed last
- * before it was killed, until it is handed out again. All else that comes again is one too many.
+ * Checks a run's records against `counts`. A negative count marks a record that may be redelivered once, because it was among the last that
+ * a consumer received before the kill. Any other redelivery fails the test.
  */
-function takeRun(counts: Map<number, number>, handed: number[][], repeatsMax: number): void {
+function checkRun(counts: Map<number, number>, handed: number[][], repeatsMax: number): void {
   for (const value of handed.flat()) {
-    expect(counts.get(value) ?? -1, `record ${value} comes again`).toBeLessThan(0)
+    expect(counts.get(value) ?? -1, `record ${value} was redelivered`).toBeLessThan(0)
     counts.set(value, 1)
   }
   for (const values of handed) for (const value of values.slice(-repeatsMax)) counts.set(value, -1)

@@ -14,7 +14,7 @@ import { newName } from '../shared-log.js'
 const until = (check: () => unknown): Promise<void> =>
   vi.waitFor(async () => void (await check()), { timeout: 60_000, interval: 5 })
 
-// Opened from the single modules, so that spies on `GroupService` reach it.
+// The log is opened from the unbundled modules, so that spies on `GroupService` take effect.
 const directory = fs.mkdtempSync(path.join(os.tmpdir(), 'walrus-rebalance-'))
 let walrus: Walrus
 beforeAll(async () => {
@@ -25,7 +25,7 @@ afterAll(async () => {
   fs.rmSync(directory, { recursive: true })
 })
 
-/** With one record, 'old', in each partition. */
+/** Creates a topic with the record 'old' in each partition. */
 async function topicOf(partitions: number): Promise<Topic<string>> {
   const topic = await walrus.topic<string>(newName(), { codec: 'utf8', partitions })
   for (let partition = 0; partition < partitions; partition++) await topic.producer({ partition }).append('old')
@@ -33,7 +33,7 @@ async function topicOf(partitions: number): Promise<Topic<string>> {
 }
 
 describe('each', () => {
-  test('goes on with a partition whose revocation was cancelled while a call ran', async () => {
+  test('continues with a partition whose revocation was cancelled while a call ran', async () => {
     const topic = await topicOf(1)
     await topic.producer().append('next')
     const begun: string[] = []
@@ -76,7 +76,7 @@ describe('each', () => {
     expect(signals.flat().every(({ aborted }) => aborted)).toBe(true)
   })
 
-  test('goes on with other keys while a long call holds up a move, and moves the partition after it', async () => {
+  test('continues with other keys while a long call delays a reassignment, and then releases the partition', async () => {
     const topic = await topicOf(2)
     const handled: string[] = []
     const ends: (() => void)[] = []
@@ -99,8 +99,8 @@ describe('each', () => {
   })
 })
 
-describe('a consumer whose partition is still with another member', () => {
-  /** The holder has a record of each of two partitions in hand, and so keeps the one that the newcomer is to have. */
+describe('a consumer whose partition is still held by another member', () => {
+  /** The holder has a record in flight in both partitions, so it cannot yet release the one assigned to the newcomer. */
   async function contested(): Promise<
     Record<'holder' | 'newcomer', Consumer<string>> & { asked: () => Promise<void> }
   > {
@@ -127,7 +127,7 @@ describe('a consumer whose partition is still with another member', () => {
     read: (consumer) => consumer.read(),
   }
 
-  test.each(Object.keys(jobs))('waits for it in %s without follow', async (job) => {
+  test.each(Object.keys(jobs))('waits for the partition in %s with follow: false', async (job) => {
     const { holder, newcomer, asked } = await contested()
     const done = jobs[job](newcomer)
     await asked()
@@ -146,7 +146,7 @@ describe('a consumer whose partition is still with another member', () => {
     await holder.close()
   })
 
-  test('waits for it in seek', async () => {
+  test('waits for the partition in seek', async () => {
     const { holder, newcomer, asked } = await contested()
     const sought = newcomer.seek('start')
     await asked()
@@ -164,7 +164,7 @@ describe('a consumer whose partition is still with another member', () => {
     await holder.close()
   })
 
-  test('is refused a seek if it is to have no partition', async () => {
+  test('rejects a seek if no partition is assigned to it', async () => {
     const topic = await topicOf(1)
     await using holder = topic.consumer('g')
     await holder.lag()

@@ -9,7 +9,7 @@ const RANGES = new URL('../workers/scan-ranges.js', import.meta.url)
 const numbers = (from: number, to: number): number[] => Array.from({ length: to - from }, (_, at) => from + at)
 const open = (options: TopicOptions = {}) => logOf().topic<number>(newName(), { codec: 'json', ...options })
 
-/** The numbers 0 to 29 at their offsets, in batches of 10. */
+/** Creates a topic with the numbers 0 to 29 at those offsets, in batches of 10. */
 async function thirty(options?: TopicOptions): Promise<Topic<number>> {
   const topic = await open(options)
   await using producer = topic.producer()
@@ -25,7 +25,7 @@ async function scanned(topic: Topic<number>, range: { from?: number; to?: number
 
 const cursorOf = async (topic: Topic<number>): Promise<number> => (await topic.describeGroup('g')).partitions[0].cursor
 
-describe.each(['a loop', 'each', 'read'])('%s of a consumer with to', (how) => {
+describe.each(['a loop', 'each', 'read'])('the to option of a consumer, in %s', (how) => {
   async function consume(topic: Topic<number>, to?: number): Promise<number[]> {
     const values: number[] = []
     await using consumer = topic.consumer('g', to === undefined ? { follow: false } : { to })
@@ -65,7 +65,7 @@ describe.each(['a loop', 'each', 'read'])('%s of a consumer with to', (how) => {
     expect(await consume(topic)).toEqual(numbers(6, 13))
   })
 
-  test('ends although records after it wait for a retry, and the next consumer gets those', async () => {
+  test('ends even if later records await a retry, and the next consumer receives those', async () => {
     const topic = await thirty()
     const first = topic.consumer('g')
     const running = first.each(
@@ -83,7 +83,7 @@ describe.each(['a loop', 'each', 'read'])('%s of a consumer with to', (how) => {
   })
 })
 
-test('a read stops inside a batch, and the slices of a scan say which offsets they cover', async () => {
+test('a read stops inside a batch, and the slices of a scan report the offsets that they cover', async () => {
   const topic = await thirty({ segmentEntries: 10 })
   expect((await readAll(topic, { from: 7, to: 23 })).map(({ value }) => value)).toEqual(numbers(7, 23))
   const slices = await scanned(topic, { from: 7, to: 23 })
@@ -92,7 +92,7 @@ test('a read stops inside a batch, and the slices of a scan say which offsets th
   expect(await scanned(topic, { from: 99 })).toEqual([])
 })
 
-test('to is refused beside follow or positions, and a name beyond 255 characters', async () => {
+test('the to option is rejected together with follow or positions, and so is a name over 255 characters', async () => {
   const topic = await open()
   await expectRefusal(() => topic.read({ to: 1, follow: true }), 'INVALID_ARGUMENT', { field: 'follow' })
   await expectRefusal(() => topic.read({ to: 1, positions: [] }), 'INVALID_ARGUMENT', { field: 'positions' })
@@ -101,7 +101,7 @@ test('to is refused beside follow or positions, and a name beyond 255 characters
   await expectRefusal(() => topic.consumer('g', { name: 'n'.repeat(256) }), 'INVALID_ARGUMENT', { field: 'name' })
 })
 
-test('a batch may contain the bytes of its own keys, headers and values, and not those of its neighbours', async () => {
+test('mayContain matches the keys, headers and values of its own batch, and not those of adjacent batches', async () => {
   const topic = await logOf().topic<string>(newName(), { codec: 'utf8' })
   await using producer = topic.producer()
   await producer.append('first value', { key: 'first key', headers: { note: 'first header' } })

@@ -3,7 +3,7 @@ import type { Release, Share } from '#actors/log/client/group-messages.js'
 import { ConsumerSession, type SessionOptions } from '#actors/log/groups/consumer-session.js'
 import { partitionAt } from '#actors/runtime/memory/layout.js'
 
-/** A session whose host says what it is told to, and notes what is given back. */
+/** Creates a session whose fake host returns `shares` as the assignment and records the released partitions. */
 function sessionWith(shares: Share[]): { session: ConsumerSession<string>; releases: Release[] } {
   const releases: Release[] = []
   const control = {
@@ -33,7 +33,7 @@ function sessionWith(shares: Share[]): { session: ConsumerSession<string>; relea
   return { session: new ConsumerSession<string>(options as unknown as SessionOptions), releases }
 }
 
-test('a partition that was given and is wanted back before anybody looked is given back', async () => {
+test('a partition that is revoked before the session has seen its assignment is released', async () => {
   const { session, releases } = sessionWith([{ partition: 2, generation: 5, offset: 9, isRevoked: true }])
   await session.enter({ notice: () => {}, end: async () => {} })
   expect(releases).toEqual([{ partition: 2, generation: 5 }])

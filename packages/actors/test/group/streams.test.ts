@@ -8,10 +8,10 @@ import { newName, sharedLog } from '../shared-log.js'
 
 const shared = sharedLog()
 
-/** More than streams have in their buffers before they wait. */
+/** More records than streams buffer before they apply backpressure. */
 const COUNT = 36
 
-/** Takes numbers one after the other, some time after they came; refuses one of them. */
+/** Accepts order numbers one at a time, asynchronously, and rejects one of them. */
 class Warehouse {
   readonly taken: number[] = []
   readonly #refused: number
@@ -45,7 +45,7 @@ const toValue = () =>
     transform: (record: LogRecord<number>, _encoding, done) => done(null, record.value),
   })
 
-/** What is handled when the next record is asked for: of these, nothing but the refused order and what follows comes again. */
+/** These finish a record before they ask for the next, so only the rejected order and later ones are redelivered. */
 const exactWays: [string, Way][] = [
   ['pipeline(consumer, writable)', (consumer, warehouse) => pipeline(consumer, warehouse.writable())],
   [
@@ -73,7 +73,7 @@ async function orders(): Promise<Topic<number>> {
   return topic
 }
 
-/** Ships what there is until an order is refused; returns the order that the group's next consumer begins with. */
+/** Ships orders until one is rejected. Returns the first order that the group's next consumer receives. */
 async function nextAfter(
   topic: Topic<number>,
   way: Way,
@@ -85,15 +85,15 @@ async function nextAfter(
   const shipped = way(consumer, new Warehouse(refused))
   if (refused < COUNT) await expect(shipped).rejects.toThrow(`order ${refused} is refused`)
   else await shipped
-  // Nobody has said this of what a failed stream had.
+  // Commit only if the stream succeeded.
   if (refused === COUNT) await consumer.commit()
   await consumer.close()
   await using next = topic.consumer(group)
   return (await next.read(1))[0]?.value ?? undefined
 }
 
-describe('a record that failed behind Node’s streams', () => {
-  test.each(exactWays)('comes again first, and nothing that was handled does: %s', async (_name, way) => {
+describe('a record that fails in a Node stream', () => {
+  test.each(exactWays)('is redelivered first, and no handled record is redelivered: %s', async (_name, way) => {
     const topic = await orders()
     expect(await nextAfter(topic, way, 25, { follow: true })).toBe(25)
     for (const refused of [0, COUNT - 1]) expect(await nextAfter(topic, way, refused, { follow: false })).toBe(refused)
@@ -103,7 +103,7 @@ describe('a record that failed behind Node’s streams', () => {
     expect(await topic.consumer('g').read()).toEqual([])
   })
 
-  test.each(bufferedWays)('comes again with what may have been in buffers: %s', async (_name, way) => {
+  test.each(bufferedWays)('is redelivered along with records that may have been buffered: %s', async (_name, way) => {
     const topic = await orders()
     for (const follow of [true, false]) {
       for (const refused of [2, COUNT - 1]) {
@@ -111,11 +111,11 @@ describe('a record that failed behind Node’s streams', () => {
         expect(next).toBeLessThanOrEqual(refused)
       }
     }
-    // All was handled, as a commit says.
+    // An explicit commit marks all records as handled.
     expect(await nextAfter(topic, way, COUNT, { follow: false, checkpoint: 'manual' })).toBe(undefined)
   })
 
-  test('comes again, however much a transform holds back, and behind a commit what came after that', async () => {
+  test('is redelivered with all records since the last commit, however many a transform buffers', async () => {
     const topic = await orders()
     const collected: number[] = []
     const collect = new Transform({
@@ -135,7 +135,7 @@ describe('a record that failed behind Node’s streams', () => {
     expect((await next.read(1))[0].value).toBe(3)
   })
 
-  test('comes to the next pipeline over the same consumer', async () => {
+  test('is redelivered to the next pipeline on the same consumer', async () => {
     const consumer = (await orders()).consumer('g', { follow: false })
     const taken: number[] = []
     for (const refused of [3, 20, COUNT]) {
@@ -148,7 +148,7 @@ describe('a record that failed behind Node’s streams', () => {
   })
 })
 
-test('a pipeline that is ended while it writes counts nothing as handled that a loop has by then', async () => {
+test('a pipeline aborted during a write does not mark the record of a later loop as handled', async () => {
   const topic = await orders()
   const consumer = topic.consumer('g')
   const stop = new AbortController()
@@ -186,7 +186,7 @@ test('a pipeline over a consumer waits for more, and ends when the consumer is c
   expect(await topic.consumer('g').read()).toEqual([])
 })
 
-test('a pipeline over a consumer leaves nothing of itself there, however it ends', async () => {
+test('a pipeline over a consumer leaves no listeners behind, however it ends', async () => {
   const { signal } = new AbortController()
   const orders = ['a', 'b'].map((value) => ({ value }) as LogRecord<string>)
   for (const refused of [undefined, 'a', 'b']) {
@@ -201,7 +201,7 @@ test('a pipeline over a consumer leaves nothing of itself there, however it ends
   }
 })
 
-test('a consumer says how it is read where it is taken for another kind of stream', async () => {
+test('a consumer used as an unsupported kind of stream throws an error that suggests for await', async () => {
   const consumer = (await orders()).consumer('g')
   expect(() => Duplex.from(consumer)).toThrow(/for await/)
   expect(() => Reflect.get(consumer, 'on').call(consumer, 'data', () => {})).toThrow(/for await/)

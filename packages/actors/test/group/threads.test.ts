@@ -9,15 +9,13 @@ import { newName, sharedLog } from '../shared-log.js'
 const PARTITIONS = 4
 const shared = sharedLog()
 
-/** A topic of the running test's own. */
 const newTopic = (options: TopicOptions = {}): Promise<Topic<string>> =>
   shared().topic<string>(newName(), { codec: 'utf8', partitions: PARTITIONS, ...options })
 
-/** A consumer in a thread of its own. */
 class ConsumerThread {
   readonly words: Int32Array
   readonly thread: TestThread
-  /** It was ended in the middle of whatever it did. */
+  /** Whether the thread was terminated abruptly. */
   wasKilled = false
 
   constructor(
@@ -30,7 +28,7 @@ class ConsumerThread {
     this.thread = new TestThread('consumer', { handle: walrus.handle(), topic: name, group: 'g', checkpoint, log, end })
   }
 
-  /** The numbers that it was handed, in order. */
+  /** The numbers delivered to this consumer, in order. */
   get handed(): number[] {
     return [...this.words.subarray(1, 1 + Atomics.load(this.words, 0))]
   }
@@ -50,7 +48,7 @@ class ConsumerThread {
   }
 }
 
-/** Appends the numbers from `from` on, to all partitions. */
+/** Appends `count` numbers starting at `from`, round-robin across the partitions. */
 async function append(topic: Topic<string>, from: number, count: number): Promise<void> {
   const producers = Array.from({ length: PARTITIONS }, (_none, partition) => topic.producer({ partition }))
   for (let value = from; value < from + count; value++) {
@@ -60,8 +58,8 @@ async function append(topic: Topic<string>, from: number, count: number): Promis
   for (const producer of producers) await producer.close()
 }
 
-/** Resolves when every number below `count` was handed to somebody. */
-async function allHanded(consumers: readonly ConsumerThread[], count: number): Promise<void> {
+/** Resolves once every number below `count` has been delivered to some consumer. */
+async function allDelivered(consumers: readonly ConsumerThread[], count: number): Promise<void> {
   for (;;) {
     const seen = new Set(consumers.flatMap(({ handed }) => handed))
     if (seen.size === count) return
@@ -103,10 +101,10 @@ describe('consumers of one group in several threads', () => {
       }
       await appending
       if (alive.length === 0) await start()
-      await allHanded(all, count)
+      await allDelivered(all, count)
       await Promise.all(alive.map((consumer) => consumer.close()))
       alive = []
-      expectPromises(all, repeatsMax)
+      expectGuarantees(all, repeatsMax)
       const { groups } = await topic.stats()
       expect(groups).toMatchObject([{ group: 'g', members: 0, lag: 0 }])
     },
@@ -119,13 +117,13 @@ describe('consumers of one group in several threads', () => {
     await doomed.joined()
     await doomed.thread.ended
     doomed.wasKilled = true
-    const heir = new ConsumerThread(topic, 'each')
-    await allHanded([doomed, heir], 200)
-    await heir.close()
-    expectPromises([doomed, heir], 1)
+    const successor = new ConsumerThread(topic, 'each')
+    await allDelivered([doomed, successor], 200)
+    await successor.close()
+    expectGuarantees([doomed, successor], 1)
   })
 
-  test('let a thread end that has nothing else to do, and take over from it', async () => {
+  test('do not keep an idle thread alive, and take over its partitions', async () => {
     const topic = await newTopic()
     await append(topic, 0, 40)
     const idle = new ConsumerThread(topic, 'each', { end: 'forget' })
@@ -137,22 +135,22 @@ describe('consumers of one group in several threads', () => {
     expect(seen.sort((left, right) => left - right)).toEqual(Array.from({ length: 40 }, (_none, index) => index))
   })
 
-  test('share with consumers in the thread of the log, which get what others give up', async () => {
+  test('share partitions with consumers on the host thread, and take over released partitions', async () => {
     const topic = await newTopic()
     await append(topic, 0, 80)
     const [first, second] = [topic.consumer('g'), topic.consumer('g')]
     expect(await first.lag()).toBe(80)
-    // The first has nothing in hand: it gives up what the second is to have without being asked for anything.
+    // The first consumer has nothing in flight, so it releases the second one's partitions without another read.
     while ((await second.lag()) < 40) await new Promise((resolve) => setImmediate(resolve))
     expect(await first.lag()).toBe(40)
     const mine = await first.read()
     const third = new ConsumerThread(topic, 'each')
     await third.joined()
-    // What is in hand stays where it is until more is asked for.
+    // Partitions with records in flight stay with their consumer until its next read.
     expect(mine).toHaveLength(40)
     expect(await first.read()).toEqual([])
     await second.close()
-    await allHanded([third], 40)
+    await allDelivered([third], 40)
     await first.close()
     await third.close()
     expect([...mine.map(({ value }) => Number(value)), ...third.handed].sort((left, right) => left - right)).toEqual(
@@ -160,7 +158,7 @@ describe('consumers of one group in several threads', () => {
     )
   })
 
-  test('come and go at the same moment, and each partition is somebody’s in the end', async () => {
+  test('can join and leave concurrently, and every partition ends up assigned', async () => {
     const topic = await newTopic()
     const threads = Array.from({ length: 3 }, () => new ConsumerThread(topic, 'each'))
     for (let round = 0; round < 20; round++) {
@@ -169,13 +167,13 @@ describe('consumers of one group in several threads', () => {
       await Promise.all(consumers.map((consumer, index) => (index % 2 === 0 ? consumer.close() : consumer.lag())))
       await Promise.all(consumers.map((consumer) => consumer.close()))
     }
-    await allHanded(threads, 160)
+    await allDelivered(threads, 160)
     await Promise.all(threads.map((consumer) => consumer.close()))
-    expectPromises(threads, 0)
+    expectGuarantees(threads, 0)
     expect((await topic.stats()).groups).toMatchObject([{ members: 0, lag: 0 }])
   })
 
-  test('share with consumers of the same thread that attached to the log', async () => {
+  test('share partitions with consumers of a log attached on the same thread', async () => {
     const topic = await newTopic()
     await append(topic, 0, 80)
     const first = topic.consumer('g')
@@ -194,7 +192,7 @@ describe('consumers of one group in several threads', () => {
     expect((await topic.stats()).groups).toMatchObject([{ lag: 0 }])
   })
 
-  test('leave nothing of their group in memory, and come back to where it was', async () => {
+  test("free their group's memory when they leave, and later resume from its cursors", async () => {
     const walrus = await openLog(undefined, {}, OwnModules)
     const topic = await walrus.topic<string>('t', { codec: 'utf8', partitions: PARTITIONS })
     const service = GroupLinks.local(walrus.handle().host)!.owner as GroupService
@@ -223,7 +221,7 @@ describe('consumers of one group in several threads', () => {
     )
   })
 
-  test('leave their group where they wanted to begin, also if they die as they join', async () => {
+  test("store their group's start position even if they die while joining", async () => {
     const walrus = await openLog(undefined, {}, OwnModules)
     const topic = await walrus.topic<string>('t', { codec: 'utf8', partitions: PARTITIONS })
     await append(topic, 0, 8)
@@ -246,11 +244,11 @@ describe('consumers of one group in several threads', () => {
     expect((await topic.stats()).groups).toMatchObject([{ group: 'g', members: 0, lag: 0 }])
   })
 
-  test('are not disturbed by what threads send each other for purposes of their own', () => {
+  test('ignore unrelated messages between threads', () => {
     expect(() => process.emit('workerMessage', null, 1)).not.toThrow()
   })
 
-  test('tell who commits too late that the partition is another’s', async () => {
+  test('get CONSUMER_FENCED when they commit a partition that has been reassigned', async () => {
     const topic = await newTopic()
     await append(topic, 0, 8)
     const first = topic.consumer('g', { checkpoint: 'manual' })
@@ -268,8 +266,8 @@ describe('consumers of one group in several threads', () => {
   })
 })
 
-/** Every number was handed out; twice only what a thread had in hand, or not committed, as it was killed. */
-function expectPromises(consumers: readonly ConsumerThread[], repeatsMax: number): void {
+/** Checks that delivery was in order, and that only records in flight or uncommitted in a killed thread were redelivered. */
+function expectGuarantees(consumers: readonly ConsumerThread[], repeatsMax: number): void {
   const counts = new Map<number, number>()
   for (const { handed } of consumers) for (const value of handed) counts.set(value, (counts.get(value) ?? 0) + 1)
   const repeats = new Map([...counts].map(([value, count]) => [value, count - 1]))

@@ -4,13 +4,13 @@ import { expect, test } from 'vitest'
 import type { Consumer, Topic, Walrus, WalrusEvent } from '#actors/index.js'
 import { openLog, randomOf, TestThread, temporaryDirectory } from '../log/fixture.js'
 
-// A consumer never skips a record that is kept: where the offsets that a group's members were handed jump, the log says so.
+// A consumer never skips a retained record, and every gap in the offsets delivered to a group is reported by an event.
 
 const PARTITIONS = 3
 const GROUP = 'g'
 type Range = [from: number, to: number]
 
-/** Numbers whose offset in partition `number % PARTITIONS` is `number / PARTITIONS`, in small batches. */
+/** Appends numbers in small batches. Each goes to partition `number % PARTITIONS`, at offset `number / PARTITIONS`. */
 async function append(topic: Topic<string>, from: number, count: number): Promise<void> {
   const producers = Array.from({ length: PARTITIONS }, (_none, partition) => topic.producer({ partition }))
   for (let number = from; number < from + count; number++) {
@@ -21,7 +21,7 @@ async function append(topic: Topic<string>, from: number, count: number): Promis
   for (const producer of producers) await producer.close()
 }
 
-/** Damages one batch in the first segment of each partition, so that a log that opens with `skip` has a gap there. */
+/** Corrupts one batch in the second segment of each partition, so that opening the log with `skip` leaves a gap there. */
 function damage(directory: string): void {
   for (let partition = 0; partition < PARTITIONS; partition++) {
     const of = path.join(directory, 'default/t', String(partition))
@@ -38,8 +38,8 @@ function damage(directory: string): void {
   }
 }
 
-/** What was handed out, wherever. */
-class Handed {
+/** The offsets delivered to consumers on any thread. */
+class DeliveredOffsets {
   readonly ranges: Range[][] = Array.from({ length: PARTITIONS }, () => [])
   #words: Int32Array[] = []
 
@@ -78,7 +78,7 @@ function uncovered(ranges: readonly Range[], end: number): Range[] {
 }
 
 test.each(['each', { every: 7 }, 'manual'] as const)(
-  'members that join, leave and die under trim and retention, with gaps, skip nothing unsaid: checkpoint %j',
+  'no record is skipped silently while members join, leave and die amid trims, retention and gaps: checkpoint %j',
   async (checkpoint) => {
     const random = randomOf(`trimmed ${JSON.stringify(checkpoint)}`)
     const directory = temporaryDirectory()
@@ -95,8 +95,8 @@ test.each(['each', { every: 7 }, 'manual'] as const)(
     }
     walrus = await openLog(directory, { recovery: 'skip', onEvent })
     const topic = await walrus.topic<string>('t', { retention: { records: 900 } })
-    const handed = new Handed()
-    // The group begins before anything is trimmed.
+    const delivered = new DeliveredOffsets()
+    // The group starts before anything is trimmed.
     const founder = topic.consumer(GROUP, { checkpoint })
     await founder.lag()
     const appending = append(topic, 1200, 1200)
@@ -106,7 +106,7 @@ test.each(['each', { every: 7 }, 'manual'] as const)(
       const kind = random()
       if (kind < 0.2) await consumer.peek(1 + Math.floor(random() * 300))
       for (const { partition, offset } of await consumer.read(1 + Math.floor(random() * 60)))
-        handed.note(partition, offset)
+        delivered.note(partition, offset)
       if (checkpoint === 'manual' && kind > 0.5)
         await consumer.commit().catch((error) => expect(error.code).toBe('CONSUMER_FENCED'))
       else if (kind > 0.9) await consumer.putBack()
@@ -115,7 +115,7 @@ test.each(['each', { every: 7 }, 'manual'] as const)(
       const kind = random()
       if (kind < 0.1) here.push(topic.consumer(GROUP, { checkpoint }))
       else if (kind < 0.15 && threads.length < 2 && checkpoint !== 'manual') {
-        threads.push(handed.thread(walrus, checkpoint))
+        threads.push(delivered.thread(walrus, checkpoint))
         await threads.at(-1)!.next()
       } else if (kind < 0.22 && here.length > 0) await here.splice(Math.floor(random() * here.length), 1)[0].close()
       else if (kind < 0.27 && threads.length > 0)
@@ -133,22 +133,22 @@ test.each(['each', { every: 7 }, 'manual'] as const)(
     }
     const last = topic.consumer(GROUP, { checkpoint })
     for (const consumer of here) await consumer.close()
-    // Partitions of members that died are given to it when their end is seen.
+    // The last consumer gets the partitions of dead members once their exit is detected.
     while ((await topic.stats()).groups[0].lag > 0) {
-      for (const { partition, offset } of await last.read()) handed.note(partition, offset)
+      for (const { partition, offset } of await last.read()) delivered.note(partition, offset)
       await last.commit()
     }
     await last.close()
     const { partitions } = await topic.stats()
     for (const { partition, next, first } of partitions) {
-      const told = moved.filter((event) => event.partition === partition)
+      const reported = moved.filter((event) => event.partition === partition)
       expect(next).toBe(800)
-      expect([partition, uncovered([...handed.all(partition), ...told.map(({ range }) => range)], next)]).toEqual([
+      expect([
         partition,
-        [],
-      ])
-      // Nothing that is kept was said to be gone.
-      for (const { range, reason } of told) if (reason === 'trimmed') expect(range[1]).toBeLessThanOrEqual(first)
+        uncovered([...delivered.all(partition), ...reported.map(({ range }) => range)], next),
+      ]).toEqual([partition, []])
+      // No retained record was reported as trimmed.
+      for (const { range, reason } of reported) if (reason === 'trimmed') expect(range[1]).toBeLessThanOrEqual(first)
     }
   },
 )

@@ -15,7 +15,7 @@ const OWN_LANE = 0
 const OTHER_LANE = 1
 const BELL = clientAt(CLIENT) + CLIENT_DOORBELL_AT
 const BLOCKED_FOR = clientAt(CLIENT) + CLIENT_BLOCKED_FOR_AT
-/** What a writer publishes of a lane: how often it made room in it. */
+/** Per lane, the number of times that its writer has freed space. */
 const ROOM = clientAt(CLIENT) + CLIENT_WORDS
 
 let restore: () => void
@@ -29,7 +29,7 @@ function memory(): { words: Int32Array; explored: Int32Array } {
   return { words, explored: words.subarray(clientAt(CLIENT)) }
 }
 
-/** A writer's release of a lane, `times` over. */
+/** Models a writer that releases a lane `times` times. */
 const release = (words: Int32Array, lane: number, times: number) => (): void => {
   for (let time = 0; time < times; time++) {
     Atomics.add(words, ROOM + lane, 1)
@@ -37,7 +37,7 @@ const release = (words: Int32Array, lane: number, times: number) => (): void => 
   }
 }
 
-/** `Producer.waitForRoom`, for room that a lane gets so often. */
+/** Models `Producer.waitForRoom`, waiting for `times` releases of a lane. */
 const block = (words: Int32Array, lane: number, times: number) => (): void => {
   for (let seen = 0; seen < times; seen++) {
     const hasRoom = (): boolean => Atomics.load(words, ROOM + lane) > seen
@@ -49,7 +49,7 @@ const block = (words: Int32Array, lane: number, times: number) => (): void => {
   }
 }
 
-it('wakes a producer that is blocked for its lane, whatever another lane rings for', () => {
+it('a blocked producer is woken for its lane, regardless of rings for another lane', () => {
   const { words, explored } = memory()
   const states = explore({
     sides: [
@@ -66,7 +66,7 @@ it('wakes a producer that is blocked for its lane, whatever another lane rings f
   expect(states).toBeGreaterThan(300)
 })
 
-it('wakes a producer that blocks for one lane after the other, where one writer makes room in both', () => {
+it('a producer that blocks on two lanes in turn is woken by one writer that frees space in both', () => {
   const { words, explored } = memory()
   explore({
     sides: [
@@ -89,7 +89,7 @@ it('wakes a producer that blocks for one lane after the other, where one writer 
   })
 })
 
-it('lets a producer sleep that is blocked for another lane', () => {
+it('a producer that is blocked on one lane is not woken for another', () => {
   const { words, explored } = memory()
   const ends = () =>
     explore({
@@ -102,18 +102,18 @@ it('lets a producer sleep that is blocked for another lane', () => {
   expect(ends).toThrow('a wake-up is lost')
 })
 
-it('would lose a wake-up if the producer said after its announcement what it waits for, which the search finds', () => {
+it('the search finds a lost wake-up if the producer names its lane only after announcing its sleep', () => {
   const { words, explored } = memory()
-  // A former sleep was for the other lane.
+  // The previous wait was for the other lane.
   words[BLOCKED_FOR] = OTHER_LANE + 1
   const tooLate = (): void => {
     const hasRoom = (): boolean => Atomics.load(words, ROOM + OWN_LANE) > 0
-    const looks = (): boolean => {
+    const recheck = (): boolean => {
       const has = hasRoom()
       Atomics.store(words, BLOCKED_FOR, OWN_LANE + 1)
       return has
     }
-    while (!hasRoom()) blockUntilRung(words, BELL, looks)
+    while (!hasRoom()) blockUntilRung(words, BELL, recheck)
   }
   const wrong = {
     sides: [
@@ -125,7 +125,7 @@ it('would lose a wake-up if the producer said after its announcement what it wai
   expect(() => explore(wrong)).toThrow('a wake-up is lost')
 })
 
-it('would lose a wake-up if the ringer read the wish before it published, which the search finds', () => {
+it('the search finds a lost wake-up if the writer checks for a blocked producer before it publishes', () => {
   const { words, explored } = memory()
   const tooEarly = (): void => {
     ringIfWanted(words, BELL, BLOCKED_FOR, OWN_LANE + 1)

@@ -30,7 +30,7 @@ describe('a doorbell, under every interleaving', () => {
     }
   }
 
-  it('wakes its owner for each piece of work that a sender sends, whenever it rings', () => {
+  it('wakes its owner for every piece of work from a sender', () => {
     const words = new Int32Array(2)
     const states = explore({
       sides: sides(['sender', send(words, 3)], ['owner', work(words, 3)]),
@@ -40,7 +40,7 @@ describe('a doorbell, under every interleaving', () => {
     expect(states).toBeGreaterThan(500)
   })
 
-  it('wakes its owner where two senders ring at the same time', () => {
+  it('wakes its owner when two senders ring concurrently', () => {
     const words = new Int32Array(2)
     const states = explore({
       sides: sides(['first sender', send(words, 1)], ['second sender', send(words, 1)], ['owner', work(words, 2)]),
@@ -50,7 +50,7 @@ describe('a doorbell, under every interleaving', () => {
     expect(states).toBeGreaterThan(500)
   })
 
-  it('loses wake-ups where the owner does not look again, which the search finds', () => {
+  it('loses a wake-up if the owner does not check again before sleeping, and the search finds it', () => {
     const words = new Int32Array(2)
     const send = (): void => {
       Atomics.store(words, WORK, 1)
@@ -64,7 +64,7 @@ describe('a doorbell, under every interleaving', () => {
     )
   })
 
-  it('loses wake-ups where the sender rings before it publishes, which the search finds', () => {
+  it('loses a wake-up if the sender rings before it publishes, and the search finds it', () => {
     const words = new Int32Array(2)
     const send = (): void => {
       ring(words, BELL)
@@ -78,7 +78,7 @@ describe('a doorbell, under every interleaving', () => {
     )
   })
 
-  it('goes on after a timeout as after a ring, and a late ring harms nobody', () => {
+  it('treats a timeout like a ring, and tolerates a late ring', () => {
     const words = new Int32Array(2)
     const send = (): void => {
       Atomics.store(words, WORK, 1)
@@ -103,14 +103,14 @@ describe('a doorbell, under every interleaving', () => {
     expect([...ends].sort()).toEqual([0, 1, 2, 3])
   })
 
-  it('wakes an owner that blocks beside its own armed loop, and leaves the bell so that the loop arms it again', () => {
+  it('wakes an owner that blocks while its event loop has the bell armed', () => {
     const words = new Int32Array(2)
     const send = (): void => {
       Atomics.store(words, WORK, 1)
       ring(words, BELL)
     }
     const owner = (): void => {
-      // The loop has armed the bell before.
+      // The event loop has already armed the bell.
       Atomics.store(words, BELL, 1)
       while (Atomics.load(words, WORK) === 0) blockUntilRung(words, BELL, () => Atomics.load(words, WORK) !== 0)
     }
@@ -122,7 +122,7 @@ describe('a doorbell, under every interleaving', () => {
   })
 })
 
-/** A sender's knock and a writer's pass, in the order of `PartitionLane` and `WriterLoop`. */
+/** Models a sender's notification, in the order of `PartitionLane`. `passes` below models `WriterLoop`. */
 function knock(words: Int32Array, lane: number): void {
   const bit = 1 << lane
   Atomics.add(words, TAIL_AT + lane, 1)
@@ -149,7 +149,7 @@ describe('ready bits, under every interleaving', () => {
     knock(words, lane)
   }
 
-  it('show every publication, also where the sender leaves a bit that is set as it is', () => {
+  it('reveal every publication, even if the sender skips a bit that is already set', () => {
     const words = new Int32Array(5)
     const states = explore({
       sides: sides(['lane 0', twice(words, 0)], ['writer', passes(words, 2, true)]),
@@ -159,7 +159,7 @@ describe('ready bits, under every interleaving', () => {
     expect(states).toBeGreaterThan(500)
   })
 
-  it('show the publications of two lanes in one word', () => {
+  it('reveal the publications of two lanes that share a word', () => {
     const words = new Int32Array(5)
     explore({
       sides: sides(
@@ -172,7 +172,7 @@ describe('ready bits, under every interleaving', () => {
     })
   })
 
-  it('would lose one if the writer read the tail before it takes the bit, which the search finds', () => {
+  it('lose a publication if the writer reads the tail before it clears the bit, and the search finds it', () => {
     const words = new Int32Array(5)
     const wrong = { sides: sides(['lane 0', twice(words, 0)], ['writer', passes(words, 2, false)]), words: [words] }
     expect(() => explore(wrong)).toThrow('a wake-up is lost')
@@ -184,7 +184,7 @@ describe('a signal with a count of waiters', () => {
   const WAITERS = 1
   const MARK = 2
 
-  it('is never missed by who counts himself before he looks', () => {
+  it('is never missed by a waiter that registers before it checks', () => {
     const words = new Int32Array(3)
     const move = (): void => {
       for (let mark = 1; mark <= 2; mark++) {

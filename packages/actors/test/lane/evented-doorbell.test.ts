@@ -20,7 +20,7 @@ const WORK = 1
 
 const newWords = (): Int32Array => new Int32Array(new SharedArrayBuffer(8))
 
-/** Waits until `target` pieces of work are there; counts how often it is asked. */
+/** Waits for `target` pieces of work, and counts its polls. */
 class WorkWaiter implements Waiter {
   polls = 0
   readonly #words: Int32Array
@@ -48,13 +48,13 @@ function work(words: Int32Array): void {
   ring(words, BELL)
 }
 
-/** Lets everything happen that a ring sets off. */
+/** Waits until all effects of a ring have run. */
 async function settle(): Promise<void> {
   for (let turn = 0; turn < 3; turn++) await nextTurn()
 }
 
 describe('the doorbell of an event loop', () => {
-  it('polls a waiter at once, then at each ring until it waits no more, and sleeps only while somebody waits', async () => {
+  it('polls a waiter immediately and on each ring until it is done, and is armed only while there are waiters', async () => {
     const words = newWords()
     const bell = new EventedDoorbell(words, BELL)
     const waiter = new WorkWaiter(words, 2)
@@ -71,14 +71,14 @@ describe('the doorbell of an event loop', () => {
     expect(waiter.polls).toBe(3)
   })
 
-  it('is not rung for what its own thread does, and still is for what others do then and later', async () => {
+  it('needs no ring for work on its own thread, and misses no concurrent or later work from others', async () => {
     const words = newWords()
     const bell = new EventedDoorbell(words, BELL)
     const waiter = new WorkWaiter(words, 3)
     bell.add(waiter)
     bell.serve(() => {
       expect(isSleeping(words, BELL)).toBe(false)
-      // Another thread finds the owner awake, and leaves it at that.
+      // Another thread finds the owner awake, and does not ring.
       work(words)
       return true
     })
@@ -86,7 +86,7 @@ describe('the doorbell of an event loop', () => {
     work(words)
     await settle()
     expect(waiter.polls).toBe(3)
-    // Rung, and not come round yet.
+    // The bell is rung, but the event loop has not yet reacted.
     work(words)
     bell.serve(() => true)
     expect(waiter.isDone).toBe(true)
@@ -102,12 +102,12 @@ describe('the doorbell of an event loop', () => {
     expect(isSleeping(words, BELL)).toBe(false)
   })
 
-  it('misses no work that comes between a ring and the loop`s next look', async () => {
+  it('misses no work that arrives between a ring and the next poll', async () => {
     const words = newWords()
     const bell = new EventedDoorbell(words, BELL)
     const waiter = new WorkWaiter(words, 3)
     bell.add(waiter)
-    // The second and third find the bell awake and ring nobody.
+    // The second and third calls find the bell awake and do not ring.
     work(words)
     work(words)
     work(words)
@@ -115,11 +115,11 @@ describe('the doorbell of an event loop', () => {
     expect(waiter.isDone && !isSleeping(words, BELL)).toBe(true)
   })
 
-  it('misses no work that comes while it arms', async () => {
+  it('misses no work that arrives while it is being armed', async () => {
     const words = newWords()
     const bell = new EventedDoorbell(words, BELL)
     const waiter: WorkWaiter = new WorkWaiter(words, 1, (polls) => {
-      // After the look that found nothing, before the wait.
+      // After the poll that found nothing, and before the wait.
       if (polls === 1) queueMicrotask(() => work(words))
     })
     bell.add(waiter)
@@ -127,7 +127,7 @@ describe('the doorbell of an event loop', () => {
     expect([waiter.polls, isSleeping(words, BELL)]).toEqual([2, false])
   })
 
-  it('takes waiters that are added while it is armed, also by a waiter in its own poll', async () => {
+  it('accepts new waiters while armed, even from inside a poll', async () => {
     const words = newWords()
     const bell = new EventedDoorbell(words, BELL)
     const late = new WorkWaiter(words, 2)
@@ -147,7 +147,7 @@ describe('the doorbell of an event loop', () => {
     expect([late.isDone, isSleeping(words, BELL)]).toEqual([true, false])
   })
 
-  it('tells listeners of every ring, and they keep no timer', async () => {
+  it('notifies listeners of every ring, and holds no timer for them', async () => {
     const words = newWords()
     const timers = countHeldTimers()
     const bell = new EventedDoorbell(words, BELL)
@@ -164,7 +164,7 @@ describe('the doorbell of an event loop', () => {
     expect(isSleeping(words, BELL)).toBe(false)
   })
 
-  it('lets go of a waiter that a listener has ended at the same ring', async () => {
+  it('removes a waiter that a listener finished during the same ring', async () => {
     const words = newWords()
     const bell = new EventedDoorbell(words, BELL)
     let isOver = false
@@ -192,7 +192,7 @@ describe('the doorbell of an event loop', () => {
     bell.close()
   })
 
-  it('keeps the loop alive exactly while somebody waits', async () => {
+  it('keeps the event loop alive only while there are waiters', async () => {
     const words = newWords()
     const timers = countHeldTimers()
     const bell = new EventedDoorbell(words, BELL)
@@ -203,7 +203,7 @@ describe('the doorbell of an event loop', () => {
     expect(timers()).toBe(0)
   })
 
-  it('polls everybody a last time when it is closed, and nobody after that', async () => {
+  it('polls every waiter one last time on close, and never afterwards', async () => {
     const words = newWords()
     const timers = countHeldTimers()
     const bell = new EventedDoorbell(words, BELL)
@@ -217,7 +217,7 @@ describe('the doorbell of an event loop', () => {
     expect(waiter.polls).toBe(2)
   })
 
-  it('asks a waiter that comes after its end once, so that what can be settled is', () => {
+  it('polls a waiter once if it is added after close', () => {
     const words = newWords()
     const bell = new EventedDoorbell(words, BELL)
     bell.close()
@@ -227,7 +227,7 @@ describe('the doorbell of an event loop', () => {
     expect([waiter.polls, isSleeping(words, BELL)]).toEqual([2, false])
   })
 
-  it('can be closed by a waiter in its own poll, and holds nothing afterwards', async () => {
+  it('can be closed from inside a poll, and holds no timer afterwards', async () => {
     const words = newWords()
     const timers = countHeldTimers()
     const bell = new EventedDoorbell(words, BELL)
@@ -267,20 +267,20 @@ describe('the doorbell of an event loop', () => {
   })
 })
 
-describe('waiting in other ways', () => {
-  it('is refused on the main thread where it would block', () => {
+describe('the other wait primitives', () => {
+  it('refuse to block the main thread', () => {
     const words = newWords()
     expect(() => sleepUntilRung(words, BELL, () => true)).toThrow('never blocks')
     expect(isSleeping(words, BELL)).toBe(false)
   })
 
-  it('resolves at once where the word is another already', async () => {
+  it('resolve immediately if the word has already changed', async () => {
     const words = newWords()
     words[WORK] = 3
     await waitWhile(words, WORK, 2)
   })
 
-  it('holds the loop as often as it is asked to, by one timer', () => {
+  it('count nested KeepAlive holds with a single timer', () => {
     const timers = countHeldTimers()
     const keepAlive = new KeepAlive()
     keepAlive.hold()

@@ -16,7 +16,7 @@ interface Scenario {
   stores: 'at-once' | 'late'
 }
 
-/** Every order of one sender's and one receiver's accesses; what arrives must be a prefix of what was sent, whole. */
+/** Explores every interleaving of one sender and one receiver. The received entries must be an intact prefix of those sent. */
 function exploreLane({ sizes, tries, looks, start, stores }: Scenario): { states: number; ends: Set<string> } {
   const words = new Int32Array(2).fill(start)
   const memory = new Uint32Array((place.ringAt + place.ringBytes) / 4)
@@ -32,7 +32,7 @@ function exploreLane({ sizes, tries, looks, start, stores }: Scenario): { states
       region.u32[word] = sizes[sent]
       region.u32[word + 1] = KIND
       region.u32[word + 2] = sent + 1
-      // The last word of the entry: what is torn would not have it.
+      // Mark the last word too, to detect a torn entry.
       region.u32[word + sizes[sent] / 4 - 1] = sent + 1
       lane.publish(at + sizes[sent])
       sent++
@@ -72,25 +72,25 @@ function exploreLane({ sizes, tries, looks, start, stores }: Scenario): { states
 }
 
 describe.each(['at-once', 'late'] as const)(
-  'one lane under every interleaving of its two threads, stores seen %s',
+  'a lane under every interleaving of its two threads, with stores visible %s',
   (stores) => {
     it.each([0, 2 ** 31 - 9, -9])(
-      'keeps entries whole and in order while the ring wraps, from position %i on',
+      'keeps entries intact and in order while the ring wraps, starting at position %i',
       (start) => {
         const { states, ends } = exploreLane({ sizes: [96, 128, 24, 128], tries: 7, looks: 5, start, stores })
         expect(states).toBeGreaterThan(300)
-        // Both extremes happen: a receiver that sees all, and one that always comes too early.
+        // Both extremes occur: a receiver that sees every entry, and one that always polls too early.
         expect(ends).toContain('4 sent, 4 received')
         expect([...ends].some((end) => end.endsWith(' 0 received'))).toBe(true)
       },
     )
 
-    it('never lets a sender write over what the receiver has not released, in a ring that is always full', () => {
+    it('never lets the sender overwrite unreleased entries when the ring is always full', () => {
       const { ends } = exploreLane({ sizes: [128, 128, 128, 128], tries: 6, looks: 4, start: 0, stores })
       expect(ends).toContain('4 sent, 4 received')
     })
 
-    it('skips what is left before the end, whether a padding entry fits there or not', () => {
+    it('skips the space at the end of the ring, whether or not a padding entry fits there', () => {
       for (const first of [120, 104]) {
         const { ends } = exploreLane({ sizes: [first, 128, 128], tries: 5, looks: 3, start: 0, stores })
         expect(ends).toContain('3 sent, 3 received')
@@ -99,7 +99,7 @@ describe.each(['at-once', 'late'] as const)(
   },
 )
 
-describe('the search itself', () => {
+describe('the interleaving search', () => {
   it('finds a sender that publishes before it has written', () => {
     const words = new Int32Array(1)
     const memory = new Uint32Array(1)
@@ -121,11 +121,11 @@ describe('the search itself', () => {
       region: memory,
     }
     expect(() => explore({ ...wrong, stores: 'late' })).toThrow('s: store 0:0 (1) = 1\n  r: load 0:0 = 1')
-    // Where plain stores are seen at once, the two stand in one step, and nothing is found.
+    // If plain stores are visible at once, both stores fall into one step and the bug is not found.
     expect(() => explore({ ...wrong, stores: 'at-once' })).not.toThrow()
   })
 
-  it('finds two threads that add without an exchange', () => {
+  it('finds a lost update when two threads increment non-atomically', () => {
     const words = new Int32Array(1)
     const run = (): void => void Atomics.store(words, 0, Atomics.load(words, 0) + 1)
     const atEnd = (): void => expect(words[0]).toBe(2)
@@ -139,12 +139,12 @@ describe('the search itself', () => {
         atEnd,
       }),
     ).toThrow('after')
-    const sound = (): void => void Atomics.add(words, 0, 1)
+    const atomic = (): void => void Atomics.add(words, 0, 1)
     expect(
       explore({
         sides: [
-          { name: 'a', run: sound },
-          { name: 'b', run: sound },
+          { name: 'a', run: atomic },
+          { name: 'b', run: atomic },
         ],
         words: [words],
         atEnd,

@@ -14,7 +14,7 @@ import { MESSAGE_FRAMING } from '#actors/runtime/messages/message-lane.js'
 import { check, fc } from '../support/seeded.js'
 
 const KIND = 0x1234_5678
-/** Bytes around the ring that nobody may touch. */
+/** Size of the guard area on each side of the ring, which must stay untouched. */
 const GUARD_BYTES = 64
 const GUARD = 0xa5
 
@@ -27,7 +27,7 @@ interface Case {
   operations: Operation[]
 }
 
-/** A lane, and beside it the queue that it has to be. */
+/** A lane, checked against a model queue. */
 class ModelledLane {
   readonly words = new Int32Array(2)
   readonly writer: LaneWriter
@@ -35,7 +35,7 @@ class ModelledLane {
   readonly region: Region
   readonly place: LanePlace
   readonly framing: LaneFraming
-  /** Sent and not yet given by `next`; given and not yet released. */
+  /** `queued` entries are sent but not yet returned by `next`. `held` entries are returned but not yet released. */
   readonly queued: { at: number; bytes: number; mark: number }[] = []
   readonly held: { at: number; bytes: number; mark: number }[] = []
   #looked = 0
@@ -61,7 +61,7 @@ class ModelledLane {
     expect(this.writer.limit).toBeLessThanOrEqual(ringAt + ringBytes)
     for (const other of [...this.held, ...this.queued]) {
       if (at < other.at + other.bytes && other.at < this.writer.limit)
-        throw new Error(`[${at}, ${this.writer.limit}) is still the entry's at ${other.at}`)
+        throw new Error(`[${at}, ${this.writer.limit}) overlaps the unreleased entry at ${other.at}`)
     }
     const mark = ++this.#mark & 0xff
     this.region.u8.fill(mark, at, at + bytes)
@@ -104,7 +104,7 @@ class ModelledLane {
     this.release()
   }
 
-  /** What the receiver holds is whole until it lets go. */
+  /** Checks that unreleased entries are intact. */
   #checkHeld(): void {
     for (const { at, bytes, mark } of this.held) {
       const frame = at + this.framing.frameAt
@@ -157,7 +157,7 @@ const framings: [string, LaneFraming][] = [
 describe.each(framings)('a lane of %s', (_name, framing) => {
   const place = fc.record({ ringBytes: fc.constantFrom(256, 512, 1024), start, framing: fc.constant(framing) })
 
-  it('is a queue of whole entries that never overwrites what is not released', () => {
+  it('behaves as a queue of intact entries, and never overwrites an unreleased one', () => {
     check(
       fc.record({ place, operations: fc.array(operation, { maxLength: 200 }) }),
       ({ place, operations }) => new ModelledLane(place).run(operations),
@@ -165,7 +165,7 @@ describe.each(framings)('a lane of %s', (_name, framing) => {
     )
   })
 
-  it('has room for the largest entry whenever the receiver has released everything, wherever that is', () => {
+  it('has room for the largest entry at any position once the receiver has released everything', () => {
     check(
       fc.record({ place, operations: fc.array(operation, { maxLength: 80 }) }),
       ({ place, operations }) => {
@@ -180,7 +180,7 @@ describe.each(framings)('a lane of %s', (_name, framing) => {
     )
   })
 
-  it('takes an entry that ends exactly at the end of the ring, at every distance from it', () => {
+  it('accepts an entry of any size that ends exactly at the end of the ring', () => {
     for (let before = framing.entryBytesMin; before <= 128; before += 8) {
       const lane = new ModelledLane({ ringBytes: 256, start: -(256 - before) / 8, framing })
       const last = 256 - before
@@ -193,7 +193,7 @@ describe.each(framings)('a lane of %s', (_name, framing) => {
     }
   })
 
-  it('passes over what is left at the end, from nothing to 8 bytes less than the next entry needs', () => {
+  it('skips a remainder of any size at the end of the ring if the next entry does not fit', () => {
     const next = 128
     for (let left = 0; left < next; left += 8) {
       // The lane begins `left` bytes before the ring's end.
@@ -211,7 +211,7 @@ describe.each(framings)('a lane of %s', (_name, framing) => {
     }
   })
 
-  it('changes nothing where it is full, and can be filled to the last byte', () => {
+  it('can be filled to the last byte, and is unchanged by a send when full', () => {
     const lane = new ModelledLane({ ringBytes: 512, start: 2 ** 31 - 64, framing })
     for (let sent = 0; sent < 4; sent++) expect(lane.send(128)).toBe(true)
     expect(lane.writer.freeBytes()).toBe(0)
@@ -220,7 +220,7 @@ describe.each(framings)('a lane of %s', (_name, framing) => {
     expect(lane.send(256)).toBe(true)
   })
 
-  it('lets several entries be published at once, up to `limit`, which `extend` moves on', () => {
+  it('can publish several entries at once up to `limit`, which `extend` advances', () => {
     const lane = new ModelledLane({ ringBytes: 1024, start: 0, framing })
     const { region, writer, reader, place } = lane
     for (let sent = 0; sent < 7; sent++) lane.send(128)
@@ -230,7 +230,7 @@ describe.each(framings)('a lane of %s', (_name, framing) => {
     for (let taken = 0; taken < 7; taken++) lane.next()
     lane.release()
     writer.extend(at)
-    // Up to the end of the ring, not beyond.
+    // The limit stops at the end of the ring.
     expect(writer.limit).toBe(place.ringAt + 1024)
     writer.publish(at)
     expect(reader.look()).toBe(false)
@@ -243,12 +243,12 @@ describe.each(framings)('a lane of %s', (_name, framing) => {
     expect(reader.next()).toBe(again)
   })
 
-  it('refuses an entry of more than half the ring, which would wait for ever', () => {
+  it('refuses an entry larger than half the ring, which could wait forever', () => {
     const lane = new ModelledLane({ ringBytes: 256, start: 0, framing })
     expect(() => lane.writer.claim(136)).toThrow('half of its ring')
   })
 
-  it('throws where the bytes in the ring are no entry, and does not walk over them', () => {
+  it('throws on an invalid entry length, and does not advance', () => {
     for (const length of [0, framing.entryBytesMin - 8, framing.entryBytesMin + 4, 264]) {
       const lane = new ModelledLane({ ringBytes: 256, start: 0, framing })
       lane.send(96)
@@ -260,14 +260,14 @@ describe.each(framings)('a lane of %s', (_name, framing) => {
   })
 })
 
-describe('a lane that is handed on', () => {
-  it('is gone on with by a new sender and a new receiver where the shared words say', () => {
+describe('a lane', () => {
+  it('can be resumed by a new sender and a new receiver from the shared positions', () => {
     const lane = new ModelledLane({ ringBytes: 512, start: -10, framing: MESSAGE_FRAMING })
     lane.send(128)
     lane.send(64)
     lane.look()
     lane.next()
-    // Both ends die: the receiver before it released.
+    // Both sides die, the receiver before it has released its entry.
     const words = new AtomicWords(lane.words)
     const reader = new LaneReader(lane.region, words, lane.place, MESSAGE_FRAMING)
     const writer = new LaneWriter(lane.region, words, lane.place, MESSAGE_FRAMING)
@@ -277,7 +277,7 @@ describe('a lane that is handed on', () => {
     expect([reader.next(), reader.next(), reader.next()]).toEqual([lane.held[0].at, lane.queued[0].at, -1])
   })
 
-  it('carries a reference to a batch elsewhere as an entry of the size of a header', () => {
+  it('carries a reference to an external batch as a header-sized entry', () => {
     const lane = new ModelledLane({ ringBytes: 512, start: 0, framing: RECORD_FRAMING })
     const at = lane.writer.claim(BATCH_HEADER_BYTES)
     writeReference(lane.region, at, 0xfff8_0000, 0x8000_0008)

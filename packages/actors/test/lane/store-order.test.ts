@@ -31,7 +31,7 @@ import { MESSAGE_FRAMING } from '#actors/runtime/messages/message-lane.js'
 
 const place: LanePlace = { ringAt: 0, ringBytes: 256, tailAt: 0, headAt: 1 }
 
-/** Words that note every access, and at each store compare what the memory then holds. */
+/** Shared words that record every access, and call `onStore` before each store. */
 class RecordingWords implements SharedWords {
   readonly values = [0, 0]
   readonly accesses: string[] = []
@@ -49,7 +49,7 @@ class RecordingWords implements SharedWords {
   }
 }
 
-/** Notes atomic accesses to words that have a name, in their order. */
+/** Records atomic accesses to the named words, in order. */
 function recordAtomics(words: Int32Array, names: Record<number, string>): { accesses: string[]; restore: () => void } {
   const accesses: string[] = []
   const before = {
@@ -67,14 +67,14 @@ function recordAtomics(words: Int32Array, names: Record<number, string>): { acce
   return { accesses, restore: () => Object.assign(Atomics, before) }
 }
 
-describe('the order in which a lane stores', () => {
-  it('has every byte of an entry, and of the padding before it, in place when the tail moves', () => {
+describe('the memory accesses of a lane', () => {
+  it('complete an entry and the padding before it before the tail advances', () => {
     const region = Region.allocate(256)
     const words = new RecordingWords()
     const seen: number[][] = []
     words.onStore = (at, tail) => {
       if (at !== place.tailAt) return
-      // What a receiver finds that looks right after this store.
+      // The entries that a receiver would find immediately after this store.
       const entries: number[] = []
       let position = words.values[place.tailAt]
       while (position !== tail) {
@@ -97,7 +97,7 @@ describe('the order in which a lane stores', () => {
     expect(seen).toEqual([[96], [120], [40, 128]])
   })
 
-  it('asks for the other side`s word only where what is known does not do', () => {
+  it("load the other side's position only if the cached one is insufficient", () => {
     const region = Region.allocate(256)
     const words = new RecordingWords()
     const writer = new LaneWriter(region, words, place, MESSAGE_FRAMING)
@@ -117,7 +117,7 @@ describe('the order in which a lane stores', () => {
   })
 })
 
-describe('the order in which a record lane tells its other end', () => {
+describe('the signalling order of a record lane', () => {
   const LANE = 5
   const at = laneAt(LANE)
   const readyAt = writerAt(3) + WRITER_READY_AT
@@ -153,7 +153,7 @@ describe('the order in which a record lane tells its other end', () => {
     lane.publish()
   }
 
-  it('is count, tail, ready bit, doorbell; and the bit is left alone where it is set', () => {
+  it('on publish is count, tail, ready bit, doorbell, and skips a bit that is already set', () => {
     const { memory, lane } = open()
     const { words } = memory
     words[doorbellAt] = 1
@@ -173,7 +173,7 @@ describe('the order in which a record lane tells its other end', () => {
     expect(words[readyAt]).toBe(1 << LANE)
   })
 
-  it('is, on the way back, word of the move, head, count, end of the move', () => {
+  it('on release is start of the move, head, count, end of the move', () => {
     const { memory, lane } = open()
     const { words } = memory
     sendOne(lane)
@@ -204,7 +204,7 @@ describe('the order in which a record lane tells its other end', () => {
   it.each([
     ['no doorbell if the lane was nearly empty', 1, false],
     ['the doorbell if the lane was filling up', 200, true],
-  ])('is, behind the move, %s', (_, batches, isRung) => {
+  ])('after a release has %s', (_, batches, isRung) => {
     const { memory, lane } = open()
     const { words } = memory
     for (let batch = 0; batch < batches; batch++) sendOne(lane)

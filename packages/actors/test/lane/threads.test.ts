@@ -12,7 +12,7 @@ import { checkEntry, writeEntry } from '../workers/lane-traffic.js'
 import { seededNumbers } from '../workers/seeded.js'
 
 const ENTRY = new URL('../workers/lane-end.js', import.meta.url)
-/** Words of one lane: its two positions and two doorbells, each on lines of its own. */
+/** Indexes of a lane's two positions and two doorbells, each on its own cache lines. */
 const TAIL_AT = 0
 const HEAD_AT = 32
 const RECEIVER_BELL = 64
@@ -55,7 +55,7 @@ describe('a lane between two threads', () => {
     { ringBytes: 512, entryBytesMax: 256, count: 60_000, start: -50_000 },
     { ringBytes: 4096, entryBytesMax: 48, count: 150_000, start: 0 },
   ])(
-    'brings $count entries of up to $entryBytesMax bytes through $ringBytes, once, in order and whole',
+    'delivers $count entries of up to $entryBytesMax bytes through a ring of $ringBytes bytes, once, in order and intact',
     async ({ ringBytes, entryBytesMax, count, start }) => {
       const lane = laneMemory(ringBytes, start)
       const traffic = { seed: SEED >>> 0, entryBytesMax, count }
@@ -75,8 +75,8 @@ describe('a lane between two threads', () => {
   )
 })
 
-describe('a sender that is ended in mid-write', () => {
-  it('leaves whole entries only, does not touch its neighbour, and its lane can be gone on with', async () => {
+describe('a sender that is terminated during a write', () => {
+  it('leaves only complete entries, does not affect another lane, and can be replaced', async () => {
     const random = seededNumbers(SEED)
     const lanes = [laneMemory(16 * 1024, 0), laneMemory(16 * 1024, -500)]
     const seeds = [1, 2]
@@ -89,7 +89,7 @@ describe('a sender that is ended in mid-write', () => {
         for (const receiver of receivers) receiver.receive()
         await nextTurn()
       }
-      // The thread is at some place of its loop, mostly in the middle of an entry.
+      // The thread is at an arbitrary point of its loop, usually in the middle of an entry.
       const dead = senders[0].terminate()
       while ((await Promise.race([dead, nextTurn(undefined)])) === undefined) receivers[1].receive()
       const { received: neighbour } = receivers[1]
@@ -97,7 +97,7 @@ describe('a sender that is ended in mid-write', () => {
       const left = receivers[0].received
       receivers[0].receive()
       expect(receivers[0].received, replay).toBe(left)
-      // Another sender takes the lane over where the dead one's last publication ended.
+      // A new sender resumes the lane after the last published entry.
       seeds[0] += 2
       const writer = new LaneWriter(lanes[0].region, new AtomicWords(lanes[0].words), lanes[0].place, MESSAGE_FRAMING)
       const at = writer.claim(64)
@@ -117,7 +117,7 @@ describe('a sender that is ended in mid-write', () => {
   })
 })
 
-/** Takes entries without waiting, and throws at the first that is not the next one of its seed. */
+/** Receives without blocking, and throws on any entry that is not the next in its seed's sequence. */
 class CheckingReceiver {
   received = 0
   readonly #lane: LaneReader
@@ -143,7 +143,7 @@ class CheckingReceiver {
       this.received++
     }
     this.#lane.release()
-    // The sender sleeps on a bell that a receiver without a loop of its own rings in any case.
+    // This receiver has no event loop, so it always rings the sender's doorbell.
     Atomics.store(words, SENDER_BELL, 0)
     Atomics.notify(words, SENDER_BELL)
   }

@@ -48,7 +48,7 @@ test('a read-only log follows added partitions, and adds none', async () => {
   expect(await errorOf(seen.alter({ partitions: 5 }))).toMatchObject({ code: 'READ_ONLY' })
 })
 
-test('a log that ended before the added partitions had folders opens with all of them', async () => {
+test('a log that stopped before the directories of added partitions were created opens with all partitions', async () => {
   const directory = temporaryDirectory()
   const first = await openLog(directory)
   await (await first.topic<number>('trips', JSON_TOPIC)).producer({ producerId: 'p' }).append(0)
@@ -60,7 +60,7 @@ test('a log that ended before the added partitions had folders opens with all of
   expect(await valuesOf(topic)).toEqual([0, 1])
 })
 
-test("the next backup has an added partition, with its producers' sequences", async () => {
+test('the next backup includes an added partition and its producer sequences', async () => {
   const [walrus, target] = [await openLog(), temporaryDirectory()]
   const topic = await walrus.topic<number>('trips', JSON_TOPIC)
   const producer = topic.producer({ producerId: 'p' })
@@ -78,7 +78,7 @@ test("the next backup has an added partition, with its producers' sequences", as
   ])
 })
 
-test('a subscribed entity handles each record of a key that moves once, and its own topics refuse partitions', () =>
+test('a subscribed entity handles each record once when its key changes partition, and entity topics refuse new partitions', () =>
   withTestKit(async (kit) => {
     const { walrus } = kit
     const counter = defineJournaledActor<
@@ -99,7 +99,7 @@ test('a subscribed entity handles each record of a key that moves once, and its 
     )!
     for (const partitions of [1, 2, 3]) {
       await topic.alter({ partitions })
-      // Each has offset 0 and the same timestamp, so only its partition tells it from the others.
+      // All records have offset 0 and the same timestamp, so they differ only in their partition.
       expect(await producer.append(1, { key, timestamp: 1 })).toMatchObject({ partition: partitions - 1, offset: 0 })
       await kit.settle()
     }

@@ -4,7 +4,7 @@ import { giveAtHand } from '#actors/log/read/buffered-batches.js'
 const COUNT = 9
 const END = { done: true, value: undefined }
 
-/** Gives 0 to 8: where two of three are at hand, the generator is asked for each third one, and for what others wait behind. */
+/** Yields 0 to 8. Two of every three values are buffered; the generator serves the third, and any call queued after it. */
 function numbers(): { values: AsyncGenerator<number, void, undefined>; taken: number[]; ends: () => number } {
   const taken: number[] = []
   let next = 0
@@ -30,7 +30,7 @@ function numbers(): { values: AsyncGenerator<number, void, undefined>; taken: nu
   return { values: giveAtHand(generate(), takeNext), taken, ends: () => ends }
 }
 
-test('a loop gets all values in order, those at hand without the generator', async () => {
+test('a loop gets all values in order, and buffered values bypass the generator', async () => {
   const { values, taken, ends } = numbers()
   const given: number[] = []
   for await (const value of values) given.push(value)
@@ -40,7 +40,7 @@ test('a loop gets all values in order, those at hand without the generator', asy
   expect(await values.next()).toEqual(END)
 })
 
-test('calls that do not wait for each other are settled in their order, whenever they come', async () => {
+test('overlapping calls of next settle in order, whatever their timing', async () => {
   for (let turns = 0; turns < 6; turns++) {
     const { values } = numbers()
     const settled: unknown[] = []
@@ -54,7 +54,7 @@ test('calls that do not wait for each other are settled in their order, whenever
   }
 })
 
-test('nothing comes behind return, throw or a break, though there is more at hand', async () => {
+test('no value follows return, throw or break, even if more are buffered', async () => {
   const left = numbers()
   for await (const value of left.values) if (value === 1) break
   expect(left.ends()).toBe(1)
@@ -68,8 +68,8 @@ test('nothing comes behind return, throw or a break, though there is more at han
   const thrown = numbers()
   await thrown.values.next()
   const error = new Error('of the caller')
-  const [refused, behind] = await Promise.allSettled([thrown.values.throw(error), thrown.values.next()])
+  const [refused, after] = await Promise.allSettled([thrown.values.throw(error), thrown.values.next()])
   expect(refused).toEqual({ status: 'rejected', reason: error })
-  expect(behind).toEqual({ status: 'fulfilled', value: END })
+  expect(after).toEqual({ status: 'fulfilled', value: END })
   expect(thrown.ends()).toBe(1)
 })

@@ -15,8 +15,8 @@ import {
 
 const THREADS = 3
 
-describe('threads that are attached to a log', () => {
-  test('send, read, follow and make topics at once', async () => {
+describe('threads attached to a log', () => {
+  test('can send, read and create topics concurrently', async () => {
     const walrus = await openLog()
     const topic = await walrus.topic<string>('t', { codec: 'utf8', partitions: 2, segmentBytes: 64 << 10 })
     const threads = Array.from(
@@ -55,13 +55,13 @@ describe('threads that are attached to a log', () => {
     expect(await Promise.all(threads.map(({ ended }) => ended))).toEqual([0, 0, 0])
   })
 
-  test('begin nothing from the call of close on, and leave nothing unsettled behind it', async () => {
+  test('refuse new work once close is called, and settle all pending calls', async () => {
     const walrus = await openLog()
     await walrus.topic('t', { codec: 'utf8' })
     const attached = await Walrus.attach(walrus.handle())
     const topic = await attached.topic<string>('t')
-    // It may be given the record before.
-    const told = topic
+    // The reader may receive the earlier record before it is closed.
+    const outcome = topic
       .read({ follow: true })
       .next()
       .then(
@@ -83,11 +83,11 @@ describe('threads that are attached to a log', () => {
       await expect((async () => begin())()).rejects.toMatchObject({ code: 'CLOSED' })
     await closing
     expect(await append).toMatchObject({ offset: 0 })
-    expect(await told).toBe('CLOSED')
+    expect(await outcome).toBe('CLOSED')
     await walrus.close()
   })
 
-  test('no longer follow when they are closed, though nothing is ever appended', async () => {
+  test('stop following on close, even if nothing is ever appended', async () => {
     const walrus = await openLog()
     await walrus.topic('t', { codec: 'utf8' })
     const attached = await Walrus.attach(walrus.handle())
@@ -122,10 +122,10 @@ describe('threads that are attached to a log', () => {
     expect(await refused({ do: 'append', topic: 't', count: 1 })).toMatchObject({ error: { code: 'CLOSED' } })
   })
 
-  test('may end without close: what they sent is there, and the others go on', async () => {
+  test('can exit without close: their records are stored, and other threads continue', async () => {
     const walrus = await openLog()
     const topic = await walrus.topic<string>('t', { codec: 'utf8' })
-    // Together they take more places than there are for threads, so that those of ended ones have to be given back.
+    // Together they need more slots than exist, so the slots of exited threads must be reclaimed.
     const names = [0, 1, 2, 3]
     for (const name of names) {
       expect(await new TestThread('attached', { handle: walrus.handle(), name, forgets: 50 }).ended).toBe(0)
@@ -136,7 +136,7 @@ describe('threads that are attached to a log', () => {
     expect(values.at(-1)).toBe('last')
   })
 
-  test('may be terminated in the middle of sending: nothing is torn, and the others go on', async () => {
+  test('can be terminated while sending: no record is torn, and other threads continue', async () => {
     const random = randomOf('terminate attached')
     const directory = temporaryDirectory()
     const walrus = await openLog(directory)
@@ -163,7 +163,7 @@ describe('threads that are attached to a log', () => {
     expect(next.size).toBeGreaterThan(2)
   })
 
-  test('hear of it when the log is closed while they send and follow, and end', async () => {
+  test('get CLOSED and exit if the log is closed while they send or follow', async () => {
     const walrus = await openLog()
     await walrus.topic('t', { codec: 'utf8' })
     const threads = ['send until closed', 'follow'].map((job, name) => {
@@ -178,7 +178,7 @@ describe('threads that are attached to a log', () => {
     expect(await Promise.all(threads.map(({ ended }) => ended))).toEqual([0, 0])
   })
 
-  test('may leave with a call under way, whose answer then harms nobody', async () => {
+  test('can close with a call in flight, and its late reply is harmless', async () => {
     const walrus = await openLog()
     const handle = walrus.handle()
     for (let round = 0; round < 20; round++) {
@@ -219,7 +219,7 @@ test('the main thread attaches to a log that a worker has opened', async () => {
   expect(openFilesBelow(directory) ?? []).toEqual([])
 })
 
-test('attach refuses what is no handle', async () => {
+test('attach rejects an invalid handle', async () => {
   for (const handle of [undefined, null, {}, { kind: 'walrus-handle' }, { kind: 'other' }]) {
     await expectRefusal(Walrus.attach(handle as WalrusHandle), 'INVALID_ARGUMENT', { field: 'handle' })
   }

@@ -6,7 +6,7 @@ import { openLog, othersAsleep, readValues, sendAll, TestThread, temporaryDirect
 
 const faults = new Faults()
 const KIB = 1024
-/** A lane's ring, and one batch that is still open, are all that a producer fills. */
+/** A producer buffers at most the lane's ring and one open batch. */
 const LANE_BYTES = KIB * KIB
 
 const turns = async (count: number): Promise<void> => {
@@ -14,8 +14,8 @@ const turns = async (count: number): Promise<void> => {
 }
 
 /**
- * Sends until the lane is full for good: one thread was found waiting, and no other has anything to do. One refusal may
- * mean no more than the end of a turn, or a writer that has not come to the disk yet.
+ * Sends until the lane stays full: one thread is blocked and all others are idle. A single refusal may only mean that the turn has ended,
+ * or that the writer has not yet reached the disk.
  */
 async function fill(producer: { send(value: string): boolean }, prefix: string): Promise<string[]> {
   const sent: string[] = []
@@ -33,9 +33,9 @@ async function fill(producer: { send(value: string): boolean }, prefix: string):
   return sent
 }
 
-describe('with a disk that does not answer', () => {
+describe('with a stalled disk', () => {
   for (const kind of ['write', 'sync'] as CallKind[]) {
-    test(`(${kind}) send says false after a bounded number of bytes, ready waits, the event loop goes on`, async () => {
+    test(`(${kind}) send returns false after a bounded number of bytes, ready waits, and the event loop keeps running`, async () => {
       const walrus = await openLog(undefined, { fileSystem: Faults.fileSystem, durability: 'disk' })
       const topic = await walrus.topic<string>('t', { codec: 'utf8' })
       const producer = topic.producer()
@@ -44,7 +44,7 @@ describe('with a disk that does not answer', () => {
       const sent = await fill(producer, 'x')
       await faults.blocked()
       expect(sent.length).toBeGreaterThan(0)
-      // What is written leaves the lane; only its acknowledgement waits for a sync, in a bounded number of slots.
+      // Written batches leave the lane. Only their acknowledgements wait for the sync, in a bounded number of slots.
       if (kind === 'write') expect(sent.length * 1000).toBeLessThan(2 * LANE_BYTES)
       expect(producer.send('one more'.padEnd(1000))).toBe(false)
       let isReady = false
@@ -70,7 +70,7 @@ describe('with a disk that does not answer', () => {
     })
   }
 
-  test('close waits without blocking the main thread, and settles everything when the disk answers', async () => {
+  test('close waits without blocking the main thread, and settles everything once the disk responds', async () => {
     const directory = temporaryDirectory()
     const walrus = await openLog(directory, { fileSystem: Faults.fileSystem })
     const topic = await walrus.topic<string>('t', { codec: 'utf8' })
@@ -93,7 +93,7 @@ describe('with a disk that does not answer', () => {
     expect(await readValues(await again.topic<string>('t'))).toEqual(['first', ...sent, 'appended'])
   })
 
-  test('a producer that is closed as another thread closes the log waits for what it has sent', async () => {
+  test('closing a producer while another thread closes the log waits for the records already sent', async () => {
     const directory = temporaryDirectory()
     const walrus = await openLog(directory, { fileSystem: Faults.fileSystem })
     await walrus.topic('t', { codec: 'utf8' })
@@ -105,14 +105,14 @@ describe('with a disk that does not answer', () => {
     expect(producer.send('last')).toBe(true)
     await faults.blocked()
     const closing = walrus.close()
-    const takesNew = (): boolean => {
+    const isOpen = (): boolean => {
       try {
         return topic.offsets().length > 0
       } catch {
         return false
       }
     }
-    while (takesNew()) await turns(1)
+    while (isOpen()) await turns(1)
     let isClosed = false
     const closed = producer.close().then(() => {
       isClosed = true
@@ -126,12 +126,12 @@ describe('with a disk that does not answer', () => {
     expect(await readValues(await again.topic<string>('t'))).toEqual(['first', 'last'])
   })
 
-  test('a thread that blocks until there is room sends the appends first that wait for it', async () => {
+  test('a thread that blocks for space sends its queued appends first', async () => {
     const walrus = await openLog(undefined, { fileSystem: Faults.fileSystem })
     const topic = await walrus.topic<string>('t', { codec: 'utf8' })
     const thread = new TestThread('attached', { handle: walrus.handle(), name: 0 })
     faults.block(['write'])
-    // Three times what a lane holds.
+    // Three times the capacity of a lane.
     thread.post({ do: 'append and send', topic: 't', count: 3000 })
     expect(await thread.next()).toBe('appended')
     faults.unblock()
@@ -140,7 +140,7 @@ describe('with a disk that does not answer', () => {
     expect(values.map((value) => value.trim())).toEqual([...Array(3000).keys(), 'last'].map(String))
   })
 
-  test('another partition, in another writer, is not held up', async () => {
+  test('a partition on another writer is not delayed', async () => {
     const walrus = await openLog(undefined, { fileSystem: Faults.fileSystem, writerThreadsMax: 2 })
     const slow = await walrus.topic<string>('slow', { codec: 'utf8' })
     const fast = await walrus.topic<string>('fast', { codec: 'utf8' })
@@ -150,7 +150,7 @@ describe('with a disk that does not answer', () => {
     const stuck = slow.producer().append('stuck')
     await faults.blocked()
     faults.count()
-    // One thread waits in the gate already; the other finds it open again, as its calls are not chosen any more.
+    // One thread is already blocked. The other passes, because writes are no longer selected for blocking.
     faults.count(['remove'])
     await producer.append('after')
     expect(await readValues(fast)).toEqual(['before', 'after'])
@@ -159,8 +159,8 @@ describe('with a disk that does not answer', () => {
   })
 })
 
-describe('order', () => {
-  test('is kept by one producer that sends, appends and appends batches into full lanes', async () => {
+describe('record order', () => {
+  test('is preserved when a producer mixes send, append and appendBatch on full lanes', async () => {
     const walrus = await openLog(undefined, { laneBytesMax: 4 * KIB * KIB })
     const topic = await walrus.topic<string>('t', { codec: 'utf8', partitions: 2 })
     const producers = [
@@ -192,7 +192,7 @@ describe('order', () => {
   })
 })
 
-test('a lane that is taken over while its last owner is still in the count of a sync harms neither', async () => {
+test('a lane can be reused while a sync still tracks its previous owner, and both producers stay correct', async () => {
   const walrus = await openLog(undefined, { fileSystem: Faults.fileSystem, durability: 'disk' })
   const slow = await walrus.topic<string>('slow', { codec: 'utf8' })
   const other = await walrus.topic<string>('other', { codec: 'utf8', durability: 'os' })
@@ -201,16 +201,16 @@ test('a lane that is taken over while its last owner is still in the count of a 
   const busy = slow.producer()
   await busy.append('busy')
   faults.block(['sync'], ['sync'])
-  // More than the writer syncs by itself, so that the sync thread counts the lanes and waits.
+  // More than the writer syncs itself, so that the sync thread notes the lanes' counts and then blocks.
   const values = Array.from({ length: 600 }, (_none, index) => `${index}`.padEnd(1000))
   await sendAll(busy, values)
   await faults.blocked()
   await leaving.close()
-  const heir = other.producer()
-  for (let index = 0; index < 20; index++) expect(await heir.append(`${index}`)).toMatchObject({ offset: index })
+  const successor = other.producer()
+  for (let index = 0; index < 20; index++) expect(await successor.append(`${index}`)).toMatchObject({ offset: index })
   faults.unblock()
   await busy.flush()
-  expect(await heir.append('20')).toMatchObject({ offset: 20 })
+  expect(await successor.append('20')).toMatchObject({ offset: 20 })
   expect(await readValues(slow)).toEqual(['leaving', 'busy', ...values])
   expect(await readValues(other)).toHaveLength(21)
 })

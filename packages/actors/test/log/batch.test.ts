@@ -15,13 +15,13 @@ const VALUES = ['a', 'longer than eight', '']
 function batchOf(from: number, change: (region: Region) => void = () => {}): Batch<string> {
   const records = VALUES.map((value) => ({ value: Buffer.from(value), key: Buffer.from('key') }))
   const origin = { producerId: 1, producerEpoch: 0, sequenceFirst: 0, timestampMs: 5 }
-  // Its memory ends where the batch does.
+  // The region ends exactly at the end of the batch.
   const { region, length } = encodeBatch(records, origin)
   change(region)
   return new Batch<string>(region, 0, length, 0, CODECS.utf8, from)
 }
 
-test('a batch gives its records from an offset on, each time that it is walked over', () => {
+test('a batch yields its records from the start offset, on every iteration', () => {
   for (const from of [0, 1, 2, 3]) {
     const batch = batchOf(from)
     const expected = VALUES.map((value, offset) => ({ offset, value, timestamp: 5 })).slice(from)
@@ -31,7 +31,7 @@ test('a batch gives its records from an offset on, each time that it is walked o
   }
 })
 
-test('a step of a walk stays what it was when the next one is taken', () => {
+test('an iterator result is not changed by the next call', () => {
   const walk = batchOf(1)[Symbol.iterator]()
   const steps = [walk.next(), walk.next(), walk.next(), walk.next()]
   expect(steps.map(({ done, value }) => [done, value?.value])).toEqual([
@@ -43,21 +43,24 @@ test('a step of a walk stays what it was when the next one is taken', () => {
 })
 
 test.each([
-  ['more records than there are', BATCH_RECORD_COUNT_AT, 4, [0, 1, 2]],
-  ['a length that ends behind it', BATCH_HEADER_BYTES + RECORD_VALUE_LENGTH_AT, 1000, []],
-  ['a length that no memory has', BATCH_HEADER_BYTES + RECORD_VALUE_LENGTH_AT, 0xffff_fff0, []],
-])('a batch whose producer wrote %s gives what is before that, and says so', (_what, at, lie, before) => {
-  const batch = batchOf(0, ({ u32 }) => {
-    u32[at >>> 2] = lie
-  })
-  const given: number[] = []
-  expect(() => {
-    for (const { offset } of batch) given.push(offset)
-  }).toThrow('SEGMENT_CORRUPT')
-  expect(given).toEqual(before)
-})
+  ['too high a record count', BATCH_RECORD_COUNT_AT, 4, [0, 1, 2]],
+  ['a length beyond the end of the batch', BATCH_HEADER_BYTES + RECORD_VALUE_LENGTH_AT, 1000, []],
+  ['a length of almost 4 GiB', BATCH_HEADER_BYTES + RECORD_VALUE_LENGTH_AT, 0xffff_fff0, []],
+])(
+  'a batch whose producer wrote %s yields the records before it, then throws SEGMENT_CORRUPT',
+  (_what, at, lie, before) => {
+    const batch = batchOf(0, ({ u32 }) => {
+      u32[at >>> 2] = lie
+    })
+    const given: number[] = []
+    expect(() => {
+      for (const { offset } of batch) given.push(offset)
+    }).toThrow('SEGMENT_CORRUPT')
+    expect(given).toEqual(before)
+  },
+)
 
-test('a record shows what is in it, and one whose memory was used again says so', () => {
+test('inspecting a record shows its fields, or RECORD_OVERWRITTEN if its memory was reused', () => {
   const [record] = batchOf(0)
   expect(inspect(record)).toBe(
     inspect({ partition: 0, offset: 0, timestamp: new Date(5), key: 'key', headers: null, value: 'a' }),

@@ -3,7 +3,7 @@ import type { OpenProducerRequest } from '#actors/log/client/calls.js'
 import { Changes } from '#actors/log/host/changes.js'
 import { ProducerOpenings } from '#actors/log/host/producer-openings.js'
 
-/** An action that ends when it is told to, and says when it has begun. */
+/** An action that logs its start and end, and finishes when `end` is called. */
 function step(log: string[], name: string) {
   let end = (): void => {}
   const ended = new Promise<void>((resolve) => {
@@ -20,7 +20,7 @@ function step(log: string[], name: string) {
 
 const turn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve))
 
-test('changes of one topic run one after the other, those of two at once', async () => {
+test('changes to one topic run in sequence, and changes to different topics run concurrently', async () => {
   const changes = new Changes()
   const log: string[] = []
   const [first, second, other] = ['a1', 'a2', 'b'].map((name) => step(log, name))
@@ -37,7 +37,7 @@ test('changes of one topic run one after the other, those of two at once', async
   expect(await Promise.all(results)).toEqual(['a1', 'a2', 'b'])
 })
 
-test('a change that fails tells its caller only, and what waits behind it runs', async () => {
+test('a failed change rejects only its own caller, and the next change still runs', async () => {
   const changes = new Changes()
   const failed = changes.run('a', () => Promise.reject(new Error('no')))
   const next = changes.run('a', async () => 1)
@@ -46,7 +46,7 @@ test('a change that fails tells its caller only, and what waits behind it runs',
   await changes.settled()
 })
 
-test('a thousand topics are changed some at a time, and all of them', async () => {
+test('changes to a thousand topics all run, with bounded concurrency', async () => {
   const changes = new Changes()
   let running = 0
   let most = 0
@@ -65,7 +65,7 @@ test('a thousand topics are changed some at a time, and all of them', async () =
 
 const requestOf = (name: string): OpenProducerRequest => ({ topic: 't', slot: 0, name, partition: null })
 
-test('names that are asked for while their topic is busy are opened together, each with an answer of its own', async () => {
+test('producers requested while their topic is busy are opened together, each with its own result', async () => {
   const changes = new Changes()
   const log: string[] = []
   const busy = step(log, 'busy')
@@ -87,7 +87,7 @@ test('names that are asked for while their topic is busy are opened together, ea
   expect(opened).toEqual([['a', 'bad', 'c'], ['d']])
 })
 
-test('where no change is taken any more, all that wait are told', async () => {
+test('all waiting producer openings are rejected once changes are no longer accepted', async () => {
   const openings = new ProducerOpenings(
     () => Promise.reject(new Error('closed')),
     async () => [],

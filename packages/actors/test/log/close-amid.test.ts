@@ -8,10 +8,10 @@ interface Report {
   resources: string[]
 }
 
-/** What a call may be told as the log closes, or its topic is deleted, under it. */
+/** The errors allowed for a call while the log closes or its topic is deleted. */
 const CODES = ['CLOSED', 'UNKNOWN_TOPIC', 'MAILBOX_FULL', 'CONSUMER_FENCED', 'PRODUCER_FENCED', 'OUT_OF_SEQUENCE']
 
-test('close amid producers, consumers, followers, trims and deletions, in several threads, settles every call, keeps what was acknowledged, and lets the process end', async () => {
+test('close during concurrent appends, reads, trims and deletions on several threads settles every call, keeps acknowledged records, and lets the process exit', async () => {
   const random = randomOf('close amid')
   for (let round = 0; round < timesOf(1, 8); round++) {
     const directory = temporaryDirectory()

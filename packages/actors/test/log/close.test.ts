@@ -11,7 +11,7 @@ import {
 } from './fixture.js'
 
 describe('close', () => {
-  test('settles every outstanding append, and all that was sent', async () => {
+  test('settles every pending append, and stores all sent records', async () => {
     const directory = temporaryDirectory()
     for (let round = 0; round < 3; round++) {
       const walrus = await openLog(directory, { durability: round === 1 ? 'disk' : 'os', writerThreadsMax: 2 })
@@ -29,14 +29,14 @@ describe('close', () => {
       const outcomes = await Promise.allSettled(appends)
       expect(outcomes.filter(({ status }) => status === 'rejected')).toEqual([])
     }
-    // Open again right away, three times; all is there.
+    // Each round reopened the log immediately, and no record is missing.
     const again = await openLog(directory)
     const read = await readAll(await again.topic<string>('t'))
     expect(read).toHaveLength(3 * 3 * (100 * 3 + 1))
     expect(new Set(read.map(({ value }) => value)).size).toBe(read.length)
   })
 
-  test('twice, and from both sides at once, is once', async () => {
+  test('can be called twice, and concurrently on the log and a producer', async () => {
     const walrus = await openLog()
     const producer = (await walrus.topic<string>('t', { codec: 'utf8' })).producer()
     const append = producer.append('x')
@@ -46,7 +46,7 @@ describe('close', () => {
     await expectRefusal(producer.append('y'), 'CLOSED', { message: expect.stringContaining('the log is closed') })
   })
 
-  test('ends though its callers go on appending, who are told', async () => {
+  test('completes while callers keep appending, and rejects their appends', async () => {
     const walrus = await openLog()
     const producer = (await walrus.topic<string>('t', { codec: 'utf8' })).producer()
     let appended = 0
@@ -59,7 +59,7 @@ describe('close', () => {
     await Promise.all(callers)
   })
 
-  test('says what was refused where nobody was told, and nothing that an append has rejected for', async () => {
+  test('reports refused sends, but not errors that an append has already reported', async () => {
     for (const isSent of [false, true]) {
       const walrus = await openLog()
       const producer = (await walrus.topic<string>('t', { codec: 'utf8' })).producer()
@@ -85,10 +85,10 @@ describe('close', () => {
     await expectRefusal(failing(), 'UNKNOWN_TOPIC')
   })
 
-  test('of a producer leaves the log open, and its lanes to the next', async () => {
+  test('of a producer leaves the log open, and frees its lanes for reuse', async () => {
     const walrus = await openLog(undefined, { laneBytesMax: 2 << 20 })
     const topic = await walrus.topic<string>('t', { codec: 'utf8' })
-    // Far more than there is memory for at once.
+    // Far more producers than fit in lane memory at once.
     for (let index = 0; index < 100; index++) {
       await using producer = topic.producer()
       producer.send(String(index))
@@ -123,12 +123,12 @@ describe('close', () => {
 })
 
 describe('a process', () => {
-  test('that closes its log ends by itself', async () => {
+  test('that closes its log exits by itself', async () => {
     const { messages, code } = await runProcess('process', { directory: temporaryDirectory(), mode: 'close' })
     expect([messages, code]).toEqual([['acknowledged'], 0])
   })
 
-  test('that forgets to close ends by itself, and loses nothing that was acknowledged or sent', async () => {
+  test('that forgets to close exits by itself, and loses nothing that was acknowledged or sent', async () => {
     const directory = temporaryDirectory()
     for (const writers of ['threads', 'inline']) {
       for (const mode of ['forget', 'forget and send']) {
@@ -142,7 +142,7 @@ describe('a process', () => {
     expect(values).toEqual(['appended', 'appended', 'sent', 'appended', 'appended', 'sent', 'appended'])
   })
 
-  test('with an open following reader stays until that is aborted', async () => {
+  test('with a following reader stays alive until the reader is aborted', async () => {
     const { messages, code } = await runProcess('process', { directory: temporaryDirectory(), mode: 'follow' })
     expect([messages, code]).toEqual([['acknowledged', 'still here', 'aborted'], 0])
   })

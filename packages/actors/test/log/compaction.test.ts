@@ -9,14 +9,14 @@ const logOf = sharedLog()
 
 const COMPACT: TopicOptions = { codec: 'json', cleanup: 'compact', segmentEntries: 10, durability: 'disk' }
 
-/** Waits for what the reader pool does in the background. */
-async function until(isSo: () => boolean | Promise<boolean>): Promise<void> {
-  while (!(await isSo())) await new Promise((resolve) => setTimeout(resolve, 5))
+/** Polls for the result of the reader pool's background work. */
+async function until(condition: () => boolean | Promise<boolean>): Promise<void> {
+  while (!(await condition())) await new Promise((resolve) => setTimeout(resolve, 5))
 }
 
 const short = (records: CopiedRecord<unknown>[]) => records.map(({ offset, key, value }) => `${offset}:${key}=${value}`)
 
-/** 95 records of five keys; the last of each of the sealed segments' is at 85 to 89, and 90 on are open. */
+/** Creates a topic with 95 records over five keys. Offsets 0 to 89 are in sealed segments, and the rest are in the open one. */
 async function filled(walrus: Walrus, options: TopicOptions = {}): Promise<Topic<number>> {
   const topic = await walrus.topic<number>(newName(), { ...COMPACT, ...options })
   await using producer = topic.producer()
@@ -24,17 +24,17 @@ async function filled(walrus: Walrus, options: TopicOptions = {}): Promise<Topic
   return topic
 }
 
-/** What is left of a log of `filled`: all of the newest sealed segment and the open one. */
+/** The records of `filled` that survive compaction: the newest sealed segment and the open one. */
 const LEFT = Array.from({ length: 15 }, (_none, index) => `${80 + index}:k${index % 5}=${80 + index}`)
 
 describe('compaction by key', () => {
-  test('takes older records of each key away in the background; offsets stay, and readers meet no gap', async () => {
+  test('removes superseded records in the background, keeps offsets, and reports no gap to readers', async () => {
     const directory = temporaryDirectory()
     const walrus = await openLog(directory)
     const topic = await filled(walrus)
     const follower = topic.read({ follow: true })
     await follower.next()
-    // To the last pass: what is compared below would be read beside the next one.
+    // Wait for the final pass, so that the reads below do not race with another one.
     await until(async () => (await readAll(topic)).length === LEFT.length)
     const records = await readAll(topic)
     expect(short(records)).toEqual(LEFT)
@@ -48,7 +48,7 @@ describe('compaction by key', () => {
     expect(short(await readAll(await again.topic<number>(topic.name))).slice(-15)).toEqual(LEFT)
   })
 
-  test('reaches a topic that was not compacted before, together with compression', async () => {
+  test('can be enabled on an existing topic, together with compression', async () => {
     const walrus = logOf()
     const topic = await filled(walrus, { cleanup: 'delete' })
     const directory = path.join(walrus.directory, topic.name, '0')
@@ -61,7 +61,7 @@ describe('compaction by key', () => {
     expect(short(await readAll(topic))).toEqual(LEFT)
   })
 
-  test('with null for a value a key is deleted, and the tombstone goes when its grace is over', async () => {
+  test('treats a null value as a tombstone, and removes it after its grace period', async () => {
     const name = newName()
     const walrus = logOf()
     const topic = await walrus.topic<string>(name, { ...COMPACT, cleanup: 'delete', segmentEntries: 3 })
@@ -79,7 +79,7 @@ describe('compaction by key', () => {
     expect(short(await readAll(topic)).slice(0, 2)).toEqual(['1:b=1', '5:x0=0'])
   })
 
-  test('without a key, null is a value like any other, or none where the codec has none', async () => {
+  test('treats null without a key as an ordinary value, or rejects it if the codec has no null', async () => {
     const walrus = logOf()
     const json = await walrus.topic<unknown>('json', { codec: 'json' })
     await using producer = json.producer()
@@ -94,7 +94,7 @@ describe('compaction by key', () => {
     expect((await readAll(bytes)).map(({ value }) => value)).toEqual([null, null])
   })
 
-  test('beside a consumer skips what is gone, without a word and without a repetition', async () => {
+  test('lets a running consumer skip removed records silently and without repeats', async () => {
     const walrus = logOf()
     const topic = await filled(walrus, { cleanup: 'delete' })
     await using consumer = topic.consumer('g', { checkpoint: { every: 5 }, follow: false })
@@ -108,19 +108,19 @@ describe('compaction by key', () => {
     expect(await consumer.lag()).toBe(0)
   })
 
-  test('leaves records of larger batches where they are, for readers and consumers of every kind', async () => {
+  test('keeps the offsets of records inside larger batches, for all kinds of readers and consumers', async () => {
     const name = newName()
     const walrus = logOf()
     const topic = await walrus.topic<number>(name, { ...COMPACT, cleanup: 'delete', segmentEntries: 40 })
     await using producer = topic.producer()
-    // In every ten records one has a key of its own, the fifth or the last.
+    // One record in every ten has a unique key: alternately the fifth and the last.
     const isSingle = (n: number): boolean => n % 10 === (n % 20 < 10 ? 4 : 9)
     for (let n = 0; n < 300; n += 10) {
       for (let m = n; m < n + 10; m++)
         producer.send(m, { key: isSingle(m) ? `single ${m}` : `shared ${m % 10}`, timestamp: m })
       await producer.flush()
     }
-    // When all is there, so that one pass looks at all of it.
+    // Enable compaction only now, so that a single pass covers all records.
     await walrus.topic(name, { cleanup: 'compact' })
     const [{ first }] = (await topic.stats()).partitions
     const expected = Array.from({ length: 300 }, (_none, n) => n).filter((n) => n >= 240 || isSingle(n))
@@ -142,7 +142,7 @@ describe('compaction by key', () => {
     expect(offsets(await consumer.read(3))).toEqual(expected.filter((n) => n >= 150).slice(0, 3))
   })
 
-  test('settings that cannot be are refused by name', async () => {
+  test('rejects invalid settings by name', async () => {
     const wrong = (options: object) => logOf().topic(newName(), options as TopicOptions)
     await expectRefusal(wrong({ cleanup: 'wipe' }), 'INVALID_ARGUMENT', { field: 'cleanup' })
     await expectRefusal(wrong({ deleteGraceMs: -1 }), 'INVALID_ARGUMENT', { field: 'deleteGraceMs' })

@@ -8,7 +8,7 @@ import { errorOf, expectRefusal, openLog, readAll, readValues, temporaryDirector
 const text = (n: number): string => `${n}:${'{"origin":"SFO","delay":12}'.repeat(20)}`
 const texts = (from: number, to: number) => Array.from({ length: to - from }, (_none, index) => text(from + index))
 
-/** Ten segments of ten records, of which nine are full; the newest sealed one stays as it is. */
+/** Creates a topic with nine full segments of ten records and an open one. The newest sealed segment is never compressed. */
 async function filled(walrus: Walrus, options: TopicOptions = {}): Promise<Topic<string>> {
   const topic = await walrus.topic<string>('t', { codec: 'utf8', segmentEntries: 10, durability: 'disk', ...options })
   await using producer = topic.producer()
@@ -29,16 +29,16 @@ function compressedOf(directory: string): number[] {
   })
 }
 
-/** Waits for what the reader pool does in the background. */
-async function until(isSo: () => boolean | Promise<boolean>): Promise<void> {
-  while (!(await isSo())) await new Promise((resolve) => setTimeout(resolve, 5))
+/** Polls for the result of the reader pool's background work. */
+async function until(condition: () => boolean | Promise<boolean>): Promise<void> {
+  while (!(await condition())) await new Promise((resolve) => setTimeout(resolve, 5))
 }
 
 const ALL = [0, 10, 20, 30, 40, 50, 60, 70]
 
 describe('compression', () => {
   test.each(['lz4', 'zstd'] as const)(
-    'by %s takes place in the background, and records read as before',
+    'with %s runs in the background, and records read back unchanged',
     async (compression) => {
       const directory = temporaryDirectory()
       const walrus = await openLog(directory)
@@ -57,7 +57,7 @@ describe('compression', () => {
     },
   )
 
-  test('begins with a later open, and goes on at the next where it was ended', async () => {
+  test('can be enabled on an existing topic, and resumes after a restart', async () => {
     const directory = temporaryDirectory()
     const walrus = await openLog(directory)
     await filled(walrus)
@@ -72,7 +72,7 @@ describe('compression', () => {
     expect(await readValues(topic)).toEqual(texts(0, 95))
   })
 
-  test('does not come under a reader’s feet, nor in the way of a trim or of retention', async () => {
+  test('does not disturb an active reader, a trim or retention', async () => {
     const directory = temporaryDirectory()
     const walrus = await openLog(directory)
     const topic = await filled(walrus)
@@ -91,15 +91,15 @@ describe('compression', () => {
     expect(await readValues(topic)).toEqual(texts(70, 95))
   })
 
-  test('leaves a segment that has rotted as it is, tells of it, and goes on with the others', async () => {
+  test('reports a corrupt segment, leaves it unchanged, and continues with the others', async () => {
     const directory = temporaryDirectory()
     const walrus = await openLog(directory)
     await filled(walrus)
     await walrus.close()
     const name = path.join(partitionOf(directory), segmentFileName(20))
-    const rotten = fs.readFileSync(name)
-    rotten[200] ^= 1
-    fs.writeFileSync(name, rotten)
+    const corrupt = fs.readFileSync(name)
+    corrupt[200] ^= 1
+    fs.writeFileSync(name, corrupt)
     const events: WalrusEvent[] = []
     const again = await openLog(directory, { onEvent: (event) => events.push(event) })
     await again.topic('t', { compression: 'zstd' })
@@ -107,20 +107,20 @@ describe('compression', () => {
     expect(events).toMatchObject([
       { type: 'maintenance-failed', topic: 't', error: { code: 'SEGMENT_CORRUPT', file: name } },
     ])
-    expect(fs.readFileSync(name)).toEqual(rotten)
+    expect(fs.readFileSync(name)).toEqual(corrupt)
   })
 
-  test('by a codec that there is not is refused by name', async () => {
+  test('with an unknown codec is rejected by name', async () => {
     const walrus = await openLog()
     const wrong = { compression: 'gzip' } as unknown as TopicOptions
     await expectRefusal(walrus.topic('t', wrong), 'INVALID_ARGUMENT', { field: 'compression' })
     expect((await errorOf(walrus.topic('t', wrong))).message).toMatch(/compression/)
   })
 
-  test('is read by threads that read themselves, by read-ahead, and by time', async () => {
+  test('is transparent to full reads, reads by time and trims by time', async () => {
     const directory = temporaryDirectory()
     const walrus = await openLog(directory)
-    // Segments of a synced topic are sealed as they come, and others only after a while.
+    // With durability 'disk', segments are sealed as soon as they are full. Otherwise sealing is delayed.
     const options = { codec: 'utf8', segmentEntries: 1000, durability: 'disk', compression: 'zstd' } as const
     const topic = await walrus.topic<string>('t', options)
     await using producer = topic.producer()

@@ -5,7 +5,7 @@ import { openLog, randomOf, readAll, startProcess, temporaryDirectory } from './
 
 const KILLS = Number(process.env['WALRUS_KILLS'] ?? timesOf(3, 20))
 
-/** What an ingesting process says: these records of this producer are acknowledged, at these places. */
+/** An acknowledgement, as reported by the child process. */
 interface Acknowledged {
   topic: string
   run: number
@@ -15,7 +15,7 @@ interface Acknowledged {
   index: number
 }
 
-test('kill -9 at any moment, again and again: every acknowledged record is there, in order and once', {
+test('after repeated kill -9 at random moments, every acknowledged record is stored once and in order', {
   timeout: 0,
 }, async () => {
   const random = randomOf('kill')
@@ -24,30 +24,30 @@ test('kill -9 at any moment, again and again: every acknowledged record is there
   for (let run = 0; run < KILLS; run++) {
     const child = startProcess('ingest', { directory, run })
     const killAfter = 1 + Math.floor(random() ** 2 * 400)
-    let heard = 0
+    let ackCount = 0
     child.on('message', (message) => {
       acknowledged.push(...(message as Acknowledged[]))
-      heard += (message as Acknowledged[]).length
-      if (heard >= killAfter) child.kill('SIGKILL')
+      ackCount += (message as Acknowledged[]).length
+      if (ackCount >= killAfter) child.kill('SIGKILL')
     })
     await once(child, 'close')
     expect(child.signalCode).toBe('SIGKILL')
-    await expectAllThere(directory, acknowledged)
+    await expectAllStored(directory, acknowledged)
   }
 })
 
-/** Records are `run producer index`; a producer's records of a topic and partition have rising indexes. */
-async function expectAllThere(directory: string, acknowledged: Acknowledged[]): Promise<void> {
+/** Each value is `run producer index`. A producer's indexes increase within each partition. */
+async function expectAllStored(directory: string, acknowledged: Acknowledged[]): Promise<void> {
   const walrus = await openLog(directory, { recovery: 'strict', writerThreadsMax: 1 })
   for (const name of ['os', 'disk']) {
-    // A child that was killed early may not have come to make the topic.
+    // A child that was killed early may not have created the topic.
     const records = await readAll(await walrus.topic<string>(name, { codec: 'utf8', partitions: 2 }))
-    const placeOf = new Map(
+    const valueAt = new Map(
       records.map(({ partition, offset, value }) => [`${partition}/${offset}`, value.split(' ', 3).join(' ')]),
     )
     for (const { topic, partition, offset, run, producer, index } of acknowledged) {
       if (topic === name)
-        expect([partition, offset, placeOf.get(`${partition}/${offset}`)]).toEqual([
+        expect([partition, offset, valueAt.get(`${partition}/${offset}`)]).toEqual([
           partition,
           offset,
           `${run} ${producer} ${index}`,

@@ -5,8 +5,8 @@ import { beforeAll, describe, expect, test } from 'vitest'
 import { type RecoveryMode, type Topic, Walrus, WalrusError } from '#actors/index.js'
 import { strideOf } from '../../../core/test/support/stride.js'
 
-// Every file beside the segments, damaged in every way, opened in every mode: what comes is a refusal by name, or all that
-// is kept, with gaps shown where something is not.
+// Damages each auxiliary file in several ways, and opens the log in each recovery mode. The result must be either a typed error or all
+// retained records, with any missing ones reported as gaps.
 
 const VALUES = Array.from({ length: 20 }, (_none, index) => `value ${index}`)
 const TRIMMED = 3
@@ -15,9 +15,9 @@ const HANDLED = 7
 const DAMAGES: Record<string, (file: string) => void> = {
   truncated: (file) => fs.truncateSync(file, Math.floor(fs.statSync(file).size / 2)),
   emptied: (file) => fs.truncateSync(file, 0),
-  'with a bit turned over at its start': (file) => flip(file, 0.01),
-  'with a bit turned over in its middle': (file) => flip(file, 0.4),
-  'with random bytes': (file) => fs.writeFileSync(file, Buffer.alloc(fs.statSync(file).size, 0x5a)),
+  'corrupted by a bit flip at its start': (file) => flip(file, 0.01),
+  'corrupted by a bit flip in its middle': (file) => flip(file, 0.4),
+  'overwritten with garbage': (file) => fs.writeFileSync(file, Buffer.alloc(fs.statSync(file).size, 0x5a)),
   'replaced by a directory': (file) => {
     fs.rmSync(file)
     fs.mkdirSync(file)
@@ -25,21 +25,21 @@ const DAMAGES: Record<string, (file: string) => void> = {
   missing: (file) => fs.rmSync(file),
 }
 
-function flip(file: string, share: number): void {
+function flip(file: string, fraction: number): void {
   const bytes = fs.readFileSync(file)
-  bytes[Math.floor(bytes.length * share)] ^= 4
+  bytes[Math.floor(bytes.length * fraction)] ^= 4
   fs.writeFileSync(file, bytes)
 }
 
-/** How their names begin and end, of the topic that is looked at; the cursor log is all topics' own. */
+/** The prefix and suffix of each kind of file name, for a given topic. The cursor log is shared by all topics. */
 const FILES: Record<string, (topic: string) => [start: string, end: string]> = {
   'the cursor log': () => ['__cursors/0/', '.log'],
   "the cursor log's settings": () => ['__cursors/topic.json', ''],
-  'the producers of a segment': (topic) => [`${topic}/0/`, '.producers'],
-  'the registry of producers': (topic) => [`${topic}/producers.json`, ''],
+  "a segment's producers file": (topic) => [`${topic}/0/`, '.producers'],
+  'the producer registry': (topic) => [`${topic}/producers.json`, ''],
   'the partition state': (topic) => [`${topic}/0/partition.state`, ''],
-  'the gaps of a segment': (topic) => [`${topic}/0/`, '.gaps'],
-  'the index of a segment': (topic) => [`${topic}/0/`, '.index'],
+  "a segment's gaps file": (topic) => [`${topic}/0/`, '.gaps'],
+  "a segment's index": (topic) => [`${topic}/0/`, '.index'],
 }
 
 const RECOVERIES = ['strict', 'tail', 'skip'] as const
@@ -47,12 +47,12 @@ const RECOVERIES = ['strict', 'tail', 'skip'] as const
 interface Case {
   kind: string
   damage: string
-  /** It has a topic of its own, so that one log can have many damages. */
+  /** Each case has its own topic, so that one log can hold many cases. */
   topic: string
   recoveries: RecoveryMode[]
 }
 
-/** With each damage and each file, every mode has its turn. */
+/** The modes rotate, so that every kind of damage and every file is tested with each mode. */
 const CASES = Object.keys(FILES).flatMap((kind, row) =>
   Object.keys(DAMAGES).map((damage, column): Case => {
     const recoveries = RECOVERIES.filter((_, index) => (row + column + index) % strideOf(RECOVERIES.length) === 0)
@@ -60,30 +60,30 @@ const CASES = Object.keys(FILES).flatMap((kind, row) =>
   }),
 )
 const TOPICS = [...new Set(CASES.map(({ topic }) => topic))]
-const isOfAllTopics = ({ kind }: Case): boolean => kind.startsWith('the cursor log')
+const affectsAllTopics = ({ kind }: Case): boolean => kind.startsWith('the cursor log')
 
 let original: string
-/** What a whole log gives: values, and how many offsets are gaps. */
-let whole: { values: string[]; gapOffsets: number }
+/** The result of reading the log before any auxiliary file is damaged. */
+let baseline: { values: string[]; gapOffsets: number }
 
 interface Outcome {
   refusal?: WalrusError
   values: string[]
   gapOffsets: number
-  /** Offset that the group goes on at, or why it does not. */
+  /** The offset at which the group resumes, or the error. */
   group?: number | WalrusError
   producer?: number | WalrusError
 }
 
 const requireTyped = (error: unknown): WalrusError => {
   if (error instanceof WalrusError) return error
-  throw new Error(`not an error of the package: ${String(error)}`, { cause: error })
+  throw new Error(`not a WalrusError: ${String(error)}`, { cause: error })
 }
 
 const open = (directory: string, recovery: RecoveryMode, writers?: 'inline'): Promise<Walrus> =>
   Walrus.open(directory, { recovery, writers, writerThreadsMax: 1, durability: 'os' })
 
-async function look(walrus: Walrus, name: string): Promise<Outcome> {
+async function readOutcome(walrus: Walrus, name: string): Promise<Outcome> {
   const outcome: Outcome = { values: [], gapOffsets: 0 }
   try {
     const topic = await walrus.topic<string>(name)
@@ -105,7 +105,7 @@ async function look(walrus: Walrus, name: string): Promise<Outcome> {
 const namesBelow = (directory: string): string[] =>
   (fs.readdirSync(path.join(directory, 'default'), { recursive: true }) as string[]).sort()
 
-/** One of a kind stands for all. */
+/** Returns the first file of the case's kind. */
 function fileOf({ kind, topic }: Case, names: string[]): string {
   const [start, end] = FILES[kind](topic)
   const name = names.find((name) => name.startsWith(start) && name.endsWith(end))
@@ -113,8 +113,8 @@ function fileOf({ kind, topic }: Case, names: string[]): string {
   return name
 }
 
-/** A copy of the log with the topics of these cases, each damaged in its way. */
-function spoiled(cases: Case[]): string {
+/** Copies the log with the topics of these cases, and applies each case's damage. */
+function damagedCopy(cases: Case[]): string {
   const directory = fs.mkdtempSync(path.join(os.tmpdir(), 'walrus-companions-'))
   for (const name of ['__cursors', ...cases.map(({ topic }) => topic)]) {
     fs.cpSync(path.join(original, 'default', name), path.join(directory, 'default', name), { recursive: true })
@@ -139,7 +139,7 @@ beforeAll(async () => {
   const topics = TOPICS.map((topic) => walrus.topic<string>(topic, { codec: 'utf8', segmentEntries: 4 }))
   await Promise.all(topics.map(async (topic) => fill(await topic)))
   await walrus.close()
-  // Damage in the middle, which a first opening writes down in a file of gaps.
+  // Corrupt a segment in the middle, so that the next opening writes a gaps file.
   for (const topic of TOPICS) {
     const segment = path.join(original, 'default', topic, '0', '00000000000000000008.log')
     const bytes = fs.readFileSync(segment)
@@ -149,42 +149,42 @@ beforeAll(async () => {
   }
   const again = await open(original, 'skip')
   await Promise.all(TOPICS.map((topic) => again.topic(topic)))
-  whole = await look(again, TOPICS[0])
+  baseline = await readOutcome(again, TOPICS[0])
   await again.close()
   return () => fs.rmSync(original, { recursive: true })
 })
 
-test('the log that is damaged has all of these files, and one gap in each topic', () => {
+test('the original log has every kind of auxiliary file, and one gap per topic', () => {
   const names = namesBelow(original)
   for (const one of CASES) expect(names).toContain(fileOf(one, names))
-  expect(whole.gapOffsets).toBe(1)
-  expect(whole.values).toHaveLength(VALUES.length - TRIMMED - 1)
+  expect(baseline.gapOffsets).toBe(1)
+  expect(baseline.values).toHaveLength(VALUES.length - TRIMMED - 1)
 })
 
-function expectSound(outcome: Outcome, recovery: RecoveryMode): void {
+function expectConsistent(outcome: Outcome, recovery: RecoveryMode): void {
   if (outcome.refusal !== undefined) return
   const where = `${recovery}: ${JSON.stringify(outcome)}`
-  // Whatever is read comes in order. What was trimmed may be there again; 'tail' may end the log early.
+  // Records are read in order. Trimmed records may reappear, and 'tail' may truncate the log.
   const first = VALUES.indexOf(outcome.values[0])
-  const all = VALUES.slice(first).filter((value) => whole.values.includes(value) || VALUES.indexOf(value) < TRIMMED)
+  const all = VALUES.slice(first).filter((value) => baseline.values.includes(value) || VALUES.indexOf(value) < TRIMMED)
   if (recovery === 'tail') expect(all.slice(0, outcome.values.length), where).toEqual(outcome.values)
   else expect(outcome.values, where).toEqual(all)
   if (recovery !== 'tail') expect(first, where).toBeLessThanOrEqual(TRIMMED)
-  // A group is where it was, or begins again, or says why not; it never goes past what it has not handled.
+  // A group keeps its cursor, restarts from the beginning, or fails. It never skips unhandled records.
   if (typeof outcome.group === 'number') expect(outcome.group, where).toBeLessThanOrEqual(HANDLED)
-  // A name knows all that it has sent, or says why not.
+  // A named producer either recovers its last sequence or fails.
   if (typeof outcome.producer === 'number' && recovery !== 'tail') {
     expect(outcome.producer, where).toBe(VALUES.length - 1)
   }
 }
 
-describe.each(RECOVERIES)('opened with recovery %s', (recovery) => {
+describe.each(RECOVERIES)('a log opened with recovery %s', (recovery) => {
   const cases = CASES.filter(({ recoveries }) => recoveries.includes(recovery))
-  const ofOneTopic = cases.filter((one) => !isOfAllTopics(one))
+  const singleTopicCases = cases.filter((one) => !affectsAllTopics(one))
   let walrus: Walrus
 
   beforeAll(async () => {
-    const directory = spoiled(ofOneTopic)
+    const directory = damagedCopy(singleTopicCases)
     walrus = await open(directory, recovery)
     return async () => {
       await walrus.close().catch(requireTyped)
@@ -192,17 +192,17 @@ describe.each(RECOVERIES)('opened with recovery %s', (recovery) => {
     }
   })
 
-  test.each(ofOneTopic)('$kind $damage', async ({ topic }) => {
-    expectSound(await look(walrus, topic), recovery)
+  test.each(singleTopicCases)('fails cleanly or stays consistent with $kind $damage', async ({ topic }) => {
+    expectConsistent(await readOutcome(walrus, topic), recovery)
   })
 
-  test.each(cases.filter(isOfAllTopics))('$kind $damage', async (one) => {
-    const directory = spoiled([one])
+  test.each(cases.filter(affectsAllTopics))('fails cleanly or stays consistent with $kind $damage', async (one) => {
+    const directory = damagedCopy([one])
     try {
-      // Many logs are opened here, and this one starts fewer threads.
+      // This test opens many logs, and inline writers start fewer threads.
       const opened = await open(directory, recovery, 'inline').catch(requireTyped)
       if (opened instanceof WalrusError) return
-      expectSound(await look(opened, one.topic), recovery)
+      expectConsistent(await readOutcome(opened, one.topic), recovery)
       await opened.close().catch(requireTyped)
     } finally {
       fs.rmSync(directory, { recursive: true })

@@ -12,8 +12,8 @@ const RECORDS = 60
 const MODES = ['strict', 'tail', 'skip'] as const
 type Mode = (typeof MODES)[number]
 
-/** Two topics of one partition each, of which one has a named producer, a group's cursor and a forgotten begin. */
-async function soundDirectory(): Promise<string> {
+/** Creates two single-partition topics. One has a named producer, a group's cursor and a trimmed start. */
+async function intactDirectory(): Promise<string> {
   const directory = temporaryDirectory()
   const walrus = await Walrus.open(directory, { durability: 'disk', writerThreadsMax: 1 })
   for (const name of ['plain', 'named']) {
@@ -39,7 +39,7 @@ function filesBelow(directory: string): string[] {
   return names.filter((name) => fs.statSync(path.join(directory, name)).size > 0 && /\w\.\w+$/.test(name))
 }
 
-/** Damages one to three files in place. Returns what it did. */
+/** Damages one to three files in place, and returns a description of the damage. */
 function damage(directory: string, below: (limit: number) => number): string {
   const done: string[] = []
   for (let count = 1 + below(3); count > 0; count--) {
@@ -54,10 +54,10 @@ function damage(directory: string, below: (limit: number) => number): string {
       ['flip', () => Buffer.from(bytes.fill(bytes[from] ^ (1 << below(8)), from, from + 1))],
       ['zero', () => bytes.fill(0, from, to)],
       ['garbage', () => Buffer.concat([bytes.subarray(0, from), garbage, bytes.subarray(to)])],
-      ['cut', () => bytes.subarray(0, from)],
+      ['truncate', () => bytes.subarray(0, from)],
       ['insert', () => Buffer.concat([bytes.subarray(0, from), garbage, bytes.subarray(from)])],
-      ['take out', () => Buffer.concat([bytes.subarray(0, from), bytes.subarray(to)])],
-      // Without its settings a topic is none, and without its state it begins where its files do: nobody can tell.
+      ['delete range', () => Buffer.concat([bytes.subarray(0, from), bytes.subarray(to)])],
+      // Remove only segments and indexes. Missing settings look like a missing topic, and missing state looks like an untrimmed partition.
       ['remove', () => (/\.(log|index)$/.test(name) ? undefined : bytes.subarray(0, from))],
     ]
     const [kind, change] = kinds[below(kinds.length)]
@@ -69,24 +69,24 @@ function damage(directory: string, below: (limit: number) => number): string {
   return done.join(', ')
 }
 
-/** Codes by which damage is told. */
-const TOLD = ['SEGMENT_CORRUPT', 'FORMAT_VERSION']
+/** The error codes that report damage. */
+const DAMAGE_CODES = ['SEGMENT_CORRUPT', 'FORMAT_VERSION']
 
-async function orTold(action: () => Promise<void>): Promise<'done' | 'told'> {
+async function catchDamage(action: () => Promise<void>): Promise<'done' | 'reported'> {
   try {
     await action()
     return 'done'
   } catch (error) {
-    if (isWalrusError(error) && TOLD.includes(error.code)) return 'told'
+    if (isWalrusError(error) && DAMAGE_CODES.includes(error.code)) return 'reported'
     throw error
   }
 }
 
-/** Opens, reads and consumes everything: what is given is what was written, and what is not given is told. */
+/** Opens, reads and consumes everything. Every record returned must be correct, and every missing one must be reported. */
 async function tryOut(directory: string, recovery: Mode, leastOf: (name: string) => number): Promise<string> {
   const events: WalrusEvent[] = []
   let outcome = 'opened'
-  const opened = await orTold(async () => {
+  const opened = await catchDamage(async () => {
     const walrus = await Walrus.open(directory, {
       recovery,
       writerThreadsMax: 1,
@@ -94,16 +94,16 @@ async function tryOut(directory: string, recovery: Mode, leastOf: (name: string)
     })
     try {
       for (const name of ['plain', 'named']) {
-        const told = await orTold(() => readTopic(walrus, name, recovery, leastOf(name)))
-        if (told === 'told') outcome = 'told'
+        const result = await catchDamage(() => readTopic(walrus, name, recovery, leastOf(name)))
+        if (result === 'reported') outcome = 'reported'
       }
-      await orTold(() => consume(walrus))
+      await catchDamage(() => consume(walrus))
     } finally {
       await walrus.close()
     }
   })
   for (const { type } of events) expect(type).not.toBe('writer-failed')
-  return opened === 'told' ? 'refused' : outcome
+  return opened === 'reported' ? 'refused' : outcome
 }
 
 async function readTopic(walrus: Walrus, name: string, recovery: Mode, least: number): Promise<void> {
@@ -134,28 +134,28 @@ async function consume(walrus: Walrus): Promise<void> {
   await consumer.close()
 }
 
-/** Damage at the very end cannot be told from what was being written as the power went: only there may records be missing untold. */
-function leastAfter(sound: string, what: string): (name: string) => number {
+/** Damage at the very end is indistinguishable from a torn write, so only the last segment may lose records without an error. */
+function leastAfter(intact: string, what: string): (name: string) => number {
   return (name) => {
-    const segments = fs.readdirSync(path.join(sound, 'default', name, '0')).filter((file) => file.endsWith('.log'))
+    const segments = fs.readdirSync(path.join(intact, 'default', name, '0')).filter((file) => file.endsWith('.log'))
     const last = segments.sort().at(-1)!
     return what.includes(path.join('default', name, '0', last)) ? Number.parseInt(last, 10) : RECORDS
   }
 }
 
 describe(`${VARIANTS} damaged variants of a directory (WALRUS_TEST_SEED=${SEED})`, () => {
-  test('open or are refused by name in each mode, and give nothing that is wrong or silently missing', {
+  test('either open or fail with a typed error in each mode, and never return wrong records or lose any silently', {
     timeout: 0,
   }, async () => {
-    const sound = await soundDirectory()
+    const intact = await intactDirectory()
     const outcomes: Record<string, number> = {}
     for (let seed = SEED; seed < SEED + VARIANTS; seed++) {
       for (const mode of MODES) {
         const directory = temporaryDirectory()
-        fs.cpSync(sound, directory, { recursive: true })
+        fs.cpSync(intact, directory, { recursive: true })
         const what = damage(directory, seededNumbers(seed))
         try {
-          const leastOf = leastAfter(sound, what)
+          const leastOf = leastAfter(intact, what)
           const outcome = await tryOut(directory, mode, leastOf)
           outcomes[`${mode}: ${outcome}`] = (outcomes[`${mode}: ${outcome}`] ?? 0) + 1
           if (outcome === 'opened') expect(await tryOut(directory, mode, leastOf)).toBe('opened')

@@ -2,7 +2,7 @@ import { describe, expect, test } from 'vitest'
 import type { Durability, RecordOptions } from '#actors/index.js'
 import { openLog } from './fixture.js'
 
-describe('an acknowledgement says what its record survives', () => {
+describe('the durability in an acknowledgement', () => {
   const cases: [Durability, RecordOptions['durability'], string][] = [
     ['disk', undefined, 'disk'],
     ['os', undefined, 'os'],
@@ -14,7 +14,7 @@ describe('an acknowledgement says what its record survives', () => {
     ['disk', 'none', 'disk'],
   ]
 
-  test("by the topic's durability, or the append's own where that is stricter", async () => {
+  test("is the topic's, or the append's if that is stricter", async () => {
     const walrus = await openLog()
     for (const [index, [topicDurability, durability, expected]] of cases.entries()) {
       const topic = await walrus.topic<string>(`t${index}`, { codec: 'utf8', durability: topicDurability })
@@ -27,7 +27,7 @@ describe('an acknowledgement says what its record survives', () => {
     }
   })
 
-  test('and what it says of a repeat that asks for more than the first time is true', async () => {
+  test('is honored for a duplicate that asks for more durability than the original', async () => {
     const walrus = await openLog()
     const topic = await walrus.topic<string>('t', { codec: 'utf8', durability: 'os' })
     const producer = topic.producer({ producerId: 'named' })
@@ -39,8 +39,8 @@ describe('an acknowledgement says what its record survives', () => {
   })
 })
 
-describe('a topic that is open already is given', () => {
-  test("'disk': what is there is synced, and so is what comes, also by producers of before", async () => {
+describe('changing the durability of an open topic', () => {
+  test("to 'disk' syncs existing and new records, including those of older producers", async () => {
     const walrus = await openLog()
     const before = (await walrus.topic<string>('t', { codec: 'utf8', durability: 'os' })).producer()
     await before.append('a')
@@ -55,7 +55,7 @@ describe('a topic that is open already is given', () => {
     }
   })
 
-  test("'os': nothing is synced any more, but for producers that were made before", async () => {
+  test("to 'os' stops syncing, except for producers created earlier", async () => {
     const walrus = await openLog()
     const before = (await walrus.topic<string>('t', { codec: 'utf8', durability: 'disk' })).producer()
     const producer = (await walrus.topic<string>('t', { durability: 'os' })).producer()
@@ -66,7 +66,7 @@ describe('a topic that is open already is given', () => {
     expect(walrus.stats().syncs).toBeGreaterThan(syncs)
   })
 
-  test('a schedule: what is appended from then on is synced by it', async () => {
+  test('to an interval syncs later appends periodically', async () => {
     const walrus = await openLog()
     await walrus.topic('t', { codec: 'utf8', durability: 'os' })
     const producer = (await walrus.topic<string>('t', { durability: { everyMs: 1 } })).producer()

@@ -17,7 +17,7 @@ import {
 const logOf = sharedLog()
 
 describe('a log', () => {
-  test('gives back after reopening what was appended, in order and at consecutive offsets', async () => {
+  test('returns the appended records after reopening, in order and at consecutive offsets', async () => {
     const directory = temporaryDirectory()
     const walrus = await openLog(directory)
     const producer = (await walrus.topic<string>('trips', { codec: 'utf8' })).producer()
@@ -41,7 +41,7 @@ describe('a log', () => {
     expect(await readValues(await (await openLog(directory)).topic<string>('t'))).toEqual(['sent, not awaited'])
   })
 
-  test('lists its topics, forgets a deleted one, and knows nothing of its records afterwards', async () => {
+  test('lists its topics, and forgets a deleted one', async () => {
     const walrus = await openLog()
     for (const name of ['b', 'a', 'c.d-e_f']) await walrus.topic(name, { partitions: 2 })
     expect((await walrus.topics()).map(({ name }) => name)).toEqual(['a', 'b', 'c.d-e_f'])
@@ -54,7 +54,7 @@ describe('a log', () => {
     expect((await walrus.topics()).map(({ name }) => name)).toEqual(['b', 'c.d-e_f'])
   })
 
-  test('does not read records of a deleted topic out of a new one of its name', async () => {
+  test('does not return the records of a deleted topic from a new topic of the same name', async () => {
     const name = newName()
     const walrus = logOf()
     const old = await walrus.topic<string>(name, { codec: 'utf8' })
@@ -66,7 +66,7 @@ describe('a log', () => {
     expect(await readValues(topic)).toEqual(['new 0', 'new 1'])
   })
 
-  test('refuses what is sent to a deleted topic, and says so', async () => {
+  test('rejects records sent to a deleted topic with UNKNOWN_TOPIC', async () => {
     const name = newName()
     const walrus = logOf()
     const topic = await walrus.topic<string>(name, { codec: 'utf8' })
@@ -81,7 +81,7 @@ describe('a log', () => {
     expect(await readAll(await walrus.topic(name))).toEqual([])
   })
 
-  test('says how much a topic holds', async () => {
+  test('reports the size of a topic', async () => {
     const walrus = await openLog()
     const topic = await walrus.topic<string>('t', { codec: 'utf8', partitions: 2, segmentBytes: 4096 })
     const producer = topic.producer({ partition: 1 })
@@ -104,7 +104,7 @@ describe('a log', () => {
     expect(ackLatencyMs.p50).toBeGreaterThan(0)
   })
 
-  test('keeps namespaces apart, each with a lock of its own', async () => {
+  test('keeps namespaces separate, each with its own lock', async () => {
     const directory = temporaryDirectory()
     const one = await openLog(directory, { namespace: 'one' })
     const two = await openLog(directory, { namespace: 'two' })
@@ -112,7 +112,7 @@ describe('a log', () => {
     expect(await two.topics()).toEqual([])
   })
 
-  test('is held against a second opener in the same process and in another', async () => {
+  test('is locked against a second open, from the same process or another', async () => {
     const directory = temporaryDirectory()
     const walrus = await openLog(directory)
     await expectRefusal(Walrus.open(directory), 'LOCKED', { pid: process.pid })
@@ -126,7 +126,7 @@ describe('a log', () => {
 })
 
 describe('names and options', () => {
-  test('a name that is no safe directory name is refused', async () => {
+  test('a name that is unsafe as a directory name is rejected', async () => {
     const walrus = await openLog()
     for (const name of ['', '.', '..', 'a/b', '../a', 'a b', '-a', '.a', 'a.', 'ä', 'a\0', 'x'.repeat(201)]) {
       await expectRefusal(walrus.topic(name), 'INVALID_ARGUMENT', { field: 'topic' })
@@ -143,13 +143,13 @@ describe('names and options', () => {
     [{ writerThreadsMax: 0 }, 'writerThreadsMax'],
     [{ laneBytesMax: 1 }, 'laneBytesMax'],
     [{ recovery: 'hope' }, 'recovery'],
-  ])('open refuses %j by name', async (options, field) => {
+  ])('open rejects %j and names the option', async (options, field) => {
     const error = await errorOf(Walrus.open(temporaryDirectory(), options as OpenOptions))
     expect(error).toMatchObject({ code: 'INVALID_ARGUMENT' })
     expect(error.field).toMatch(new RegExp(`^${field}`))
   })
 
-  test('topic refuses by name what it does not know and what cannot be', async () => {
+  test('topic rejects unknown and invalid options by name', async () => {
     const walrus = await openLog()
     const wrong: [object, string][] = [
       [{ partition: 2 }, 'partition'],
@@ -165,7 +165,7 @@ describe('names and options', () => {
     expect(await walrus.topics()).toEqual([])
   })
 
-  test('producer and read refuse by name what they do not know', async () => {
+  test('producer and read reject unknown and invalid options by name', async () => {
     const topic = await logOf().topic<string>(newName(), { codec: 'utf8', partitions: 2 })
     for (const options of [{ partition: 2 }, { partition: -1 }]) {
       await expectRefusal(() => topic.producer(options), 'INVALID_ARGUMENT', { field: 'partition' })
@@ -179,7 +179,7 @@ describe('names and options', () => {
     await expectRefusal(topic.producer().append('x', { durability }), 'INVALID_ARGUMENT', { field: 'durability' })
   })
 
-  test('an existing topic refuses other partitions and another codec, and keeps what is not named', async () => {
+  test('an existing topic rejects a different partition count or codec, and keeps the settings that are omitted', async () => {
     const name = newName()
     const walrus = logOf()
     await walrus.topic(name, { partitions: 2, codec: 'json', segmentBytes: 8192, durability: 'none' })

@@ -15,13 +15,13 @@ const openFaulty = (directory: string, options: OpenOptions = {}): Promise<Walru
   openLog(directory, { ...FAULTY, ...options })
 
 interface Outcome {
-  /** Values by the offset that their acknowledgement named. */
+  /** Acknowledged values, by offset. */
   kept: Map<number, string>
   codes: string[]
   causes: string[]
 }
 
-/** Appends one by one and in batches, and says what was acknowledged; nothing is sent twice. */
+/** Appends single records and batches, without retries, and returns the outcomes. */
 async function work(topic: Topic<string>, rounds = 5): Promise<Outcome> {
   const producers = [topic.producer(), topic.producer()]
   const outcome: Outcome = { kept: new Map(), codes: [], causes: [] }
@@ -45,7 +45,7 @@ async function work(topic: Topic<string>, rounds = 5): Promise<Outcome> {
   return outcome
 }
 
-/** Exactly what was acknowledged is there, at its offset. */
+/** Checks that the topic contains exactly the acknowledged records, at their offsets. */
 async function expectKept(topic: Topic<string>, { kept }: Outcome): Promise<void> {
   const values = await readValues(topic)
   const expected = [...kept].sort(([left], [right]) => left - right)
@@ -54,7 +54,7 @@ async function expectKept(topic: Topic<string>, { kept }: Outcome): Promise<void
   )
 }
 
-/** After a sync of a segment has failed, no other of it may be taken for its success before what was in doubt is cut. */
+/** After a failed sync, a segment must be truncated before it is synced again, because a second sync could falsely succeed. */
 function expectNoSyncRepeated(): void {
   const failed = new Set<number>()
   for (const { kind, failed: hasFailed, base, fileId } of faults.log) {
@@ -68,7 +68,7 @@ function expectNoSyncRepeated(): void {
 
 const STRIDE = strideOf(3)
 
-/** A log for several tests, and what was acknowledged in each of its topics. */
+/** A log shared by several tests, with the outcomes for each of its topics. */
 interface FailingLog {
   directory: string
   walrus: Walrus
@@ -79,15 +79,15 @@ async function openFailing(directory: string, options: OpenOptions): Promise<Fai
   return { directory, walrus: await Walrus.open(directory, { ...FAULTY, ...options }), outcomes: new Map() }
 }
 
-/** The next opening finds exactly what the tests have found. */
-async function expectKeptByNext({ directory, walrus, outcomes }: FailingLog): Promise<void> {
+/** Checks that the log has the same records after it is reopened. */
+async function expectKeptAfterReopen({ directory, walrus, outcomes }: FailingLog): Promise<void> {
   await walrus.close()
   const again = await openLog(directory, { writerThreadsMax: 1 })
   for (const [name, outcome] of outcomes) await expectKept(await again.topic<string>(name), outcome)
   await again.close()
 }
 
-/** Runs the workload with the fault at one call after the other, until it comes too late. Returns what was refused, by place. */
+/** Runs the workload repeatedly, with the fault at successive calls until it no longer fires. Returns the outcome of each run. */
 async function failInTurn(fault: Omit<Fault, 'at'>, { walrus, outcomes }: FailingLog): Promise<Outcome[]> {
   const found: Outcome[] = []
   for (let at = 1, isOver = false; !isOver; at += STRIDE) {
@@ -110,43 +110,43 @@ async function failInTurn(fault: Omit<Fault, 'at'>, { walrus, outcomes }: Failin
 const codesOf = (outcomes: Outcome[]): string[] => [...new Set(outcomes.flatMap(({ codes }) => codes))].sort()
 const causesOf = (outcomes: Outcome[]): string[] => [...new Set(outcomes.flatMap(({ causes }) => causes))].sort()
 
-describe('nothing is acknowledged falsely, and nothing that was refused is found later, when the disk', () => {
-  let ofDisk: FailingLog
-  let ofOs: FailingLog
+describe('acknowledged records are kept and refused records never appear', () => {
+  let diskLog: FailingLog
+  let osLog: FailingLog
 
   beforeAll(async () => {
     const directory = fs.mkdtempSync(path.join(os.tmpdir(), 'walrus-log-'))
-    ofDisk = await openFailing(path.join(directory, 'disk'), { durability: 'disk' })
-    ofOs = await openFailing(path.join(directory, 'os'), { durability: 'os' })
+    diskLog = await openFailing(path.join(directory, 'disk'), { durability: 'disk' })
+    osLog = await openFailing(path.join(directory, 'os'), { durability: 'os' })
     return async () => {
-      await Promise.all([ofDisk.walrus.close(), ofOs.walrus.close()])
+      await Promise.all([diskLog.walrus.close(), osLog.walrus.close()])
       fs.rmSync(directory, { recursive: true })
     }
   })
 
-  test('is full at any write, and later appends succeed when it has room again', async () => {
-    const outcomes = await failInTurn({ action: 'ENOSPC', kinds: ['write'] }, ofOs)
+  test('when the disk is full at any write, and appends succeed once space is free', async () => {
+    const outcomes = await failInTurn({ action: 'ENOSPC', kinds: ['write'] }, osLog)
     expect(codesOf(outcomes)).toEqual(['DISK_FULL'])
     expect(causesOf(outcomes)).toEqual(['ENOSPC'])
     expect(outcomes.length * STRIDE).toBeGreaterThan(10)
   })
 
-  test('fails at a sync of a schedule, which nobody waits for', async () => {
+  test('when a periodic sync fails with no append waiting for it', async () => {
     const directory = temporaryDirectory()
-    const told: WalrusEvent[] = []
-    let onTold = (): void => {}
+    const events: WalrusEvent[] = []
+    let onReported = (): void => {}
     const onEvent = (event: WalrusEvent): void => {
-      told.push(event)
-      onTold()
+      events.push(event)
+      onReported()
     }
     const walrus = await openFaulty(directory, { durability: { everyMs: 1 }, onEvent })
     const topic = await walrus.topic<string>('t', { codec: 'utf8', segmentBytes: 4096 })
     const producer = topic.producer()
     const outcome: Outcome = { kept: new Map(), codes: [], causes: [] }
     for (const at of [1, 2, 3, 4, 5]) {
-      // Until then the writer is at the former one, and a sync that fails there too is another case.
+      // Wait until the writer has handled each failure. A second failure during that recovery is a different case.
       const isDealtWith = new Promise<void>((resolve) => {
-        onTold = resolve
+        onReported = resolve
       })
       faults.inject({ action: 'EIO', kinds: ['sync'], at })
       for (let index = 0; faults.fired === 0; index++) {
@@ -158,7 +158,7 @@ describe('nothing is acknowledged falsely, and nothing that was refused is found
       }
       await isDealtWith
     }
-    expect(told).toEqual(Array(5).fill({ type: 'sync-failed', writer: 0, topic: 't', partition: 0, code: 'EIO' }))
+    expect(events).toEqual(Array(5).fill({ type: 'sync-failed', writer: 0, topic: 't', partition: 0, code: 'EIO' }))
     faults.heal()
     await producer.flush().catch(() => {})
     await expectKept(topic, outcome)
@@ -168,7 +168,7 @@ describe('nothing is acknowledged falsely, and nothing that was refused is found
     expect(outcome.codes.filter((code) => code !== 'SEGMENT_POISONED')).toEqual([])
   })
 
-  test('is full for some calls in a row, and cannot even be cut meanwhile', async () => {
+  test('when the disk stays full for several calls, so that even truncation fails', async () => {
     for (const times of [2, 5]) {
       const outcomes = await failInTurn(
         {
@@ -177,48 +177,48 @@ describe('nothing is acknowledged falsely, and nothing that was refused is found
           kinds: ['create', 'write', 'truncate', 'remove', 'syncDirectory'],
           roles: ['writer'],
         },
-        times === 5 ? ofOs : ofDisk,
+        times === 5 ? osLog : diskLog,
       )
-      // The second where the cut of what was refused found no room either.
+      // UNKNOWN_OUTCOME occurs if truncating the refused records also fails.
       expect(codesOf(outcomes)).toEqual(['DISK_FULL', 'UNKNOWN_OUTCOME'])
     }
   })
 
-  test('fails at a write or a sync of the thread that opened the log, where that writes', async () => {
-    const ofThisThread = await openFailing(temporaryDirectory(), { writers: 'inline' })
-    const outcomes = await failInTurn({ action: 'EIO', kinds: ['write', 'sync'] }, ofThisThread)
+  test('when a write or sync of an inline writer fails', async () => {
+    const inlineLog = await openFailing(temporaryDirectory(), { writers: 'inline' })
+    const outcomes = await failInTurn({ action: 'EIO', kinds: ['write', 'sync'] }, inlineLog)
     expect(codesOf(outcomes)).toEqual(['SEGMENT_POISONED'])
-    await expectKeptByNext(ofThisThread)
+    await expectKeptAfterReopen(inlineLog)
     expect(outcomes.length * STRIDE).toBeGreaterThan(10)
   })
 
   const failures: [CallKind, string][] = [
-    ['write', 'a write'],
-    ['sync', 'a sync'],
-    ['create', 'making a file'],
-    ['truncate', 'cutting a file'],
+    ['write', 'writing a file'],
+    ['sync', 'syncing a file'],
+    ['create', 'creating a file'],
+    ['truncate', 'truncating a file'],
     ['syncDirectory', 'syncing a directory'],
     ['rename', 'renaming an index'],
   ]
   for (const [kind, name] of failures) {
-    test(`fails once at ${name}, at any of them`, async () => {
-      const outcomes = await failInTurn({ action: 'EIO', kinds: [kind] }, ofDisk)
+    test(`when the disk fails once while ${name}`, async () => {
+      const outcomes = await failInTurn({ action: 'EIO', kinds: [kind] }, diskLog)
       for (const code of codesOf(outcomes)) expect(code).toBe('SEGMENT_POISONED')
       for (const cause of causesOf(outcomes)) expect(cause).toBe('EIO')
       expect(outcomes.length * STRIDE).toBeGreaterThan(1)
     })
   }
 
-  test('has failed in all these ways: the next opening finds the same', async () => {
-    await expectKeptByNext(ofDisk)
-    await expectKeptByNext(ofOs)
+  test('after all these failures and a restart', async () => {
+    await expectKeptAfterReopen(diskLog)
+    await expectKeptAfterReopen(osLog)
   })
 })
 
-test('a writer that dies while it deals with a failed sync leaves nothing of what was in doubt', async () => {
+test('a writer that dies while handling a failed sync leaves no unacknowledged record behind', async () => {
   const stride = 2 * strideOf(5)
   for (const at of [2, 5]) {
-    // The second time, it dies at calls between those of the first.
+    // The second round kills the writer at the calls between those of the first.
     let thenDieAt = at === 2 ? 1 : 1 + stride / 2
     for (let isOver = false; !isOver && thenDieAt <= 30; ) {
       const directory = temporaryDirectory()
@@ -241,10 +241,10 @@ test('a writer that dies while it deals with a failed sync leaves nothing of wha
   }
 })
 
-test('a sync that fails as a dead writer is followed acknowledges nothing of what that one had written', async () => {
+test("if a sync fails while a writer is restarting, the dead writer's unsynced records are refused", async () => {
   let deaths = 0
   const onEvent = ({ type }: WalrusEvent): void => {
-    // The successor begins after a pause.
+    // The replacement writer starts after a delay.
     if (type === 'writer-ended' && ++deaths === 1) faults.inject({ action: 'EIO', at: 1, kinds: ['sync'] })
   }
   const walrus = await openFaulty(temporaryDirectory(), { onEvent })
@@ -258,7 +258,7 @@ test('a sync that fails as a dead writer is followed acknowledges nothing of wha
   expect(deaths).toBe(1)
 })
 
-test('a topic whose files cannot be synced is not said to be a durable one, and becomes one when they can', async () => {
+test("changing a topic to durability 'disk' fails while syncs fail, and succeeds afterwards", async () => {
   const walrus = await openFaulty(temporaryDirectory(), { durability: 'os' })
   const topic = await walrus.topic<string>('t', { codec: 'utf8' })
   await topic.producer().append('kept')
@@ -270,27 +270,27 @@ test('a topic whose files cannot be synced is not said to be a durable one, and 
   expect(await readValues(durable)).toEqual(['kept', 'after'])
 })
 
-test('on a disk that stays full, what was acknowledged without a sync is not written anew with each append', async () => {
+test('on a disk that stays full, unsynced acknowledged records are not rewritten on every append', async () => {
   const walrus = await openFaulty(temporaryDirectory(), { durability: 'os' })
   const topic = await walrus.topic<string>('t', { codec: 'utf8' })
   const producer = topic.producer()
   await producer.append('kept')
   faults.inject({ action: 'ENOSPC', at: 1, times: 1000, kinds: ['create', 'write'], roles: ['writer'] })
   for (const value of ['a', 'b', 'c']) await expectRefusal(producer.append(value), 'DISK_FULL')
-  // The first one's own. Since then there is no room for the index of its segment.
+  // This is the write of the first append. After it, there is no space for the segment's index.
   expect(faults.log.filter(({ kind, base }) => kind === 'write' && base === 0)).toHaveLength(1)
   faults.heal()
   await producer.append('after')
   expect(await readValues(topic)).toEqual(['kept', 'after'])
 })
 
-test('records that were sent and then refused are told by flush, once, and by close', async () => {
+test('records that were sent and later refused are reported once, by flush or by close', async () => {
   const walrus = await openFaulty(temporaryDirectory())
   const topic = await walrus.topic<string>('t', { codec: 'utf8' })
   const producer = topic.producer()
   await producer.append('kept')
   faults.inject({ action: 'EIO', at: 1, kinds: ['sync'] })
-  // One batch, so that it is refused as a whole: of single sends, the writer may have taken the first one alone.
+  // Use one batch, so that all three are refused. With single sends, the writer might accept the first on its own.
   const lost = expectRefusal(producer.appendBatch(['lost 0', 'lost 1', 'lost 2']), 'SEGMENT_POISONED')
   await expectRefusal(producer.flush(), 'SEGMENT_POISONED', { unacknowledged: 3 })
   await lost
@@ -303,7 +303,7 @@ test('records that were sent and then refused are told by flush, once, and by cl
   expect(await readValues(await again.topic<string>('t'))).toEqual(['kept', 'kept too'])
 })
 
-test('a sync that fails at any point of closing acknowledges nothing that it should have made durable', async () => {
+test('a sync failure at any point of close acknowledges none of the records that it covered', async () => {
   const directory = temporaryDirectory()
   let walrus = await openFaulty(directory)
   for (let at = 1, isOver = false; !isOver; at += strideOf(3)) {
@@ -320,7 +320,7 @@ test('a sync that fails at any point of closing acknowledges nothing that it sho
     isOver = faults.fired === 0
     faults.heal()
     walrus = await openFaulty(directory)
-    // What was taken only after the failure was dealt with is there, behind what was refused.
+    // Records accepted after the failure was handled are stored, although earlier ones were refused.
     const [kept, ...found] = await readValues(await walrus.topic<string>(topic.name))
     expect([kept, found.length]).toEqual(['kept', 30 - refused])
     expect(found).toEqual(values.filter((value) => found.includes(value)))

@@ -2,7 +2,7 @@ import { getEnvironmentData, setEnvironmentData } from 'node:worker_threads'
 import { onTestFinished } from 'vitest'
 import { workerUrl } from './fixture.js'
 
-// The steering side of `workers/log-faulty-file-system.js`.
+// Controls `workers/log-faulty-file-system.js` through shared memory.
 
 const [ACTION, ROLES, KINDS, LEFT, TIMES, WHEN, GATE, BLOCKED, COUNT, FIRED, LOG_LENGTH, CODE, THEN] = Array(13).keys()
 const LOG_AT = 16
@@ -18,33 +18,33 @@ export type FaultAction = keyof typeof ACTIONS
 
 export interface Fault {
   action: FaultAction
-  /** At which of the chosen calls, counted from 1. */
+  /** The first of the selected calls to fail, counted from 1. */
   at: number
-  /** How often, from there on; once by default. */
+  /** The number of consecutive calls that fail. Default: 1. */
   times?: number
   when?: 'before' | 'after'
   kinds?: readonly CallKind[]
   roles?: readonly (keyof typeof ROLE_BITS)[]
-  /** After a failure of the disk, the writer dies before this one of its next calls of any kind, counted from 1. */
+  /** After the disk failure, the writer dies before its nth following call of any kind, counted from 1. */
   thenDieAt?: number
 }
 
 export interface LoggedCall {
   kind: CallKind
   failed: boolean
-  /** Base offset of the segment that it was about; -1 for other files. */
+  /** The base offset of the segment, or -1 for other files. */
   base: number
   /** A hash of the file's path, because segments of several partitions have the same base offset. */
   fileId: number
 }
 
-/** Makes the calls of a log's threads fail, die or wait. One at a time in a process. */
+/** Makes the file system calls of a log's threads fail, block or kill the thread. All instances in a process share one state. */
 export class Faults {
   static readonly fileSystem = workerUrl('faulty-file-system')
   readonly #words: Int32Array
 
   constructor() {
-    // Another test file may have been here, and the main thread loads its file system once.
+    // Reuse the buffer of an earlier test file, because the main thread loads its file system only once.
     const known = getEnvironmentData('walrus-test-faults') as SharedArrayBuffer | undefined
     const buffer = known ?? new SharedArrayBuffer((LOG_AT + LOG_CALLS_MAX * LOG_NUMBERS) * 4)
     setEnvironmentData('walrus-test-faults', buffer)
@@ -52,7 +52,7 @@ export class Faults {
     this.count()
   }
 
-  /** From now on, the chosen calls are counted and nothing fails. */
+  /** Selects the calls to count from now on, and clears any fault. */
   count(
     kinds: readonly CallKind[] = CHANGING_KINDS,
     roles: readonly (keyof typeof ROLE_BITS)[] = ['writer', 'sync'],
@@ -79,14 +79,14 @@ export class Faults {
     Atomics.store(this.#words, ACTION, 0)
   }
 
-  /** Lets the chosen calls wait until `unblock`. */
+  /** Blocks the selected calls until `unblock`. */
   block(kinds: readonly CallKind[], roles?: readonly (keyof typeof ROLE_BITS)[]): void {
     this.count(kinds, roles)
     Atomics.store(this.#words, GATE, 1)
     onTestFinished(() => this.unblock())
   }
 
-  /** Resolves when a thread waits. */
+  /** Resolves once a thread is blocked. */
   async blocked(): Promise<void> {
     while (Atomics.load(this.#words, BLOCKED) === 0) {
       const wait = Atomics.waitAsync(this.#words, BLOCKED, 0)

@@ -17,7 +17,7 @@ import { timesOf } from '../../../core/test/support/stride.js'
 
 export { randomOf, SEED } from '../support/random.js'
 
-/** A directory of the running test's own, gone when it ends. */
+/** Creates a directory that is removed when the current test ends. */
 export function temporaryDirectory(): string {
   const directory = fs.mkdtempSync(path.join(os.tmpdir(), 'walrus-log-'))
   onTestFinished(() => fs.rmSync(directory, { recursive: true, force: true }))
@@ -25,21 +25,21 @@ export function temporaryDirectory(): string {
 }
 
 /**
- * Opens a log that is closed at the latest when the test ends. `os` by default, so that tests do not wait for syncs. A test that looks
- * into what the log has in this thread gives the `face` of the module beside those it looks into, `#actors/walrus/walrus.js`: the package's
- * own has copies of them in its bundle.
+ * Opens a log that is closed when the test ends. Durability defaults to `os`, so that tests do not wait for syncs. A test that inspects or
+ * spies on internals must pass the unbundled `#actors/walrus/walrus.js` as `entry`, because the package's bundle has its own copies of
+ * those modules.
  */
 export async function openLog(
   directory = temporaryDirectory(),
   options: OpenOptions = {},
-  face: Pick<typeof Walrus, 'open'> = Walrus,
+  entry: Pick<typeof Walrus, 'open'> = Walrus,
 ): Promise<Walrus> {
-  const walrus = await face.open(directory, { durability: 'os', writerThreadsMax: timesOf(1, 2), ...options })
+  const walrus = await entry.open(directory, { durability: 'os', writerThreadsMax: timesOf(1, 2), ...options })
   onTestFinished(() => walrus.close().catch(() => {}))
   return walrus
 }
 
-/** A record out of its batch, with bytes of its own. */
+/** A record copied out of its batch. */
 export interface CopiedRecord<Value> {
   partition: number
   offset: number
@@ -60,7 +60,7 @@ export async function readAll<Value>(topic: Topic<Value>, options: ReadOptions =
   return records
 }
 
-/** The values of one partition in order; their offsets have to be without a gap. */
+/** Reads the values of one partition, and checks that their offsets are consecutive. */
 export async function readValues<Value>(topic: Topic<Value>, partition = 0): Promise<Value[]> {
   const records = await readAll(topic, { partition })
   const first = records[0]?.offset ?? 0
@@ -71,12 +71,12 @@ export async function readValues<Value>(topic: Topic<Value>, partition = 0): Pro
 export const errorOf = (promise: Promise<unknown>): Promise<WalrusError> =>
   promise.then(
     (value) => {
-      throw new Error(`resolved to ${JSON.stringify(value)}, an error was expected`)
+      throw new Error(`expected an error, but resolved to ${JSON.stringify(value)}`)
     },
     (error) => error,
   )
 
-/** That it rejects, or throws, with this code and these fields. */
+/** Expects `action` to reject or throw with this code and these fields. */
 export async function expectRefusal(
   action: Promise<unknown> | (() => unknown),
   code: WalrusErrorCode,
@@ -87,7 +87,7 @@ export async function expectRefusal(
   expect(error).toMatchObject({ code, ...fields })
 }
 
-/** Sends everything, waiting for room where there is none. */
+/** Sends all values, waiting on backpressure. */
 export async function sendAll<Value>(
   producer: { send(value: Value): boolean; ready(): Promise<void> },
   values: Iterable<Value>,
@@ -97,7 +97,7 @@ export async function sendAll<Value>(
 
 export const workerUrl = (name: string): URL => new URL(`../workers/log-${name}.js`, import.meta.url)
 
-/** A worker thread of the tests; the zoo is in `test/workers`. */
+/** Runs a script from `test/workers` in a worker thread. */
 export class TestThread {
   readonly worker: Worker
   readonly ended: Promise<number>
@@ -118,7 +118,7 @@ export class TestThread {
     onTestFinished(async () => void (await this.worker.terminate()))
   }
 
-  /** The next message that it posts. */
+  /** Resolves to the worker's next message. */
   next<Message>(): Promise<Message> {
     if (this.#messages.length > 0) return Promise.resolve(this.#messages.shift() as Message)
     if (this.#error !== undefined) return Promise.reject(this.#error)
@@ -142,7 +142,7 @@ export class TestThread {
   }
 }
 
-/** Runs a program of the zoo as a process of its own. */
+/** Runs a script from `test/workers` in a child process. */
 export function startProcess(name: string, argument: object, execArgv: string[] = []): ChildProcess {
   const child = fork(workerUrl(name), [JSON.stringify(argument)], {
     execArgv,
@@ -152,7 +152,7 @@ export function startProcess(name: string, argument: object, execArgv: string[] 
   return child
 }
 
-/** Resolves when it is gone: until then it may make a file in a directory that is just being removed. */
+/** Kills the process and waits for its exit, so that it cannot create a file in a directory that is being removed. */
 async function endProcess(child: ChildProcess): Promise<void> {
   if (child.exitCode !== null || child.signalCode !== null) return
   const end = once(child, 'exit')
@@ -160,7 +160,7 @@ async function endProcess(child: ChildProcess): Promise<void> {
   await end
 }
 
-/** Resolves to all messages of the process and its exit code when it has ended by itself. */
+/** Waits for the process to exit, and returns its messages and exit code. */
 export async function runProcess<Message>(
   name: string,
   argument: object,
@@ -174,13 +174,13 @@ export async function runProcess<Message>(
 }
 
 /**
- * Waits until no other thread of this process runs or wants to: what was to come of what is there has come, however busy
- * the machine is. Where the system does not say, some turns of the event loop have to do.
+ * Waits until no other thread of this process is runnable, so that all pending work is done however busy the machine is. On platforms other
+ * than Linux, it just waits for some turns of the event loop.
  */
 export async function othersAsleep(): Promise<void> {
-  for (let looks = 0; looks < 3; ) {
+  for (let idleChecks = 0; idleChecks < 3; ) {
     for (let turn = 0; turn < 100; turn++) await new Promise((resolve) => setImmediate(resolve))
-    looks = isAnyOtherRunnable() ? 0 : looks + 1
+    idleChecks = isAnyOtherRunnable() ? 0 : idleChecks + 1
   }
 }
 
@@ -190,16 +190,16 @@ function isAnyOtherRunnable(): boolean {
     if (Number(thread) === process.pid) continue
     try {
       const stat = fs.readFileSync(`/proc/self/task/${thread}/stat`, 'utf8')
-      // Behind the name, which may hold anything: the state, of which these are at work or waiting for a core or the disk.
+      // The state follows the name, which may contain any character. R is runnable, and D is waiting for the disk.
       if ('RD'.includes(stat[stat.lastIndexOf(')') + 2])) return true
     } catch {
-      // It has ended since the listing.
+      // The thread has exited since the listing.
     }
   }
   return false
 }
 
-/** Descriptors of this process that point below `directory`; undefined where the system does not say. */
+/** The files under `directory` that this process has open, or undefined on platforms other than Linux. */
 export function openFilesBelow(directory: string): string[] | undefined {
   if (process.platform !== 'linux') return undefined
   const real = fs.realpathSync(directory)
@@ -209,7 +209,7 @@ export function openFilesBelow(directory: string): string[] | undefined {
       const file = fs.readlinkSync(`/proc/self/fd/${descriptor}`)
       if (file.startsWith(real)) files.push(file)
     } catch {
-      // The descriptor of the listing itself is gone by now.
+      // The descriptor used for the listing is already closed.
     }
   }
   return files

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest'
 import { WalrusError } from '#actors/index.js'
 import { Flushes } from '#actors/log/append/flushes.js'
 
-test('a refusal that comes behind a flush that was given up is told to the next one', async () => {
+test('a refusal that arrives after an aborted flush is reported by the next flush', async () => {
   const flushes = new Flushes()
   flushes.add({ resolve() {}, reject() {}, mayRepeat: true, signal: AbortSignal.abort() })
   flushes.noteRefused(new WalrusError('DISK_FULL', 'no room'), 2)

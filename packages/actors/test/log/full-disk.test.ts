@@ -5,7 +5,7 @@ import { describe, expect, onTestFinished, type TestContext, test } from 'vitest
 import type { Topic, WalrusError } from '#actors/index.js'
 import { expectRefusal, openLog, readValues, temporaryDirectory } from './fixture.js'
 
-// A disk of two megabytes that is really full. Needs the right to mount one; elsewhere the simulated disk has to do.
+// These tests fill a real 2 MiB file system. They are skipped without permission to mount one.
 
 const DISK_BYTES = 2 * 1024 * 1024
 
@@ -16,12 +16,12 @@ function smallDisk({ skip }: TestContext): string {
   } catch {
     skip('no disk can be mounted here')
   }
-  // Closing the log, which is registered later, comes first.
+  // These hooks run in reverse order, so the log is closed before the unmount.
   onTestFinished(() => void execFileSync('umount', ['-l', directory]))
   return directory
 }
 
-/** Leaves not a byte. */
+/** Fills the file system to the last byte. */
 function fill(directory: string): void {
   const file = fs.openSync(path.join(directory, `filler-${Math.random()}`), 'w')
   try {
@@ -37,7 +37,7 @@ function fill(directory: string): void {
   }
 }
 
-/** Appends until the disk takes nothing more, and returns what was acknowledged. */
+/** Appends until the disk is full, and returns the acknowledged values. */
 async function appendUntilFull(topic: Topic<string>): Promise<string[]> {
   const producer = topic.producer()
   const kept: string[] = []
@@ -54,9 +54,9 @@ async function appendUntilFull(topic: Topic<string>): Promise<string[]> {
   }
 }
 
-// Segments of a `disk` topic are sealed as they come; those that an `os` topic has not sealed yet find no room for it.
-describe.each(['disk', 'os', 'none'] as const)('a topic of durability %s on a disk that is full', (durability) => {
-  test('is trimmed, and takes records again', async (context) => {
+// A `disk` topic seals its segments as they fill. An `os` topic seals them later, when there is no space left to do so.
+describe.each(['disk', 'os', 'none'] as const)('a topic with durability %s on a full disk', (durability) => {
+  test('can be trimmed, and then accepts records again', async (context) => {
     const directory = smallDisk(context)
     const walrus = await openLog(directory, { durability })
     const topic = await walrus.topic<string>('t', { codec: 'utf8', segmentBytes: 100_000 })
@@ -69,7 +69,7 @@ describe.each(['disk', 'os', 'none'] as const)('a topic of durability %s on a di
     expect(await readValues(topic)).toEqual(['again'])
   })
 
-  test('is opened again, read, and trimmed', async (context) => {
+  test('can be reopened, read and trimmed', async (context) => {
     const directory = smallDisk(context)
     const walrus = await openLog(directory, { durability })
     const kept = await appendUntilFull(await walrus.topic<string>('t', { codec: 'utf8', segmentBytes: 100_000 }))
@@ -86,7 +86,7 @@ describe.each(['disk', 'os', 'none'] as const)('a topic of durability %s on a di
   })
 })
 
-test('what needs room on a full disk says DISK_FULL, and does nothing', async (context) => {
+test('operations that need space on a full disk fail with DISK_FULL and have no effect', async (context) => {
   const directory = smallDisk(context)
   const walrus = await openLog(directory)
   const topic = await walrus.topic<string>('t', { codec: 'utf8', segmentBytes: 100_000 })

@@ -7,16 +7,16 @@ import { detached, HOSTILE } from '../../../core/test/support/hostile.js'
 import { newName } from '../shared-log.js'
 import { expectRefusal, readValues, temporaryDirectory } from './fixture.js'
 
-// Every public call with every hostile value in every place: what is not accepted is refused with the package's own
-// error, and nothing of it is written.
+// Passes every hostile value to every argument of the public API. Invalid values must be rejected with a WalrusError, and nothing may be
+// written.
 
-/** Calls have the types of programs without types. */
-// biome-ignore lint/suspicious/noExplicitAny: hostile callers know no types
+/** Models callers without type checking. */
+// biome-ignore lint/suspicious/noExplicitAny: the arguments are deliberately ill-typed
 type Any = any
 
 const CODECS = ['bytes', 'utf8', 'json', 'msgpack'] as const
 
-interface Place {
+interface Fixture {
   walrus: Walrus
   topics: Record<(typeof CODECS)[number], Topic<Any>>
   producers: Record<(typeof CODECS)[number], Producer<Any>>
@@ -25,14 +25,14 @@ interface Place {
 }
 
 interface Call {
-  call: (place: Place, value: Any) => unknown
-  /** Hostile values that are none here. */
+  call: (fixture: Fixture, value: Any) => unknown
+  /** Hostile values that are valid for this call. */
   accepts?: readonly string[]
 }
 
-/** What leaves an option out. */
+/** Values that count as an omitted option. */
 const OMITTED = ['undefined'] as const
-/** What leaves out all of them: objects that have none. */
+/** Values that count as an empty options object. */
 const NO_OPTIONS = [
   ...OMITTED,
   'empty object',
@@ -44,7 +44,7 @@ const NO_OPTIONS = [
   'bytes out of bounds',
   'buffer',
 ] as const
-/** A record's options are not looked through for what is none, which would be work for each record. */
+/** Record options are not checked for unknown keys, because that would cost time for every record. */
 const NO_RECORD_OPTIONS = [
   ...NO_OPTIONS,
   'instance',
@@ -58,34 +58,34 @@ const NO_RECORD_OPTIONS = [
 const BYTES = ['shared bytes'] as const
 const TEXTS = ["''", "'../x'", 'NUL text', 'long text', 'lone surrogate'] as const
 
-let place: Place
+let fixture: Fixture
 let directory: string
 
 beforeAll(async () => {
   directory = fs.mkdtempSync(path.join(os.tmpdir(), 'walrus-hostile-'))
   const walrus = await Walrus.open(directory, { durability: 'os', writerThreadsMax: 1 })
   const entries = await Promise.all(CODECS.map(async (codec) => [codec, await walrus.topic(codec, { codec })] as const))
-  const topics = Object.fromEntries(entries) as Place['topics']
+  const topics = Object.fromEntries(entries) as Fixture['topics']
   const producers = Object.fromEntries(entries.map(([codec, topic]) => [codec, topic.producer()]))
   const named = topics.utf8.producer({ producerId: 'n' })
   await named.ready()
   const consumer = topics.bytes.consumer('group')
-  place = { walrus, topics, producers: producers as Place['producers'], named, consumer }
+  fixture = { walrus, topics, producers: producers as Fixture['producers'], named, consumer }
 })
 
 afterAll(async () => {
-  await place.walrus.close()
+  await fixture.walrus.close()
   fs.rmSync(directory, { recursive: true })
 })
 
 const REFUSED: Record<string, Call> = {
   'open(directory)': {
-    call: (_place, value) => Walrus.open(value),
+    call: (_fixture, value) => Walrus.open(value),
     accepts: [...OMITTED, 'null', "'../x'", 'long text', 'lone surrogate'],
   },
-  'open(options)': { call: (_place, value) => Walrus.open(`${directory}/other`, value), accepts: NO_OPTIONS },
+  'open(options)': { call: (_fixture, value) => Walrus.open(`${directory}/other`, value), accepts: NO_OPTIONS },
   ...optionsOf(
-    (_place, options) => Walrus.open(`${directory}/other`, options),
+    (_fixture, options) => Walrus.open(`${directory}/other`, options),
     {
       durability: [],
       namespace: ["''"],
@@ -98,7 +98,7 @@ const REFUSED: Record<string, Call> = {
     },
     'open',
   ),
-  attach: { call: (_place, value) => Walrus.attach(value) },
+  attach: { call: (_fixture, value) => Walrus.attach(value) },
   ...attachOf('kind', 'directory', 'fileSystem', 'buffers', 'host'),
   'topic(name)': { call: ({ walrus }, value) => walrus.topic(value) },
   'topic(options)': { call: ({ walrus }, value) => walrus.topic('other', value), accepts: NO_OPTIONS },
@@ -151,8 +151,8 @@ const REFUSED: Record<string, Call> = {
     call: ({ consumer }, value) => consumer.seek('start', { partition: value }),
     accepts: [...OMITTED, '0'],
   },
-  'partitionOfKey(key)': { call: (_place, value) => partitionOfKey(value, 4), accepts: BYTES },
-  'partitionOfKey(partitions)': { call: (_place, value) => partitionOfKey(new Uint8Array(), value) },
+  'partitionOfKey(key)': { call: (_fixture, value) => partitionOfKey(value, 4), accepts: BYTES },
+  'partitionOfKey(partitions)': { call: (_fixture, value) => partitionOfKey(new Uint8Array(), value) },
   'appendBatch(values)': { call: ({ producers }, value) => producers.utf8.appendBatch(value) },
   ...recordCalls(),
   'send(bytes)': { call: ({ producers: { bytes } }, value) => sent(bytes, () => bytes.send(value)), accepts: BYTES },
@@ -167,9 +167,9 @@ const REFUSED: Record<string, Call> = {
   },
 }
 
-/** One call for each option of an object of options. */
+/** Builds one call per option. */
 function optionsOf(
-  call: (place: Place, options: Any) => unknown,
+  call: (fixture: Fixture, options: Any) => unknown,
   options: Record<string, readonly string[]>,
   name: string,
   omitted: readonly string[] = OMITTED,
@@ -178,7 +178,7 @@ function optionsOf(
     Object.entries(options).map(([option, accepts]) => [
       `${name}({ ${option} })`,
       {
-        call: (at: Place, value: Any) => call(at, { [option]: value }),
+        call: (at: Fixture, value: Any) => call(at, { [option]: value }),
         accepts: option === 'misspelled' ? [] : [...omitted, ...accepts],
       },
     ]),
@@ -190,20 +190,20 @@ function attachOf(...parts: string[]): Record<string, Call> {
     parts.map((part) => [
       `attach({ ${part} })`,
       {
-        call: ({ walrus }: Place, value: Any) => Walrus.attach({ ...walrus.handle(), [part]: value }),
-        // A directory that is none is found out when something is read there.
+        call: ({ walrus }: Fixture, value: Any) => Walrus.attach({ ...walrus.handle(), [part]: value }),
+        // A nonexistent directory is detected only on the first read.
         accepts: part === 'fileSystem' ? OMITTED : part === 'directory' ? TEXTS : [],
       },
     ]),
   )
 }
 
-/** Sends when there is a turn for it: what is not taken is not looked at. */
+/** Retries until `send` accepts, because a record refused by backpressure is not validated. */
 async function sent(producer: Producer<Any>, send: () => boolean): Promise<void> {
   while (!send()) await producer.ready()
 }
 
-/** Each way to send a record, with each of its options. */
+/** Builds a call for each combination of send method and record option. */
 function recordCalls(): Record<string, Call> {
   const ways: Record<string, (producer: Producer<Any>, options: Any) => unknown> = {
     send: (producer, options) => sent(producer, () => producer.send('text', options)),
@@ -213,7 +213,7 @@ function recordCalls(): Record<string, Call> {
   }
   const options: Record<string, readonly string[]> = {
     key: ['null', ...TEXTS, ...BYTES],
-    // To msgpack, these are maps.
+    // msgpack encodes these as maps.
     headers: ['null', 'empty object', 'no prototype', 'instance', 'unprintable object', 'fake signal'],
     timestamp: ['0'],
     durability: [],
@@ -234,12 +234,12 @@ function recordCalls(): Record<string, Call> {
 }
 
 describe.each(Object.entries(REFUSED))('%s', (name, { call, accepts = [] }) => {
-  test('refuses with INVALID_ARGUMENT all that it cannot take', async () => {
+  test('rejects every invalid value with INVALID_ARGUMENT', async () => {
     const wrong: string[] = []
     for (const [kind, make] of Object.entries(HOSTILE)) {
       if (accepts.includes(kind)) continue
       try {
-        await call(place, make())
+        await call(fixture, make())
         wrong.push(`${kind}: accepted`)
       } catch (error) {
         if (error instanceof WalrusError && error.code === 'INVALID_ARGUMENT' && error.field !== undefined) continue
@@ -250,14 +250,14 @@ describe.each(Object.entries(REFUSED))('%s', (name, { call, accepts = [] }) => {
   })
 })
 
-test('nothing of what was refused was written, and no topic was made', async () => {
-  for (const producer of [...Object.values(place.producers), place.named]) await producer.flush()
-  for (const topic of Object.values(place.topics)) expect(await topic.stats()).toMatchObject({ records: 0 })
-  expect((await place.walrus.topics()).map(({ name }) => name)).toEqual([...CODECS].sort())
+test('the rejected calls wrote no record and created no topic', async () => {
+  for (const producer of [...Object.values(fixture.producers), fixture.named]) await producer.flush()
+  for (const topic of Object.values(fixture.topics)) expect(await topic.stats()).toMatchObject({ records: 0 })
+  expect((await fixture.walrus.topics()).map(({ name }) => name)).toEqual([...CODECS].sort())
 })
 
-test('a batch is copied from an offset of its own', async () => {
-  const topic = await place.walrus.topic<string>(newName(), { codec: 'utf8' })
+test('batch.copy accepts only an offset within the batch', async () => {
+  const topic = await fixture.walrus.topic<string>(newName(), { codec: 'utf8' })
   await topic.producer().appendBatch(['a', 'b', 'c'])
   for await (const batch of topic.read()) {
     if (batch.gap !== undefined) throw new Error('no gap was expected')
@@ -271,9 +271,9 @@ test('a batch is copied from an offset of its own', async () => {
   }
 })
 
-describe.each(['json', 'msgpack'] as const)('a value of a %s topic whose getter sends', (codec) => {
-  test('is written whole, and so is what the getter sent', async () => {
-    const topic = await place.walrus.topic<unknown>(newName(), { codec })
+describe.each(['json', 'msgpack'] as const)('a value for a %s topic whose getter calls send', (codec) => {
+  test('is written intact, as is the record that the getter sent', async () => {
+    const topic = await fixture.walrus.topic<unknown>(newName(), { codec })
     const producer = topic.producer()
     const bytes = (text: string): Uint8Array =>
       Buffer.from(codec === 'json' ? JSON.stringify(text) : `\xa5${text}`, 'latin1')
@@ -291,8 +291,8 @@ describe.each(['json', 'msgpack'] as const)('a value of a %s topic whose getter 
   })
 })
 
-test('a value of a msgpack topic whose getter packs another is refused, and the next one is not', async () => {
-  const topic = await place.walrus.topic<unknown>(newName(), { codec: 'msgpack' })
+test('a msgpack value whose getter encodes another value is rejected, and the next append succeeds', async () => {
+  const topic = await fixture.walrus.topic<unknown>(newName(), { codec: 'msgpack' })
   const producer = topic.producer()
   const outer = {
     get inner() {
@@ -304,8 +304,8 @@ test('a value of a msgpack topic whose getter packs another is refused, and the 
   expect(await readValues(topic)).toEqual([{ n: 2 }])
 })
 
-test('a batch that waits for room has the records that its array held at the call', async () => {
-  const topic = await place.walrus.topic<string>(newName(), { codec: 'utf8' })
+test('a batch that has to wait keeps the values that its array held at the call', async () => {
+  const topic = await fixture.walrus.topic<string>(newName(), { codec: 'utf8' })
   const producer = topic.producer({ producerId: 'opens later' })
   const values = ['a', 'b']
   const acks = producer.appendBatch(values)
@@ -315,12 +315,12 @@ test('a batch that waits for room has the records that its array held at the cal
   expect(await readValues(topic)).toEqual(['a', 'b'])
 })
 
-test('bytes whose buffer was transferred are refused, and empty ones are not', async () => {
-  const topic = await place.walrus.topic<Uint8Array>(newName())
+test('bytes with a detached buffer are rejected, and empty bytes are accepted', async () => {
+  const topic = await fixture.walrus.topic<Uint8Array>(newName())
   const producer = topic.producer()
   await producer.append(new Uint8Array())
   await expectRefusal(producer.append(detached()), 'INVALID_ARGUMENT', { field: 'value' })
-  // With a batch open in the lane, on the shortest way.
+  // Repeat on the fast path, with a batch open in the lane.
   await producer.ready()
   expect(producer.send(new Uint8Array([1]))).toBe(true)
   await expectRefusal(() => producer.send(detached()), 'INVALID_ARGUMENT', { field: 'value' })
@@ -328,7 +328,7 @@ test('bytes whose buffer was transferred are refused, and empty ones are not', a
   expect((await readValues(topic)).map(({ length }) => length)).toEqual([0, 1])
 })
 
-test('a log whose directory is a file, or whose file system is no module, is refused', async () => {
+test('open rejects a directory that is a file, and a file system module that does not exist', async () => {
   const file = path.join(temporaryDirectory(), 'file')
   fs.writeFileSync(file, '')
   await expectRefusal(Walrus.open(file), 'INVALID_ARGUMENT', { field: 'directory' })

@@ -15,8 +15,8 @@ import { writerThreads } from './writer-threads.js'
 
 const faults = new Faults()
 
-describe('a log that its opener’s thread writes', () => {
-  test('syncs once for all that one turn appends, in the order of the calls', async () => {
+describe('a log with inline writers', () => {
+  test('syncs once for all appends of a turn, and keeps their order', async () => {
     const walrus = await openLog(undefined, { writers: 'inline', durability: 'disk' })
     const topic = await walrus.topic<string>('t', { codec: 'utf8' })
     const producers = [topic.producer(), topic.producer()]
@@ -30,7 +30,7 @@ describe('a log that its opener’s thread writes', () => {
     expect(acks.map(({ offset }) => kept[offset])).toEqual(values)
   })
 
-  test('has a thread for long syncs, and none that writes', async () => {
+  test('starts a sync thread but no writer thread', async () => {
     const threads = writerThreads()
     const walrus = await openLog(undefined, { writers: 'inline', writerThreadsMax: 4 })
     for (const name of ['a', 'b', 'c']) {
@@ -42,7 +42,7 @@ describe('a log that its opener’s thread writes', () => {
     expect(threads.alive()).toEqual([])
   })
 
-  test('leaves the event loop its turns, though each append is followed by the next', async () => {
+  test('does not starve the event loop during back-to-back appends', async () => {
     const walrus = await openLog(undefined, { writers: 'inline' })
     const producer = (await walrus.topic<string>('t', { codec: 'utf8' })).producer()
     let isOver = false
@@ -52,7 +52,7 @@ describe('a log that its opener’s thread writes', () => {
     while (!isOver) await producer.append('record')
   })
 
-  test('goes through many segments, which are sealed meanwhile', async () => {
+  test('rolls and seals segments while it writes', async () => {
     const walrus = await openLog(undefined, { writers: 'inline', durability: 'disk' })
     const topic = await walrus.topic<string>('t', { codec: 'utf8', segmentBytes: 4096 })
     const producer = topic.producer()
@@ -63,7 +63,7 @@ describe('a log that its opener’s thread writes', () => {
     expect((await topic.stats()).partitions[0].segments).toBeGreaterThan(3)
   })
 
-  test('takes what other threads send', async () => {
+  test('accepts records from other threads', async () => {
     const walrus = await openLog(undefined, { writers: 'inline' })
     const topic = await walrus.topic<string>('t', { codec: 'utf8' })
     const threads = [0, 1].map((name) => new TestThread('attached', { handle: walrus.handle(), name }))
@@ -82,9 +82,9 @@ describe('a log that its opener’s thread writes', () => {
     }
   })
 
-  test('goes on while that thread blocks for room, which only it can make', async () => {
+  test('makes progress while its own thread blocks for lane space', async () => {
     const directory = temporaryDirectory()
-    // Its lanes hold a fraction of what is sent.
+    // The lanes hold only a fraction of the records.
     const options = { writers: 'inline', durability: 'disk', laneBytesMax: 2 ** 21 }
     const thread = new TestThread('attached', { directory, name: 0, options })
     await thread.next()
@@ -96,8 +96,8 @@ describe('a log that its opener’s thread writes', () => {
   })
 })
 
-describe('a main thread that writes', () => {
-  test('may block for room again and again', async () => {
+describe('a main thread with inline writers', () => {
+  test('can block for lane space repeatedly', async () => {
     const walrus = await openLog(undefined, { writers: 'inline' })
     const topic = await walrus.topic<string>('t', { codec: 'utf8' })
     const producer = topic.producer()
@@ -108,7 +108,7 @@ describe('a main thread that writes', () => {
     expect(await readValues(topic)).toEqual(values)
   })
 
-  test('makes room for a record that what is left of its lane does not hold', async () => {
+  test('frees space for a record that does not fit in the rest of its lane', async () => {
     const walrus = await openLog(undefined, { writers: 'inline' })
     const topic = await walrus.topic<string>('t', { codec: 'utf8' })
     const producer = topic.producer()
@@ -117,7 +117,7 @@ describe('a main thread that writes', () => {
     await Promise.all(appended)
   })
 
-  test('is known to who attaches in the same thread', async () => {
+  test('also allows appendSync on a log attached in the same thread', async () => {
     const walrus = await openLog(undefined, { writers: 'inline' })
     await walrus.topic('t', { codec: 'utf8' })
     const attached = await Walrus.attach(structuredClone(walrus.handle()))
@@ -129,7 +129,7 @@ describe('a main thread that writes', () => {
 })
 
 describe('appendSync', () => {
-  test('returns when the record is on the disk, behind all that was appended before', async () => {
+  test('returns once the record is on disk, after all earlier appends', async () => {
     const walrus = await openLog(undefined, { writers: 'inline', durability: 'disk', laneBytesMax: 2 ** 21 })
     const topic = await walrus.topic<string>('t', { codec: 'utf8' })
     const producer = topic.producer()
@@ -141,7 +141,7 @@ describe('appendSync', () => {
     expect(await readValues(topic)).toEqual([...values, 'last'])
   })
 
-  test('throws what append rejects with, and is taken again when the disk is well', async () => {
+  test('throws the same errors as append, and works again once the disk recovers', async () => {
     const walrus = await openLog(undefined, { writers: 'inline', durability: 'disk', fileSystem: Faults.fileSystem })
     const topic = await walrus.topic<string>('t', { codec: 'utf8' })
     const producer = topic.producer()
@@ -156,21 +156,24 @@ describe('appendSync', () => {
     await expectRefusal(() => producer.appendSync('late'), 'CLOSED')
   })
 
-  test.each(['threads', 'inline'] as const)('blocks a worker until others have written (%s)', async (writers) => {
-    const walrus = await openLog(undefined, { writers, durability: 'disk' })
-    const topic = await walrus.topic<string>('t', { codec: 'utf8' })
-    const thread = new TestThread('attached', { handle: walrus.handle(), name: 0 })
-    const offsets = await thread.ask({ do: 'append one by one', topic: 't', count: 50 })
-    expect(offsets).toEqual(Array.from({ length: 50 }, (_none, index) => index))
-    expect(await readValues(topic)).toHaveLength(50)
-  })
+  test.each(['threads', 'inline'] as const)(
+    'blocks a worker until another thread has written the record (%s)',
+    async (writers) => {
+      const walrus = await openLog(undefined, { writers, durability: 'disk' })
+      const topic = await walrus.topic<string>('t', { codec: 'utf8' })
+      const thread = new TestThread('attached', { handle: walrus.handle(), name: 0 })
+      const offsets = await thread.ask({ do: 'append one by one', topic: 't', count: 50 })
+      expect(offsets).toEqual(Array.from({ length: 50 }, (_none, index) => index))
+      expect(await readValues(topic)).toHaveLength(50)
+    },
+  )
 
-  test('is refused on a main thread that does not write, which would wait for others', async () => {
+  test('is refused on the main thread unless writers are inline', async () => {
     const producer = (await (await openLog()).topic('t')).producer()
     await expectRefusal(() => producer.appendSync(Buffer.from('record')), 'INVALID_ARGUMENT', { field: 'thread' })
   })
 
-  test('keeps the last words of a process', async () => {
+  test('stores a record appended just before the process exits', async () => {
     const directory = temporaryDirectory()
     expect((await runProcess('process', { directory, mode: 'last words', writers: 'inline' })).code).toBe(0)
     expect(await readValues(await (await openLog(directory)).topic('t'))).toEqual(['appended', 'last words'])

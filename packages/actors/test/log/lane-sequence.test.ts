@@ -10,12 +10,12 @@ const PRODUCER = 1
 
 interface InFlight {
   first: number
-  /** The sequence that was given to each record; undefined: none. */
+  /** The explicit sequence of each record, or undefined if it has none. */
   given: (number | undefined)[]
   outcome: number | undefined
 }
 
-/** A lane and its writer, as far as sequences go. */
+/** Models the sequence handling of a lane and its writer. */
 class Model {
   readonly sequence = new LaneSequence(0, SLOTS, true)
   readonly table = new ProducerTable()
@@ -25,7 +25,7 @@ class Model {
   #published = 0
   #settled = 0
 
-  /** Whether the record was taken, as `PartitionLane` does it. */
+  /** Mirrors `PartitionLane`. Returns whether the record was accepted. */
   send(given: number | undefined): boolean {
     if (given !== undefined && this.sequence.isNext(given, this.open.length)) {
       this.open.push(given)
@@ -47,13 +47,13 @@ class Model {
     this.open = []
   }
 
-  /** The writer takes the next batch; a disk that fails refuses it. */
+  /** The writer processes the next batch, and refuses it if the disk is failing. */
   take(isDiskFailing: boolean): void {
     const batch = this.inFlight.find(({ outcome }) => outcome === undefined)
     if (batch === undefined) return
     const { first, given } = batch
     const answer = this.table.check(PRODUCER, 1, first, given.length)
-    // A record is never taken for another one than its sender said; one without a sequence repeats nothing.
+    // An explicit sequence is never changed, and a record without one is never treated as a duplicate.
     for (const [index, sequence] of given.entries()) {
       if (sequence !== undefined) expect(first + index).toBe(sequence)
       else expect(answer).toBeLessThan(0)
@@ -98,7 +98,7 @@ const step = fc.oneof(
   { weight: 3, arbitrary: fc.record({ kind: fc.constant('settle' as const) }) },
 )
 
-test('whatever is refused and sent again: no sequence is taken for another, none is left out, and the lane goes on', () => {
+test('under any refusals and resends, no sequence is confused or skipped, and the lane keeps working', () => {
   const property = fc.property(fc.array(step, { maxLength: 150 }), (steps) => {
     const model = new Model()
     let sent = 0
@@ -108,7 +108,7 @@ test('whatever is refused and sent again: no sequence is taken for another, none
         try {
           if (model.send(given)) sent = Math.max(sent, given === undefined ? sent : given + 1)
         } catch (error) {
-          // What was refused has left a gap, which the lane sees: the caller goes on with what it expects.
+          // A refusal has left a gap. The caller resumes at the sequence that the lane expects.
           expect(error).toMatchObject({ code: 'OUT_OF_SEQUENCE' })
           sent = (error as { expected: number }).expected
         }
@@ -120,7 +120,7 @@ test('whatever is refused and sent again: no sequence is taken for another, none
     model.drain()
     expect(model.sequence.isBlocked).toBe(false)
     expect(model.sequence.accepted - 1).toBe(model.table.lastSequence(PRODUCER))
-    // Nothing that was refused is in the way of what comes.
+    // Earlier refusals do not block new records.
     expect(model.send(model.sequence.accepted)).toBe(true)
     expect(model.send(undefined)).toBe(true)
     model.drain()

@@ -10,19 +10,19 @@ import { openLog, readValues, startProcess, TestThread, temporaryDirectory } fro
 
 const MIB = 1024 * 1024
 const faults = new Faults()
-/** The least memory for lanes: none of the batches here finds a run in it. */
+/** The minimum lane memory, which is too small for any of these batches. */
 const tight = { laneBytesMax: 2 * MIB, writerThreadsMax: 1 }
 
 const filled = (bytes: number, byte: number): Uint8Array => new Uint8Array(bytes).fill(byte)
 
-/** The values of the topic are of these lengths, each filled with its own place. */
+/** Checks that the values have these lengths, and that each is filled with its index. */
 async function expectValues(topic: Topic<Uint8Array>, lengths: number[]): Promise<void> {
   const values = await readValues(topic)
   expect(values.map(({ length }) => length)).toEqual(lengths)
   for (const [index, value] of values.entries()) expect(Buffer.compare(value, filled(lengths[index], index))).toBe(0)
 }
 
-test('batches larger than all memory for lanes go through, in order, whole, and as many at once as are sent', async () => {
+test('concurrent batches larger than all lane memory are stored intact and in order', async () => {
   const walrus = await openLog(undefined, tight)
   const topic = await walrus.topic<Uint8Array>('t', { codec: 'bytes' })
   const producer = topic.producer()
@@ -39,7 +39,7 @@ test('batches larger than all memory for lanes go through, in order, whole, and 
   await expectValues(topic, lengths)
 })
 
-test('many of them on a slow disk leave memory to new producers and threads, of which none loses its place by being refused', async () => {
+test('large batches on a slow disk leave memory for new producers, and refused attachments leak no client slot', async () => {
   const walrus = await openLog(undefined, { ...tight, laneBytesMax: 32 * MIB, fileSystem: Faults.fileSystem })
   const topic = await walrus.topic<Uint8Array>('t', { codec: 'bytes' })
   faults.block(['write'], ['writer'])
@@ -61,7 +61,7 @@ test('many of them on a slow disk leave memory to new producers and threads, of 
   connection.leave()
 })
 
-test('what a slow disk has not taken holds a few megabytes, however much memory there is, and the rest goes through afterwards', async () => {
+test('large batches waiting for a slow disk are limited to 16 MiB, and the rest are stored afterwards', async () => {
   const walrus = await openLog(undefined, { writerThreadsMax: 1, fileSystem: Faults.fileSystem })
   const topic = await walrus.topic<Uint8Array>('t', { codec: 'bytes' })
   const producer = topic.producer()
@@ -78,7 +78,7 @@ test('what a slow disk has not taken holds a few megabytes, however much memory 
   )
 })
 
-test('the largest record goes through the smallest memory', async () => {
+test('the largest record can be appended with the minimum lane memory', async () => {
   const walrus = await openLog(undefined, tight)
   const topic = await walrus.topic<Uint8Array>('t', { codec: 'bytes' })
   const producer = topic.producer()
@@ -88,7 +88,7 @@ test('the largest record goes through the smallest memory', async () => {
   await expectValues(topic, [RECORD_BYTES_MAX, 3])
 })
 
-test('a batch may have more than a hundred megabytes', async () => {
+test('a batch can exceed 100 MiB', async () => {
   const walrus = await openLog()
   const topic = await walrus.topic<Uint8Array>('t', { codec: 'bytes', segmentBytes: 64 * MIB })
   const value = filled(MIB, 9)
@@ -100,7 +100,7 @@ test('a batch may have more than a hundred megabytes', async () => {
   expect(count).toBe(130)
 })
 
-test('they come from any thread', async () => {
+test('large batches can be appended from a worker thread', async () => {
   const walrus = await openLog(undefined, tight)
   const topic = await walrus.topic<Uint8Array>('t', { codec: 'bytes' })
   const thread = new TestThread('large', { handle: walrus.handle(), lengths: [3 * MIB, 4 * MIB] })
@@ -108,7 +108,7 @@ test('they come from any thread', async () => {
   await expectValues(topic, [3 * MIB, 4 * MIB])
 })
 
-test('a writer that dies leaves each of them there once, to its successor', async () => {
+test('each large batch is stored once when its writer dies and restarts', async () => {
   const walrus = await openLog(undefined, { ...tight, fileSystem: Faults.fileSystem, durability: 'disk' })
   for (const [at, when] of [
     [1, 'before'],
@@ -133,7 +133,7 @@ test('a writer that dies leaves each of them there once, to its successor', asyn
   }
 })
 
-test('kill -9 in the middle leaves a batch whole or not there', async () => {
+test('kill -9 during a write stores a large batch completely or not at all', async () => {
   const directory = temporaryDirectory()
   for (let kill = 0; kill < timesOf(2, 6); kill++) {
     const child = startProcess('large-batches', { directory, ...tight })

@@ -13,25 +13,25 @@ interface Held {
 }
 type Message = { part: string; times: number; before: Held; after: Held } | { part: 'end'; warnings: string[] }
 
-/** `WALRUS_TEST_LEAKS=200 npx vitest run <file>` opens as many logs, and ten times as many of everything else. */
+/** `WALRUS_TEST_LEAKS=200 npx vitest run <file>` opens 200 logs, and runs 20 times as many rounds of everything else. */
 const OPENS = Number(process.env['WALRUS_TEST_LEAKS'] ?? timesOf(3, 5))
 
-/** What a thing that was opened and closed may leave on the heap, by what garbage is collected when: far less than it is. */
+/** Heap growth allowed per opened and closed object. It covers garbage collection noise, and is far below the object's size. */
 const HEAP_BYTES_MAX = 2048
-/** A log's own memory is some MB, which the system has back when it pleases. */
+/** A log uses several MB, which are not released at a predictable time. */
 const HEAP_BYTES_MAX_OF_LOG = 500_000
-/** A reader has a window of 1 MiB: it shows where these are not used again. */
+/** Each reader has a 1 MiB window, so RSS exceeds this if windows are not reused. */
 const RSS_BYTES_MAX = 100 * 1024 * 1024
-/** Threads of the pool keep some files of each partition open for a few seconds. */
+/** Reader pool threads keep some files of each partition open for a few seconds. */
 const DESCRIPTORS_MAX = 64
 
-test('what is opened and closed, many times over, leaves nothing behind', async () => {
+test('repeated opening and closing leaks no memory, descriptors, listeners or threads', async () => {
   const argument = { directory: temporaryDirectory(), opens: OPENS, rounds: OPENS * 20 }
   const { messages, code } = await runProcess<Message>('leaks', argument, ['--expose-gc'])
   expect(code).toBe(0)
   for (const message of messages) {
     if (!('before' in message)) {
-      // More listeners than there may be would be one.
+      // Too many listeners would cause a warning.
       expect(message.warnings).toEqual([])
       continue
     }
@@ -44,7 +44,7 @@ test('what is opened and closed, many times over, leaves nothing behind', async 
       part,
       expect.toSatisfy((count) => count <= DESCRIPTORS_MAX),
     ])
-    // Fewer is no leak: what ended just then was still counted before.
+    // The count may drop, because the first sample can include resources that were just closing.
     for (const kind of ['listeners', 'resources'] as const)
       expect([part, kind, after[kind]]).toEqual([part, kind, expect.toSatisfy((count) => count <= before[kind])])
     expect([part, after.threads]).toEqual([part, expect.toSatisfy((count) => count <= before.threads + 4)])

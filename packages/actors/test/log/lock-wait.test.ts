@@ -3,7 +3,7 @@ import { expect, test } from 'vitest'
 import { Walrus } from '#actors/index.js'
 import { expectRefusal, openFilesBelow, openLog, startProcess, TestThread, temporaryDirectory } from './fixture.js'
 
-/** Opens a log with a record, has another opener wait for it, and gives what that says after the log was closed. */
+/** Has a second opener wait for the lock, then appends a record and closes the log. Returns the records that the second opener read. */
 async function handOver(startOther: (directory: string) => (message?: string) => Promise<unknown>): Promise<unknown> {
   const directory = temporaryDirectory()
   const walrus = await openLog(directory)
@@ -16,7 +16,7 @@ async function handOver(startOther: (directory: string) => (message?: string) =>
   return next()
 }
 
-test('another process waits for the log, and goes on as soon as it is closed', async () => {
+test('another process waits for the lock, and opens the log as soon as it is closed', async () => {
   const found = await handOver((directory) => {
     const other = startProcess('wait-for-lock', { directory })
     return async (message) => {
@@ -28,7 +28,7 @@ test('another process waits for the log, and goes on as soon as it is closed', a
   expect(found).toEqual([{ km: 5 }])
 })
 
-test('another thread of the process does so, too', async () => {
+test('another thread waits for the lock, and opens the log as soon as it is closed', async () => {
   const found = await handOver((directory) => {
     const other = new TestThread('wait-for-lock', { directory })
     return (message) => (message === undefined ? other.next() : other.ask(message))
@@ -36,7 +36,7 @@ test('another thread of the process does so, too', async () => {
   expect(found).toEqual([{ km: 5 }])
 })
 
-test('a log that nobody closes in time is refused, and leaves nothing open', async () => {
+test('waiting for the lock times out with LOCKED, and leaves no file open', async () => {
   const directory = temporaryDirectory()
   const walrus = await openLog(directory)
   const before = openFilesBelow(directory)
@@ -47,7 +47,10 @@ test('a log that nobody closes in time is refused, and leaves nothing open', asy
   await (await second).close()
 })
 
-test.each([-1, 0.5, Number.POSITIVE_INFINITY, '100', null])('a wait of %j is refused by name', async (lockWaitMs) => {
-  const opening = Walrus.open(temporaryDirectory(), { lockWaitMs: lockWaitMs as number })
-  await expectRefusal(opening, 'INVALID_ARGUMENT', { field: 'lockWaitMs' })
-})
+test.each([-1, 0.5, Number.POSITIVE_INFINITY, '100', null])(
+  'a lockWaitMs of %j is rejected by name',
+  async (lockWaitMs) => {
+    const opening = Walrus.open(temporaryDirectory(), { lockWaitMs: lockWaitMs as number })
+    await expectRefusal(opening, 'INVALID_ARGUMENT', { field: 'lockWaitMs' })
+  },
+)

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest'
 import { openFilesBelow, openLog, readValues, temporaryDirectory } from './fixture.js'
 import { writerThreads } from './writer-threads.js'
 
-test('many topics are open, written, read and closed on few descriptors, which nobody notices', async () => {
+test('many topics can be opened, written, read and closed within a small openFilesMax', async () => {
   const directory = temporaryDirectory()
   const topics = 40
   const openFilesMax = 8
@@ -13,7 +13,7 @@ test('many topics are open, written, read and closed on few descriptors, which n
       await using producer = topic.producer()
       await producer.append(`${round}`)
     }
-    // Beside the segments, the lock is open, and for a moment a directory or what a pool's thread looks at.
+    // Count only segments. The lock is open too, and briefly a directory or a file of the reader pool.
     const isSegment = (file: string) => file.endsWith('.log')
     expect((openFilesBelow(directory) ?? []).filter(isSegment).length).toBeLessThanOrEqual(openFilesMax)
     for (const index of [0, 1, topics - 1]) {
@@ -29,7 +29,7 @@ test('many topics are open, written, read and closed on few descriptors, which n
   }
 })
 
-test('topics that are opened at once are each there once, with what was sent to them, and so are names of producers', async () => {
+test('topics and named producers that are opened concurrently are created once and keep their records', async () => {
   const directory = temporaryDirectory()
   const names = Array.from({ length: 60 }, (_, index) => `t${index % 30}`)
   for (const round of [0, 1]) {
@@ -52,14 +52,14 @@ test('topics that are opened at once are each there once, with what was sent to 
   }
 })
 
-test('a synced topic costs no sync while nothing is sent to it', async () => {
+test('an idle topic with periodic syncs is not synced', async () => {
   const walrus = await openLog(temporaryDirectory(), { writerThreadsMax: 2 })
   const busy = await walrus.topic<string>('busy', { codec: 'utf8', durability: { everyMs: 1 } })
   const idle = await walrus.topic<string>('idle', { codec: 'utf8', durability: { everyMs: 1 } })
   await using producer = busy.producer()
   await using other = idle.producer()
   await other.append('once')
-  // Each time that the busy one has been synced, the idle one was due again.
+  // Both have the same interval, so the idle topic was due whenever the busy one was synced.
   const begun = walrus.stats().syncs
   for (let sent = 0; walrus.stats().syncs < begun + 10; sent++) await producer.append(String(sent))
   const idleWriter = walrus.stats().writers.find(({ partitions }) => partitions.includes('idle/0'))!
@@ -68,12 +68,12 @@ test('a synced topic costs no sync while nothing is sent to it', async () => {
   await walrus.close()
 })
 
-test('topics that are synced as they are written are so by two threads, and others need none more', async () => {
+test("topics with durability 'disk' share a second sync thread, and other topics start none", async () => {
   const threads = writerThreads()
   const walrus = await openLog(temporaryDirectory(), { writerThreadsMax: 1 })
   const open = async (name: string, durability: 'os' | 'disk'): Promise<number> => {
     const topic = await walrus.topic<string>(name, { codec: 'utf8', durability })
-    // Enough for the writer to leave the sync to them.
+    // Large enough that the writer leaves the sync to the sync threads.
     const acks = await Promise.all(['a', 'b', 'c'].map((letter) => topic.producer().append(letter.repeat(200_000))))
     expect(acks.map(({ durability }) => durability)).toEqual(Array(3).fill(durability))
     expect(await readValues(topic)).toHaveLength(3)
@@ -83,7 +83,7 @@ test('topics that are synced as they are written are so by two threads, and othe
   expect([await open('c', 'disk'), await open('d', 'disk'), await open('e', 'disk')]).toEqual([2, 3, 3])
   const [, sync] = threads.alive()
   threads.refuse('walrus-sync-0-1')
-  // Its successors are as many.
+  // The restart brings back the same number of threads.
   const ended = new Promise((resolve) => sync.once('exit', resolve))
   void sync.terminate()
   await ended

@@ -7,7 +7,7 @@ import { expectRefusal, openLog, readValues, temporaryDirectory } from './fixtur
 
 const open = (root: string, recovery: 'strict' | 'skip' = 'strict') => openLog(root, { writers: 'inline', recovery })
 
-/** A log whose topic `t0` has `values`. After a power failure, only the write-ahead log has the last three. */
+/** Creates a log whose topic `t0` has `values`. With `hasWal`, a simulated power failure leaves the last three only in the write-ahead log. */
 async function logWith(hasWal: boolean): Promise<{ root: string; log: string; values: string[] }> {
   const root = temporaryDirectory()
   const log = path.join(root, 'default')
@@ -33,14 +33,14 @@ async function valuesOf(root: string, topic = 't0'): Promise<unknown[]> {
   return await readValues(await walrus.topic(topic))
 }
 
-/** Returns what undoes it. */
-function takeAway(place: string, leavesMountPoint: boolean): () => void {
+/** Moves a directory away, and returns a function that moves it back. */
+function moveAway(target: string, leavesMountPoint: boolean): () => void {
   const away = path.join(temporaryDirectory(), 'away')
-  fs.renameSync(place, away)
-  if (leavesMountPoint) fs.mkdirSync(path.join(place, 'lost+found'), { recursive: true })
+  fs.renameSync(target, away)
+  if (leavesMountPoint) fs.mkdirSync(path.join(target, 'lost+found'), { recursive: true })
   return () => {
-    fs.rmSync(place, { recursive: true, force: true })
-    fs.renameSync(away, place)
+    fs.rmSync(target, { recursive: true, force: true })
+    fs.renameSync(away, target)
   }
 }
 
@@ -51,10 +51,10 @@ describe.each([true, false])('with a write-ahead log: %s', (hasWal) => {
     ['t0/0', true],
     ['t0/0', false],
   ])(
-    'a log without %s (mount point: %s) is refused unchanged, and is whole once that is back',
+    'a log without %s (mount point: %s) is refused and left unchanged, and opens intact once the directory is back',
     async (folder, isMount) => {
       const { root, log, values } = await logWith(hasWal)
-      const putBack = takeAway(path.join(log, folder), isMount)
+      const putBack = moveAway(path.join(log, folder), isMount)
       const before = filesOf(log)
       await expectRefusal(Walrus.open(root, { recovery: 'skip' }), 'SEGMENT_CORRUPT', {
         file: path.join(log, 't0', '0'),
@@ -65,7 +65,7 @@ describe.each([true, false])('with a write-ahead log: %s', (hasWal) => {
     },
   )
 
-  test('a renamed topic is not missing', async () => {
+  test('a renamed topic is not reported as missing', async () => {
     const { root, log, values } = await logWith(hasWal)
     fs.renameSync(path.join(log, 't0'), path.join(log, 'renamed'))
     for (let opening = 0; opening < 2; opening++) expect(await valuesOf(root, 'renamed')).toEqual(values)
@@ -73,7 +73,7 @@ describe.each([true, false])('with a write-ahead log: %s', (hasWal) => {
 
   test('removing the file that the error names accepts the loss', async () => {
     const { root, log } = await logWith(hasWal)
-    takeAway(path.join(log, 't0'), true)
+    moveAway(path.join(log, 't0'), true)
     const entry = path.join(log, '.partitions', 't0.0')
     await expect(Walrus.open(root)).rejects.toThrow(`remove ${entry}`)
     fs.rmSync(entry)
@@ -83,13 +83,13 @@ describe.each([true, false])('with a write-ahead log: %s', (hasWal) => {
 
 test('a write-ahead log that is mounted late loses nothing', async () => {
   const { root, log, values } = await logWith(true)
-  const putBack = takeAway(path.join(log, '.wal'), true)
+  const putBack = moveAway(path.join(log, '.wal'), true)
   await expectRefusal(valuesOf(root), 'SEGMENT_CORRUPT')
   putBack()
   expect(await valuesOf(root)).toEqual(values)
 })
 
-test('a deleted topic is not missing', async () => {
+test('a deleted topic is not reported as missing', async () => {
   const { root } = await logWith(true)
   const walrus = await open(root)
   await walrus.deleteTopic('t0')
@@ -97,18 +97,18 @@ test('a deleted topic is not missing', async () => {
   expect((await (await open(root)).topics()).map(({ name }) => name)).toEqual(['t1', 't2'])
 })
 
-test('nor is one that an earlier release has deleted', async () => {
+test('a topic deleted by an earlier release is not reported as missing', async () => {
   const { root, log } = await logWith(true)
-  // It has opened the log under a number of its own.
+  // An earlier release opens the log without leaving a marker for that opening.
   for (const name of fs.readdirSync(path.join(log, '.partitions')))
     if (name.startsWith('.opening-')) fs.rmSync(path.join(log, '.partitions', name))
   fs.rmSync(path.join(log, 't0'), { recursive: true })
   for (let opening = 0; opening < 2; opening++) expect(await valuesOf(root, 't1')).toHaveLength(4)
 })
 
-test('a backup does not pass over a missing topic', async () => {
+test('a backup fails if a topic is missing', async () => {
   const { root, log } = await logWith(false)
-  takeAway(path.join(log, 't0'), true)
+  moveAway(path.join(log, 't0'), true)
   const walrus = await openLog(root, { readOnly: true })
   await expectRefusal(walrus.backup(temporaryDirectory()), 'SEGMENT_CORRUPT')
 })

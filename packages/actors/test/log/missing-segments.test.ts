@@ -6,7 +6,7 @@ import { expectRefusal, openLog, readAll, readValues, temporaryDirectory } from 
 
 const VALUES = Array.from({ length: 10 }, (_none, index) => `value ${index}`)
 
-/** A closed log with synced segments of three records in each topic; the last one has one. */
+/** Creates and closes a log. Each topic has three synced segments of three records, and a last segment with one. */
 async function closedLog(...topics: string[]): Promise<string> {
   const directory = temporaryDirectory()
   const walrus = await openLog(directory, { durability: 'disk', writerThreadsMax: 1 })
@@ -25,7 +25,7 @@ function segmentsOf(directory: string, topic: string): string[] {
   return names.sort().map((name) => path.join(partition, name))
 }
 
-/** What somebody has taken, the offset that is missing then, and the values that are left. */
+/** For each kind of loss: how to cause it, the first missing offset, and the remaining values. */
 const LOSSES: Record<string, { lose: (segments: string[]) => void; offset: number; left: string[] }> = {
   last: { lose: (segments) => fs.rmSync(segments.at(-1)!), offset: 9, left: VALUES.slice(0, 9) },
   end: { lose: (segments) => fs.truncateSync(segments.at(-1)!, 64), offset: 9, left: VALUES.slice(0, 9) },
@@ -38,8 +38,8 @@ const LOSSES: Record<string, { lose: (segments: string[]) => void; offset: numbe
   },
 }
 
-describe('a log that was closed in order, and of which somebody has taken', () => {
-  test('the last segment, or its end, or the first one, is refused until the user gives that up', async () => {
+describe('a cleanly closed log', () => {
+  test("that has lost its first segment, its last segment or its end is refused until recovery 'tail' accepts the loss", async () => {
     const losses = Object.entries(LOSSES)
     const directory = await closedLog(...Object.keys(LOSSES))
     for (const [name, { lose }] of losses) lose(segmentsOf(directory, name))
@@ -58,7 +58,7 @@ describe('a log that was closed in order, and of which somebody has taken', () =
     }
   })
 
-  test("the header of a segment in the middle: 'tail' keeps what it cuts off, and tells where", async () => {
+  test("with a corrupt header in a middle segment is truncated by 'tail', which saves and reports the removed files", async () => {
     const directory = await closedLog('t')
     const segments = segmentsOf(directory, 't')
     const lost = segments.slice(1).map((file) => fs.readFileSync(file))
@@ -73,6 +73,6 @@ describe('a log that was closed in order, and of which somebody has taken', () =
     expect((await readAll(await walrus.topic('t'))).map(({ value }) => value)).toEqual(VALUES.slice(0, 3))
     const found = kept.filter((file) => file.includes('.log.')).sort()
     expect(found).toHaveLength(lost.length)
-    for (const [place, file] of found.slice(1).entries()) expect(fs.readFileSync(file)).toEqual(lost[place + 1])
+    for (const [index, file] of found.slice(1).entries()) expect(fs.readFileSync(file)).toEqual(lost[index + 1])
   })
 })

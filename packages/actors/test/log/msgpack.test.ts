@@ -13,52 +13,52 @@ function read(bytes: Uint8Array): unknown {
   return codec.decode(region, 8, bytes.length)
 }
 
-const backOf = (value: unknown): unknown => read(codec.encode(value))
+const roundTrip = (value: unknown): unknown => read(codec.encode(value))
 
 const hex = (bytes: string): unknown => read(Buffer.from(bytes.replaceAll(' ', ''), 'hex'))
 
-describe('a value of msgpack comes back as it was', () => {
-  test('whichever realm made it', () => {
+describe('a msgpack value round-trips', () => {
+  test('from any realm', () => {
     const source = `({
       at: new Date(86400000), frame: new Uint8Array([1, 2, 3]), doubles: new Float64Array([1.5]), tags: new Set(['hot']),
       pattern: /a/g, list: [1, { two: 2 }], memory: new ArrayBuffer(4), view: new DataView(new ArrayBuffer(2)),
       names: new Map([['a', 1]]),
     })`
     const here = vm.runInThisContext(source)
-    expect(backOf(vm.runInNewContext(source))).toStrictEqual({ ...here, names: { a: 1 } })
-    expect(backOf(withStoredMaps(vm.runInNewContext(source)))).toStrictEqual(here)
-    expect(backOf(vm.runInNewContext(`new RangeError('one')`))).toStrictEqual(new RangeError('one'))
+    expect(roundTrip(vm.runInNewContext(source))).toStrictEqual({ ...here, names: { a: 1 } })
+    expect(roundTrip(withStoredMaps(vm.runInNewContext(source)))).toStrictEqual(here)
+    expect(roundTrip(vm.runInNewContext(`new RangeError('one')`))).toStrictEqual(new RangeError('one'))
   })
 
-  test('with the errors that an error stands for', () => {
+  test('with the errors inside an AggregateError', () => {
     const errors = [new TypeError('first', { cause: 5 }), new Error('second')]
-    const back = backOf(new AggregateError(errors, 'both')) as AggregateError
+    const back = roundTrip(new AggregateError(errors, 'both')) as AggregateError
     expect(back).toBeInstanceOf(AggregateError)
     expect(back.message).toBe('both')
     expect(back.errors).toStrictEqual(errors)
-    expect(backOf(AbortSignal.abort().reason)).toMatchObject({ name: 'AbortError' })
+    expect(roundTrip(AbortSignal.abort().reason)).toMatchObject({ name: 'AbortError' })
   })
 
-  test('with more members than 16 bits can count', () => {
+  test('with more than 65,535 properties', () => {
     const wide = Object.fromEntries(Array.from({ length: 70_000 }, (_, index) => [`k${index}`, index]))
-    // As a value, and as the state of an actor, which may have Maps.
-    expect(backOf({ wide, after: 1 })).toStrictEqual({ wide, after: 1 })
-    expect(backOf(withStoredMaps([wide, new Map()]))).toStrictEqual([wide, new Map()])
+    // Both as a value, and as an actor's state, which may contain Maps.
+    expect(roundTrip({ wide, after: 1 })).toStrictEqual({ wide, after: 1 })
+    expect(roundTrip(withStoredMaps([wide, new Map()]))).toStrictEqual([wide, new Map()])
   })
 })
 
-describe('a value of msgpack that would not come back is refused by its place', () => {
+describe('a value that msgpack cannot round-trip is rejected with its path:', () => {
   class Frame extends Uint8Array {}
   class Packet extends Buffer {}
   const { Float16Array } = globalThis as { Float16Array?: new (length: number) => object }
   const values: Record<string, unknown> = {
     'an instance of a class that extends a typed array': new Frame(3),
-    'one that extends Buffer': Object.setPrototypeOf(Buffer.from('x'), Packet.prototype),
+    'an instance of a class that extends Buffer': Object.setPrototypeOf(Buffer.from('x'), Packet.prototype),
     'a Map with an object as key': new Map([[{ id: 1 }, 1]]),
     'a Map with a date as key': new Map([[new Date(), 1]]),
     'a Map with bytes as key': new Map([[Buffer.from('x'), 1]]),
-    'a promise of another realm': vm.runInNewContext('Promise.resolve(1)'),
-    'shared memory': new SharedArrayBuffer(8),
+    'a promise from another realm': vm.runInNewContext('Promise.resolve(1)'),
+    'a SharedArrayBuffer': new SharedArrayBuffer(8),
     ...(Float16Array && { 'a Float16Array': new Float16Array(2) }),
   }
   test.each(Object.entries(values))('%s', (_what, value) => {
@@ -67,8 +67,8 @@ describe('a value of msgpack that would not come back is refused by its place', 
   })
 })
 
-describe('what was written before and could not be read comes back as far as it can', () => {
-  test('a Map with keys that no object has', () => {
+describe('previously unreadable stored values are decoded as far as possible:', () => {
+  test('a Map with non-string keys', () => {
     // { m: Map { { a: 1 } => 2, 'k' => 3 }, n: { b: 1 } }
     expect(hex('82 a1 6d 82 81 a1 61 01 02 a1 6b 03 a1 6e 81 a1 62 01')).toStrictEqual({
       m: new Map<unknown, number>([
@@ -77,7 +77,7 @@ describe('what was written before and could not be read comes back as far as it 
       ]),
       n: { b: 1 },
     })
-    // Beside it one that a journal has stored as a Map.
+    // Together with a Map that a journal stored as a Map.
     expect(hex('92 81 90 01 d4 4d 00 92 a1 61 01')).toStrictEqual([new Map([[[], 1]]), new Map([['a', 1]])])
   })
 
@@ -91,7 +91,7 @@ describe('what was written before and could not be read comes back as far as it 
   })
 })
 
-test('an application that uses msgpackr has all types of extensions for itself', () => {
+test("an application's own msgpackr extensions do not conflict with those of the codec", () => {
   class Own {
     readonly text = 'own'
   }
@@ -101,10 +101,10 @@ test('an application that uses msgpackr has all types of extensions for itself',
     expect(packr.unpack(packr.pack([new Own()]))).toStrictEqual([new Own()])
   }
   const values = [new Map([[1, 2]]), new Float32Array(2), new Error('x'), { text: 'own' }]
-  expect(backOf(withStoredMaps([...values.slice(0, 3), new Own()]))).toStrictEqual(values)
+  expect(roundTrip(withStoredMaps([...values.slice(0, 3), new Own()]))).toStrictEqual(values)
 })
 
-test('a value that is cut short is refused, whatever follows it in the window', () => {
+test('a truncated value is rejected, regardless of the bytes that follow it', () => {
   const value = { text: 'x'.repeat(40), bytes: Uint8Array.of(1, 2, 3), numbers: [1.5, 2 ** 40] }
   const bytes = CODECS.msgpack.encode(value)
   const region = Region.allocate(bytes.length + 64)
@@ -117,6 +117,6 @@ test('a value that is cut short is refused, whatever follows it in the window', 
 test('a string keeps its leading byte order mark, whatever its length', () => {
   for (const length of [0, 20, 61, 62, 1000, 70_000]) {
     const text = `\ufeff${'x'.repeat(length)}`
-    expect(backOf({ [text]: text }), `${length} characters`).toEqual({ [text]: text })
+    expect(roundTrip({ [text]: text }), `${length} characters`).toEqual({ [text]: text })
   }
 })

@@ -30,7 +30,7 @@ async function opened<Value>(topic: Topic<Value>, partition?: number): Promise<P
 }
 
 describe('a named producer', () => {
-  test('counts its records, and whoever opens the name again is told how far it came', async () => {
+  test('numbers its records, and reports the last sequence when its name is reopened', async () => {
     const directory = temporaryDirectory()
     let walrus = await openLog(directory)
     let topic = await walrus.topic<string>('t', { codec: 'utf8' })
@@ -51,13 +51,13 @@ describe('a named producer', () => {
     expect(third.lastSequence).toBe(1004)
     await third.append('1005')
     expect(await readValues(topic)).toEqual(names(1006))
-    // Another name has nothing of it.
+    // A different name has its own sequences.
     const other = topic.producer({ producerId: 'order' })
     await other.ready()
     expect([other.lastSequence, other.id === third.id]).toEqual([-1, false])
   })
 
-  test('takes what is sent before its name is open, in order', async () => {
+  test('queues appends in order until its name is open', async () => {
     const topic = await logOf().topic<string>(newName(), { codec: 'utf8' })
     const producer = topic.producer({ producerId: 'orders' })
     expect(producer.send('too early')).toBe(false)
@@ -70,16 +70,16 @@ describe('a named producer', () => {
     await topic.producer({ producerId: 'unused' }).close()
   })
 
-  test('is refused everything once its name was opened anew, whatever it had in hand', async () => {
+  test('is fenced once its name is reopened', async () => {
     const topic = await logOf().topic<string>(newName(), { codec: 'utf8' })
     const old = await opened(topic)
     await old.append('0')
     const both = [old.append('1'), topic.producer({ producerId: 'orders' })] as const
-    const young = both[1]
-    await young.ready()
+    const newer = both[1]
+    await newer.ready()
     await both[0]
-    expect(young.lastSequence).toBe(1)
-    await young.append('2')
+    expect(newer.lastSequence).toBe(1)
+    await newer.append('2')
     await expectRefusal(old.append('x'), 'PRODUCER_FENCED')
     await expectRefusal(old.append('x'), 'PRODUCER_FENCED')
     await expectRefusal(() => old.send('x'), 'PRODUCER_FENCED')
@@ -89,7 +89,7 @@ describe('a named producer', () => {
     expect(await readValues(topic)).toEqual(names(3))
   })
 
-  test('is told of all that it sent at once behind its back', async () => {
+  test('has all its concurrent appends rejected if it was fenced without noticing', async () => {
     const topic = await logOf().topic<string>(newName(), { codec: 'utf8' })
     const old = await opened(topic)
     await opened(topic)
@@ -100,7 +100,7 @@ describe('a named producer', () => {
     expect(await readValues(topic)).toEqual([])
   })
 
-  test('of one partition leaves the others to their own', async () => {
+  test('of one partition does not fence the same name on other partitions', async () => {
     const topic = await logOf().topic<string>(newName(), { codec: 'utf8', partitions: 2 })
     const left = await opened(topic, 0)
     const right = await opened(topic, 1)
@@ -114,7 +114,7 @@ describe('a named producer', () => {
     expect(await readAll(topic)).toHaveLength(4)
   })
 
-  test('of one partition does not hold up another one that is trimmed', async () => {
+  test('of one partition does not prevent the trimming of another', async () => {
     const directory = temporaryDirectory()
     let walrus = await openLog(directory)
     let topic = await walrus.topic<string>('t', { codec: 'utf8', partitions: 2, segmentEntries: 10 })
@@ -129,7 +129,7 @@ describe('a named producer', () => {
     expect(await readValues(topic, 1)).toEqual(names(5, 45))
   })
 
-  test('of which nothing is known any more is new, and the loss is told, where the mode allows to go on', async () => {
+  test("whose stored state is lost fails strict recovery, and is reported as lost by recovery 'tail'", async () => {
     const directory = temporaryDirectory()
     const first = await openLog(directory)
     const topic = await first.topic<string>('t', { codec: 'utf8', segmentEntries: 10 })
@@ -137,7 +137,7 @@ describe('a named producer', () => {
     for (const value of names(50)) await producer.append(value)
     await topic.trim({ before: 45 })
     await first.close()
-    // What was not sealed yet is, and what is forgotten goes.
+    // Reopening seals the remaining segments and deletes the trimmed ones.
     const again = await openLog(directory)
     await again.topic('t')
     await again.close()
@@ -154,7 +154,7 @@ describe('a named producer', () => {
     ])
   })
 
-  test('in another thread fences the one in this', async () => {
+  test('in another thread fences the one in this thread', async () => {
     const walrus = logOf()
     const topic = await walrus.topic<string>(newName(), { codec: 'utf8' })
     const own = await opened(topic)
@@ -169,8 +169,8 @@ describe('a named producer', () => {
   })
 })
 
-describe('sequences that are given', () => {
-  test('leave a record there once, however often and in whatever pieces it is sent', async () => {
+describe('explicit sequences', () => {
+  test('store each record once, however often it is resent and however it is batched', async () => {
     const topic = await logOf().topic<string>(newName(), { codec: 'utf8' })
     await topic.producer().append('of nobody')
     const producer = await opened(topic)
@@ -187,9 +187,9 @@ describe('sequences that are given', () => {
         sequence += count
       }
       for (const [index, ack] of (await Promise.all(acks)).flat().entries()) {
-        const isAgain = from + index < done
-        expect(ack.duplicate).toBe(isAgain || undefined)
-        if (!isAgain || ack.offset >= 0) expect(ack.offset).toBe(1 + from + index)
+        const isDuplicate = from + index < done
+        expect(ack.duplicate).toBe(isDuplicate || undefined)
+        if (!isDuplicate || ack.offset >= 0) expect(ack.offset).toBe(1 + from + index)
       }
       done = Math.max(done, until)
       expect(producer.lastSequence).toBe(done - 1)
@@ -197,7 +197,7 @@ describe('sequences that are given', () => {
     expect((await readValues(topic)).slice(1)).toEqual(names(producer.lastSequence + 1))
   })
 
-  test('that leave a gap, or are there in part, are refused by name with nothing taken', async () => {
+  test('that leave a gap or partly overlap are rejected with OUT_OF_SEQUENCE, and nothing is stored', async () => {
     const topic = await logOf().topic<string>(newName(), { codec: 'utf8' })
     const producer = await opened(topic)
     await producer.appendBatch(names(3), { sequence: 0 })
@@ -211,7 +211,7 @@ describe('sequences that are given', () => {
     expect(await readValues(topic)).toEqual(names(5))
   })
 
-  test('are held to by what is encoded already, too, with a key and without', async () => {
+  test('are also enforced by sendEncoded, with and without a key', async () => {
     const topic = await logOf().topic<string>(newName(), { codec: 'utf8' })
     const producer = await opened(topic)
     const send = async (sequence: number, key?: string) => {
@@ -221,7 +221,7 @@ describe('sequences that are given', () => {
       await send(sequence, sequence % 7 === 0 ? 'k' : undefined)
       if (sequence % 50 === 49) await send(sequence - 20)
     }
-    // A new turn: otherwise it might be refused for the length of this one.
+    // Start a new turn, or the send might return false because the current turn has run too long.
     await producer.ready()
     const leavingOne = () => producer.sendEncoded(Buffer.from('x'), { sequence: 501 })
     await expectRefusal(leavingOne, 'OUT_OF_SEQUENCE', { expected: 500 })
@@ -231,7 +231,7 @@ describe('sequences that are given', () => {
     expect(records.map(({ key }) => key)).toEqual(names(500).map((value) => (Number(value) % 7 === 0 ? 'k' : null)))
   })
 
-  test('are acknowledged without an offset where nobody remembers it', async () => {
+  test('of old duplicates are acknowledged with offset -1', async () => {
     const topic = await logOf().topic<string>(newName(), { codec: 'utf8' })
     const producer = await opened(topic)
     for (const value of names(100)) await producer.append(value)
@@ -240,7 +240,7 @@ describe('sequences that are given', () => {
     expect(await readValues(topic)).toHaveLength(100)
   })
 
-  test('need a name and one partition', async () => {
+  test('require a producerId and a single partition', async () => {
     const topic = await logOf().topic<string>(newName(), { codec: 'utf8', partitions: 2 })
     const many = await opened(topic)
     for (const producer of [topic.producer(), many]) {
@@ -259,7 +259,7 @@ describe('sequences that are given', () => {
 })
 
 describe('a failing disk', () => {
-  test('refuses what is in flight, and what is sent again is there once and without a gap', async () => {
+  test('refuses the records in flight, and resending stores each once without a gap', async () => {
     const walrus = await openLog(undefined, { fileSystem: Faults.fileSystem, durability: 'disk', writerThreadsMax: 1 })
     const topic = await walrus.topic<string>('t', { codec: 'utf8', segmentBytes: 8192 })
     const producer = await opened(topic)
@@ -272,7 +272,7 @@ describe('a failing disk', () => {
       ['create', 1],
     ] as const) {
       faults.inject({ action: 'EIO', at, kinds: [kind] })
-      // Any number in flight, some of them refused, those behind as well.
+      // Many appends are in flight. Once one is refused, so are all later ones.
       const appends = names(60, done).map((value) => producer.append(value.padEnd(300), { sequence: Number(value) }))
       const results = await Promise.allSettled(appends)
       faults.heal()
@@ -281,17 +281,17 @@ describe('a failing disk', () => {
         expect(results.slice(refused).every(({ status }) => status === 'rejected')).toBe(true)
         const codes = results.slice(refused).map((result) => (result as PromiseRejectedResult).reason.code)
         expect(codes[0]).toBe('SEGMENT_POISONED')
-        // What was published only after that is refused for the gap.
+        // Batches published after the failure are refused because of the gap.
         for (const code of codes) expect(['SEGMENT_POISONED', 'OUT_OF_SEQUENCE']).toContain(code)
         await producer.flush().catch(() => {})
         expect(producer.lastSequence).toBe(done + refused - 1)
       }
-      // All of them once more: what was accepted is there, what was not is taken now.
+      // Resend all of them. The accepted ones are duplicates, and the refused ones are stored now.
       for (const value of names(60, done)) await producer.append(value.padEnd(300), { sequence: Number(value) })
       done += 60
     }
     expect((await readValues(topic)).map((value) => value.trim())).toEqual(names(done))
-    // And without sequences of the caller's.
+    // Repeat without explicit sequences.
     faults.inject({ action: 'EIO', at: 1, kinds: ['write'] })
     expect((await errorOf(producer.append('lost'))).code).toBe('SEGMENT_POISONED')
     faults.heal()
@@ -301,14 +301,14 @@ describe('a failing disk', () => {
 })
 
 describe('a writer that dies', () => {
-  test('leaves each record of a named producer there once, and the older fenced', async () => {
+  test('stores each record of a named producer once, and keeps the older producer fenced', async () => {
     const stride = strideOf(3)
     for (const durability of ['os', 'disk'] as const) {
       let isOver = false
       let at = 1
       while (!isOver) {
         const walrus = await openLog(undefined, { fileSystem: Faults.fileSystem, durability, writerThreadsMax: 1 })
-        // After more deaths in one log, the pauses between them become long.
+        // Use a new log after five deaths, because the restart backoff grows.
         for (let deaths = 0; deaths < 5 && !isOver; deaths++, at += stride) {
           const topic = await walrus.topic<string>(`t${at}`, { codec: 'utf8', segmentBytes: 4096 })
           const old = await opened(topic)
@@ -332,7 +332,7 @@ describe('a writer that dies', () => {
     }
   })
 
-  test('or meets a bad disk still knows a name in a log that began anew below where that was first opened', async () => {
+  test("or hits a disk error keeps a producer's sequence, even after the log lost all earlier records", async () => {
     const actionOf = { death: 'exit 1', disk: 'EIO' } as const
     const directory = temporaryDirectory()
     const options = { fileSystem: Faults.fileSystem, writerThreadsMax: 1 }
@@ -344,7 +344,7 @@ describe('a writer that dies', () => {
     }
     await before.close()
     for (const name of Object.keys(actionOf)) {
-      // What a loss of power may take of a topic that nobody has synced.
+      // Simulate a power failure that loses a topic that was never synced.
       const partition = path.join(directory, 'default', name, '0')
       const files = fs.readdirSync(partition).filter((file) => file !== 'partition.state')
       for (const file of files) fs.rmSync(path.join(partition, file))
@@ -355,7 +355,7 @@ describe('a writer that dies', () => {
       const producer = await opened(topic)
       expect(producer.lastSequence).toBe(-1)
       for (const value of names(6)) await producer.append(value)
-      // So that the segment which takes writes has nothing of the name, and the full ones wait for their seal.
+      // Fill the open segment with another producer's records, while the full segments are still unsealed.
       const other = topic.producer()
       for (const value of names(4)) await other.append(value)
       faults.inject({ action, at: 1, kinds: ['write'], roles: ['writer'] })
@@ -367,25 +367,25 @@ describe('a writer that dies', () => {
     }
   })
 
-  test('while a name is opened: the opening waits for its successor, and tells the truth', async () => {
+  test('while a name is being opened delays the opening until the restart, and lastSequence is correct', async () => {
     const walrus = await openLog(undefined, { fileSystem: Faults.fileSystem, durability: 'disk', writerThreadsMax: 1 })
     for (const at of [1, 2, 3, 4]) {
       const topic = await walrus.topic<string>(`t${at}`, { codec: 'utf8', segmentBytes: 4096 })
       const old = await opened(topic)
       const appends = names(30).map((value) => old.append(value.padEnd(300)))
       faults.inject({ action: 'exit 1', at, roles: ['writer'] })
-      const young = await opened(topic)
+      const newer = await opened(topic)
       faults.heal()
       const results = await Promise.allSettled(appends)
       const accepted = results.filter(({ status }) => status === 'fulfilled').length
-      expect(young.lastSequence).toBe(accepted - 1)
-      await young.append(`${accepted}`)
+      expect(newer.lastSequence).toBe(accepted - 1)
+      await newer.append(`${accepted}`)
       expect((await readValues(topic)).map((value) => value.trim())).toEqual(names(accepted + 1))
     }
   })
 })
 
-test('kill -9 at any moment, again and again, with everything of the last second sent once more: each record is there once', async () => {
+test('after repeated kill -9 with recent records resent, each record is stored once', async () => {
   const random = randomOf('kill named')
   const directory = temporaryDirectory()
   const acknowledged = [-1, -1]
@@ -393,19 +393,19 @@ test('kill -9 at any moment, again and again, with everything of the last second
   for (let run = 0; run < timesOf(2, 16); run++) {
     const child = startProcess('named-ingest', { directory, back: run % 3 === 0 ? 0 : Math.floor(random() * 80) })
     const killAfter = 1 + Math.floor(random() ** 2 * 60)
-    let heard = 0
-    const heardOf = new Set<number>()
+    let messageCount = 0
+    const activePartitions = new Set<number>()
     child.on('message', (message) => {
       const { partition, sequence } = message as { partition: number; sequence: number }
-      heardOf.add(partition)
+      activePartitions.add(partition)
       acknowledged[partition] = Math.max(acknowledged[partition], sequence)
-      if (++heard >= killAfter) child.kill('SIGKILL')
+      if (++messageCount >= killAfter) child.kill('SIGKILL')
     })
     await once(child, 'close')
     expect(child.signalCode).toBe('SIGKILL')
-    // The epoch of each opening was on the disk before anything came of it: none is given out twice.
+    // Each opening's epoch was on disk before it was used, so no epoch is issued twice.
     const { producers } = JSON.parse(fs.readFileSync(path.join(directory, 'default/t/producers.json'), 'utf8'))
-    for (const partition of heardOf) {
+    for (const partition of activePartitions) {
       const { epoch } = producers[`stream-${partition}`]
       expect(epoch).toBeGreaterThan(epochs[partition])
       epochs[partition] = epoch

@@ -14,13 +14,13 @@ function setEnvironment(name: string, value: string | undefined): void {
   else process.env[name] = value
 }
 
-test('a log that nobody named is where the environment says, and what is named comes first', async () => {
+test('the directory and namespace default to the environment variables, and explicit values take precedence', async () => {
   const [directory, other] = [temporaryDirectory(), temporaryDirectory()]
   setEnvironment('WALRUS_DATA_DIR', directory)
   setEnvironment('WALRUS_INSTANCE_KEY', 'billing')
   const walrus = await Walrus.open()
   expect(walrus.directory).toBe(path.join(directory, 'billing'))
-  // One namespace is one log: another is open beside it.
+  // Each namespace is a separate log, so both can be open.
   const beside = await Walrus.open(undefined, { namespace: 'orders' })
   expect(beside.directory).toBe(path.join(directory, 'orders'))
   const elsewhere = await Walrus.open(other)
@@ -33,7 +33,7 @@ test('a log that nobody named is where the environment says, and what is named c
   await plain.close()
 })
 
-test('names that would leave the directory are refused, and nothing is made', async () => {
+test('a namespace that would escape the directory is rejected, and nothing is created', async () => {
   const directory = path.join(temporaryDirectory(), 'data')
   for (const name of ['../x', 'a/b', 'a\\b', '.', '..', '/etc', '', 'a\0', '-x']) {
     await expectRefusal(Walrus.open(directory, { namespace: name }), 'INVALID_ARGUMENT', { field: 'namespace' })

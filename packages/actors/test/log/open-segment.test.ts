@@ -12,10 +12,10 @@ const RECORD_BYTES = 100_000
 const TIME_MS = Date.UTC(2020, 0, 1)
 const WANTED = 150
 
-/** The lowest byte of a batch that anybody has read since this was set to its highest value. */
+/** The lowest batch position that any thread has read since this was last reset. */
 const lowest = new Int32Array(new SharedArrayBuffer(4))
 
-describe('in a segment that takes writes, nobody reads what stands far before the record that is asked for:', () => {
+describe('a read in the open segment starts near the requested record for', () => {
   const directory = fs.mkdtempSync(path.join(os.tmpdir(), 'walrus-log-'))
   const options = { fileSystem: workerUrl('lowest-read') }
   let walrus: Walrus
@@ -49,7 +49,7 @@ describe('in a segment that takes writes, nobody reads what stands far before th
 
   test('a reader on the main thread', () => expectNear(() => firstFrom(WANTED)))
 
-  test('a reader that begins at a time', () => expectNear(() => firstFrom(new Date(TIME_MS + WANTED))))
+  test('a reader that starts at a time', () => expectNear(() => firstFrom(new Date(TIME_MS + WANTED))))
 
   test('an attached thread', () =>
     expectNear(async () => {
@@ -69,7 +69,7 @@ describe('in a segment that takes writes, nobody reads what stands far before th
     await second.close()
   })
 
-  test('a log that somebody else writes', async () => {
+  test('a read-only log', async () => {
     const reader = await Walrus.open(directory, { ...options, readOnly: true })
     const others = await reader.topic<Uint8Array>('t')
     await expectNear(() => firstFrom(WANTED, others))

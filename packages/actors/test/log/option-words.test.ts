@@ -18,13 +18,13 @@ describe('the error for an invalid option', () => {
     [{ retention: { days: 1 } }, 'retention', 'there is no option retention.days; the options are ms, bytes, records'],
     [{ partition: 1 }, 'partition', 'there is no option partition; the options are signal, partitions, '],
     [{ 'wtk1.secret': 1 }, 'of that name', 'there is no option of that name; '],
-  ])('says what is allowed and what was given: %j', (options, field, words) => {
+  ])('states what is allowed and what was given: %j', (options, field, words) => {
     expect(() => checkTopicOptions(options as object)).toThrow(
       expect.objectContaining({ field, message: expect.stringContaining(`INVALID_ARGUMENT: ${words}`) }),
     )
   })
 
-  it('covers options that are missing altogether', () => {
+  it('covers a missing options object', () => {
     expect(() => checkReadOptions(null as never)).toThrow('INVALID_ARGUMENT: options must be an object; got null')
     expect(() => checkTrimOptions(undefined)).toThrow(
       'before must be "end", an integer of at least 0 or a date; got undefined',

@@ -4,11 +4,11 @@ import { fileURLToPath } from 'node:url'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { temporaryDirectory, workerUrl } from './fixture.js'
 
-/** Whether a test may mount a small disk of its own. */
+/** Whether tests can mount a small file system. */
 const canMount =
   process.platform === 'linux' && spawnSync('unshare', ['-rm', 'mount', '-t', 'tmpfs', 'tmpfs', '/mnt']).status === 0
 
-/** Runs the program of the zoo, which has to end by itself and with nothing on standard error but the warnings of its failures. */
+/** Runs the `places` worker script. It must exit by itself, with nothing on stderr except the suppressed failure warnings. */
 async function outcomeIn(what: 'full' | 'read-only' | 'gone'): Promise<Record<string, unknown>> {
   const script = fileURLToPath(workerUrl('places'))
   const argument = JSON.stringify({ place: temporaryDirectory(), what })
@@ -17,31 +17,31 @@ async function outcomeIn(what: 'full' | 'read-only' | 'gone'): Promise<Record<st
     stdio: ['ignore', 'pipe', 'pipe'],
   })
   onTestFinished(() => void child.kill('SIGKILL'))
-  let [said, complained] = ['', '']
+  let [stdout, stderr] = ['', '']
   child.stdout.on('data', (data) => {
-    said += data
+    stdout += data
   })
   child.stderr.on('data', (data) => {
-    complained += data
+    stderr += data
   })
   const [code] = await once(child, 'close')
-  expect([code, complained]).toEqual([0, ''])
-  return JSON.parse(said)
+  expect([code, stderr]).toEqual([0, ''])
+  return JSON.parse(stdout)
 }
 
-describe('a log in a place', () => {
+describe('a log on a file system', () => {
   test.runIf(canMount)(
-    'that is full refuses what does not fit, keeps the rest, and goes on when there is room',
+    'that is full refuses what does not fit, keeps the rest, and continues once space is free',
     async () => {
-      const { acknowledged, codes, keptAfter, ...whole } = await outcomeIn('full')
+      const { acknowledged, codes, keptAfter, ...integrity } = await outcomeIn('full')
       expect(acknowledged).toBeGreaterThan(20)
       expect(keptAfter).toBeGreaterThan(30)
       expect(codes).toEqual(['DISK_FULL'])
-      expect(whole).toEqual({ wasWhole: true, isWholeAfter: true, isWholeAgain: true })
+      expect(integrity).toEqual({ wasWhole: true, isWholeAfter: true, isWholeAgain: true })
     },
   )
 
-  test.runIf(canMount)('that is read-only is not opened for writing, and stays as it is', async () => {
+  test.runIf(canMount)('that is read-only cannot be opened for writing, and stays unchanged', async () => {
     const { code, isWholeAgain } = await outcomeIn('read-only')
     expect(code).toBe('EROFS')
     expect(isWholeAgain).toBe(true)

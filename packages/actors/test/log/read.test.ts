@@ -34,11 +34,11 @@ const offsets = (records: { offset: number }[]): number[] => records.map(({ offs
 const range = (from: number, to: number): number[] => Array.from({ length: to - from }, (_none, index) => from + index)
 
 describe('a read', () => {
-  test('begins where it is told to, also far inside a segment and across segments', async () => {
+  test('starts at the requested offset, including deep inside a segment and across segments', async () => {
     for (const segmentBytes of [8192, 64 << 20]) {
       const topic = await topicWith(logOf(), 0, { segmentBytes })
       const producer = topic.producer()
-      // More than one window of the reader, so that whole windows lie before the place to begin at.
+      // More than one reader window, so that entire windows precede the start offset.
       const count = segmentBytes < 10_000 ? 400 : 4000
       for (let index = 0; index < count; index++)
         await sendAll(producer, [`${index}`.padEnd(segmentBytes < 10_000 ? 100 : 1000, '.')])
@@ -55,10 +55,10 @@ describe('a read', () => {
     }
   })
 
-  test('from an offset begins there in each partition, and reads nothing of one that ends before it', async () => {
+  test('from an offset starts there in each partition, and skips a partition that ends before it', async () => {
     const topic = await logOf().topic<string>('two', { codec: 'utf8', partitions: 2 })
     const producer = topic.producer()
-    // Batches without a key go to one partition after the other.
+    // Batches without a key are distributed round-robin.
     for (const count of [5, 2]) await producer.appendBatch(range(0, count).map(String))
     expect((await readAll(topic, { from: 1 })).map(({ value }) => value).sort()).toEqual(['1', '1', '2', '3', '4'])
     expect(offsets(await readAll(topic, { from: 3 }))).toEqual([3, 4])
@@ -70,28 +70,28 @@ describe('a read', () => {
   })
 
   test.each(['this thread', 'a worker'])(
-    'gives records that never tell of others, however late they are asked: %s',
+    "never exposes another record's bytes through a record that is kept too long: %s",
     async (thread) => {
       const walrus = logOf()
       const topic = await topicWith(walrus, 0)
       const producer = topic.producer()
       const count = 60
       for (let index = 0; index < count; index++) await producer.append(`${index}`.padEnd(100_000, '.'))
-      const { told, copied } =
+      const { told: counts, copied } =
         thread === 'a worker'
           ? await new TestThread('kept-records', { handle: walrus.handle(), topic: topic.name }).next<Kept>()
           : await keepRecords(topic)
       expect(copied).toEqual(range(0, count))
-      expect(told.others).toBe(0)
-      expect(told.overwritten).toBeGreaterThan(0)
-      expect(told.own + told.overwritten).toBe(count)
+      expect(counts.others).toBe(0)
+      expect(counts.overwritten).toBeGreaterThan(0)
+      expect(counts.own + counts.overwritten).toBe(count)
     },
   )
 
-  test('from a time begins with the first record of that time or a later one, and leaves none out behind it', async () => {
+  test('from a time starts at the first record at or after that time, and skips no later record', async () => {
     const topic = await logOf().topic<string>(newName(), { codec: 'utf8', segmentBytes: 32 << 10 })
     const producer = topic.producer()
-    // Times go up, but for one record of each ten, which is late.
+    // Timestamps increase, except that every tenth record is out of order.
     const times = range(0, 2000).map((index) => 1_000_000 + index * 10 - (index % 10 === 9 ? 500 : 0))
     for (const [index, timestamp] of times.entries()) {
       while (!producer.send(`${index}`.padEnd(50), { timestamp })) await producer.ready()
@@ -104,7 +104,7 @@ describe('a read', () => {
     }
   })
 
-  test('gives the records of the call, and none that came later', async () => {
+  test('returns the records that existed at the call, and no later ones', async () => {
     const topic = await topicWith(logOf(), 100)
     const producer = topic.producer()
     const read: number[] = []
@@ -115,7 +115,7 @@ describe('a read', () => {
     expect(read).toEqual(range(0, 100))
   })
 
-  test('begins and ends where the topic stood at the call, however late the first pull comes', async () => {
+  test('fixes its start and end at the call, however late the first batch is requested', async () => {
     const topic = await topicWith(logOf(), 3)
     const [all, newer, none] = [topic.read(), topic.read({ from: 'end', follow: true }), topic.read({ from: 'end' })]
     await topic.producer().append('later')
@@ -128,7 +128,7 @@ describe('a read', () => {
     expect(await none.next()).toEqual({ done: true, value: undefined })
   })
 
-  test('gives batches in the order of the calls, and looks before each whether it may go on', async () => {
+  test('returns batches in call order, and checks for abort or close before each', async () => {
     const walrus = await openLog()
     const topic = await topicWith(walrus, 0)
     const producer = topic.producer()
@@ -148,7 +148,7 @@ describe('a read', () => {
     await expectRefusal(others.next(), 'CLOSED')
   })
 
-  test('of one partition gives that one; of all, each in its order', async () => {
+  test('of one partition returns only that partition, and of all partitions keeps the order within each', async () => {
     const topic = await logOf().topic<number>(newName(), { codec: 'json', partitions: 3 })
     const producer = topic.producer()
     await sendAll(producer, range(0, 3000))
@@ -163,7 +163,7 @@ describe('a read', () => {
     }
   })
 
-  test('that is left by break or by throw frees its files when the log is closed', async () => {
+  test('that is left by break or throw releases its files when the log is closed', async () => {
     const directory = temporaryDirectory()
     const walrus = await openLog(directory)
     const topic = await topicWith(walrus, 50_000, { segmentBytes: 64 << 10 })
@@ -181,7 +181,7 @@ describe('a read', () => {
     expect(openFilesBelow(directory) ?? []).toEqual([])
   })
 
-  test('tells of damage by file and byte', async () => {
+  test('reports corruption with the file and offset', async () => {
     const walrus = logOf()
     const topic = await topicWith(walrus, 10)
     const file = path.join(walrus.directory, topic.name, '0', '00000000000000000000.log')
@@ -192,8 +192,8 @@ describe('a read', () => {
   })
 })
 
-describe('a following read', () => {
-  test('gives what is there, then what comes, and rejects with the reason of its signal', async () => {
+describe('a read with follow', () => {
+  test("returns existing records, then new ones, and rejects with its signal's reason", async () => {
     const topic = await topicWith(logOf(), 10, { partitions: 2 })
     const producer = topic.producer()
     const abort = new AbortController()
@@ -213,7 +213,7 @@ describe('a following read', () => {
     await expect(readAll(topic, { signal: AbortSignal.abort(reason) })).rejects.toBe(reason)
   })
 
-  test('from the end gives only what comes', async () => {
+  test('from the end returns only new records', async () => {
     const topic = await topicWith(logOf(), 10)
     const batches = topic.read({ from: 'end', follow: true })
     const next = batches.next()
@@ -223,7 +223,7 @@ describe('a following read', () => {
     await batches.return()
   })
 
-  test('ends with CLOSED when the log is closed under it, and with UNKNOWN_TOPIC when its topic is deleted', async () => {
+  test('ends with CLOSED when the log is closed, and with UNKNOWN_TOPIC when its topic is deleted', async () => {
     const walrus = await openLog()
     const doomed = await walrus.topic<string>('doomed', { codec: 'utf8' })
     await doomed.producer().append('x')
@@ -239,7 +239,7 @@ describe('a following read', () => {
     await kept
   })
 
-  test('in several threads, while tiny segments are rolled and sealed under load, misses nothing', async () => {
+  test('in several threads misses nothing while tiny segments are rolled and sealed under load', async () => {
     const walrus = await openLog(undefined, { durability: 'disk' })
     const count = 6000
     const partitions = 2
@@ -250,7 +250,7 @@ describe('a following read', () => {
     await Promise.all(readers.map((reader) => reader.next()))
     const abort = new AbortController()
     const own: [number, number, string][] = []
-    // Looked at from the start: the follower may come to its end before the producers come to theirs.
+    // Attach the handler now, because the reader may abort before the producers finish.
     const ended = errorOf(
       (async () => {
         for await (const batch of topic.read({ follow: true, signal: abort.signal })) {

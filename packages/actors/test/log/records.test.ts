@@ -13,7 +13,7 @@ async function topicOf<Value>(walrus: Walrus, codec: Codec, partitions = 1) {
 
 const PATTERN = Uint8Array.from({ length: 4 * 1024 * 1024 }, (_none, at) => at * 31 + (at >>> 8))
 
-/** Bytes that tell which record they are of, and where in it. */
+/** Bytes that identify their record and their position in it. */
 const pattern = (length: number, seed: number): Uint8Array => PATTERN.subarray(seed % 1000, (seed % 1000) + length)
 
 describe('codecs', () => {
@@ -45,7 +45,7 @@ describe('codecs', () => {
       'x'.repeat(100_000),
     ],
   }
-  test('give back what they were given, empty and null-ish values too', async () => {
+  test('round-trip their values, including empty and null ones', async () => {
     for (const codec of Object.keys(values) as Codec[]) {
       const topic = await topicOf<unknown>(logOf(), codec)
       const producer = topic.producer()
@@ -60,7 +60,7 @@ describe('codecs', () => {
   const plain = (value: unknown): unknown =>
     value instanceof Uint8Array ? Buffer.from(value).toString('hex') : typeof value === 'bigint' ? Number(value) : value
 
-  test('refuse what they cannot take, and write nothing of it', async () => {
+  test('reject unsupported values, and write nothing for them', async () => {
     const circular: Record<string, unknown> = {}
     circular['self'] = circular
     const wrong: Record<Codec, unknown[]> = {
@@ -88,7 +88,7 @@ describe('codecs', () => {
   })
 })
 
-test('a json topic says what it is that JSON cannot hold', async () => {
+test('a json topic explains why a value cannot be serialized', async () => {
   const producer = (await topicOf<unknown>(logOf(), 'json')).producer()
   const message = expect.stringContaining('an object was given (Do not know how to serialize a BigInt); convert it')
   await expectRefusal(producer.append({ id: 1n }), 'INVALID_ARGUMENT', { message })
@@ -98,7 +98,7 @@ function refuse(): never {
   throw new Error('nobody may look')
 }
 
-test('a json topic says once which content it drops, also of an error that has fields', async () => {
+test('a json topic warns once about the content that it drops, including an error with its own fields', async () => {
   const warned = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
   const losses: [place: string, value: unknown][] = [
     ['value.job.error', { job: { error: new RangeError('empty') } }],
@@ -106,7 +106,7 @@ test('a json topic says once which content it drops, also of an error that has f
     ['value', Object.assign(new Error('no such file'), { code: 'ENOENT' })],
   ]
   try {
-    for (const [place, value] of losses) {
+    for (const [valuePath, value] of losses) {
       const topic = await topicOf<unknown>(logOf(), 'json')
       const producer = topic.producer()
       await producer.append({ nothing: {}, code: 'E', none: new Map(), at: new Date(0), boxed: Object('a') })
@@ -116,7 +116,7 @@ test('a json topic says once which content it drops, also of an error that has f
       producer.send(value)
       await producer.appendBatch([value])
       const words = expect.stringContaining(
-        `topic ${topic.name} has codec 'json', which drops the content of ${place} (`,
+        `topic ${topic.name} has codec 'json', which drops the content of ${valuePath} (`,
       )
       expect(warned.mock.calls).toEqual([[words, { code: 'WALRUS_JSON' }]])
       warned.mockClear()
@@ -126,7 +126,7 @@ test('a json topic says once which content it drops, also of an error that has f
   }
 })
 
-test('a topic that was made without its codec says so at the first value, and its advice helps', async () => {
+test('a topic created with the wrong codec rejects the first value, with advice that works', async () => {
   const walrus = logOf()
   const meant = { json: { km: 5 }, utf8: 'text', bytes: Uint8Array.of(120) }
   for (const [codec, value] of Object.entries(meant)) {
@@ -144,7 +144,7 @@ test('a topic that was made without its codec says so at the first value, and it
   }
 })
 
-test('a record as JSON shows the errors in it, at any depth, with their causes and plain fields', async () => {
+test('a record converted to JSON shows nested errors, with their causes and plain fields', async () => {
   const topic = await topicOf<unknown>(logOf(), 'msgpack')
   const cause = Object.assign(new Error('no such file'), { code: 'ENOENT', errno: -2, socket: {} })
   const error = new TypeError('cannot start', { cause })
@@ -165,10 +165,10 @@ test('a record as JSON shows the errors in it, at any depth, with their causes a
   ])
 })
 
-test('a msgpack topic refuses what would come back as nothing, by its name, and keeps what has a form', async () => {
+test('a msgpack topic rejects values whose content would be lost, naming their path, and keeps the others', async () => {
   const topic = await topicOf<unknown>(logOf(), 'msgpack')
   const producer = topic.producer()
-  const nothings = [
+  const unserializables = [
     Promise.resolve(1),
     () => 1,
     new WeakMap(),
@@ -176,7 +176,7 @@ test('a msgpack topic refuses what would come back as nothing, by its name, and 
     Object(5),
     new (class extends Map<number, number> {})([[1, 2]]),
   ]
-  for (const nothing of nothings) {
+  for (const nothing of unserializables) {
     const value = { list: [0, { 'a b': nothing }] }
     const field = 'value.list[1]["a b"]'
     await expectRefusal(() => producer.send(value), 'INVALID_ARGUMENT', { field })
@@ -192,7 +192,7 @@ test('a msgpack topic refuses what would come back as nothing, by its name, and 
 })
 
 describe('keys', () => {
-  test('hash as Kafka hashes them', () => {
+  test('have the same hash as in Kafka', () => {
     const vectors: [string, number][] = [
       ['21', -973932308],
       ['foobar', -790332482],
@@ -205,7 +205,7 @@ describe('keys', () => {
     expect(partitionOfKey(Buffer.from('21'), 7)).toBe((-973932308 & 0x7fff_ffff) % 7)
   })
 
-  test('lead to one partition each, as text or bytes, alone or in a batch; records without go round', async () => {
+  test('select the same partition as text or bytes, alone or in a batch, and keyless records go round-robin', async () => {
     const topic = await topicOf<string>(logOf(), 'utf8', 4)
     const producer = topic.producer()
     for (const key of ['21', 'foobar', '', 'ü', 'x'.repeat(1000)]) {
@@ -226,7 +226,7 @@ describe('keys', () => {
   })
 })
 
-test('a key with half of a surrogate pair is refused, since it would be the same as others of them', async () => {
+test('a key with a lone surrogate is rejected, because it would collide with other such keys', async () => {
   const topic = await topicOf<string>(logOf(), 'utf8')
   const producer = topic.producer()
   for (const key of ['file-\ud800', '\udc00', '\udc00\ud800']) {
@@ -238,7 +238,7 @@ test('a key with half of a surrogate pair is refused, since it would be the same
   expect((await readAll(topic)).map(({ key }) => key)).toEqual(['\ufffd', '🦭'])
 })
 
-test('headers come back as they were given', async () => {
+test('headers round-trip unchanged', async () => {
   const topic = await topicOf<string>(logOf(), 'utf8')
   const producer = topic.producer()
   const given = [{}, { a: 1 }, { trace: 'x'.repeat(200), nested: { list: [1, 'two', null] } }, null, undefined]
@@ -258,7 +258,7 @@ test('headers come back as they were given', async () => {
   }
 })
 
-test('timestamps of any time stand beside each other, and those without one are of now', async () => {
+test('records can mix arbitrary timestamps, and default to the current time', async () => {
   const topic = await topicOf<string>(logOf(), 'utf8')
   const producer = topic.producer()
   const startMs = Date.now()
@@ -295,9 +295,9 @@ test('timestamps of any time stand beside each other, and those without one are 
   expect(await readAll(topic)).toHaveLength(read.length)
 })
 
-describe('sizes', () => {
+describe('record sizes', () => {
   const KIB = 1024
-  /** Around the guess of a codec, a batch, half a lane and a lane of the sizes that lanes have, and beyond. */
+  /** Boundaries: a codec's size estimate, a batch, half a lane and a full lane for each lane size, and beyond. */
   const edges = [
     0,
     8,
@@ -320,7 +320,7 @@ describe('sizes', () => {
     .filter((length) => length >= 0)
 
   for (const laneBytesMax of [4 * KIB * KIB + 8 * KIB * KIB, 256 * KIB * KIB]) {
-    test(`all go through, in order, with ${laneBytesMax / KIB / KIB} MiB of lanes`, async () => {
+    test(`around every boundary are stored in order, with ${laneBytesMax / KIB / KIB} MiB of lanes`, async () => {
       const walrus = await openLog(undefined, { laneBytesMax })
       const random = randomOf('sizes')
       const topic = await topicOf<Uint8Array>(walrus, 'bytes')
@@ -329,7 +329,7 @@ describe('sizes', () => {
       const writer = text.producer()
       const sent: number[] = []
       for (let round = 0; round < 2; round++) {
-        // In order at first, and then some of them in any order.
+        // First all lengths in order, then a random subset in random order.
         for (const length of round === 0 ? lengths : lengths.filter(() => random() < 0.3).sort(() => random() - 0.5)) {
           const value = pattern(length, sent.length)
           sent.push(length)
@@ -354,7 +354,7 @@ describe('sizes', () => {
     })
   }
 
-  test('the largest record goes through; a larger one, or batch, is refused before anything of it is written', async () => {
+  test('up to the maximum are stored, and a larger record or batch is rejected before anything is written', async () => {
     const topic = await topicOf<Uint8Array>(logOf(), 'bytes')
     const producer = topic.producer()
     const largest = new Uint8Array(RECORD_BYTES_MAX - 3).fill(7)

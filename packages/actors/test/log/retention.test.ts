@@ -11,7 +11,7 @@ const logOf = sharedLog()
 
 const numbers = (from: number, to: number) => Array.from({ length: to - from }, (_none, index) => String(from + index))
 
-/** Ten segments of ten records, of which nine are full; synced and sealed as they come. */
+/** Creates a topic with nine full segments of ten records and an open one. Full segments are sealed immediately. */
 async function filled(walrus: Walrus, options: TopicOptions = {}): Promise<Topic<string>> {
   const topic = await walrus.topic<string>(newName(), {
     codec: 'utf8',
@@ -30,17 +30,17 @@ const segmentsOf = (walrus: Walrus, topic: Topic) =>
     .filter((name) => name.endsWith('.log'))
     .sort()
 
-/** Waits for what a seal brings about. */
-async function until(isSo: () => boolean | Promise<boolean>): Promise<void> {
-  while (!(await isSo())) await new Promise((resolve) => setTimeout(resolve, 5))
+/** Polls for the background work that a seal triggers. */
+async function until(condition: () => boolean | Promise<boolean>): Promise<void> {
+  while (!(await condition())) await new Promise((resolve) => setTimeout(resolve, 5))
 }
 
 describe('retention', () => {
-  test('removes what is surplus as segments are sealed, and keeps what was promised', async () => {
+  test('deletes excess segments as others are sealed, and keeps at least the configured records', async () => {
     const directory = temporaryDirectory()
     const walrus = await openLog(directory)
     const topic = await filled(walrus, { retention: { records: 25 } })
-    // The newest 25 begin in the segment of 70.
+    // The newest 25 records start in the segment with base offset 70.
     await until(async () => (await topic.stats()).partitions[0].first === 70)
     await until(() => segmentsOf(walrus, topic).length === 3)
     expect(await readValues(topic)).toEqual(numbers(70, 95))
@@ -49,10 +49,10 @@ describe('retention', () => {
     expect(await readValues(await again.topic<string>(topic.name))).toEqual(numbers(70, 95))
   })
 
-  test('by age ends a segment that nobody writes to any more, and forgets those before the last', async () => {
+  test('by age rolls an idle segment, and deletes all sealed segments but the last', async () => {
     const walrus = await openLog()
     const topic = await filled(walrus, { retention: { ms: 1 }, segmentMs: 1 })
-    // All 95 are old: the open segment is ended too, and it is the last sealed one, which stays, wherever it began.
+    // All 95 records have expired. The open segment is rolled too, and is kept as the last sealed segment.
     await until(() => segmentsOf(walrus, topic).at(-1) === segmentFileName(95))
     await until(() => segmentsOf(walrus, topic).length === 2)
     const { first } = (await topic.stats()).partitions[0]
@@ -60,7 +60,7 @@ describe('retention', () => {
     expect(await readValues(topic)).toEqual(numbers(first, 95))
   })
 
-  test('is changed by a later open, at once, and lifted by one without limits', async () => {
+  test('takes effect immediately when changed, and is disabled by an empty setting', async () => {
     const directory = temporaryDirectory()
     const walrus = await openLog(directory)
     const topic = await filled(walrus)
@@ -74,11 +74,11 @@ describe('retention', () => {
     expect(await readValues(await again.topic<string>(topic.name))).toEqual(numbers(40, 95))
   })
 
-  /** A log that was filled by a process in which `now` says what the time is. */
+  /** Opens a log that was filled by a process whose `Date.now` returned the expression `now`. */
   async function filledByClock(now: string): Promise<Walrus> {
     const directory = temporaryDirectory()
     const clock = `const now = Date.now; Date.now = () => ${now}`
-    // By the environment, so that the log's threads have that clock too.
+    // Use the environment, so that the log's threads get the same clock.
     vi.stubEnv('NODE_OPTIONS', `--import data:text/javascript,${encodeURIComponent(clock)}`)
     vi.stubEnv('WALRUS_PRELOAD_THREADS', '1')
     const filling = runProcess('wrong-clock', { directory })
@@ -87,29 +87,29 @@ describe('retention', () => {
     return openLog(directory)
   }
 
-  test('by age frees what was written by a clock that was two years ahead', async () => {
+  test('by age deletes records written with a clock that was two years ahead', async () => {
     const walrus = await filledByClock('now() + 2 * 365 * 86_400_000')
     const topic = await walrus.topic<string>('t', { retention: { ms: 1 } })
     const [record] = await readAll(topic, { from: 94 })
     expect(record.timestamp).toBeGreaterThan(Date.now() + 700 * 86_400_000)
-    // Nobody writes: the segment with the last five is ended, since its date cannot be true.
+    // The idle segment with the last five records is rolled, because its timestamp is implausible.
     await until(() => segmentsOf(walrus, topic).length === 2)
     expect(segmentsOf(walrus, topic)).toEqual([segmentFileName(90), segmentFileName(95)])
   })
 
-  test('by age keeps what was written just now by a clock that began in 1970', async () => {
+  test('by age keeps recent records written with a clock that started in 1970', async () => {
     const walrus = await filledByClock('now() % 60_000')
     const topic = await walrus.topic<string>('t', { retention: { ms: 7 * 86_400_000, records: 55 } })
     const [record] = await readAll(topic, { from: 94 })
     expect(record.timestamp).toBeLessThan(60_000)
-    // What is surplus goes, and nothing else.
+    // Only the records over the count limit are deleted.
     await until(async () => (await topic.stats()).partitions[0].first === 40)
     await until(() => segmentsOf(walrus, topic).at(-1) === segmentFileName(95))
     await topic.trim({ before: 41 })
     expect(await readValues(topic)).toEqual(numbers(41, 95))
   })
 
-  test('settings that cannot be are refused by name', async () => {
+  test('rejects invalid settings by name', async () => {
     const walrus = await openLog()
     const wrong: [string, object][] = [
       ['retention.ms', { retention: { ms: -1 } }],
@@ -126,7 +126,7 @@ describe('retention', () => {
 })
 
 describe('a writer that dies', () => {
-  test('while segments are sealed and forgotten loses nothing that is kept, and no offset comes back', async () => {
+  test('while segments are sealed and deleted loses no retained record, and never moves the first offset back', async () => {
     const faults = new Faults()
     const directory = temporaryDirectory()
     const walrus = await openLog(directory, { writerThreadsMax: 1, fileSystem: Faults.fileSystem })
@@ -154,7 +154,7 @@ describe('a writer that dies', () => {
 })
 
 describe('a trim', () => {
-  test('is exact for readers, from any thread, and across a reopen', async () => {
+  test('is exact for readers on any thread, and survives a reopen', async () => {
     const directory = temporaryDirectory()
     const walrus = await openLog(directory)
     const topic = await filled(walrus)
@@ -177,7 +177,7 @@ describe('a trim', () => {
     expect(await readValues(reopened)).toEqual(['95'])
   })
 
-  test('by time goes up to the first record that is of that time or later', async () => {
+  test('by time stops at the first record at or after that time', async () => {
     const topic = await logOf().topic<string>(newName(), { codec: 'utf8', durability: 'disk' })
     await using producer = topic.producer()
     for (let n = 0; n < 5; n++) await producer.append(String(n), { timestamp: 1000 * n })
@@ -186,7 +186,7 @@ describe('a trim', () => {
     expect(await topic.trim({ before: new Date(9000) })).toMatchObject([{ first: 5, next: 5 }])
   })
 
-  test('into a batch leaves nothing of its begin to who reads or seeks by time', async () => {
+  test('inside a batch hides the trimmed records from reads and seeks by time', async () => {
     const topic = await logOf().topic<string>(newName(), { codec: 'utf8' })
     await using producer = topic.producer()
     await producer.appendBatch(['0', '1'], { timestamp: 1000 })
@@ -200,22 +200,22 @@ describe('a trim', () => {
     expect((await consumer.read()).map(({ value }) => value)).toEqual(['3', '4'])
   })
 
-  test('frees a segment that it went into as soon as that is not the last sealed one', async () => {
+  test('deletes a fully trimmed segment as soon as it is no longer the last sealed one', async () => {
     const walrus = logOf()
     const topic = await filled(walrus)
     await topic.trim({ before: 95 })
     expect(segmentsOf(walrus, topic)).toHaveLength(2)
     await using producer = topic.producer()
     for (const value of numbers(95, 125)) await producer.append(value)
-    // Of the two it had left, the last one holds offset 95.
+    // Of the two remaining segments, the second contains offset 95.
     await until(() => segmentsOf(walrus, topic)[0] === '00000000000000000090.log')
     expect(await readValues(topic)).toEqual(numbers(95, 125))
   })
 
-  test('before an offset is meant in each partition, and empties one that ends before it', async () => {
+  test('before an offset applies to each partition, and empties a partition that ends before it', async () => {
     const topic = await logOf().topic<string>('two', { codec: 'utf8', partitions: 2 })
     const producer = topic.producer()
-    // Batches without a key go to one partition after the other.
+    // Batches without a key are distributed round-robin.
     for (const count of [5, 2]) await producer.appendBatch(numbers(0, count))
     await expectRefusal(topic.trim({ before: 6 }), 'OFFSET_OUT_OF_RANGE', { first: 0, next: 5 })
     const trimmed = await topic.trim({ before: 3 })
@@ -225,7 +225,7 @@ describe('a trim', () => {
     ])
   })
 
-  test('and stats beside a deletion never bring the topic back', async () => {
+  test('or a stats call that races with a deletion never recreates the topic', async () => {
     const name = newName()
     const walrus = logOf()
     for (let round = 0; round < 5; round++) {
@@ -237,7 +237,7 @@ describe('a trim', () => {
     }
   })
 
-  test('that cannot be meant changes nothing', async () => {
+  test('with invalid arguments changes nothing', async () => {
     const topic = await filled(logOf())
     await expectRefusal(topic.trim({ before: 96 }), 'OFFSET_OUT_OF_RANGE', { first: 0, next: 95 })
     await expectRefusal(topic.trim({ before: 5, partition: 1 }), 'INVALID_ARGUMENT', { field: 'partition' })
@@ -248,7 +248,7 @@ describe('a trim', () => {
 
 describe('a reader', () => {
   test.each([false, true])(
-    'that falls behind is told so by name, and never jumps (read-ahead: %s)',
+    'that is overtaken by a trim gets OFFSET_OUT_OF_RANGE, and never skips records (read-ahead: %s)',
     async (readAhead) => {
       const topic = await logOf().topic<string>(newName(), { codec: 'utf8', durability: 'disk', segmentBytes: 1 << 20 })
       await using producer = topic.producer()
@@ -258,7 +258,7 @@ describe('a reader', () => {
       const follow = async () => {
         for await (const batch of topic.read({ follow: true, readAhead })) {
           for (const { offset } of batch) seen.push(offset)
-          // What is in memory is finished; what would be read next is gone by then.
+          // The reader finishes its buffered records, and then finds the next ones trimmed.
           if (seen.length === 1) await topic.trim({ before: 55 })
         }
       }

@@ -22,7 +22,7 @@ import {
 import { SharedMemory } from '#actors/runtime/memory/shared-memory.js'
 import { expectRefusal } from './fixture.js'
 
-// A producer's thread alone: no writer takes anything, but where a test does it in its place.
+// These tests run a producer without a writer. They simulate the writer's stores where needed.
 
 const PRODUCER = { producerId: 7, epoch: 0, sequenceNext: 0, level: LEVEL_OS }
 const VALUE = new Uint8Array(1000)
@@ -38,7 +38,7 @@ function fixture() {
   return { memory, client, partitions }
 }
 
-test('what may go anywhere waits for the first lane that has room, and what has a key for its own', () => {
+test('a keyless record waits for space in any lane, and a keyed record for space in its own', () => {
   const { memory, client, partitions } = fixture()
   const records = new RecordWriter({
     topic: 't',
@@ -50,26 +50,26 @@ test('what may go anywhere waits for the first lane that has room, and what has 
     openLane: (partition) => client.openLane(partitions[partition], PRODUCER, () => {}),
     requireOpen: () => {},
   })
-  /** Whether a sender would go on if the lane's writer had taken all. */
-  const wouldGoOn = (partition: number): boolean => {
+  /** Whether the producer would have space if this lane were drained. */
+  const wouldHaveRoom = (partition: number): boolean => {
     const at = laneAt(records.lanes[partition]!.lane)
     const head = Atomics.load(memory.words, at + LANE_HEAD_AT)
     Atomics.store(memory.words, at + LANE_HEAD_AT, Atomics.load(memory.words, at + LANE_TAIL_AT))
     const { hasRoom } = records
     Atomics.store(memory.words, at + LANE_HEAD_AT, head)
-    // The sender remembers what it saw last: it has to see this as well.
+    // The producer caches the head, so let it see the restored value.
     expect(records.hasRoom).toBe(false)
     return hasRoom
   }
   while (records.send(VALUE, NO_RECORD_OPTIONS));
   expect(records.hasRoom).toBe(false)
-  expect([wouldGoOn(0), wouldGoOn(1)]).toEqual([true, true])
+  expect([wouldHaveRoom(0), wouldHaveRoom(1)]).toEqual([true, true])
   expect(records.send(VALUE, { key: 'k' })).toBe(false)
   expect(records.hasRoom).toBe(false)
-  expect([wouldGoOn(0), wouldGoOn(1)].sort()).toEqual([false, true])
+  expect([wouldHaveRoom(0), wouldHaveRoom(1)].sort()).toEqual([false, true])
 })
 
-test('an append whose writer is given up just as its batch is published is refused', async () => {
+test('an append is rejected if its writer fails permanently just as its batch is published', async () => {
   const { memory, client, partitions } = fixture()
   const lane = client.openLane(partitions[0], PRODUCER, () => {})
   lane.reserve(64)
@@ -81,7 +81,7 @@ test('an append whose writer is given up just as its batch is published is refus
   expect(lane.hasPending).toBe(false)
 })
 
-test('flush says what a log has left unsettled that ended before the call', async () => {
+test('flush reports the unacknowledged records of a log that has already closed', async () => {
   const { memory, client, partitions } = fixture()
   const config = { name: 't', codec: 'bytes', durability: 'os' } as TopicConfig
   const producer = new Producer<Uint8Array>(client, { config, partitions }, {}, () => {})

@@ -33,7 +33,7 @@ const add = (left: Sum, right: Sum): Sum => ({
 const COUNT = 3000
 const ALL = { total: (COUNT * (COUNT - 1)) / 2, count: COUNT }
 
-/** Numbers from 0 on in several partitions and many segments. */
+/** Creates topic `n` with the numbers from 0, in several partitions and many segments. */
 async function numbers(walrus: Walrus): Promise<void> {
   const topic = await walrus.topic<number>('n', { codec: 'json', partitions: 3, segmentBytes: 4096 })
   const producer = topic.producer()
@@ -47,7 +47,7 @@ const logOf = sharedLog()
 beforeAll(() => numbers(logOf()))
 
 describe('a scan', () => {
-  test('maps every record once, in several threads, and makes one of the parts', async () => {
+  test('maps every record once, in several threads, and reduces the results', async () => {
     const walrus = logOf()
     for (const threads of [1, 2, 4]) {
       const sum = await walrus.scan<Sum>('n', SUM, { reduce: add, args: { factor: 1 }, threads })
@@ -63,7 +63,7 @@ describe('a scan', () => {
     expect(parts.reduce(add)).toMatchObject(ALL)
   })
 
-  test('begins where the log does after a trim, and ends where it ended at the call', async () => {
+  test('starts at the first offset after a trim, and stops at the end as of the call', async () => {
     const walrus = logOf()
     const topic = await walrus.topic<number>(newName(), { codec: 'json' })
     const producer = topic.producer()
@@ -77,7 +77,7 @@ describe('a scan', () => {
     expect(await walrus.scan<Sum>(topic, SUM, { reduce: add, args: { factor: 1 }, initial })).toEqual(initial)
   })
 
-  test('leaves out batches that a trim has forgotten as a whole', async () => {
+  test('skips fully trimmed batches', async () => {
     const walrus = logOf()
     const topic = await walrus.topic<number>(newName(), { codec: 'json' })
     const producer = topic.producer()
@@ -87,7 +87,7 @@ describe('a scan', () => {
     expect(sum).toMatchObject({ total: 8 + 16 + 32, count: 3 })
   })
 
-  test('works in a log that is only read, and in other threads', async () => {
+  test('works on a read-only log and on an attached log', async () => {
     const walrus = logOf()
     const options = { reduce: add, args: { factor: 1 } }
     const reader = await WalrusClass.open(path.dirname(walrus.directory), { readOnly: true })
@@ -98,7 +98,7 @@ describe('a scan', () => {
     await attached.close()
   })
 
-  test("tells the function's own error, and leaves the log as it was", async () => {
+  test("reports the map function's error, and leaves the log usable", async () => {
     const walrus = logOf()
     const bad = (args: string) => errorOf(walrus.scan('n', BAD, { reduce: add, args }))
     expect(await bad('throw')).toMatchObject({
@@ -125,7 +125,7 @@ describe('a scan', () => {
     expect(await walrus.scan<Sum>('n', SUM, { reduce: add, args: { factor: 1 } })).toMatchObject(ALL)
   })
 
-  test('goes on in the threads of the last one through the same module, unless that one failed, and leaves none behind', async () => {
+  test('reuses the threads of the last scan with the same module unless that scan failed, and stops them on close', async () => {
     const walrus = await openLog()
     await numbers(walrus)
     const started = new Map<number, Promise<unknown>>()
@@ -148,7 +148,7 @@ describe('a scan', () => {
     await Promise.all([first[0], second].map((thread) => started.get(thread)))
   })
 
-  test('ends when it is told to, also where the function never would', async () => {
+  test('can be aborted, even if the map function hangs', async () => {
     const walrus = logOf()
     const abort = new AbortController()
     const scan = walrus.scan('n', BAD, { reduce: add, args: 'hang', signal: abort.signal })
@@ -157,7 +157,7 @@ describe('a scan', () => {
     await expect(walrus.scan('n', SUM, { reduce: add, signal: abort.signal })).rejects.toThrow('enough')
   })
 
-  test('ends when it is told to while it asks how far the log is', async () => {
+  test('can be aborted while it fetches the end offsets', async () => {
     const abort = new AbortController()
     const refresh = async () => abort.abort(new Error('enough'))
     const client = { hasOtherWriters: true, control: { refresh } } as unknown as LogClient
@@ -167,7 +167,7 @@ describe('a scan', () => {
     await expect(scan).rejects.toThrow('enough')
   })
 
-  test('refuses what cannot be meant', async () => {
+  test('rejects unknown topics and invalid arguments', async () => {
     const walrus = logOf()
     const deleted = await walrus.topic('again', { codec: 'json' })
     await walrus.deleteTopic('again')

@@ -3,8 +3,8 @@ import { expect, test } from 'vitest'
 import { type ActorRef, defineActor, type LogRecord } from '#actors/index.js'
 import { openLog, temporaryDirectory } from './fixture.js'
 
-// Node warns of a leak where a signal has more than ten listeners.
-test('a signal that all that waits has in common gets one listener, ends all, and keeps nothing', async () => {
+// Node warns of a leak if a signal has more than ten listeners.
+test('a signal shared by many waiting calls gets one listener, aborts them all, and keeps no listener afterwards', async () => {
   const walrus = await openLog()
   const topic = await walrus.topic<string>('t', { codec: 'utf8' })
   const end = new AbortController()
@@ -23,7 +23,7 @@ test('a signal that all that waits has in common gets one listener, ends all, an
     waiting.push((await walrus.subscribe(topic, ref, { group: `actor-${count}`, signal })).ended)
     waiting.push(walrus.backup(temporaryDirectory(), { signal }))
   }
-  // The test has the other.
+  // The other listener is the test's own.
   expect(getEventListeners(signal, 'abort')).toHaveLength(2)
   end.abort(new Error('enough'))
   const ends = await Promise.allSettled(waiting)

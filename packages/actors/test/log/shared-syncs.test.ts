@@ -38,14 +38,14 @@ test('records that only the write-ahead log had synced survive kill -9 and the l
   await reader.close()
   child.kill('SIGKILL')
   await closed
-  // On a slow machine a checkpoint may have synced the segments by now, and a power failure would take nothing.
+  // On a slow machine a checkpoint may already have synced the segments, so a power failure would lose nothing.
   const wal = Buffer.concat(
     walFiles(directory).map((name) => fs.readFileSync(path.join(directory, 'default', '.wal', name))),
   )
   const isInWal = wal.includes(valuesUpTo(rounds).at(-5)!)
   for (const [topic, name] of NAMES.entries()) {
     const segment = path.join(partitionOf(directory, name), segmentFileName(0))
-    // Up to the next batch, which is aligned.
+    // Round up to the start of the next batch.
     if (isInWal) fs.writeFileSync(segment, fs.readFileSync(segment).fill(0, Math.ceil(ends[topic] / 8) * 8))
   }
   const walrus = await openLog(directory, { recovery: 'strict' })
@@ -60,9 +60,9 @@ test.each(['threads', 'inline'])('a process with a write-ahead log exits by itse
   await expectRounds(await openLog(directory), rounds)
 })
 
-test('many topics take one sync a round, also after a trim and a deletion, and a close leaves no trace of it', async () => {
+test('many topics share one sync per round, even after a trim and a deletion, and close removes the write-ahead log', async () => {
   const directory = temporaryDirectory()
-  // An inline writer takes all appends of one turn in one pass.
+  // An inline writer handles all appends of a turn in one pass.
   const walrus = await openLog(directory, { writers: 'inline', writerThreadsMax: 1, durability: 'disk' })
   const topics = await Promise.all(NAMES.map((name) => walrus.topic<string>(name, { codec: 'utf8' })))
   const producers = topics.map((topic) => topic.producer())

@@ -11,7 +11,7 @@ test('ASCII of up to 12 bytes is decoded from any position, and longer text is l
   }
 })
 
-test('a byte above 127 is noticed at each position', () => {
+test('a byte above 127 is detected at any position', () => {
   for (let length = 1; length <= 12; length++) {
     for (let at = 0; at < length; at++) {
       const bytes = Buffer.alloc(length, 'a')

@@ -29,7 +29,7 @@ async function readFrom(topic: Topic<string>, from: string[]) {
 
 type Opened = Awaited<ReturnType<typeof open>>
 
-/** Each keeps what the log has at the call, and returns the directory in which the log continues. */
+/** Each copies the log as of the call, and returns the directory of the copy. */
 const DISASTERS: Record<string, (log: Opened, directory: string) => Promise<string>> = {
   async 'a restored backup'({ walrus }) {
     const copy = temporaryDirectory()
@@ -71,7 +71,7 @@ describe.each(Object.entries(DISASTERS))('after %s', (_, keep) => {
     }
   })
 
-  test('the id of a lost scheduled record cancels no other one, and the id of a kept one works', async () => {
+  test('the id of a lost scheduled record cancels nothing, and the id of a surviving one still works', async () => {
     const directory = temporaryDirectory()
     let log = await open(directory)
     const kept = await log.orders.schedule('kept', HOUR)
@@ -91,7 +91,7 @@ describe.each(Object.entries(DISASTERS))('after %s', (_, keep) => {
     ])
   })
 
-  test('a partition that is added again has another history', async () => {
+  test('a partition that is added again gets a new history', async () => {
     const directory = temporaryDirectory()
     let log = await open(directory)
     const copy = await keep(log, directory)
@@ -107,7 +107,7 @@ describe.each(Object.entries(DISASTERS))('after %s', (_, keep) => {
   })
 })
 
-test('an id of an earlier release works below the first divergence only', async () => {
+test('a schedule id from an earlier release works only below the first divergence', async () => {
   let log = await open(temporaryDirectory())
   const bare = async (value: string) => (await log.orders.schedule(value, HOUR)).id.split('-')[0]
   const kept = await bare('kept')
@@ -135,7 +135,7 @@ test('scheduled records that a rescue has trimmed away are reported, and block n
   expect(await Promise.all([lost, kept].map(({ id }) => log.orders.unschedule(id)))).toEqual([false, true])
 })
 
-test('a position continues exactly through restarts, and no divergence is reported', async () => {
+test('a position stays exact across restarts, and no divergence is reported', async () => {
   const directory = temporaryDirectory()
   let early: string[] = []
   let latest: string[] = []
@@ -152,7 +152,7 @@ test('a position continues exactly through restarts, and no divergence is report
   }
 })
 
-test("a read-only follower's positions stay valid when the writer restarts under it", async () => {
+test("a read-only follower's positions stay valid when the writer restarts", async () => {
   const directory = temporaryDirectory()
   let log = await open(directory)
   await log.append('first', 2)
@@ -181,7 +181,7 @@ test('a restore is reported once, when the topic is first opened', async () => {
   expect((await open(copy)).divergences()).toEqual([])
 })
 
-test('a restored topic takes no records while its groups cannot be rewound', async () => {
+test('a restored topic cannot be opened until its groups can be rewound', async () => {
   const first = await open(temporaryDirectory())
   await first.append('kept', 10)
   await first.orders.consumer('billing').lag()
@@ -197,7 +197,7 @@ test('a restored topic takes no records while its groups cannot be rewound', asy
   expect((await open(copy)).divergences()).toMatchObject([{ reason: 'restore' }])
 })
 
-test("records that an 'os' topic has lost are reported, and their successors get a higher lease epoch", async () => {
+test("records lost by an 'os' topic are reported, and later records get a higher lease epoch", async () => {
   const directory = temporaryDirectory()
   let log = await open(directory, { durability: 'os' })
   await log.append('kept', 10)
@@ -228,7 +228,7 @@ test.each([
   expect((await open(directory)).divergences()).toMatchObject(reasons.map((reason) => ({ reason })))
 })
 
-test('a position of a deleted topic diverges at the start of its successor', async () => {
+test('a position in a deleted topic diverges at the start of a new topic with the same name', async () => {
   const { walrus, orders, append } = await open(temporaryDirectory())
   await append('old', 3)
   const { positions } = await readFrom(orders, [])

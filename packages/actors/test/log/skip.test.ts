@@ -4,7 +4,7 @@ import { describe, expect, it } from 'vitest'
 import type { Batch, Gap, ReadOptions, Topic } from '#actors/index.js'
 import { expectRefusal, openLog, readAll, TestThread, temporaryDirectory } from './fixture.js'
 
-/** Six records in batches of their own; the third one's bytes are damaged. */
+/** Creates a log of six single-record batches, and corrupts the third. */
 async function damagedLog(): Promise<string> {
   const directory = temporaryDirectory()
   const log = await openLog(directory, { durability: 'disk' })
@@ -34,7 +34,7 @@ async function readItems(topic: Topic<string>, options: ReadOptions = {}): Promi
 }
 
 describe("a log opened with recovery: 'skip'", () => {
-  it('hands out a gap in place of what is gone, and goes on; the loss is accepted from then on', async () => {
+  it('returns a gap for lost records and continues, and later opens accept the loss', async () => {
     const directory = await damagedLog()
     const strict = await openLog(directory)
     await expectRefusal(strict.topic('t'), 'SEGMENT_CORRUPT', { offset: 2 })
@@ -55,13 +55,13 @@ describe("a log opened with recovery: 'skip'", () => {
     expect(await readItems(await again.topic<string>('t'))).toEqual(all)
   })
 
-  it('shows what was trimmed as a gap too, from the main thread and others, also to a reader that it comes from under', async () => {
+  it('returns a gap for trimmed records on any thread, even if the trim overtakes a running reader', async () => {
     const directory = temporaryDirectory()
     const log = await openLog(directory, { durability: 'disk', recovery: 'skip' })
     const topic = await log.topic<string>('t', { codec: 'utf8', segmentEntries: 2 })
     const producer = topic.producer()
     for (let n = 0; n < 10; n++) await producer.append(`value ${n}`)
-    // Far more than what is read ahead.
+    // Far more than a reader buffers.
     const value = 'x'.repeat(1000)
     for (let n = 10; n < 10_000; n++) while (!producer.send(value)) await producer.ready()
     await producer.flush()
@@ -85,7 +85,7 @@ describe("a log opened with recovery: 'skip'", () => {
     await expectRefusal(readItems(topic, { from: 10_001 }), 'OFFSET_OUT_OF_RANGE', { first: 10_000 })
   })
 
-  it('forgets by time up to the record that was asked for, and no more, though a gap lies before it', async () => {
+  it('trims by time exactly up to the requested record, even if a gap precedes it', async () => {
     const directory = temporaryDirectory()
     const log = await openLog(directory, { durability: 'disk' })
     const producer = (await log.topic<string>('t', { codec: 'utf8' })).producer()

@@ -13,7 +13,7 @@ import { expectRefusal, openLog, readValues } from './fixture.js'
 
 const LANE_BYTES = 16 << 20
 
-test("a closed partition's words go to a new one after a rest, and its old slot reads as deleted", () => {
+test("a closed partition's slot is reused after a delay, and stale references to it read as deleted", () => {
   const memory = SharedMemory.allocate(LANE_BYTES)
   let nowMs = 0
   const slots = new PartitionSlots(memory, () => nowMs)
@@ -34,7 +34,7 @@ test("a closed partition's words go to a new one after a rest, and its old slot 
 })
 
 test("a topic in reused slots works, and a deleted topic's producer and reader do not reach it", async () => {
-  // As if all other slots were in use, and each closed one had rested.
+  // Pretend that all other slots are in use, and that the reuse delay of each closed slot has passed.
   const { take, retire } = PartitionSlots.prototype
   onTestFinished(() => void vi.restoreAllMocks())
   vi.spyOn(PartitionSlots.prototype, 'retire').mockImplementation(function (this: PartitionSlots, slot) {
@@ -64,7 +64,7 @@ test("a topic in reused slots works, and a deleted topic's producer and reader d
   expect(await readValues(topic)).toEqual([...'cde'])
 })
 
-test("a lane's slot goes to another writer when that has none of its own", () => {
+test('a free lane slot is reassigned to another writer that has none of its own', () => {
   const memory = SharedMemory.allocate(LANE_BYTES)
   const take = (writer: number): number => takeLaneSlot(memory, { writer, slot: writer, client: 0, producerId: 1 }, 2)
   for (const lane of [take(0), take(0)]) giveLaneSlot(memory, lane, 0)

@@ -5,7 +5,7 @@ import { expectRefusal, openLog, readAll, readValues } from './fixture.js'
 
 const logOf = sharedLog()
 
-/** A topic that was deleted while it was open, and made again under its name with three records. */
+/** Creates a topic, deletes it while it is open, and recreates it with three records. */
 async function staleTopic(): Promise<{ stale: Topic<string>; topic: Topic<string> }> {
   const name = newName()
   const stale = await logOf().topic<string>(name, { codec: 'utf8' })
@@ -16,7 +16,7 @@ async function staleTopic(): Promise<{ stale: Topic<string>; topic: Topic<string
   return { stale, topic }
 }
 
-test('a topic that is made again is later than the one that it follows', async () => {
+test('a recreated topic has a later createdMs than its predecessor', async () => {
   const name = newName()
   const walrus = logOf()
   let last = 0
@@ -44,16 +44,19 @@ const CALLS: Record<string, (stale: Topic<string>) => unknown> = {
   "a consumer's lag": (stale) => stale.consumer('g').lag(),
 }
 
-describe('an object of a topic that was deleted, and made again under its name,', () => {
-  test.each(Object.entries(CALLS))('has nothing to do with the new one: %s', async (_name, call) => {
-    const { stale, topic } = await staleTopic()
-    const before = await topic.stats()
-    await expectRefusal(() => call(stale), 'UNKNOWN_TOPIC')
-    expect(await topic.stats()).toEqual(before)
-    expect(await readValues(topic)).toEqual(['a', 'b', 'c'])
-  })
+describe('a handle to a deleted topic', () => {
+  test.each(Object.entries(CALLS))(
+    'is refused and does not affect a new topic of the same name: %s',
+    async (_name, call) => {
+      const { stale, topic } = await staleTopic()
+      const before = await topic.stats()
+      await expectRefusal(() => call(stale), 'UNKNOWN_TOPIC')
+      expect(await topic.stats()).toEqual(before)
+      expect(await readValues(topic)).toEqual(['a', 'b', 'c'])
+    },
+  )
 
-  test('says nothing of a producer or a consumer that was made before the deletion either', async () => {
+  test('has its existing producers and consumers refused after the topic is recreated', async () => {
     const name = newName()
     const walrus = logOf()
     const stale = await walrus.topic<string>(name, { codec: 'utf8' })
@@ -73,7 +76,7 @@ describe('an object of a topic that was deleted, and made again under its name,'
     expect(await topic.consumer('g').read()).toHaveLength(3)
   })
 
-  test('is refused where there is no new one', async () => {
+  test('is refused if the topic has not been recreated', async () => {
     const walrus = await openLog()
     const stale = await walrus.topic<string>('t', { codec: 'utf8' })
     await walrus.deleteTopic('t')

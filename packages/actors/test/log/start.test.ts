@@ -34,7 +34,7 @@ test('a writer that has a producer leaves the creation of topics to the reader p
   expect(await poolTasks(walrus)).toBeGreaterThan(0)
 })
 
-test('an opening that is refused ends the threads that it started', async () => {
+test('a failed open stops the threads that it started', async () => {
   const directory = temporaryDirectory()
   await openLog(directory)
   const threads = writerThreads()
@@ -45,14 +45,14 @@ test('an opening that is refused ends the threads that it started', async () => 
   expect(threads.alive()).toEqual([])
 })
 
-test.each(['walrus-writer-0', 'walrus-sync-0'])('a log opens although %s cannot be started early', async (name) => {
+test.each(['walrus-writer-0', 'walrus-sync-0'])('a log opens even if %s cannot be started early', async (name) => {
   writerThreads().refuse(name)
   const walrus = await openLog()
   await appendOne(walrus, 'first')
   expect(await readValues(await walrus.topic('t'))).toEqual(['first'])
 })
 
-test('a topic is created although the writer dies that was asked to do it', async () => {
+test('a topic is created even if the writer that was creating it dies', async () => {
   const threads = writerThreads()
   const events: string[] = []
   const walrus = await openLog(undefined, { onEvent: ({ type }) => void events.push(type) })

@@ -6,7 +6,7 @@ import { Walrus } from '#actors/index.js'
 import { measurementsOf } from '#actors/views/measurements.js'
 import { expectRefusal, openLog, temporaryDirectory } from './fixture.js'
 
-test('a log without a store refuses what needs one, and changes nothing', async () => {
+test('a log without a store rejects the features that need one, and changes nothing', async () => {
   const directory = temporaryDirectory()
   await expectRefusal(Walrus.open(directory, { durability: 'store' }), 'INVALID_ARGUMENT', { field: 'durability' })
   expect(fs.readdirSync(directory)).toEqual([])
@@ -31,18 +31,18 @@ test("a 'store' topic has a version that older releases refuse, and opens withou
 })
 
 test.each(['s3:/bucket/shop', 's3:bucket', 'S3://', 'gs://bucket/shop', 'https://127.0.0.1/bucket'])(
-  '%s is refused, and does not become a folder',
+  '%s is rejected, and no directory is created for it',
   async (url) => {
     await expectRefusal(Walrus.open(url), 'INVALID_ARGUMENT')
     expect(fs.existsSync(url.split('/')[0])).toBe(false)
   },
 )
 
-test('a log that is opened by its URL takes no second one', async () => {
+test('a log opened by URL rejects an additional store option', async () => {
   await expectRefusal(Walrus.open('s3://', { store: 's3://other' }), 'INVALID_ARGUMENT', { field: 'store' })
 })
 
-test("a store's lag and requests are metrics, and only with a store", async () => {
+test('store lag and request metrics are exported only if there is a store', async () => {
   const snapshot = await (await openLog()).inspect()
   const ofStore = () => [...measurementsOf(snapshot)].filter(([name]) => name.startsWith('walrus_store_'))
   expect(ofStore().flatMap(([, values]) => values)).toEqual([])

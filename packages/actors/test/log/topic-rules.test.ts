@@ -36,7 +36,7 @@ async function expectProtected(walrus: Walrus, name: string): Promise<void> {
   expect((await walrus.topic(name, { retention: {}, compression: 'lz4' })).config.compression).toBe('lz4')
 }
 
-/** Three events, as an earlier version wrote them: by a producer that is named like the topic, without an owner. */
+/** Writes three events as an earlier release did: with a producerId equal to the topic's name, and no owner. */
 async function unmarkedJournal(walrus: Walrus, name: string, hasSnapshot: boolean): Promise<Topic<number>> {
   const topic = await walrus.topic<number>(name, { codec: 'msgpack' })
   const producer = topic.producer({ producerId: name, partition: 0 })
@@ -50,7 +50,7 @@ async function unmarkedJournal(walrus: Walrus, name: string, hasSnapshot: boolea
 describe('owned topics', () => {
   const KIND = ['', '.states', '.answers', '.inbox']
 
-  test('the topics of entities refuse what would destroy their state', async () => {
+  test('entity topics reject changes that would destroy their state', async () => {
     const walrus = shared()
     const stock = await walrus.entities(counter(), { topic: 'stock', partitions: 1 })
     await stock.get('sku').ask.add()
@@ -59,14 +59,14 @@ describe('owned topics', () => {
     expect(await stock.get('sku').ask.add()).toBe(2)
   })
 
-  test('a journal refuses the same, and cannot be taken by entities', async () => {
+  test('a journal rejects destructive changes, and cannot be used by entities', async () => {
     const walrus = shared()
     await (await walrus.spawn(counter('ledger'))).ask.add()
     await expectProtected(walrus, 'ledger')
     expect(await errorOf(walrus.entities(counter(), { topic: 'ledger' }))).toMatchObject({ code: 'TOPIC_MISMATCH' })
   })
 
-  test('the topics of an earlier version are recognized without a mark', async () => {
+  test('are recognized without an owner marker if an earlier release wrote them', async () => {
     const walrus = shared()
     for (const suffix of KIND) await walrus.topic(`old${suffix}`, { codec: 'msgpack' })
     await unmarkedJournal(walrus, 'journal.old', false)
@@ -75,7 +75,7 @@ describe('owned topics', () => {
       await expectProtected(walrus, name)
   })
 
-  test('ordinary topics that look a little like those take a retention and trims', async () => {
+  test('ordinary topics with similar names accept retention and trims', async () => {
     const walrus = shared()
     const entries = await walrus.topic('journal.entries', { codec: 'msgpack' })
     await entries.producer().append(1)
@@ -93,7 +93,7 @@ describe('owned topics', () => {
     expect(await topic.trim({ before: 2 })).toMatchObject([{ first: 2 }])
   })
 
-  test('an owner removes a retention and compaction that its topic had, and warns', async () => {
+  test('an owner removes the retention and compaction settings of its topic, and warns', async () => {
     const walrus = shared()
     const warned = warnings('WALRUS_OWNED_TOPIC')
     await walrus.topic('limited', { codec: 'msgpack', cleanup: 'compact', retention: { ms: 1000 } })
@@ -103,7 +103,7 @@ describe('owned topics', () => {
     expect(warned()).toEqual([expect.stringContaining('topic limited ')])
   })
 
-  test('owner: null makes it an ordinary topic', async () => {
+  test('owner: null turns an owned topic into an ordinary one', async () => {
     const walrus = shared()
     const topic = await unmarkedJournal(walrus, 'journal.retired', true)
     await walrus.topic(topic.name, { owner: null })
@@ -112,15 +112,15 @@ describe('owned topics', () => {
   })
 })
 
-describe('names', () => {
-  test('a new topic cannot have a name that some system or a node cannot store', async () => {
+describe('topic names', () => {
+  test('a new topic cannot have a reserved name, or one that differs from another only in case', async () => {
     const walrus = shared()
     await walrus.topic('trips')
     for (const name of ['Trips', 'lock', 'Watermarks', 'node.json', 'log.id.tmp', 'raft', '__Cursors'])
       expect(await errorOf(walrus.topic(name)), name).toMatchObject(refusal('topic'))
   })
 
-  test('an existing topic with such a name still opens, and can be deleted', async () => {
+  test('an existing topic with a reserved name still opens, and can be deleted', async () => {
     const walrus = shared()
     new TopicStore(new NodeFileSystem(), walrus.directory).open('Raft', { codec: 'utf8' }, { durability: 'disk' }, 0)
     const topic = await walrus.topic('Raft', { segmentEntries: 5 })
@@ -130,7 +130,7 @@ describe('names', () => {
   })
 })
 
-test('a value that cannot be decoded names its topic, partition and offset', async () => {
+test('a decoding error names the topic, partition and offset', async () => {
   const topic = await shared().topic('broken', { codec: 'json', partitions: 2 })
   const producer = topic.producer({ partition: 1 })
   await producer.append(1)
@@ -147,7 +147,7 @@ test('a value that cannot be decoded names its topic, partition and offset', asy
   }
 })
 
-test('unknown options of a record cause one warning, and the record is stored', async () => {
+test('unknown record options cause one warning, and the record is stored', async () => {
   const warned = warnings('WALRUS_OPTIONS')
   const topic = await shared().topic('letters', { codec: 'json' })
   const producer = topic.producer()

@@ -38,7 +38,7 @@ test("a log's failure is a warning only if there is no onEvent", async () => {
     ])
 })
 
-test('watermarks and statistics that cannot be written are reported, and appends go on', async () => {
+test('failures to write watermarks or statistics are reported, and appends continue', async () => {
   const directory = temporaryDirectory()
   const failures = new Set<string>()
   const onEvent: OpenOptions['onEvent'] = (event) => {
@@ -53,7 +53,7 @@ test('watermarks and statistics that cannot be written are reported, and appends
     .toEqual(['publishing statistics: EISDIR', 'publishing watermarks for other processes: EISDIR'])
 })
 
-test("an actor's failure is a warning unless an ask reports it, and so is the end of its thread", async () => {
+test("an actor's failure causes a warning unless an ask reports it, and so does the crash of its thread", async () => {
   const warnings = failureWarnings()
   await using system = await ActorSystem.start()
   const ref = await system.spawn<EndsModule>(actorUrl('ends'), { name: 'ends', placement: 'pinned', args: undefined })

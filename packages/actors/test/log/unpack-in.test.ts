@@ -15,13 +15,16 @@ test('values of any size share no memory with their window or with each other', 
   expect(decoded).toEqual(values)
 })
 
-test.each([10, 300])('a value that is cut short is refused after the whole one was read: %i characters', (size) => {
-  const value = { text: 'x'.repeat(size), number: 1.5 }
-  const bytes = encode(value)
-  const region = Region.allocate(bytes.length + 8)
-  region.put(8, bytes)
-  for (let length = 0; length < bytes.length; length++) {
-    expect(decode(region, 8, bytes.length)).toEqual(value)
-    expect(() => decode(region, 8, length), `${length} bytes`).toThrow()
-  }
-})
+test.each([10, 300])(
+  'a truncated value is rejected even after the complete value was decoded: %i characters',
+  (size) => {
+    const value = { text: 'x'.repeat(size), number: 1.5 }
+    const bytes = encode(value)
+    const region = Region.allocate(bytes.length + 8)
+    region.put(8, bytes)
+    for (let length = 0; length < bytes.length; length++) {
+      expect(decode(region, 8, bytes.length)).toEqual(value)
+      expect(() => decode(region, 8, length), `${length} bytes`).toThrow()
+    }
+  },
+)

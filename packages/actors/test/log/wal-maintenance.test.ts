@@ -12,7 +12,7 @@ const KEYS = 5
 const ticketsIn = (directory: string): number =>
   NAMES.filter((name) => loadTicket(new NodeFileSystem(), path.join(directory, 'default', name, '0'))).length
 
-/** Each record is the one that was appended at its offset, and the newest of each key is there. Returns the lowest end. */
+/** Checks that each record is at its original offset, and that the newest record of each key is present. Returns the lowest end offset. */
 async function checkedEnd(walrus: Walrus): Promise<number> {
   const ends: number[] = []
   for (const name of NAMES) {
@@ -28,7 +28,7 @@ async function checkedEnd(walrus: Walrus): Promise<number> {
 
 test('topics that share a write-ahead log are compacted and backed up while they are written', async () => {
   const [directory, backup] = [temporaryDirectory(), temporaryDirectory()]
-  // An inline writer takes all appends of one turn in one pass.
+  // An inline writer handles all appends of a turn in one pass.
   const walrus = await openLog(directory, { writers: 'inline', writerThreadsMax: 1, durability: 'disk' })
   const options = { codec: 'utf8', cleanup: 'compact', segmentEntries: SEGMENT_ENTRIES } as const
   const topics = await Promise.all(NAMES.map((name) => walrus.topic<string>(name, options)))
@@ -44,7 +44,7 @@ test('topics that share a write-ahead log are compacted and backed up while they
   const isShared = (): boolean => ticketsIn(directory) === NAMES.length
   await appendUntil(isShared)
   const roundsBeforeTickets = rounds
-  // Until compaction has removed records that the write-ahead log has had.
+  // Append until compaction has removed records that went through the write-ahead log.
   await appendUntil(async () => {
     const firsts = await Promise.all(topics.map(async (topic) => (await readAll(topic))[0].offset))
     return Math.min(...firsts) > roundsBeforeTickets && isShared()

@@ -4,16 +4,16 @@ import { timesOf } from '../../../core/test/support/stride.js'
 import { type Fault, Faults } from './faults.js'
 import { openLog, randomOf, temporaryDirectory } from './fixture.js'
 
-// Named producers and batches that no lane holds are in flight together when the writer dies.
+// Kills the writer while named producers and batches too large for a lane are both in flight.
 
-/** The largest records are twice as long. */
+/** The largest records are twice this size. */
 const LARGE_BYTES = 512 * 1024
 const PARTITIONS = 2
-/** Little memory for lanes: a batch of more than half of it never finds a run in it, and others hardly ever. */
+/** Small enough that a batch of more than half this size never fits in the arena, and other large batches rarely do. */
 const LANE_BYTES_MAX = 4 * LARGE_BYTES
 const faults = new Faults()
 
-/** A record says who sent it and as which of his; the rest is filled with bytes that depend on that. */
+/** Builds a record that holds its sender, number and length, followed by filler derived from the sender and number. */
 function recordOf(sender: number, number: number, bytes: number): Uint8Array {
   const record = new Uint8Array(Math.max(bytes, 12)).fill(number * 7 + sender)
   new DataView(record.buffer).setUint32(0, sender)
@@ -26,13 +26,13 @@ interface Sender {
   number: number
   partition: number
   name: string | undefined
-  /** Its records in order: their lengths, and their offsets as far as it was told them. */
+  /** The lengths of the sender's records, in order. `offsets` has the acknowledged ones. */
   lengths: number[]
   offsets: Map<number, number>
   refused: Set<number>
 }
 
-/** Two named ones and one without a name in each partition. */
+/** Two named senders and one anonymous sender per partition. */
 function sendersOf(): Sender[] {
   return Array.from({ length: PARTITIONS * 3 }, (_none, number) => ({
     number,
@@ -44,7 +44,7 @@ function sendersOf(): Sender[] {
   }))
 }
 
-/** With a lane of its own, before large batches take the memory for it. */
+/** Opens a producer and its lane before large batches use up the memory. */
 async function opened(topic: Topic<Uint8Array>, sender: Sender): Promise<Producer<Uint8Array>> {
   const producer = topic.producer({ producerId: sender.name, partition: sender.partition })
   sender.offsets.set(0, (await producer.append(recordOf(sender.number, 0, 12))).offset)
@@ -52,7 +52,7 @@ async function opened(topic: Topic<Uint8Array>, sender: Sender): Promise<Produce
   return producer
 }
 
-/** Appends, batches and sends of all sizes, without waiting for one before the next. */
+/** Issues overlapping appends and batches of all sizes. */
 async function work(producer: Producer<Uint8Array>, sender: Sender, random: () => number): Promise<void> {
   const jobs: Promise<void>[] = []
   const make = (bytes: number): Uint8Array => {
@@ -91,18 +91,18 @@ async function work(producer: Producer<Uint8Array>, sender: Sender, random: () =
     if (random() < 0.3) await Promise.all(jobs.splice(0))
   }
   await Promise.all(jobs)
-  // A refusal that an append was told is told once more.
+  // close may repeat a refusal that an append has already reported.
   await producer.close().catch((error) => expect(error).toBeInstanceOf(WalrusError))
 }
 
-/** Every record that was not refused is there once, whole, at its offset, each sender's in the order of its calls. */
-async function expectWhole(topic: Topic<Uint8Array>, senders: Sender[]): Promise<void> {
+/** Checks that every record that was not refused is stored once, intact, at its offset and in its sender's order. */
+async function expectIntact(topic: Topic<Uint8Array>, senders: Sender[]): Promise<void> {
   const next = senders.map(() => 0)
-  const places = new Map<number, number>()
+  const nextOffsets = new Map<number, number>()
   for await (const batch of topic.read()) {
     for (const { partition, offset, value } of batch) {
-      expect(offset).toBe(places.get(partition) ?? 0)
-      places.set(partition, offset + 1)
+      expect(offset).toBe(nextOffsets.get(partition) ?? 0)
+      nextOffsets.set(partition, offset + 1)
       const view = new DataView(value.buffer, value.byteOffset)
       const sender = senders[view.getUint32(0)]
       const number = view.getUint32(4)
@@ -119,7 +119,7 @@ async function expectWhole(topic: Topic<Uint8Array>, senders: Sender[]): Promise
   }
 }
 
-/** Who opens the names again is told what was acknowledged, and what is sent again is known. */
+/** Checks that reopened producers report their last sequence, and that resent records are detected as duplicates. */
 async function expectNamesKnown(topic: Topic<Uint8Array>, senders: Sender[]): Promise<void> {
   for (const sender of senders) {
     if (sender.name === undefined) continue
@@ -144,7 +144,7 @@ async function dieWith(fault: Fault, durability: 'os' | 'disk'): Promise<void> {
   const directory = temporaryDirectory()
   const random = randomOf(`mixed ${JSON.stringify(fault)}`)
   const options = { laneBytesMax: LANE_BYTES_MAX, durability, fileSystem: Faults.fileSystem, writerThreadsMax: 1 }
-  // On a disk that is waited for, the other partition has a writer that lives on.
+  // With durability 'disk', the other partition has its own writer, which survives.
   let walrus = await openLog(directory, { ...options, writerThreadsMax: durability === 'os' ? 1 : 2 })
   let topic = await walrus.topic<Uint8Array>('t', { partitions: PARTITIONS, segmentBytes: 4 * LARGE_BYTES })
   const senders = sendersOf()
@@ -154,32 +154,35 @@ async function dieWith(fault: Fault, durability: 'os' | 'disk'): Promise<void> {
   faults.heal()
   expect(faults.fired).toBeGreaterThan(0)
   if (fault.action !== 'throw') expect(senders.flatMap(({ refused }) => [...refused])).toEqual([])
-  await expectWhole(topic, senders)
+  await expectIntact(topic, senders)
   await walrus.close().catch((error) => expect(error).toBeInstanceOf(WalrusError))
   walrus = await openLog(directory, options)
   topic = await walrus.topic<Uint8Array>('t')
   await expectNamesKnown(topic, senders)
-  await expectWhole(topic, senders)
+  await expectIntact(topic, senders)
   await walrus.close()
 }
 
-describe('a writer that dies with named producers and large batches in flight loses, doubles and reorders nothing', () => {
+describe('with named producers and large batches in flight, no record is lost, duplicated or reordered', () => {
   const deaths = [
     ['os', 'before'],
     ['disk', 'after'],
     ['os', 'after'],
     ['disk', 'before'],
   ] as const
-  test.each(deaths.slice(0, timesOf(2, 4)))('by its exit, durability %s, %s a call', async (durability, when) => {
-    const at = Math.floor(randomOf(`death ${durability} ${when}`)() * 20) + 1
-    await dieWith({ action: 'exit 1', at, when, times: 3, roles: ['writer'] }, durability)
-  })
+  test.each(deaths.slice(0, timesOf(2, 4)))(
+    'when the writer exits with durability %s, %s a file system call',
+    async (durability, when) => {
+      const at = Math.floor(randomOf(`death ${durability} ${when}`)() * 20) + 1
+      await dieWith({ action: 'exit 1', at, when, times: 3, roles: ['writer'] }, durability)
+    },
+  )
 
-  test('by an error that nobody expects', async () => {
+  test('when the writer throws an unexpected error', async () => {
     await dieWith({ action: 'throw', at: 5, roles: ['writer'], kinds: ['write', 'create', 'truncate'] }, 'os')
   })
 
-  test('by the death of its sync thread', async () => {
+  test('when the sync thread dies', async () => {
     await dieWith({ action: 'exit 1', at: 2, roles: ['sync'] }, 'disk')
   })
 })

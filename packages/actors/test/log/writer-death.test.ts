@@ -27,7 +27,7 @@ interface Done {
   sent: string[]
 }
 
-/** Two producers to one partition of tiny segments: single appends, batches and sends, with several rolls. */
+/** Runs two producers on one partition with tiny segments, mixing appends, batches and sends across several rolls. */
 async function work(topic: Topic<string>, rounds = 2): Promise<Done> {
   const producers = [topic.producer(), topic.producer()]
   const done: Done = { acks: [], sent: [] }
@@ -48,8 +48,8 @@ async function work(topic: Topic<string>, rounds = 2): Promise<Done> {
   return done
 }
 
-/** Every record is there once, at the offset of its acknowledgement, each producer's in the order of its calls. */
-async function expectWhole(topic: Topic<string>, { acks, sent }: Done): Promise<void> {
+/** Checks that every record is stored once, at its acknowledged offset and in its producer's order. */
+async function expectIntact(topic: Topic<string>, { acks, sent }: Done): Promise<void> {
   const short = (value: string): string => value.slice(0, 8)
   const values = (await readValues(topic)).map(short)
   expect([...values].sort()).toEqual([...sent, ...acks.map(([value]) => value)].map(short).sort())
@@ -60,15 +60,15 @@ async function expectWhole(topic: Topic<string>, { acks, sent }: Done): Promise<
   }
 }
 
-/** A writer may die this often in one log before the pauses between its restarts become long. */
-const DEATHS_A_LOG = 5
-/** Odd, so that both ways to die come in turn. */
+/** The number of writer deaths per log before the restart backoff grows long. */
+const DEATHS_PER_LOG = 5
+/** Odd, so that the two exit codes alternate. */
 const STRIDE = strideOf(9)
 
-/** Every other one, where not all are tried. */
-const someOf = (places: number[]): number[] => places.filter((_place, index) => index % strideOf(3) === 0)
+/** Samples the call numbers, unless the run is exhaustive. */
+const someOf = (callNumbers: number[]): number[] => callNumbers.filter((_call, index) => index % strideOf(3) === 0)
 
-/** Runs the workload with each fault, a topic each, up to one that comes after the workload's end; returns how often a writer died. */
+/** Runs the workload on a new topic for each fault, until a fault no longer fires. Returns the number of writer deaths. */
 async function dieInTurn(planned: Fault[], options: OpenOptions): Promise<number> {
   const { walrus, events, directory } = await openFaulty(options)
   const all: Done[] = []
@@ -78,28 +78,28 @@ async function dieInTurn(planned: Fault[], options: OpenOptions): Promise<number
     faults.inject(fault)
     const done = await work(topic)
     faults.heal()
-    await expectWhole(topic, done)
+    await expectIntact(topic, done)
     all.push(done)
     deaths += faults.fired
     if (faults.fired === 0) break
   }
   await walrus.close()
   const again = await openLog(directory, { writerThreadsMax: 1 })
-  for (const [index, done] of all.entries()) await expectWhole(await again.topic<string>(`t${index}`), done)
+  for (const [index, done] of all.entries()) await expectIntact(await again.topic<string>(`t${index}`), done)
   await again.close()
   expect(events.filter(({ type }) => type === 'writer-restarted')).toHaveLength(deaths)
   return deaths
 }
 
-describe('a writer that dies leaves no gap, no duplicate, and nobody waiting', () => {
+describe("a writer's death leaves no gap, duplicate or hung call", () => {
   for (const [number, durability] of (['os', 'disk'] as const).entries()) {
     for (const when of ['before', 'after'] as const) {
-      // Each of these tests leaves out other calls.
+      // Each of these tests samples different calls.
       const start = 1 + ((number * 2 + (when === 'after' ? 1 : 0)) % STRIDE)
-      test(`${when} any call to the file system that changes something, durability ${durability}`, async () => {
+      test(`${when} any modifying file system call, with durability ${durability}`, async () => {
         let deaths = 0
-        for (let first = start; deaths % DEATHS_A_LOG === 0; first += DEATHS_A_LOG * STRIDE) {
-          const planned = Array.from({ length: DEATHS_A_LOG }, (_none, index): Fault => {
+        for (let first = start; deaths % DEATHS_PER_LOG === 0; first += DEATHS_PER_LOG * STRIDE) {
+          const planned = Array.from({ length: DEATHS_PER_LOG }, (_none, index): Fault => {
             const at = first + index * STRIDE
             return { action: at % 2 ? 'exit 0' : 'exit 1', at, when, roles: ['writer'] }
           })
@@ -112,19 +112,19 @@ describe('a writer that dies leaves no gap, no duplicate, and nobody waiting', (
     }
   }
 
-  test('when it is its sync thread that dies', async () => {
-    for (const [places, writers] of [
+  test('when its sync thread dies', async () => {
+    for (const [callNumbers, writers] of [
       [[1, 2, 5, 6], 'threads'],
       [[2, 3], 'inline'],
     ] as const) {
-      const planned = places.map(
+      const planned = callNumbers.map(
         (at, index): Fault => ({ action: 'exit 1', at, when: index % 2 ? 'before' : 'after', roles: ['sync'] }),
       )
       await dieInTurn(planned, { durability: 'disk', writers })
     }
   })
 
-  test('when it is terminated from outside, again and again, under load', async () => {
+  test('when it is terminated repeatedly under load', async () => {
     const random = randomOf('terminate')
     const threads = writerThreads()
     let onRestart = (): void => {}
@@ -148,7 +148,7 @@ describe('a writer that dies leaves no gap, no duplicate, and nobody waiting', (
       void alive[Math.floor(random() * alive.length)].terminate()
       await isRestarted
     }
-    await expectWhole(topic, await working)
+    await expectIntact(topic, await working)
   })
 
   test('when it dies while the log is being closed', async () => {
@@ -163,7 +163,7 @@ describe('a writer that dies leaves no gap, no duplicate, and nobody waiting', (
       const isOver = faults.fired === 0
       faults.heal()
       walrus = await openLog(directory, options)
-      await expectWhole(await walrus.topic<string>(topic.name), done)
+      await expectIntact(await walrus.topic<string>(topic.name), done)
       if (isOver) break
     }
   })
@@ -176,7 +176,7 @@ describe('a writer that dies leaves no gap, no duplicate, and nobody waiting', (
     expect(code).toBe(0)
   })
 
-  test('when it throws what nobody expects, what was appended is there or was refused', async () => {
+  test('when it throws an unexpected error, and each append is either stored or refused', async () => {
     const { walrus, directory } = await openFaulty()
     const keptOf = new Map<string, string[]>()
     for (const at of someOf([1, 2, 3, 4, 5, 7, 10, 14, 19, 25])) {
@@ -203,7 +203,7 @@ describe('a writer that dies leaves no gap, no duplicate, and nobody waiting', (
 })
 
 test.each(['walrus-writer-0', 'walrus-sync-0'])(
-  'a writer has a successor, though the system has no room at first for the thread %s',
+  'a writer is restarted even if the first attempt to start thread %s fails',
   async (name) => {
     const threads = writerThreads()
     const { walrus, events } = await openFaulty({ fileSystem: undefined, writerThreadsMax: 1 })
@@ -223,7 +223,7 @@ test.each(['walrus-writer-0', 'walrus-sync-0'])(
   },
 )
 
-test('a writer that dies is shown as it is restarted', async () => {
+test('inspect shows a dead writer as restarting, and then as running', async () => {
   const threads = writerThreads()
   let inspected: Promise<ActorSystemSnapshot> | undefined
   const walrus = await openLog(undefined, {
@@ -246,7 +246,7 @@ test('a writer that dies is shown as it is restarted', async () => {
   expect((await walrus.inspect()).actors).toMatchObject(shown('running', 1))
 })
 
-test('a writer has a successor, and its log an end, whatever is thrown by who is told of it', async () => {
+test('a writer is restarted and the log closes even if onEvent throws', async () => {
   const thrown: unknown[] = []
   const listeners = process.listeners('uncaughtException')
   process.removeAllListeners('uncaughtException')
@@ -271,7 +271,7 @@ test('a writer has a successor, and its log an end, whatever is thrown by who is
   expect(thrown).toEqual([new Error('writer-ended'), new Error('writer-restarted')])
 })
 
-test('a writer that dies too often is given up: all that waits is refused, and close ends', async () => {
+test('a writer that dies too often fails permanently: waiting calls are rejected, and close completes', async () => {
   const { walrus, events } = await openFaulty()
   const topic = await walrus.topic<string>('t', { codec: 'utf8' })
   const producer = topic.producer()

@@ -6,11 +6,11 @@ const threads = createRequire(import.meta.url)('node:worker_threads') as { Worke
 
 export interface WriterThreads {
   alive(): NodeWorker[]
-  /** The next one of that name cannot be started. */
+  /** Makes the next start of a thread with this name fail. */
   refuse(name: string): void
 }
 
-/** Watches which threads this process starts from now on, so that a test gets hold of those that a log keeps to itself. */
+/** Tracks the writer and sync threads started from now on, so that a test can reach a log's private threads. */
 export function writerThreads(): WriterThreads {
   const original = threads.Worker
   const alive = new Set<NodeWorker>()

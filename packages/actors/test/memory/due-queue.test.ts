@@ -2,7 +2,7 @@ import { expect, test } from 'vitest'
 import { DueQueue } from '#actors/runtime/memory/due-queue.js'
 import { check, fc } from '../support/seeded.js'
 
-test('gives each slot at its earliest due, the earliest first, and each once', () => {
+test('the due queue returns each slot once, at its earliest due time, in time order', () => {
   const dues = fc.array(fc.tuple(fc.nat(20), fc.nat(100)), { maxLength: 200 })
   check(dues, (all) => {
     const queue = new DueQueue()
@@ -21,7 +21,7 @@ test('gives each slot at its earliest due, the earliest first, and each once', (
   })
 })
 
-test('a slot that was given may be queued again, for an earlier or a later time', () => {
+test('a slot taken from the due queue can be queued again, for an earlier or a later time', () => {
   const queue = new DueQueue()
   queue.add(1, 50)
   queue.add(1, 10)
@@ -33,7 +33,7 @@ test('a slot that was given may be queued again, for an earlier or a later time'
   expect(queue.nextMs).toBe(Number.POSITIVE_INFINITY)
 })
 
-test('what is never due is not queued', () => {
+test('a slot with an infinite due time is not queued', () => {
   const queue = new DueQueue()
   queue.add(1, Number.POSITIVE_INFINITY)
   expect(queue.nextMs).toBe(Number.POSITIVE_INFINITY)

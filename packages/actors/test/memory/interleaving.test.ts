@@ -7,7 +7,7 @@ import { explore } from '../support/interleave.js'
 const SELECT = 0
 const COPIES = 2
 
-/** The words of one point, under the methods that read and move it. */
+/** A minimal `SharedMemory` that holds a single point. */
 function pointMemory(selectStart: number): { memory: SharedMemory; words: Int32Array; wide: BigInt64Array } {
   const words = new Int32Array(14)
   const wide = new BigInt64Array(words.buffer)
@@ -16,9 +16,9 @@ function pointMemory(selectStart: number): { memory: SharedMemory; words: Int32A
   return { memory: { words, wide, readPoint, writePoint } as unknown as SharedMemory, words, wide }
 }
 
-describe('a point with two copies, under every interleaving', () => {
+describe('a double-buffered point, under every interleaving', () => {
   it.each([0, 1, 2 ** 31 - 2, -2])(
-    'is read as one that was there, never a mixture and never an older one (select from %i)',
+    'is never read torn or older than the previous read (selector starting at %i)',
     (start) => {
       const { memory, words, wide } = pointMemory(start)
       const move = (): void => {
@@ -34,7 +34,7 @@ describe('a point with two copies, under every interleaving', () => {
         return [first.baseOffset, second.baseOffset]
       }
       const ends = new Set<string>()
-      // One buffer under two views: whichever of them is put back, it is the whole.
+      // Both views share one buffer, so restoring either restores everything.
       const states = explore({
         sides: [
           { name: 'owner', run: move },
@@ -48,8 +48,8 @@ describe('a point with two copies, under every interleaving', () => {
     },
   )
 
-  it('is the one before where its owner died while moving it, and a successor goes on from there', () => {
-    // One more access each time, until the move is done.
+  it('keeps its previous value if its owner dies while writing it, and can then be written again', () => {
+    // Allow one more store each time, until the write completes.
     for (let accesses = 0; ; accesses++) {
       const { memory, wide } = pointMemory(0)
       memory.writePoint(SELECT, COPIES, 1, 10, 100)
@@ -64,7 +64,7 @@ describe('a point with two copies, under every interleaving', () => {
   })
 })
 
-/** Runs `action` until it has stored `stores` times, then never again. Returns whether it came to its end. */
+/** Runs `action`, and aborts it after `stores` atomic stores. Returns whether it completed. */
 function dieAfter(stores: number, action: () => void): boolean {
   const store = Atomics.store
   let left = stores
@@ -90,7 +90,7 @@ describe('the arena, under every interleaving', () => {
   const bits = ARENA_BITS_AT
   const chunk = ARENA_CHUNK_BYTES
 
-  /** The arena over as many words of bits as are given, whose control memory is small enough to copy at each step. */
+  /** An arena with `wordCount` bitmap words, small enough to copy at each step. */
   function smallArena(wordCount: number): { arena: Arena; words: Int32Array } {
     const words = new Int32Array(bits + wordCount).subarray(bits)
     // The arena addresses its bits from the start of the control memory.
@@ -98,9 +98,9 @@ describe('the arena, under every interleaving', () => {
     return { arena: new Arena(shifted, wordCount * 32 * chunk), words: shifted }
   }
 
-  it('gives two threads that take at the same time two runs that do not overlap, and takes both back', () => {
+  it('gives two concurrent threads runs that do not overlap, and frees both', () => {
     const { arena, words } = smallArena(1)
-    // Few chunks are free, so that the threads meet: 4 of 32.
+    // Only 4 of 32 chunks are free, so that the threads contend.
     words[bits] = ~(0b1111 << 14)
     const run = (): number[] => {
       const first = arena.take(2 * chunk)
@@ -123,11 +123,11 @@ describe('the arena, under every interleaving', () => {
         expect(words[bits]).toBe(~(0b1111 << 14))
       },
     })
-    // The last is a thread that came while the other had three of the four.
+    // In the second outcome, one thread arrived while the other held three of the four chunks.
     expect(ends).toEqual(new Set(['14,16', '14']))
   })
 
-  it('takes whole words for a long run, all of them or none, beside a thread that takes single chunks', () => {
+  it('allocates the words of a long run all or nothing while another thread allocates single chunks', () => {
     const { arena, words } = smallArena(2)
     const long = (): number => {
       const at = arena.take(33 * chunk)

@@ -44,17 +44,17 @@ import { performance } from '#actors/runtime/timers.js'
 import { timesOf } from '../../../core/test/support/stride.js'
 import { explore, pretendWorkerThread, steppedRegion, steppedWords } from '../support/interleave.js'
 
-// A log of one lane's slot, which is taken to one partition and then to another, by one producer. The partitions' first
-// batches have offset 0 both, so that the one partition's acknowledged point says nothing of the other's.
+// The log has a single lane slot, which one producer uses first for one partition and then for another. Both partitions' first batches have
+// offset 0, so one partition's high watermark must not acknowledge the other's batch.
 type Stores = 'at-once' | 'late'
-/** Each of these searches takes seconds: a run of all tests has the stores that are seen latest. */
+/** Each search takes seconds, so a normal run explores only late stores. */
 const STORES = (['late', 'at-once'] as const).slice(0, timesOf(1, 2))
 const LANES = 1
 const WRITER = 0
 const FIRST = 0
 const SECOND = 1
 const ENTRY_BYTES = 96
-/** What is written to each, and nobody else moves. */
+/** The written point of each partition, which stays constant. */
 const WRITTEN = { baseOffset: 0, position: ENTRY_BYTES, offset: 1 }
 
 let restore: () => void
@@ -85,8 +85,8 @@ function smallMemory() {
     writePoint,
     readPointOffset,
   } as unknown as SharedMemory
-  // No more words than are used: each state has a copy of them.
-  const places: [number, number][] = [
+  // Explore only the words in use, because each state copies them.
+  const wordRanges: [number, number][] = [
     [laneAt(0), LANE_ACKS_COUNT_AT + 1],
     [laneAt(0) + LANE_TAIL_AT, 2],
     [laneAt(0) + LANE_HEAD_AT, 5],
@@ -102,8 +102,8 @@ function smallMemory() {
       [partitionAt(slot) + PARTITION_SIGNAL_AT, 2],
     ]),
   ]
-  const explored = places.map(([from, count]) => raw.subarray(from, from + count))
-  liveOnce({ ...memory, words: raw } as SharedMemory)
+  const explored = wordRanges.map(([from, count]) => raw.subarray(from, from + count))
+  useSlotOnce({ ...memory, words: raw } as SharedMemory)
   return { memory, raw, region, explored }
 }
 
@@ -123,13 +123,13 @@ function send({ words, arena }: SharedMemory, lane: number): number {
 const take = (memory: SharedMemory, slot: number): number =>
   takeLaneSlot(memory, { writer: WRITER, slot, client: 0, producerId: 1 }, LANES)
 
-/** Gives the slot back, takes it to the other partition, and sends one batch there. Returns its number. */
-function liveAgain(memory: SharedMemory): number {
+/** Frees the slot, reuses it for the second partition, and sends one batch. Returns the batch's number. */
+function reuseSlot(memory: SharedMemory): number {
   giveLaneSlot(memory, 0, WRITER)
   return send(memory, take(memory, SECOND))
 }
 
-/** What `WriterLoop` does with a lane whose bit it took. Returns which partition it wrote to. */
+/** Mirrors how `WriterLoop` handles a ready lane. Returns the partition that it wrote to. */
 function takeLane(memory: SharedMemory, lanes: Map<number, WriterLane>): number | undefined {
   const { words } = memory
   let lane = lanes.get(0)
@@ -145,7 +145,7 @@ function takeLane(memory: SharedMemory, lanes: Map<number, WriterLane>): number 
   return lane.slot
 }
 
-/** Takes a bit that was set in the former life, and then what there is. Returns which partition it wrote to. */
+/** Handles a stale ready bit from the slot's previous use, and then the new batch. Returns the partition that it wrote to. */
 function write(memory: SharedMemory): number {
   const { words } = memory
   const at = writerAt(WRITER)
@@ -153,10 +153,10 @@ function write(memory: SharedMemory): number {
   ready.include(0)
   const lanes = new Map<number, WriterLane>()
   let slot: number | undefined
-  const look = (): void => {
+  const visit = (): void => {
     slot = takeLane(memory, lanes)
   }
-  while (slot === undefined) if (!ready.take(look)) sleepUntilRung(words, at + WRITER_DOORBELL_AT, () => ready.hasAny)
+  while (slot === undefined) if (!ready.take(visit)) sleepUntilRung(words, at + WRITER_DOORBELL_AT, () => ready.hasAny)
   acknowledge(
     memory,
     WRITER,
@@ -167,14 +167,14 @@ function write(memory: SharedMemory): number {
   return slot
 }
 
-/** Acknowledges the first partition once more than there is something for. */
+/** Acknowledges the first partition, even if it has nothing new. */
 function sync(memory: SharedMemory, snapshotOf: (table: LaneTable) => WrittenSnapshot): void {
   const snapshot = snapshotOf(new LaneTable(memory, WRITER, LANES))
   acknowledge(memory, WRITER, new SharedPartition(memory, FIRST), snapshot, WRITTEN)
 }
 
-/** The first life: its batch is settled, and its bit is still to be taken. */
-function liveOnce(memory: SharedMemory): void {
+/** The slot's first use: its batch is settled, but its ready bit is still set. */
+function useSlotOnce(memory: SharedMemory): void {
   send(memory, take(memory, FIRST))
   takeLane(memory, new Map())
   sync(memory, (table) => table.snapshot(FIRST))
@@ -183,15 +183,18 @@ function liveOnce(memory: SharedMemory): void {
 const settledOf = (words: Int32Array): number => words[laneAt(0) + LANE_SETTLED_AT]
 const movesOf = (words: Int32Array, slot: number): number => words[partitionAt(slot) + PARTITION_DURABLE_SELECT_AT]
 
-/** A sync thread that settles the first partition once more, while the slot goes over to the second. */
-function exploreHolder(snapshotOf: (table: LaneTable, words: Int32Array) => WrittenSnapshot, stores: Stores): number {
+/** Explores a sync thread that settles the first partition again while the slot is reused for the second. */
+function exploreSyncThread(
+  snapshotOf: (table: LaneTable, words: Int32Array) => WrittenSnapshot,
+  stores: Stores,
+): number {
   const { memory, raw, region, explored } = smallMemory()
   return explore({
     sides: [
       {
         name: 'producer, then writer',
         run() {
-          liveAgain(memory)
+          reuseSlot(memory)
           return write(memory)
         },
       },
@@ -210,25 +213,25 @@ function exploreHolder(snapshotOf: (table: LaneTable, words: Int32Array) => Writ
   })
 }
 
-describe("a lane's slot that is taken to another partition, under every interleaving", () => {
+describe('a lane slot that is reused for another partition, under every interleaving', () => {
   const snapshot = (table: LaneTable): WrittenSnapshot => table.snapshot(FIRST)
 
-  it.each(STORES)('is settled by what its own partition has acknowledged (stores %s)', (stores) => {
-    expect(exploreHolder(snapshot, stores)).toBeGreaterThan(500)
+  it.each(STORES)("is settled only by its own partition's acknowledgement (stores %s)", (stores) => {
+    expect(exploreSyncThread(snapshot, stores)).toBeGreaterThan(500)
   })
 
-  it('would be settled by the other one, if counts were taken without a second look, which the search finds', () => {
+  it('is settled by the wrong partition if counts are read without a recheck, and the search finds it', () => {
     const tooSoon = (table: LaneTable, words: Int32Array): WrittenSnapshot => {
       const lanes = table.of(FIRST)
       return { lanes, counts: lanes.map((lane) => Atomics.load(words, laneAt(lane) + LANE_WRITTEN_AT)) }
     }
-    expect(() => exploreHolder(tooSoon, 'at-once')).toThrow('expected +0 to be 1')
+    expect(() => exploreSyncThread(tooSoon, 'at-once')).toThrow('expected +0 to be 1')
   })
 
-  it.each(STORES)('is written where it leads, though a bit is taken late (stores %s)', (stores) => {
+  it.each(STORES)('is written to its new partition even if a stale ready bit is handled late (stores %s)', (stores) => {
     const { memory, raw, region, explored } = smallMemory()
     const produce = (): void => {
-      const published = liveAgain(memory)
+      const published = reuseSlot(memory)
       const isSettled = (): boolean => Atomics.load(memory.words, laneAt(0) + LANE_SETTLED_AT) === published
       while (!isSettled()) sleepUntilRung(memory.words, clientAt(0) + CLIENT_DOORBELL_AT, isSettled)
     }

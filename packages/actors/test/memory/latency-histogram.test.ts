@@ -11,14 +11,14 @@ function summaryOf(samplesMs: readonly number[]): LatencySummary {
   return summary
 }
 
-/** The smallest sample that the share of samples does not exceed. */
+/** The nearest-rank percentile. */
 function exactPercentile(samplesMs: readonly number[], quantile: number): number {
   const sorted = [...samplesMs].sort((a, b) => a - b)
   return sorted[Math.max(Math.ceil(sorted.length * quantile), 1) - 1]
 }
 
 describe('the latency histogram', () => {
-  it('gives percentiles that are at most 3.2 % (or one microsecond) above the exact ones, and never below', () => {
+  it('reports percentiles at most 3.2 % (or one microsecond) above the exact ones, and never below', () => {
     const sample = fc.oneof(
       fc.double({ min: 0, max: 0.1, noNaN: true }),
       fc.double({ min: 0, max: 100, noNaN: true }),
@@ -34,29 +34,29 @@ describe('the latency histogram', () => {
           const exact = exactPercentile(samples, quantile)
           const given = summary.percentile(quantile)
           expect(given).toBeGreaterThanOrEqual(exact)
-          // A sample is rounded to whole microseconds, and a bucket's end is given.
+          // Samples are rounded to whole microseconds, and the bucket's upper bound is reported.
           expect(given).toBeLessThanOrEqual((exact + 0.0005) * (1 + 1 / 32) + 0.001 + 1e-9)
         }
       },
     )
   })
 
-  it('is exact to the microsecond up to 32 of them', () => {
+  it('has microsecond resolution up to 32 microseconds', () => {
     for (let us = 0; us < 32; us++) expect(summaryOf([us / 1000]).percentile(0.5)).toBeCloseTo((us + 1) / 1000, 9)
   })
 
-  it('keeps what is longer than it reaches in its last bucket, and what is negative in its first', () => {
+  it('clamps overlong samples to its last bucket, and negative ones to its first', () => {
     const overAnHour = summaryOf([3_700_000]).percentile(1)
     expect(overAnHour).toBeGreaterThan(3_700_000)
     expect(summaryOf([1e12]).percentile(1)).toBeGreaterThan(4_200_000)
     expect(summaryOf([-5]).percentile(1)).toBe(0.001)
   })
 
-  it('says 0 where there are no samples', () => {
+  it('reports 0 if there are no samples', () => {
     expect(summaryOf([]).percentile(0.99)).toBe(0)
   })
 
-  it('adds the counts of several, also those beyond 2^31', () => {
+  it('sums several histograms, including counts above 2^31', () => {
     const words = new Int32Array(LATENCY_WORDS)
     recordLatency(words, 0, 1, 2 ** 31 - 1)
     recordLatency(words, 0, 1, 5)

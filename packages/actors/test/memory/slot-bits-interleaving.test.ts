@@ -5,7 +5,7 @@ import { explore, pretendWorkerThread } from '../support/interleave.js'
 
 const BELL = 0
 const BITS = 1
-/** What there is to see of two slots whose bits share a word. */
+/** The work counters of two slots whose bits share a word. */
 const WORK = 2
 const WORDS = 4
 
@@ -15,15 +15,15 @@ beforeAll(() => {
 })
 afterAll(() => restore())
 
-/** Has something to see for a slot, sets its bit behind that, and rings. */
-function show(words: Int32Array, slot: number): void {
+/** Publishes work for a slot, then sets its bit and rings. */
+function publish(words: Int32Array, slot: number): void {
   Atomics.add(words, WORK + slot, 1)
   setBit(words, BITS, slot)
   ring(words, BELL)
 }
 
-/** Looks at the slots whose bits it takes until it has seen all there is, and sleeps while no bit is set. */
-function look(words: Int32Array, total: number): number[] {
+/** Reads the slots whose bits are set until it has seen `total` pieces of work. Sleeps while no bit is set. */
+function consume(words: Int32Array, total: number): number[] {
   const bits = new SlotBits(words, BITS)
   bits.include(1)
   const seen = [0, 0]
@@ -34,17 +34,17 @@ function look(words: Int32Array, total: number): number[] {
   return seen
 }
 
-describe('bits for slots, under every interleaving', () => {
-  it('show all there is to see, also where one that is set is left as it is', () => {
+describe('slot bits, under every interleaving', () => {
+  it('reveal all work, even if the setter skips a bit that is already set', () => {
     const words = new Int32Array(WORDS)
     const twice = (): void => {
-      show(words, 0)
-      show(words, 0)
+      publish(words, 0)
+      publish(words, 0)
     }
     const states = explore({
       sides: [
         { name: 'setter', run: twice },
-        { name: 'taker', run: () => look(words, 2) },
+        { name: 'taker', run: () => consume(words, 2) },
       ],
       words: [words],
       atEnd: ([, seen]) => expect(seen).toEqual([2, 0]),
@@ -52,20 +52,20 @@ describe('bits for slots, under every interleaving', () => {
     expect(states).toBeGreaterThan(500)
   })
 
-  it('show what two threads have to show in one word', () => {
+  it('reveal the work of two threads that share a word', () => {
     const words = new Int32Array(WORDS)
     explore({
       sides: [
-        { name: 'first setter', run: () => show(words, 0) },
-        { name: 'second setter', run: () => show(words, 1) },
-        { name: 'taker', run: () => look(words, 2) },
+        { name: 'first setter', run: () => publish(words, 0) },
+        { name: 'second setter', run: () => publish(words, 1) },
+        { name: 'taker', run: () => consume(words, 2) },
       ],
       words: [words],
       atEnd: ([, , seen]) => expect(seen).toEqual([1, 1]),
     })
   })
 
-  it('leave nothing unseen that is neither seen nor marked, for a taker that never sleeps', () => {
+  it('stay set while there is unseen work, for a reader that never sleeps', () => {
     const words = new Int32Array(WORDS)
     const pass = (): number => {
       const bits = new SlotBits(words, BITS)
@@ -95,7 +95,7 @@ describe('bits for slots, under every interleaving', () => {
     expect(ends).toEqual(new Set([0, 1, 2]))
   })
 
-  it('would lose something if the bit were set before it, which the search finds', () => {
+  it('lose work if the bit is set before the work is published, and the search finds it', () => {
     const words = new Int32Array(WORDS)
     const tooEarly = (): void => {
       setBit(words, BITS, 0)
@@ -105,7 +105,7 @@ describe('bits for slots, under every interleaving', () => {
     const wrong = {
       sides: [
         { name: 'setter', run: tooEarly },
-        { name: 'taker', run: () => look(words, 1) },
+        { name: 'taker', run: () => consume(words, 1) },
       ],
       words: [words],
     }

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest'
 import { SlotBits, setBit } from '#actors/runtime/memory/slot-bits.js'
 import { check, fc } from '../support/seeded.js'
 
-test('what was set is given once, whether it was set before or after the slot was included', () => {
+test('each set bit is returned once, even if it was set before its slot was included', () => {
   check(fc.uniqueArray(fc.nat(999)), (slots) => {
     const words = new Int32Array(new SharedArrayBuffer(4 * 40))
     const bits = new SlotBits(words, 5)
@@ -20,7 +20,7 @@ test('what was set is given once, whether it was set before or after the slot wa
   })
 })
 
-test('a slot that is set while it is looked at is given again', () => {
+test('a bit that is set again while its slot is being handled stays set', () => {
   const words = new Int32Array(new SharedArrayBuffer(4))
   const bits = new SlotBits(words, 0)
   bits.include(3)

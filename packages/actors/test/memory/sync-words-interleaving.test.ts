@@ -20,9 +20,9 @@ const AT = partitionAt(SLOT)
 const BELL = AT + PARTITION_WORDS
 const BITS = BELL + 1
 const CONTROL = BELL + 2
-/** The first offset, and what other processes were told of it. */
+/** The first offset, and the value published to other processes. */
 const FIRST = BELL + 3
-const TOLD = BELL + 4
+const PUBLISHED = BELL + 4
 
 let restore: () => void
 beforeAll(() => {
@@ -35,12 +35,12 @@ function smallMemory(): { memory: SharedMemory; words: Int32Array; explored: Int
   const { readPoint, writePoint, readPointOffset } = SharedMemory.prototype
   const wide = new BigInt64Array(words.buffer)
   const memory = { words, wide, arena: {}, readPoint, writePoint, readPointOffset } as unknown as SharedMemory
-  // No more words than are used: each state has a copy of them, and a name that is made of them.
+  // Explore only the words in use, because each state copies them and is keyed by them.
   const explored = [words.subarray(AT, AT + PARTITION_WRITTEN_AT + 2 * POINT_WORDS), words.subarray(BELL)]
   return { memory, words, explored }
 }
 
-it('covers whatever is written by a scheduled sync after it', () => {
+it('every write is covered by a later scheduled sync', () => {
   const { memory, words, explored } = smallMemory()
   const write = (): void => {
     const shared = new SharedPartition(memory, SLOT)
@@ -51,7 +51,7 @@ it('covers whatever is written by a scheduled sync after it', () => {
       ring(words, BELL)
     }
   }
-  // In the order of `SyncLoop`: a bit makes a sync due, and that takes the word back before it reads the point.
+  // Mirrors `SyncLoop`: a bit makes a sync due, and the sync clears the flag before it reads the written point.
   const sync = (): number => {
     const shared = new SharedPartition(memory, SLOT)
     const ready = new SlotBits(words, BITS)
@@ -74,9 +74,9 @@ it('covers whatever is written by a scheduled sync after it', () => {
   expect(states).toBeGreaterThan(300)
 })
 
-it('tells a cut of a sync that has failed beside it, by whoever did not hold the partition', () => {
+it('a truncation always learns of a concurrent failed sync by a thread that did not hold the partition', () => {
   const { memory, explored } = smallMemory()
-  // In the order of `SyncLoop`, which leaves the files alone where a cut is wanted.
+  // Mirrors `SyncLoop`, which does not touch the files while a truncation is pending.
   const sync = (): boolean => {
     const shared = new SharedPartition(memory, SLOT)
     const isRunning = shared.beginWork()
@@ -106,16 +106,16 @@ it('tells a cut of a sync that has failed beside it, by whoever did not hold the
 })
 
 it.each([
-  { beside: 'the sync thread, which holds the partition', isHeld: true },
-  { beside: 'a move of before, which is on its way to the writer', isHeld: false },
-])('tells other processes of the last first offset, beside $beside', ({ isHeld }) => {
+  { beside: 'the sync thread holds the partition', isHeld: true },
+  { beside: 'an earlier update is still pending', isHeld: false },
+])('the latest first offset is published to other processes while $beside', ({ isHeld }) => {
   const { memory, words, explored } = smallMemory()
   if (isHeld) words[AT + PARTITION_SYNC_STATE_AT] = SYNC_HELD
   else for (const at of [FIRST, AT + PARTITION_PUBLISH_WANTED_AT, BITS, CONTROL]) words[at] = 1
   const publish = (): void => {
     const first = Atomics.load(words, FIRST)
-    Atomics.store(words, TOLD, first)
-    // For the writer of this test alone, which ends then.
+    Atomics.store(words, PUBLISHED, first)
+    // This ring exists only to let the test's writer finish.
     if (first === 2) ring(words, BELL)
   }
   const callWriter = (): void => {
@@ -134,9 +134,9 @@ it.each([
     shared.letGo()
     if (shared.isPublishWanted) callWriter()
   }
-  // Nobody moves the acknowledged point here: its eight loads would be as many steps more, among all of the others'.
+  // The high watermark is constant here. Skipping its eight loads keeps the search small.
   const still = { ...memory, readPoint: (_selectAt: number, _copiesAt: number, into: Point) => into }
-  // Keeps nothing between its calls that this is about.
+  // The writer keeps no relevant state between calls, so one instance serves all interleavings.
   const partition = new PartitionWriter(
     { memory: still, watermarks: { publish } } as never,
     { slot: SLOT, durability: 'memory' } as never,
@@ -145,8 +145,8 @@ it.each([
     const attention = new SlotBits(words, BITS)
     attention.include(SLOT)
     let seen = 0
-    const hasWork = (): boolean => Atomics.load(words, CONTROL) !== seen || Atomics.load(words, TOLD) === 2
-    while (Atomics.load(words, TOLD) !== 2) {
+    const hasWork = (): boolean => Atomics.load(words, CONTROL) !== seen || Atomics.load(words, PUBLISHED) === 2
+    while (Atomics.load(words, PUBLISHED) !== 2) {
       if (!hasWork()) sleepUntilRung(words, BELL, hasWork)
       seen = Atomics.load(words, CONTROL)
       attention.take(() => {
@@ -161,7 +161,7 @@ it.each([
       { name: 'writer', run: write },
     ],
     words: explored,
-    atEnd: () => expect(words[TOLD]).toBe(2),
+    atEnd: () => expect(words[PUBLISHED]).toBe(2),
     statesMax: 3_000_000,
   })
 })

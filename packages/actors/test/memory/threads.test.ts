@@ -14,7 +14,7 @@ import { SharedMemory } from '#actors/runtime/memory/shared-memory.js'
 import { replay, SEED } from '../support/seeded.js'
 
 const CHUNK = ARENA_CHUNK_BYTES
-/** Words of bits of a small arena, thus room for 32 chunks each. */
+/** The bitmap words of a small arena. Each covers 32 chunks. */
 const BIT_WORDS = 5
 
 function startWorker(name: string, workerData: object): Promise<unknown[]> {
@@ -28,7 +28,7 @@ const newArena = (chunks: number): { arena: Arena; words: Int32Array } => {
 }
 
 describe('the arena', () => {
-  it('never hands a chunk to two of four threads, and has all back when they are done', async () => {
+  it('never gives a chunk to two of four concurrent threads, and is fully free when they finish', async () => {
     const chunks = BIT_WORDS * 32
     const { arena, words } = newArena(chunks)
     const owners = new Int32Array(new SharedArrayBuffer(chunks * 4))
@@ -43,7 +43,7 @@ describe('the arena', () => {
     expect([...words.subarray(ARENA_BITS_AT, ARENA_BITS_AT + BIT_WORDS + 1)].every((bits) => bits === 0)).toBe(true)
   })
 
-  it('hands out runs of one to 32 chunks within one word of bits, and longer ones in whole words', () => {
+  it('allocates runs of up to 32 chunks within one bitmap word, and longer ones in whole words', () => {
     for (let count = 1; count <= 96; count++) {
       const { arena } = newArena(128)
       const first = arena.take(CHUNK)
@@ -58,7 +58,7 @@ describe('the arena', () => {
     }
   })
 
-  it('says so when it is used up, and hands out what comes back', () => {
+  it('returns -1 when exhausted, and reuses freed chunks', () => {
     const { arena } = newArena(64)
     const taken: number[] = []
     for (let at = arena.take(CHUNK - 1); at >= 0; at = arena.take(CHUNK - 1)) taken.push(at)
@@ -66,13 +66,13 @@ describe('the arena', () => {
     expect([arena.free(), arena.take(CHUNK), arena.take(40 * CHUNK)]).toEqual([0, -1, -1])
     arena.give(taken[31], CHUNK)
     arena.give(taken[32], CHUNK)
-    // They touch, but lie in two words of bits.
+    // The two chunks are adjacent, but in different bitmap words.
     expect(arena.take(2 * CHUNK)).toBe(-1)
     expect(arena.take(CHUNK)).toBe(31 * CHUNK)
     expect(arena.take(CHUNK)).toBe(32 * CHUNK)
   })
 
-  it('leaves a long run that it cannot complete as it was', () => {
+  it('rolls back a long run that it cannot complete', () => {
     const { arena, words } = newArena(128)
     words[ARENA_BITS_AT + 2] = 1
     expect(arena.take(65 * CHUNK)).toBe(-1)
@@ -82,7 +82,7 @@ describe('the arena', () => {
     expect(arena.take(32 * CHUNK)).toBe(96 * CHUNK)
   })
 
-  it('stays within its bytes, and does not count what it cannot hand out', () => {
+  it('stays within its size, and does not count unusable chunks as free', () => {
     const { arena } = newArena(33)
     expect(arena.free()).toBe(32 * CHUNK)
     expect(arena.take(33 * CHUNK)).toBe(-1)
@@ -91,8 +91,8 @@ describe('the arena', () => {
   })
 })
 
-describe('a point that one thread moves at full speed', () => {
-  it('is read by another a million times, never as a mixture of two and never backwards', async () => {
+describe('a point that one thread updates at full speed', () => {
+  it('is never read torn or moving backwards by another thread in a million reads', async () => {
     const memory = SharedMemory.allocate(2 * 1024 * 1024)
     const slot = 7
     const at = partitionAt(slot)
@@ -102,23 +102,23 @@ describe('a point that one thread moves at full speed', () => {
     const mover = startWorker('point-mover.js', { buffers: memory.buffers, slot, stop, movesMin })
     let last = 0
     let changes = 0
-    const look = (): void => {
+    const readAndCheck = (): void => {
       const { baseOffset, position, offset } = memory.readPoint(
         at + PARTITION_WRITTEN_SELECT_AT,
         at + PARTITION_WRITTEN_AT,
       )
       if (position !== baseOffset * 3 || offset !== 2 ** 52 + baseOffset)
-        throw new Error(`a mixture: ${baseOffset} ${position} ${offset}`)
+        throw new Error(`torn read: ${baseOffset} ${position} ${offset}`)
       if (baseOffset < last) throw new Error(`${baseOffset} after ${last}`)
       if (baseOffset > last) changes++
       const alone = memory.readPointOffset(slot, PARTITION_WRITTEN_SELECT_AT, PARTITION_WRITTEN_AT) - 2 ** 52
       if (alone < baseOffset) throw new Error(`${alone} after ${baseOffset}`)
       last = alone
     }
-    for (let reads = 0; reads < 500_000 || changes < 1000; reads++) look()
+    for (let reads = 0; reads < 500_000 || changes < 1000; reads++) readAndCheck()
     Atomics.store(stop, 0, 1)
     const [moves] = await mover
-    look()
+    readAndCheck()
     expect(last).toBe(moves)
     expect(changes).toBeGreaterThanOrEqual(1000)
   })

@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest'
 
 const crossed = (error: unknown): Error => decodeError(structuredClone(encodeError(error)))
 
-describe('an error that crosses a thread', () => {
+describe('an error sent between threads', () => {
   it('keeps name, message, stack, code, own fields, and the chain of causes', () => {
     const system = Object.assign(new Error('ENOSPC: no space left'), { code: 'ENOSPC', errno: -28, syscall: 'write' })
     const outer = new WalrusError('DISK_FULL', 'the disk is full; free some', {
@@ -31,11 +31,11 @@ describe('an error that crosses a thread', () => {
     })
   })
 
-  it('keeps a code that is a number', () => {
+  it('keeps a numeric code', () => {
     expect(crossed(Object.assign(new Error('duplicate key'), { code: 11_000 }))).toMatchObject({ code: 11_000 })
   })
 
-  it('brings the errors of an aggregate along, also of one that contains itself', () => {
+  it('keeps the errors of an AggregateError, even if it contains itself', () => {
     const why = new Error('disk', { cause: new Error('cable') })
     const aggregate = new AggregateError([why, 'text'], 'both failed')
     aggregate.errors.push(aggregate)
@@ -45,7 +45,7 @@ describe('an error that crosses a thread', () => {
     expect(error.errors[0].cause.message).toBe('cable')
   })
 
-  it('is the same after a second crossing', () => {
+  it('is unchanged by a second transfer', () => {
     const error = new WalrusError('OFFSET_OUT_OF_RANGE', 'offset 9 was asked for; read from 3', {
       first: 3,
       next: 5,
@@ -54,12 +54,12 @@ describe('an error that crosses a thread', () => {
     expect(encodeError(crossed(crossed(error)))).toEqual(encodeError(error))
   })
 
-  it('is an error also where something else was thrown', () => {
+  it('becomes an Error even if a non-error was thrown', () => {
     expect(crossed('just text')).toMatchObject({ name: 'Error', message: 'just text' })
     expect(crossed(undefined).message).toBe('undefined')
   })
 
-  it('ends where causes go round in a circle', () => {
+  it('can have a cyclic cause', () => {
     const error = new Error('a')
     error.cause = error
     expect(crossed(error).message).toBe('a')

@@ -48,7 +48,7 @@ describe('a message lane', () => {
         [null, undefined],
       ]),
     ],
-    ['a map without entries', new Map()],
+    ['an empty map', new Map()],
     ['a set', new Set([1, 'two', 3n, null])],
     ['a date with milliseconds', new Date(1_700_000_000_123)],
     ['a date before 1970', new Date(-1)],
@@ -60,22 +60,22 @@ describe('a message lane', () => {
       [new Float64Array([1.5, -2]), new Int16Array([-1]), new BigInt64Array([-1n]), new Uint32Array([0xffff_ffff])],
     ],
     ['an array buffer', new Uint8Array([9, 8]).buffer],
-    ['a text with every plane', 'aé漢🜁\u0000'.repeat(50)],
+    ['text from several Unicode planes', 'aé漢🜁\u0000'.repeat(50)],
     ['a regular expression', /a+/giu],
     ['an empty object and an empty array', [{}, []]],
     [
-      'an object with a great many keys',
+      'an object with thousands of keys',
       Object.fromEntries(Array.from({ length: 3000 }, (_, index) => [`key ${index}`, { [`x${index}`]: index }])),
     ],
-  ])('brings %s as it was', (_name, value) => {
+  ])('delivers %s unchanged', (_name, value) => {
     const [received, ...more] = roundTrip(pair(64 * 1024), [value])
     expect(more).toEqual([])
     if (value instanceof Uint8Array) expect(new Uint8Array(received as Uint8Array)).toEqual(value)
     else expect(received).toStrictEqual(value)
   })
 
-  it('brings what JSON can say, in any order of shapes, through a ring of any size', () => {
-    // The packer renames this one key, see below.
+  it('delivers any sequence of JSON values through a ring of any size', () => {
+    // The packer renames this key; see the next test.
     const value = fc.jsonValue({ maxDepth: 4 }).filter((json) => !JSON.stringify(json).includes('"__proto__"'))
     const messages = fc.array(value, { maxLength: 30 })
     check(
@@ -91,13 +91,13 @@ describe('a message lane', () => {
     )
   })
 
-  it('lets no message set a prototype: the key that would arrives under another name', () => {
+  it('renames a __proto__ key, so that a message cannot set a prototype', () => {
     const [received] = roundTrip(pair(1024), [JSON.parse('{"__proto__": {"evil": 1}}')]) as [object]
     expect(Object.getPrototypeOf(received)).toBe(Object.prototype)
     expect(JSON.stringify(received)).toBe('{"__proto_":{"evil":1}}')
   })
 
-  it('sends long messages in parts, in order, while the receiver makes room', () => {
+  it('sends long messages in parts, in order, as the receiver frees space', () => {
     const lanes = pair(32 * 1024)
     const messages = [
       new Uint8Array(300_000).fill(7),
@@ -110,17 +110,17 @@ describe('a message lane', () => {
     expect(lengths).toEqual([300_000, 7, 8 * 1024 - 16, 8 * 1024, 3])
   })
 
-  it('fits the smallest ring', () => {
+  it('delivers long messages through the smallest ring', () => {
     const text = 'x'.repeat(10_000)
     expect(roundTrip(pair(256), [text, 1, text])).toEqual([text, 1, text])
   })
 
-  it('keeps what has no room in its own thread, and says so until it is sent', () => {
+  it('queues messages in the sender while the ring is full, and flush returns true until they are sent', () => {
     const { sender, receiver, rings, rooms } = pair(1024)
     for (let number = 0; number < 200; number++) sender.send(number)
     const rung = rings()
     expect(sender.flush()).toBe(true)
-    // Nothing was sent, so nobody was woken.
+    // Nothing was sent, so the receiver was not woken.
     expect(rings()).toBe(rung)
     const received = receiver.receive()
     expect(received.length).toBeGreaterThan(10)
@@ -129,13 +129,13 @@ describe('a message lane', () => {
     received.push(...receiver.receive())
     expect(received).toEqual(Array.from({ length: 200 }, (_, number) => number))
     expect(sender.flush()).toBe(false)
-    // And nobody is woken for room where nothing came.
+    // An empty receive frees no space, so the sender is not woken.
     const before = rooms()
     expect(receiver.receive()).toEqual([])
     expect(rooms()).toBe(before)
   })
 
-  it('gives messages in memory of their own: the ring may be written over', () => {
+  it('copies received messages, so that the ring can be overwritten', () => {
     const { sender, receiver, region } = pair(1024)
     sender.send({ bytes: new Uint8Array([1, 2, 3]), doubles: new Float64Array([4.5]) })
     const [message] = receiver.receive() as [{ bytes: Uint8Array; doubles: Float64Array }]
@@ -143,7 +143,7 @@ describe('a message lane', () => {
     expect([...message.bytes, ...message.doubles]).toEqual([1, 2, 3, 4.5])
   })
 
-  it('takes a message as it is when it is sent, not as it is when there is room for it', () => {
+  it('captures a message at the send, even if it has to wait for space', () => {
     const { sender, receiver } = pair(256)
     const message = { n: 1, text: 'y'.repeat(80) }
     for (let sent = 0; sent < 4; sent++) sender.send(message)
@@ -155,7 +155,7 @@ describe('a message lane', () => {
   })
 })
 
-/** Without what JSON itself changes: the sign of zero, and prototypes. */
+/** Normalizes what JSON does not preserve: negative zero and prototypes. */
 function plain(value: unknown): unknown {
   return JSON.parse(JSON.stringify(value))
 }

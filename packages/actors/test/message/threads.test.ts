@@ -15,7 +15,7 @@ import { SharedMemory } from '#actors/runtime/memory/shared-memory.js'
 import { CONTROL_RING_BYTES, type ControlConnection, callHost } from '#actors/runtime/messages/control-channel.js'
 import { countHeldTimers } from '../support/held-timers.js'
 
-/** What `workers/message-peer.js` answers. */
+/** The calls that `workers/message-peer.js` serves. */
 interface Peer {
   echo<Value>(value: Value): Promise<Value>
   sum(...numbers: number[]): Promise<number>
@@ -52,7 +52,7 @@ describe('calls over two lanes to another thread', () => {
     await peer.terminate()
   })
 
-  it('give what the other thread returned', async () => {
+  it("resolve to the other thread's return value", async () => {
     expect(await calls.sum(1, 2, 3)).toBe(6)
     const value = {
       map: new Map([['a', new Set([1n])]]),
@@ -64,7 +64,7 @@ describe('calls over two lanes to another thread', () => {
     expect(await calls.echo(undefined)).toBe(undefined)
   })
 
-  it('reject with the other thread`s error, its code, fields and cause', async () => {
+  it("reject with the other thread's error, including its code, fields and cause", async () => {
     const error = await calls.fail().catch((reason) => reason)
     expect(error).toBeInstanceOf(WalrusError)
     expect(error).toMatchObject({
@@ -76,14 +76,14 @@ describe('calls over two lanes to another thread', () => {
     await expect(unknown).rejects.toThrow('not a function')
   })
 
-  it('may be under way by the thousand, and each gets its own answer', async () => {
+  it('each get their own reply when thousands are in flight', async () => {
     const numbers = Array.from({ length: 3000 }, (_, number) => number)
     expect(await Promise.all(numbers.map((number) => calls.sum(number, 1)))).toEqual(
       numbers.map((number) => number + 1),
     )
   })
 
-  it('carry arguments and answers that are many times as long as the lanes, both ways at once', async () => {
+  it('carry arguments and replies much larger than the lanes, in both directions at once', async () => {
     const text = 'lane '.repeat(40_000)
     const [echoed, ...all] = await Promise.all([
       calls.echo(text),
@@ -94,16 +94,16 @@ describe('calls over two lanes to another thread', () => {
     expect(all[2].every((byte) => byte === (200_000 & 0xff))).toBe(true)
   })
 
-  it('keep the loop alive only while one is under way', async () => {
+  it('keep the event loop alive only while one is in flight', async () => {
     expect(timers()).toBe(0)
-    // Longer than the lane: it cannot be there before anybody looks.
+    // The reply is larger than the lane, so it cannot complete before this thread reads.
     const call = calls.bytes(700_000)
     expect(timers()).toBe(1)
     await call
     expect(timers()).toBe(0)
   })
 
-  it('reject when the log is closed under them, which ends every wait for them', async () => {
+  it('reject if the log is closed while they are in flight, which lets close finish', async () => {
     const call = calls.never()
     const closings = [connection.close(), connection.close()]
     Atomics.store(memory.words, HEADER_STATE_AT, STATE_CLOSED)

@@ -55,11 +55,11 @@ class Create extends Step {
 }
 
 const topic = fc.nat(11)
-const share = fc.nat(1000)
+const permille = fc.nat(1000)
 const name = fc.constantFrom(...NAMES)
 const group = fc.constantFrom(...GROUPS)
 
-/** One kind of step, as often as `weight` says. */
+/** Builds one kind of step, repeated `weight` times. */
 function step<Value>(
   weight: number,
   what: string,
@@ -75,7 +75,7 @@ function step<Value>(
 const stories = fc.commands<object, WholeLog, false>(
   [
     ...Array<fc.Arbitrary<Step>>(2).fill(
-      fc.tuple(fc.constantFrom('orders', 'trips'), fc.integer({ min: 1, max: 2 })).map((wish) => new Create(...wish)),
+      fc.tuple(fc.constantFrom('orders', 'trips'), fc.integer({ min: 1, max: 2 })).map((args) => new Create(...args)),
     ),
     ...step(6, 'append', fc.tuple(fc.integer({ min: 1, max: 3 }), fc.nat(900)), ([producers, bytes], log, used, at) =>
       log.append(used, at, producers, bytes),
@@ -84,11 +84,11 @@ const stories = fc.commands<object, WholeLog, false>(
     ...step(5, 'send', fc.tuple(name, fc.nat(3), fc.nat(20)), ([of, count, again], log, used) =>
       log.send(used, of, count + 1, again),
     ),
-    ...step(2, 'read', share, (from, log, used, at) => log.read(used, at, from)),
+    ...step(2, 'read', permille, (from, log, used, at) => log.read(used, at, from)),
     ...step(2, 'read by time', fc.integer({ min: 995, max: 1055 }), (time, log, used, at) =>
       log.readByTime(used, at, time),
     ),
-    ...step(2, 'trim', share, (part, log, used, at) => log.trim(used, at, part)),
+    ...step(2, 'trim', permille, (part, log, used, at) => log.trim(used, at, part)),
     ...step(4, 'consume', fc.tuple(group, fc.integer({ min: 1, max: 9 })), ([of, count], log, used) =>
       log.consume(used, of, count),
     ),
@@ -97,8 +97,8 @@ const stories = fc.commands<object, WholeLog, false>(
     ),
     ...step(2, 'add a partition', fc.constant(0), (_none, log, used) => log.addPartition(used)),
     ...step(1, 'delete', fc.constant(0), (_none, log, used) => log.delete(used.topic.name)),
-    ...step(2, 'end a thread', fc.nat(3), (choice, log, used) => log.endThread(used, choice)),
-    ...step(2, 'open again', fc.constant(0), async (_none, log) => {
+    ...step(2, 'terminate a thread', fc.nat(3), (choice, log, used) => log.endThread(used, choice)),
+    ...step(2, 'reopen', fc.constant(0), async (_none, log) => {
       await log.close()
       await log.open()
     }),
@@ -106,7 +106,7 @@ const stories = fc.commands<object, WholeLog, false>(
   { maxCommands: 30, size: 'max' },
 )
 
-test(`a log with all its threads agrees with its model, whatever is done (${replay})`, { timeout: 0 }, async () => {
+test(`a log with all its threads matches its model under random operations (${replay})`, { timeout: 0 }, async () => {
   const { alive } = writerThreads()
   const property = fc.asyncProperty(stories, async (story) => {
     const log = new WholeLog(temporaryDirectory(), alive)

@@ -15,7 +15,7 @@ interface NameModel {
   holder: Producer<string> | undefined
 }
 
-/** What a topic has to hold, in plain memory. */
+/** A topic and the in-memory model of its expected contents. */
 export interface TopicInUse {
   topic: Topic<string>
   partitions: { records: Sent[]; first: number }[]
@@ -31,8 +31,8 @@ const ended = (end: () => void): ((event: WalrusEvent) => void) => {
 }
 
 /**
- * A log with all its threads beside a model of it. Each step awaits what it began, so that a story depends on no timing; what
- * runs at once within a step may come in any order, and the acknowledgements say in which it came.
+ * A real log with all its threads, and a model of it. Each step awaits everything that it starts, so a story does not depend on timing.
+ * Concurrent operations within a step may complete in any order, which the model learns from the acknowledgements.
  */
 export class WholeLog {
   readonly topics = new Map<string, TopicInUse>()
@@ -43,7 +43,7 @@ export class WholeLog {
   #deaths = 0
   #count = 0
 
-  /** `alive`: the log's threads that write and sync. */
+  /** `alive` returns the log's writer and sync threads. */
   constructor(directory: string, alive: () => { terminate(): Promise<number> }[]) {
     this.#directory = directory
     this.#alive = alive
@@ -64,7 +64,6 @@ export class WholeLog {
     }
   }
 
-  /** Closes; a log that is closed leaves nothing that anybody waits for. */
   async close(): Promise<void> {
     await this.#walrus?.close()
     this.#walrus = undefined
@@ -77,7 +76,7 @@ export class WholeLog {
     this.topics.set(name, { topic, partitions: models, names: new Map(), cursors: new Map() })
   }
 
-  /** While records are being appended. An idempotent producer that was opened before writes to the added partition. */
+  /** Adds a partition during appends, and writes to it with an idempotent producer that was opened earlier. */
   async addPartition(used: TopicInUse): Promise<void> {
     const { topic, partitions } = used
     const partition = partitions.length
@@ -103,7 +102,7 @@ export class WholeLog {
     return `${this.#count++}:${'x'.repeat(bytes)}`
   }
 
-  /** Several producers at once, each with a few records and a batch: the model takes them as they were acknowledged. */
+  /** Appends a record and a batch from each of several concurrent producers. The model stores them at their acknowledged offsets. */
   async append({ topic, partitions }: TopicInUse, partition: number, producers: number, bytes: number): Promise<void> {
     const { records } = partitions[partition]
     const next = records.length
@@ -123,7 +122,7 @@ export class WholeLog {
     for (let offset = next; offset < records.length; offset++) expect(records[offset]).toBeDefined()
   }
 
-  /** Opens a name; who had it before is fenced. */
+  /** Opens a named producer, and checks that its predecessor is fenced. */
   async openName({ topic, partitions, names }: TopicInUse, name: string, partition: number): Promise<void> {
     const known = names.get(name) ?? { partition, offsets: [], values: [], holder: undefined }
     names.set(name, known)
@@ -138,7 +137,7 @@ export class WholeLog {
     expect(partitions[known.partition].records.length).toBeGreaterThanOrEqual(known.offsets.length)
   }
 
-  /** Sends the next records of a name, and some of those before once more. */
+  /** Resends a named producer's last `again` records, and then sends `count` new ones. */
   async send({ partitions, names }: TopicInUse, name: string, count: number, again: number): Promise<void> {
     const known = names.get(name)
     if (known?.holder === undefined) return
@@ -147,7 +146,7 @@ export class WholeLog {
     const from = Math.max(first - again, 0)
     for (let sequence = from; sequence < first; sequence++) {
       const { offset } = await known.holder.append(known.values[sequence], { sequence })
-      // Of what was long ago it is only known that it is there.
+      // Offsets are remembered only for recent duplicates.
       if (first - sequence <= 16) expect(offset).toBe(known.offsets[sequence])
     }
     const values = Array.from({ length: count }, () => this.value(10))
@@ -165,10 +164,10 @@ export class WholeLog {
     for (const partition of used.partitions.keys()) await this.read(used, partition, 0)
   }
 
-  /** Reads one partition from a share of a thousand of it on. */
-  async read({ topic, partitions }: TopicInUse, partition: number, share: number): Promise<void> {
+  /** Reads one partition, starting `permille` thousandths of the way through it. */
+  async read({ topic, partitions }: TopicInUse, partition: number, permille: number): Promise<void> {
     const { records, first } = partitions[partition]
-    const from = first + Math.floor(((records.length - first) * share) / 1000)
+    const from = first + Math.floor(((records.length - first) * permille) / 1000)
     const found = await readAll(topic, { partition, from })
     expect(found.map(({ offset, value, timestamp }) => ({ offset, value, timestamp }))).toEqual(
       records.slice(from).map((record, index) => ({ offset: from + index, ...record })),
@@ -182,14 +181,14 @@ export class WholeLog {
     expect(found[0]?.offset ?? -1).toBe(expected)
   }
 
-  async trim({ topic, partitions }: TopicInUse, partition: number, share: number): Promise<void> {
+  async trim({ topic, partitions }: TopicInUse, partition: number, permille: number): Promise<void> {
     const model = partitions[partition]
-    const before = model.first + Math.floor(((model.records.length - model.first) * share) / 1000)
+    const before = model.first + Math.floor(((model.records.length - model.first) * permille) / 1000)
     expect(await topic.trim({ partition, before })).toEqual([{ partition, first: before, next: model.records.length }])
     model.first = before
   }
 
-  /** A group goes on where it was, handles some records, and commits. */
+  /** Resumes a group, handles up to `count` records, and commits. */
   async consume(used: TopicInUse, group: string, count: number): Promise<void> {
     const { topic, partitions, cursors } = used
     const consumer = topic.consumer(group, { checkpoint: 'manual', follow: false })
@@ -231,10 +230,10 @@ export class WholeLog {
     return lag
   }
 
-  /** A thread that writes or syncs is ended from outside, while records are on their way; another goes on. */
+  /** Terminates a writer or sync thread while records are in flight, and waits for its restart. */
   async endThread(used: TopicInUse, choice: number): Promise<void> {
     const alive = this.#alive()
-    // One that dies too often is given up, on purpose.
+    // A writer that dies too often is deliberately not restarted.
     if (alive.length === 0 || this.#deaths++ >= 2) return
     const restarted = new Promise<void>((resolve) => {
       this.#onRestart = resolve

@@ -16,13 +16,13 @@ interface Acknowledged {
 /** The values of a topic, by partition and offset. */
 type Values = string[][]
 
-test('a follower through kill -9 at any moment sees every acknowledged record once and in order, and none that is taken back', async () => {
+test('a read-only follower sees every acknowledged record once and in order across kill -9, and none that recovery removes', async () => {
   const random = randomOf('read-only kill')
   const directory = temporaryDirectory()
   const seen: Record<string, Values> = { os: [[], []], disk: [[], []] }
   const acknowledged: Acknowledged[] = []
   const abort = new AbortController()
-  // There is a log, but nothing in it.
+  // Create an empty log.
   await (await openLog(directory)).close()
   const reader = await Walrus.open(directory, { readOnly: true })
   onTestFinished(() => reader.close())
@@ -31,7 +31,7 @@ test('a follower through kill -9 at any moment sees every acknowledged record on
     const topic = await reader.topic<string>(name)
     for await (const batch of topic.read({ follow: true, signal: abort.signal })) {
       for (const { partition, offset, value } of batch) {
-        // In order, without a gap, and nothing twice.
+        // In order, without gaps or duplicates.
         expect(offset).toBe(seen[name][partition].length)
         seen[name][partition].push(value)
       }
@@ -42,14 +42,14 @@ test('a follower through kill -9 at any moment sees every acknowledged record on
   for (let run = 0; run < KILLS; run++) {
     const child = startProcess('ingest', { directory, run })
     const killAfter = 50 + Math.floor(random() * 300)
-    let heard = 0
+    let ackCount = 0
     child.on('message', (message) => {
       acknowledged.push(...(message as Acknowledged[]))
-      heard += (message as Acknowledged[]).length
-      // Each topic is there once it has a record that is acknowledged.
+      ackCount += (message as Acknowledged[]).length
+      // A topic is known to exist once one of its records is acknowledged.
       if (TOPICS.every((name) => acknowledged.some(({ topic }) => topic === name))) following ??= TOPICS.map(follow)
       for (const one of following ?? []) one.catch(() => wake())
-      if (heard >= killAfter && following !== undefined) child.kill('SIGKILL')
+      if (ackCount >= killAfter && following !== undefined) child.kill('SIGKILL')
     })
     await once(child, 'close')
   }

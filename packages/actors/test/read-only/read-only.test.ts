@@ -14,7 +14,7 @@ async function openReadOnly(directory: string, options: OpenOptions = {}): Promi
 const valuesOf = async (walrus: Walrus, topic = 't'): Promise<unknown[]> =>
   (await readAll(await walrus.topic(topic))).map(({ value }) => value)
 
-/** All names below a directory with what a change of any file would change. */
+/** Lists every file under a directory with its size, modification time and inode, to detect any change. */
 function imageOf(directory: string): string[] {
   return fs
     .readdirSync(directory, { recursive: true })
@@ -28,7 +28,7 @@ function imageOf(directory: string): string[] {
 describe('a log that another process writes, opened with readOnly', () => {
   const newTopic = sharedWriter()
 
-  test('is read at once: what was acknowledged before the call is there', async () => {
+  test('immediately shows every record acknowledged before the call', async () => {
     const { writer, reader, name } = await newTopic()
     for (let round = 0; round < 50; round++) {
       await writer.append(`value ${round}`)
@@ -36,7 +36,7 @@ describe('a log that another process writes, opened with readOnly', () => {
     }
   })
 
-  test('is followed through rollover, a restart and a kill of the writer', async () => {
+  test('can be followed across segment rolls, a restart and a kill of the writer', async () => {
     const directory = temporaryDirectory()
     const topicOptions = { segmentBytes: 4096 }
     let writer = await WriterProcess.start(directory, { topicOptions })
@@ -78,7 +78,7 @@ describe('a log that another process writes, opened with readOnly', () => {
     await expect(following).rejects.toThrow('enough')
   })
 
-  test('shows topics that come later, and ends readers of one that is deleted by name, also where it was made again', async () => {
+  test('shows topics created later, and fails the readers of a deleted topic even if it is recreated', async () => {
     const directory = temporaryDirectory()
     const writer = await WriterProcess.start(directory)
     const reader = await openReadOnly(directory)
@@ -101,7 +101,7 @@ describe('a log that another process writes, opened with readOnly', () => {
     await expectRefusal(readAll(topic), 'UNKNOWN_TOPIC')
   })
 
-  test('tells a reader of what was trimmed where reading can go on', async () => {
+  test('reports the new first offset to a reader that is overtaken by a trim', async () => {
     const { writer, reader, name } = await newTopic()
     const topic = await reader.topic<string>(name)
     const value = 'x'.repeat(1000)
@@ -109,7 +109,7 @@ describe('a log that another process writes, opened with readOnly', () => {
     const records = topic.read()
     await records.next()
     await writer.ask('trim', { before: 15 })
-    // Its writer thread says so a moment after the call there.
+    // The writer thread publishes the trim shortly after the call returns.
     while ((await topic.stats()).partitions[0].first < 15);
     await expectRefusal(
       (async () => {
@@ -123,7 +123,7 @@ describe('a log that another process writes, opened with readOnly', () => {
     expect((await topic.stats()).partitions).toMatchObject([{ first: 15, next: 20 }])
   })
 
-  test('is attached to by other threads', async () => {
+  test('can be attached from other threads', async () => {
     const { writer, reader, name } = await newTopic()
     await writer.append('a', 'b')
     const thread = new TestThread('reader', { handle: reader.handle(), topic: name, count: 4, readAhead: false })
@@ -132,7 +132,7 @@ describe('a log that another process writes, opened with readOnly', () => {
     expect(await thread.next()).toEqual({ records: 4, gaps: [] })
   })
 
-  test('shows where consumer groups are, lets one look and read from there, and moves no cursor', async () => {
+  test('shows group cursors, and allows peeking and reading from them without moving them', async () => {
     const { writer, reader, name } = await newTopic()
     await writer.append('a', 'b', 'c', 'd')
     const topic = await reader.topic<string>(name)
@@ -152,7 +152,7 @@ describe('a log that another process writes, opened with readOnly', () => {
     expect((await topic.stats()).groups).toMatchObject([{ group: 'g', lag: 1 }])
   })
 
-  test('has each of several consumers that are new at once begin where its group is', async () => {
+  test("starts several concurrently created consumers at their group's cursor", async () => {
     const { directory, writer, name } = await newTopic()
     await writer.append('a', 'b', 'c', 'd')
     await writer.ask('commit', { group: 'g', records: 3 })
@@ -162,7 +162,7 @@ describe('a log that another process writes, opened with readOnly', () => {
     expect(read.map((records) => records.map(({ value }) => value))).toEqual(consumers.map(() => ['d']))
   })
 
-  test('gives a consumer at once what was acknowledged before it asked', async () => {
+  test('immediately gives a consumer every record acknowledged before its read', async () => {
     const { writer, reader, name } = await newTopic()
     const consumer = (await reader.topic<string>(name)).consumer('g')
     for (let round = 0; round < 50; round++) {
@@ -171,11 +171,11 @@ describe('a log that another process writes, opened with readOnly', () => {
     }
   })
 
-  test('takes nothing', async () => {
+  test('rejects all modifications', async () => {
     const { directory, writer, reader, name } = await newTopic()
     await writer.append('a')
     const topic = await reader.topic(name, { codec: 'utf8', partitions: 1 })
-    // What it has by default may be said too.
+    // Settings that equal the defaults are allowed.
     await reader.topic(name, { retention: {}, cleanup: 'delete', compression: 'none' })
     await expectRefusal(reader.topic(name, { compression: 'lz4' }), 'READ_ONLY')
     await expectRefusal(() => topic.producer(), 'READ_ONLY')
@@ -191,8 +191,8 @@ describe('a log that another process writes, opened with readOnly', () => {
   })
 })
 
-describe('a quiet log opened with readOnly', () => {
-  test('is read without a change to any file, from a directory that may not be written', async () => {
+describe('a log with no active writer, opened with readOnly', () => {
+  test('can be read from a write-protected directory, and changes no file', async () => {
     const directory = temporaryDirectory()
     const writer = await openLog(directory)
     const producer = (await writer.topic('t', { codec: 'utf8' })).producer()
@@ -212,7 +212,7 @@ describe('a quiet log opened with readOnly', () => {
     expect(imageOf(directory)).toEqual(before)
   })
 
-  test('lets a writer in at any time', async () => {
+  test('can be opened by a writer at any time', async () => {
     const directory = temporaryDirectory()
     await (await openLog(directory)).close()
     const reader = await openReadOnly(directory)
@@ -221,11 +221,11 @@ describe('a quiet log opened with readOnly', () => {
     expect(await valuesOf(reader)).toEqual(['a'])
   })
 
-  test('has consumers begin at an offset that one partition has and the other has not', async () => {
+  test('starts consumers at an offset that only one of two partitions has reached', async () => {
     const directory = temporaryDirectory()
     const writer = await openLog(directory)
     const producer = (await writer.topic<string>('two', { codec: 'utf8', partitions: 2 })).producer()
-    // Batches without a key go to one partition after the other.
+    // Batches without a key are distributed round-robin.
     for (const values of [['a', 'b', 'c', 'd', 'e'], ['x']]) await producer.appendBatch(values)
     const topic = await (await openReadOnly(directory)).topic<string>('two')
     const consumer = topic.consumer('late', { from: 3 })
@@ -234,7 +234,7 @@ describe('a quiet log opened with readOnly', () => {
     await expectRefusal(topic.consumer('later', { from: 6 }).read(), 'OFFSET_OUT_OF_RANGE')
   })
 
-  test('ends readers of a topic that was deleted while it was being opened', async () => {
+  test('fails the readers of a topic that was deleted while it was being opened', async () => {
     const directory = temporaryDirectory()
     const writer = await openLog(directory)
     await (await writer.topic('t', { codec: 'utf8' })).producer().append('a')
@@ -245,13 +245,13 @@ describe('a quiet log opened with readOnly', () => {
     const pause = (ms: number) => new Promise((resolve) => setTimeout(resolve, ms))
     while (!fs.existsSync(path.join(directory, 'held'))) await pause(5)
     fs.renameSync(path.join(directory, 'default/t'), path.join(directory, 'default/.deleted-t.1'))
-    // The system tells of it before the topic is open.
+    // Let the file system event arrive before the topic is open.
     await pause(50)
     fs.rmSync(path.join(directory, 'hold'))
     await expectRefusal(readAll(await opening, { follow: true }), 'UNKNOWN_TOPIC')
   })
 
-  test('of which the last writer was killed shows all that was acknowledged', async () => {
+  test('shows all acknowledged records after its last writer was killed', async () => {
     const directory = temporaryDirectory()
     const writer = await WriterProcess.start(directory)
     await writer.append('a', 'b')
@@ -260,7 +260,7 @@ describe('a quiet log opened with readOnly', () => {
     expect(await valuesOf(await openReadOnly(directory))).toEqual(['a', 'b', 'c'])
   })
 
-  test('without a file of watermarks shows all that is whole', async () => {
+  test('shows all intact records if the watermarks file is missing', async () => {
     const directory = temporaryDirectory()
     const writer = await WriterProcess.start(directory)
     await writer.append('a')

@@ -29,76 +29,76 @@ function entry(offset: number): Region {
   return region
 }
 
-/** Says what a writer would say, at place `place` of the file. */
-function say(directory: string, offset: number, place = 1): void {
+/** Writes a watermark to entry `index` of the file, as a writer would. */
+function publish(directory: string, offset: number, index = 1): void {
   const descriptor = fs.openSync(path.join(directory, WATERMARKS_FILE), 'r+')
-  fs.writeSync(descriptor, entry(offset).u8, 0, WATERMARK_BYTES, place * WATERMARK_BYTES)
+  fs.writeSync(descriptor, entry(offset).u8, 0, WATERMARK_BYTES, index * WATERMARK_BYTES)
   fs.closeSync(descriptor)
 }
 
 function follow(directory: string, watch?: () => never) {
-  const heard: number[] = []
+  const received: number[] = []
   let wake = (): void => {}
   const follower = new WatermarkFollower({ directory, onChanged: () => {}, watch })
   onTestFinished(() => follower.close())
   follower.follow(0, KEY, undefined, ({ offset }) => {
-    heard.push(offset)
+    received.push(offset)
     wake()
   })
-  const hear = async (offset: number): Promise<void> => {
-    // Nothing of the follower keeps a process alive.
+  const waitForOffset = async (offset: number): Promise<void> => {
+    // The follower does not keep the process alive.
     const hold = setInterval(() => {}, 1000)
-    while (!heard.includes(offset)) await new Promise<void>((resolve) => (wake = resolve))
+    while (!received.includes(offset)) await new Promise<void>((resolve) => (wake = resolve))
     clearInterval(hold)
   }
-  return { follower, heard, hear }
+  return { follower, received, waitForOffset }
 }
 
-test('what a writer says is heard, with and without a word from the system', async () => {
+test('published watermarks are received with and without file system notifications', async () => {
   const unwatched = (): never => {
     throw new Error('no more watches')
   }
   for (const watch of [undefined, unwatched]) {
     const directory = temporaryDirectory()
     openWatermarks(new NodeFileSystem(), directory, OPENED)
-    const { hear, heard } = follow(directory, watch)
+    const { waitForOffset, received } = follow(directory, watch)
     for (const offset of [1, 2, 3]) {
-      say(directory, offset)
-      await hear(offset)
+      publish(directory, offset)
+      await waitForOffset(offset)
     }
-    expect(heard).toEqual([1, 2, 3])
+    expect(received).toEqual([1, 2, 3])
   }
 })
 
-test('the file, the entry, and another file in its place may come later', async () => {
+test('a follower handles a watermarks file or entry that appears later, and a replaced file', async () => {
   const directory = path.join(temporaryDirectory(), 'later')
-  const { hear } = follow(directory)
+  const { waitForOffset } = follow(directory)
   fs.mkdirSync(directory)
   openWatermarks(new NodeFileSystem(), directory, OPENED)
-  say(directory, 1, 5)
-  await hear(1)
+  publish(directory, 1, 5)
+  await waitForOffset(1)
   const file = path.join(directory, WATERMARKS_FILE)
   const copy = fs.readFileSync(file)
   copy.set(entry(2).u8, 5 * WATERMARK_BYTES)
   fs.writeFileSync(`${file}.new`, copy)
   fs.renameSync(`${file}.new`, file)
-  await hear(2)
-  say(directory, 3, 5)
-  await hear(3)
+  await waitForOffset(2)
+  publish(directory, 3, 5)
+  await waitForOffset(3)
 })
 
-test('an entry that is half written is not heard', async () => {
+test('a partly written watermark entry is ignored', async () => {
   const directory = temporaryDirectory()
   openWatermarks(new NodeFileSystem(), directory, OPENED)
-  const { follower, heard } = follow(directory)
-  say(directory, 1)
+  const { follower, received } = follow(directory)
+  publish(directory, 1)
   await follower.refresh()
   const descriptor = fs.openSync(path.join(directory, WATERMARKS_FILE), 'r+')
   fs.writeSync(descriptor, entry(300).u8, 0, 20, WATERMARK_BYTES)
   await follower.refresh()
-  expect(heard).toEqual([1])
+  expect(received).toEqual([1])
   fs.writeSync(descriptor, entry(300).u8, 20, WATERMARK_BYTES - 20, WATERMARK_BYTES + 20)
   fs.closeSync(descriptor)
   await follower.refresh()
-  expect(heard).toEqual([1, 300])
+  expect(received).toEqual([1, 300])
 })

@@ -8,7 +8,7 @@ import { type OpenOptions, type TopicOptions, Walrus } from '#actors/index.js'
 import { startProcess, workerUrl } from '../log/fixture.js'
 import { newName } from '../shared-log.js'
 
-/** A log that another process writes. */
+/** A child process that writes a log. */
 export class WriterProcess {
   readonly child: ChildProcess
 
@@ -16,7 +16,7 @@ export class WriterProcess {
     this.child = child
   }
 
-  /** `start` makes the process, by default one that ends with the running test. */
+  /** The `start` option creates the process. By default, the process is killed when the current test ends. */
   static async start(
     directory: string,
     {
@@ -70,14 +70,17 @@ export class WriterProcess {
   }
 }
 
-/** A process that writes, and who reads its log. */
+/** A writer process and a read-only view of its log. */
 export interface SharedWriter {
   directory: string
   writer: WriterProcess
   reader: Walrus
 }
 
-/** One writer's process and one reader for several tests. Each call has the writer go over to a new topic, and resolves to its name too. */
+/**
+ * Shares one writer process and one reader among tests. The returned function switches the writer to a new topic, and includes its name in
+ * the result.
+ */
 export function sharedWriter(): () => Promise<SharedWriter & { name: string }> {
   const directory = fs.mkdtempSync(path.join(os.tmpdir(), 'walrus-log-'))
   let shared: SharedWriter

@@ -7,11 +7,11 @@ import { ReaderPool } from '#actors/log/pool/reader-pool.js'
 import { expectRefusal, temporaryDirectory, workerUrl } from '../log/fixture.js'
 import { replace } from '../support/replace.js'
 
-/** As piscina has it, which looks there for each thread. */
+/** The CommonJS module object, from which piscina reads `Worker` for each new thread. */
 const threads = createRequire(import.meta.url)('node:worker_threads') as typeof import('node:worker_threads')
 
 test.skipIf(process.platform === 'win32')(
-  'a call that finds no descriptors for its thread says so, and the next one finds them again',
+  'a call fails with RESOURCE_EXHAUSTED if its thread has no file descriptors, and the next call succeeds',
   async () => {
     const program = fileURLToPath(workerUrl('without-descriptors'))
     const argument = JSON.stringify({ directory: `${temporaryDirectory()}/log` })
@@ -31,7 +31,7 @@ test.skipIf(process.platform === 'win32')(
   60_000,
 )
 
-test('a call whose thread the system refuses is not carried out later by another thread', async () => {
+test('a call whose thread cannot be started is not run later by another thread', async () => {
   const directory = `${temporaryDirectory()}/log`
   const pool = new ReaderPool(directory, undefined)
   onTestFinished(() => pool.close())

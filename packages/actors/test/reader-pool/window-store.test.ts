@@ -4,9 +4,9 @@ import { refill, WindowStore } from '#actors/log/pool/window-store.js'
 import { Batch } from '#actors/log/read/batch.js'
 import { CODECS } from '#actors/log/values/codec.js'
 
-// Whether two windows are one is asked by `===`: where they are not, `toBe` compares megabytes of them one by one.
+// Windows that should differ are compared with `===`, because `toBe` would compare their megabytes of content.
 
-test('windows for batches of any length are used again, or are nobody’s to keep', () => {
+test('windows of the standard sizes are reused, and oversized ones are not kept', () => {
   const store = new WindowStore()
   const small = store.takeWindow(64 * 1024)
   const larger = store.takeLarger(small, 100_000)
@@ -21,7 +21,7 @@ test('windows for batches of any length are used again, or are nobody’s to kee
   expect(store.takeWindow()).toBe(larger)
 })
 
-test('a batch that is walked over when its window holds others says so, and blames no producer', () => {
+test('iterating a batch whose window was reused throws RECORD_OVERWRITTEN, and not a corruption error', () => {
   const window = new WindowStore().takeWindow(64 * 1024)
   const content = refill(window)
   const records = ['a', 'b', 'c'].map((value) => ({ value: Buffer.from(value) }))
@@ -35,7 +35,7 @@ test('a batch that is walked over when its window holds others says so, and blam
   expect(() => walk.next()).toThrow('RECORD_OVERWRITTEN')
 })
 
-test('a window that there is no larger one for is still its reader’s, who gives it back once', () => {
+test('if a larger window cannot be allocated, the reader keeps its window and returns it once', () => {
   const store = new WindowStore()
   const window = store.takeWindow(64 * 1024)
   expect(() => store.takeLarger(window, 2 ** 52)).toThrow(RangeError)

@@ -30,23 +30,23 @@ const FAILED: ThreadEnd = { reason: 'failed', error: new Error('the thread was k
 
 export interface SimulatedThread {
   machine: Machine
-  /** Runs the action in this thread a moment later, behind those that were posted before. */
+  /** Runs the action on this thread shortly, after those posted earlier. */
   post(action: () => void): void
-  /** Nothing happens in it any more, and its connections end. */
+  /** Stops the thread and closes its connections. */
   end(): void
 }
 
 export interface ForwardedLogOptions {
   opener: SimulatedThread
   startForwarder: () => SimulatedThread & { destination: Destination }
-  /** As the option of `Walrus.open`; by default small. It decides how many batches a lane has in flight. */
+  /** As in `Walrus.open`, but small by default. It determines how many batches a lane can have in flight. */
   laneBytesMax?: number | undefined
-  /** A consumer is told what it has. */
+  /** Called when a consumer receives its assignment. */
   onShares: (member: number, shares: readonly Share[]) => void
   onReleased: (releases: readonly Holding[]) => void
 }
 
-/** The log that `Cluster.connect` gives, with all its classes from `Topic` down. Only its two threads are simulated. */
+/** The log that `Cluster.connect` returns, with the production classes from `Topic` down. Only its two threads are simulated. */
 export class ForwardedLog {
   readonly #options: ForwardedLogOptions
   readonly #host: ForwardingHost
@@ -58,7 +58,7 @@ export class ForwardedLog {
   readonly #killed = new Promise<void>((resolve) => {
     this.#kill = resolve
   })
-  /** The forwarding thread dies, and the host starts another one. */
+  /** Kills the forwarding thread. The host then starts a new one. */
   killForwarder: () => void = () => {}
 
   constructor(options: ForwardedLogOptions) {
@@ -98,20 +98,20 @@ export class ForwardedLog {
     this.#groups = new GroupClient(this.#client, host.groups.place)
   }
 
-  /** What `forwarding.actor.ts` does. */
+  /** Mirrors `forwarding.actor.ts`. */
   #start({ memory, writer, resume }: WriterStart<ForwardedPartition>): WriterThreads {
     const { opener, startForwarder } = this.#options
     const thread = startForwarder()
     const { destination, machine } = thread
-    const [near, control] = simulatedChannel(opener.post, thread.post)
+    const [hostPort, control] = simulatedChannel(opener.post, thread.post)
     const loop = new ForwardingLoop({ memory, writer, destination, control, largeBatches: NO_LARGE_BATCHES, machine })
     thread.post(() => loop.begin(resume))
     const ended = new Promise<ThreadEnd>((resolve) => {
       const end = (how: ThreadEnd): void => {
         thread.end()
-        // It may overtake the thread's last answers, which are lost then.
+        // The exit may overtake the thread's last replies, which are then lost.
         opener.machine.after(0, () => {
-          near.removeAllListeners()
+          hostPort.removeAllListeners()
           resolve(how)
         })
       }
@@ -119,7 +119,7 @@ export class ForwardedLog {
       void this.#killed.then(() => resolve(FAILED)).then(thread.end)
       void loop.stopped.then(() => destination.close()).then(() => end({ reason: 'stopped' }))
     })
-    return { control: near, ended, addSyncThread: () => false }
+    return { control: hostPort, ended, addSyncThread: () => false }
   }
 
   async topic(name: string, request: TopicRequest): Promise<Topic<string>> {
@@ -131,7 +131,7 @@ export class ForwardedLog {
     })
   }
 
-  /** The whole `Walrus` of this log, with an actor system in the opener's thread. It needs `installVirtualTime`. */
+  /** Builds a full `Walrus` on this log, with an actor system on the opener's thread. Requires `installVirtualTime`. */
   walrus(onEvent: OpenOptions['onEvent']): Walrus {
     const [client, host] = [this.#client, this.#host]
     const options = checkOpenOptions({ onEvent, actors: { polling: false, memoryBytes: 1024 * ARENA_CHUNK_BYTES } })
@@ -142,12 +142,12 @@ export class ForwardedLog {
     return walrus as unknown as Walrus
   }
 
-  /** What the consumer that has asked last would be told now. */
+  /** The current assignment of the consumer that most recently asked for one. */
   async shares(): Promise<Share[]> {
     return this.#membership === undefined ? [] : this.#host.groups.groupShare(this.#membership).catch(() => [])
   }
 
-  /** As `Walrus.close`; but the producers are not waited for, as those of an attached thread are not. */
+  /** Like `Walrus.close`, but does not wait for producers, as if they were on an attached thread. */
   async close(): Promise<void> {
     await this.#groups.close()
     this.#host.groups.close()
@@ -158,7 +158,7 @@ export class ForwardedLog {
     }
   }
 
-  /** Nobody hears of the process any more. Its threads fail at once until the host gives up, so that it leaves no timer or channel behind. */
+  /** Kills the simulated process. Its restarted threads fail immediately until the host stops retrying, so no timer or channel is left behind. */
   kill(): void {
     this.#options.opener.end()
     this.killForwarder()
@@ -166,11 +166,11 @@ export class ForwardedLog {
     this.#client.close()
     this.close().catch(() => {})
     if (this.#actors === undefined) return
-    // The modules keep open logs and systems by name, and with them their memory.
+    // Module-level registries would otherwise keep the open logs and systems, and their memory.
     this.#host.groups.close()
     this.#actors.system.close({ deadlineMs: 0 }).catch(() => {})
     this.#actors.walrus.close().catch(() => {})
-    const ofActors = this.#actors.system.part.kernel.services.walrus() as LazyWalrus
-    ofActors.end().catch(() => {})
+    const actorsWalrus = this.#actors.system.part.kernel.services.walrus() as LazyWalrus
+    actorsWalrus.end().catch(() => {})
   }
 }

@@ -6,36 +6,36 @@ import type { PartitionLane } from '#actors/log/lanes/partition-lane.js'
 const NO_WRITER_NUMBER = 0
 
 export type Fate =
-  /** Nobody has said what became of it. */
+  /** No outcome has been reported yet. */
   | 'sent'
-  /** Somebody has said that nobody knows. */
+  /** Reported as UNKNOWN_OUTCOME. */
   | 'unknown'
   | 'acknowledged'
   | 'refused'
-  /** It was looked for where it had to be by then, and is not there: it never may be again. */
+  /** Found missing when nothing was in flight, so it must never appear later. */
   | 'gone'
 
 export interface SentBatch {
   values: string[]
-  /** Of the first record, where the producer has a name. */
+  /** The sequence of the first record, for a named producer. */
   sequence: number
   fate: Fate
-  /** Of the first record, where it is acknowledged. */
+  /** The offset of the first record, once acknowledged. */
   offset: number
-  /** It is on the disk for good; otherwise a loss of power may take it. */
+  /** Whether it must survive a power failure. */
   isDurable: boolean
 }
 
 const fateOf = (refusal: number): Fate =>
   decodeRefusal(refusal, 't').code === 'UNKNOWN_OUTCOME' ? 'unknown' : 'refused'
 
-const isToRepeat = (fate: Fate): boolean => fate === 'refused' || fate === 'unknown'
+const needsResend = (fate: Fate): boolean => fate === 'refused' || fate === 'unknown'
 
-/** One producer of a partition, and what it remembers of its batches. A named one sends again what was refused. */
+/** One producer of a partition, with the history of its batches. A named sender resends refused batches. */
 export class Sender {
   readonly batches: SentBatch[] = []
   producerId: number
-  /** 0 without a name. */
+  /** 0 for an anonymous sender. */
   epoch = 0
   readonly #name: string
   #lane: PartitionLane | undefined
@@ -53,25 +53,25 @@ export class Sender {
     return this.epoch > 0
   }
 
-  /** Begins in a new process, or for the first time. */
+  /** Opens the sender's lane, initially or in a new process. */
   open(client: LogClient, place: PartitionPlace, level: number, lastSequence = -1): void {
-    // What the log does not have is sent again, as whoever reads on in its input does.
+    // Resend whatever the log lacks, as an application that resumes its input would.
     if (this.isNamed)
       for (const batch of this.batches) batch.fate = batch.sequence > lastSequence ? 'refused' : 'acknowledged'
-    // Without a name it has another number in each process.
+    // An anonymous producer gets a new id in each process.
     if (!this.isNamed) this.producerId += 64
     const producer = { producerId: this.producerId, epoch: this.epoch, sequenceNext: lastSequence + 1, level }
     this.#lane = client.openLane({ ...place, writer: NO_WRITER_NUMBER }, producer, () => {})
   }
 
-  /** Gives its lane back, and takes one as another producer. A named one keeps its name, and its lane. */
+  /** Closes the lane and reopens as a new producer. Does nothing for a named sender, or while batches are in flight. */
   renew(client: LogClient, place: PartitionPlace, level: number): void {
     if (this.isNamed || this.collect()) return
     client.closeLane(this.#lane!, NO_WRITER_NUMBER)
     this.open(client, place, level)
   }
 
-  /** Sends a batch of that many records. Returns false where the lane has no room. */
+  /** Sends one batch. Returns false if the lane is full. */
   send(records: number, bytes: number, isDisk: boolean): boolean {
     const first = this.#count
     const values = Array.from({ length: records }, (_, index) => `${this.#name}-${first + index}`.padEnd(bytes, '.'))
@@ -84,7 +84,7 @@ export class Sender {
 
   #post(batch: SentBatch): boolean {
     const lane = this.#lane!
-    // It may be told now of a refusal, behind which this one would leave a gap.
+    // Collecting may reveal a refusal, after which this batch would leave a gap.
     if (this.isNamed) {
       lane.collect()
       if (!this.#isNext(batch)) return false
@@ -101,27 +101,27 @@ export class Sender {
     return true
   }
 
-  /** Whether everything before it is under way or there. */
+  /** Whether all earlier batches are in flight or stored. */
   #isNext(batch: SentBatch): boolean {
-    return this.batches.every(({ sequence, fate }) => !isToRepeat(fate) || sequence >= batch.sequence)
+    return this.batches.every(({ sequence, fate }) => !needsResend(fate) || sequence >= batch.sequence)
   }
 
-  /** Whether something was refused, without which nothing new is taken of a name. */
+  /** Whether this is a named sender that must resend refused batches before it can send new ones. */
   get hasToRepeat(): boolean {
-    return this.isNamed && this.batches.some(({ fate }) => isToRepeat(fate))
+    return this.isNamed && this.batches.some(({ fate }) => needsResend(fate))
   }
 
-  /** Takes notice of what became of its batches. Returns whether it still waits for any. */
+  /** Collects the outcomes of its batches. Returns whether any is still pending. */
   collect(): boolean {
     return this.#lane?.collect() ?? false
   }
 
-  /** Sends once more what was refused, in the order in which it was sent first. */
+  /** Resends the refused batches in their original order. */
   sendRefused(): void {
     if (!this.isNamed || this.collect()) return
     for (const batch of this.batches) {
       const { fate } = batch
-      if (!isToRepeat(fate)) continue
+      if (!needsResend(fate)) continue
       batch.fate = 'sent'
       if (!this.#post(batch)) {
         batch.fate = fate

@@ -1,5 +1,5 @@
-// The log that `Walrus.open` gives, on a simulated disk and on virtual time. The host, the segment writer and its sync loop, the reader
-// pool's tasks, the groups and the scheduler all run as they are. What would have a thread of its own runs in events of one simulated thread.
+// The log that `Walrus.open` returns, on a simulated disk and virtual time. The host, the segment writer and its sync loop, the reader
+// pool's tasks, the groups and the scheduler are the production code. All their threads run as events of one simulated thread.
 
 import fs from 'node:fs'
 import { syncBuiltinESMExports } from 'node:module'
@@ -42,7 +42,7 @@ import '#actors/log/schedule/scheduler.js'
 /** Each folder below this one is a simulated disk. */
 export const DISKS = path.resolve('/simulated')
 const SYNC_MS_MAX = 10
-/** Both loops also have timed work. */
+/** Both loops also run at this interval, for their timed work. */
 const TURN_MS = 1000
 const FILE_CALLS = [
   'open',
@@ -58,9 +58,9 @@ const FILE_CALLS = [
 export interface SimulatedHostOptions {
   /** The log's directory, inside a folder of `DISKS`. */
   root: string
-  /** All that is in that folder. It must read stubs. */
+  /** The file system of that folder. It must be able to read stubs. */
   fs: FileSystem
-  /** When the computer was last turned on. */
+  /** The time of the last boot. */
   bootMs: number
   /** Does the work of the store thread. */
   openStore(request: StoreRequest, link: LogLink): Promise<OpenStore>
@@ -68,11 +68,11 @@ export interface SimulatedHostOptions {
   recovery?: OpenOptions['recovery']
 }
 
-/** Replaces the disk and the threads for logs below `DISKS`, until `release`. It needs `installVirtualTime`. */
+/** Replaces the disk and the threads for logs under `DISKS`, until `release`. Requires `installVirtualTime`. */
 export class SimulatedHosts {
   readonly #hosts = new Map<string, SimulatedHostOptions>()
   readonly #releases: (() => void)[] = []
-  /** Of the host that was opened last. */
+  /** The boot time of the most recently opened host. */
   #bootMs = 0
 
   constructor() {
@@ -88,7 +88,7 @@ export class SimulatedHosts {
       }
       releases.push(replace(prototype, name, call as never))
     }
-    /** The lock must be on a real file. Its process ends with the story. */
+    /** The lock needs a real file, which is closed when the story ends. */
     const openLock = (): number => {
       const file = path.join(os.tmpdir(), `walrus-lock-${process.pid}`)
       const descriptor = openSync(file, 'w+')
@@ -118,7 +118,7 @@ export class SimulatedHosts {
     syncBuiltinESMExports()
   }
 
-  /** Call it in the host's simulated thread. The log is never closed: ending that thread kills it. */
+  /** Must be called on the host's simulated thread. The log is never closed; ending that thread kills it. */
   async open(given: SimulatedHostOptions): Promise<Walrus> {
     const { root, onEvent, recovery } = given
     this.#hosts.set(path.dirname(root), given)
@@ -166,18 +166,20 @@ export class SimulatedHosts {
     return this.#hostOf(request.directory)!.openStore(request, openLink(place))
   }
 
-  /** The loops read real ports, which needs no turn of the real event loop. */
+  /** The loops poll real message ports synchronously, so they do not depend on the real event loop. */
   #startWriter({ memory, writer, filesMax }: WriterStart, disk: FileSystem): WriterThreads {
     const [toWriter, control] = this.#channel()
     const [toSync, fromWriter] = this.#channel()
-    const [near, far] = simulatedChannel(setImmediate, setImmediate)
-    near.postMessage = (message) => toWriter.postMessage(message)
+    const [hostPort, writerPort] = simulatedChannel(setImmediate, setImmediate)
+    hostPort.postMessage = (message) => toWriter.postMessage(message)
     const largeBatches = new LargeBatches(memory, writer)
     const loop = new WriterLoop({ memory, writer, fs: disk, filesMax, control, syncs: [toSync], largeBatches })
     const sync = new SyncLoop(memory, writer, 0, disk, fromWriter)
     /** When the writer blocks, the sync loop runs. */
     const wait = (words: Int32Array, at: number, value: number): string => {
-      while (words[at] === value) if (!sync.turn() && words[at] === value) throw new Error('the writer waits in vain')
+      while (words[at] === value)
+        if (!sync.turn() && words[at] === value)
+          throw new Error('deadlock: the writer is waiting, and the sync loop has no work')
       return 'ok'
     }
     runWhenRung(memory, writerAt(writer) + WRITER_DOORBELL_AT, 1, () => {
@@ -188,12 +190,12 @@ export class SimulatedHosts {
         restore()
       }
       for (let got = receiveMessageOnPort(toWriter); got; got = receiveMessageOnPort(toWriter))
-        far.postMessage(got.message)
+        writerPort.postMessage(got.message)
     })
     runWhenRung(memory, syncThreadAt(writer, 0) + SYNC_DOORBELL_AT, SYNC_MS_MAX, () => {
       while (sync.turn());
     })
-    return { control: near, ended: new Promise(() => {}), addSyncThread: () => false }
+    return { control: hostPort, ended: new Promise(() => {}), addSyncThread: () => false }
   }
 }
 

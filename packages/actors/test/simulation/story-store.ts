@@ -4,13 +4,13 @@ import type { Point, SharedMemory } from '#actors/runtime/memory/shared-memory.j
 
 const NO_LIMIT_MS = 2 ** 31 - 1
 
-/** A bucket, which outlives processes, and a store thread that takes each step of a commit when the test says so. */
+/** Models a bucket, which outlives processes, and a store thread whose commit steps are driven by the test. */
 export class StoryStore {
   readonly #slots: readonly number[]
-  /** By slot: how far the bucket has the partition. */
+  /** The end offset of each partition in the bucket, by slot. */
   readonly #ends = new Map<number, number>()
   #memory!: SharedMemory
-  /** The commit that is under way. */
+  /** The commit in flight. */
   #cut: { slot: number; point: Point }[] | undefined
   #wantedSeen = 0
 
@@ -22,7 +22,7 @@ export class StoryStore {
     return this.#ends.get(slot) ?? 0
   }
 
-  /** A process opens the log. The commit of the one before it arrives in the bucket, and its answer nowhere. */
+  /** Starts a new process. The previous process's commit still reaches the bucket, but its response is lost. */
   begin(memory: SharedMemory): void {
     this.#arrive()
     this.#cut = undefined
@@ -31,7 +31,7 @@ export class StoryStore {
     this.setPatient(true)
   }
 
-  /** Takes a cut if a writer has asked for one, and no commit is under way. */
+  /** Starts a commit if a writer has asked for one and none is in flight. */
   maybeCut(): void {
     const wanted = Atomics.load(this.#memory.words, STORE_WANTED_AT)
     if (this.#cut !== undefined || wanted === this.#wantedSeen) return
@@ -39,21 +39,21 @@ export class StoryStore {
     this.#cut = this.#slots.map((slot) => ({ slot, point: new SharedPartition(this.#memory, slot).local }))
   }
 
-  /** The commit under way is answered. */
+  /** Completes the commit in flight. */
   answer(): void {
     this.#arrive()
     for (const { slot, point } of this.#cut ?? []) new SharedPartition(this.#memory, slot).moveStored(point)
     this.#cut = undefined
   }
 
-  /** Commits all that waits. */
+  /** Commits everything that is waiting. */
   commit(): void {
     this.answer()
     this.maybeCut()
     this.answer()
   }
 
-  /** Without patience, every batch that waits for the store has waited too long. */
+  /** With `false`, every batch that waits for the store times out. */
   setPatient(isPatient: boolean): void {
     Atomics.store(this.#memory.words, HEADER_STORE_WAIT_MS_AT, isPatient ? NO_LIMIT_MS : 0)
     if (!isPatient) for (const slot of this.#slots) new SharedPartition(this.#memory, slot).callForStore()

@@ -28,33 +28,32 @@ export type TurnsOptions = Partial<Pick<WriterLoopOptions, 'filesMax' | 'walThre
 
 type Calls = WriterCalls & StateCalls
 
-/** Partitions and lanes that a story uses at most: what is behind them in the shared memory is left alone. */
+/** The most partitions and lanes that a story uses. Snapshots skip the shared memory beyond them. */
 const PARTITIONS_USED = 8
 const LANES_USED = 32
-/** More looks than this in one wait: nobody will ever end it. */
-const LOOKS_MAX = 10_000
+/** A wait that takes more rounds than this is treated as a deadlock. */
+const ROUNDS_MAX = 10_000
 
-/** Who waits for the other side is on the stack below it, or nothing that the other side does ends the wait. */
+/** A wait cannot end: the other side is already on the call stack, or nothing that it does satisfies the wait. */
 class Deadlock extends Error {}
 
-/** What a thread does after its death; nothing of it remains. */
+/** Unwinds a thread that has died. Everything that it did after its death is undone. */
 class ThreadsDied extends Error {}
 
-/** Parts of the shared memory as they were at one moment. */
+/** A copy of parts of the shared memory. */
 interface Snapshot {
   parts: { from: number; words: Int32Array }[]
   arena: Uint8Array
 }
 
 /**
- * A segment writer and its sync thread: their own code, run by turns in the test's one thread, on a disk of the test's. Where
- * one waits for the other, the other has its turns within that wait. Both may die before any call to the disk: what
- * they do after that is undone, and their successor begins with the shared memory as it was.
+ * Runs the production segment writer and sync loop in turns on the test's thread, against a simulated disk. When one side waits, the other
+ * runs inside that wait. Both can die before any disk call. Their later effects are then undone, and their replacements start from the
+ * shared memory as it was at the death.
  */
 export class ThreadsByTurns {
   readonly memory: SharedMemory
   readonly assignments = new Map<number, PartitionAssignment>()
-  /** How often successors have begun. */
   restarts = 0
   readonly #disk: SimulatedDisk
   readonly #options: TurnsOptions
@@ -96,7 +95,7 @@ export class ThreadsByTurns {
     this.#sync = new SyncLoop(memory, 0, 0, this.#disk, sync.port2)
   }
 
-  /** One round of one side. Returns whether it had anything to do. */
+  /** Runs one turn of one side. Returns whether it did any work. */
   turn(side: Side): boolean {
     return this.#as(side, () => (side === 'writer' ? this.#writer.turn() : this.#sync.turn()))
   }
@@ -106,10 +105,10 @@ export class ThreadsByTurns {
     return this.#writer.sleepMsMax
   }
 
-  /** Rounds of both until neither has anything to do. */
+  /** Runs both sides until neither has work. */
   settle(): void {
     for (let rounds = 0; this.turn('writer') || this.turn('sync'); rounds++) {
-      if (rounds > LOOKS_MAX) throw new Deadlock('the threads are busy with nothing')
+      if (rounds > ROUNDS_MAX) throw new Deadlock('the threads never become idle')
     }
   }
 
@@ -127,13 +126,13 @@ export class ThreadsByTurns {
 
   readonly #wait = (words: Int32Array, at: number, value: number, timeoutMs?: number): string => {
     const other = this.#running.at(-1) === 'writer' ? 'sync' : 'writer'
-    for (let looks = 0; Atomics.load(words, at) === value; looks++) {
-      if (this.#disk.isDead) throw new ThreadsDied('a dead thread waits for nobody')
+    for (let rounds = 0; Atomics.load(words, at) === value; rounds++) {
+      if (this.#disk.isDead) throw new ThreadsDied('the thread died while waiting')
       const hasWorked = !this.#running.includes(other) && this.turn(other)
-      if (hasWorked && looks < LOOKS_MAX) continue
-      if (timeoutMs !== undefined && looks < LOOKS_MAX) return 'timed-out'
+      if (hasWorked && rounds < ROUNDS_MAX) continue
+      if (timeoutMs !== undefined && rounds < ROUNDS_MAX) return 'timed-out'
       if (Atomics.load(words, at) !== value) break
-      throw new Deadlock(`the ${this.#running.at(-1)} waits for ever for word ${at} not to be ${value}`)
+      throw new Deadlock(`the ${this.#running.at(-1)} waits forever for word ${at} to change from ${value}`)
     }
     return 'ok'
   }
@@ -147,16 +146,16 @@ export class ThreadsByTurns {
   }
 
   /**
-   * Asks as the host does, and runs both sides until there is an answer; undefined where they died before it. Throws
-   * a refusal.
+   * Sends a request as the host does, and runs both sides until it is answered. Returns undefined if they die first, and throws if the
+   * request fails.
    */
   request<Name extends keyof Calls>(name: Name, ...args: Parameters<Calls[Name]>): ReturnType<Calls[Name]> | undefined {
     const id = this.#ask(name, args)
-    for (let rounds = 0; rounds < LOOKS_MAX; rounds++) {
+    for (let rounds = 0; rounds < ROUNDS_MAX; rounds++) {
       this.turn('writer')
       if (this.#disk.isDead) return undefined
       for (let got = receiveMessageOnPort(this.#host); got; got = receiveMessageOnPort(this.#host)) {
-        // It also says things without being asked.
+        // Skip notifications.
         if ('type' in got.message) continue
         const [kind, answered, outcome] = got.message as AnswerMessage
         if (answered !== id) continue
@@ -169,7 +168,7 @@ export class ThreadsByTurns {
     throw new Deadlock(`no answer to ${name}`)
   }
 
-  /** Has both end as they do when the log is closed. Returns whether they lived to do it. */
+  /** Stops both sides as closing the log does. Returns false if they died first. */
   stop(): boolean {
     this.#ask('stop', [])
     for (const [side, loop] of [
@@ -178,7 +177,7 @@ export class ThreadsByTurns {
     ] as const) {
       for (let rounds = 0; this.turn(side) || !loop.isStopping; rounds++) {
         if (this.#disk.isDead) return false
-        if (rounds > LOOKS_MAX) throw new Deadlock(`the ${side} does not stop`)
+        if (rounds > ROUNDS_MAX) throw new Deadlock(`the ${side} does not stop`)
       }
       this.#as(side, () => loop.end())
       if (this.#disk.isDead) return false
@@ -186,7 +185,7 @@ export class ThreadsByTurns {
     return true
   }
 
-  /** Before the disk's present call: both threads are gone, and what they do from here on is undone by `undo`. */
+  /** Kills both threads before the current disk call. `undo` reverts whatever they do afterwards. */
   die(): void {
     const { words, arena } = this.memory
     const ranges = [
@@ -203,7 +202,7 @@ export class ThreadsByTurns {
     this.#disk.callsLeft = -1
   }
 
-  /** Takes back what they have done since their death. */
+  /** Restores the shared memory to its state at `die`. */
   undo(): void {
     const { words, arena } = this.memory
     const died = this.#died!
@@ -212,7 +211,7 @@ export class ThreadsByTurns {
     arena.u8.set(died.arena)
   }
 
-  /** What the host does when both threads have ended. */
+  /** Restarts both threads, as the host does after they have exited. */
   succeed(): void {
     this.undo()
     this.#disk.restart()
@@ -223,7 +222,7 @@ export class ThreadsByTurns {
     this.#as('writer', () => this.#writer.resume([...this.assignments.values()]))
   }
 
-  /** Gives back what keeps the test's process; the threads' state is left as it is. */
+  /** Releases the resources that keep the test process alive, and leaves the threads' state unchanged. */
   end(): void {
     this.#end()
     this.#restoreWait()

@@ -10,7 +10,7 @@ let running: VirtualThread | undefined
 /** Attributes all timers, clock readings and waits to `thread` until the next call. With `undefined` they are real again. */
 export function switchTo(thread: VirtualThread | undefined): void {
   running = thread
-  // A turn belongs to one thread, but its state is the module's.
+  // A turn belongs to one thread, but its state is module-level.
   if (thread !== undefined) endTurn()
 }
 
@@ -34,7 +34,7 @@ export function installVirtualTime(): () => void {
   }
 }
 
-/** A journaled actor that was defined with the published bundle would bring along the bundle's journal, which runs on real time. */
+/** Redefines a journaled actor with the unbundled modules. The published bundle has its own journal, which would run on real time. */
 export function onVirtualTime<Definition>(definition: Definition): Definition {
   return defineJournaledActor(journaledOptionsOf(definition) as never) as Definition
 }

@@ -16,14 +16,16 @@ const SHAPE: StoryShape = {
   optionsOf: (random) => ({ walThresholds: { scoreToEnter: [0, 1, 1000][below(random, 3)], checkpointBytes: 10_000 } }),
 }
 
-describe("partitions with durability 'store', on a disk that fails and a store that is late", () => {
+describe("partitions with durability 'store', on a failing disk and a slow store", () => {
   let restore: () => void
   beforeAll(() => {
     restore = pretendWorkerThread()
   })
   afterAll(() => restore())
 
-  it('show and acknowledge only what the bucket has, and never cut what it may have', { timeout: 0 }, async () => {
+  it('expose and acknowledge only records that are in the bucket, and never truncate records that may be', {
+    timeout: 0,
+  }, async () => {
     const usual = { from: 1, seeds: 20, only: 'writer-store' }
     const { failed } = await runSeeds(usual, (...story) => runWriterStory(SHAPE, ...story))
     expect(failed).toEqual([])

@@ -18,37 +18,36 @@ import { Sender, type SentBatch } from './sender.js'
 import { StoryStore } from './story-store.js'
 import { ThreadsByTurns, type TurnsOptions } from './threads-by-turns.js'
 
-/** Ids of producers with a name begin here: see `docs/internals/format.md`. */
+/** The lowest id of a named producer; see `docs/internals/format.md`. */
 const NAMED_PRODUCER_ID_MIN = 2 ** 52
 
-/** What the stories of one test have in common. */
+/** The parameters shared by all stories of a test. */
 export interface StoryShape {
   partitions: number
-  /** Each partition gets one of them. */
+  /** Each partition gets one of these at random. */
   durabilities: readonly Durability[]
   segmentBytes: number
   segmentEntries: number
   arenaBytes: number
-  /** The share of steps in which most partitions get a batch, which the writer takes in one pass. */
+  /** The fraction of steps in which most partitions get a batch, all written in one pass. */
   roundShare: number
-  /** The share of steps that are the store thread's. Needed for `'store'`. */
+  /** The fraction of steps that run the store thread. Required for `'store'`. */
   storeShare?: number
   optionsOf?: (random: Random) => TurnsOptions
 }
 
-/** How a process came to its end. */
 type End = 'killed' | 'power lost'
 
 export interface StoryClock {
   nowMs: number
 }
 
-/** A partition, whoever sends to it, and what was promised to them. */
+/** A partition, its senders, and the guarantees given to them. */
 class PartitionStory {
   readonly directory: string
   readonly senders: Sender[]
   durability: Durability
-  /** The topic asked for no sync at some time, and its disk may have lost what it was told: then its promises are fewer. */
+  /** The disk may have dropped unsynced writes of this topic, which weakens its guarantees. */
   hasDropped = false
 
   constructor(
@@ -64,13 +63,13 @@ class PartitionStory {
     )
   }
 
-  /** Offsets that were acknowledged in this process: none is given twice, whatever the disk has lost. */
+  /** The offsets acknowledged in this process. None may be assigned twice, whatever the disk loses. */
   readonly #taken = new Set<number>()
 
   readonly #take = ({ offset, values }: SentBatch): void => {
     this.requireStored(offset + values.length, 'acknowledged')
     for (const index of values.keys()) {
-      if (this.#taken.has(offset + index)) throw new Error(`offset ${offset + index} is given twice`)
+      if (this.#taken.has(offset + index)) throw new Error(`offset ${offset + index} was assigned twice`)
       this.#taken.add(offset + index)
     }
   }
@@ -78,15 +77,15 @@ class PartitionStory {
   requireStored(end: number, what: string): void {
     const stored = this.store.endOf(this.slot)
     if (this.durability === 'store' && end > stored)
-      throw new Error(`${what} up to ${end}, and the bucket ends at ${stored}`)
+      throw new Error(`${what} up to ${end}, but the bucket ends at ${stored}`)
   }
 
-  /** Another process begins. */
+  /** Called when a new process starts. */
   forgetOffsets(): void {
     this.#taken.clear()
   }
 
-  /** What is known of it when it is opened next. */
+  /** The offset up to which the next opening may assume that the partition is synced. */
   get synced(): number {
     if (!this.isDisk || this.hasDropped) return 0
     const known = this.batches.filter(({ fate }) => fate === 'acknowledged')
@@ -115,8 +114,8 @@ class PartitionStory {
 }
 
 /**
- * Producers, a segment writer and its sync thread on a disk that fails: what is sent, what dies, and whether what was
- * acknowledged is there, once, and where it was said to be; and nothing that was refused.
+ * Runs producers, a segment writer and its sync thread on a failing disk. Checks that each acknowledged record is stored once at its
+ * acknowledged offset, and that no refused record is stored.
  */
 class WriterStory {
   readonly disk: SimulatedDisk
@@ -129,12 +128,12 @@ class WriterStory {
   readonly #clock: StoryClock
   readonly #partitions: PartitionStory[]
   readonly #store: StoryStore
-  /** A log that is being closed takes nothing new. */
+  /** No new batches are sent while the log is closing. */
   #isClosing = false
   #threads!: ThreadsByTurns
   #client!: LogClient
-  /** What ends at the disk's next call but so many. */
-  #fate: { calls: number; end: End | 'threads died' } | undefined
+  /** The planned failure, which occurs after `calls` more disk calls. */
+  #plannedFailure: { calls: number; end: End | 'threads died' } | undefined
 
   constructor(disk: SimulatedDisk, random: Random, clock: StoryClock, shape: StoryShape) {
     this.#shape = shape
@@ -153,7 +152,7 @@ class WriterStory {
     this.#begin()
   }
 
-  /** A process opens the log. */
+  /** Opens the log in a new process. */
   #begin(): void {
     const memory = SharedMemory.allocate(this.#shape.arenaBytes)
     const client = claimClient(memory)
@@ -188,14 +187,14 @@ class WriterStory {
       try {
         open('strict')
       } catch (error) {
-        // What was not synced, and a later page of it, may be there without an earlier one.
+        // Without syncs, a later page may survive while an earlier one is lost.
         if (partition.isDisk && !partition.hasDropped) throw error
         open('tail')
       }
       this.recoveries++
       if (durability === 'store') {
-        // As the host does before it hands the topic out.
-        partition.requireStored(new SharedPartition(this.#threads.memory, slot).durableOffset, 'visible at once')
+        // The host does the same before it returns the topic.
+        partition.requireStored(new SharedPartition(this.#threads.memory, slot).durableOffset, 'visible on opening')
         this.#store.commit()
         this.#threads.request('acknowledgeStored', slot)
       }
@@ -212,7 +211,7 @@ class WriterStory {
     })
   }
 
-  /** One more thing happens. */
+  /** Performs one random action. */
   step(): void {
     const { disk } = this
     if (this.#shape.roundShare > 0 && this.#random() < this.#shape.roundShare) return this.#round()
@@ -224,14 +223,14 @@ class WriterStory {
     else if (chance < 82) this.#collect()
     else if (chance < 86) this.#clock.nowMs += [1, 60, 11_000][below(this.#random, 3)]
     else if (chance < 88) this.#wantRoll()
-    else if (chance < 90) this.#look()
+    else if (chance < 90) this.#checkVisible()
     else if (chance < 91) this.#renew()
     else if (chance < 91.5) this.#close()
     else if (chance < 93) disk.calmly(() => disk.writeBack(this.#random))
     else if (chance < 95) disk.bytesFree = this.#random() < 0.5 ? Number.POSITIVE_INFINITY : below(this.#random, 3000)
     else {
       const end = (['threads died', 'threads died', 'killed', 'power lost'] as const)[below(this.#random, 4)]
-      this.#fate = { calls: below(this.#random, 12), end }
+      this.#plannedFailure = { calls: below(this.#random, 12), end }
     }
   }
 
@@ -271,12 +270,12 @@ class WriterStory {
     this.disk.meanwhile = { calls: 0, action: () => this.#between(side) }
     this.#threads.turn(side)
     this.disk.meanwhile = undefined
-    if (this.disk.isDead) this.#goOn()
+    if (this.disk.isDead) this.#recover()
   }
 
-  /** Before a call to the disk of one side: its end, or something that others do meanwhile. */
+  /** Runs before each disk call of one side, and injects its death or a concurrent action. */
   #between(side: 'writer' | 'sync'): void {
-    if (this.#fate !== undefined && --this.#fate.calls < 0) return this.#threads.die()
+    if (this.#plannedFailure !== undefined && --this.#plannedFailure.calls < 0) return this.#threads.die()
     if (this.#isStoresTurn()) this.#stepStore()
     const chance = this.#random()
     if (chance < 0.1) this.#send()
@@ -285,16 +284,16 @@ class WriterStory {
     this.disk.meanwhile = { calls: 0, action: () => this.#between(side) }
   }
 
-  /** Somebody takes over from who has died. */
-  #goOn(): void {
-    const { end } = this.#fate!
-    this.#fate = undefined
+  /** Recovers from the death of the threads or the process. */
+  #recover(): void {
+    const { end } = this.#plannedFailure!
+    this.#plannedFailure = undefined
     if (end === 'threads died') {
       this.#threads.succeed()
-      if (this.disk.isDead) throw new Error('nobody asked for that death')
+      if (this.disk.isDead) throw new Error('the threads died unexpectedly during their restart')
       return
     }
-    // Whoever had its answer by then may count on it.
+    // Acknowledgements delivered before the death must still hold.
     this.#threads.undo()
     this.#collect()
     this.#endProcess(end)
@@ -333,14 +332,14 @@ class WriterStory {
     this.#any(senders).renew(this.#client, place, level)
   }
 
-  /** The log is closed, which leaves nothing unsettled, and opened again. */
+  /** Closes the log, checks that every batch is settled, and reopens it. */
   #close(): void {
     this.#isClosing = true
     this.disk.meanwhile = { calls: 0, action: () => this.#between('writer') }
     const isClosed = this.#threads.stop()
     this.disk.meanwhile = undefined
     this.#isClosing = false
-    if (!isClosed) return this.#goOn()
+    if (!isClosed) return this.#recover()
     if (this.#shape.storeShare !== undefined) {
       if (this.#random() < 0.7) this.#store.commit()
       acknowledgeLastCommit(this.#threads.memory, 0, this.#threads.assignments.values())
@@ -351,7 +350,7 @@ class WriterStory {
 
   #requireSettled(): void {
     for (const { senders } of this.#partitions) {
-      for (const sender of senders) if (sender.collect()) throw new Error('a batch is never settled')
+      for (const sender of senders) if (sender.collect()) throw new Error('a batch was never settled')
     }
   }
 
@@ -363,30 +362,27 @@ class WriterStory {
     Atomics.add(words, writerAt(0) + WRITER_CONTROL_AT, 1)
   }
 
-  /** A reader reads all that it may. */
-  #look(): void {
+  /** Reads and checks all visible records. */
+  #checkVisible(): void {
     this.disk.calmly(() => {
       for (const partition of this.#partitions) this.#compare(partition, false)
     })
   }
 
-  /**
-   * Reads what is acknowledged, and holds it against what was promised. `isOver`: nothing is under way, so that what is not
-   * there by now never will be.
-   */
+  /** Compares the stored records with the reported outcomes. With `isOver`, nothing is in flight, so a missing record must never appear later. */
   #compare(partition: PartitionStory, isOver: boolean): void {
     this.#noteDropped(partition)
     if (partition.hasDropped) return
     const shared = new SharedPartition(this.#threads.memory, partition.slot)
     partition.requireStored(shared.durableOffset, 'visible')
-    if (shared.localOffset < this.#store.endOf(partition.slot)) throw new Error('uploaded records were cut')
-    // After a failed sync the system may forget pages, until the cut has restored them from the write-ahead log.
+    if (shared.localOffset < this.#store.endOf(partition.slot)) throw new Error('uploaded records were truncated')
+    // After a failed sync the kernel may drop pages, until the truncation restores them from the write-ahead log.
     if (shared.isCutWanted && this.disk.droppedIn.has(partition.directory) && this.#shape.roundShare > 0) return
     const range = { offsetFirst: shared.firstOffset, offsetNext: shared.localOffset }
     this.#collect()
     const { values } = readOver(partition.directory, range, { fs: this.disk, skip: false })
     const offsets = new Map([...values].map(([offset, value]) => [value, offset]))
-    if (offsets.size !== values.size) throw new Error('a record is there twice')
+    if (offsets.size !== values.size) throw new Error('a record is stored twice')
     for (const sender of partition.senders) {
       let last = -1
       for (const batch of sender.batches) {
@@ -394,7 +390,7 @@ class WriterStory {
         for (const value of batch.values) offsets.delete(value)
       }
     }
-    if (offsets.size > 0) throw new Error(`nobody sent ${[...offsets.keys()].join()}`)
+    if (offsets.size > 0) throw new Error(`stored but never sent: ${[...offsets.keys()].join()}`)
   }
 
   #compareBatch(
@@ -408,17 +404,17 @@ class WriterStory {
     const offset = offsets.get(batch.values[0])
     const isThere = (value: string, index: number): boolean =>
       offset === undefined ? !offsets.has(value) : offsets.get(value) === offset + index
-    if (!batch.values.every(isThere)) throw new Error(`${what} is there in part`)
+    if (!batch.values.every(isThere)) throw new Error(`${what} is only partly stored`)
     if (offset === undefined) {
-      if (batch.fate === 'acknowledged')
-        throw new Error(`${what} is not there, and was acknowledged at ${batch.offset}`)
+      if (batch.fate === 'acknowledged') throw new Error(`${what} is missing, but was acknowledged at ${batch.offset}`)
       if (isOver && (batch.fate === 'sent' || batch.fate === 'unknown')) batch.fate = isNamed ? 'refused' : 'gone'
       return last
     }
-    if (batch.fate === 'refused' || batch.fate === 'gone') throw new Error(`${what} is there, at ${offset}`)
+    if (batch.fate === 'refused' || batch.fate === 'gone')
+      throw new Error(`${what} must not be stored, but is at ${offset}`)
     if (batch.fate === 'acknowledged' && batch.offset !== offset)
       throw new Error(`${what} is at ${offset}, not at ${batch.offset}`)
-    if (offset <= last) throw new Error(`${what} is at ${offset}, before what was sent earlier`)
+    if (offset <= last) throw new Error(`${what} is at ${offset}, before a batch that was sent earlier`)
     batch.offset = offset
     if (isOver) {
       batch.fate = 'acknowledged'
@@ -433,10 +429,10 @@ class WriterStory {
     this.#threads.settle()
   }
 
-  /** Everything comes to rest, the power goes, and all is looked at once more. */
+  /** Settles everything, cuts the power, and checks all records once more. */
   end(): void {
     const { disk } = this
-    this.#fate = undefined
+    this.#plannedFailure = undefined
     disk.bytesFree = Number.POSITIVE_INFINITY
     disk.rates.clear()
     for (let rounds = 0; rounds < 3; rounds++) {
@@ -446,17 +442,17 @@ class WriterStory {
     }
     this.#settle()
     this.#requireSettled()
-    this.#look()
+    this.#checkVisible()
     this.#endProcess('power lost')
     this.#threads.end()
     this.#client.close()
   }
 }
 
-/** Among the counts of faults: partitions that the write-ahead log was replayed for after a power failure. */
+/** The key in the fault counts for partitions whose write-ahead log was replayed after a power failure. */
 export const REPLAYED = 'partition replayed'
 
-/** Runs one seed's story, and throws where a promise is broken. */
+/** Runs the story of one seed, and throws if a guarantee is violated. */
 export function runWriterStory(shape: StoryShape, seed: number, counts: TortureCounts, trace?: Trace): void {
   const random = randomOf(seed)
   const disk = new SimulatedDisk(randomOf(seed ^ 0x5bd1_e995))
@@ -464,7 +460,7 @@ export function runWriterStory(shape: StoryShape, seed: number, counts: TortureC
   chooseFaults(disk, random)
   const clock = { nowMs: 1000 }
   const restoreNow = replace(performance, 'now', () => clock.nowMs)
-  // A story that fails has not taken its own wait back.
+  // A failing story does not restore `Atomics.wait` itself.
   const restoreWait = replace(Atomics, 'wait', Atomics.wait)
   const story = new WriterStory(disk, random, clock, shape)
   const actions = 20 + below(random, 200)

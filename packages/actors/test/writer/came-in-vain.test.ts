@@ -3,8 +3,8 @@ import type { SharedPartition } from '#actors/log/shared/shared-partition.js'
 import { pretendWorkerThread } from '../support/interleave.js'
 import { OnePartition } from './one-partition.js'
 
-// The sync thread gives a partition back, sees that there is more to acknowledge, and finds it held by the writer again: then
-// that is the writer's to do, whatever it holds the partition for.
+// The sync thread releases a partition, sees that there is more to acknowledge, and finds that the writer now holds it. The writer must
+// then acknowledge those batches, whatever it took the partition for.
 
 let restore: () => void
 beforeAll(() => {
@@ -13,9 +13,9 @@ beforeAll(() => {
 afterAll(() => restore())
 
 it.each([
-  { heldFor: 'telling other processes of a trim', want: (shared: SharedPartition) => shared.setPublishWanted() },
-  { heldFor: 'ending a segment that is new', want: (shared: SharedPartition) => shared.setRollWanted() },
-])('acknowledges what the sync thread left to a writer that held the partition for $heldFor', ({ want }) => {
+  { heldFor: 'publishing a trim', want: (shared: SharedPartition) => shared.setPublishWanted() },
+  { heldFor: 'rolling a new segment', want: (shared: SharedPartition) => shared.setRollWanted() },
+])('a writer acknowledges the batches left by the sync thread when it holds the partition for $heldFor', ({ want }) => {
   const partition = new OnePartition()
   const { threads, shared } = partition
   partition.send(0, 1)
@@ -23,7 +23,7 @@ it.each([
   shared.setRollWanted()
   partition.callWriter()
   threads.settle()
-  // In the sync thread's hands. What is there already needs no new segment.
+  // Hold the partition as the sync thread would. A duplicate needs no new segment.
   expect(shared.tryHold()).toBe(true)
   const again = partition.send(0, 1)
   threads.turn('writer')
@@ -31,7 +31,7 @@ it.each([
   expect(again.outcome).toBeUndefined()
   want(shared)
   partition.callWriter()
-  // Given back; and the sync thread, which would take it again for what is new, comes in vain from here on.
+  // Release it. From here on, the sync thread would fail to reacquire it.
   shared.letGo()
   threads.turn('writer')
   partition.collect()

@@ -9,7 +9,7 @@ beforeAll(() => {
 })
 afterAll(() => restore())
 
-it('a writer comes to its end where the disk takes back no reserved room as the log is closed', () => {
+it('a writer stops on close even if the disk cannot release preallocated space', () => {
   const partition = new OnePartition()
   const { threads, disk } = partition
   partition.send(0, 1)

@@ -4,10 +4,10 @@ import { fileURLToPath } from 'node:url'
 import { expect, test } from 'vitest'
 
 const PACKAGES = fileURLToPath(new URL('../../../', import.meta.url))
-/** The command's own entry, which no thread ever loads. */
+/** The command's entry point, which is never loaded by a worker thread. */
 const MAIN = 'command/dist/main.js'
 
-/** In a static block `await` is an error, but for functions of its own that are `async`. */
+/** Parses the module inside a static block, where `await` is a syntax error except in nested `async` functions. */
 function parseWithoutAwait(source: string): void {
   const statements = source
     .replace(/^(import|export) [^;]*? from ['"][^;]*;$|^import ['"].*;$|^export \{[^;]*\};$/gm, '')
@@ -16,9 +16,9 @@ function parseWithoutAwait(source: string): void {
   new Function(`class Module { static { ${statements}\n } }`)
 }
 
-// Where a thread is ended just as a module with a top-level `await` begins, Node ends the process (nodejs/node#53238). That
-// takes a moment that no test can choose.
-test('no module that a thread may load awaits anything at its top', () => {
+// If a thread is terminated just as a module with a top-level `await` starts, Node aborts the process (nodejs/node#53238). A test cannot
+// hit that moment reliably, so this one checks the built modules instead.
+test('no module that a thread may load has a top-level await', () => {
   const files = ['core', 'actors', 'ingest', 'cluster', 'command'].flatMap((name) =>
     fs
       .readdirSync(path.join(PACKAGES, name, 'dist'), { recursive: true, encoding: 'utf8' })

@@ -22,7 +22,7 @@ function fixture(laneBytesMax = 16 * 1024 * 1024) {
 
 afterEach(() => vi.restoreAllMocks())
 
-test('lanes to partitions that are gone are taken to others: any number of them, one after the other', () => {
+test('a closed lane is reused for other partitions any number of times', () => {
   const { client, open } = fixture()
   for (let slot = 0; slot < 2 * LANES_MAX; slot++) {
     const lane = open(slot)
@@ -38,7 +38,7 @@ test("a lane's slot stays with its writer", () => {
   expect(open(2, 0).lane).toBe(0)
 })
 
-test('a few lanes get large rings, and thousands fit all the same', () => {
+test('the first lanes get large rings, and thousands of lanes still fit', () => {
   const { open } = fixture(512 * 1024 * 1024)
   expect(open(0).batchBytesMax).toBe(512 * 1024)
   let last: PartitionLane | undefined
@@ -46,7 +46,7 @@ test('a few lanes get large rings, and thousands fit all the same', () => {
   expect(last!.batchBytesMax).toBe(16 * 1024)
 })
 
-test('a table knows the lanes of each partition, as they are opened, closed and taken to another', () => {
+test("the lane table tracks each partition's lanes as they are opened, closed and reused", () => {
   const { memory, client, open } = fixture()
   const table = new LaneTable(memory, 0)
   expect(table.of(1)).toEqual([])
@@ -61,7 +61,7 @@ test('a table knows the lanes of each partition, as they are opened, closed and 
   expect(new LaneTable(memory, 0).of(5)).toEqual([other.lane])
 })
 
-test('what is written on a lane for another partition is never counted as this one’s', () => {
+test('a snapshot never counts batches that a reused lane wrote for another partition', () => {
   const { memory, client, open } = fixture()
   const table = new LaneTable(memory, 0)
   const lane = open(1)
@@ -71,7 +71,7 @@ test('what is written on a lane for another partition is never counted as this o
   const { load } = Atomics
   let isTaken = false
   vi.spyOn(Atomics, 'load').mockImplementation(((words: Int32Array, at: number) => {
-    // Between the look at the list and the look at the count, the lane becomes another partition's, which is written.
+    // Between reading the list and reading the count, the lane is reused and written for another partition.
     if (words === memory.words && at === writtenAt && !isTaken) {
       isTaken = true
       client.closeLane(lane, 0)

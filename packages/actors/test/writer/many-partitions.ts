@@ -17,10 +17,10 @@ import { replace } from '../support/replace.js'
 export const SLOTS = [0, 1, 2, 3]
 export const directoryOf = (slot: number): string => `/log/t${slot}/0`
 
-/** As the simulated disk's chance: no sector that was not synced survives. */
+/** A random source for the simulated disk, under which no unsynced sector survives. */
 const LOSE_ALL = (): number => 0.1
 
-/** Durable partitions of one writer, whose threads take their turns, and whose clock moves, when the test says so. */
+/** Several durable partitions of one writer. The test drives the threads and the clock. */
 export class ManyPartitions {
   readonly disk = new SimulatedDisk(randomOf(1))
   readonly threads: ThreadsByTurns
@@ -61,7 +61,7 @@ export class ManyPartitions {
     return new SharedPartition(this.threads.memory, slot)
   }
 
-  /** As the log's statistics count them. */
+  /** The number of syncs in the log's statistics. */
   get syncs(): number {
     return readStats(this.threads.memory, [{ writer: 0, assignments: this.threads.assignments }]).syncs
   }
@@ -74,7 +74,7 @@ export class ManyPartitions {
     return SLOTS.filter((slot) => loadTicket(this.disk, directoryOf(slot)) !== undefined).length
   }
 
-  /** One record for each partition, and one turn of the writer. Returns what has become of the records by then. */
+  /** Sends one record to each partition and runs one turn of the writer. Returns the records' outcomes so far. */
   pass(): string[] {
     for (const sender of this.senders) sender.send(1, 600, true)
     this.threads.turn('writer')
@@ -82,7 +82,7 @@ export class ManyPartitions {
     return this.senders.map(({ batches }) => batches.at(-1)!.fate)
   }
 
-  /** Passes, each followed by all the work that it leaves. Returns how many syncs the last one took. */
+  /** Runs `count` passes, settling after each. Returns the number of syncs in the last one. */
   rounds(count: number): number {
     let before = 0
     for (let round = 0; round < count; round++) {
@@ -93,13 +93,13 @@ export class ManyPartitions {
     return this.syncs - before
   }
 
-  /** Enough rounds for all to have a ticket, and records that only the write-ahead log has synced. */
+  /** Runs enough rounds that every partition has a ticket, and records that only the write-ahead log has synced. */
   enter(): this {
     expect(this.rounds(15)).toBe(1)
     return this
   }
 
-  /** Loses all that is not synced, and requires that replay brings back each acknowledged record. */
+  /** Drops all unsynced data, and checks that replay restores every acknowledged record. */
   expectAllAfterPowerFailure(): void {
     for (const sender of this.senders) sender.collect()
     this.disk.losePower(LOSE_ALL)

@@ -16,19 +16,19 @@ const SLOT = 0
 const PRODUCER_ID = 2 ** 52
 export const DIRECTORY = '/log/t/0'
 
-/** A batch of a named producer, and what became of it. */
+/** A named producer's batch. */
 export interface Sent {
-  /** Its base offset, or a refusal; undefined: nobody has said so far. */
+  /** Its base offset or an encoded refusal, or undefined while it is pending. */
   outcome: number | undefined
 }
 
-/** A partition with one named producer, whose writer and sync thread take their turns when the test says so. */
+/** A partition with one named producer. The test drives its writer and sync thread. */
 export class OnePartition {
   readonly disk = new SimulatedDisk(randomOf(1))
   readonly threads: ThreadsByTurns
   readonly shared: SharedPartition
   readonly #lane: PartitionLane
-  /** Of a producer without a name; the writer comes to it first. */
+  /** The lane of an anonymous producer, which the writer visits first. */
   readonly #first: PartitionLane
 
   constructor(durability: Durability = 'disk') {
@@ -65,7 +65,7 @@ export class OnePartition {
     this.#lane = client.openLane(place, producer, () => {})
   }
 
-  /** Sends records of these sequences as one batch, be it again. */
+  /** Sends or resends `count` records from `sequence` as one batch. */
   send(sequence: number, count: number, durability: Durability = 'none'): Sent {
     const lane = this.#lane
     lane.turnTo(sequence, count)
@@ -80,18 +80,18 @@ export class OnePartition {
     return sent
   }
 
-  /** Another producer, which has no name, sends so many records as one batch. */
+  /** Sends a batch of `count` records from the anonymous producer. */
   sendFirst(count: number): void {
     const values = Array.from({ length: count }, () => Buffer.from('x'))
     if (!this.#first.sendBatch(values, { timestamp: 0, level: 0 })) throw new Error('the lane has no room')
   }
 
-  /** Takes notice of what became of what was sent. */
+  /** Collects the outcomes of the sent batches. */
   collect(): void {
     this.#lane.collect()
   }
 
-  /** Has the writer look at what is wanted of it, as the host does. */
+  /** Notifies the writer of pending requests, as the host does. */
   callWriter(): void {
     const { words } = this.threads.memory
     setBit(words, writerAt(0) + WRITER_ATTENTION_AT, SLOT)

@@ -10,7 +10,7 @@ const SLOT = 0
 const SEGMENT_HEADER_BYTES = 64
 const LIMITS = { partition: 0, segmentBytes: 4096, segmentEntries: 100, recovery: 'strict' } as const
 
-/** Cuts a partition whose first segment has so many records, and whose next one was empty when the disk failed. */
+/** Truncates and reopens a partition that has `records` records on disk, and whose next segment was empty when the disk failed. */
 function cutAfter(records: number, acknowledged: number) {
   const directory = temporaryDirectory()
   const log = PartitionLog.open({ fs: new NodeFileSystem(), directory, ...LIMITS, now: () => 0 })
@@ -31,11 +31,11 @@ function cutAfter(records: number, acknowledged: number) {
   return { offsetNext, failure }
 }
 
-test('goes on behind what is acknowledged', () => {
+test('a truncated partition continues after its acknowledged records', () => {
   expect(cutAfter(3, 3)).toEqual({ offsetNext: 3, failure: undefined })
 })
 
-test('gives no offset twice where the disk has lost what was acknowledged without a sync', () => {
+test('a partition fails instead of reusing offsets if the disk has lost unsynced acknowledged records', () => {
   const { offsetNext, failure } = cutAfter(3, 5)
   expect(offsetNext).toBeUndefined()
   expect(failure!.error).toMatchObject({ code: 'SEGMENT_CORRUPT', offset: 3 })

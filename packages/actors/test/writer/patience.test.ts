@@ -6,8 +6,8 @@ const SLOT = 0
 
 test.each([
   { what: 'holds a partition', begin: 'tryHold', wait: 'hold' },
-  { what: 'works on its files', begin: 'beginWork', wait: 'waitWhileBusy' },
-] as const)('a sync thread that $what and died is waited for no longer than patience lasts', ({ begin, wait }) => {
+  { what: 'is working on its files', begin: 'beginWork', wait: 'waitWhileBusy' },
+] as const)('the wait for a dead sync thread that $what times out', ({ begin, wait }) => {
   const memory = SharedMemory.allocate(2 ** 21)
   const patience: Patience = { msMax: 1, isOver: false }
   new SharedPartition(memory, SLOT)[begin]()

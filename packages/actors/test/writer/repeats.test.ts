@@ -9,7 +9,7 @@ beforeAll(() => {
 })
 afterAll(() => restore())
 
-it('refuses a repeat, part of which was in flight as the disk failed, with what it repeats', () => {
+it('a duplicate that overlaps a batch in flight is refused with that batch when the sync fails', () => {
   const partition = new OnePartition()
   const { threads, disk } = partition
   const first = partition.send(0, 1)
@@ -29,7 +29,7 @@ it('refuses a repeat, part of which was in flight as the disk failed, with what 
   expect([last.outcome, partition.shared.durableOffset]).toEqual([1, 4])
 })
 
-it('does not say that a repeat is on the disk where that could neither be synced nor cut', () => {
+it("a duplicate that asks for durability 'disk' has an unknown outcome if both sync and truncation fail", () => {
   const partition = new OnePartition('os')
   const { threads, disk } = partition
   const first = partition.send(0, 1)

@@ -16,15 +16,15 @@ afterAll(() => restore())
 const ALL_ACKNOWLEDGED = SLOTS.map(() => 'acknowledged')
 const CHECKPOINT_MS = 10_000
 
-/** The sync thread's sync of partition 0 has failed and lost pages, and the thread has not yet told the writer. */
-function failBesideWriter(log: ManyPartitions): void {
+/** Simulates a sync of partition 0 by the sync thread that has failed and lost pages, before the writer is notified. */
+function failConcurrentSync(log: ManyPartitions): void {
   log.disk.coming.set('sync error', 0)
   const segment = log.disk.open(path.join(directoryOf(0), segmentFileName(0)), 'write')
   expect(() => segment.sync()).toThrow('the sync failed')
   log.shared(0).noteFailedSync()
 }
 
-describe('partitions that wait together', () => {
+describe('partitions that wait for a sync together', () => {
   it('share one sync, which survives a power failure', () => {
     const log = new ManyPartitions()
     expect(log.rounds(1)).toBe(SLOTS.length)
@@ -33,9 +33,9 @@ describe('partitions that wait together', () => {
     log.expectAllAfterPowerFailure()
   })
 
-  it('share it again after the sync thread has sealed their segments', () => {
+  it('share one sync again after the sync thread has sealed their segments', () => {
     const log = new ManyPartitions().enter()
-    // The 51st record begins a segment.
+    // The 51st record starts a new segment.
     expect(log.rounds(37)).toBe(1)
     expect(log.shared(0).sealedCount).toBe(1)
     log.expectAllAfterPowerFailure()
@@ -82,7 +82,7 @@ describe('partitions that wait together', () => {
 })
 
 describe('a checkpoint', () => {
-  it('keeps the old file until the sync thread is done, while appends go on', () => {
+  it('keeps the old file until the sync thread is done, while appends continue', () => {
     const log = new ManyPartitions().enter()
     log.nowMs += CHECKPOINT_MS
     for (let pass = 0; pass < 5; pass++) expect(log.pass()).toEqual(ALL_ACKNOWLEDGED)
@@ -90,7 +90,7 @@ describe('a checkpoint', () => {
     log.expectAllAfterPowerFailure()
   })
 
-  it('of an idle log ends all tickets and files, and lets the writer sleep', () => {
+  it('of an idle log removes all tickets and files, and lets the writer sleep', () => {
     const log = new ManyPartitions().enter()
     expect(log.threads.sleepMsMax).toBe(CHECKPOINT_MS)
     log.nowMs += CHECKPOINT_MS
@@ -99,7 +99,7 @@ describe('a checkpoint', () => {
     log.expectAllAfterPowerFailure()
   })
 
-  it('whose sync fails has the segment restored from the write-ahead log', () => {
+  it('whose sync fails restores the segment from the write-ahead log', () => {
     const log = new ManyPartitions().enter()
     log.nowMs += CHECKPOINT_MS
     log.threads.turn('writer')
@@ -112,24 +112,24 @@ describe('a checkpoint', () => {
     log.expectAllAfterPowerFailure()
   })
 
-  it('does not trust a sync of the writer beside one that failed', () => {
+  it("does not trust the writer's sync if a concurrent sync failed", () => {
     const log = new ManyPartitions().enter()
-    failBesideWriter(log)
+    failConcurrentSync(log)
     log.threads.request('setDurability', 0, 'disk')
     log.nowMs += CHECKPOINT_MS
     log.threads.settle()
     log.expectAllAfterPowerFailure()
   })
 
-  it("acknowledges nothing by a sync of the writer whose lost pages were reported to the checkpoint's", () => {
+  it("that receives the error for pages lost by the writer's sync makes the writer refuse those records", () => {
     const log = new ManyPartitions().enter()
-    // The idle partitions begin to leave, so their next writes are not copied.
+    // The idle partitions start to leave the write-ahead log, so their next writes are not copied to it.
     log.nowMs += CHECKPOINT_MS
     log.threads.turn('writer')
     log.disk.trace = (line) => {
       if (!/^\d+ sync /.test(line)) return
       log.disk.trace = undefined
-      failBesideWriter(log)
+      failConcurrentSync(log)
     }
     const fates = log.pass()
     log.expectAllAfterPowerFailure()
@@ -138,7 +138,7 @@ describe('a checkpoint', () => {
 })
 
 describe('the write-ahead log', () => {
-  it('is gone after a clean close, as are the tickets', () => {
+  it('is removed on a clean close, along with the tickets', () => {
     const log = new ManyPartitions().enter()
     log.threads.stop()
     expect([log.tickets, log.walFiles]).toEqual([0, []])
@@ -147,13 +147,13 @@ describe('the write-ahead log', () => {
 
   it('is replayed at a close that follows a failed sync', () => {
     const log = new ManyPartitions().enter()
-    failBesideWriter(log)
+    failConcurrentSync(log)
     log.threads.stop()
     expect([log.tickets, log.walFiles]).toEqual([0, []])
     log.expectAllAfterPowerFailure()
   })
 
-  it('is left by a partition that is closed alone', () => {
+  it('releases the ticket of a partition that is closed on its own', () => {
     const log = new ManyPartitions().enter()
     log.threads.request('close', 0)
     expect(log.tickets).toBe(SLOTS.length - 1)
@@ -168,7 +168,7 @@ describe('the write-ahead log', () => {
     log.enter().expectAllAfterPowerFailure()
   })
 
-  it('has a partition whose sync fails in a replay refuse what the dead writer had not synced', () => {
+  it("refuses a dead writer's unsynced records in a partition whose sync fails during replay", () => {
     const log = new ManyPartitions().enter()
     log.disk.meanwhile = { calls: SLOTS.length, action: () => log.threads.die() }
     for (const sender of log.senders) sender.send(1, 600, true)
@@ -180,7 +180,7 @@ describe('the write-ahead log', () => {
     expect(log.senders.map(({ batches }) => batches.at(-1)!.fate)).toEqual(['refused', ...ALL_ACKNOWLEDGED.slice(1)])
   })
 
-  it('makes an outcome unknown if a partition cannot leave it for lack of room', () => {
+  it('reports an unknown outcome if a partition cannot leave it because the disk is full', () => {
     const log = new ManyPartitions().enter()
     const open = log.disk.open.bind(log.disk)
     replace(log.disk, 'open', (file, mode) => {

@@ -16,7 +16,7 @@ beforeAll(() => {
 })
 afterAll(() => restore())
 
-/** All partitions but the last wait for the store. */
+/** All partitions but the last have durability 'store'. */
 function withStore(options?: ConstructorParameters<typeof ManyPartitions>[0]) {
   const log = new ManyPartitions({ level: LEVEL_OS, ...options })
   const store = new StoryStore(SLOTS)
@@ -26,7 +26,7 @@ function withStore(options?: ConstructorParameters<typeof ManyPartitions>[0]) {
     log.threads.assignments.get(slot)!.durability = 'store'
   }
   const [sender] = log.senders
-  /** Of the first partition's batches, when the threads have nothing left to do. */
+  /** Settles the threads, and returns the outcomes of the first partition's batches. */
   const fates = (): string[] => {
     log.threads.settle()
     sender.collect()
@@ -40,7 +40,7 @@ function withStore(options?: ConstructorParameters<typeof ManyPartitions>[0]) {
 }
 
 describe("a batch with durability 'store'", () => {
-  it('waits for the commit that has it, and holds up no other partition', () => {
+  it('waits for the commit that includes it, and delays no other partition', () => {
     const { log, store, fates, send, shared } = withStore()
     expect(log.pass()).toEqual(['sent', 'sent', 'sent', 'acknowledged'])
     store.maybeCut()
@@ -51,9 +51,9 @@ describe("a batch with durability 'store'", () => {
     expect([fates(), shared.durableOffset]).toEqual([['acknowledged', 'acknowledged'], 2])
   })
 
-  it('waits also if the sync thread has synced it', () => {
+  it('still waits after the sync thread has synced it', () => {
     const { store, fates, send, shared } = withStore()
-    // The 51st record begins a segment, which the sync thread seals.
+    // The 51st record starts a new segment, and the sync thread seals the previous one.
     for (let count = 0; count < 51; count++) send(10)
     expect([shared.sealedCount, shared.localOffset, shared.durableOffset]).toEqual([1, 51, 0])
     store.commit()
@@ -75,7 +75,7 @@ describe("a batch with durability 'store'", () => {
     expect(fs.readFileSync(watermarks).equals(before)).toBe(false)
   })
 
-  it('is on the disk before its upload', () => {
+  it('is synced to disk before it is uploaded', () => {
     const { log, store, fates, send } = withStore()
     const { syncs } = log
     send()
@@ -143,7 +143,7 @@ describe("a batch with durability 'store'", () => {
   })
 })
 
-it('a fenced log ends the batches that wait, and writes no others', () => {
+it('a fenced log settles waiting batches as unknown, and refuses new ones', () => {
   const { log, fates, send, shared } = withStore()
   send()
   Atomics.store(log.threads.memory.words, HEADER_STORE_AT, STORE_FENCED)
@@ -169,7 +169,7 @@ describe('a call that waits for the store', () => {
     expect(await stateOf(wait)).toBe('STORE_UNAVAILABLE')
   })
 
-  it('has no limit if it is patient, until the log closes', async () => {
+  it('has no time limit if it is marked as patient, until the log closes', async () => {
     const waits = new StoreWaits('s3://bucket/log', 1000)
     const wait = waits.limit(never, true, 0)
     const lag = { lagSeconds: 1, lagBytes: 1 }

@@ -4,7 +4,8 @@ import { openPartition } from '../../../core/test/support/partition.js'
 import { pretendWorkerThread } from '../support/interleave.js'
 import { DIRECTORY, OnePartition } from './one-partition.js'
 
-// As long as a file cannot be cut, the next process may find in it what was written there. So no producer is told that such a record is not in the log.
+// While a file cannot be truncated, the next process may find the records written to it. A producer must therefore never be told that such
+// a record was not stored.
 
 let restore: () => void
 beforeAll(() => {
@@ -12,16 +13,16 @@ beforeAll(() => {
 })
 afterAll(() => restore())
 
-/** A partition whose open segment has an acknowledged record already. */
-function begun(): OnePartition {
+/** Creates a partition whose open segment already has an acknowledged record. */
+function partitionWithRecord(): OnePartition {
   const partition = new OnePartition()
   partition.send(0, 1)
   partition.threads.settle()
   return partition
 }
 
-it('refuses a record as unknown where its sync fails and its file cannot be cut', () => {
-  const partition = begun()
+it('a record has an unknown outcome if its sync fails and its file cannot be truncated', () => {
+  const partition = partitionWithRecord()
   const { threads, disk } = partition
   const sent = partition.send(1, 1)
   disk.coming.set('sync error', 0)
@@ -31,11 +32,11 @@ it('refuses a record as unknown where its sync fails and its file cannot be cut'
   expect(decodeRefusal(sent.outcome!, 't').code).toBe('UNKNOWN_OUTCOME')
 })
 
-it('refuses a record as unknown where a dead writer has written it and the next writer cannot cut its file', () => {
-  const partition = begun()
+it('a record has an unknown outcome if its writer died and the next writer cannot truncate the file', () => {
+  const partition = partitionWithRecord()
   const { threads, disk } = partition
   const sent = partition.send(1, 99)
-  // The first batch fills the segment. The writer writes it, and dies as it makes the next segment for the second batch.
+  // The first batch fills the segment. The writer writes it, and dies while creating the next segment for the second batch.
   partition.send(100, 1)
   disk.meanwhile = { calls: 1, action: () => threads.die() }
   threads.turn('writer')
@@ -44,19 +45,19 @@ it('refuses a record as unknown where a dead writer has written it and the next 
   threads.settle()
   partition.collect()
   expect(decodeRefusal(sent.outcome!, 't').code).toBe('UNKNOWN_OUTCOME')
-  // The next process would find it.
+  // The next process would find the batch.
   expect(openPartition(DIRECTORY, { fs: disk.clone() }).offsetNext).toBe(100)
 })
 
-it('refuses a record as unknown where a dead writer has written it and the next writer has no files when it comes to it', () => {
-  const partition = begun()
+it("a record has an unknown outcome if its writer died and the next writer's files fail before it reaches the record", () => {
+  const partition = partitionWithRecord()
   const { threads, disk } = partition
   const sent = partition.send(1, 99)
   partition.send(100, 1)
   disk.meanwhile = { calls: 1, action: () => threads.die() }
   threads.turn('writer')
   threads.succeed()
-  // The next writer takes these first. As it writes them to a new segment, the disk fails.
+  // The next writer handles these first. The disk fails while it writes them to a new segment.
   partition.sendFirst(99)
   partition.sendFirst(2)
   const fail = (): void => {
